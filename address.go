@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net/netip"
 
-	"github.com/memberlist/memberlist/internal/advertise"
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
@@ -34,7 +33,7 @@ func parseAdvertiseAddr(text string) (netip.Addr, error) {
 }
 
 // newMonitor returns nil if configuration or transport determine the address.
-func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *advertise.Monitor {
+func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *engine.Monitor {
 	var host *sockets.Sockets
 	switch t := t.(type) {
 	case *NetTransport:
@@ -45,7 +44,7 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 	if host == nil || conf.AdvertiseAddr != "" || !host.BindAddr().IsUnspecified() {
 		return nil
 	}
-	return advertise.NewMonitor(host, c, log)
+	return engine.NewMonitor(host, c, log)
 }
 
 // notePing notes that a member has pinged this node.

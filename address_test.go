@@ -12,13 +12,13 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/advertise"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	"github.com/memberlist/memberlist/internal/engine"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 	"github.com/memberlist/memberlist/tcptransport"
 )
 
-// A configured address must not change, so the node has no advertise.Monitor.
+// A configured address must not change, so the node has no engine.Monitor.
 func TestConfiguredAddressStays(t *testing.T) {
 	for desc, test := range map[string]struct {
 		tweak     func(*Config)
@@ -43,7 +43,7 @@ func TestConfiguredAddressStays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Part[*advertise.Monitor](m, "address") != nil; got != test.monitored {
+		if got := Part[*engine.Monitor](m, "address") != nil; got != test.monitored {
 			t.Errorf("%s: the address may change: %v", desc, got)
 		}
 		m.Shutdown()

@@ -11,14 +11,14 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/nodetest"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // The tests in this file check that forged members and messages, idle streams
-// and long states do limited harm. Package internal/conformance has the tests
+// and long states do limited harm. Package internal/test/conformance has the tests
 // with malformed messages.
 
 // An attacker sends a dead message about b to one member, the watcher. b must

@@ -15,13 +15,13 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/memnet"
-	. "github.com/memberlist/memberlist/internal/nodetest"
-	"github.com/memberlist/memberlist/internal/resolve"
-	"github.com/memberlist/memberlist/internal/selection"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -81,7 +81,7 @@ func TestNodeSelection(t *testing.T) {
 					receivers[name] = app
 					env.Join(env.Create(name, NoTimers, func(conf *Config) { conf.Meta, conf.Delegate = []byte(name[:1]), app }), self)
 				}
-				time.Sleep(selection.Pause) // until SelectNodes is called for the last join
+				time.Sleep(engine.SelectionPause) // until SelectNodes is called for the last join
 				synctest.Wait()
 				for _, app := range receivers {
 					app.Reset()
@@ -141,7 +141,7 @@ func TestSelectNodesSeesAllMembers(t *testing.T) {
 		env.Join(failing, a)
 		c := env.Create("c")
 		env.Join(c, a)
-		time.Sleep(selection.Pause)
+		time.Sleep(engine.SelectionPause)
 		synctest.Wait()
 		if _, nodes := calls.latest(); nodes != "a alive 1 00:00:00, b alive 1 00:00:00, c alive 1 00:00:00" {
 			t.Errorf("after the joins: %s", nodes)
@@ -156,7 +156,7 @@ func TestSelectNodesSeesAllMembers(t *testing.T) {
 		if err := c.Leave(time.Second); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(selection.Pause)
+		time.Sleep(engine.SelectionPause)
 		synctest.Wait()
 		if _, nodes := calls.latest(); !strings.Contains(nodes, "c left 1 00:00:10") {
 			t.Errorf("after c has left: %s", nodes)
@@ -292,7 +292,7 @@ func nodeFaults() (all []fault) {
 			c.Logger, c.LogOutput = nil, blockedWriter{w.stuck}
 		}, begin: func(*faultyCluster) {}},
 		fault{desc: "DNS never answers", begin: func(w *faultyCluster) {
-			Part[*resolve.Resolver](w.nodes[0], "resolver").System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			Part[*join.Resolver](w.nodes[0], "resolver").System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}

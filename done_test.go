@@ -5,7 +5,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 )
 
 // TestDone checks that the channel is closed by Shutdown, but not by Leave.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/memberlist/memberlist/internal/resolve"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/stream"
+	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/versions"
 )
 
 // Errors for errors.Is. They may be wrapped.
@@ -83,7 +83,7 @@ type VersionError struct {
 }
 
 // Error implements error.
-func (e *VersionError) Error() string { return (*versions.Error)(e).Error() }
+func (e *VersionError) Error() string { return (*swim.VersionError)(e).Error() }
 
 // Unwrap returns the reason why the versions of the member are invalid, or nil.
 func (e *VersionError) Unwrap() error { return e.Err }
@@ -123,8 +123,8 @@ func (e NoPingResponseError) Is(target error) bool { return target == os.ErrDead
 // publicError returns the public form of an error from an internal package.
 func publicError(err error) error {
 	var remote *stream.RemoteError
-	var version *versions.Error
-	var malformed *resolve.AddressError
+	var version *swim.VersionError
+	var malformed *join.AddressError
 	switch {
 	case errors.Is(err, ErrShutdown), errors.Is(err, task.ErrClosed):
 		return ErrShutdown

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/history"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
@@ -20,7 +20,7 @@ type notifier struct {
 	engine         *engine.Engine
 	calls          *task.Group      // runs the delegate calls, until Shutdown
 	limiter        *logging.Limiter // logs a limited number of records of each kind
-	history        *history.Log
+	history        *diagnose.History
 }
 
 // blockedAfter is how long an event callback may take before a warning is

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
-	. "github.com/memberlist/memberlist/internal/nodetest"
 	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"go.uber.org/goleak"
 )
 

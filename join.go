@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/resolve"
-	"github.com/memberlist/memberlist/internal/seeds"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 )
@@ -63,7 +62,7 @@ func (m *Memberlist) Join(existing []string) (int, error) {
 // *VetoError, *AddressError, ErrNameRequired, a network error or the error of
 // ctx.
 func (m *Memberlist) JoinContext(ctx context.Context, existing []string) (int, error) {
-	existing = resolve.SplitList(existing)
+	existing = join.SplitList(existing)
 	if !m.created() && len(existing) == 0 { // m is nil or the zero value
 		return 0, nil
 	}
@@ -240,8 +239,8 @@ func (m *Memberlist) logSlowJoin(text, addr string) (stop func()) {
 }
 
 // newResolver returns a resolver for the arguments of Join.
-func newResolver(conf *Config, log *slog.Logger) *resolve.Resolver {
-	return &resolve.Resolver{
+func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
+	return &join.Resolver{
 		Config: conf.DNSConfigPath, Port: uint16(conf.BindPort),
 		System: net.DefaultResolver.LookupNetIP, Log: log,
 	}
@@ -305,7 +304,7 @@ func (m *Memberlist) JoinMissing(ctx context.Context, addrs []string) (missing i
 	if err := m.checkMember(); err != nil {
 		return 0, err
 	}
-	addrs = resolve.SplitList(addrs)
+	addrs = join.SplitList(addrs)
 	if len(addrs) == 0 {
 		return 0, nil
 	}
@@ -412,14 +411,14 @@ func (m *Memberlist) joinMissing(ctx context.Context, to swim.Peer) error {
 const seedTimeout = 30 * time.Second
 
 // newSeeds returns an empty list of seeds.
-func (m *Memberlist) newSeeds() *seeds.List {
-	return &seeds.List{Options: seeds.Options{
+func (m *Memberlist) newSeeds() *join.Seeds {
+	return &join.Seeds{SeedOptions: join.SeedOptions{
 		Timeout: m.conf.ReconcileTimeout, FirstPause: 5 * m.conf.ProbeInterval, FindTimeout: seedTimeout + m.conf.TCPTimeout,
 		Tasks: m.loops, Members: m.engine.Len, HasLeft: m.hasLeft, Find: m.findSeed,
 	}}
 }
 
-// findSeed implements seeds.Options.Find.
+// findSeed implements join.SeedOptions.Find.
 func (m *Memberlist) findSeed(ctx context.Context, text string) (addrs []netip.AddrPort, found bool) {
 	peers, err := m.lookUp(ctx, text)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // ParseKeyring returns a Keyring with the keys in the content of a file, an
@@ -28,7 +28,7 @@ import (
 // it cannot decrypt. An error names the line with the problem. It never contains a key.
 func ParseKeyring(content []byte) (*Keyring, error) {
 	var keys [][]byte
-	text, err := input.Text(content)
+	text, err := text.Decode(content)
 	if err == nil {
 		keys, err = decodeKeys(text)
 	}

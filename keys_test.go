@@ -11,7 +11,7 @@ import (
 	"unicode/utf16"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 )
 
 // utf16Text encodes text as PowerShell does for "echo key > file".

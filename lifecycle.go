@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/input"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // UpdateNode is UpdateNodeContext with a timeout. 0 and negative values mean no
@@ -17,7 +17,7 @@ import (
 func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 	ctx, cancel := withTimeout(timeout)
 	defer cancel()
-	return input.ExplainTimeout(m.UpdateNodeContext(ctx), timeout)
+	return text.ExplainTimeout(m.UpdateNodeContext(ctx), timeout)
 }
 
 // UpdateNodeContext calls Delegate.NodeMeta, announces the result, and waits
@@ -182,7 +182,7 @@ func (m *Memberlist) keepAssignedMeta() (meta []byte, changed bool) {
 func (m *Memberlist) Leave(timeout time.Duration) error {
 	ctx, cancel := withTimeout(timeout)
 	defer cancel()
-	return input.ExplainTimeout(m.LeaveContext(ctx), timeout)
+	return text.ExplainTimeout(m.LeaveContext(ctx), timeout)
 }
 
 // LeaveContext notifies the cluster that this node leaves, so that it is not

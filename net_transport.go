@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
-	"github.com/memberlist/memberlist/internal/input"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 const (
@@ -218,7 +218,7 @@ func (t *NetTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn
 		}
 		dialer := net.Dialer{Timeout: timeout}
 		conn, err := dialer.DialContext(ctx, "tcp", addr)
-		return conn, input.ExplainTimeout(err, timeout)
+		return conn, text.ExplainTimeout(err, timeout)
 	}
 }
 

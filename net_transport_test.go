@@ -20,7 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 )
 
 // Node a gets an error from the operating system when it sends packets. No

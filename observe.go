@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/history"
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/telemetry"
@@ -153,20 +153,20 @@ type HistoryKind uint8
 
 // The kinds of history entries.
 const (
-	HistoryJoined      = HistoryKind(history.Joined)      // the member is new or has returned
-	HistoryUpdated     = HistoryKind(history.Updated)     // its metadata or address changed
-	HistoryProbeFailed = HistoryKind(history.ProbeFailed) // it did not answer this node
-	HistorySuspected   = HistoryKind(history.Suspected)   // some node reported that it does not answer
-	HistoryConfirmed   = HistoryKind(history.Confirmed)   // another node reported the same
-	HistoryRefuted     = HistoryKind(history.Refuted)     // it refuted the suspicion
-	HistoryDied        = HistoryKind(history.Died)        // it did not refute the suspicion in time
-	HistoryLeft        = HistoryKind(history.Left)        // it left, or was removed by ForceRemove
-	HistorySuppressed  = HistoryKind(history.Suppressed)  // it failed too often, and must answer pings for some time before it is a member again
-	HistoryReconnected = HistoryKind(history.Reconnected) // it answered this node again after it had failed
+	HistoryJoined      = HistoryKind(diagnose.Joined)      // the member is new or has returned
+	HistoryUpdated     = HistoryKind(diagnose.Updated)     // its metadata or address changed
+	HistoryProbeFailed = HistoryKind(diagnose.ProbeFailed) // it did not answer this node
+	HistorySuspected   = HistoryKind(diagnose.Suspected)   // some node reported that it does not answer
+	HistoryConfirmed   = HistoryKind(diagnose.Confirmed)   // another node reported the same
+	HistoryRefuted     = HistoryKind(diagnose.Refuted)     // it refuted the suspicion
+	HistoryDied        = HistoryKind(diagnose.Died)        // it did not refute the suspicion in time
+	HistoryLeft        = HistoryKind(diagnose.Left)        // it left, or was removed by ForceRemove
+	HistorySuppressed  = HistoryKind(diagnose.Suppressed)  // it failed too often, and must answer pings for some time before it is a member again
+	HistoryReconnected = HistoryKind(diagnose.Reconnected) // it answered this node again after it had failed
 )
 
 // String returns the kind in lower case, for example "probe failed".
-func (k HistoryKind) String() string { return history.Kind(k).String() }
+func (k HistoryKind) String() string { return diagnose.Kind(k).String() }
 
 // HistoryEntry is an event in the history of a member.
 type HistoryEntry struct {
@@ -195,7 +195,7 @@ type HistoryEntry struct {
 // String describes the event without its time, for example "b was suspected by
 // c".
 func (e *HistoryEntry) String() string {
-	text := e.Member + " " + history.Kind(e.Kind).Verb()
+	text := e.Member + " " + diagnose.Kind(e.Kind).Verb()
 	if e.By != "" && e.By != e.Member {
 		text += " by " + e.By
 	}
@@ -206,7 +206,7 @@ func (e *HistoryEntry) String() string {
 }
 
 // historyEntry returns the public form of an entry.
-func historyEntry(e *history.Entry, missed int) HistoryEntry {
+func historyEntry(e *diagnose.Entry, missed int) HistoryEntry {
 	return HistoryEntry{
 		Time: e.Time, Member: e.Member, Kind: HistoryKind(e.Kind), By: e.By,
 		HealthScore: int(e.Health), Detail: e.Detail(), Missed: missed,
@@ -378,10 +378,10 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// subject returns the data that history.Log.Explain needs about a member: its
+// subject returns the data that diagnose.History.Explain needs about a member: its
 // row in the member table, and a function that pings it.
-func (m *Memberlist) subject(name string) history.Subject {
-	s := history.Subject{Name: name, Surroundings: m.surroundings()}
+func (m *Memberlist) subject(name string) diagnose.Subject {
+	s := diagnose.Subject{Name: name, Surroundings: m.surroundings()}
 	s.Ping = func(addr netip.AddrPort) { m.streamPingNow(swim.Peer{Name: name, Addr: addr}) }
 	m.engine.View(func(c *swim.Machine) {
 		if row, ok := c.Lookup(name); ok {
@@ -398,7 +398,7 @@ const maxSilence = 10
 // surroundings returns what this node knows about the rest of the cluster. It is
 // isolated if it receives nothing although it knows several other members, or
 // has known them before they failed.
-func (m *Memberlist) surroundings() (s history.Surroundings) {
+func (m *Memberlist) surroundings() (s diagnose.Surroundings) {
 	var others, failed int
 	var last time.Time
 	m.engine.View(func(c *swim.Machine) { others, failed, last = c.NumAlive()-1, c.NumFailed(), c.LastReceived() })
@@ -419,7 +419,7 @@ func (m *Memberlist) streamPingNow(to swim.Peer) {
 		ctx, cancel := context.WithTimeout(context.Background(), m.conf.ProbeTimeout)
 		_ = m.streams.Ping(ctx, swim.StreamPing{Peer: to})
 		cancel()
-		if m.notifier.history.LatestStreamPing(to.Name) != history.Unanswered {
+		if m.notifier.history.LatestStreamPing(to.Name) != diagnose.Unanswered {
 			return
 		}
 	}
@@ -479,7 +479,7 @@ func (m *Memberlist) explainSelf() string {
 	case m.notifier.history.LastPing().IsZero():
 		text = append(text, "It knows other members, but none has reached it yet.")
 	default:
-		text = append(text, "It is a member. Another one last reached it "+history.Ago(m.notifier.history.LastPing())+".")
+		text = append(text, "It is a member. Another one last reached it "+diagnose.Ago(m.notifier.history.LastPing())+".")
 	}
 	if s.HealthScore > 0 {
 		text = append(text, "It may have problems: it missed answers or was suspected recently (its health score is above 0).")

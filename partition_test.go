@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

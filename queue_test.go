@@ -8,8 +8,8 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
-	. "github.com/memberlist/memberlist/internal/nodetest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 )
 
 // newForwarders starts a cluster of n nodes. The Delegate of each node is a

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/nodetest"
 	"github.com/memberlist/memberlist/internal/packet"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 

@@ -17,10 +17,10 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
-	. "github.com/memberlist/memberlist/internal/nodetest"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 

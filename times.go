@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // timeSetting is a field of a Config that is a duration.
@@ -38,7 +38,7 @@ func (c *Config) times() []timeSetting {
 	}
 }
 
-// replaceShortTimes replaces durations below input.MinTime with those of
+// replaceShortTimes replaces durations below text.MinTime with those of
 // DefaultLANConfig, and logs that as an error. With ProbeInterval 1, which is a
 // nanosecond, the node would send tens of thousands of packets per second.
 func (c *Config) replaceShortTimes(log *slog.Logger) {
@@ -47,7 +47,7 @@ func (c *Config) replaceShortTimes(log *slog.Logger) {
 		if *t.value <= 0 || !t.replace { // negative values mean the same as 0
 			continue
 		}
-		if err := input.CheckDuration(t.name, *t.value, input.MinTime); err != nil {
+		if err := text.CheckDuration(t.name, *t.value, text.MinTime); err != nil {
 			*t.value = *defaults[i].value
 			log.Error("a time is too short, so the default is used", "default", *t.value, "error", err)
 		}
@@ -60,7 +60,7 @@ func (c *Config) checkTimes() error {
 	var p problems
 	for _, t := range c.times() {
 		d := *t.value
-		if err := input.CheckDuration(t.name, d, input.MinTime); err != nil {
+		if err := text.CheckDuration(t.name, d, text.MinTime); err != nil {
 			p.addIf(t.replace, "%w", err)
 			continue
 		}

@@ -9,10 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/bulk"
-	"github.com/memberlist/memberlist/internal/input"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 var errNoConfig = errors.New("no configuration is given: start from DefaultLANConfig")
@@ -53,7 +52,7 @@ func (c *Config) checkRequired() error {
 	p.addIf(!known, "CompressionAlgorithm %q is neither %q nor %q",
 		c.CompressionAlgorithm, CompressionAlgorithmLZW, CompressionAlgorithmSnappy)
 	for _, t := range c.times() {
-		if err := input.CheckDuration(t.name, *t.value, input.MinTime); err != nil && !t.replace {
+		if err := text.CheckDuration(t.name, *t.value, text.MinTime); err != nil && !t.replace {
 			p = append(p, err)
 		}
 	}
@@ -151,8 +150,8 @@ func (c *Config) checkGossip() error {
 	p.addIf(c.UDPBufferSize > 0 && c.UDPBufferSize < minPacket, "UDPBufferSize %d is too small for a long alive message, use at least %d",
 		c.UDPBufferSize, minPacket)
 	p.addIfNegative("LargeBroadcastSize", int64(c.LargeBroadcastSize))
-	p.addIf(c.LargeBroadcastSize > maxUserMessage-bulk.HeaderSize, "LargeBroadcastSize %d exceeds the maximum of %d",
-		c.LargeBroadcastSize, maxUserMessage-bulk.HeaderSize)
+	p.addIf(c.LargeBroadcastSize > maxUserMessage-packet.BulkHeaderSize, "LargeBroadcastSize %d exceeds the maximum of %d",
+		c.LargeBroadcastSize, maxUserMessage-packet.BulkHeaderSize)
 	p.addIf(c.LargeBroadcastSize > 0 && c.LargeBroadcastSize <= c.UDPBufferSize,
 		"LargeBroadcastSize %d has no effect, because packets have that size", c.LargeBroadcastSize)
 	p.addIf(c.LargeBroadcastSize > 0 && c.Delegate == nil, "LargeBroadcastSize is set, but there is no Delegate")

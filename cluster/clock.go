@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // clock measures the time since its creation, including the time during which

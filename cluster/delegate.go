@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
 )
 

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/journal"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/journal"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 const (

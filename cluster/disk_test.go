@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/journal"
+	"github.com/memberlist/memberlist/internal/shared/journal"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/replica"
-	"github.com/memberlist/memberlist/internal/resolve"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // minJoinPause and maxJoinPause are the first and the longest pause between
@@ -110,9 +110,9 @@ func (n *Node) unresolved() bool {
 // checkAddresses returns the addresses that have a valid form, and the errors of
 // the others.
 func checkAddresses(addresses []string) (usable []string, err error) {
-	for _, a := range resolve.SplitList(addresses) {
-		var invalid *resolve.AddressError
-		if _, parseErr := resolve.ParseTarget(a, 1); errors.As(parseErr, &invalid) {
+	for _, a := range join.SplitList(addresses) {
+		var invalid *join.AddressError
+		if _, parseErr := join.ParseTarget(a, 1); errors.As(parseErr, &invalid) {
 			err = errors.Join(err, &memberlist.AddressError{Text: invalid.Text, Reason: invalid.Reason})
 		} else {
 			usable = append(usable, a)

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/input"
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Map is a map that all members share. The last writer of a key wins. All
@@ -120,7 +120,7 @@ func (m *Map[T]) PutTTL(key string, v T, ttl time.Duration) error {
 // checkTTL returns an error if ttl is a number without a unit. A negative one is
 // valid: see Map.PutTTL.
 func checkTTL(ttl time.Duration) error {
-	return input.CheckDuration("cluster: ttl", max(ttl, 0), input.MinTime)
+	return text.CheckDuration("cluster: ttl", max(ttl, 0), text.MinTime)
 }
 
 // put stores an encoded value. It implements Map.PutTTL, MemberMap.Set and

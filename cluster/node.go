@@ -17,10 +17,10 @@ import (
 	"weak"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/input"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Options are the settings of a Node. The zero value is valid. Start returns an
@@ -113,9 +113,9 @@ func (o *Options) check() error {
 		members = fmt.Errorf("cluster: MinMembers is %d, but the minimum is 0", o.MinMembers)
 	}
 	return errors.Join(size, members,
-		input.CheckDuration("cluster: BootstrapTimeout", o.BootstrapTimeout, input.MinTime),
-		input.CheckDuration("cluster: LeaveTimeout", o.LeaveTimeout, input.MinTime),
-		input.CheckDuration("cluster: TombstoneTTL", o.TombstoneTTL, input.MinTime))
+		text.CheckDuration("cluster: BootstrapTimeout", o.BootstrapTimeout, text.MinTime),
+		text.CheckDuration("cluster: LeaveTimeout", o.LeaveTimeout, text.MinTime),
+		text.CheckDuration("cluster: TombstoneTTL", o.TombstoneTTL, text.MinTime))
 }
 
 func (o *Options) setDefaults() {

@@ -10,7 +10,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Quorum reports whether more than half of a list of members, the voters, are
@@ -62,7 +62,7 @@ func (n *Node) Quorum(voters []string, grace time.Duration) *Quorum {
 		q.end()
 		return q
 	}
-	if err := input.CheckDuration("cluster: grace period", grace, input.MinTime); err != nil {
+	if err := text.CheckDuration("cluster: grace period", grace, text.MinTime); err != nil {
 		n.startErr = cmp.Or(n.startErr, err)
 		n.log.Warn("grace period", err.Error())
 	}

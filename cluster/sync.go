@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // retryInterval is how often Start requests data that the node still lacks.

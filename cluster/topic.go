@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // Topic delivers messages to all subscribers on all members. All methods are

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/replica"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // Wait waits until this node has the entries of the map that the other members

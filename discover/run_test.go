@@ -18,7 +18,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

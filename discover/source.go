@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Source returns the addresses of possible members in the form that
@@ -64,13 +64,13 @@ func SRV(name string) Source {
 // comment begins with a number sign (#) and extends to the end of the line. The
 // encoding is UTF-8 or UTF-16.
 func File(path string) Source {
-	path = input.Path(path)
+	path = text.Path(path)
 	return func(context.Context) ([]string, error) {
 		content, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		text, err := input.Text(content)
+		text, err := text.Decode(content)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}

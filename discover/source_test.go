@@ -15,7 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/memberlist/memberlist/internal/resolve"
+	"github.com/memberlist/memberlist/internal/join"
 )
 
 func TestFile(t *testing.T) {
@@ -77,7 +77,7 @@ func TestSRV(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 	for _, addr := range got {
-		if _, err := resolve.ParseTarget(addr, 0); err != nil {
+		if _, err := join.ParseTarget(addr, 0); err != nil {
 			t.Errorf("Join does not accept %q: %v", addr, err)
 		}
 	}

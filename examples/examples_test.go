@@ -27,7 +27,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // outputTimeout limits the wait for a line of output. It is several times the

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/input"
 	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Network is an in-memory network. It connects only the nodes attached to it.
@@ -198,8 +198,8 @@ type Conditions struct {
 // are invalid, for example if a percentage is used as a probability.
 func (c Conditions) checked() memnet.Conditions {
 	errs := []error{
-		input.CheckDuration("Latency", c.Latency, time.Microsecond),
-		input.CheckDuration("Jitter", c.Jitter, time.Microsecond),
+		text.CheckDuration("Latency", c.Latency, time.Microsecond),
+		text.CheckDuration("Jitter", c.Jitter, time.Microsecond),
 	}
 	for name, p := range map[string]float64{"Loss": c.Loss, "Duplicate": c.Duplicate, "Refuse": c.Refuse} {
 		if !(p >= 0 && p <= 1) { // also NaN

@@ -2,7 +2,7 @@ package status
 
 import (
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/terminal"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 const (
@@ -37,7 +37,7 @@ type spaceRow struct {
 func spaceRows(node *cluster.Node) []spaceRow {
 	rows := []spaceRow{}
 	for _, s := range node.Inspect(0) { // 0: without entries
-		rows = append(rows, spaceRow{s.Kind, terminal.Printable(s.Name), s.Len, s.Bytes})
+		rows = append(rows, spaceRow{s.Kind, text.Printable(s.Name), s.Len, s.Bytes})
 	}
 	return rows
 }
@@ -58,8 +58,8 @@ func entryRows(node *cluster.Node) []entryRow {
 	for _, s := range node.Inspect(maxEntries) {
 		for _, e := range s.Entries {
 			rows = append(rows, entryRow{
-				Map: terminal.Printable(s.Name), Key: terminal.Printable(e.Key), Value: shorten(e.Value),
-				Bytes: len(e.Value), Version: e.Version, Writer: terminal.Printable(e.Writer),
+				Map: text.Printable(s.Name), Key: text.Printable(e.Key), Value: shorten(e.Value),
+				Bytes: len(e.Value), Version: e.Version, Writer: text.Printable(e.Writer),
 			})
 		}
 	}
@@ -69,7 +69,7 @@ func entryRows(node *cluster.Node) []entryRow {
 // shorten returns the beginning of a value as printable text.
 func shorten(value string) string {
 	const maxBytes = 4 * maxValue // a character has up to 4 bytes in UTF-8
-	text := []rune(terminal.Printable(value[:min(len(value), maxBytes)]))
+	text := []rune(text.Printable(value[:min(len(value), maxBytes)]))
 	if len(value) <= maxBytes && len(text) <= maxValue {
 		return string(text)
 	}

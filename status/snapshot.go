@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/terminal"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // shownEntries is the maximum number of history entries on the page.
@@ -85,7 +85,7 @@ func (h *handler) snapshot() *snapshot {
 	for _, row := range h.list.MemberTable() {
 		s.Members = append(s.Members, member{
 			Name: row.Node.Name, Addr: row.Node.Address(), State: row.Node.State.String(), Since: row.Since,
-			RTT: row.RTT.Microseconds(), Meta: terminal.Meta(row.Node.Meta), Cause: row.Cause, Self: row.Node.Name == self.Name,
+			RTT: row.RTT.Microseconds(), Meta: text.Meta(row.Node.Meta), Cause: row.Cause, Self: row.Node.Name == self.Name,
 		})
 		if row.Cause == "" && mayFail(&row) {
 			h.findCause(row.Node.Name)
@@ -127,7 +127,7 @@ func (h *handler) findCause(member string) {
 
 // writeTable writes the members as a table for terminals.
 func (s *snapshot) writeTable(w io.Writer) {
-	fmt.Fprintf(w, "%s at %s: %d alive, %d suspect, %d dead, %d left\n\n", terminal.Printable(s.Node), s.Address,
+	fmt.Fprintf(w, "%s at %s: %d alive, %d suspect, %d dead, %d left\n\n", text.Printable(s.Node), s.Address,
 		s.Counts["alive"], s.Counts["suspect"], s.Counts["dead"], s.Counts["left"])
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "NAME\tADDRESS\tSTATE\tSINCE\tRTT\tMETADATA\tCAUSE")
@@ -136,11 +136,11 @@ func (s *snapshot) writeTable(w io.Writer) {
 		if m.RTT > 0 {
 			rtt = (time.Duration(m.RTT) * time.Microsecond).String()
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", terminal.Printable(m.Name), m.Addr, m.State,
-			m.Since.Format(time.DateTime), rtt, terminal.Printable(m.Meta), terminal.Printable(m.Cause))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", text.Printable(m.Name), m.Addr, m.State,
+			m.Since.Format(time.DateTime), rtt, text.Printable(m.Meta), text.Printable(m.Cause))
 	}
 	for _, p := range s.Problems {
-		fmt.Fprintf(table, "\n%s  %s\n", p.Time.Format(time.DateTime), terminal.Printable(p.Text))
+		fmt.Fprintf(table, "\n%s  %s\n", p.Time.Format(time.DateTime), text.Printable(p.Text))
 	}
 	_ = table.Flush() // fails only if the client is gone
 }

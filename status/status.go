@@ -25,7 +25,7 @@ import (
 	"sync"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/terminal"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 //go:embed page.html
@@ -228,12 +228,12 @@ func (h *handler) serveExplanation(w http.ResponseWriter, member string) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	fmt.Fprintln(w, terminal.Printable(h.list.Explain(member)))
+	fmt.Fprintln(w, text.Printable(h.list.Explain(member)))
 	for i, e := range h.list.History(member) {
 		if i == 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintln(w, e.Time.Format("2006-01-02 15:04:05.000"), "", terminal.Printable(e.String()))
+		fmt.Fprintln(w, e.Time.Format("2006-01-02 15:04:05.000"), "", text.Printable(e.String()))
 	}
 }
 

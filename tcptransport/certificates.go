@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Certificate files are read in the forms in which people save them: PEM with
@@ -35,7 +35,7 @@ func readBlocks(content []byte, kind string) ([]*pem.Block, error) {
 		}
 		return []*pem.Block{{Type: kind, Bytes: content}}, nil
 	}
-	text, err := input.Text(content)
+	text, err := text.Decode(content)
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/cputime"
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // BenchmarkIdleCluster measures the CPU time of a cluster of 50 nodes in which

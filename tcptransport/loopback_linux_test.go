@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/netnstest"
+	"github.com/memberlist/memberlist/internal/test/netnstest"
 )
 
 // TestBoundToLoopback dials another host from a node that listens only on a

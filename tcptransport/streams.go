@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // With TLS, a stream resumes the session of the packet connection between two
@@ -50,7 +50,7 @@ func (t *Transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	}
 	conn, err := t.openStream(ctx, to)
 	if err != nil {
-		return nil, fmt.Errorf("dial %s: %w", &to, input.ExplainTimeout(err, timeout))
+		return nil, fmt.Errorf("dial %s: %w", &to, text.ExplainTimeout(err, timeout))
 	}
 	return conn, nil
 }

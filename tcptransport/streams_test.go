@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // connected returns two transports with TLS. Transport a has opened the packet

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/longtest"
-	"github.com/memberlist/memberlist/internal/netnstest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/netnstest"
 )
 
 // TestCutConnection checks that a connection is closed soon after the network

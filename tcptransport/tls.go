@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/input"
 	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // reloadInterval is the shortest interval at which the certificate files are
@@ -60,7 +60,7 @@ func (c *credentials) fromFiles() bool { return c.files[0] != "" }
 // newCredentials returns the credentials in conf. It returns nil if conf has
 // neither files nor TLS.
 func newCredentials(conf *Config, log *logging.Limiter) (*credentials, error) {
-	files := [3]string{input.Path(conf.CertFile), input.Path(conf.KeyFile), input.Path(conf.CAFile)}
+	files := [3]string{text.Path(conf.CertFile), text.Path(conf.KeyFile), text.Path(conf.CAFile)}
 	hasFiles := files != [3]string{}
 	switch {
 	case strings.Contains(strings.Join(files[:], ""), "-----BEGIN "): // an error of os.ReadFile would contain the private key

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // authority is a certificate authority.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	history "github.com/memberlist/memberlist/internal/churn"
-	"github.com/memberlist/memberlist/internal/sim"
+	history "github.com/memberlist/memberlist/internal/test/churn"
+	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
 // agreementEvents are the rows of the table that writeAgreement writes.

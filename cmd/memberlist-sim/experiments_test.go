@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // TestExperiments runs the commands in docs/experiments.md and checks that

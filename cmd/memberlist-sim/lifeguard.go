@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/sim"
+	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
 // variant is a variant of the protocol: SWIM with some components of Lifeguard.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/longtest"
 	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 var updateGolden = flag.Bool("update", false, "update the golden files")

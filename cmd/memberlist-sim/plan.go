@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/sim"
+	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
 // plan holds the parsed command line.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/sim"
+	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
 // scenario is a sequence of events in a cluster, such as crashes or updates,

@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"github.com/memberlist/memberlist/internal/sim"
+	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
 // leaveTimeout is the maximum time between the leave message of a node and the

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/sim"
 	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
 // maxUpdates limits how often a member increments its incarnation number before

@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // TestShortRun runs the whole test twice for a few seconds: once with UDP and

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/resolve"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/tcptransport"
 )
 
@@ -72,7 +72,7 @@ func (r *request) hint(ctx context.Context, failed error) string {
 	case r.conf.Transport != nil:
 		return ""
 	}
-	target, err := resolve.ParseTarget(r.args[0], uint16(r.conf.BindPort))
+	target, err := join.ParseTarget(r.args[0], uint16(r.conf.BindPort))
 	if err != nil {
 		return ""
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/resolve"
-	"github.com/memberlist/memberlist/internal/terminal"
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // keys lists or changes the encryption keys of all members, which must use package
@@ -80,7 +80,7 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 	conf := r.conf
 	conf.Name, conf.BindPort, conf.AdvertisePort = "memberlist-keys-"+rand.Text()[:8], 0, 0
 	conf.LogOutput = io.Discard
-	target, err := resolve.ParseTarget(r.args[0], uint16(memberlist.DefaultLANConfig().BindPort))
+	target, err := join.ParseTarget(r.args[0], uint16(memberlist.DefaultLANConfig().BindPort))
 	if err != nil {
 		return nil, err
 	}
@@ -121,11 +121,11 @@ func printKeys(r *request, results []cluster.KeyResult, self string) error {
 		return json.NewEncoder(r.out).Encode(members)
 	}
 	for _, m := range members {
-		text := strings.Join(m.Keys, " ")
+		keys := strings.Join(m.Keys, " ")
 		if m.Error != "" {
-			text = "error: " + m.Error
+			keys = "error: " + m.Error
 		}
-		fmt.Fprintf(r.out, "%s\t%s\n", terminal.Printable(m.Name), terminal.Printable(text))
+		fmt.Fprintf(r.out, "%s\t%s\n", text.Printable(m.Name), text.Printable(keys))
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/terminal"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 const (
@@ -82,7 +82,7 @@ func (r *request) rows(ctx context.Context) (rows []row, err error) {
 		var nodes []*memberlist.Node
 		nodes, err = r.fetch(ctx)
 		for _, n := range nodes {
-			rows = append(rows, row{Name: n.Name, Address: n.Address(), State: n.State.String(), Meta: n.Meta, MetaText: terminal.Meta(n.Meta)})
+			rows = append(rows, row{Name: n.Name, Address: n.Address(), State: n.State.String(), Meta: n.Meta, MetaText: text.Meta(n.Meta)})
 		}
 	}
 	rows = slices.DeleteFunc(rows, func(m row) bool { return !r.filter.matches(&m) })
@@ -131,7 +131,7 @@ func members(ctx context.Context, r *request) error {
 		if m.RTT > 0 {
 			rtt = m.RTT.Round(time.Microsecond).String()
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", terminal.Printable(m.Name), m.Address, withCause(m.State, m.Cause), rtt, terminal.Printable(m.MetaText))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", text.Printable(m.Name), m.Address, withCause(m.State, m.Cause), rtt, text.Printable(m.MetaText))
 	}
 	return table.Flush()
 }
@@ -141,7 +141,7 @@ func withCause(state, cause string) string {
 	if cause == "" {
 		return state
 	}
-	return state + " (" + terminal.Printable(cause) + ")"
+	return state + " (" + text.Printable(cause) + ")"
 }
 
 // pingAll pings the alive and suspect members, and sets their round-trip times.
@@ -211,9 +211,9 @@ func (r *request) printEvent(c change) {
 	case c.Error != "":
 		fmt.Fprintln(r.out, c.Time.Format(time.TimeOnly), c.Error)
 	case c.State == "left":
-		fmt.Fprintln(r.out, c.Time.Format(time.TimeOnly), terminal.Printable(c.Name), "has left")
+		fmt.Fprintln(r.out, c.Time.Format(time.TimeOnly), text.Printable(c.Name), "has left")
 	default:
-		fmt.Fprintln(r.out, c.Time.Format(time.TimeOnly), terminal.Printable(c.Name), "is", withCause(c.State, c.Cause), "at", c.Address)
+		fmt.Fprintln(r.out, c.Time.Format(time.TimeOnly), text.Printable(c.Name), "is", withCause(c.State, c.Cause), "at", c.Address)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/resolve"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -55,7 +55,7 @@ func ping(ctx context.Context, r *request) error {
 // has the form [name/]host[:port]. A node answers only pings with its own name
 // or without a name.
 func pingNode(ctx context.Context, conf *memberlist.Config, addr, name string) (time.Duration, error) {
-	target, err := resolve.ParseTarget(addr, uint16(conf.BindPort))
+	target, err := join.ParseTarget(addr, uint16(conf.BindPort))
 	if err != nil {
 		return 0, err
 	}

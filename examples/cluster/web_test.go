@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/browsertest"
+	"github.com/memberlist/memberlist/internal/test/browsertest"
 )
 
 // serve runs a cluster of two nodes, and a server with its page.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/input"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // Dial opens a stream to the node with the given address or name. This takes
@@ -28,13 +28,13 @@ func (n *Node) Dial(addr, name string, timeout time.Duration) (net.Conn, error) 
 	}
 	s, err := n.openStream(to, timeoutCh)
 	if err != nil {
-		return nil, input.ExplainTimeout(n.opError("dial", to, err), timeout)
+		return nil, text.ExplainTimeout(n.opError("dial", to, err), timeout)
 	}
 	err = n.addToBacklog(s.server, timeoutCh)
 	if err != nil {
 		_ = s.client.Close() // never fails
 		_ = s.server.Close()
-		return nil, input.ExplainTimeout(n.opError("dial", to, err), timeout)
+		return nil, text.ExplainTimeout(n.opError("dial", to, err), timeout)
 	}
 	return s.client, nil
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/netnstest"
 	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/test/netnstest"
 )
 
 // TestFailedHostsDoNotFillBuffer sends many packets to twelve addresses of the

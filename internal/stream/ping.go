@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/history"
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -52,27 +52,27 @@ func OutcomeOf(err error) swim.Outcome {
 // Ping sends a stream ping and waits for the answer. It returns nil if the
 // member has answered. A failure is recorded in Options.History.
 func (s *Server) Ping(ctx context.Context, p swim.StreamPing) error {
-	result := history.Unanswered
+	result := diagnose.Unanswered
 	record := func(err error) {
 		s.Calls.Do(func() { s.History.RecordStreamPing(p.Name, result, err) }) // not after Shutdown, which ends all pings
 	}
-	if s.History.LatestStreamPing(p.Name) == history.NoStream { // otherwise the earlier result holds until there is a new one
+	if s.History.LatestStreamPing(p.Name) == diagnose.NoStream { // otherwise the earlier result holds until there is a new one
 		record(nil)
 	}
-	err := s.ping(ctx, p, func() { result = history.Accepted; record(nil) })
+	err := s.ping(ctx, p, func() { result = diagnose.Accepted; record(nil) })
 	var timeout interface{ Timeout() bool }
 	switch outcome := OutcomeOf(err); {
 	case outcome == swim.Refused:
-		result = history.Refused
+		result = diagnose.Refused
 	case outcome == swim.Answered:
-		result = history.Answered
+		result = diagnose.Answered
 	case ctx.Err() != nil, errors.As(err, &timeout) && timeout.Timeout(),
 		errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		// result is Unanswered or Accepted
-	case result == history.Accepted:
-		result = history.Closed
+	case result == diagnose.Accepted:
+		result = diagnose.Closed
 	default:
-		result = history.Failed
+		result = diagnose.Failed
 	}
 	record(err)
 	return err

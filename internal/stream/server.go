@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/history"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
@@ -124,7 +124,7 @@ type Options struct {
 	Log     *slog.Logger
 	Limiter *logging.Limiter // for log records that peers can cause
 	Metrics *telemetry.Recorder
-	History *history.Log
+	History *diagnose.History
 }
 
 // Server serves the streams of other nodes and opens streams to them. It is

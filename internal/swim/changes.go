@@ -3,14 +3,13 @@ package swim
 import (
 	"bytes"
 
-	"github.com/memberlist/memberlist/internal/versions"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // receiveAlive handles an alive claim.
 func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	known := m.table.find(a.Node)
-	err := versions.CheckProtocol(a.Vsn)
+	err := checkProtocol(a.Vsn)
 	if err == nil && known != m.self { // this node must refute other invalid claims about itself
 		err = Validate(a)
 	}

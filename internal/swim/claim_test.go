@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/versions"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -17,7 +16,7 @@ func TestInvalidClaimsAreIgnored(t *testing.T) {
 		change func(*wire.Alive)
 		err    error
 	}{
-		{"no versions", func(a *wire.Alive) { a.Vsn = nil }, versions.Check(nil)},
+		{"no versions", func(a *wire.Alive) { a.Vsn = nil }, checkVersions(nil)},
 		{"no address", func(a *wire.Alive) { a.Addr = nil }, errAddress},
 		{"an address of five bytes", func(a *wire.Alive) { a.Addr = make([]byte, 5) }, errAddress},
 		{"a name too long for a packet", func(a *wire.Alive) { a.Node = strings.Repeat("n", 65536) }, errTooLong},

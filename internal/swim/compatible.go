@@ -3,7 +3,6 @@ package swim
 import (
 	"net/netip"
 
-	"github.com/memberlist/memberlist/internal/versions"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -16,23 +15,23 @@ import (
 
 // accepts returns an error if this node and a member cannot speak to each other.
 func (n *node) accepts(name string, vsn []byte) error {
-	if err := versions.Check(vsn); err != nil {
-		return &versions.Error{Name: clone(name), Err: err}
+	if err := checkVersions(vsn); err != nil {
+		return &VersionError{Name: clone(name), Err: err}
 	}
 	v, _ := wire.ParseVersions(vsn)
-	return versions.Compare(name, v, n.self.Versions)
+	return CompareVersions(name, v, n.self.Versions)
 }
 
 // omits reports whether the row of a member is not sent because its versions are
 // incompatible.
 func (n *node) omits(x *member) bool {
-	return x.state == Alive && x.Versions != n.self.Versions && x.Name != "" && versions.Compare("", x.Versions, n.self.Versions) != nil
+	return x.state == Alive && x.Versions != n.self.Versions && x.Name != "" && CompareVersions("", x.Versions, n.self.Versions) != nil
 }
 
 // Check returns the rows of another node's table that may be merged: all but
 // those of living members with incompatible versions. from is the address of the
 // other node; only its IP address is known if the port is 0. Check returns a
-// *versions.Error if the other node itself is incompatible, or if its table has no
+// *VersionError if the other node itself is incompatible, or if its table has no
 // compatible living member. doubtful is true if it is unclear which row is that
 // of the other node. Then the application state must not be merged.
 func (n *node) Check(rows []wire.Row, from netip.AddrPort) (kept []wire.Row, doubtful bool, err error) {

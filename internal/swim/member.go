@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/versions"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -48,7 +47,7 @@ var noIdentity = &Identity{}
 
 // target returns the destination of packets to a node with this identity.
 func (id *Identity) target() Target {
-	return Target{Peer: Peer{Name: id.Name, Addr: id.Addr}, Checksum: versions.Checksum(id.Versions)}
+	return Target{Peer: Peer{Name: id.Name, Addr: id.Addr}, Checksum: understandsChecksum(id.Versions)}
 }
 
 // Member is one row of the table. Its Identity is shared and never nil.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/versions"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -133,7 +132,7 @@ func TestVersionCheck(t *testing.T) {
 				rows = append(rows, r)
 			}
 			_, _, err := m.Check(rows, addrOf(3))
-			var version *versions.Error
+			var version *VersionError
 			switch {
 			case c.culprit == "" && err != nil:
 				t.Errorf("refused: %v", err)
@@ -197,7 +196,7 @@ func TestIncompatibleRowsAreOmitted(t *testing.T) {
 				rows = append(rows, r)
 			}
 			rows, _, err := m.Check(rows, addrOf(c.sender))
-			var version *versions.Error
+			var version *VersionError
 			if c.refused != "" {
 				if !errors.As(err, &version) || version.Name != c.refused {
 					t.Errorf("error %v, want one about %s", err, c.refused)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net/netip"
 
-	"github.com/memberlist/memberlist/internal/versions"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -105,7 +104,7 @@ func (as *replies) replyTo(from *Source, addr []byte, port uint16, name string) 
 	}
 	if known != nil && sameAddress(to.Addr, known.Addr) {
 		as.noteSender(known)
-		return Target{Peer: Peer{Name: known.Name, Addr: to.Addr}, Checksum: versions.Checksum(known.Versions)}, false
+		return Target{Peer: Peer{Name: known.Name, Addr: to.Addr}, Checksum: understandsChecksum(known.Versions)}, false
 	}
 	return to, !from.Authenticated
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/vectors"
+	"github.com/memberlist/memberlist/internal/test/vectors"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 

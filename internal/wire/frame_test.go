@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/longtest"
-	"github.com/memberlist/memberlist/internal/vectors"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/vectors"
 	"pgregory.net/rapid"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/memberlist/memberlist/internal/vectors"
+	"github.com/memberlist/memberlist/internal/test/vectors"
 )
 
 // frameFiles are files with vectors, which are recorded packets and streams of

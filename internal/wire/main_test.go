@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/longtest"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // TestMain sets the number of random inputs for each call of rapid.Check: 25,

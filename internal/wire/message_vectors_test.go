@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/vectors"
+	"github.com/memberlist/memberlist/internal/test/vectors"
 )
 
 // vector is an entry of testdata/vectors.

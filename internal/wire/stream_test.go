@@ -15,8 +15,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/memberlist/memberlist/internal/cputime"
-	"github.com/memberlist/memberlist/internal/vectors"
+	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/test/vectors"
 )
 
 // drawState returns a random state. State.User is nil if it is empty, as in a

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/cputime"
+	"github.com/memberlist/memberlist/internal/test/cputime"
 )
 
 // workerArg is the command-line argument that makes this program run a Worker.

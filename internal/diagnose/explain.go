@@ -1,0 +1,414 @@
+package diagnose
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
+)
+
+// Subject is the current state of the member to explain.
+type Subject struct {
+	Name  string
+	Known bool // the member is in the member table; otherwise State, Addr and Since are not set
+	State swim.State
+	Addr  netip.AddrPort
+	Since time.Time // of the last change of State
+	Surroundings
+
+	// Ping pings the member over a TCP stream, and records the result. It is
+	// called to find the cause of a failure.
+	Ping func(netip.AddrPort)
+}
+
+// Explain describes in a few sentences what has happened to a member, and the
+// probable cause. It returns "" if nothing is known about it.
+func (l *History) Explain(s Subject) string {
+	x := explanation{Subject: s, self: l.self, now: time.Now(), entries: l.Of(s.Name)}
+	if !s.Known && len(x.entries) == 0 {
+		return ""
+	}
+	if last := len(x.entries) - 1; last >= 0 && s.Ping != nil && (x.fails() || x.hasJustRefuted()) {
+		s.Ping(x.entries[last].Addr)
+	}
+	l.mu.Lock()
+	if c := l.contacts[truncateName(s.Name)]; c != nil {
+		x.contact, x.cause = *c, l.causeOf(c, s.Surroundings)
+	}
+	l.mu.Unlock()
+	if refuted := x.contact.refutedAt; x.State == swim.Suspect && refuted.After(x.now) { // during the ping
+		s.State, s.Since, s.Ping = swim.Alive, refuted, nil
+		return l.Explain(s)
+	}
+	x.explain()
+	return strings.Join(x.text, " ")
+}
+
+// explanation collects the sentences about a member.
+type explanation struct {
+	Subject
+	self    string // name of the local node
+	now     time.Time
+	entries []Entry // about the member
+	contact contact
+	cause   cause    // of the current or latest failure
+	text    []string // the sentences
+}
+
+// fails reports whether the member is suspected or has failed.
+func (x *explanation) fails() bool { return !x.Known || x.State != swim.Alive && x.State != swim.Left }
+
+// hasJustRefuted reports whether the member has refuted a suspicion so recently
+// that it may be suspected again soon.
+func (x *explanation) hasJustRefuted() bool {
+	i := x.lastIndex(len(x.entries), Refuted)
+	return i >= 0 && x.State == swim.Alive && x.now.Sub(x.entries[i].Time) < maxPingAge
+}
+
+// say adds a sentence.
+func (x *explanation) say(format string, args ...any) {
+	x.text = append(x.text, fmt.Sprintf(format, args...))
+}
+
+// explain adds all sentences about the member.
+func (x *explanation) explain() {
+	end := x.lastIndex(len(x.entries), Died, Left) // its last failure or leave
+	switch {
+	case x.Known && x.State == swim.Suspect:
+		x.say("%s is suspected of having failed.", x.Name)
+		x.failure(x.entries)
+	case x.Known && x.State == swim.Alive:
+		x.alive(end)
+	case end < 0:
+		x.say("%s is not a member.", x.Name)
+		x.failure(x.entries)
+	case x.entries[end].Kind == Left:
+		x.say("%s left the cluster %s, at %s. It did not fail.", x.Name, x.ago(x.entries[end].Time), clock(x.entries[end].Time))
+	default:
+		x.say("%s failed %s, at %s.", x.Name, x.ago(x.entries[end].Time), clock(x.entries[end].Time))
+		x.failure(x.entries[:end+1])
+		x.suppressed(end)
+	}
+	if c := x.contact; x.State == swim.Alive && c.rival.IsValid() && c.rival != c.addr && x.now.Sub(c.rivalAt) < recently {
+		x.say("The node at %s is not a member, because it has the same name. Config.Name must be unique.", c.rival)
+	}
+}
+
+// oftenSuspected is the number of refuted suspicions that are more than chance.
+const oftenSuspected = 3
+
+// lastIndex returns the index of the last entry that has one of the given kinds
+// and an index below end, or -1.
+func (x *explanation) lastIndex(end int, kinds ...Kind) int {
+	for i := end - 1; i >= 0; i-- {
+		if slices.Contains(kinds, x.entries[i].Kind) {
+			return i
+		}
+	}
+	return -1
+}
+
+// alive describes a member that is alive. end is the index of the last entry of
+// kind Died or Left, or -1.
+func (x *explanation) alive(end int) {
+	x.say("%s has been alive for %s.", x.Name, span(x.now.Sub(x.Since)))
+	if x.contact.isBlocked() {
+		x.say(blockedText, "it")
+	}
+	if end >= 0 && x.entries[end].Kind == Died {
+		x.say("Before that it failed, at %s.", clock(x.entries[end].Time))
+		if x.contact.before != "" {
+			x.say("Probable cause: %s.", x.contact.before)
+		}
+		x.story(x.entries[:end+1])
+		return
+	}
+	suspicions := 0
+	for i := range x.entries {
+		if x.entries[i].Kind == Suspected {
+			suspicions++
+		}
+	}
+	if suspicions == 0 {
+		return
+	}
+	last := x.entries[x.lastIndex(len(x.entries), Suspected)]
+	often := "once,"
+	if suspicions > 1 {
+		often = count(suspicions, "time") + ", the last time"
+	}
+	x.say("It was suspected %s at %s by %s, and refuted it.", often, clock(last.Time), x.name(last.By))
+	switch {
+	case x.contact.onlySends():
+		x.say("But it does not answer this node now. %v", x.cause)
+	case !last.Answered:
+		x.say("%v", x.cause)
+	case suspicions >= oftenSuspected && x.now.Sub(last.Time) < recently:
+		x.say("Probable cause: it is overloaded or often paused, or many packets are lost.")
+	}
+}
+
+// suppressed explains that flap damping delays the return of a failed member.
+// end is the index of its failure. If no Suppressed entry follows, suppressed
+// adds no sentence.
+func (x *explanation) suppressed(end int) {
+	if i := x.lastIndex(len(x.entries), Suppressed); i > end {
+		x.say("It has returned, but has failed before. So it must answer several pings in a row to be a member again.")
+	}
+}
+
+// failure describes the probable cause of the latest suspicion in entries, and
+// how it was detected.
+func (x *explanation) failure(entries []Entry) {
+	x.say("%v", x.cause)
+	// If the host has accepted or refused a connection, this node can reach it.
+	// So the health of this node is not the cause.
+	if c := x.contact; c.health > 0 && c.stream != Refused && c.stream != Accepted {
+		x.say("This node had problems too (health score %d), so the fault may be its own.", c.health)
+	}
+	x.story(entries)
+}
+
+// story describes how the latest suspicion in entries began and ended. It uses
+// only the entries after the member last joined or refuted a suspicion.
+func (x *explanation) story(entries []Entry) {
+	if i := x.lastIndex(len(entries), Joined, Refuted); i >= 0 {
+		entries = entries[i+1:]
+	}
+	var suspected, probe, died *Entry
+	var confirmed []string
+	for i := range entries {
+		switch e := &entries[i]; e.Kind {
+		case ProbeFailed:
+			probe = e
+		case Suspected:
+			suspected = e
+		case Confirmed:
+			confirmed = append(confirmed, x.name(e.By))
+		case Died:
+			died = e
+		}
+	}
+	if suspected != nil {
+		x.say("%s suspected it at %s%s.", upper(x.name(suspected.By)), clock(suspected.Time), confirmedBy(confirmed))
+	}
+	if probe != nil {
+		x.say("A probe by this node at %s failed: %s.", clock(probe.Time), probe.Detail())
+	}
+	if died != nil && died.For > 0 {
+		x.say("It did not refute the suspicion within %s.", span(died.For))
+	}
+}
+
+// name returns the text for a member in a sentence.
+func (x *explanation) name(member string) string {
+	switch member {
+	case x.self:
+		return "this node"
+	case "":
+		return "another member"
+	}
+	return member
+}
+
+func (x *explanation) ago(t time.Time) string { return ago(x.now.Sub(t)) }
+
+// Ago returns how long ago a time was, such as "5 s ago".
+func Ago(t time.Time) string { return ago(time.Since(t)) }
+
+// Detail returns details of an entry that depend on its kind, for example
+// "suspected for 5 s". It returns "" if there are none.
+func (e *Entry) Detail() string {
+	switch e.Kind {
+	case Joined:
+		return "at " + unmap(e.Addr).String()
+	case ProbeFailed:
+		text := "no ack in " + span(e.For)
+		if e.Asked > 0 {
+			text += fmt.Sprintf(", %s without an ack", count(int(e.Asked), "indirect ping"))
+		}
+		return text + streamDetails[e.Stream]
+	case Died:
+		if e.For > 0 {
+			return "suspected for " + span(e.For)
+		}
+	case Suppressed:
+		return "must answer several pings in a row"
+	}
+	return ""
+}
+
+var streamDetails = [...]string{
+	NoStream: "", Unanswered: ", tcp: no answer", Accepted: ", tcp: connected, but no answer", Refused: ", tcp: connection refused",
+	Answered: ", tcp: answered", Closed: ", tcp: connected, but closed without an answer", Failed: ", tcp: error",
+}
+
+// ExplainAddress describes why nodes at an address are not members. Other nodes
+// on the same host may be members. It returns "" if nothing is known about it.
+// text is the address as it was passed to Join. host is the IP address in text,
+// or invalid if text contains none.
+func (l *History) ExplainAddress(text string, host netip.Addr) string {
+	var says []string
+	now := time.Now()
+	for _, r := range l.RefusedFrom(host) {
+		says = append(says, fmt.Sprintf("%s, the last %s. %v", r.from(host.String()), ago(now.Sub(r.Time)), r.cause()))
+	}
+	if name, rival, ok := l.rivalAt(host); ok {
+		says = append(says, fmt.Sprintf("The node at %s is not a member, because another one has the same name, %s. Config.Name must be unique.", rival, name))
+	}
+	if f, ok := l.latestFailedJoin(text); ok {
+		says = append(says, fmt.Sprintf("This node could not join %s %s: %s.", text, ago(now.Sub(f.Time)), f.Err))
+	}
+	return strings.Join(says, " ")
+}
+
+// ExplainUnknown describes why a name may be unknown to this node. Perhaps a
+// node with that name exists, but this node refuses its messages. The sender's
+// name cannot be read in a refused message. So the text names the hosts that
+// have sent the latest refused messages.
+func (l *History) ExplainUnknown(name string) string {
+	text := name + " is unknown to this node: it has not been a member recently."
+	refused := l.latestRefusals(maxRefusals)
+	if len(refused) == 0 {
+		return text + " It has not tried to join through this node: does its process run?"
+	}
+	for _, r := range refused {
+		text += fmt.Sprintf(" Perhaps it runs on %s. %s, the last %s. %v", r.host, r.from(r.host.String()), ago(time.Since(r.Time)), r.cause())
+	}
+	return text
+}
+
+// maxRefusals is the maximum number of hosts in the explanation of an unknown
+// name.
+const maxRefusals = 3
+
+// LayerTLS is the layer of a Refusal by the transport: usually, the TLS handshake
+// failed.
+const LayerTLS = "tls"
+
+// cause explains why the messages were refused.
+func (r *Refusal) cause() cause {
+	switch {
+	case r.Layer == "seal":
+		return cause{"a wrong encryption key", "No key of this node decrypts these messages."}
+	case r.Layer == "policy" && strings.HasPrefix(r.Reason, "plaintext"):
+		return cause{"the sender has no encryption key", "This node requires encryption."}
+	case r.Layer == "policy":
+		return cause{"this node has no encryption key", "The messages are encrypted."}
+	case r.Layer == "label":
+		return cause{"a wrong label", "The sender belongs to another cluster, or is no node: for example, a health check."}
+	case r.Layer == LayerTLS && strings.Contains(r.Err, "certificate"):
+		return certificateCause(r.Err)
+	case r.Layer == LayerTLS:
+		return cause{"the other side has another transport or other TLS settings", "Error: " + r.Err + "."}
+	case strings.Contains(r.Err, "protocol version"):
+		return cause{"a version that does not fit", "Error: " + r.Err + "."}
+	case r.Err != "":
+		return cause{"", "Error: " + r.Err + "."}
+	}
+	return cause{"", fmt.Sprintf("Reason: %s: %s.", r.Layer, r.Reason)}
+}
+
+// certificateCause explains an error of a TLS handshake that mentions a
+// certificate. A remote error is the reason why the other side has refused the
+// certificate of this node.
+func certificateCause(err string) cause {
+	brief := "a certificate that is not accepted"
+	switch {
+	case strings.Contains(err, remoteError):
+		brief = "the other side does not accept the certificate of this node"
+	case strings.Contains(err, " is after "): // the current time is after the end of the certificate
+		brief = "an expired certificate"
+	}
+	return cause{brief, "Error: " + err + "."}
+}
+
+// remoteError is in the text of an error with which the other side has ended a
+// TLS handshake.
+const remoteError = "remote error"
+
+// isRemote reports whether the other side has refused the certificate of the
+// local node.
+func (r *Refusal) isRemote() bool {
+	return r.Layer == LayerTLS && strings.Contains(r.Err, remoteError) && strings.Contains(r.Err, "certificate")
+}
+
+// from describes the refused messages or connections. hosts is the other side.
+func (r *Refusal) from(hosts string) string {
+	if r.isRemote() {
+		return fmt.Sprintf("%s refused %s with this node", hosts, count(r.Count, "connection"))
+	}
+	return fmt.Sprintf("This node refused %s from %s", count(r.Count, "message"), hosts)
+}
+
+// confirmedBy returns the end of a sentence about a suspicion, for example
+// "; b, c and d confirmed it".
+func confirmedBy(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return "; " + enumerate(names) + " confirmed it"
+}
+
+// maxNames is the maximum number of names in an enumeration.
+const maxNames = 5
+
+// enumerate returns the sorted names for a sentence, such as "b, c and d".
+func enumerate(names []string) string {
+	slices.Sort(names)
+	if more := len(names) - maxNames; more > 0 {
+		names = append(names[:maxNames:maxNames], fmt.Sprintf("%d more", more))
+	}
+	last := len(names) - 1
+	if last > 0 {
+		names = []string{strings.Join(names[:last], ", "), names[last]}
+	}
+	return strings.Join(names, " and ")
+}
+
+// upper changes a result of explanation.name for the beginning of a sentence.
+// It does not change the names of nodes.
+func upper(text string) string {
+	if text == "this node" || text == "another member" {
+		return strings.ToUpper(text[:1]) + text[1:]
+	}
+	return text
+}
+
+// count returns a number with a noun, such as "2 messages".
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func ago(d time.Duration) string {
+	if d < time.Second {
+		return "just now"
+	}
+	return span(d) + " ago"
+}
+
+func clock(t time.Time) string { return t.Format("15:04:05") }
+
+// span formats a duration with a single unit, such as "90 s".
+func span(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", d.Milliseconds())
+	case d < 10*time.Second:
+		return strings.TrimSuffix(fmt.Sprintf("%.1f", d.Seconds()), ".0") + " s"
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	}
+	return fmt.Sprintf("%d h", int(d.Hours()))
+}
+
+// unmap converts an IPv4-mapped IPv6 address to an IPv4 address.
+func unmap(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }

@@ -1,0 +1,3 @@
+module github.com/memberlist/memberlist/internal/test/repocheck
+
+go 1.25.0

@@ -1,0 +1,234 @@
+package repocheck
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// pure are the packages whose behavior must depend only on their inputs.
+// Otherwise, the simulator could not repeat a run exactly.
+var pure = []string{"internal/swim", "internal/gossip", "internal/wire", "internal/shared/replica"}
+
+// TestPureImports checks that the packages in pure import no banned packages.
+func TestPureImports(t *testing.T) {
+	banned := map[string]string{
+		"net":         "it does no I/O; use net/netip for addresses",
+		"sync":        "its caller has the lock",
+		"log":         "it returns events, and its caller logs them",
+		"os":          "everything it uses is passed in",
+		"context":     "it never waits",
+		"crypto/rand": "random numbers come from a source that is passed in, for reproducible runs",
+		"math/rand":   "use a *rand.Rand of math/rand/v2 that is passed in",
+	}
+	exceptions := []string{"net/netip", "math/rand/v2"}
+	for _, f := range sources(t) {
+		if f.test || !slices.Contains(pure, f.dir) {
+			continue
+		}
+		for path := range f.imports() {
+			for prefix, reason := range banned {
+				if (path == prefix || strings.HasPrefix(path, prefix+"/")) && !slices.Contains(exceptions, path) {
+					t.Errorf("%s imports %q: %s", f.path, path, reason)
+				}
+			}
+		}
+	}
+}
+
+// TestPureClockAndRandom checks that the packages in pure do not read the clock
+// and do not use the global random source.
+func TestPureClockAndRandom(t *testing.T) {
+	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
+	allowedRand := []string{"Rand", "New", "PCG", "NewPCG", "ChaCha8", "NewChaCha8", "Source"} // they do not use the global source
+	for _, f := range sources(t) {
+		if f.test || !slices.Contains(pure, f.dir) {
+			continue
+		}
+		names := f.imports()
+		ast.Inspect(f.tree, func(n ast.Node) bool {
+			sel, ok := n.(*ast.SelectorExpr)
+			if !ok {
+				return true
+			}
+			pkg, ok := sel.X.(*ast.Ident)
+			switch {
+			case !ok:
+			case pkg.Name == names["time"] && slices.Contains(clock, sel.Sel.Name):
+				t.Errorf("%s reads the clock (time.%s): pass the time as an argument", f.at(n), sel.Sel.Name)
+			case pkg.Name == names["math/rand/v2"] && !slices.Contains(allowedRand, sel.Sel.Name):
+				t.Errorf("%s uses the global random source (rand.%s)", f.at(n), sel.Sel.Name)
+			}
+			return true
+		})
+	}
+}
+
+// allowedImports has the allowed imports between packages in the folder
+// internal. A package without an entry may not import any of them. Packages
+// outside of this folder may import all of them except the tools for tests.
+var allowedImports = map[string][]string{
+	"engine":         {"logging", "sockets", "swim", "task", "wire"},
+	"packet":         {"engine", "gossip", "logging", "swim", "task", "telemetry", "wire"},
+	"stream":         {"diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
+	"diagnose":       {"logging", "swim", "telemetry"},
+	"swim":           {"gossip", "wire"},
+	"sockets":        {"logging", "telemetry"},
+	"shared/replica": {"wire"},
+	"join":           {"task", "text"},
+	"memnet":         {"text"},
+}
+
+// isTestTool reports whether a folder below internal has a package that only
+// tests and commands may import. Such a package may import the root package.
+func isTestTool(dir string) bool { return strings.HasPrefix(dir, "test/") }
+
+// TestImports checks the rules for imports between the packages of this module.
+func TestImports(t *testing.T) {
+	for _, f := range sources(t) {
+		if f.test || f.tree.Name.Name == "main" {
+			continue
+		}
+		from, fromInternal := strings.CutPrefix(f.dir, "internal/")
+		fromTool := fromInternal && isTestTool(from)
+		for path := range f.imports() {
+			to, toInternal := strings.CutPrefix(path, modulePath+"/internal/")
+			switch {
+			case path == modulePath && fromInternal && !fromTool:
+				t.Errorf("%s imports the root package", f.path)
+			case path == modulePath+"/armonmetrics":
+				t.Errorf("%s imports armonmetrics, which only programs should do", f.path)
+			case !toInternal: // allowed
+			case isTestTool(to) && !fromTool:
+				t.Errorf("%s imports %s, which is for tests", f.path, to)
+			case fromInternal && !fromTool && !slices.Contains(allowedImports[from], to):
+				t.Errorf("%s imports %s: if that is intended, extend the table", f.path, to)
+			}
+		}
+	}
+}
+
+// TestDependencies checks that packages of other modules are imported only in
+// the listed files. Tests may import all of them except hashicorp/memberlist.
+func TestDependencies(t *testing.T) {
+	allowed := map[string]struct {
+		files  []string // files, and folders with a slash at the end
+		reason string
+	}{
+		"github.com/hashicorp/go-metrics":          {[]string{"internal/telemetry/", "internal/test/nodetest/", "config.go", "net_transport.go", "armonmetrics/"}, "few places depend on it, so that it can be replaced"},
+		"github.com/armon/go-metrics":              {[]string{"armonmetrics/"}, "only the bridge needs it"},
+		"github.com/hashicorp/go-msgpack/v2/codec": {[]string{"internal/wire/"}, "package wire encodes messages"},
+		"github.com/miekg/dns":                     {[]string{"internal/join/resolvconf.go"}, "only one file depends on it, so that it can be replaced"},
+		"github.com/klauspost/compress/s2":         {[]string{"internal/wire/"}, "package wire encodes messages"},
+		"github.com/google/btree":                  {[]string{"internal/gossip/"}, "package gossip orders broadcasts"},
+		"github.com/hashicorp/memberlist":          {nil, "this is an independent implementation; only the nested module compare may use it"},
+	}
+	for _, f := range sources(t) {
+		for path := range f.imports() {
+			rule, listed := allowed[path]
+			if !listed || f.test && path != "github.com/hashicorp/memberlist" {
+				continue
+			}
+			if !slices.ContainsFunc(rule.files, func(file string) bool {
+				return f.path == file || strings.HasSuffix(file, "/") && strings.HasPrefix(f.path, file)
+			}) {
+				t.Errorf("%s imports %q: %s", f.path, path, rule.reason)
+			}
+		}
+	}
+}
+
+// TestDocComments checks that all packages and exported names have a comment,
+// except in the tools for tests.
+func TestDocComments(t *testing.T) {
+	packages := make(map[string]bool) // by folder: whether there is a package comment
+	for _, f := range sources(t) {
+		if f.test || isTestTool(strings.TrimPrefix(f.dir, "internal/")) {
+			continue
+		}
+		packages[f.dir] = packages[f.dir] || f.tree.Doc.Text() != ""
+		for _, d := range f.tree.Decls {
+			for _, name := range undocumented(d) {
+				t.Errorf("%s: %s has no doc comment", f.at(d), name)
+			}
+		}
+	}
+	for dir, documented := range packages {
+		if !documented {
+			t.Errorf("the package in %s has no package comment", dir)
+		}
+	}
+}
+
+// undocumented returns the exported names in a declaration that have no
+// comment.
+func undocumented(d ast.Decl) (names []string) {
+	switch d := d.(type) {
+	case *ast.FuncDecl:
+		if d.Doc.Text() == "" && d.Name.IsExported() && (d.Recv == nil || receiver(d).IsExported()) {
+			names = append(names, d.Name.Name)
+		}
+	case *ast.GenDecl:
+		for _, spec := range d.Specs {
+			names = append(names, undocumentedSpec(d, spec)...)
+		}
+	}
+	return names
+}
+
+// undocumentedSpec returns the exported names in spec that have no comment.
+// spec is a part of the declaration d. Its names also count as documented if d
+// has a comment. Methods of interfaces always need their own comment.
+func undocumentedSpec(d *ast.GenDecl, spec ast.Spec) (names []string) {
+	switch s := spec.(type) {
+	case *ast.TypeSpec:
+		if s.Name.IsExported() && s.Doc.Text() == "" && d.Doc.Text() == "" {
+			names = append(names, s.Name.Name)
+		}
+		if face, ok := s.Type.(*ast.InterfaceType); ok && s.Name.IsExported() {
+			for _, m := range face.Methods.List {
+				if len(m.Names) > 0 && m.Names[0].IsExported() && m.Doc.Text() == "" && m.Comment.Text() == "" {
+					names = append(names, s.Name.Name+"."+m.Names[0].Name)
+				}
+			}
+		}
+	case *ast.ValueSpec:
+		for _, name := range s.Names {
+			if name.IsExported() && s.Doc.Text() == "" && s.Comment.Text() == "" && d.Doc.Text() == "" {
+				names = append(names, name.Name)
+			}
+		}
+	}
+	return names
+}
+
+// receiver returns the name of a method's receiver type, without pointer and
+// type parameters.
+func receiver(d *ast.FuncDecl) *ast.Ident {
+	typ := d.Recv.List[0].Type
+	for {
+		switch x := typ.(type) {
+		case *ast.StarExpr:
+			typ = x.X
+		case *ast.IndexExpr:
+			typ = x.X
+		case *ast.IndexListExpr:
+			typ = x.X
+		case *ast.Ident:
+			return x
+		default:
+			return ast.NewIdent("_")
+		}
+	}
+}
+
+func TestNoInit(t *testing.T) {
+	for _, f := range sources(t) {
+		for _, d := range f.tree.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
+				t.Errorf("%s: init functions are not allowed in a library", f.at(fn))
+			}
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+// agreedCluster starts a cluster of the given size on a healthy network, and
+// waits until all members know each other.
+func agreedCluster(t *testing.T, size int, opt Options) (*Sim, []*Node) {
+	t.Helper()
+	opt.Seed, opt.Settings, opt.Network = uint64(size), LAN(), lan()
+	s := New(opt)
+	nodes := make([]*Node, size)
+	for i := range nodes {
+		nodes[i] = s.Start(fmt.Sprintf("n%d", i), []byte("meta"))
+		if i > 0 {
+			nodes[i].Join(nodes[0], nil)
+		}
+	}
+	must(t, s.RunUntil(20*time.Second))
+	if d := s.FirstDisagreement(); d != nil {
+		t.Fatal(d)
+	}
+	return s, nodes
+}
+
+// TestRestartElsewhere crashes a process and restarts it at another address
+// after 200 ms, before any member has detected the failure. All members must
+// know the new address within three seconds.
+func TestRestartElsewhere(t *testing.T) {
+	for _, size := range longtest.Pick([]int{3, 5, 50}, []int{3, 5, 50, 200}) {
+		s, nodes := agreedCluster(t, size, Options{CheckInvariants: true})
+		old := nodes[size-1]
+		old.Crash()
+		must(t, s.RunUntil(s.Now()+200*time.Millisecond))
+		s.Move(old, []byte("second run")).Join(nodes[0], nil)
+		took, err := s.Await(time.Minute, 100*time.Millisecond)
+		must(t, err)
+		if took > 3*time.Second {
+			t.Errorf("%d members: %v until all know the new address", size, took)
+		}
+		t.Logf("%d members: %v", size, took)
+	}
+}
+
+// TestReaddress changes the address of a running node. All members must know
+// the new address within three seconds.
+func TestReaddress(t *testing.T) {
+	for _, size := range longtest.Pick([]int{2, 5, 50}, []int{2, 5, 50, 200}) {
+		s, nodes := agreedCluster(t, size, Options{CheckInvariants: true})
+		for _, i := range []int{0, size - 1, 0} { // node 0, which the others have joined, moves twice
+			nodes[i].Readdress(time.Second)
+			must(t, s.RunUntil(s.Now()+time.Second))
+			took, err := s.Await(time.Minute, 100*time.Millisecond)
+			must(t, err)
+			if took > 3*time.Second {
+				t.Errorf("%d members: %v until all know the new address", size, took)
+			}
+			t.Logf("%d members: %v", size, took)
+		}
+	}
+}
+
+// TestStolenName simulates an attacker that removes a living member from the
+// cluster by a forged leave message, and starts another process with the same
+// name. The other members may accept that process for up to five seconds.
+func TestStolenName(t *testing.T) {
+	for _, size := range longtest.Pick([]int{5, 50}, []int{5, 50, 200}) {
+		s, nodes := agreedCluster(t, size, Options{}) // two processes with one name would violate the invariants
+		owner := nodes[size-1]
+		nodes[1].Remove(owner.Name) // broadcasts that the owner has left, like a forged leave message
+		thief := s.Start(owner.Name, []byte("forged"))
+		thief.Join(nodes[2], nil)
+		countDeceived := func() (count int) { // members that do not know the owner's address
+			for _, n := range nodes {
+				if row, _ := n.machine.Lookup(owner.Name); n != owner && row.Addr != owner.currentHost().addr {
+					count++
+				}
+			}
+			return count
+		}
+		maxDeceived, begun := 0, s.Now()
+		for s.Now() < begun+5*time.Second {
+			must(t, s.RunUntil(s.Now()+10*time.Millisecond))
+			maxDeceived = max(maxDeceived, countDeceived())
+		}
+		t.Logf("%d members: %d accepted the other process for a moment", size, maxDeceived)
+		for range 60 {
+			if count := countDeceived(); count > 0 {
+				t.Fatalf("%d of %d members have the other process %v later", count, size, s.Now()-begun)
+			}
+			must(t, s.RunUntil(s.Now()+time.Second))
+		}
+	}
+}
