@@ -156,6 +156,22 @@ func (m *Memberlist) Members() []*Node {
 	return list
 }
 
+// Member returns the member with the given name, if Members would list it: it
+// is alive or suspected, and may be this node. Member takes constant time and
+// does not copy the Node, which must not be modified. For a nil or zero
+// Memberlist it finds no member.
+func (m *Memberlist) Member(name string) (n *Node, ok bool) {
+	if !m.created() {
+		return nil, false
+	}
+	m.engine.View(func(c *swim.Machine) {
+		if member, known := c.Lookup(name); known && member.State <= swim.Suspect {
+			n = publicNode(member, m.conf.ReportSuspects)
+		}
+	})
+	return n, n != nil
+}
+
 // created reports whether m was returned by Create. Some programs call Members
 // and NumMembers on a nil or zero Memberlist before Create has returned, for
 // example in TransmitLimitedQueue.NumNodes.

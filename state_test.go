@@ -148,6 +148,23 @@ func TestAllMembers(t *testing.T) {
 	})
 }
 
+func TestMember(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		m := env.Cluster(3)[0]
+		for _, listed := range m.Members() {
+			if n, ok := m.Member(listed.Name); !ok || n != listed {
+				t.Errorf("Member(%q) returns %p, %v, but Members has %p", listed.Name, n, ok, listed)
+			}
+		}
+		if n, ok := m.Member("unknown"); ok || n != nil {
+			t.Errorf("an unknown name has the member %v", n)
+		}
+		if _, ok := (*Memberlist)(nil).Member("a"); ok {
+			t.Error("a nil Memberlist has a member")
+		}
+	})
+}
+
 // breakPathToC makes packets to node c fail with err. sender is the name of the
 // node whose packets fail. If sender is empty, the packets of all nodes fail.
 // Node c must be the third node of the test, because that node has port 3.
@@ -388,6 +405,10 @@ func TestMembersAfterChanges(t *testing.T) {
 			}
 			if !maps.Equal(got, want) {
 				t.Fatalf("step %d: %v, want %v", i, got, want)
+			}
+			meta, listed := want[name]
+			if n, ok := m.Member(name); ok != listed || ok && string(n.Meta) != meta {
+				t.Fatalf("step %d: Member(%q) returns %+v, %v, but the members are %v", i, name, n, ok, want)
 			}
 		}
 	})
