@@ -8,7 +8,6 @@ import (
 
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"go.uber.org/goleak"
 )
@@ -16,7 +15,6 @@ import (
 // TestMain fails the package's tests when one of them leaves a goroutine
 // behind.
 func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
 	goleak.VerifyTestMain(m)
 }
 

@@ -16,14 +16,8 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
-
-func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
-	m.Run()
-}
 
 // testCluster is a cluster on an in-memory network.
 type testCluster struct {

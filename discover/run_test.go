@@ -18,14 +18,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
-
-func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
-	m.Run()
-}
 
 // testSource contains the result of a Source. A test can change it at any time.
 type testSource struct {

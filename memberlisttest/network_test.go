@@ -22,7 +22,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
 	longtest.WaitTogether()
 	goleak.VerifyTestMain(m)
 }

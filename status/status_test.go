@@ -17,15 +17,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
 )
-
-func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
-	m.Run()
-}
 
 // maliciousText would run a script in a browser, and clear a terminal, if it
 // was not escaped.

@@ -12,15 +12,9 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
-
-func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
-	m.Run()
-}
 
 // packetOf returns one packet with several messages.
 func packetOf(t *testing.T, parts ...[]byte) []byte {

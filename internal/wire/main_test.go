@@ -12,7 +12,6 @@ import (
 // or 100 in long tests. With the race detector 10 are enough, because this
 // package has no concurrent code.
 func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
 	flag.Parse()
 	checks := longtest.Pick("25", "100")
 	if longtest.Race() {

@@ -13,11 +13,6 @@ import (
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
-func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
-	m.Run()
-}
-
 // group is a cluster of members with the names m0, m1 and so on. Each has a
 // store with one space, all of the same Kind. The network between the members
 // is simulated and may lose messages.

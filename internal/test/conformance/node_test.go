@@ -7,7 +7,6 @@ import (
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 	"go.uber.org/goleak"
@@ -15,7 +14,6 @@ import (
 
 // TestMain fails the tests when one of them leaves a goroutine behind.
 func TestMain(m *testing.M) {
-	longtest.UseOneProcessor()
 	goleak.VerifyTestMain(m)
 }
 

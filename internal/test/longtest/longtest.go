@@ -1,12 +1,11 @@
-// Package longtest makes tests short by default, so that go test ./... takes less
-// than half a minute when everything is compiled. Long runs repeat random tests more
-// often, and include tests that wait in real time, need much memory or link programs.
+// Package longtest makes tests short by default, so that go test ./... can run
+// after each change. Long runs repeat random tests more often, and include tests
+// that wait in real time, need much memory or link programs.
 package longtest
 
 import (
 	"flag"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"slices"
 	"testing"
@@ -36,15 +35,6 @@ func Pick[T any](briefValue, longValue T) T {
 func Race() bool {
 	info, _ := debug.ReadBuildInfo()
 	return info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-}
-
-// UseOneProcessor makes the tests of a package use a single processor, unless
-// they look for races. In virtual time, one goroutine runs at a time, and
-// passing it from one processor to another takes a third of the time.
-func UseOneProcessor() {
-	if !Race() {
-		runtime.GOMAXPROCS(1)
-	}
 }
 
 // WaitTogether lets all parallel tests of a package run at the same time, also on
