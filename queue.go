@@ -15,7 +15,9 @@ import (
 // ceil(log10(n+1)) times in a cluster of n nodes, and at least once.
 //
 // The queue notifies the node whose Delegate uses it, so new broadcasts are
-// sent within a few milliseconds.
+// sent within a few milliseconds. If the Delegate passes the call of
+// GetBroadcasts to another goroutine, they wait for the next gossip round, or
+// for Memberlist.PollBroadcasts.
 //
 // The transmissions of one node reach only some members of a large cluster:
 // with a RetransmitMult of 4, they reach all members of a cluster of 5, but
@@ -93,7 +95,7 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	}
 	room := gossip.ListRoom(overhead, limit)
 	msgs := q.take(nil, &room)
-	q.senders.Taken() // adds the node that is calling this method
+	q.senders.AddCaller()
 	return msgs
 }
 

@@ -194,6 +194,7 @@ func TestSlowReceiver(t *testing.T) {
 			t.Errorf("the slow member got %d messages, the other one %d", slow, other)
 		}
 		close(reads)
+		synctest.Wait() // the slow sends end
 		if first, second := broadcast(10); first != 10 || second != 10 {
 			t.Errorf("after it has continued, the members got %d and %d messages", first, second)
 		}

@@ -137,13 +137,13 @@ type queues struct {
 func (e *Endpoint) StartApp(app App) {
 	e.updateQueues(func(q *queues) {
 		if q.app == nil {
-			u := &userBroadcasts{Endpoint: e, app: app, newMessages: make(chan struct{}, 1), sends: make(chan []swim.Target, 1), rounds: make(chan []swim.Packet)}
+			u := &userBroadcasts{Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1)}, sends: make(chan []swim.Target, 1), rounds: make(chan []swim.Packet)}
 			q.app = u
-			e.Tasks.Go(u.run)
+			e.Tasks.Go(func() { u.sender.run(u.run) })
 			e.Tasks.Go(func() {
 				e.engine.Inbox.DeliverMessages(e.Calls.Closed(), func(msg []byte) {
 					e.Calls.Do(func() { app.NotifyMsg(msg) })
-					engine.Wake(u.newMessages)
+					engine.Wake(u.sender.newMessages)
 				})
 			})
 		}
@@ -203,7 +203,7 @@ func recordWriteError(err error, m *telemetry.Recorder, log *logging.Limiter) {
 func (e *Endpoint) PollBroadcasts() {
 	if u := e.queues.Load().app; u != nil {
 		u.appNotifies.Store(true)
-		engine.Wake(u.newMessages)
+		engine.Wake(u.sender.newMessages)
 	}
 }
 
@@ -212,7 +212,7 @@ func (e *Endpoint) PollBroadcasts() {
 // GetBroadcasts soon.
 func (e *Endpoint) MessageHandled() {
 	if u := e.queues.Load().app; u != nil {
-		engine.Wake(u.newMessages)
+		engine.Wake(u.sender.newMessages)
 	}
 }
 

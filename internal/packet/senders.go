@@ -1,79 +1,100 @@
 package packet
 
+// This file lets a TransmitLimitedQueue wake the node that sends its messages.
+// The API does not connect the two: the node calls a Delegate, which calls the
+// queue. All they have in common is the goroutine of that call, so the queue
+// finds the node by the ID of that goroutine.
+
 import (
+	"bytes"
+	"runtime"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/engine"
 )
 
-// activeCalls contains the nodes of this process that are calling GetBroadcasts
-// at this moment. A TransmitLimitedQueue does not know which of them takes its
-// messages, so it assumes that all of them do.
-var activeCalls struct {
-	sync.Mutex // no other lock is taken while it is held
-	nodes      []*userBroadcasts
+// A sender is what a queue knows of a node.
+type sender struct {
+	newMessages chan struct{} // holds a token if there may be new messages
+	calling     atomic.Bool   // the node is in a call of GetBroadcasts
+	hasQueue    atomic.Bool   // a queue notifies the node
+	stopped     atomic.Bool   // newMessages must not be used: its synctest bubble may have ended
+}
+
+// senderOf is goroutine-local storage. A goroutine reads only the entry with
+// its own ID, so nothing passes from one node to another.
+var senderOf struct {
+	goroutine sync.Map     // of *sender, by goroutineID
+	entries   atomic.Int64 // without any, goroutineID need not be called
+}
+
+// run calls f. Queues that f uses on the same goroutine notify s, until f
+// returns.
+func (s *sender) run(f func()) {
+	id := goroutineID()
+	senderOf.goroutine.Store(id, s)
+	senderOf.entries.Add(1)
+	defer func() {
+		s.stopped.Store(true)
+		senderOf.entries.Add(-1)
+		senderOf.goroutine.Delete(id)
+	}()
+	f()
+}
+
+// currentSender returns the sender that runs on this goroutine, or nil. It takes
+// some microseconds.
+func currentSender() *sender {
+	if senderOf.entries.Load() == 0 {
+		return nil
+	}
+	entry, _ := senderOf.goroutine.Load(goroutineID())
+	s, _ := entry.(*sender)
+	return s
+}
+
+// goroutineID returns the number in the first line of a stack trace, such as
+// "goroutine 18 [running]:". The runtime offers no other way to get it.
+func goroutineID() uint64 {
+	var buf [32]byte
+	line := bytes.TrimPrefix(buf[:runtime.Stack(buf[:], false)], []byte("goroutine "))
+	number, _, _ := bytes.Cut(line, []byte(" "))
+	id, _ := strconv.ParseUint(string(number), 10, 64)
+	return id
 }
 
 // Senders are the nodes that take broadcasts from one TransmitLimitedQueue and
 // send them. The zero value is ready for use. Senders is safe for concurrent
 // use.
 type Senders struct {
-	nodes atomic.Pointer[[]*userBroadcasts] // not modified; replaced while activeCalls is locked
+	mu    sync.Mutex
+	nodes []*sender
 }
 
-// Taken is called when the queue has returned messages. It adds the nodes that
-// are calling GetBroadcasts at this moment.
-func (d *Senders) Taken() {
-	activeCalls.Lock()
-	defer activeCalls.Unlock()
-	for _, u := range activeCalls.nodes {
-		u.notified.Store(true)
-		if known := d.load(); !slices.Contains(known, u) {
-			all := append(slices.Clip(known), u)
-			d.nodes.Store(&all)
-		}
+// AddCaller adds the node that is calling GetBroadcasts on this goroutine, if
+// there is one. To save time, it does nothing while a known node is in such a
+// call. A second node of the same queue is then added in a later call.
+func (d *Senders) AddCaller() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if slices.ContainsFunc(d.nodes, func(s *sender) bool { return s.calling.Load() }) {
+		return
 	}
-}
-
-// load returns the nodes. The result must not be modified.
-func (d *Senders) load() []*userBroadcasts {
-	if p := d.nodes.Load(); p != nil {
-		return *p
+	if s := currentSender(); s != nil {
+		s.hasQueue.Store(true)
+		d.nodes = append(d.nodes, s)
 	}
-	return nil
 }
 
 // Notify makes the nodes call GetBroadcasts soon. It never blocks.
 func (d *Senders) Notify() {
-	for _, u := range d.load() {
-		select {
-		case <-u.Calls.Closed():
-			d.remove(u)
-		default:
-			engine.Wake(u.newMessages)
-		}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.nodes = slices.DeleteFunc(d.nodes, func(s *sender) bool { return s.stopped.Load() })
+	for _, s := range d.nodes {
+		engine.Wake(s.newMessages)
 	}
-}
-
-// remove removes a node that has shut down.
-func (d *Senders) remove(u *userBroadcasts) {
-	activeCalls.Lock()
-	defer activeCalls.Unlock()
-	others := slices.DeleteFunc(slices.Clone(d.load()), func(x *userBroadcasts) bool { return x == u })
-	d.nodes.Store(&others)
-}
-
-// getBroadcasts calls GetBroadcasts.
-func (u *userBroadcasts) getBroadcasts(overhead, limit int) (msgs [][]byte) {
-	activeCalls.Lock()
-	activeCalls.nodes = append(activeCalls.nodes, u)
-	activeCalls.Unlock()
-	u.Calls.Do(func() { msgs = u.app.GetBroadcasts(overhead, limit) })
-	activeCalls.Lock()
-	defer activeCalls.Unlock()
-	i := slices.Index(activeCalls.nodes, u)
-	activeCalls.nodes = slices.Delete(activeCalls.nodes, i, i+1)
-	return msgs
 }

@@ -34,8 +34,7 @@ type userBroadcasts struct {
 	*Endpoint
 	app         App
 	appNotifies atomic.Bool        // the application has called PollBroadcasts
-	notified    atomic.Bool        // GetBroadcasts has used a TransmitLimitedQueue, which also notifies the node
-	newMessages chan struct{}      // holds a token if there may be new messages
+	sender      *sender            // for the queues that GetBroadcasts uses
 	sends       chan []swim.Target // each value is a request to send new messages to these members
 	rounds      chan []swim.Packet // each value has the packets of a gossip round
 
@@ -68,7 +67,7 @@ func (u *userBroadcasts) tryRound(packets []swim.Packet) bool {
 // GetBroadcasts.
 func (u *userBroadcasts) run() {
 	for {
-		newMessages := u.newMessages
+		newMessages := u.sender.newMessages
 		if u.requested {
 			newMessages = nil // the next send or round includes them
 		}
@@ -108,7 +107,7 @@ func (u *userBroadcasts) send(targets []swim.Target) {
 	u.reset()
 	u.newOnly = true
 	select {
-	case <-u.newMessages: // remove the token, because GetBroadcasts is called below
+	case <-u.sender.newMessages: // remove the token, because GetBroadcasts is called below
 	default:
 	}
 	for _, to := range targets {
@@ -126,7 +125,7 @@ func (u *userBroadcasts) send(targets []swim.Target) {
 	}
 	// An application that does not notify the node might return messages in
 	// every call.
-	more := !u.finish(targets[0]) && (u.appNotifies.Load() || u.notified.Load())
+	more := !u.finish(targets[0]) && (u.appNotifies.Load() || u.sender.hasQueue.Load())
 	u.engine.UserBroadcastsSent(u.bytes, more)
 }
 
@@ -207,6 +206,14 @@ func (u *userBroadcasts) getForPacket(room *gossip.Room) (fit [][]byte) {
 		}
 	}
 	return fit
+}
+
+// getBroadcasts calls GetBroadcasts.
+func (u *userBroadcasts) getBroadcasts(overhead, limit int) (msgs [][]byte) {
+	u.sender.calling.Store(true)
+	defer u.sender.calling.Store(false)
+	u.Calls.Do(func() { msgs = u.app.GetBroadcasts(overhead, limit) })
+	return msgs
 }
 
 // sendUnsent sends the messages in u.unsent. They must not be dropped, because
