@@ -2,8 +2,6 @@ package memberlist
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 	"net"
 	"net/netip"
@@ -11,10 +9,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/telemetry"
-	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // Stats are counters and gauges of a node. The counters are 0 when the node is
@@ -490,164 +486,4 @@ func (m *Memberlist) explainSelf() string {
 		}
 	}
 	return strings.Join(text, " ")
-}
-
-// firstNodeAfter is the time after which a node that has received nothing from
-// other nodes is assumed to be the first node of its cluster.
-const firstNodeAfter = 10 * time.Second
-
-// firstNodeUnresolved replaces firstNodeAfter while host names cannot be looked
-// up. DNS servers store the answer that a name does not exist, often for 30 s
-// ("cache 30" in "Customizing DNS Service" of Kubernetes), and package discover
-// may need as long for its next attempt.
-const firstNodeUnresolved = time.Minute
-
-// WaitReady waits until the node is ready, and then returns nil. The node is
-// ready when another node has pinged it at its advertised address. If it has
-// received nothing from other nodes for 10 seconds, it is assumed to be the
-// first node of its cluster, and is also ready. This takes a minute if a host name
-// in the latest Join could not be resolved, because the other nodes may be found
-// later. The node stays ready until Leave.
-//
-// The result of Members does not show whether the node is ready: it contains
-// other nodes even if this one advertises a wrong address and cannot be
-// reached.
-//
-// Errors: ErrShutdown and the error of ctx. If ctx is already done, WaitReady
-// does not wait: it returns nil if the node is ready, and an error otherwise.
-func (m *Memberlist) WaitReady(ctx context.Context) error {
-	for {
-		if m.isShutdown() {
-			return ErrShutdown
-		}
-		becameReady := m.reach.BecomesReady()
-		wait := m.untilReady()
-		if wait <= 0 {
-			return nil
-		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-becameReady:
-		case <-timer.C:
-		case <-m.calls.Closed():
-		case <-ctx.Done():
-			timer.Stop()
-			return ctx.Err()
-		}
-		timer.Stop()
-	}
-}
-
-// untilReady returns 0 if the node is ready, else the time after which to check
-// again.
-func (m *Memberlist) untilReady() time.Duration {
-	var left bool
-	var last time.Time
-	var alone bool
-	m.engine.View(func(c *swim.Machine) { left, last, alone = c.HasLeft(), c.LastReceived(), c.NumAlive() <= 1 })
-	silence := time.Since(last)
-	switch {
-	case left: // not ready unless it joins again
-		return firstNodeAfter
-	case m.reach.IsReady():
-		return 0
-	case alone && m.unresolved.Load() && silence < firstNodeUnresolved:
-		return time.Second // the names may be resolved in the meantime
-	case silence >= firstNodeAfter && alone:
-		m.reach.SetReady()
-		return 0
-	case silence >= firstNodeAfter: // it has joined, but receives nothing
-		return firstNodeAfter
-	}
-	return firstNodeAfter - silence
-}
-
-// FetchMembers returns the members that the node at addr knows, including dead
-// ones. The caller does not join the cluster, and does not become known to its
-// members. FetchMembers also works with nodes of hashicorp/memberlist. addr is
-// [name/]host[:port], as for Join.
-//
-// FetchMembers uses the keys, the label, TCPTimeout and the Transport of conf.
-// Without a Transport it opens a TCP connection. It never listens on a port. A
-// nil conf means DefaultLANConfig.
-//
-// Errors: *AddressError, *RemoteError, network errors and the error of ctx.
-// While a custom Transport opens a connection, canceling ctx has no effect, but
-// its deadline applies.
-func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, error) {
-	if conf == nil {
-		conf = DefaultLANConfig()
-	}
-	conf = conf.withDefaults()
-	log := conf.logger()
-	conf.replaceShortTimes(log)
-	ctx, cancel := context.WithTimeout(ctx, conf.TCPTimeout)
-	defer cancel()
-	m := &Memberlist{conf: conf, resolver: newResolver(conf, log)} // only for lookUp
-	targets, err := m.lookUp(ctx, addr)
-	errs := []error{err}
-	end, _ := ctx.Deadline()
-	for i, target := range targets {
-		to := addressOf(target)
-		share, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(len(targets)-i))
-		nodes, err := fetchFrom(share, conf, to)
-		cancel()
-		if err == nil {
-			return nodes, nil
-		}
-		errs = append(errs, fmt.Errorf("%s: %w", to.String(), err))
-	}
-	return nil, fmt.Errorf("fetch members of %s: %w", addr, errors.Join(errs...))
-}
-
-// MembersOf returns the members that another member knows, including dead ones.
-// Together with Members it shows whether the two agree. MembersOf uses the keys,
-// the label and the Transport of this node. Its errors are those of
-// FetchMembers.
-func (m *Memberlist) MembersOf(ctx context.Context, member *Node) ([]*Node, error) {
-	if member == nil {
-		return nil, errNoNode
-	}
-	ctx, cancel := context.WithTimeout(ctx, m.conf.TCPTimeout)
-	defer cancel()
-	rows, err := m.streams.Members(ctx, peerAt(member.FullAddress()))
-	if m.isShutdown() { // that has probably caused err
-		return nil, ErrShutdown
-	}
-	return rowNodes(rows, m.conf), publicError(err)
-}
-
-// fetchFrom fetches the members that the node at one address knows.
-func fetchFrom(ctx context.Context, conf *Config, to Address) ([]*Node, error) {
-	keys := conf.Keyring.keys()
-	if len(keys) == 0 && len(conf.SecretKey) > 0 {
-		key, err := wire.NewKey(conf.SecretKey)
-		if err != nil {
-			return nil, err
-		}
-		keys = []*wire.Key{key}
-	}
-	conn, err := dialWith(ctx, conf.Transport, to)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	frame := wire.Frame{}
-	if len(keys) > 0 && conf.GossipVerifyOutgoing {
-		frame.Key = keys[0]
-	}
-	if conf.ProtocolVersion > 1 {
-		frame.SealVersion = 1 // the encryption of protocol version 2 and later
-	}
-	rows, err := stream.Fetch(ctx, conn, conf.Label, frame, keys, conf.GossipVerifyIncoming)
-	return rowNodes(rows, conf), publicError(err)
-}
-
-// dialWith opens a connection with t, or over TCP if t is nil.
-func dialWith(ctx context.Context, t Transport, to Address) (net.Conn, error) {
-	if t == nil {
-		return new(net.Dialer).DialContext(ctx, "tcp", to.Addr)
-	}
-	deadline, _ := ctx.Deadline() // FetchMembers sets one
-	return nodeAware(t).DialAddressTimeout(to, time.Until(deadline))
 }

@@ -1,0 +1,102 @@
+package memberlist
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/stream"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// FetchMembers returns the members that the node at addr knows, including dead
+// ones. The caller does not join the cluster, and does not become known to its
+// members. FetchMembers also works with nodes of hashicorp/memberlist. addr is
+// [name/]host[:port], as for Join.
+//
+// FetchMembers uses the keys, the label, TCPTimeout and the Transport of conf.
+// Without a Transport it opens a TCP connection. It never listens on a port. A
+// nil conf means DefaultLANConfig.
+//
+// Errors: *AddressError, *RemoteError, network errors and the error of ctx.
+// While a custom Transport opens a connection, canceling ctx has no effect, but
+// its deadline applies.
+func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, error) {
+	if conf == nil {
+		conf = DefaultLANConfig()
+	}
+	conf = conf.withDefaults()
+	log := conf.logger()
+	conf.replaceShortTimes(log)
+	ctx, cancel := context.WithTimeout(ctx, conf.TCPTimeout)
+	defer cancel()
+	m := &Memberlist{conf: conf, resolver: newResolver(conf, log)} // only for lookUp
+	targets, err := m.lookUp(ctx, addr)
+	errs := []error{err}
+	end, _ := ctx.Deadline()
+	for i, target := range targets {
+		to := addressOf(target)
+		share, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(len(targets)-i))
+		nodes, err := fetchFrom(share, conf, to)
+		cancel()
+		if err == nil {
+			return nodes, nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", to.String(), err))
+	}
+	return nil, fmt.Errorf("fetch members of %s: %w", addr, errors.Join(errs...))
+}
+
+// MembersOf returns the members that another member knows, including dead ones.
+// Together with Members it shows whether the two agree. MembersOf uses the keys,
+// the label and the Transport of this node. Its errors are those of
+// FetchMembers.
+func (m *Memberlist) MembersOf(ctx context.Context, member *Node) ([]*Node, error) {
+	if member == nil {
+		return nil, errNoNode
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.conf.TCPTimeout)
+	defer cancel()
+	rows, err := m.streams.Members(ctx, peerAt(member.FullAddress()))
+	if m.isShutdown() { // that has probably caused err
+		return nil, ErrShutdown
+	}
+	return rowNodes(rows, m.conf), publicError(err)
+}
+
+// fetchFrom fetches the members that the node at one address knows.
+func fetchFrom(ctx context.Context, conf *Config, to Address) ([]*Node, error) {
+	keys := conf.Keyring.keys()
+	if len(keys) == 0 && len(conf.SecretKey) > 0 {
+		key, err := wire.NewKey(conf.SecretKey)
+		if err != nil {
+			return nil, err
+		}
+		keys = []*wire.Key{key}
+	}
+	conn, err := dialWith(ctx, conf.Transport, to)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	frame := wire.Frame{}
+	if len(keys) > 0 && conf.GossipVerifyOutgoing {
+		frame.Key = keys[0]
+	}
+	if conf.ProtocolVersion > 1 {
+		frame.SealVersion = 1 // the encryption of protocol version 2 and later
+	}
+	rows, err := stream.Fetch(ctx, conn, conf.Label, frame, keys, conf.GossipVerifyIncoming)
+	return rowNodes(rows, conf), publicError(err)
+}
+
+// dialWith opens a connection with t, or over TCP if t is nil.
+func dialWith(ctx context.Context, t Transport, to Address) (net.Conn, error) {
+	if t == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", to.Addr)
+	}
+	deadline, _ := ctx.Deadline() // FetchMembers sets one
+	return nodeAware(t).DialAddressTimeout(to, time.Until(deadline))
+}
