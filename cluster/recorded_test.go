@@ -1,0 +1,254 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// recordedMember sends the messages that a member "n0" of commit 499da43 has
+// sent to a member "n1", and collects what it receives. In the file of the
+// messages, those whose name begins with "answer to" are the answers of n1.
+//
+// Both had the map "prices", the member map "load", the topic "chat" and the
+// query "echo". The recording began 15 seconds after the start of a bubble.
+type recordedMember struct {
+	t        *testing.T
+	messages map[string]string // in hexadecimal, by name
+	list     *memberlist.Memberlist
+
+	mu       sync.Mutex
+	received [][]byte
+}
+
+// In all recorded messages, the kind follows a prefix of 4 bytes. In requests
+// and responses, the name of the sender and an identifier come next.
+const (
+	recordedKindAt = 4
+	recordedIDAt   = 8
+	recordedIDEnd  = 16
+)
+
+func (r *recordedMember) ReceivesSharedData()             {}
+func (r *recordedMember) NodeMeta(int) []byte             { return nil }
+func (r *recordedMember) GetBroadcasts(int, int) [][]byte { return nil }
+func (r *recordedMember) LocalState(bool) []byte          { return nil }
+func (r *recordedMember) MergeRemoteState([]byte, bool)   {}
+
+func (r *recordedMember) NotifyMsg(msg []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.received = append(r.received, slices.Clone(msg))
+}
+
+// withRecordedMember calls f with a node "n1" that has met a recordedMember.
+func withRecordedMember(t *testing.T, f func(t *testing.T, old *recordedMember, n *Node)) {
+	synctest.Test(t, func(t *testing.T) {
+		old, net := &recordedMember{t: t}, memberlisttest.NewNetwork(t)
+		content, err := os.ReadFile("testdata/messages-499da43.json")
+		old.check(err)
+		old.check(json.Unmarshal(content, &old.messages))
+		config := func(name string) *memberlist.Config {
+			conf := memberlist.DefaultLANConfig()
+			conf.Name, conf.Transport, conf.LogOutput = name, net.Transport(name), io.Discard
+			return conf
+		}
+		conf := config("n0")
+		conf.Delegate = old
+		old.list, err = memberlist.Create(conf)
+		old.check(err)
+		defer old.list.Shutdown()
+
+		n := New(config("n1"), Options{})
+		defer n.Close()
+		OpenMap[string](n, "prices")
+		OpenMemberMap[string](n, "load")
+		OpenTopic[string](n, "chat")
+		old.check(n.Start(t.Context()))
+		time.Sleep(15 * time.Second)
+		_, err = old.list.Join([]string{net.Addr("n1")})
+		old.check(err)
+		old.send("announcement")
+		f(t, old, n)
+		for reason, count := range n.Memberlist().Stats().Dropped {
+			if count > 0 {
+				t.Errorf("%d messages were dropped: %s", count, reason)
+			}
+		}
+	})
+}
+
+func (r *recordedMember) check(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// message returns a recorded message.
+func (r *recordedMember) message(name string) []byte {
+	r.t.Helper()
+	msg, err := hex.DecodeString(r.messages[name])
+	if err != nil || len(msg) == 0 {
+		r.t.Fatalf("the message %q is not recorded", name)
+	}
+	return msg
+}
+
+// send sends a recorded message to n1, and returns what arrives shortly after.
+func (r *recordedMember) send(name string) (answers [][]byte) {
+	r.t.Helper()
+	return r.during(func() { r.sendBytes(r.message(name)) })
+}
+
+func (r *recordedMember) sendBytes(msg []byte) {
+	r.t.Helper()
+	members := r.list.Members()
+	n1 := slices.IndexFunc(members, func(m *memberlist.Node) bool { return m.Name == "n1" })
+	r.check(r.list.SendReliable(members[n1], msg))
+}
+
+// during calls f, and returns the messages that arrive within 100 ms.
+func (r *recordedMember) during(f func()) [][]byte {
+	r.mu.Lock()
+	r.received = nil
+	r.mu.Unlock()
+	f()
+	time.Sleep(100 * time.Millisecond)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.received
+}
+
+// wantAnswer sends a recorded message. n1 must send the recorded answer.
+func (r *recordedMember) wantAnswer(name string) {
+	r.t.Helper()
+	got, want := r.send(name), r.message("answer to "+name)
+	if !slices.ContainsFunc(got, func(msg []byte) bool { return bytes.Equal(msg, want) }) {
+		r.t.Errorf("%s: the answers are %x, want %x", name, got, want)
+	}
+}
+
+// firstOfKind returns the first message that has the kind of a recorded one.
+func (r *recordedMember) firstOfKind(messages [][]byte, like string) []byte {
+	r.t.Helper()
+	kind := r.message(like)[recordedKindAt]
+	i := slices.IndexFunc(messages, func(msg []byte) bool { return msg[recordedKindAt] == kind })
+	if i < 0 {
+		r.t.Fatalf("no message like %q among %x", like, messages)
+	}
+	return messages[i]
+}
+
+// wantValue checks the value of a key. "" means that it has none.
+func (r *recordedMember) wantValue(get func(string) (string, bool), key, want string) {
+	r.t.Helper()
+	if got, _ := get(key); got != want {
+		r.t.Errorf("%s has the value %q, want %q", key, got, want)
+	}
+}
+
+func TestRecordedChanges(t *testing.T) {
+	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+		prices := OpenMap[string](n, "prices")
+		old.send("value")
+		old.wantValue(prices.Get, "tea", "250")
+		old.send("deletion")
+		old.send("value")
+		old.wantValue(prices.Get, "tea", "")
+
+		old.wantAnswer("notice")
+		old.send("entry of the notice")
+		old.wantValue(prices.Get, "large", strings.Repeat("x", 1000))
+
+		old.send("value of a member")
+		old.wantValue(OpenMemberMap[string](n, "load").Get, "n0", "0.5")
+
+		old.send("value with lifetime") // of a minute
+		time.Sleep(59 * time.Second)
+		old.wantValue(prices.Get, "session", "open")
+		time.Sleep(4 * time.Second)
+		old.wantValue(prices.Get, "session", "")
+	})
+}
+
+func TestRecordedTopicMessage(t *testing.T) {
+	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+		time.Sleep(4 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		messages := OpenTopic[string](n, "chat").Subscribe(ctx)
+		time.Sleep(time.Second)
+		old.send("topic message")
+		old.send("topic message")
+		if got := slices.Collect(messages); len(got) != 1 || got[0].From != "n0" || got[0].Value != "hello" {
+			t.Errorf("the subscriber receives %+v", got)
+		}
+	})
+}
+
+// TestRecordedComparison sends each step of a comparison of different data. The
+// node must answer with the next step.
+func TestRecordedComparison(t *testing.T) {
+	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+		prices := OpenMap[string](n, "prices")
+		old.firstOfKind(old.send("digests"), "buckets")
+		old.wantAnswer("hashes")
+		old.send("entry of the hashes")
+		old.wantValue(prices.Get, "before", "1")
+		old.firstOfKind(old.send("buckets"), "hashes")
+
+		old.check(prices.Put("own", "a value of n1"))
+		if msg := old.firstOfKind(old.send("want"), "entry of the hashes"); !bytes.HasSuffix(msg, []byte("\x02n1\x03own\x0da value of n1")) {
+			t.Errorf("the requested entry is sent as %q", msg)
+		}
+	})
+}
+
+func TestRecordedQueries(t *testing.T) {
+	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+		echo := Query[string, string]{Name: "echo"}
+		old.check(echo.Handle(n, func(_ context.Context, _, text string) (string, error) { return text, nil }))
+		old.wantAnswer("request")
+		old.wantAnswer("request for failed members")
+		old.wantAnswer("request for keys")
+
+		call := func(response string) (text string, err error) {
+			var done sync.WaitGroup
+			request := old.firstOfKind(old.during(func() {
+				done.Go(func() { text, err = echo.Call(t.Context(), n, "n0", "hello") })
+			}), "request")
+			if want := old.message("request")[recordedIDEnd:]; !bytes.HasPrefix(request[recordedIDEnd:], want) {
+				t.Errorf("the request is %x, want %x after the identifier", request, want)
+			}
+			msg := old.message(response)
+			copy(msg[recordedIDAt:recordedIDEnd], request[recordedIDAt:])
+			old.sendBytes(msg)
+			done.Wait()
+			return text, err
+		}
+		if text, err := call("response"); text != "hello" || err != nil {
+			t.Errorf("Call returns %q, %v", text, err)
+		}
+		var remote *memberlist.RemoteError
+		if _, err := call("response with error"); !errors.As(err, &remote) || remote.Text != "empty" {
+			t.Errorf("with an error, Call returns %v", err)
+		}
+		if _, err := call("response without handler"); !errors.Is(err, ErrNoHandler) {
+			t.Errorf("without a handler, Call returns %v", err)
+		}
+	})
+}
