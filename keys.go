@@ -1,12 +1,16 @@
 package memberlist
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/memberlist/memberlist/internal/text"
 )
@@ -20,39 +24,99 @@ import (
 //     URL-safe, and without padding. The rest of a line after # is a comment.
 //   - The keyring file of Serf, a JSON list of such keys.
 //   - A single key of 16, 24 or 32 raw bytes.
+//   - A passphrase: one line of 16, 24 or 32 bytes, without its line end.
 //
 // 32 hexadecimal digits are a key of 16 bytes. Any other 32 letters and digits
-// are a key of 24 bytes in base64, not one of 32 raw bytes.
+// are a key of 24 bytes in base64, not a passphrase. An encoded key with a
+// missing or wrong character is no passphrase either, nor is a placeholder such
+// as "{{ gossip_key }}" or "${KEY}".
 //
 // The maximum is 1,000 keys, because a node tries all of them for a message that
 // it cannot decrypt. An error names the line with the problem. It never contains a key.
 func ParseKeyring(content []byte) (*Keyring, error) {
-	var keys [][]byte
-	text, err := text.Decode(content)
-	if err == nil {
-		keys, err = decodeKeys(text)
-	}
+	keys, err := parseKeys(content)
 	if err != nil {
-		raw := rawKey(string(content))
-		if raw == nil {
-			raw = rawKey(text) // without a byte order mark
-		}
-		if raw == nil {
-			return nil, fmt.Errorf("keyring: %w", err)
-		}
-		keys = [][]byte{raw}
-	}
-	if len(keys) == 0 {
-		return nil, errors.New("keyring: there is no key")
-	}
-	if len(keys) > maxParsedKeys {
-		return nil, fmt.Errorf("keyring: there are %d keys, but the maximum is %d", len(keys), maxParsedKeys)
+		return nil, fmt.Errorf("keyring: %w", err)
 	}
 	return NewKeyring(keys, keys[0])
 }
 
 // maxParsedKeys is the maximum number of keys for ParseKeyring.
 const maxParsedKeys = 1000
+
+// parseKeys returns at least one key, or an error.
+func parseKeys(content []byte) ([][]byte, error) {
+	if key := rawKey(content); key != nil {
+		return [][]byte{key}, nil
+	}
+	typed, err := text.Decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("%w, and a raw key has 16, 24 or 32 bytes, not %d", err, len(content))
+	}
+	keys, err := decodeKeys(typed)
+	switch {
+	case err != nil:
+		return passphrase(typed, err)
+	case len(keys) == 0:
+		return nil, errors.New("there is no key")
+	}
+	return keys, nil
+}
+
+// rawKey returns the key in content that nobody has typed, without the line end
+// that an editor may have added. It returns nil for other content.
+func rawKey(content []byte) []byte {
+	for _, end := range []string{"", "\n", "\r\n"} {
+		if key, found := bytes.CutSuffix(content, []byte(end)); found && isKeyLen(len(key)) && !isTyped(content) {
+			return key
+		}
+	}
+	return nil
+}
+
+// isTyped reports whether content is text that people can type. Random bytes
+// often are valid UTF-16, so in that encoding only Latin-1 counts.
+func isTyped(content []byte) bool {
+	typed, err := text.Decode(content)
+	isUTF8 := utf8.Valid(content)
+	return err == nil && !strings.ContainsFunc(typed, func(r rune) bool {
+		return !unicode.IsGraphic(r) && !unicode.IsSpace(r) || r > unicode.MaxLatin1 && !isUTF8
+	})
+}
+
+// passphrase returns a text as the only key. notEncoded says why the text has
+// no encoded keys, and is the error if it is no passphrase either.
+func passphrase(typed string, notEncoded error) ([][]byte, error) {
+	// A cluster may run with the text as its key, so the errors say how to
+	// keep it.
+	const keep = "if a cluster already uses this text as its key, encode it: head -c %d FILE | base64"
+	line := strings.TrimRight(typed, "\r\n")
+	for n := len(line) + 1; n <= len(typed) && !isKeyLen(len(line)); n++ {
+		if isKeyLen(n) {
+			return nil, fmt.Errorf("%w; a passphrase has 16, 24 or 32 bytes without its line end; "+keep, notEncoded, n)
+		}
+	}
+	switch {
+	case !isKeyLen(len(line)):
+		return nil, notEncoded
+	case placeholder.MatchString(strings.Trim(line, ` "'`)):
+		return nil, fmt.Errorf("line 1: the text is a placeholder that was not replaced by a key; "+keep, len(line))
+	case strings.ContainsAny(line, "\r\n"), looksHex(line), damagedBase64.MatchString(line):
+		return nil, fmt.Errorf("%w; "+keep, notEncoded, len(line))
+	}
+	return [][]byte{[]byte(line)}, nil
+}
+
+var (
+	// placeholder matches the variables of Jinja, Go, Helm and ERB templates,
+	// of shells, Kubernetes and cmd.exe, and "<your key>" from a manual.
+	placeholder = regexp.MustCompile(`\{\{.*\}\}|^(\{%.*%\}|<.*>|[$#%]\{.*\}|\$\(.*\)|\$(env:)?[A-Z_][A-Z0-9_]*|%\w+%|@\w+@)$`)
+	// damagedBase64 matches text with the padding of base64, and base64 that
+	// has the length of a passphrase only with the spaces or quotes around it.
+	damagedBase64 = regexp.MustCompile(`=$|^[\s"']+[\w+/-]{20,}=*[\s"']*$|^[\w+/-]{20,}=*[\s"']+$`)
+	// jsonString matches a string of JSON (RFC 8259, section 7).
+	jsonString = regexp.MustCompile(`"([^"\\]|\\.)*"`)
+)
 
 // decodeKeys decodes all keys in a text.
 func decodeKeys(text string) (keys [][]byte, err error) {
@@ -65,16 +129,33 @@ func decodeKeys(text string) (keys [][]byte, err error) {
 	for line := range strings.Lines(text) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
-		for _, word := range strings.FieldsFunc(line, isSeparator) {
+		for word := range strings.FieldsFuncSeq(unescape(line), isSeparator) {
 			key := decodeKey(word)
 			if key == nil {
 				return nil, fmt.Errorf("line %d: text of %d characters is not a key: a key has 32, 48 or 64 hexadecimal digits, "+
 					"or 24, 32 or 44 characters in base64", number, len(word))
 			}
-			keys = append(keys, key)
+			if keys = append(keys, key); len(keys) > maxParsedKeys {
+				return nil, fmt.Errorf("line %d: there are more keys than the maximum of %d", number, maxParsedKeys)
+			}
 		}
 	}
 	return keys, nil
+}
+
+// unescape replaces the escapes in the JSON strings of a line. Some encoders
+// escape the characters / + = of base64.
+func unescape(line string) string {
+	if !strings.Contains(line, `\`) {
+		return line
+	}
+	return jsonString.ReplaceAllStringFunc(line, func(quoted string) string {
+		var plain string
+		if json.Unmarshal([]byte(quoted), &plain) != nil {
+			return quoted
+		}
+		return `"` + plain + `"`
+	})
 }
 
 // decodeKey decodes a key in hexadecimal or base64 (RFC 4648). It returns nil
@@ -114,17 +195,4 @@ func looksHex(text string) bool {
 		return r
 	}, text)
 	return len(text) == 32 && len(others) <= 4
-}
-
-// rawKey returns a text as a key of raw bytes, without the line end that an
-// editor may have added. It returns nil if the text has another length, or if
-// it is probably an encoded key with a wrong character.
-func rawKey(text string) []byte {
-	for _, end := range []string{"", "\n", "\r\n"} {
-		key, found := strings.CutSuffix(text, end)
-		if found && isKeyLen(len(key)) && !looksHex(key) && !strings.HasSuffix(key, "=") {
-			return []byte(key)
-		}
-	}
-	return nil
 }

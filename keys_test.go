@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -42,6 +43,7 @@ func TestParseKeyringForms(t *testing.T) {
 			"UTF-8 with a byte order mark": []byte("\ufeff" + std(key) + "\n"),
 			"UTF-16":                       utf16Text(std(key) + "\r\n"),
 			"JSON list":                    []byte("[\n  \"" + std(key) + "\"\n]\n"),
+			"JSON with escapes":            []byte(`["` + strings.NewReplacer("+", `\u002B`, "=", `\u003d`, "/", `\/`).Replace(std(key)) + `\n"]`),
 			"with a comment":               []byte("# shop\n" + std(key) + " # since May\n"),
 			"raw":                          key,
 			"raw with a line end":          append(bytes.Clone(key), '\n'),
@@ -58,14 +60,74 @@ func TestParseKeyringForms(t *testing.T) {
 
 // Text that is not encoded is a raw key if it has the right length.
 func TestParseKeyringPassphrase(t *testing.T) {
-	for _, text := range []string{"sixteen letters!", "qZ7#first.secret", "a key that has 24 bytes.", "this key has exactly 32 letters!"} {
-		for _, content := range []string{text, text + "\n", "\ufeff" + text} {
+	for _, text := range []string{"sixteen letters!", "qZ7#first.secret", "a key that has 24 bytes.", "this key has exactly 32 letters!", "$ecret {of} 2026", "größer als 100", `a "b\n" and c/d.`} {
+		for _, content := range []string{text, text + "\n", text + "\r\n", "\ufeff" + text, string(utf16Text(text + "\r\n"))} {
 			ring, err := ParseKeyring([]byte(content))
 			if err != nil || string(ring.GetPrimaryKey()) != text {
 				t.Errorf("%q: got %q, %v", content, ring.GetPrimaryKey(), err)
 			}
 		}
 	}
+}
+
+// Random bytes are a key as they are, whatever they begin or end with.
+func TestParseKeyringRawKeys(t *testing.T) {
+	seed := rand.Uint64()
+	random := rand.New(rand.NewPCG(seed, 0))
+	for i := range 3 * 256 * 4 {
+		key := make([]byte, 16+i%3*8)
+		for j := range key {
+			key[j] = byte(random.Uint32())
+		}
+		key[[]int{0, 1, len(key) - 2, len(key) - 1}[i/3/256]] = byte(i / 3)
+		key[5] = 0xff // so it is never UTF-8 or Latin-1
+		if ring, err := ParseKeyring(key); err != nil || !bytes.Equal(ring.GetPrimaryKey(), key) {
+			t.Fatalf("seed %d: %x: got %x, %v", seed, key, ring.GetPrimaryKey(), err)
+		}
+	}
+}
+
+// An encoded key that has lost a character never becomes another key.
+func TestParseKeyringLostCharacter(t *testing.T) {
+	for _, n := range []int{16, 24, 32} {
+		key := []byte("an example, which is not a secret")[:n]
+		for _, encoded := range []string{hex.EncodeToString(key), base64.StdEncoding.EncodeToString(key)} {
+			for i := range encoded {
+				for _, form := range []string{"%s", "%s\n", "%s\r\n", "%s \n", " %s", `"%s"`} {
+					content := fmt.Sprintf(form, encoded[:i]+encoded[i+1:])
+					if ring, err := ParseKeyring([]byte(content)); err == nil && !bytes.Equal(ring.GetPrimaryKey(), key) {
+						t.Errorf("%q becomes the key %q", content, ring.GetPrimaryKey())
+					}
+				}
+			}
+		}
+	}
+}
+
+// A text that is probably a mistake is refused. The error says how a cluster
+// keeps it as its key.
+func TestParseKeyringMistakes(t *testing.T) {
+	for content, length := range map[string]int{
+		"{{ gossip_key }}": 16, "{{ .Values.gossip.key }}\n": 24, "${MY_GOSSIP_KEY}": 16, "$SHOP_GOSSIP_KEY\n": 16,
+		"%THE_GOSSIP_KEY%\r\n": 16, "<your key, here>": 16, `"$(cat key.txt)"`: 16,
+		"fifteen letters\n": 16, "fifteen letters\r\n": 16, "only fourteen!\r\n": 16, "two short\nlines.": 16,
+	} {
+		_, err := ParseKeyring([]byte(content))
+		if want := fmt.Sprintf("head -c %d FILE | base64", length); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", content, err, want)
+		}
+	}
+}
+
+func FuzzParseKeyring(f *testing.F) {
+	f.Add([]byte(`["QUFBQUFBQUFBQUFBQUFBQQ\u003d\u003d"]`))
+	f.Add(utf16Text("sixteen letters!\r\n"))
+	f.Fuzz(func(t *testing.T, content []byte) {
+		ring, err := ParseKeyring(content)
+		if err == nil && ValidateKey(ring.GetPrimaryKey()) != nil || err != nil && len(err.Error()) > 400 {
+			t.Errorf("got %v, %v", ring, err)
+		}
+	})
 }
 
 func TestParseKeyringSeveralKeys(t *testing.T) {
