@@ -131,13 +131,14 @@ func TestUnusableCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	expired, expiredKey := ca.issueWith(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
-	future, futureKey := ca.issueWith(t, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Minute) })
+	future, futureKey := ca.issueWith(t, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(30 * time.Minute) })
 	onlyServer, onlyServerKey := ca.issueWith(t, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })
 	for name, test := range map[string]struct{ cert, key, ca, want string }{
 		"key with a passphrase":        {cert, string(pem.EncodeToMemory(locked)), own, "/key: the private key is encrypted"},
 		"PKCS #8 with a passphrase":    {cert, strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE"), own, "/key: the private key is encrypted"},
 		"key of another certificate":   {cert, otherKey, own, "does not match"},
 		"files exchanged":              {key, cert, own, "/crt: it contains no certificate"},
+		"files in DER exchanged":       {cert, der(cert), own, "/key: it contains no private key"},
 		"empty":                        {cert, key, "", "/ca: it contains no certificate"},
 		"PKCS #12":                     {"\x30\x82\x01\x00\x02\x01\x03" + strings.Repeat("x", 253), key, own, "/crt: it is a PKCS #12 file"},
 		"second authority cut off":     {cert, key, own + own[:100], "/ca: a block has no end"},
@@ -155,6 +156,36 @@ func TestUnusableCertificates(t *testing.T) {
 		} else if !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %v, want %q", name, err, test.want)
 		}
+	}
+}
+
+// TestShortKeyInDER reads a key whose length in ASN.1 is a single byte.
+func TestShortKeyInDER(t *testing.T) {
+	ca := newAuthority(t)
+	cert, key := ca.issueWith(t, func(*x509.Certificate) {})
+	if len(der(key)) >= 128 {
+		t.Fatalf("the key has %d bytes", len(der(key)))
+	}
+	conf := ca.config(t, "node")
+	certFiles{conf.CertFile, conf.KeyFile, conf.CAFile}.write(t, []byte(der(cert)), []byte(der(key)), ca.pem())
+	listen(t, conf)
+}
+
+// TestClockOfIssuerIsAhead checks that a certificate that has just been issued
+// is accepted by its own node, and by the other end in both directions.
+func TestClockOfIssuerIsAhead(t *testing.T) {
+	ca := newAuthority(t)
+	cert, key := ca.issueWith(t, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(4 * time.Minute) })
+	conf := ca.config(t, "new")
+	certFiles{conf.CertFile, conf.KeyFile, conf.CAFile}.write(t, []byte(cert), []byte(key), ca.pem())
+	fresh, toFresh := listen(t, conf)
+	server, toServer := listen(t, ca.config(t, "server"))
+	client, _ := listen(t, ca.config(t, "client"))
+	if err := openStream(fresh, server, memberlist.Address{Addr: toServer}); err != nil {
+		t.Error("as a client:", err)
+	}
+	if err := openStream(client, fresh, memberlist.Address{Addr: toFresh}); err != nil {
+		t.Error("as a server:", err)
 	}
 }
 

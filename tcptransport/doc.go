@@ -35,7 +35,9 @@
 // certificates of that authority. Streams that are already open stay open.
 //
 // New returns an error if the certificate of the node has expired, or does not
-// permit both serverAuth and clientAuth. Then no member could accept it.
+// permit both serverAuth and clientAuth. Then no member could accept it. A
+// certificate is accepted five minutes before it becomes valid, because the
+// clock of its issuer may be ahead.
 //
 // Two commands (OpenSSL 3) create an authority and a certificate for tests,
 // which all nodes can use:

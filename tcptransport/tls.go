@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/certs"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/text"
 )
@@ -49,7 +49,7 @@ type credentials struct {
 
 	// The fields below are used only with files.
 	lastRead time.Time
-	content  [3][]byte
+	content  [3]certs.File
 	cert     *tls.Certificate
 	roots    *x509.CertPool
 }
@@ -63,7 +63,7 @@ func newCredentials(conf *Config, log *logging.Limiter) (*credentials, error) {
 	files := [3]string{text.Path(conf.CertFile), text.Path(conf.KeyFile), text.Path(conf.CAFile)}
 	hasFiles := files != [3]string{}
 	switch {
-	case strings.Contains(strings.Join(files[:], ""), "-----BEGIN "): // an error of os.ReadFile would contain the private key
+	case strings.Contains(strings.Join(files[:], ""), "-----BEGIN "): // the error of the system would contain the private key
 		return nil, errors.New("CertFile, KeyFile and CAFile are names of files, but one of them is the content of a file")
 	case conf.TLS == nil && !hasFiles:
 		if conf.VerifyNames {
@@ -93,11 +93,11 @@ func newCredentials(conf *Config, log *logging.Limiter) (*credentials, error) {
 	return c, nil
 }
 
-// checkOwn is checkOwn for the current time. If the authority of the certificate
+// checkOwn is certs.CheckOwn for the current time. If the authority of the certificate
 // is not among roots, it only logs a warning, because the other nodes may have
 // other authorities.
 func (c *credentials) checkOwn(own *tls.Certificate, roots *x509.CertPool) error {
-	err := checkOwn(own, roots, c.now())
+	err := certs.CheckOwn(own, roots, c.now())
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
 		c.log.Warn("own authority", "this node does not trust the authority of its own certificate: do the others?", logging.Error(err))
@@ -211,7 +211,7 @@ func (c *credentials) verify(s tls.ConnectionState, usage x509.ExtKeyUsage) erro
 		for _, cert := range s.PeerCertificates[1:] {
 			opts.Intermediates.AddCert(cert)
 		}
-		chains, err := s.PeerCertificates[0].Verify(opts)
+		chains, err := certs.Verify(s.PeerCertificates[0], opts)
 		if err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 		}
@@ -296,36 +296,24 @@ func (c *credentials) reload() {
 // load reads the files. If they have changed, it replaces the credentials and
 // returns true.
 func (c *credentials) load() (changed bool, err error) {
-	var content [3][]byte
+	var content [3]certs.File
 	for i, name := range c.files {
-		if content[i], err = os.ReadFile(name); err != nil {
+		if content[i], err = certs.ReadFile(name); err != nil {
 			return false, err
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cert != nil && slices.EqualFunc(content[:], c.content[:], bytes.Equal) {
+	if c.cert != nil && slices.EqualFunc(content[:], c.content[:], func(a, b certs.File) bool { return bytes.Equal(a.Content, b.Content) }) {
 		return false, nil
 	}
-	own, err := readCertificates(content[0])
+	cert, err := certs.KeyPair(content[0], content[1])
 	if err != nil {
-		return false, fmt.Errorf("%s: %w", c.files[0], err)
+		return false, err
 	}
-	key, err := readKey(content[1])
+	roots, err := certs.Authorities(content[2])
 	if err != nil {
-		return false, fmt.Errorf("%s: %w", c.files[1], err)
-	}
-	cert, err := keyPair(own, key)
-	if err != nil {
-		return false, fmt.Errorf("%s, %s: %w", c.files[0], c.files[1], err)
-	}
-	authorities, err := readCertificates(content[2])
-	if err != nil {
-		return false, fmt.Errorf("%s: %w", c.files[2], err)
-	}
-	roots := x509.NewCertPool()
-	for _, authority := range authorities {
-		roots.AddCert(authority)
+		return false, err
 	}
 	if err := c.checkOwn(&cert, roots); err != nil {
 		return false, fmt.Errorf("%s: %w", c.files[0], err)

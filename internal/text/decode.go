@@ -7,6 +7,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"io"
+	"os"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -17,6 +20,25 @@ var errNotText = errors.New("it is not text in UTF-8 or UTF-16")
 // Path returns the name of a file without the line end that it has if it was
 // read from another file.
 func Path(name string) string { return strings.TrimRight(name, "\r\n") }
+
+// maxFile is the maximum size of a file with keys or certificates. The bundle
+// of an operating system has about 200 kB.
+const maxFile = 16 << 20
+
+// ReadFile reads a file whose name a user has given. It refuses one that is
+// longer than maxFile, such as /dev/urandom.
+func ReadFile(name string) ([]byte, error) {
+	f, err := os.Open(Path(name))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if len(content) > maxFile {
+		return nil, fmt.Errorf("%s is longer than the maximum of %d MiB", f.Name(), maxFile>>20)
+	}
+	return content, err
+}
 
 // Decode returns the content of a text file as UTF-8, without a byte order mark.
 // It also decodes UTF-16, in which Notepad and PowerShell can save files. The

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 )
 
@@ -33,4 +34,25 @@ func ExplainTimeout(err error, timeout time.Duration) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", err, short)
+}
+
+// DurationFlag is a flag.Value like that of flag.Duration, whose error says what
+// is wrong.
+type DurationFlag time.Duration
+
+// String implements flag.Value.
+func (d *DurationFlag) String() string { return time.Duration(*d).String() }
+
+// Set implements flag.Value.
+func (d *DurationFlag) Set(value string) error {
+	value = strings.Join(strings.Fields(value), "") // also for "5 s"
+	parsed, err := time.ParseDuration(value)
+	if err == nil {
+		*d = DurationFlag(parsed)
+		return nil
+	}
+	if _, err := time.ParseDuration(value + "s"); err == nil {
+		return fmt.Errorf("the unit is missing: write %ss for seconds, or %[1]sms", value)
+	}
+	return errors.New("a duration is a number with the unit ms, s, m or h, such as 1.5s")
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -73,5 +74,24 @@ func TestExplainTimeout(t *testing.T) {
 		if !errors.Is(err, tc.err) || (err != tc.err) != tc.explained {
 			t.Errorf("%v after %v: got %v", tc.err, tc.timeout, err)
 		}
+	}
+}
+
+func TestDurationFlag(t *testing.T) {
+	for value, want := range map[string]string{"5s": "5s", " 1.5 s\n": "1.5s", "0": "0s", "5": "write 5s", "0.5": "write 0.5s", "5 days": "unit ms, s, m or h"} {
+		var d text.DurationFlag
+		if err := d.Set(value); err == nil && d.String() != want || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %s, %v, want %q", value, &d, err, want)
+		}
+	}
+}
+
+func TestReadFileLimit(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "key")
+	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, 16<<20+1)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := text.ReadFile(name + "\n"); err == nil || !strings.Contains(err.Error(), "maximum of 16 MiB") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -77,6 +77,7 @@ var allowedImports = map[string][]string{
 	"sockets":        {"logging", "telemetry"},
 	"shared/replica": {"wire"},
 	"join":           {"task", "text"},
+	"certs":          {"text"},
 	"memnet":         {"text"},
 }
 

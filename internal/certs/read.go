@@ -1,24 +1,69 @@
-package tcptransport
+// Package certs reads and verifies certificates, for package tcptransport and
+// for the command.
+//
+// It reads files in the forms in which people save them: PEM with other line
+// ends, indentation, text in between or no line end between two blocks, and
+// DER. Nothing that cannot be read is skipped, because other nodes would then be
+// refused without a visible cause.
+package certs
 
 import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/text"
 )
 
-// Certificate files are read in the forms in which people save them: PEM with
-// other line ends, indentation, text in between or no line end between two
-// blocks, and DER. Nothing that cannot be read is skipped, because other nodes
-// would then be refused without a visible cause.
+// File is a file with certificates, a private key, or both.
+type File struct {
+	Name    string
+	Content []byte
+}
+
+// ReadFile reads a file.
+func ReadFile(name string) (File, error) {
+	content, err := text.ReadFile(name)
+	return File{Name: text.Path(name), Content: content}, err
+}
+
+// Authorities returns all certificates in a file.
+func Authorities(file File) (*x509.CertPool, error) {
+	authorities, err := readCertificates(file.Content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file.Name, err)
+	}
+	pool := x509.NewCertPool()
+	for _, authority := range authorities {
+		pool.AddCert(authority)
+	}
+	return pool, nil
+}
+
+// KeyPair returns a private key with its certificate and the chain of that
+// certificate. Both may be in the same file.
+func KeyPair(certFile, keyFile File) (tls.Certificate, error) {
+	certs, err := readCertificates(certFile.Content)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("%s: %w", certFile.Name, err)
+	}
+	key, err := readKey(keyFile.Content)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("%s: %w", keyFile.Name, err)
+	}
+	pair, err := keyPair(certs, key)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("%s, %s: %w", certFile.Name, keyFile.Name, err)
+	}
+	return pair, nil
+}
 
 // pemBlock matches a block of PEM (RFC 7468), also if the line ends around its
 // labels are missing.
@@ -27,13 +72,9 @@ var pemBlock = regexp.MustCompile(`(?s)-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END
 // readBlocks returns the blocks in a file whose type ends with kind, which is
 // "CERTIFICATE" or "PRIVATE KEY". A file in DER is one block.
 func readBlocks(content []byte, kind string) ([]*pem.Block, error) {
-	if len(content) > 4 && content[0] == 0x30 && content[1] >= 0x80 { // a long ASN.1 sequence
-		// PKCS #12 begins with version 3 (RFC 7292), certificates with a
-		// sequence (RFC 5280), and private keys with version 0 or 1 (RFC 5958).
-		if header := 2 + int(content[1]&0x7f); len(content) > header+3 && string(content[header:header+3]) == "\x02\x01\x03" {
-			return nil, errors.New("it is a PKCS #12 file: convert it with openssl pkcs12 -in FILE -nodes")
-		}
-		return []*pem.Block{{Type: kind, Bytes: content}}, nil
+	var outer asn1.RawValue
+	if _, err := asn1.Unmarshal(content, &outer); err == nil && outer.Tag == asn1.TagSequence && !bytes.Contains(content, []byte("-----BEGIN ")) {
+		return derBlock(content, outer.Bytes, kind)
 	}
 	text, err := text.Decode(content)
 	if err != nil {
@@ -59,6 +100,24 @@ func readBlocks(content []byte, kind string) ([]*pem.Block, error) {
 		return nil, fmt.Errorf("it contains no %s", strings.ToLower(kind))
 	}
 	return blocks, nil
+}
+
+// derBlock returns a file in DER as a block. fields is the content of its
+// outer sequence. PKCS #12 begins with version 3 (RFC 7292), a private key with
+// version 0 or 1 (RFC 5958, 5915 and 8017), a certificate (RFC 5280) or an
+// encrypted key (RFC 5958) with a sequence.
+func derBlock(content, fields []byte, kind string) ([]*pem.Block, error) {
+	var version int
+	_, notVersion := asn1.Unmarshal(fields, &version)
+	switch {
+	case notVersion == nil && version == 3:
+		return nil, errors.New("it is a PKCS #12 file: convert it with openssl pkcs12 -in FILE -nodes")
+	case notVersion == nil && kind == "CERTIFICATE":
+		return nil, errors.New("it contains no certificate")
+	case notVersion != nil && kind == "PRIVATE KEY":
+		return nil, errors.New("it contains no private key, or one that is encrypted with a passphrase: decrypt it with openssl pkey -in FILE")
+	}
+	return []*pem.Block{{Type: kind, Bytes: content}}, nil
 }
 
 // decodeBlock decodes a block of PEM from its label and its content. It returns
@@ -125,36 +184,4 @@ func keyPair(certs []*x509.Certificate, key []byte) (pair tls.Certificate, err e
 		return pair, nil
 	}
 	return pair, err
-}
-
-// checkOwn returns an error if no other node can accept a certificate of this
-// node: it is not valid now, or not for both ends of a connection. Whether the
-// other nodes trust its authority is not known.
-func checkOwn(pair *tls.Certificate, roots *x509.CertPool, now time.Time) error {
-	if len(pair.Certificate) == 0 {
-		return errors.New("the certificate is empty")
-	}
-	leaf, err := x509.ParseCertificate(pair.Certificate[0])
-	if err != nil {
-		return err
-	}
-	intermediates := x509.NewCertPool()
-	for _, der := range pair.Certificate[1:] {
-		if cert, err := x509.ParseCertificate(der); err == nil {
-			intermediates.AddCert(cert)
-		}
-	}
-	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		_, err := leaf.Verify(x509.VerifyOptions{
-			Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage},
-		})
-		var invalid x509.CertificateInvalidError
-		switch {
-		case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
-			return fmt.Errorf("the certificate must permit both serverAuth and clientAuth (extendedKeyUsage): %w", err)
-		case err != nil:
-			return err
-		}
-	}
-	return nil
 }
