@@ -60,6 +60,13 @@ func (m *Machine) NumFailed() int {
 	return m.records.failed
 }
 
+// LostHalf reports whether at least half of the members have failed. Failed
+// members that others have replaced do not count: the cluster must also be at
+// most half as large as it has been.
+func (m *Machine) LostHalf() bool {
+	return min(m.NumFailed(), m.table.peak-m.table.present) >= max(1, m.table.present)
+}
+
 // Health returns the health score; 0 is healthy.
 func (n *node) Health() int { return n.health }
 

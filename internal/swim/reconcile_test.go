@@ -373,3 +373,23 @@ func TestRetrySeeds(t *testing.T) {
 		}
 	}
 }
+
+func TestLostHalf(t *testing.T) {
+	fail := func(m *testMachine, names ...string) {
+		for _, name := range names {
+			m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: name, From: "x"})
+		}
+	}
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d")
+	for _, worker := range []string{"u", "v", "w", "y", "z"} {
+		m.addMembers(worker)
+		fail(m, worker)
+	}
+	if m.LostHalf() {
+		t.Error("five workers have failed one after another, but the four members are still there")
+	}
+	if fail(m, "b", "c"); !m.LostHalf() {
+		t.Error("two of the four members have failed")
+	}
+}

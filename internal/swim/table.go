@@ -31,6 +31,7 @@ type table struct {
 	order    []*member
 	cursor   int
 	present  int       // members alive or suspect
+	peak     int       // the highest value of present
 	answered int       // members that have answered this node
 	joins    int       // how often a dead, left or new member became alive
 	version  uint64    // grows with every visible change
@@ -89,6 +90,7 @@ func (t *table) setState(x *member, to State, now instant) bool {
 		t.present--
 	default:
 		t.present++
+		t.peak = max(t.peak, t.present)
 		t.joins++
 	}
 	x.state, x.since = to, now
