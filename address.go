@@ -80,6 +80,3 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		}
 	}
 }
-
-// addrPortText is logging.Addr.
-func addrPortText(addr netip.AddrPort) string { return logging.Addr(addr) }

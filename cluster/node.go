@@ -17,6 +17,7 @@ import (
 	"weak"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
@@ -178,14 +179,15 @@ func (topicLimitError) Is(target error) bool { return target == ErrFull }
 // Node is a member of a cluster that shares data with the others. All methods
 // are safe for concurrent use.
 type Node struct {
-	conf    memberlist.Config
-	opts    Options
-	log     *logging.Limiter
-	metrics atomic.Pointer[telemetry.Recorder] // from Create on, that of the Memberlist
-	list    atomic.Pointer[memberlist.Memberlist]
-	queue   memberlist.TransmitLimitedQueue // broadcasts; its lock may be taken while mu is held, but not the other way round
-	rpc     rpc
-	outbox  outbox
+	conf     memberlist.Config
+	opts     Options
+	log      *logging.Limiter
+	problems diagnose.Board                     // shown by Memberlist.Problems
+	metrics  atomic.Pointer[telemetry.Recorder] // from Create on, that of the Memberlist
+	list     atomic.Pointer[memberlist.Memberlist]
+	queue    memberlist.TransmitLimitedQueue // broadcasts; its lock may be taken while mu is held, but not the other way round
+	rpc      rpc
+	outbox   outbox
 
 	started    context.Context // done when Start has returned nil
 	setStarted context.CancelFunc

@@ -52,14 +52,18 @@ type member struct {
 	Since time.Time `json:"since"`
 	RTT   int64     `json:"rtt"`
 	Meta  string    `json:"meta"`
-	Cause string    `json:"cause,omitempty"` // of a failure; see memberlist.MemberStatus
+	Raw   []byte    `json:"rawMeta,omitempty"` // the metadata, unless Meta has the same bytes
+	Cause string    `json:"cause,omitempty"`   // of a failure; see memberlist.MemberStatus
+	Code  string    `json:"code,omitempty"`    // of the cause
 	Self  bool      `json:"self,omitempty"`
 }
 
-// problem keeps a node from being a member.
+// problem is a memberlist.Problem.
 type problem struct {
-	Time time.Time `json:"time"`
-	Text string    `json:"text"`
+	Time     time.Time           `json:"time"`
+	Text     string              `json:"text"`
+	Code     string              `json:"code"`
+	Severity memberlist.Severity `json:"severity"`
 }
 
 // entry is an event in the history.
@@ -85,8 +89,11 @@ func (h *handler) snapshot() *snapshot {
 	for _, row := range h.list.MemberTable() {
 		s.Members = append(s.Members, member{
 			Name: row.Node.Name, Addr: row.Node.Address(), State: row.Node.State.String(), Since: row.Since,
-			RTT: row.RTT.Microseconds(), Meta: text.Meta(row.Node.Meta), Cause: row.Cause, Self: row.Node.Name == self.Name,
+			RTT: row.RTT.Microseconds(), Meta: text.Meta(row.Node.Meta), Cause: row.Cause, Code: row.CauseCode, Self: row.Node.Name == self.Name,
 		})
+		if m := &s.Members[len(s.Members)-1]; m.Meta != string(row.Node.Meta) {
+			m.Raw = row.Node.Meta
+		}
 		if row.Cause == "" && mayFail(&row) {
 			h.findCause(row.Node.Name)
 		}

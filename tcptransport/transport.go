@@ -244,7 +244,7 @@ func (t *Transport) dial(ctx context.Context, to memberlist.Address, preamble []
 		secure := tls.Client(conn, t.tls.client(key.addr, key.name))
 		if err := secure.HandshakeContext(ctx); err != nil {
 			conn.Close()
-			return nil, fmt.Errorf("TLS handshake: %w", err)
+			return nil, fmt.Errorf("TLS handshake: %w", withCode(err))
 		}
 		conn = secure
 	}
@@ -348,7 +348,7 @@ func (t *Transport) OnRejected(report func(from net.Addr, err error)) { t.onReje
 func (t *Transport) logRejected(conn net.Conn, err error) {
 	if t.ctx.Err() == nil && !isPortCheck(err) {
 		if report := t.onRejected.Load(); report != nil {
-			(*report)(conn.RemoteAddr(), err)
+			(*report)(conn.RemoteAddr(), withCode(err))
 		}
 		t.log.WarnDropped("rejected", "rejected a connection", conn.RemoteAddr(), err)
 	}

@@ -81,8 +81,8 @@ func (r *Recorder) departed(e *swim.Event, name slog.Attr) {
 		r.Metrics.DegradedTimeout()
 	}
 	attrs := []slog.Attr{name, address, slog.Int("confirmations", e.Confirmations)}
-	if cause := r.History.Cause(e.Member.Name, false, Surroundings{}); cause != "" {
-		attrs = append(attrs, slog.String("cause", cause))
+	if cause := r.History.Cause(e.Member.Name, false, Surroundings{}); cause.Code != "" {
+		attrs = append(attrs, slog.String("cause", cause.Brief), slog.String("code", string(cause.Code)))
 	}
 	r.Log.Event(slog.LevelWarn, "member failed", attrs...)
 }

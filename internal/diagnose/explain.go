@@ -13,7 +13,7 @@ import (
 // Subject is the current state of the member to explain.
 type Subject struct {
 	Name  string
-	Known bool // the member is in the member table; otherwise State, Addr and Since are not set
+	Known bool // the member is in the member table, or is a failed one that is still pinged; otherwise State, Addr and Since are not set
 	State swim.State
 	Addr  netip.AddrPort
 	Since time.Time // of the last change of State
@@ -31,11 +31,14 @@ func (l *History) Explain(s Subject) string {
 	if !s.Known && len(x.entries) == 0 {
 		return ""
 	}
-	if last := len(x.entries) - 1; last >= 0 && s.Ping != nil && (x.fails() || x.hasJustRefuted()) {
-		s.Ping(x.entries[last].Addr)
+	if !s.Known {
+		x.Addr = x.entries[len(x.entries)-1].Addr
+	}
+	if s.Ping != nil && (x.fails() || x.hasJustRefuted()) {
+		s.Ping(x.Addr)
 	}
 	l.mu.Lock()
-	if c := l.contacts[truncateName(s.Name)]; c != nil {
+	if c := l.contacts.peek(truncateName(s.Name)); c != nil {
 		x.contact, x.cause = *c, l.causeOf(c, s.Surroundings)
 	}
 	l.mu.Unlock()
@@ -54,7 +57,7 @@ type explanation struct {
 	now     time.Time
 	entries []Entry // about the member
 	contact contact
-	cause   cause    // of the current or latest failure
+	cause   Cause    // of the current or latest failure
 	text    []string // the sentences
 }
 
@@ -82,6 +85,9 @@ func (x *explanation) explain() {
 		x.failure(x.entries)
 	case x.Known && x.State == swim.Alive:
 		x.alive(end)
+	case end < 0 && x.Known && x.State == swim.Dead: // later events have replaced its entries
+		x.say("%s failed %s, at %s.", x.Name, x.ago(x.Since), clock(x.Since))
+		x.failure(x.entries)
 	case end < 0:
 		x.say("%s is not a member.", x.Name)
 		x.failure(x.entries)
@@ -216,9 +222,6 @@ func (x *explanation) name(member string) string {
 
 func (x *explanation) ago(t time.Time) string { return ago(x.now.Sub(t)) }
 
-// Ago returns how long ago a time was, such as "5 s ago".
-func Ago(t time.Time) string { return ago(time.Since(t)) }
-
 // Detail returns details of an entry that depend on its kind, for example
 // "suspected for 5 s". It returns "" if there are none.
 func (e *Entry) Detail() string {
@@ -246,104 +249,6 @@ var streamDetails = [...]string{
 	Answered: ", tcp: answered", Closed: ", tcp: connected, but closed without an answer", Failed: ", tcp: error",
 }
 
-// ExplainAddress describes why nodes at an address are not members. Other nodes
-// on the same host may be members. It returns "" if nothing is known about it.
-// text is the address as it was passed to Join. host is the IP address in text,
-// or invalid if text contains none.
-func (l *History) ExplainAddress(text string, host netip.Addr) string {
-	var says []string
-	now := time.Now()
-	for _, r := range l.RefusedFrom(host) {
-		says = append(says, fmt.Sprintf("%s, the last %s. %v", r.from(host.String()), ago(now.Sub(r.Time)), r.cause()))
-	}
-	if name, rival, ok := l.rivalAt(host); ok {
-		says = append(says, fmt.Sprintf("The node at %s is not a member, because another one has the same name, %s. Config.Name must be unique.", rival, name))
-	}
-	if f, ok := l.latestFailedJoin(text); ok {
-		says = append(says, fmt.Sprintf("This node could not join %s %s: %s.", text, ago(now.Sub(f.Time)), f.Err))
-	}
-	return strings.Join(says, " ")
-}
-
-// ExplainUnknown describes why a name may be unknown to this node. Perhaps a
-// node with that name exists, but this node refuses its messages. The sender's
-// name cannot be read in a refused message. So the text names the hosts that
-// have sent the latest refused messages.
-func (l *History) ExplainUnknown(name string) string {
-	text := name + " is unknown to this node: it has not been a member recently."
-	refused := l.latestRefusals(maxRefusals)
-	if len(refused) == 0 {
-		return text + " It has not tried to join through this node: does its process run?"
-	}
-	for _, r := range refused {
-		text += fmt.Sprintf(" Perhaps it runs on %s. %s, the last %s. %v", r.host, r.from(r.host.String()), ago(time.Since(r.Time)), r.cause())
-	}
-	return text
-}
-
-// maxRefusals is the maximum number of hosts in the explanation of an unknown
-// name.
-const maxRefusals = 3
-
-// LayerTLS is the layer of a Refusal by the transport: usually, the TLS handshake
-// failed.
-const LayerTLS = "tls"
-
-// cause explains why the messages were refused.
-func (r *Refusal) cause() cause {
-	switch {
-	case r.Layer == "seal":
-		return cause{"a wrong encryption key", "No key of this node decrypts these messages."}
-	case r.Layer == "policy" && strings.HasPrefix(r.Reason, "plaintext"):
-		return cause{"the sender has no encryption key", "This node requires encryption."}
-	case r.Layer == "policy":
-		return cause{"this node has no encryption key", "The messages are encrypted."}
-	case r.Layer == "label":
-		return cause{"a wrong label", "The sender belongs to another cluster, or is no node: for example, a health check."}
-	case r.Layer == LayerTLS && strings.Contains(r.Err, "certificate"):
-		return certificateCause(r.Err)
-	case r.Layer == LayerTLS:
-		return cause{"the other side has another transport or other TLS settings", "Error: " + r.Err + "."}
-	case strings.Contains(r.Err, "protocol version"):
-		return cause{"a version that does not fit", "Error: " + r.Err + "."}
-	case r.Err != "":
-		return cause{"", "Error: " + r.Err + "."}
-	}
-	return cause{"", fmt.Sprintf("Reason: %s: %s.", r.Layer, r.Reason)}
-}
-
-// certificateCause explains an error of a TLS handshake that mentions a
-// certificate. A remote error is the reason why the other side has refused the
-// certificate of this node.
-func certificateCause(err string) cause {
-	brief := "a certificate that is not accepted"
-	switch {
-	case strings.Contains(err, remoteError):
-		brief = "the other side does not accept the certificate of this node"
-	case strings.Contains(err, " is after "): // the current time is after the end of the certificate
-		brief = "an expired certificate"
-	}
-	return cause{brief, "Error: " + err + "."}
-}
-
-// remoteError is in the text of an error with which the other side has ended a
-// TLS handshake.
-const remoteError = "remote error"
-
-// isRemote reports whether the other side has refused the certificate of the
-// local node.
-func (r *Refusal) isRemote() bool {
-	return r.Layer == LayerTLS && strings.Contains(r.Err, remoteError) && strings.Contains(r.Err, "certificate")
-}
-
-// from describes the refused messages or connections. hosts is the other side.
-func (r *Refusal) from(hosts string) string {
-	if r.isRemote() {
-		return fmt.Sprintf("%s refused %s with this node", hosts, count(r.Count, "connection"))
-	}
-	return fmt.Sprintf("This node refused %s from %s", count(r.Count, "message"), hosts)
-}
-
 // confirmedBy returns the end of a sentence about a suspicion, for example
 // "; b, c and d confirmed it".
 func confirmedBy(names []string) string {
@@ -352,63 +257,3 @@ func confirmedBy(names []string) string {
 	}
 	return "; " + enumerate(names) + " confirmed it"
 }
-
-// maxNames is the maximum number of names in an enumeration.
-const maxNames = 5
-
-// enumerate returns the sorted names for a sentence, such as "b, c and d".
-func enumerate(names []string) string {
-	slices.Sort(names)
-	if more := len(names) - maxNames; more > 0 {
-		names = append(names[:maxNames:maxNames], fmt.Sprintf("%d more", more))
-	}
-	last := len(names) - 1
-	if last > 0 {
-		names = []string{strings.Join(names[:last], ", "), names[last]}
-	}
-	return strings.Join(names, " and ")
-}
-
-// upper changes a result of explanation.name for the beginning of a sentence.
-// It does not change the names of nodes.
-func upper(text string) string {
-	if text == "this node" || text == "another member" {
-		return strings.ToUpper(text[:1]) + text[1:]
-	}
-	return text
-}
-
-// count returns a number with a noun, such as "2 messages".
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-func ago(d time.Duration) string {
-	if d < time.Second {
-		return "just now"
-	}
-	return span(d) + " ago"
-}
-
-func clock(t time.Time) string { return t.Format("15:04:05") }
-
-// span formats a duration with a single unit, such as "90 s".
-func span(d time.Duration) string {
-	switch {
-	case d < time.Second:
-		return fmt.Sprintf("%d ms", d.Milliseconds())
-	case d < 10*time.Second:
-		return strings.TrimSuffix(fmt.Sprintf("%.1f", d.Seconds()), ".0") + " s"
-	case d < 2*time.Minute:
-		return fmt.Sprintf("%d s", int(d.Seconds()))
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	}
-	return fmt.Sprintf("%d h", int(d.Hours()))
-}
-
-// unmap converts an IPv4-mapped IPv6 address to an IPv4 address.
-func unmap(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }

@@ -16,12 +16,10 @@ import (
 // Size is the number of entries that a History keeps. They take less than 0.5 MB.
 const Size = 4096
 
+// Limits of what is kept about other nodes. Beyond them, the oldest is forgotten.
 const (
-	// maxContacts is the maximum number of members of which the latest contacts
-	// are kept. It is at least the number of failed members that a node tries to
-	// reach.
-	maxContacts    = 4096
-	maxSources     = 256 // hosts of which refused messages are kept
+	maxContacts    = 16384 // members: 5,000 living ones, and twice as many that they have replaced
+	maxSources     = 8192  // hosts with refused messages: for a node with a wrong key, all members
 	maxFailedJoins = 64
 )
 
@@ -101,27 +99,20 @@ type History struct {
 
 	mu          sync.Mutex // no other lock is taken while it is held
 	entries     ring
-	changed     chan struct{}            // closed when an entry is added; nil if no caller waits for that
-	contacts    map[string]*contact      // by member
-	refused     map[netip.Addr][]Refusal // by host, latest first
-	failedJoins map[string]FailedJoin    // by address
-	rtts        map[string]time.Duration // round-trip times by member name; nil until the first call of RTTs
+	changed     chan struct{}               // closed when an entry is added; nil if no caller waits for that
+	contacts    *lru[string, contact]       // by member
+	refused     *lru[netip.Addr, []refusal] // by host, latest first
+	failedJoins *lru[string, failedJoin]    // by address
+	lastPing    time.Time                   // see LastPing
+	met         bool                        // another node has been a member
+	rtts        map[string]time.Duration    // round-trip times by member name; nil until the first call of RTTs
 }
 
 // NewHistory returns an empty History. self is the name of the local node.
 func NewHistory(self string) *History {
 	return &History{
-		self: self, contacts: make(map[string]*contact), refused: make(map[netip.Addr][]Refusal), failedJoins: make(map[string]FailedJoin),
-	}
-}
-
-// makeRoom removes any entry of a map that has reached its maximum length.
-func makeRoom[K comparable, V any](m map[K]V, maximum int) {
-	for key := range m {
-		if len(m) < maximum {
-			return
-		}
-		delete(m, key)
+		self: self, contacts: newLRU[string, contact](maxContacts),
+		refused: newLRU[netip.Addr, []refusal](maxSources), failedJoins: newLRU[string, failedJoin](maxFailedJoins),
 	}
 }
 

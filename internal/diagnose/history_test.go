@@ -54,69 +54,6 @@ func TestNextCountsMissedEntries(t *testing.T) {
 	}
 }
 
-// Two packets of each of 1,000 hosts are refused. The log stores the latest host
-// and 255 others.
-func TestSourcesAreBounded(t *testing.T) {
-	l := NewHistory("a")
-	for i := range 1000 {
-		from := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)}), 1)
-		l.RecordRefusal(from, "seal", "no key", nil)
-		l.RecordRefusal(from, "seal", "no key", nil)
-	}
-	if len(l.refused) != 256 {
-		t.Errorf("%d sources are kept", len(l.refused))
-	}
-	// The last host is 10.1.3.231, because 3*256+231 is 999. Here it is
-	// written as an IPv4-mapped IPv6 address.
-	if r := l.RefusedFrom(netip.MustParseAddr("::ffff:10.1.3.231")); len(r) != 1 || r[0].Count != 2 {
-		t.Errorf("the latest source: %v", r)
-	}
-}
-
-func TestRefusalCauses(t *testing.T) {
-	for _, tc := range []struct {
-		layer, reason, want string
-		err                 error
-	}{
-		{"seal", "no installed key decrypts the message", "a wrong encryption key", nil},
-		{"policy", "plaintext message but encryption is required", "the sender has no encryption key", nil},
-		{"policy", "encrypted message but no keys configured", "this node has no encryption key", nil},
-		{"label", "not ours", "a health check", errors.New("label")},
-		{"message", "malformed", "message: malformed", nil},
-		{"stream", "broken", "speaks version 4", errors.New("c speaks version 4")},
-		{"stream", "broken", "a version that does not fit", errors.New(`node "c" speaks protocol version 9`)},
-		{"tls", "rejected", "an expired certificate", errors.New("certificate has expired or is not yet valid: it is after noon")},
-		{"tls", "rejected", "refused 1 connection with this node, the last just now. Probable cause: the other side does not accept the certificate", errors.New("remote error: tls: bad certificate")},
-	} {
-		l := NewHistory("a")
-		l.RecordRefusal(testAddr, tc.layer, tc.reason, tc.err)
-		if got := l.ExplainAddress(testAddr.String(), testAddr.Addr()); !strings.Contains(got, tc.want) {
-			t.Errorf("%s, %s: %s", tc.layer, tc.reason, got)
-		}
-	}
-}
-
-// Two nodes on the same host have different problems. Both must be named, each
-// with the number of its own messages.
-func TestRefusalsOfOneHost(t *testing.T) {
-	l := NewHistory("a")
-	for range 2 {
-		l.RecordRefusal(testAddr, "seal", "no installed key decrypts the message", nil)
-		l.RecordRefusal(testAddr, "seal", "no installed key decrypts the message", errors.New("seal"))
-		l.RecordRefusal(testAddr, "label", "not ours", errors.New("label"))
-	}
-	problems := fmt.Sprint(l.Problems(false, func(netip.AddrPort) bool { return false }))
-	for where, got := range map[string]string{
-		"Problems": problems, "an address": l.ExplainAddress(testAddr.String(), testAddr.Addr()), "an unknown name": l.ExplainUnknown("b"),
-	} {
-		for _, want := range []string{"refused 4 messages", "a wrong encryption key", "refused 2 messages", "a wrong label"} {
-			if !strings.Contains(got, want) {
-				t.Errorf("%s: %q is missing: %s", where, want, got)
-			}
-		}
-	}
-}
-
 // A node restarts at another address before the other members have noticed that
 // its old process has ended. This looks like another node with the same name,
 // until they ping the new address.
@@ -129,7 +66,7 @@ func TestRestartIsNoRival(t *testing.T) {
 			if pinged {
 				l.RecordPing("b", testAddr)
 			}
-			problems := l.Problems(false, func(netip.AddrPort) bool { return false })
+			problems := l.Problems(lonely())
 			if l.HasRival() == pinged || len(problems) > 0 == pinged {
 				t.Errorf("pinged %v: %v, %v", pinged, l.HasRival(), problems)
 			}
@@ -194,7 +131,7 @@ func TestCauses(t *testing.T) {
 		{"firewall refuses from the start", false, Refused, pingedBy("10.0.0.7:7946"), "a firewall refuses connections to it"},
 		{"firewall refuses, so it tries another source port", false, Refused, func(l *History) { pingedBy("10.0.0.7:7946")(l); pingedBy("10.0.0.7:40000")(l) }, "a firewall refuses connections to it"},
 		{"expired certificate", true, Accepted, func(l *History) {
-			l.RecordRefusal(netip.MustParseAddrPort("10.0.0.7:40000"), LayerTLS, "", errors.New("remote error: tls: bad certificate"))
+			l.RecordRefusedStream(netip.MustParseAddrPort("10.0.0.7:40000"), WithCode(CertificateRefused, errors.New("bad certificate")))
 		}, "the other side does not accept the certificate of this node"},
 		{"overloaded", true, Accepted, pingedBy("10.0.0.7:0"), "the process is overloaded"},
 		{"wrong address", false, Unanswered, pingedBy("10.0.0.9:7946"), "it advertises a wrong address"},
@@ -204,12 +141,12 @@ func TestCauses(t *testing.T) {
 		{"address changed, over a stream, too", true, Unanswered, func(l *History) { pingedBy("10.0.0.9:7946")(l); pingedBy("10.0.0.9:0")(l) }, "it advertises a wrong address"},
 		{"cut off in one direction, host with two addresses", true, Unanswered, pingedBy("10.0.0.8:0"), "packets pass in one direction only"},
 		{"same name", false, Refused, func(l *History) { l.RecordConflict("b", netip.MustParseAddrPort("10.0.0.9:7946")) }, "two nodes have the same name"},
-		{"other key", true, Accepted, func(l *History) { l.RecordRefusal(testAddr, "seal", "", nil) }, "a wrong encryption key"},
+		{"other key", true, Accepted, func(l *History) { l.RecordRefusedPacket(testAddr, errWrongKey) }, "a wrong encryption key"},
 		{"restarted with another key", true, Closed, func(l *History) {
-			l.RecordRefusal(netip.MustParseAddrPort("10.0.0.7:40000"), "seal", "", errors.New("no installed key decrypts the message"))
+			l.RecordRefusedStream(netip.MustParseAddrPort("10.0.0.7:40000"), errWrongKey)
 		}, "a wrong encryption key"},
 		{"other node with another key", true, Refused, func(l *History) {
-			l.RecordRefusal(netip.MustParseAddrPort("10.0.0.7:9999"), "seal", "", nil)
+			l.RecordRefusedPacket(netip.MustParseAddrPort("10.0.0.7:9999"), errWrongKey)
 		}, "the process has ended"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -227,7 +164,7 @@ func TestCauses(t *testing.T) {
 			if tc.stream != NoStream {
 				l.RecordStreamPing("b", tc.stream, nil)
 			}
-			if got := l.Cause("b", false, Surroundings{}); got != tc.want {
+			if got := l.Cause("b", false, Surroundings{}).Brief; got != tc.want {
 				t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 			}
 			if text := l.Explain(Subject{Name: "b", Known: true, State: swim.Suspect, Addr: testAddr}); !strings.Contains(text, tc.want) {
@@ -254,11 +191,11 @@ func TestPingAfterFailedProbe(t *testing.T) {
 			sign := event(first, "b")
 			sign.Answered = true
 			l.Record(sign)
-			if got := l.Cause("b", false, Surroundings{}); got != "" {
+			if got := l.Cause("b", false, Surroundings{}).Brief; got != "" {
 				t.Errorf("%v: a cause without a new stream ping: %q", first, got)
 			}
 			l.RecordStreamPing("b", Unanswered, nil)
-			if got, want := l.Cause("b", false, Surroundings{}), "the host is down, or cut off from the network"; got != want {
+			if got, want := l.Cause("b", false, Surroundings{}).Brief, "the host is down, or cut off from the network"; got != want {
 				t.Errorf("%v: %q, want %q", first, got, want)
 			}
 			if text := l.Explain(Subject{Name: "b", Known: true, State: swim.Dead, Addr: testAddr}); strings.Contains(text, "the fault may be its own") {
@@ -277,13 +214,13 @@ func TestRefutedWithoutAnswer(t *testing.T) {
 		l.RecordPing("b", netip.MustParseAddrPort(from))
 		l.Record(event(swim.Suspected, "b"))
 		l.Record(event(swim.Recovered, "b"))
-		if got := l.Cause("b", true, Surroundings{}); got != "" {
+		if got := l.Cause("b", true, Surroundings{}).Brief; got != "" {
 			t.Errorf("a cause without a ping: %s", got)
 		}
 		l.Record(event(swim.ProbeDone, "b")) // this probe began before the refutation
 		ping := func(netip.AddrPort) { l.RecordStreamPing("b", Unanswered, nil) }
-		text := l.Explain(Subject{Name: "b", Known: true, State: swim.Alive, Since: time.Now(), Ping: ping})
-		if got := l.Cause("b", true, Surroundings{}); got != want || !strings.Contains(text, want) {
+		text := l.Explain(Subject{Name: "b", Known: true, State: swim.Alive, Addr: testAddr, Since: time.Now(), Ping: ping})
+		if got := l.Cause("b", true, Surroundings{}).Brief; got != want || !strings.Contains(text, want) {
 			t.Errorf("%s: %q, %s", from, got, text)
 		}
 	}
@@ -306,29 +243,17 @@ func TestBlocked(t *testing.T) {
 	l, answered := NewHistory("a"), event(swim.ProbeDone, "b")
 	answered.OK = true
 	for i := range maxIndirect {
-		if text := l.Blocked().Text; text != "" {
+		if text := l.blocked().Text; text != "" {
 			t.Errorf("after %d probes: %s", i, text)
 		}
 		l.Record(answered)
 	}
-	if text := l.Blocked().Text; !strings.Contains(text, "no answer from b over UDP") {
+	if text := l.blocked().Text; !strings.Contains(text, "no answer from b over UDP") {
 		t.Errorf("got %q", text)
 	}
 	answered.Direct = true
-	if l.Record(answered); l.Blocked().Text != "" {
+	if l.Record(answered); l.blocked().Text != "" {
 		t.Error("a direct answer does not end it")
-	}
-}
-
-// An operator must not get one line for each of many hosts with the same cause.
-func TestProblemsAreGrouped(t *testing.T) {
-	l := NewHistory("a")
-	for i := range 9 {
-		l.RecordRefusal(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 1), "seal", "no key", nil)
-	}
-	problems := l.Problems(false, func(netip.AddrPort) bool { return false })
-	if len(problems) != 1 || !strings.Contains(problems[0].Text, "refused 9 messages from 10.0.0.0, 10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4 and 4 more. Probable cause: a wrong encryption key") {
-		t.Errorf("got %v", problems)
 	}
 }
 

@@ -86,7 +86,7 @@ func lanSettings() *nodeSettings {
 			Opener: wire.Opener{Verify: true, MaxInflated: 64 << 10},
 			Tasks:  task.NewGroup(), Calls: task.NewGroup(),
 			Log: logging.NewLimiter(slog.New(slog.DiscardHandler)), Metrics: telemetry.New(nil),
-			Pinged: func(string, netip.AddrPort) {}, Refused: func(netip.AddrPort, string, string) {}, Undelivered: func() {},
+			Pinged: func(string, netip.AddrPort) {}, Refused: func(netip.AddrPort, error) {}, Undelivered: func() {},
 		},
 		Params: swim.Params{
 			Name: "alpha", ProbeTimeout: 500 * time.Millisecond, IndirectChecks: 3, AwarenessMax: 8,

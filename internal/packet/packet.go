@@ -88,10 +88,8 @@ type Options struct {
 	// indirect ping for another one. member is the name of its sender, and refers
 	// to the packet.
 	Pinged func(member string, from netip.AddrPort)
-	// Refused is called for an invalid packet or message. layer is the invalid
-	// part, such as "label" or "checksum". The metrics contain the same layer
-	// and reason.
-	Refused func(from netip.AddrPort, layer, reason string)
+	// Refused is called for an invalid packet or message.
+	Refused func(from netip.AddrPort, err error)
 	// Undelivered is called for each packet with user messages while there is
 	// no App.
 	Undelivered func()

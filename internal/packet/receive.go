@@ -156,7 +156,7 @@ func (r *Receiver) recordInvalid(err error, d *Datagram) {
 		layer, reason = invalid.Layer.String(), invalid.Reason
 	}
 	r.Metrics.Drop(layer, reason)
-	r.Refused(d.From.Addr, layer, reason)
+	r.Refused(d.From.Addr, err)
 	r.Log.WarnDropped(reason, "dropped a packet", from, err)
 }
 

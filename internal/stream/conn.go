@@ -259,7 +259,7 @@ func (c *conn) readLabel() error {
 			c.label = label
 		}
 	case label != c.server.Label:
-		return errWrongLabel
+		return fmt.Errorf("%w: %w", errWrongLabel, wire.ForeignLabel(label))
 	}
 	return nil
 }

@@ -255,7 +255,7 @@ func (s *Server) reportFailure(c *conn, err error) {
 	layer, reason := classify(err)
 	s.Metrics.Drop(layer, reason)
 	if !c.isPortCheck(err) {
-		s.History.RecordRefusal(addrPort(c.conn.RemoteAddr()), layer, reason, err)
+		s.History.RecordRefusedStream(addrPort(c.conn.RemoteAddr()), err)
 		s.Limiter.WarnDropped(reason, "a stream ended with an error", c.conn.RemoteAddr(), err)
 	}
 }

@@ -43,6 +43,12 @@ func (l Layer) String() string {
 // complete it. Decoders wrap it in an Error; use errors.Is.
 var ErrShort = errors.New("unexpected end of data")
 
+// The errors of LayerPolicy.
+var (
+	ErrNoKeys    = &Error{Layer: LayerPolicy, Reason: "encrypted message but no keys configured"}
+	ErrNotSealed = &Error{Layer: LayerPolicy, Reason: "plaintext message but encryption is required"}
+)
+
 // Error is an error in received data, or in data to be sent. Reason is a
 // constant that can be used as a metric label. Err is the cause and may be nil.
 type Error struct {

@@ -69,7 +69,7 @@ func (v *vector) next(t testing.TB, s *StreamReader) (Type, bool, error) {
 		case v.Config.SkipLabel && got != "":
 			label = got
 		case !v.Config.SkipLabel && got != label:
-			return 0, false, errLabelOther
+			return 0, false, &Error{Layer: LayerLabel, Reason: "label does not match"}
 		}
 	}
 	return s.Next(StreamFrame{Keys: v.keys(t), Verify: v.verify(), Label: label})

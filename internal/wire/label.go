@@ -1,5 +1,7 @@
 package wire
 
+import "strconv"
+
 // MaxLabel is the maximum length of a label, whose length field is one byte.
 const MaxLabel = 255
 
@@ -10,8 +12,18 @@ var (
 	errLabelLong  = &Error{Layer: LayerLabel, Reason: "label over 255 bytes"}
 	errLabelEmpty = &Error{Layer: LayerLabel, Reason: "header with an empty label"}
 	errLabelCut   = &Error{Layer: LayerLabel, Reason: "truncated header"}
-	errLabelOther = &Error{Layer: LayerLabel, Reason: "label does not match"}
 )
+
+// ForeignLabel is the label of a message from another cluster, as an error.
+type ForeignLabel string
+
+// Error implements error.
+func (l ForeignLabel) Error() string {
+	if l == "" {
+		return "the sender has no label"
+	}
+	return "the sender has the label " + strconv.Quote(string(l))
+}
 
 // AppendLabel appends the label header of a packet or stream. An empty label
 // has no header. It returns an error if label is longer than MaxLabel.

@@ -117,7 +117,7 @@ func (o *Opener) unwrap(packet []byte, keys []*Key) (body []byte, sealed bool, e
 		return nil, false, err
 	}
 	if !o.SkipLabel && string(label) != o.Label {
-		return nil, false, errLabelOther
+		return nil, false, &Error{Layer: LayerLabel, Reason: "label does not match", Err: ForeignLabel(label)}
 	}
 	if len(keys) > 0 {
 		plain, err := o.openSeal(label, body, keys)

@@ -33,8 +33,6 @@ const (
 )
 
 var (
-	errStreamSealed = &Error{Layer: LayerPolicy, Reason: "encrypted message but no keys configured"}
-	errStreamPlain  = &Error{Layer: LayerPolicy, Reason: "plaintext message but encryption is required"}
 	errSealNothing  = &Error{Layer: LayerSeal, Reason: "empty plaintext"}
 	errDeflatedLong = &Error{Layer: LayerCompression, Reason: "compressed data too long"}
 	errStreamType   = &Error{Layer: LayerStream, Reason: "type not allowed on streams"}
@@ -148,14 +146,14 @@ func (s *StreamReader) Next(f StreamFrame) (t Type, sealed bool, err error) {
 	t = Type(s.in.unread()[0])
 	switch {
 	case t == TypeEncrypted && len(f.Keys) == 0:
-		return t, false, errStreamSealed
+		return t, false, ErrNoKeys
 	case t == TypeEncrypted:
 		if err := s.openSeal(f); err != nil {
 			return t, false, err
 		}
 		sealed = true
 	case f.Verify && len(f.Keys) > 0:
-		return t, false, errStreamPlain
+		return t, false, ErrNotSealed
 	}
 	t = s.nextType()
 	if t == TypeCompressed {

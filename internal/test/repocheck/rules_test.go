@@ -72,7 +72,7 @@ var allowedImports = map[string][]string{
 	"engine":         {"logging", "sockets", "swim", "task", "wire"},
 	"packet":         {"engine", "gossip", "logging", "swim", "task", "telemetry", "wire"},
 	"stream":         {"diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
-	"diagnose":       {"logging", "swim", "telemetry"},
+	"diagnose":       {"logging", "swim", "telemetry", "wire"},
 	"swim":           {"gossip", "wire"},
 	"sockets":        {"logging", "telemetry"},
 	"shared/replica": {"wire"},

@@ -1,0 +1,130 @@
+package diagnose
+
+// This file decides what has probably caused the failure of a member.
+
+import (
+	"fmt"
+	"time"
+)
+
+// Surroundings is what the local node knows about the rest of the cluster.
+type Surroundings struct {
+	// Isolated means that the local node receives nothing from any member.
+	Isolated bool
+	// Round is the time within which each running member pings the local node
+	// once, on average. 0 means that it is not known.
+	Round time.Duration
+}
+
+// Cause returns the probable cause of a member's failure. Its code is empty
+// if it is not known yet. A living member has a cause only if it has just
+// refuted a suspicion, but does not answer.
+func (l *History) Cause(member string, alive bool, s Surroundings) Cause {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.contacts.peek(truncateName(member)); c != nil && (c.onlySends() || !alive && !c.since.IsZero()) {
+		return l.causeOf(c, s)
+	}
+	return Cause{}
+}
+
+// causeOf returns the probable cause of a failure. If the local node refuses
+// the packets of the member, that is the cause. The port is compared, too:
+// other nodes may run on the same host. A member that has restarted, for example
+// with an old key, sends no packets, because it knows no other member. It only
+// opens streams, and closes those of the local node. The lock must be held.
+func (l *History) causeOf(c *contact, s Surroundings) Cause {
+	for _, r := range l.refusedFrom(c.addr.Addr()) {
+		isMember := r.packet == c.addr || !r.packet.IsValid() && c.stream == Closed
+		if (isMember || r.code == CertificateRefused) && r.time.After(c.since) {
+			return r.cause()
+		}
+	}
+	return c.cause(s)
+}
+
+// recently is how long a message of another node explains the state of a
+// member.
+const recently = 5 * time.Minute
+
+// Cause is the probable cause of a failure.
+type Cause struct {
+	Code     Code   // "" if it is unknown
+	Brief    string // such as "the process has ended"; "" if it is unknown
+	evidence string // a sentence
+}
+
+// String returns the cause as sentences.
+func (c Cause) String() string {
+	if c.Brief == "" {
+		return c.evidence
+	}
+	return "Probable cause: " + c.Brief + ". " + c.evidence
+}
+
+// cause returns the probable cause of the failure. A ping that arrives after the
+// first sign of the failure shows that the process runs: this sign comes a probe
+// timeout after the failure, so the ping was sent later.
+func (c *contact) cause(s Surroundings) Cause {
+	runs := !c.since.IsZero() && c.pingedAt.After(c.since) || c.onlySends()
+	if c.rival.IsValid() && c.rival != c.addr && c.rivalAt.After(c.since.Add(-recently)) {
+		return Cause{NameConflict, "two nodes have the same name", fmt.Sprintf("The other one is at %s. Config.Name must be unique.", c.rival)}
+	}
+	switch {
+	case c.stream == Answered:
+		return Cause{Returning, "it was paused, cut off or restarted", "It answers now, and will return soon."}
+	case c.pingedFromElsewhere() && (runs || !c.answered):
+		return Cause{WrongAddress, "it advertises a wrong address", fmt.Sprintf("It runs at %s, but advertises %s, where it does not answer.", c.pingedFrom.Addr(), c.addr)}
+	case runs && c.stream == Refused:
+		return Cause{Firewall, "a firewall refuses connections to it", fmt.Sprintf("The process runs and pings this node, but connections to %s are refused.", c.addr)}
+	case runs && c.stream == Accepted:
+		return Cause{Overloaded, "the process is overloaded", "It pings this node, and accepts connections, but does not answer in time."}
+	case runs:
+		return Cause{OneWay, "packets pass in one direction only", fmt.Sprintf("The process runs and sends to this node, but nothing that is sent to %s is answered. A firewall or a wrong route is likely.", c.addr)}
+	case s.Isolated && c.stream != Refused && c.stream != Accepted && c.stream != Closed:
+		return Cause{CutOff, "this node itself is cut off from the network", "It receives nothing from any other member. They may also have failed all at once."}
+	}
+	return c.silentCause(!c.since.IsZero() && s.Round > 0 && time.Since(c.since) > 2*s.Round)
+}
+
+// pingedFromElsewhere reports whether the member has pinged the local node from
+// another address than it advertises. If the member has never answered, another
+// port counts, too, and so does the source of a stream.
+func (c *contact) pingedFromElsewhere() bool {
+	from := c.pingedFrom
+	if from.Port() == 0 { // a stream, or no ping at all
+		return from.IsValid() && from.Addr() != c.addr.Addr() && !c.answered
+	}
+	return from.Addr() != c.addr.Addr() || from.Port() != c.addr.Port() && !c.answered
+}
+
+// silentCause returns the probable cause if no ping of the member has arrived
+// since it failed. ended means that one would have arrived if its process still
+// ran and could send.
+func (c *contact) silentCause(ended bool) Cause {
+	switch {
+	case c.stream == Refused && c.answered && ended:
+		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It crashed, was killed or was stopped without Leave. Its host is up, but refuses connections to %s, and no ping from it has arrived since then.", c.addr)}
+	case c.stream == Refused && c.answered:
+		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("Its host is up, but refuses connections to %s: no process listens there, or a firewall refuses them.", c.addr)}
+	case c.stream == Refused && ended:
+		return Cause{ProcessEnded, "the process ended soon after its start", fmt.Sprintf("No process listens on %s, and none has pinged this node since then.", c.addr)}
+	case c.stream == Refused:
+		return Cause{Unreachable, "the process ended soon after its start, or it advertises a wrong address", fmt.Sprintf("Connections to %s, the address that it advertises, are refused. It has never answered there.", c.addr)}
+	case c.stream == Accepted:
+		return Cause{ProcessPaused, "the process is paused or hangs", fmt.Sprintf("Its host accepts connections to %s, but the process does not answer.", c.addr)}
+	case c.stream == Closed:
+		return Cause{ProcessEnded, "the process has ended, and another one uses its address", fmt.Sprintf("Connections to %s are accepted, and then closed without an answer. A proxy, or a member with another key or label, may do that, too.", c.addr)}
+	case c.stream == Failed && CodeOf(c.err, "") != "":
+		return (&refusal{code: CodeOf(c.err, ""), detail: errorText(c.err)}).cause()
+	case c.stream == Failed:
+		return Cause{Unreachable, "connections to it fail", fmt.Sprintf("Error: %s.", errorText(c.err))}
+	case c.stream == NoStream:
+		return Cause{evidence: "It does not answer pings over UDP, and was not pinged over TCP, so the cause is unknown."}
+	case c.pingedFromElsewhere():
+		return Cause{Unreachable, "its host is down, it is cut off, or it advertises a wrong address", fmt.Sprintf("Nothing answers at %s, the address that it advertises. Earlier it pinged this node from %s.", c.addr, c.pingedFrom.Addr())}
+	case c.answered:
+		return Cause{HostDown, "the host is down, or cut off from the network", fmt.Sprintf("It answered until then. Now nothing at %s answers, neither over UDP nor over TCP.", c.addr)}
+	}
+	return Cause{Unreachable, "it advertises a wrong address, or a firewall blocks it", fmt.Sprintf("Nothing has ever answered at %s, the address that it advertises.", c.addr)}
+}

@@ -1,0 +1,87 @@
+package memberlist
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/swim"
+)
+
+// Problem is something that keeps a node from being a member, or from doing its
+// work: see Memberlist.Problems.
+type Problem struct {
+	Time time.Time // when it began; for refused messages and failed joins, when it last occurred
+	Text string    // for people; it may change
+
+	// Code names the kind of problem for programs and alerts, such as
+	// "wrong_key" or "disk_full". docs/monitoring.md lists the codes.
+	Code     string
+	Severity Severity
+}
+
+// Severity says how urgent a Problem is.
+type Severity string
+
+// The severities.
+const (
+	SeverityInfo     = Severity(diagnose.Info)     // it also occurs in a healthy cluster
+	SeverityWarning  = Severity(diagnose.Warning)  // somebody should look at it
+	SeverityCritical = Severity(diagnose.Critical) // this node cannot do its work
+)
+
+// Problems returns the current problems, the most severe first, and then the
+// latest. These are faults of the network of this node, nodes with the name of
+// another one, and the problems of package cluster, such as a full disk.
+// Messages that this node refused and addresses that it could not join count for
+// 5 minutes. Members that have failed are not included; see MemberTable.
+func (m *Memberlist) Problems() (all []Problem) {
+	for _, p := range m.problems() {
+		all = append(all, Problem{Time: p.Time, Text: p.Text, Code: string(p.Code), Severity: Severity(p.Severity)})
+	}
+	return all
+}
+
+func (m *Memberlist) problems() []diagnose.Problem { return m.notifier.history.Problems(m.condition()) }
+
+// reporter is the Delegate of package cluster, which has problems of its own.
+type reporter interface {
+	ReportedProblems() []diagnose.Problem
+}
+
+// condition returns the facts from which package diagnose finds problems.
+func (m *Memberlist) condition() *diagnose.Node {
+	alive := sync.OnceValue(m.aliveAddrs) // usually not needed
+	n := &diagnose.Node{
+		Stopped: m.isShutdown(), ProbeInterval: m.conf.ProbeInterval, Reported: m.reported.Problems(),
+		IsMember: func(addr netip.AddrPort) bool { return alive()[addr] },
+	}
+	if r, ok := m.conf.Delegate.(reporter); ok {
+		n.Reported = append(n.Reported, r.ReportedProblems()...)
+	}
+	m.engine.View(func(c *swim.Machine) {
+		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()
+		for row := range c.All {
+			if row.State <= swim.Suspect && row.Name != n.Self.Name {
+				if n.Others++; n.Others == 1 || row.Since.Before(n.Joined) {
+					n.Joined = row.Since
+				}
+			}
+		}
+	})
+	return n
+}
+
+// aliveAddrs returns the addresses of this node and the living members.
+func (m *Memberlist) aliveAddrs() map[netip.AddrPort]bool {
+	alive := make(map[netip.AddrPort]bool)
+	m.engine.View(func(c *swim.Machine) {
+		for row := range c.All {
+			if row.State <= swim.Suspect {
+				alive[unmap(row.Addr)] = true
+			}
+		}
+	})
+	return alive
+}

@@ -1,0 +1,99 @@
+package memberlist
+
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/telemetry"
+)
+
+// Stats are counters and gauges of a node. The counters are 0 when the node is
+// created.
+type Stats struct {
+	Start       time.Time             // when the node was created
+	Members     map[NodeStateType]int // by state; see MemberTable
+	Suppressed  int                   // members that failed repeatedly, and must answer pings for some time before they are members again
+	HealthScore int                   // see Memberlist.GetHealthScore
+	Ready       bool                  // see Memberlist.WaitReady
+
+	Packets TrafficStats // datagrams
+	Streams TrafficStats // TCP connections
+
+	Probes       uint64 // probes of other members
+	FailedProbes uint64 // probes without an answer to any ping: direct, indirect or by stream
+	Suspicions   uint64 // of any member, reported by this node or another one
+	Refutations  uint64 // by this node, of suspicions or outdated information about itself
+	Reconnects   uint64 // of failed members that answered again
+
+	RTT     Histogram         // of direct pings
+	Queued  map[string]int    // current lengths of the queues "broadcasts" and "events"
+	Dropped map[string]uint64 // discarded items, for example "messages: queue full"
+}
+
+// TrafficStats counts packets or streams, and their bytes.
+type TrafficStats struct {
+	In, InBytes, Out, OutBytes uint64
+}
+
+// Histogram is a distribution of durations.
+type Histogram struct {
+	// Buckets has the number of durations in each bucket. The upper bound of
+	// the first bucket is 50 µs, and each further bound is twice the previous
+	// one. The last bucket has no upper bound.
+	Buckets [16]uint64
+	Count   uint64        // number of durations
+	Sum     time.Duration // sum of all durations
+}
+
+// Bound returns the upper bound of a bucket. The last bucket has no upper
+// bound: for it, and for larger numbers, Bound returns twice its lower bound.
+// Bound(-1) is 0, the lower bound of the first bucket.
+func (h *Histogram) Bound(bucket int) time.Duration { return telemetry.BucketBound(bucket) }
+
+// Quantile estimates the q-quantile of the durations. For example,
+// Quantile(0.5) is the median. A q above 1 is a percentage: Quantile(95) is
+// Quantile(0.95). The result is 0 if there are no durations.
+func (h *Histogram) Quantile(q float64) time.Duration {
+	if q > 1 {
+		q = min(q/100, 1)
+	}
+	rank := q * float64(h.Count) // position of the result among the sorted durations
+	lower := time.Duration(0)
+	for i, n := range h.Buckets {
+		upper := h.Bound(i)
+		if n > 0 && float64(n) >= rank { // the result is in this bucket
+			// Assume that the durations in the bucket are evenly distributed.
+			return lower + time.Duration(float64(upper-lower)*rank/float64(n))
+		}
+		rank -= float64(n) // position among the durations in the remaining buckets
+		lower = upper
+	}
+	return 0
+}
+
+// Stats returns the current statistics. They do not require a metrics sink.
+// Stats locks the member table while it counts the members.
+func (m *Memberlist) Stats() Stats {
+	t := m.metrics.Totals()
+	s := Stats{
+		Start: m.started, Members: make(map[NodeStateType]int), Ready: !m.isShutdown() && m.untilReady() <= 0,
+		Packets: TrafficStats{t.PacketsIn, t.PacketBytesIn, t.PacketsOut, t.PacketBytesOut},
+		Streams: TrafficStats{t.StreamsIn, t.StreamBytesIn, t.StreamsOut, t.StreamBytesOut},
+		Probes:  t.Probes, FailedProbes: t.FailedProbes, Suspicions: t.Suspicions, Refutations: t.Refutations,
+		Reconnects: t.Reconnects, RTT: Histogram{Buckets: t.RTT, Sum: t.RTTSum}, Dropped: t.Dropped,
+		Queued: map[string]int{"broadcasts": m.engine.Queued(), "events": m.engine.Inbox.Len()},
+	}
+	for _, n := range t.RTT {
+		s.RTT.Count += n
+	}
+	m.engine.View(func(c *swim.Machine) {
+		s.Suppressed, s.HealthScore = c.Suppressed(), c.Health()
+		for row := range c.All {
+			s.Members[NodeStateType(row.State)]++
+		}
+		for range c.Failed {
+			s.Members[StateDead]++
+		}
+	})
+	return s
+}
