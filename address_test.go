@@ -155,7 +155,7 @@ func TestAddressForms(t *testing.T) {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
 			var written stringRecorder
 			tr := &Interceptor{Write: func(_ []byte, to Address) error { written.add(to.Addr); return ErrLost }}
-			m := env.Create("m", NoTimers, Intercept(tr))
+			m := env.Create("m", NoTimers, Intercept(tr), TrustedTransport)
 			if _, err := m.Ping("x", test.addr); err == nil {
 				t.Errorf("%s: a ping was answered", test.desc)
 			}

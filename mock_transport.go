@@ -55,12 +55,16 @@ func (a *MockAddress) String() string { return a.addr }
 // NodeAwareTransport and IngestionAwareTransport. MockNetwork.NewTransport
 // creates it. It is safe for concurrent use.
 type MockTransport struct {
+	likeUDP
 	net     *MockNetwork
 	node    *memnet.Node   // the connection to the network
 	at      netip.AddrPort // the address
 	addr    *MockAddress   // the same address as a net.Addr
 	packets chan *Packet
 }
+
+// likeUDP is embedded under this name, so that the field is not exported.
+type likeUDP = memnet.LikeUDP
 
 var (
 	_ NodeAwareTransport      = (*MockTransport)(nil)

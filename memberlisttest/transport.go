@@ -18,13 +18,20 @@ const largestDatagram = 65507
 // Transport connects a node to a Network. It implements memberlist.Transport,
 // NodeAwareTransport and IngestionAwareTransport. It is created by
 // Network.Transport and is safe for concurrent use.
+//
+// A node treats it like UDP: without encryption, it does not trust the source
+// addresses of packets. That also applies to a type that embeds a *Transport.
 type Transport struct {
+	likeUDP
 	network  *Network
 	name     string
 	addrPort netip.AddrPort
 	node     *memnet.Node // the connection to the network
 	packets  chan *memberlist.Packet
 }
+
+// likeUDP is embedded under this name, so that the field is not exported.
+type likeUDP = memnet.LikeUDP
 
 var (
 	_ memberlist.NodeAwareTransport      = (*Transport)(nil)

@@ -145,7 +145,7 @@ func TestBlockedNotifyMsg(t *testing.T) {
 func TestTooLargePayload(t *testing.T) {
 	for size, want := range map[int]int{60 << 10: 60 << 10, 70 << 10: 0} {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
-			m := env.Create("m", NoTimers, func(c *Config) {
+			m := env.Create("m", NoTimers, TrustedTransport, func(c *Config) {
 				c.Ping = &App{Payload: func() []byte { return make([]byte, size) }}
 			})
 			s := env.FakeNode("s")
@@ -177,7 +177,7 @@ func TestBlockedTransportHasRoomForMembers(t *testing.T) {
 			writes.Add(1)
 			<-blocked
 			return nil
-		}}))
+		}}), TrustedTransport)
 		s := env.FakeNode("s")
 		for i := range 2048 {
 			ping := wire.Ping{SeqNo: uint32(i), Node: "m", SourceAddr: []byte{203, 0, byte(i >> 8), byte(i)}, SourcePort: 80, SourceNode: "s"}

@@ -717,6 +717,12 @@ func NoTimers(c *memberlist.Config) {
 	c.ProbeInterval, c.GossipInterval, c.PushPullInterval = 0, 0, 0
 }
 
+// TrustedTransport makes the transport an ordinary custom one, whose source
+// addresses a node trusts: it hides memnet.LikeUDP.
+func TrustedTransport(c *memberlist.Config) {
+	c.Transport = struct{ memberlist.NodeAwareTransport }{c.Transport.(memberlist.NodeAwareTransport)}
+}
+
 // Dropped returns how many messages, packets or streams were dropped, according
 // to the metrics. It counts the drops whose labels contain reason.
 func Dropped(m *memberlist.Memberlist, sink *metrics.InmemSink, reason string) (n int) {
