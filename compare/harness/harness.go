@@ -7,6 +7,7 @@
 package harness
 
 import (
+	"log"
 	"net"
 	"time"
 )
@@ -19,6 +20,8 @@ type Settings struct {
 	Port int    // 0 selects a free port
 	App  *App   // implements all delegates
 	Hook *Hook  // implements only some delegates, for benchmarks
+
+	Logger *log.Logger // nil discards the log
 
 	Key                            []byte // nil disables encryption
 	VerifyIncoming, VerifyOutgoing bool
@@ -35,6 +38,10 @@ type Settings struct {
 
 	Timers
 }
+
+// Receive passes a datagram of an in-memory network to a node; see
+// memnet.Network.Attach.
+type Receive = func(b []byte, from net.Addr, at time.Time) bool
 
 // Timers holds the protocol intervals of a node.
 type Timers struct {

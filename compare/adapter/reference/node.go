@@ -5,9 +5,9 @@
 package reference
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"time"
 
@@ -76,7 +76,8 @@ func (n *node) start(s harness.Settings, conf *memberlist.Config) error {
 // configOf converts the settings to a configuration of the library.
 func configOf(s harness.Settings) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
-	c.Name, c.BindAddr, c.BindPort, c.AdvertisePort, c.LogOutput = s.Name, s.Bind, s.Port, s.Port, io.Discard
+	c.Name, c.BindAddr, c.BindPort, c.AdvertisePort = s.Name, s.Bind, s.Port, s.Port
+	c.Logger = cmp.Or(s.Logger, discardLogger)
 	c.SecretKey, c.Label, c.EnableCompression = s.Key, s.Label, s.Compress
 	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = s.VerifyIncoming, s.VerifyOutgoing
 	c.ProtocolVersion, c.UDPBufferSize = s.Protocol, s.PacketSize

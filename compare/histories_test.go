@@ -1,0 +1,74 @@
+package compare
+
+import (
+	"flag"
+	"fmt"
+	"runtime/debug"
+	"testing"
+
+	"github.com/memberlist/memberlist/compare/history"
+)
+
+var (
+	histories    = flag.Int("histories", 200, "number of histories that TestHistories plays")
+	firstHistory = flag.Uint64("first", 1, "seed of the first history")
+	logOf        = flag.String("log", "", `print the logs of a run of each history with "ours" or the "reference"`)
+)
+
+// TestHistories checks that no random history is worse with this library than
+// with the reference. Each subtest is named after its seed.
+func TestHistories(t *testing.T) {
+	if raceDetector {
+		t.Skip("the reference has data races")
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
+	worse := 0
+	for i := range uint64(*histories) {
+		seed := *firstHistory + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			h := history.Random(seed)
+			if *logOf != "" {
+				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", Log: t.Output()}))
+			} else if errors := worseThanReference(t, h); len(errors) > 0 {
+				worse++
+				repeat(t, h, errors)
+			}
+		})
+	}
+	t.Logf("%d of %d histories were worse in their first run", worse, *histories)
+	if *histories >= 1000 && worse > *histories/100 { // in a smaller sample, this happens by chance
+		t.Error("that is more than 1 %")
+	}
+}
+
+// worseThanReference plays h with this library, and returns the errors that are
+// worse than in each of three runs of the reference. The reference takes most
+// of the time, so it runs only while there are such errors.
+func worseThanReference(t *testing.T, h *history.History) history.Errors {
+	worse := h.Play(t, history.Options{}).WorseThan(nil)
+	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
+	for i := 0; i < 3 && len(worse) > 0; i++ {
+		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Enough: noneWorse}))
+	}
+	return worse
+}
+
+// repeat decides whether a history that was worse once is worse in most runs.
+// It repeats the comparison until the worse runs are behind, or ahead by lead.
+// As in the gambler's ruin, a history that is worse in a fifth of its runs
+// fails in 1 of a million tests, and one that is worse in nine tenths in 89 %.
+func repeat(t *testing.T, h *history.History, errors history.Errors) {
+	const lead = 10
+	worse, other := 1, 0
+	for worse >= other && worse < other+lead {
+		if len(worseThanReference(t, h)) > 0 {
+			worse++
+		} else {
+			other++
+		}
+	}
+	t.Logf("worse than the reference in %d of %d runs", worse, worse+other)
+	if worse > other {
+		t.Errorf("%v%vto see the logs: go test -run Histories -v -histories 1 -first %d -log ours", h, errors, h.Seed)
+	}
+}
