@@ -149,5 +149,6 @@ func (n *Node) setMember(name string, m *memberlist.Node) {
 		signal(n.timerChanged)
 	}
 	n.numMembers.Store(int64(len(n.members)))
+	n.noteMember(name)
 	n.eachQuorum((*Quorum).update)
 }

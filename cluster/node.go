@@ -62,6 +62,27 @@ type Options struct {
 	// Owners returns members in different zones if possible.
 	Zone string
 
+	// Check, unless nil, reports whether this node can do its work, for example
+	// whether it reaches its database. It is called every CheckInterval, first at
+	// the end of Start. It fails if it returns an error, panics, or has not
+	// returned after CheckTimeout. The first result decides whether the node is
+	// Serving or Unhealthy. Later, the node becomes Unhealthy after three failures
+	// in a row, and Serving again after two successes.
+	Check         func(ctx context.Context) error
+	CheckInterval time.Duration // 0 means 1 second
+	CheckTimeout  time.Duration // 0 means 2 seconds
+
+	// Tags describe this node to the other members; see Node.SetTags.
+	Tags map[string]string
+
+	// Visitor is for tools that join the cluster for a moment. A visitor never
+	// owns a key or runs a shard.
+	Visitor bool
+
+	// Rejoin stores the addresses of other members in Dir. After a restart, the
+	// node tries them in addition to the Seeds, until it has found a member.
+	Rejoin bool
+
 	// KeysChanged, unless nil, is called after ChangeKeys or RotateKey has
 	// changed the encryption keys of this node. The first key encrypts. Store
 	// them where the next process finds them, or it cannot join the cluster. An
@@ -113,7 +134,7 @@ func (o *Options) check() error {
 	if o.MinMembers < 0 {
 		members = fmt.Errorf("cluster: MinMembers is %d, but the minimum is 0", o.MinMembers)
 	}
-	return errors.Join(size, members,
+	return errors.Join(size, members, o.checkServing(),
 		text.CheckDuration("cluster: BootstrapTimeout", o.BootstrapTimeout, text.MinTime),
 		text.CheckDuration("cluster: LeaveTimeout", o.LeaveTimeout, text.MinTime),
 		text.CheckDuration("cluster: TombstoneTTL", o.TombstoneTTL, text.MinTime))
@@ -188,6 +209,7 @@ type Node struct {
 	queue    memberlist.TransmitLimitedQueue // broadcasts; its lock may be taken while mu is held, but not the other way round
 	rpc      rpc
 	outbox   outbox
+	serving  serving
 
 	started    context.Context // done when Start has returned nil
 	setStarted context.CancelFunc
@@ -286,6 +308,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.queue.RetransmitMult = max(1, conf.RetransmitMult)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
 	_ = failedQuery.Handle(n, n.failedMembers)
+	n.serving.init(n)
 	n.conf.Delegate = &delegate{node: n, app: conf.Delegate}
 	n.conf.Events = &events{node: n, app: conf.Events}
 	n.conf.Conflict = &conflicts{node: n, app: conf.Conflict}
@@ -327,7 +350,7 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.opts.Seeds != nil {
 		n.tasks.start(func() { n.keepJoined(list) })
 	} else if n.opts.MinMembers <= 1 {
-		n.finishStart()
+		n.finishStart(ctx)
 		return nil
 	}
 	if err := n.waitSynced(ctx); err != nil {
@@ -340,14 +363,15 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.numMembers.Load() <= 1 {
 		n.log.Event(slog.LevelInfo, "no other member found: this node starts as the first one")
 	}
-	n.finishStart()
+	n.finishStart(ctx)
 	return nil
 }
 
 // finishStart is called when Start is about to return nil.
-func (n *Node) finishStart() {
+func (n *Node) finishStart(ctx context.Context) {
 	n.updateStore((*replica.Member).Settle)
 	n.setStarted()
+	n.serving.start(ctx)
 }
 
 // create creates the Memberlist, unless the node was started or closed before.
@@ -408,6 +432,7 @@ const flushIdle = 100 * time.Millisecond
 // Memberlist.Leave, and an error if the latest changes could not be stored in
 // Options.Dir. It shuts the node down in any case. Further calls return nil.
 func (n *Node) Close() error {
+	stillRunning := n.serving.close()
 	n.close()
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -428,7 +453,7 @@ func (n *Node) Close() error {
 	if errors.Is(err, memberlist.ErrShutdown) {
 		err = nil
 	}
-	return errors.Join(notStored, err, list.Shutdown())
+	return errors.Join(stillRunning, notStored, err, list.Shutdown())
 }
 
 // flush waits until the latest changes have been sent, but at most for

@@ -89,14 +89,33 @@ func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req 
 // returns one Response for each member, in the order of arrival. Ending the
 // loop cancels the remaining calls.
 func (q Query[Req, Resp]) CallAll(ctx context.Context, n *Node, req Req) iter.Seq[Response[Resp]] {
+	return q.callEach(ctx, n, req, func() []string {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.store.Peers()
+	})
+}
+
+// CallMatching is like CallAll, but calls the members that match a filter,
+// including this one.
+func (q Query[Req, Resp]) CallMatching(ctx context.Context, n *Node, f Filter, req Req) iter.Seq[Response[Resp]] {
+	return q.callEach(ctx, n, req, func() (names []string) {
+		for _, m := range n.Members(f) {
+			names = append(names, m.Name)
+		}
+		return names
+	})
+}
+
+// callEach calls the members whose names the function returns when the loop
+// begins.
+func (q Query[Req, Resp]) callEach(ctx context.Context, n *Node, req Req, members func() []string) iter.Seq[Response[Resp]] {
 	return func(yield func(Response[Resp]) bool) {
 		if !n.isCreated() {
 			yield(Response[Resp]{Err: errNoNode})
 			return
 		}
-		n.mu.Lock()
-		peers := n.store.Peers()
-		n.mu.Unlock()
+		peers := members()
 		names := make(chan string, len(peers))
 		for _, name := range peers {
 			names <- name

@@ -24,6 +24,9 @@ func (n *Node) updateStore(f func(store *replica.Member, t replica.Time)) {
 	f(n.store, t)
 	out := n.store.Take()
 	for _, c := range out.Changes {
+		if n.store.IsDirectory(c.Space) {
+			n.noteMember(c.Key)
+		}
 		for _, w := range n.watchers[c.Space] {
 			w.changed(c.Key)
 		}
@@ -97,6 +100,10 @@ func (n *Node) discardStaleBroadcasts(t replica.Time) {
 
 // receive handles a message of this package.
 func (n *Node) receive(msg []byte) {
+	if len(msg) > 0 && msg[0] == kindShards {
+		n.serving.receive(msg[1:])
+		return
+	}
 	if len(msg) > 0 && (msg[0] == kindRequest || msg[0] == kindResponse) {
 		n.rpc.receive(msg)
 		return

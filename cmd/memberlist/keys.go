@@ -88,6 +88,7 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 		Seeds:            discover.Static(net.JoinHostPort(target.Host, strconv.Itoa(int(target.Port)))),
 		BootstrapTimeout: r.timeout,
 		MinMembers:       2,
+		Visitor:          true,
 	})
 	return node, node.Start(ctx)
 }

@@ -46,6 +46,7 @@ type Member struct {
 	directory *Space                   // the spaces of each member: see the constant directory
 	alive     map[string]time.Duration // when each living member joined, including this one
 	gone      map[owned]time.Duration  // values of processes that are gone, and since when
+	profile   string                   // see SetProfile
 	started   bool
 	joined    bool          // this member has tried to join the others, so it knows them
 	compareAt time.Duration // when this member begins the next comparison

@@ -9,7 +9,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/wire", "internal/shared/replica"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/wire", "internal/shared/replica", "internal/shared/owners"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {

@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/memberlist/memberlist"
+)
+
+// drainQuery returns when the called member has nothing left to do for the
+// caller's Drain.
+var drainQuery = Query[struct{}, struct{}]{Name: "\x00drain"}
+
+// Drain hands the work of this node over to other members. The node becomes
+// Draining, for good: it owns no keys any more, and its shards move. Drain returns
+// nil when they run on other members, if there are any that can run them, and all
+// members know the status. The node still answers queries. Call Close next.
+//
+// If a member has failed, Drain waits until that is detected. If ctx ends first,
+// the error wraps that of ctx and says what is missing; the shards continue to
+// move. After Close, the error is memberlist.ErrShutdown.
+func (n *Node) Drain(ctx context.Context) error {
+	if !n.isCreated() {
+		return errNoNode
+	}
+	if n.closing.Err() != nil {
+		return memberlist.ErrShutdown
+	}
+	n.serving.setStatus(Draining, "")
+	return n.serving.awaitMembers(ctx)
+}
+
+// awaitMembers waits until all other members have answered drainQuery or are gone.
+func (s *serving) awaitMembers(ctx context.Context) error {
+	var late []string
+	for _, m := range s.roster.view().members {
+		if m.Name != s.roster.self && !m.profile.isOld {
+			late = append(late, m.Name)
+		}
+	}
+	for len(late) > 0 {
+		asked := late
+		late = nil
+		for r := range drainQuery.callEach(ctx, s.node, struct{}{}, func() []string { return asked }) {
+			if r.Err != nil && !errors.Is(r.Err, ErrMemberGone) && !errors.Is(r.Err, ErrNoHandler) {
+				late = append(late, r.From)
+			}
+		}
+		switch {
+		case s.node.closing.Err() != nil:
+			return memberlist.ErrShutdown
+		case ctx.Err() != nil && len(late) > 0:
+			return fmt.Errorf("cluster: drain: %d members have not confirmed, such as %q: %w", len(late), slices.Min(late), ctx.Err())
+		}
+	}
+	return nil
+}
+
+// awaitDrained handles drainQuery. If this node closes, the caller need not wait
+// for it.
+func (s *serving) awaitDrained(ctx context.Context, from string, _ struct{}) (struct{}, error) {
+	for v := range s.roster.views(ctx) {
+		if m := v.find(from); m == nil || m.Status == Draining || m.Status == Visiting {
+			break
+		}
+	}
+	if s.node.closing.Err() != nil {
+		return struct{}{}, nil
+	}
+	return struct{}{}, ctx.Err()
+}

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"encoding/json"
+	"strings"
+)
+
+// profile is what a member announces about itself, in its entry of the directory.
+// It is sent as JSON, so later versions can add fields. Its maps are replaced,
+// never modified.
+type profile struct {
+	Status     uint8             `json:"s"`
+	CheckError string            `json:"e,omitempty"`
+	Tags       map[string]string `json:"t,omitempty"`
+	Shards     map[string]offer  `json:"h,omitempty"` // by name
+
+	isOld bool // the member runs 499da43, which announces no profile
+}
+
+// offer is what a member announces about Shards that it has opened.
+type offer struct {
+	Process uint64 `json:"p"` // random, so that a restarted member is another participant
+	Count   int    `json:"n"`
+	Runs    bool   `json:"r,omitempty"` // Shards.Run is in progress
+	First   bool   `json:"f,omitempty"` // the member has started without another one
+}
+
+// oldVisitorPrefix begins the name of the command "memberlist keys" of 499da43.
+const oldVisitorPrefix = "memberlist-keys-"
+
+// encode returns the form in which a profile is sent.
+func (p *profile) encode() string {
+	b, _ := json.Marshal(p) // cannot fail for these types
+	return string(b)
+}
+
+// decodeProfile decodes the profile of a member. If it is invalid, the member has
+// no status, and so does not serve.
+func decodeProfile(name, encoded string) *profile {
+	switch p := new(profile); {
+	case encoded == "" && strings.HasPrefix(name, oldVisitorPrefix):
+		return &profile{Status: uint8(Visiting)}
+	case encoded == "":
+		return &profile{Status: uint8(Serving), isOld: true}
+	case json.Unmarshal([]byte(encoded), p) == nil:
+		return p
+	}
+	return new(profile)
+}
+
+func (p *profile) status() Status { return Status(p.Status) }
+
+// member describes the member with this profile, without Addr and Serves.
+func (p *profile) member(name, zone string) Member {
+	return Member{Name: name, Zone: zone, Status: p.status(), CheckError: p.CheckError, Tags: p.Tags}
+}

@@ -1,0 +1,178 @@
+package cluster
+
+import (
+	"context"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/owners"
+)
+
+// roster lists the living members that use this package, with their profiles.
+// Readers get an immutable view. It is built when the first of them asks, so a
+// program that never does pays little for changes. The zero value is ready for
+// use.
+type roster struct {
+	current atomic.Pointer[view] // nil after a change
+
+	mu      sync.Mutex // no other lock is taken while it is held
+	self    string
+	entries map[string]*rosterEntry
+	closed  bool
+}
+
+// rosterEntry is what is known about a member.
+type rosterEntry struct {
+	node          *memberlist.Node
+	zone, encoded string
+	profile       *profile // decoded by the first view that needs it
+}
+
+// view is the roster at one moment. It is empty unless this node is a member.
+type view struct {
+	members  []listed // sorted by name
+	owners   *owners.Table
+	outdated chan struct{} // closed when the roster changes
+	isLast   bool          // the node is closed
+}
+
+// listed is a member in a view.
+type listed struct {
+	Member
+	profile *profile
+}
+
+// noteMember updates the roster when a member has joined, changed or left, or its
+// entry in the directory has changed. n.mu is held.
+func (n *Node) noteMember(name string) {
+	zone, encoded, announced := n.store.Announcement(name)
+	if node := n.members[name]; node != nil && announced {
+		n.serving.roster.set(name, &rosterEntry{node: node, zone: zone, encoded: encoded})
+	} else {
+		n.serving.roster.set(name, nil)
+	}
+}
+
+// set replaces the entry of a member, or removes it if e is nil.
+func (r *roster) set(name string, e *rosterEntry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.entries[name]
+	switch {
+	case r.closed, old == nil && e == nil:
+		return
+	case e == nil:
+		delete(r.entries, name)
+	case old != nil && old.node == e.node && old.zone == e.zone && old.encoded == e.encoded:
+		return
+	case r.entries == nil:
+		r.entries = map[string]*rosterEntry{name: e}
+	default:
+		r.entries[name] = e
+	}
+	r.outdate()
+}
+
+// close empties the roster for good.
+func (r *roster) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.entries, r.closed = nil, true
+	r.outdate()
+}
+
+// outdate discards the current view. r.mu is held.
+func (r *roster) outdate() {
+	if v := r.current.Swap(nil); v != nil {
+		close(v.outdated)
+	}
+}
+
+// view returns the current view.
+func (r *roster) view() *view {
+	if v := r.current.Load(); v != nil {
+		return v
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.current.Load() == nil {
+		members := r.list()
+		r.current.Store(&view{members: members, owners: ownersAmong(members), outdated: make(chan struct{}), isLast: r.closed})
+	}
+	return r.current.Load()
+}
+
+// views yields the current view, and then the latest one after each change,
+// until ctx is done or the roster is closed.
+func (r *roster) views(ctx context.Context) iter.Seq[*view] {
+	return func(yield func(*view) bool) {
+		for v := r.view(); !v.isLast && ctx.Err() == nil && yield(v); v = r.view() {
+			select {
+			case <-v.outdated:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// list returns the members of a new view. r.mu is held.
+func (r *roster) list() []listed {
+	if r.entries[r.self] == nil {
+		return nil
+	}
+	members := make([]listed, 0, len(r.entries))
+	serving := Unhealthy // the status of the members that serve
+	for name, e := range r.entries {
+		if e.profile == nil {
+			e.profile = decodeProfile(name, e.encoded)
+		}
+		m := e.profile.member(name, e.zone)
+		ip, _ := netip.AddrFromSlice(e.node.Addr)
+		m.Addr = netip.AddrPortFrom(ip.Unmap(), e.node.Port)
+		members = append(members, listed{m, e.profile})
+		if m.Status == Serving {
+			serving = Serving
+		}
+	}
+	for i := range members {
+		members[i].Serves = members[i].Status == serving
+	}
+	slices.SortFunc(members, func(a, b listed) int { return strings.Compare(a.Name, b.Name) })
+	return members
+}
+
+// ownersAmong returns the table of the members that own keys; see Node.Owners.
+func ownersAmong(members []listed) *owners.Table {
+	ignoreStatus := slices.ContainsFunc(members, func(m listed) bool { return m.profile.isOld })
+	var candidates []owners.Member
+	for _, m := range members {
+		if m.Serves || ignoreStatus && m.Status != Visiting {
+			candidates = append(candidates, owners.Member{Name: m.Name, Zone: m.Zone})
+		}
+	}
+	return owners.NewTable(candidates)
+}
+
+// find returns the member with this name, or nil.
+func (v *view) find(name string) *listed {
+	i, found := slices.BinarySearchFunc(v.members, name, func(m listed, name string) int { return strings.Compare(m.Name, name) })
+	if !found {
+		return nil
+	}
+	return &v.members[i]
+}
+
+// matching returns the members that a filter selects.
+func (v *view) matching(f Filter) (members []Member) {
+	for i := range v.members {
+		if m := &v.members[i].Member; f.matches(m) {
+			members = append(members, *m)
+		}
+	}
+	return members
+}

@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/logging"
+)
+
+const (
+	// membersFile is the file in Options.Dir with the addresses for
+	// Options.Rejoin, one in each line.
+	membersFile = "members"
+	// maxStoredMembers limits the addresses that a node tries after a restart.
+	maxStoredMembers = 64
+	// storeMembersPause is the shortest time between two writes of membersFile.
+	storeMembersPause = time.Second
+)
+
+// seeds adds the stored addresses of Options.Rejoin to those of Options.Seeds.
+type seeds struct {
+	node   *Node
+	source func(context.Context) ([]string, error) // the application's; may be nil
+	latest atomic.Pointer[[]string]                // the latest result of source
+	found  atomic.Bool                             // the node has known another member
+}
+
+// init replaces Options.Seeds of a node by s.get.
+func (s *seeds) init(n *Node) {
+	s.node, s.source = n, n.opts.Seeds
+	if s.source != nil || n.opts.Rejoin {
+		n.opts.Seeds = s.get
+	}
+}
+
+// get returns the addresses to join. The stored ones are included only until the
+// node has found its cluster, because other nodes may get them later.
+func (s *seeds) get(ctx context.Context) (addresses []string, err error) {
+	if s.source != nil {
+		if addresses, err = s.source(ctx); err == nil {
+			latest := slices.Clone(addresses)
+			s.latest.Store(&latest)
+		}
+	}
+	if !s.node.opts.Rejoin || s.found.Load() || s.node.Memberlist().NumMembers() > 1 {
+		return addresses, err
+	}
+	stored := s.stored()
+	if len(stored) == 0 {
+		return addresses, err
+	}
+	if err != nil {
+		s.node.log.Warn("source of seeds", "no seeds: the node tries the stored members", logging.Error(err))
+	}
+	return slices.Concat(addresses, stored), nil
+}
+
+func (s *seeds) path() string { return filepath.Join(s.node.opts.Dir, membersFile) }
+
+// stored returns the valid addresses in membersFile.
+func (s *seeds) stored() []string {
+	content, err := os.ReadFile(s.path())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	addresses, invalid := checkAddresses(strings.Split(string(content), "\n"))
+	if err := errors.Join(err, invalid); err != nil {
+		s.node.log.Warn("stored members", "stored members cannot be read", logging.Error(err))
+	}
+	return addresses[:min(len(addresses), maxStoredMembers)]
+}
+
+// keepStored writes membersFile when members change, until the node is closed.
+// Members that are gone stay in it while there is room: if all stop one by one,
+// any of them may start first.
+func (s *seeds) keepStored() {
+	n, stored := s.node, s.stored()
+	for v := range n.serving.roster.views(n.closing) {
+		current := s.addressesOf(v)
+		if len(current) > 0 {
+			s.found.Store(true)
+		}
+		if next := mergeAddresses(current, stored); !slices.Equal(next, stored) {
+			if err := s.store(next); err != nil {
+				n.log.Warn("store members", "members cannot be stored", logging.Error(err))
+			} else {
+				stored = next
+			}
+			select {
+			case <-time.After(storeMembersPause):
+			case <-n.closing.Done():
+			}
+		}
+	}
+}
+
+// addressesOf returns the addresses of the other members, except visitors.
+func (s *seeds) addressesOf(v *view) (addresses []string) {
+	for _, m := range v.members {
+		switch {
+		case m.Name == s.node.conf.Name || m.Status == Visiting:
+		case s.node.conf.RequireNodeNames:
+			addresses = append(addresses, m.Name+"/"+m.Addr.String())
+		default:
+			addresses = append(addresses, m.Addr.String())
+		}
+	}
+	return addresses
+}
+
+// mergeAddresses returns up to maxStoredMembers addresses, sorted. It prefers
+// current ones that are stored already, so that the file rarely changes, then
+// other current ones, selected at random.
+func mergeAddresses(current, stored []string) []string {
+	var kept, added, gone []string
+	for _, a := range current {
+		if slices.Contains(stored, a) {
+			kept = append(kept, a)
+		} else {
+			added = append(added, a)
+		}
+	}
+	for _, a := range stored {
+		if !slices.Contains(kept, a) {
+			gone = append(gone, a)
+		}
+	}
+	rand.Shuffle(len(added), func(i, j int) { added[i], added[j] = added[j], added[i] })
+	all := slices.Concat(kept, added, gone)
+	return slices.Sorted(slices.Values(all[:min(len(all), maxStoredMembers)]))
+}
+
+// store replaces membersFile.
+func (s *seeds) store(addresses []string) error {
+	f, err := os.OpenFile(s.path()+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(strings.Join(addresses, "\n") + "\n")
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), s.path())
+}

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// serving is the part of a Node that says who takes work: it announces the
+// profile of this node, and knows those of the others.
+type serving struct {
+	node   *Node
+	roster roster
+	seeds  seeds
+
+	announcing sync.Mutex              // orders the changes of own; taken before Node.mu
+	own        atomic.Pointer[profile] // nil unless New has created the node
+}
+
+// checkServing returns an error that describes the invalid options of serving.
+func (o *Options) checkServing() error {
+	var rejoin error
+	if o.Rejoin && o.Dir == "" {
+		rejoin = errors.New("cluster: Rejoin needs a Dir")
+	}
+	return errors.Join(rejoin, checkTags(o.Tags),
+		text.CheckDuration("cluster: CheckInterval", o.CheckInterval, text.MinTime),
+		text.CheckDuration("cluster: CheckTimeout", o.CheckTimeout, text.MinTime))
+}
+
+// init is called by New.
+func (s *serving) init(n *Node) {
+	s.node, s.roster.self = n, n.conf.Name
+	s.seeds.init(n)
+	s.announce(func(p *profile) {
+		p.Status, p.Tags = uint8(Starting), maps.Clone(n.opts.Tags)
+		if n.opts.Visitor {
+			p.Status = uint8(Visiting)
+		}
+	})
+	_ = drainQuery.Handle(n, s.awaitDrained)     // the name is valid, and not in use yet
+	context.AfterFunc(n.closing, s.roster.close) // also if Start fails
+}
+
+// start is called when Start is about to return nil. It waits for the first
+// result of Options.Check, unless ctx ends before.
+func (s *serving) start(ctx context.Context) {
+	n := s.node
+	if n.opts.Rejoin {
+		n.tasks.start(s.seeds.keepStored)
+	}
+	if n.opts.Check == nil || n.opts.Visitor {
+		s.setStatus(Serving, "")
+		return
+	}
+	first, checked := context.WithCancel(ctx)
+	defer checked()
+	if n.tasks.start(func() { s.keepChecking(checked) }) {
+		<-first.Done()
+	}
+}
+
+// close is called when Close begins.
+func (s *serving) close() error {
+	s.roster.close()
+	return nil
+}
+
+// kindShards is the kind of the messages of package shards.
+const kindShards = 32
+
+// receive handles a message of package shards.
+func (s *serving) receive([]byte) {}
+
+// profile returns the profile of this node.
+func (s *serving) profile() *profile {
+	if p := s.own.Load(); p != nil {
+		return p
+	}
+	return new(profile)
+}
+
+// announce changes the profile of this node, and sends it to the other members.
+func (s *serving) announce(change func(*profile)) {
+	s.announcing.Lock()
+	defer s.announcing.Unlock()
+	before := s.profile()
+	after := *before
+	change(&after)
+	if encoded := after.encode(); encoded != before.encode() {
+		s.own.Store(&after)
+		s.node.updateStore(func(store *replica.Member, t replica.Time) { store.SetProfile(t, encoded) })
+	}
+}
+
+// setStatus changes the status of this node. Draining and Visiting are final.
+func (s *serving) setStatus(status Status, checkError string) {
+	s.announce(func(p *profile) {
+		if p.status() != Draining && p.status() != Visiting {
+			p.Status, p.CheckError = uint8(status), checkError
+		}
+	})
+}
