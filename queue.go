@@ -57,7 +57,7 @@ type TransmitLimitedQueue struct {
 	senders packet.Senders // the nodes that send the broadcasts of this queue
 
 	mu    sync.Mutex
-	queue gossip.Queue
+	queue gossip.Queue[Broadcast]
 }
 
 // QueueBroadcast adds a broadcast and removes those that it replaces. A
@@ -139,16 +139,16 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 		return
 	}
 	defer q.senders.Notify() // they call GetBroadcasts soon
-	m := gossip.Message{Body: msg, Owner: b}
+	m := gossip.Message[Broadcast]{Body: msg, Owner: b}
 	if named, ok := b.(NamedBroadcast); ok {
 		m.Name = named.Name()
 	}
 	if _, unique := b.(UniqueBroadcast); !unique && m.Name == "" {
 		m.Plain = true
-		q.addPlain(b, m)
+		q.addPlain(m)
 		return
 	}
-	var buf [1]any // avoids an allocation
+	var buf [1]Broadcast // avoids an allocation
 	q.mu.Lock()
 	removed := q.queue.Add(m, buf[:0])
 	q.mu.Unlock()
@@ -163,12 +163,12 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 // It adds the broadcast only after it has checked all others. So if two
 // broadcasts that invalidate each other are added concurrently, exactly one
 // remains.
-func (q *TransmitLimitedQueue) addPlain(b Broadcast, m gossip.Message) {
+func (q *TransmitLimitedQueue) addPlain(m gossip.Message[Broadcast]) {
 	var (
-		portion     [64]gossip.Ref
+		portion     [64]gossip.Ref[Broadcast]
 		lastChecked uint64 // ID of the last broadcast in portion
-		invalidated []gossip.Ref
-		removed     []any
+		invalidated []gossip.Ref[Broadcast]
+		removed     []Broadcast
 	)
 	q.mu.Lock()
 	for {
@@ -179,7 +179,7 @@ func (q *TransmitLimitedQueue) addPlain(b Broadcast, m gossip.Message) {
 		lastChecked = refs[len(refs)-1].ID()
 		q.mu.Unlock()
 		for _, r := range refs {
-			if b.Invalidates(r.Owner().(Broadcast)) {
+			if m.Owner.Invalidates(r.Owner()) {
 				invalidated = append(invalidated, r)
 			}
 		}
@@ -199,7 +199,7 @@ func (q *TransmitLimitedQueue) take(dst [][]byte, room *gossip.Room) [][]byte {
 		return dst
 	}
 	limit := q.limit()
-	var buf [8]any // avoids an allocation
+	var buf [8]Broadcast // avoids an allocation
 	q.mu.Lock()
 	dst, removed := q.queue.Take(dst, buf[:0], room, limit)
 	q.mu.Unlock()
@@ -217,8 +217,8 @@ func (q *TransmitLimitedQueue) limit() int {
 }
 
 // finishAll calls Finished on each broadcast. The lock must not be held.
-func finishAll(removed []any) {
+func finishAll(removed []Broadcast) {
 	for _, b := range removed {
-		b.(Broadcast).Finished()
+		b.Finished()
 	}
 }

@@ -8,10 +8,10 @@ import (
 var queuedCounts = []int{100, 10_000, 100_000}
 
 // filledQueue returns a queue with n messages of 60 to 100 bytes.
-func filledQueue(n int) *Queue {
-	var q Queue
+func filledQueue(n int) *Queue[int] {
+	var q Queue[int]
 	for i := range n {
-		q.Add(Message{Name: fmt.Sprint("node-", i), Body: repeatByte(i, 60+i%41), Owner: i}, nil)
+		q.Add(Message[int]{Name: fmt.Sprint("node-", i), Body: repeatByte(i, 60+i%41), Owner: i}, nil)
 	}
 	return &q
 }
@@ -41,7 +41,7 @@ func BenchmarkDrain(b *testing.B) {
 	for _, n := range queuedCounts {
 		b.Run(fmt.Sprintf("queued=%d", n), func(b *testing.B) {
 			var dst [][]byte
-			var finished []any
+			var finished []int
 			taken := 0
 			for b.Loop() {
 				b.StopTimer()
@@ -79,8 +79,8 @@ func BenchmarkAdd(b *testing.B) {
 	for _, n := range queuedCounts {
 		b.Run(fmt.Sprintf("queued=%d", n), func(b *testing.B) {
 			q := filledQueue(n)
-			m := Message{Name: "node-7", Body: repeatByte(7, 67)}
-			finished := make([]any, 0, 1)
+			m := Message[int]{Name: "node-7", Body: repeatByte(7, 67)}
+			finished := make([]int, 0, 1)
 			b.ReportAllocs()
 			for b.Loop() {
 				finished = q.Add(m, finished[:0])

@@ -16,7 +16,7 @@ const noTransmitLimit = 1 << 30
 
 // queueSource is a Source that takes messages from a queue without a lock.
 type queueSource struct {
-	q             *Queue
+	q             *Queue[int]
 	transmitLimit int
 }
 
@@ -53,9 +53,9 @@ func newUserQueue(msgs ...[]byte) *UserQueue {
 // newBroadcasts returns a queue of broadcasts that stay queued after they were
 // sent.
 func newBroadcasts(msgs ...[]byte) queueSource {
-	s := queueSource{new(Queue), noTransmitLimit}
+	s := queueSource{new(Queue[int]), noTransmitLimit}
 	for i, m := range msgs {
-		s.q.Add(Message{Body: m, Owner: i}, nil)
+		s.q.Add(Message[int]{Body: m, Owner: i}, nil)
 	}
 	return s
 }
@@ -145,7 +145,7 @@ func TestPackAtMost255Messages(t *testing.T) {
 	}
 	broadcasts := newBroadcasts()
 	for i := range 300 {
-		broadcasts.q.Add(Message{Body: []byte{3}, Owner: i}, nil)
+		broadcasts.q.Add(Message[int]{Body: []byte{3}, Owner: i}, nil)
 	}
 	got := pack(&p, 60_000, [][]byte{{0}}, broadcasts, user)
 	if len(got) != 255 || user.Len() != 300 {

@@ -17,25 +17,26 @@ import (
 const degree = 32
 
 // Message is a message to be queued.
-type Message struct {
+type Message[T any] struct {
 	Name  string // the message replaces the queued one with the same name; "" replaces none
 	Plain bool   // whether the message can be found with [Queue.Plain] and then removed; ignored if Name is set
 	Body  []byte // must not be modified while the message is queued
-	Owner any    // returned to the caller when the message is finished, see [Queue]
+	Owner T      // returned to the caller when the message is finished, see [Queue]
 
 	// Priority is the order among messages that were sent equally often.
 	// The highest priority comes first. It is at most MaxPriority.
 	Priority uint8
 
-	// Eager is the number of transmissions for which packets are sent. The others,
-	// up to the transmit limit, are piggybacked on packets that are sent anyway.
-	// 0 means that packets are sent for all transmissions.
+	// Eager is the number of transmissions for which packets are sent. The
+	// others, up to the transmit limit, are piggybacked on packets that are
+	// sent anyway. 0 means that packets are sent for all transmissions.
 	Eager uint8
 
-	// Piggybacks is the number of piggybacked transmissions in addition to the
-	// transmit limit.
+	// Piggybacks is the number of piggybacked transmissions in addition to
+	// the transmit limit.
 	//
-	// If the queued messages need more than one packet, Eager and Piggybacks are 0.
+	// If the queued messages need more than one packet, Eager and
+	// Piggybacks are treated as 0.
 	Piggybacks uint8
 }
 
@@ -52,14 +53,14 @@ const MaxPriority = 7
 // owners of the finished messages to a slice passed by the caller. So the
 // caller can notify the owners after releasing its lock. The zero value is an
 // empty queue.
-type Queue struct {
-	items  []*[chunk]item    // the messages, in no particular order
-	used   uint32            // number of positions in items that have been used
-	free   []uint32          // positions below used that are free again
-	order  slots             // all messages, in the order in which they are sent
-	named  map[string]uint32 // position in items by name
-	plain  slots             // plain messages, by id
-	lastID uint64            // id of the newest message; never reset, because ids must be unique
+type Queue[T any] struct {
+	items  []*[chunk]item[T]   // the messages, in no particular order
+	used   uint32              // number of positions in items that have been used
+	free   []uint32            // positions below used that are free again
+	order  *btree.BTreeG[slot] // all messages, in the order in which they are sent
+	named  map[string]uint32   // position in items by name
+	plain  *btree.BTreeG[slot] // plain messages, by id
+	lastID uint64              // id of the newest message; never reset, because ids must be unique
 	// shortest is at most the length of the shortest queued message. The
 	// search for messages ends when the packet has less room left.
 	shortest int
@@ -126,54 +127,38 @@ type slot struct {
 	at uint32
 }
 
-// slots is a sorted set of slots: a *btree.BTreeG[slot]. With a field of that
-// type, each package that imports memberlist would compile the tree again.
-type slots struct{ tree any }
-
-func newSlots(less func(a, b slot) bool) slots { return slots{btree.NewG(degree, less)} }
-func treeOf(s slots) *btree.BTreeG[slot]       { return s.tree.(*btree.BTreeG[slot]) }
-
-func (s slots) Insert(x slot)                            { treeOf(s).ReplaceOrInsert(x) }
-func (s slots) Delete(x slot)                            { treeOf(s).Delete(x) }
-func (s slots) Min() (x slot)                            { x, _ = treeOf(s).Min(); return x }
-func (s slots) DeleteMin() (x slot)                      { x, _ = treeOf(s).DeleteMin(); return x }
-func (s slots) DeleteMax() (x slot)                      { x, _ = treeOf(s).DeleteMax(); return x }
-func (s slots) AscendFrom(x slot, visit func(slot) bool) { treeOf(s).AscendGreaterOrEqual(x, visit) }
-func (s slots) Len() int {
-	if s.tree == nil {
-		return 0
-	}
-	return treeOf(s).Len()
-}
-
-type item struct {
-	Message
+type item[T any] struct {
+	Message[T]
 	key     key // zero if the position is free
 	skipped int // number of transmissions that key counts although they were not made: see take
 }
 
 // NeedsPacket reports whether a packet should be sent for any of the messages.
 // The others are only piggybacked on packets that are sent anyway.
-func (q *Queue) NeedsPacket(transmitLimit int) bool {
+func (q *Queue[T]) NeedsPacket(transmitLimit int) bool {
 	if q.Len() == 0 {
 		return false
 	}
-	return q.order.Min().sent() < transmitLimit // Min has the fewest transmissions
+	first, _ := q.order.Min() // it has the fewest transmissions
+	return first.sent() < transmitLimit
 }
 
 // Load returns the total size of the queued messages.
-func (q *Queue) Load() Load { return q.load }
+func (q *Queue[T]) Load() Load { return q.load }
 
 // Len returns the number of queued messages.
-func (q *Queue) Len() int {
+func (q *Queue[T]) Len() int {
+	if q.order == nil {
+		return 0
+	}
 	return q.order.Len()
 }
 
 // Add queues a new message. If a message with the same name is queued, it is
 // replaced and its owner is appended to finished.
-func (q *Queue) Add(m Message, finished []any) []any {
-	if q.order.tree == nil {
-		q.order = newSlots(func(a, b slot) bool { return a.before(b.key) })
+func (q *Queue[T]) Add(m Message[T], finished []T) []T {
+	if q.order == nil {
+		q.order = btree.NewG(degree, func(a, b slot) bool { return a.before(b.key) })
 		q.named = make(map[string]uint32, chunk) // avoid growing it in several steps
 	}
 	if m.Name != "" {
@@ -190,30 +175,30 @@ func (q *Queue) Add(m Message, finished []any) []any {
 	case m.Name != "":
 		q.named[m.Name] = s.at
 	case m.Plain:
-		if q.plain.tree == nil { // few queues need it
-			q.plain = newSlots(func(a, b slot) bool { return a.id() < b.id() })
+		if q.plain == nil { // few queues need it
+			q.plain = btree.NewG(degree, func(a, b slot) bool { return a.id() < b.id() })
 		}
-		q.plain.Insert(s)
+		q.plain.ReplaceOrInsert(s)
 	}
 	if q.order.Len() == 0 || len(m.Body) < q.shortest {
 		q.shortest = len(m.Body)
 	}
-	q.order.Insert(s)
+	q.order.ReplaceOrInsert(s)
 	return finished
 }
 
 // item returns the item at a position.
-func (q *Queue) item(at uint32) *item { return &q.items[at/chunk][at%chunk] }
+func (q *Queue[T]) item(at uint32) *item[T] { return &q.items[at/chunk][at%chunk] }
 
 // put stores a message at a free position.
-func (q *Queue) put(m Message) (at uint32) {
+func (q *Queue[T]) put(m Message[T]) (at uint32) {
 	if n := len(q.free); n > 0 {
 		at, q.free = q.free[n-1], q.free[:n-1]
 	} else {
 		at = q.used
 		q.used++
 		if int(at/chunk) == len(q.items) {
-			q.items = append(q.items, new([chunk]item))
+			q.items = append(q.items, new([chunk]item[T]))
 		}
 	}
 	q.item(at).Message = m
@@ -225,14 +210,14 @@ func (q *Queue) put(m Message) (at uint32) {
 // transmitted once. Messages that have reached transmitLimit and have no
 // Piggybacks left are removed, and their owners are appended to finished. The
 // returned messages must not be modified.
-func (q *Queue) Take(dst [][]byte, finished []any, room *Room, transmitLimit int) ([][]byte, []any) {
+func (q *Queue[T]) Take(dst [][]byte, finished []T, room *Room, transmitLimit int) ([][]byte, []T) {
 	return q.take(dst, finished, room, 1, transmitLimit, false)
 }
 
 // TakeFresh is like Take but takes only messages that have never been sent.
 // receivers is the number of members to which the caller sends them. Each
 // receiver counts as one transmission.
-func (q *Queue) TakeFresh(dst [][]byte, finished []any, room *Room, receivers, transmitLimit int) ([][]byte, []any) {
+func (q *Queue[T]) TakeFresh(dst [][]byte, finished []T, room *Room, receivers, transmitLimit int) ([][]byte, []T) {
 	return q.take(dst, finished, room, receivers, transmitLimit, true)
 }
 
@@ -242,7 +227,7 @@ func (q *Queue) TakeFresh(dst [][]byte, finished []any, room *Room, receivers, t
 // for a message after Message.Eager transmissions. To achieve this, take raises
 // the number of transmissions in the message's key to transmitLimit, so that
 // NeedsPacket ignores the message. item.skipped is the difference.
-func (q *Queue) take(dst [][]byte, finished []any, room *Room, receivers, transmitLimit int, fresh bool) ([][]byte, []any) {
+func (q *Queue[T]) take(dst [][]byte, finished []T, room *Room, receivers, transmitLimit int, fresh bool) ([][]byte, []T) {
 	if q.Len() == 0 || fresh && q.load.Fresh == 0 {
 		return dst, finished
 	}
@@ -270,7 +255,7 @@ func (q *Queue) take(dst [][]byte, finished []any, room *Room, receivers, transm
 			it.skipped = transmitLimit - sent
 		}
 		it.key = makeKey(sent+it.skipped, it.Priority, len(it.Body), it.key.id())
-		q.order.Insert(slot{it.key, at})
+		q.order.ReplaceOrInsert(slot{it.key, at})
 	}
 	q.picked = q.picked[:0]
 	return dst, finished
@@ -278,13 +263,13 @@ func (q *Queue) take(dst [][]byte, finished []any, room *Room, receivers, transm
 
 // pick searches for messages that fit into room, and stores their positions in
 // q.picked. If fresh is true, it considers only messages that were never sent.
-func (q *Queue) pick(room *Room, fresh bool) {
+func (q *Queue[T]) pick(room *Room, fresh bool) {
 	// The search begins at the lowest possible key. The highest id belongs
 	// to the newest message, which comes first.
 	start := slot{key: makeKey(0, MaxPriority, math.MaxInt, math.MaxUint64)}
 	for restart := true; restart; {
 		restart = false
-		q.order.AscendFrom(start, func(s slot) bool {
+		q.order.AscendGreaterOrEqual(start, func(s slot) bool {
 			longest := room.Longest()
 			if longest < q.shortest || fresh && s.sent() > 0 {
 				return false
@@ -307,48 +292,50 @@ func (q *Queue) pick(room *Room, fresh bool) {
 
 // Prune removes messages from the end of the queue until at most retain are
 // left. It appends their owners to finished.
-func (q *Queue) Prune(retain int, finished []any) []any {
+func (q *Queue[T]) Prune(retain int, finished []T) []T {
 	for q.Len() > max(retain, 0) {
-		finished = q.finish(q.order.DeleteMax().at, finished)
+		last, _ := q.order.DeleteMax()
+		finished = q.finish(last.at, finished)
 	}
 	return finished
 }
 
 // Reset removes all messages and appends their owners to finished, in the order
 // of the queue.
-func (q *Queue) Reset(finished []any) []any {
+func (q *Queue[T]) Reset(finished []T) []T {
 	for q.Len() > 0 {
-		finished = q.finish(q.order.DeleteMin().at, finished)
+		first, _ := q.order.DeleteMin()
+		finished = q.finish(first.at, finished)
 	}
 	return finished
 }
 
 // Ref refers to a plain message that is or was queued.
-type Ref struct {
-	owner any
+type Ref[T any] struct {
+	owner T
 	id    uint64
 	at    uint32
 }
 
 // ID returns the number of the message. Numbers increase and are never reused.
-func (r Ref) ID() uint64 { return r.id }
+func (r Ref[T]) ID() uint64 { return r.id }
 
 // Owner returns the owner of the message.
-func (r Ref) Owner() any { return r.owner }
+func (r Ref[T]) Owner() T { return r.owner }
 
 // Plain appends references to the plain messages with an ID greater than
 // lastSeen, oldest first, until dst has reached its capacity. So a caller can
 // get the messages in portions. It releases its lock while application code
 // examines a portion, and then continues with the last ID of that portion.
-func (q *Queue) Plain(dst []Ref, lastSeen uint64) []Ref {
-	if q.plain.Len() == 0 {
+func (q *Queue[T]) Plain(dst []Ref[T], lastSeen uint64) []Ref[T] {
+	if q.plain == nil {
 		return dst
 	}
-	q.plain.AscendFrom(slot{key: makeKey(0, 0, 0, lastSeen+1)}, func(s slot) bool {
+	q.plain.AscendGreaterOrEqual(slot{key: makeKey(0, 0, 0, lastSeen+1)}, func(s slot) bool {
 		if len(dst) == cap(dst) {
 			return false
 		}
-		dst = append(dst, Ref{q.item(s.at).Owner, s.id(), s.at})
+		dst = append(dst, Ref[T]{q.item(s.at).Owner, s.id(), s.at})
 		return true
 	})
 	return dst
@@ -356,7 +343,7 @@ func (q *Queue) Plain(dst []Ref, lastSeen uint64) []Ref {
 
 // Remove removes a plain message and appends its owner to finished. It does
 // nothing if the message is already finished.
-func (q *Queue) Remove(r Ref, finished []any) []any {
+func (q *Queue[T]) Remove(r Ref[T], finished []T) []T {
 	if r.at >= q.used || q.item(r.at).key.id() != r.id {
 		return finished
 	}
@@ -365,14 +352,14 @@ func (q *Queue) Remove(r Ref, finished []any) []any {
 
 // drop removes the queued item at a position, and appends its owner to
 // finished.
-func (q *Queue) drop(at uint32, finished []any) []any {
+func (q *Queue[T]) drop(at uint32, finished []T) []T {
 	q.order.Delete(slot{q.item(at).key, at})
 	return q.finish(at, finished)
 }
 
 // finish frees the item at a position, and appends its owner to finished. The
 // caller has already removed the item from q.order.
-func (q *Queue) finish(at uint32, finished []any) []any {
+func (q *Queue[T]) finish(at uint32, finished []T) []T {
 	it := q.item(at)
 	q.load.Bytes -= packedSize(it.Body)
 	if it.key.sent() == 0 {
@@ -385,7 +372,7 @@ func (q *Queue) finish(at uint32, finished []any) []any {
 		q.plain.Delete(slot{key: it.key})
 	}
 	finished = append(finished, it.Owner)
-	*it = item{}
+	*it = item[T]{}
 	q.free = append(q.free, at)
 	if q.order.Len() == 0 {
 		q.compact()
@@ -395,7 +382,7 @@ func (q *Queue) finish(at uint32, finished []any) []any {
 
 // compact makes all positions of an empty queue available again. It frees the
 // memory if the queue was long.
-func (q *Queue) compact() {
+func (q *Queue[T]) compact() {
 	if len(q.items) > spareChunks {
 		q.items, q.free, q.named = nil, nil, make(map[string]uint32, chunk) // a map does not shrink
 	}

@@ -16,21 +16,21 @@ import (
 func repeatByte(value, n int) []byte { return bytes.Repeat([]byte{byte(value)}, n) }
 
 // takeBytes takes messages of at most maxBytes bytes in all.
-func takeBytes(q *Queue, maxBytes, transmitLimit int) (got [][]byte, finished []any) {
+func takeBytes[T any](q *Queue[T], maxBytes, transmitLimit int) (got [][]byte, finished []T) {
 	return takeList(q, 0, maxBytes, transmitLimit)
 }
 
 // takeList is takeBytes for messages that each take additional bytes: overhead.
 // It corresponds to TransmitLimitedQueue.GetBroadcasts.
-func takeList(q *Queue, overhead, maxBytes, transmitLimit int) (got [][]byte, finished []any) {
+func takeList[T any](q *Queue[T], overhead, maxBytes, transmitLimit int) (got [][]byte, finished []T) {
 	room := ListRoom(overhead, maxBytes)
 	return q.Take(nil, nil, &room, transmitLimit)
 }
 
 func TestQueueOrder(t *testing.T) {
-	var q Queue
+	var q Queue[string]
 	add := func(owner string, size int) { // the message starts with the name of its owner
-		q.Add(Message{Body: []byte(owner + "........."[:size-1]), Owner: owner}, nil)
+		q.Add(Message[string]{Body: []byte(owner + "........."[:size-1]), Owner: owner}, nil)
 	}
 	add("a", 5)
 	add("b", 5)
@@ -53,8 +53,8 @@ func TestQueueOrder(t *testing.T) {
 }
 
 func TestMessageFinishesAtLimit(t *testing.T) {
-	var q Queue
-	q.Add(Message{Body: []byte("x"), Owner: "x"}, nil)
+	var q Queue[string]
+	q.Add(Message[string]{Body: []byte("x"), Owner: "x"}, nil)
 	const transmitLimit = 3
 	for i := range transmitLimit {
 		got, finished := takeBytes(&q, 10, transmitLimit)
@@ -68,11 +68,11 @@ func TestMessageFinishesAtLimit(t *testing.T) {
 }
 
 func TestTakeSkipsLongMessages(t *testing.T) {
-	var q Queue
+	var q Queue[int]
 	for i := range 100 {
-		q.Add(Message{Body: repeatByte(i, 50), Owner: i}, nil)
+		q.Add(Message[int]{Body: repeatByte(i, 50), Owner: i}, nil)
 	}
-	q.Add(Message{Body: repeatByte(200, 10), Owner: 200}, nil)
+	q.Add(Message[int]{Body: repeatByte(200, 10), Owner: 200}, nil)
 	const overhead = 2 // of each message
 	got, _ := takeList(&q, overhead, 70, noTransmitLimit)
 	if len(got) != 2 || len(got[0]) != 50 || len(got[1]) != 10 {
@@ -85,12 +85,12 @@ func TestTakeSkipsLongMessages(t *testing.T) {
 
 func TestSameNameReplaces(t *testing.T) {
 	const transmitLimit = 5
-	var q Queue
-	q.Add(Message{Name: "n", Body: repeatByte(1, 3), Owner: 1}, nil)
-	q.Add(Message{Name: "m", Body: repeatByte(2, 3), Owner: 2}, nil)
+	var q Queue[int]
+	q.Add(Message[int]{Name: "n", Body: repeatByte(1, 3), Owner: 1}, nil)
+	q.Add(Message[int]{Name: "m", Body: repeatByte(2, 3), Owner: 2}, nil)
 	takeBytes(&q, 100, transmitLimit) // sends both messages once
-	finished := q.Add(Message{Name: "n", Body: repeatByte(3, 3), Owner: 3}, nil)
-	if !slices.Equal(finished, []any{1}) || q.Len() != 2 {
+	finished := q.Add(Message[int]{Name: "n", Body: repeatByte(3, 3), Owner: 3}, nil)
+	if !slices.Equal(finished, []int{1}) || q.Len() != 2 {
 		t.Errorf("finished %v, %d messages left, want the first one to be replaced", finished, q.Len())
 	}
 	if got, _ := takeBytes(&q, 3, transmitLimit); got[0][0] != 3 {
@@ -99,28 +99,28 @@ func TestSameNameReplaces(t *testing.T) {
 }
 
 func TestPruneOrder(t *testing.T) {
-	var q Queue
+	var q Queue[int]
 	for i := range 4 {
-		q.Add(Message{Body: repeatByte(i, 10+i), Owner: i}, nil)
+		q.Add(Message[int]{Body: repeatByte(i, 10+i), Owner: i}, nil)
 	}
 	takeBytes(&q, 13, noTransmitLimit) // sends message 3 once: it is the longest, with 13 bytes
-	if finished := q.Prune(2, nil); !slices.Equal(finished, []any{3, 0}) {
+	if finished := q.Prune(2, nil); !slices.Equal(finished, []int{3, 0}) {
 		t.Errorf("pruned %v, want the sent message, then the shortest", finished)
 	}
-	if finished := q.Prune(-1, nil); !slices.Equal(finished, []any{1, 2}) || q.Len() != 0 {
+	if finished := q.Prune(-1, nil); !slices.Equal(finished, []int{1, 2}) || q.Len() != 0 {
 		t.Errorf("pruned %v, %d messages left, want none", finished, q.Len())
 	}
 }
 
 func TestEmptyQueue(t *testing.T) {
-	var q Queue
+	var q Queue[int]
 	if got, finished := takeBytes(&q, 10, 1); got != nil || finished != nil {
 		t.Errorf("took %v from an empty queue and finished %v", got, finished)
 	}
 	if q.Prune(0, nil) != nil || q.Reset(nil) != nil || q.Len() != 0 {
 		t.Error("an empty queue finished a message")
 	}
-	if got := q.Plain(make([]Ref, 0, 1), 0); len(got) != 0 {
+	if got := q.Plain(make([]Ref[int], 0, 1), 0); len(got) != 0 {
 		t.Errorf("plain messages in an empty queue: %v", got)
 	}
 }
@@ -128,16 +128,16 @@ func TestEmptyQueue(t *testing.T) {
 // Plain returns only as many messages as fit into the given slice, here two. So
 // the test calls it repeatedly, each time with the ID of the last message.
 func TestPlainInPortions(t *testing.T) {
-	var q Queue
-	q.Add(Message{Name: "named", Owner: -1}, nil) // not plain
-	q.Add(Message{Owner: -2}, nil)                // not plain
+	var q Queue[int]
+	q.Add(Message[int]{Name: "named", Owner: -1}, nil) // not plain
+	q.Add(Message[int]{Owner: -2}, nil)                // not plain
 	for i := range 5 {
-		q.Add(Message{Plain: true, Body: repeatByte(i, 5), Owner: i}, nil)
+		q.Add(Message[int]{Plain: true, Body: repeatByte(i, 5), Owner: i}, nil)
 	}
-	var seen []any
+	var seen []int
 	var lastSeen uint64
 	for {
-		refs := q.Plain(make([]Ref, 0, 2), lastSeen)
+		refs := q.Plain(make([]Ref[int], 0, 2), lastSeen)
 		if len(refs) == 0 {
 			break
 		}
@@ -145,7 +145,7 @@ func TestPlainInPortions(t *testing.T) {
 			seen, lastSeen = append(seen, r.Owner()), r.ID()
 		}
 	}
-	if !slices.Equal(seen, []any{0, 1, 2, 3, 4}) {
+	if !slices.Equal(seen, []int{0, 1, 2, 3, 4}) {
 		t.Errorf("got %v, want each plain message once, oldest first", seen)
 	}
 }
@@ -153,20 +153,20 @@ func TestPlainInPortions(t *testing.T) {
 // Each case removes a message from the queue in another way. The message is
 // then finished, so Remove must not finish it again.
 func TestRemoveFinishedMessage(t *testing.T) {
-	for name, finish := range map[string]func(*Queue, Ref) []any{
-		"reset":  func(q *Queue, _ Ref) []any { return q.Reset(nil) },
-		"pruned": func(q *Queue, _ Ref) []any { return q.Prune(0, nil) },
-		"sent": func(q *Queue, _ Ref) []any {
+	for name, finish := range map[string]func(*Queue[int], Ref[int]) []int{
+		"reset":  func(q *Queue[int], _ Ref[int]) []int { return q.Reset(nil) },
+		"pruned": func(q *Queue[int], _ Ref[int]) []int { return q.Prune(0, nil) },
+		"sent": func(q *Queue[int], _ Ref[int]) []int {
 			const transmitLimit = 1
 			_, finished := takeBytes(q, 10, transmitLimit)
 			return finished
 		},
-		"removed": func(q *Queue, r Ref) []any { return q.Remove(r, nil) },
+		"removed": func(q *Queue[int], r Ref[int]) []int { return q.Remove(r, nil) },
 	} {
-		var q Queue
-		q.Add(Message{Plain: true, Owner: 7}, nil)
-		ref := q.Plain(make([]Ref, 0, 1), 0)[0]
-		if finished := finish(&q, ref); !slices.Equal(finished, []any{7}) {
+		var q Queue[int]
+		q.Add(Message[int]{Plain: true, Owner: 7}, nil)
+		ref := q.Plain(make([]Ref[int], 0, 1), 0)[0]
+		if finished := finish(&q, ref); !slices.Equal(finished, []int{7}) {
 			t.Errorf("%s: finished %v, want 7", name, finished)
 		}
 		if finished := q.Remove(ref, nil); finished != nil {
@@ -194,11 +194,11 @@ func TestTransmitLimit(t *testing.T) {
 type simpleQueue struct{ all []*simpleItem }
 
 type simpleItem struct {
-	Message
+	Message[int]
 	sent int // number of transmissions
 }
 
-func (s *simpleQueue) add(m Message) (finished []any) {
+func (s *simpleQueue) add(m Message[int]) (finished []int) {
 	if m.Name != "" {
 		finished = s.remove(func(it *simpleItem) bool { return it.Name == m.Name })
 	}
@@ -207,7 +207,7 @@ func (s *simpleQueue) add(m Message) (finished []any) {
 }
 
 // remove removes the messages for which match returns true.
-func (s *simpleQueue) remove(match func(*simpleItem) bool) (finished []any) {
+func (s *simpleQueue) remove(match func(*simpleItem) bool) (finished []int) {
 	var kept []*simpleItem
 	for _, it := range s.all {
 		if match(it) {
@@ -234,7 +234,7 @@ func (s *simpleQueue) ordered() []*simpleItem {
 		if len(a.Body) != len(b.Body) {
 			return len(b.Body) - len(a.Body)
 		}
-		return b.Owner.(int) - a.Owner.(int)
+		return b.Owner - a.Owner
 	})
 	return all
 }
@@ -242,7 +242,7 @@ func (s *simpleQueue) ordered() []*simpleItem {
 // take corresponds to Queue.Take or, if there are several receivers, to
 // Queue.TakeFresh. It takes messages of at most maxBytes bytes in all,
 // including the overhead of each message.
-func (s *simpleQueue) take(overhead, maxBytes, receivers, transmitLimit int) (got, finished []any) {
+func (s *simpleQueue) take(overhead, maxBytes, receivers, transmitLimit int) (got, finished []int) {
 	var taken []*simpleItem
 	for _, it := range s.ordered() {
 		if receivers > 1 && it.sent > 0 {
@@ -263,7 +263,7 @@ func (s *simpleQueue) take(overhead, maxBytes, receivers, transmitLimit int) (go
 	return got, finished
 }
 
-func (s *simpleQueue) prune(retain int) (finished []any) {
+func (s *simpleQueue) prune(retain int) (finished []int) {
 	all := s.ordered()
 	for len(all) > retain {
 		last := all[len(all)-1]
@@ -277,23 +277,21 @@ func (s *simpleQueue) prune(retain int) (finished []any) {
 // comparison makes the same calls to a Queue and to a simpleQueue.
 type comparison struct {
 	t        *rapid.T
-	q        Queue
+	q        Queue[int]
 	simple   simpleQueue
 	next     int         // owner of the next message
-	finished map[any]int // number of times that each owner was finished
+	finished map[int]int // number of times that each owner was finished
 }
 
 // compare checks that both queues have finished the same messages in a call,
 // and that the remaining messages have the same number and size. The first
 // slice contains the owners of the messages that Queue has finished, and the
 // second one those of simpleQueue.
-func (c *comparison) compare(call string, got, want []any) {
+func (c *comparison) compare(call string, got, want []int) {
 	for _, o := range got {
 		c.finished[o]++
 	}
-	byOwner := func(a, b any) int { return a.(int) - b.(int) }
-	slices.SortFunc(got, byOwner)
-	slices.SortFunc(want, byOwner)
+	got, want = slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))
 	if !slices.Equal(got, want) {
 		c.t.Fatalf("%s finished %v, want %v", call, got, want)
 	}
@@ -313,7 +311,7 @@ func (c *comparison) compare(call string, got, want []any) {
 // without the number of the message.
 func (c *comparison) add(name string, plain bool, size int) {
 	body := append(fmt.Appendf(nil, "%d:", c.next), make([]byte, size)...)
-	m := Message{Name: name, Plain: plain, Priority: uint8(c.next % 3), Body: body, Owner: c.next}
+	m := Message[int]{Name: name, Plain: plain, Priority: uint8(c.next % 3), Body: body, Owner: c.next}
 	c.next++
 	c.compare("add", c.q.Add(m, nil), c.simple.add(m))
 }
@@ -323,13 +321,13 @@ func (c *comparison) add(name string, plain bool, size int) {
 func (c *comparison) take(overhead, maxBytes, receivers, transmitLimit int) {
 	room := ListRoom(overhead, maxBytes)
 	var bodies [][]byte
-	var finished []any
+	var finished []int
 	if receivers > 1 {
 		bodies, finished = c.q.TakeFresh(nil, nil, &room, receivers, transmitLimit)
 	} else {
 		bodies, finished = c.q.Take(nil, nil, &room, transmitLimit)
 	}
-	var got []any
+	var got []int
 	for _, b := range bodies {
 		owner := -1
 		fmt.Sscanf(string(b), "%d:", &owner)
@@ -345,7 +343,7 @@ func (c *comparison) take(overhead, maxBytes, receivers, transmitLimit int) {
 // removeSome removes the messages that Queue.Plain returns: at most three, with
 // an ID greater than lastSeen.
 func (c *comparison) removeSome(lastSeen uint64) {
-	for _, r := range c.q.Plain(make([]Ref, 0, 3), lastSeen) {
+	for _, r := range c.q.Plain(make([]Ref[int], 0, 3), lastSeen) {
 		owner := r.Owner()
 		c.compare("remove", c.q.Remove(r, nil), c.simple.remove(func(it *simpleItem) bool { return it.Owner == owner }))
 	}
@@ -361,7 +359,7 @@ func (c *comparison) reset() {
 func TestQueueMatchesSimpleQueue(t *testing.T) {
 	draw := func(t *rapid.T, from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }
 	rapid.Check(t, func(t *rapid.T) {
-		c := comparison{t: t, finished: map[any]int{}}
+		c := comparison{t: t, finished: map[int]int{}}
 		t.Repeat(map[string]func(*rapid.T){
 			"named": func(t *rapid.T) { c.add(rapid.StringMatching("[abc]").Draw(t, "name"), true, draw(t, 0, 12)) },
 			"plain": func(t *rapid.T) { c.add("", true, draw(t, 0, 12)) },
@@ -387,7 +385,7 @@ func TestQueueMatchesSimpleQueue(t *testing.T) {
 				t.Fatalf("message %d of %d was finished %d times", o, c.next, c.finished[o])
 			}
 		}
-		if len(c.q.named) != 0 || c.q.plain.Len() != 0 {
+		if len(c.q.named) != 0 || c.q.plain != nil && c.q.plain.Len() != 0 {
 			t.Fatalf("the empty queue still has %d names and %d plain messages", len(c.q.named), c.q.plain.Len())
 		}
 	})
@@ -409,14 +407,14 @@ func TestMembershipLimit(t *testing.T) {
 // A new message is stored at the position of a removed one. A reference to the
 // removed message must not remove the new one.
 func TestRefToReusedPosition(t *testing.T) {
-	var q Queue
-	q.Add(Message{Name: "stays", Body: repeatByte(0, 10), Owner: "stays"}, nil)
-	q.Add(Message{Plain: true, Body: repeatByte(1, 10), Owner: "old"}, nil)
-	refs := q.Plain(make([]Ref, 0, 1), 0)
+	var q Queue[string]
+	q.Add(Message[string]{Name: "stays", Body: repeatByte(0, 10), Owner: "stays"}, nil)
+	q.Add(Message[string]{Plain: true, Body: repeatByte(1, 10), Owner: "old"}, nil)
+	refs := q.Plain(make([]Ref[string], 0, 1), 0)
 	if finished := q.Remove(refs[0], nil); len(finished) != 1 || finished[0] != "old" {
 		t.Fatalf("finished %q, want the old message", finished)
 	}
-	q.Add(Message{Plain: true, Body: repeatByte(2, 10), Owner: "new"}, nil)
+	q.Add(Message[string]{Plain: true, Body: repeatByte(2, 10), Owner: "new"}, nil)
 	if finished := q.Remove(refs[0], nil); len(finished) != 0 || q.Len() != 2 {
 		t.Errorf("finished %q, %d messages left, want the new message to stay", finished, q.Len())
 	}
@@ -438,7 +436,7 @@ func TestEmptyQueueFreesMemory(t *testing.T) {
 	if len(q.items) != 2 {
 		t.Errorf("kept %d chunks, want 2", len(q.items))
 	}
-	q.Add(Message{Name: "again", Body: repeatByte(1, 10)}, nil)
+	q.Add(Message[int]{Name: "again", Body: repeatByte(1, 10)}, nil)
 	if q.Len() != 1 || q.used != 1 {
 		t.Errorf("%d messages queued, %d positions used, want 1 and 1", q.Len(), q.used)
 	}
@@ -451,9 +449,9 @@ func TestEmptyQueueFreesNames(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
-	q, before := new(Queue), heap()
+	q, before := new(Queue[int]), heap()
 	for i := range 100_000 {
-		q.Add(Message{Name: strconv.Itoa(i)}, nil)
+		q.Add(Message[int]{Name: strconv.Itoa(i)}, nil)
 	}
 	q.Prune(0, nil)
 	if kept := heap() - before; kept > 1<<20 {
@@ -463,9 +461,9 @@ func TestEmptyQueueFreesNames(t *testing.T) {
 }
 
 func TestUrgentMessagesAreFirst(t *testing.T) {
-	var q Queue
+	var q Queue[string]
 	for i, owner := range []string{"alive", "suspect", "dead", "refutation"} {
-		q.Add(Message{Body: repeatByte(i, 20-i), Owner: owner, Priority: uint8(i)}, nil)
+		q.Add(Message[string]{Body: repeatByte(i, 20-i), Owner: owner, Priority: uint8(i)}, nil)
 	}
 	var order []byte
 	for range 8 {
@@ -496,8 +494,8 @@ func TestEagerMessage(t *testing.T) {
 		{"two transmissions are eager", 2, 100, 2, 8},
 		{"the queue does not fit into one packet", 2, 10, 6, 6},
 	} {
-		var q Queue
-		q.Add(Message{Body: repeatByte(0, 10), Owner: "a", Eager: uint8(test.eager), Piggybacks: 2}, nil)
+		var q Queue[string]
+		q.Add(Message[string]{Body: repeatByte(0, 10), Owner: "a", Eager: uint8(test.eager), Piggybacks: 2}, nil)
 		due, sent := 0, 0
 		for q.Len() > 0 {
 			if q.NeedsPacket(transmitLimit) {
@@ -519,8 +517,8 @@ func TestEagerMessage(t *testing.T) {
 // all.
 func TestEagerMessageInLongQueue(t *testing.T) {
 	const transmitLimit = 6
-	var q Queue
-	q.Add(Message{Body: repeatByte(0, 10), Owner: "a", Eager: 2, Piggybacks: 2}, nil)
+	var q Queue[string]
+	q.Add(Message[string]{Body: repeatByte(0, 10), Owner: "a", Eager: 2, Piggybacks: 2}, nil)
 	sent := 0
 	for ; sent < 3; sent++ {
 		takeBytes(&q, 100, transmitLimit)
@@ -540,10 +538,10 @@ func TestEagerMessageInLongQueue(t *testing.T) {
 // three members at once, which counts as three transmissions.
 func TestTakeFresh(t *testing.T) {
 	const receivers, transmitLimit = 3, 4
-	var q Queue
-	q.Add(Message{Body: repeatByte(0, 10), Owner: "old"}, nil)
+	var q Queue[string]
+	q.Add(Message[string]{Body: repeatByte(0, 10), Owner: "old"}, nil)
 	takeBytes(&q, 10, transmitLimit)
-	q.Add(Message{Body: repeatByte(1, 10), Owner: "new"}, nil)
+	q.Add(Message[string]{Body: repeatByte(1, 10), Owner: "new"}, nil)
 	// In a packet each message takes 10 + 2 bytes.
 	if load := q.Load(); load != (Load{Bytes: 24, Fresh: 12}) {
 		t.Errorf("load is %+v, want 12 of 24 bytes fresh", load)
@@ -556,7 +554,7 @@ func TestTakeFresh(t *testing.T) {
 	if got, _ = q.TakeFresh(nil, nil, &room, receivers, transmitLimit); len(got) != 0 {
 		t.Errorf("%v was taken as fresh a second time", got)
 	}
-	if _, finished = takeBytes(&q, 100, transmitLimit); !slices.Equal(finished, []any{"new"}) {
+	if _, finished = takeBytes(&q, 100, transmitLimit); !slices.Equal(finished, []string{"new"}) {
 		t.Errorf("finished %v, want the message that was sent four times", finished)
 	}
 }

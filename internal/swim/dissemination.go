@@ -62,8 +62,8 @@ const extraPiggybacks = 3
 // are sent.
 type dissemination struct {
 	*node
-	queue    gossip.Queue // the owner of a broadcast is closed when it was sent often enough or was replaced
-	finished []any        // reused
+	queue    gossip.Queue[chan struct{}] // the owner of a broadcast is closed when it was sent often enough or was replaced
+	finished []chan struct{}             // reused
 	batch    gossip.Batch
 	packets  int // number of gossip packets
 
@@ -109,10 +109,10 @@ func newBody() []byte { return make([]byte, 0, 192) }
 func (d *dissemination) broadcast(x *member, body []byte, done chan struct{}) {
 	if d.params.MaxBroadcast > 0 && len(body) > d.params.MaxBroadcast {
 		d.out.Dropped++
-		d.finish([]any{done})
+		d.finish([]chan struct{}{done})
 		return
 	}
-	b := gossip.Message{Name: x.Name, Body: body, Owner: done}
+	b := gossip.Message[chan struct{}]{Name: x.Name, Body: body, Owner: done}
 	if d.params.enabled(Forward) {
 		b.Priority = d.priority(x, wire.Type(body[0]))
 		if done == nil && d.params.ProbeInterval > 0 && !d.params.ProbeByStream { // piggybacks would delay done, and they need the packets of probes
@@ -166,9 +166,9 @@ func (d *dissemination) eager(priority uint8, x *member) int {
 }
 
 // finish adds the broadcasts that have left the queue to the output.
-func (d *dissemination) finish(done []any) {
-	for _, owner := range done {
-		if c := owner.(chan struct{}); c != nil {
+func (d *dissemination) finish(done []chan struct{}) {
+	for _, c := range done {
+		if c != nil {
 			d.out.Done = append(d.out.Done, c)
 		}
 	}

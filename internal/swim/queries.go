@@ -2,6 +2,7 @@ package swim
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
@@ -99,12 +100,10 @@ func (m *Machine) Queued() int { return m.dissemination.queue.Len() }
 // the caller sends itself.
 func (m *Machine) TakeBroadcasts(room *gossip.Room) [][]byte { return m.dissemination.take(nil, room) }
 
-// DropBroadcasts removes all queued broadcasts, and returns Output.Done.
-func (m *Machine) DropBroadcasts() (done []chan struct{}) {
-	m.dissemination.finish(m.dissemination.queue.Reset(nil))
-	m.dissemination.finished = nil // it may be long
-	done, m.out.Done = m.out.Done, nil
-	return done
+// DropBroadcasts removes all queued broadcasts. It returns the channels that were
+// passed to Update and Leave, and are not in Output.Done yet.
+func (m *Machine) DropBroadcasts() []chan struct{} {
+	return slices.DeleteFunc(m.dissemination.queue.Reset(nil), func(c chan struct{}) bool { return c == nil })
 }
 
 // Failed calls yield for the failed members that are pinged and have been

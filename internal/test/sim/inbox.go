@@ -254,7 +254,7 @@ func (n *Node) Broadcast(body []byte) {
 		n.received = make(map[string]struct{})
 	}
 	n.received[string(body)] = struct{}{}
-	n.messages.add(gossip.Message{Body: body})
+	n.messages.add(gossip.Message[struct{}]{Body: body})
 	n.machine.UserBroadcasts(n.sim.time())
 	n.wakeup.set()
 }

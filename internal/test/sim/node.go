@@ -281,11 +281,11 @@ func (g *scratch) nonce() (x wire.Nonce) {
 // messages is the queue of user messages.
 type messages struct {
 	node  *Node
-	queue gossip.Queue
+	queue gossip.Queue[struct{}]
 }
 
 // add queues a message.
-func (m *messages) add(x gossip.Message) { m.queue.Add(x, nil) }
+func (m *messages) add(x gossip.Message[struct{}]) { m.queue.Add(x, nil) }
 
 // Waiting implements gossip.Source.
 func (m *messages) Waiting() bool { return m.queue.Len() > 0 }

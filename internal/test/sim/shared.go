@@ -134,7 +134,7 @@ func (d *shared) step(f func(m *replica.Member, t replica.Time)) {
 		d.changed(c)
 	}
 	for _, b := range out.Broadcasts {
-		n.messages.add(gossip.Message{Name: b.Name, Body: b.Msg})
+		n.messages.add(gossip.Message[struct{}]{Name: b.Name, Body: b.Msg})
 	}
 	if len(out.Broadcasts) > 0 {
 		n.machine.UserBroadcasts(n.sim.time())
