@@ -1,27 +1,540 @@
 package memberlist_test
 
 import (
-	"context"
-	"crypto/tls"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"go.uber.org/goleak"
-
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/packet"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"go.uber.org/goleak"
 )
+
+// The tests in this file use the sockets in the same way as other packages do:
+// through a NetTransport.
+
+// at returns the given IP address with the port of the transport.
+func at(tr *NetTransport, ip string) netip.AddrPort {
+	return netip.AddrPortFrom(netip.MustParseAddr(ip), uint16(tr.GetAutoBindPort()))
+}
+
+// send sends a packet from a transport to itself.
+func send(tr *NetTransport, packet []byte) error {
+	_, err := tr.WriteTo(packet, at(tr, "127.0.0.1").String())
+	return err
+}
+
+func receivePacket(t testing.TB, packets <-chan *Packet) *Packet {
+	t.Helper()
+	select {
+	case p := <-packets:
+		return p
+	case <-time.After(time.Minute):
+		t.Fatal("no packet within a minute")
+		return nil
+	}
+}
+
+func receiveStream(t testing.TB, tr *NetTransport) net.Conn {
+	t.Helper()
+	select {
+	case conn := <-tr.StreamCh():
+		return conn
+	case <-time.After(time.Minute):
+		t.Fatal("no stream within a minute")
+		return nil
+	}
+}
+
+// A transport sends a packet to itself and must report the correct source
+// address, in the shortest form.
+func TestDatagramSource(t *testing.T) {
+	for _, test := range []struct {
+		desc  string
+		bind  string // the BindAddrs of the transport
+		host  string // the destination
+		bytes int    // length of the source address
+	}{
+		{"IPv4", "127.0.0.1", "127.0.0.1", 4},
+		{"IPv4, destination in 16 bytes", "127.0.0.1", "::ffff:127.0.0.1", 4},
+		{"IPv6", "::1", "::1", 16},
+		{"all IPv4 addresses", "0.0.0.0", "127.0.0.1", 4},
+		{"all addresses, by IPv4", "::", "127.0.0.1", 4},
+		{"all addresses, by IPv6", "::", "::1", 16},
+	} {
+		t.Run(test.desc, func(t *testing.T) {
+			tr := ListenLocal(t, test.bind)
+			to := at(tr, test.host)
+			before := time.Now()
+			sent, err := tr.WriteTo([]byte("hello"), to.String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			p := receivePacket(t, tr.PacketCh())
+			if string(p.Buf) != "hello" {
+				t.Errorf("received %q", p.Buf)
+			}
+			if sent.Before(before) || p.Timestamp.Before(before) || p.Timestamp.After(time.Now()) {
+				t.Errorf("sent at %v and received at %v", sent, p.Timestamp)
+			}
+			want := netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
+			if p.From.String() != want.String() {
+				t.Errorf("from %v, want %v", p.From, want)
+			}
+			if got := len(p.From.(*net.UDPAddr).IP); got != test.bytes {
+				t.Errorf("the source address has %d bytes, want %d", got, test.bytes)
+			}
+		})
+	}
+}
+
+func TestMaxDatagram(t *testing.T) {
+	tr := ListenLocal(t)
+	longest := bytes.Repeat([]byte("b"), packet.MaxSize)
+	for _, size := range []int{1, 1400, len(longest)} {
+		if err := send(tr, longest[:size]); err != nil {
+			t.Fatal(err)
+		}
+		p := receivePacket(t, tr.PacketCh())
+		if !bytes.Equal(p.Buf, longest[:size]) {
+			t.Errorf("received %d bytes, want %d", len(p.Buf), size)
+		}
+	}
+	if err := send(tr, append(longest, 'b')); !errors.Is(err, ErrMessageTooLarge) {
+		t.Errorf("above the maximum size: %v, want ErrMessageTooLarge", err)
+	}
+}
+
+func TestReceivedPacketsAreNotReused(t *testing.T) {
+	tr := ListenLocal(t)
+	var kept []*Packet
+	for _, text := range []string{"one", "two", "three"} {
+		if err := send(tr, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		p := receivePacket(t, tr.PacketCh())
+		kept = append(kept, p)
+	}
+	for i, want := range []string{"one", "two", "three"} {
+		if string(kept[i].Buf) != want {
+			t.Errorf("packet %d has changed to %q", i, kept[i].Buf)
+		}
+	}
+}
+
+// Empty packets are dropped and counted. Only the first one is logged.
+func TestEmptyPackets(t *testing.T) {
+	sink := InmemSink(t)
+	var out bytes.Buffer
+	tr, err := NewNetTransport(&NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: log.New(&out, "", 0)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const empties = 3
+	for range empties {
+		if err := send(tr, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := send(tr, []byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	if p := receivePacket(t, tr.PacketCh()); string(p.Buf) != "x" {
+		t.Errorf("received %q", p.Buf)
+	}
+	if err := tr.Shutdown(); err != nil {
+		t.Fatal(err)
+	}
+	counted := 0
+	for _, interval := range sink.Data() {
+		for name, c := range interval.Counters {
+			if strings.Contains(name, "empty") {
+				counted += int(c.Sum)
+			}
+		}
+	}
+	if counted != empties {
+		t.Errorf("%d of %d empty packets were counted", counted, empties)
+	}
+	if lines := strings.Count(out.String(), "\n"); lines != 1 || !strings.HasPrefix(out.String(), "[WARN] memberlist: empty packet") {
+		t.Errorf("logged %q", out.String())
+	}
+}
+
+func TestStreamOverTCP(t *testing.T) {
+	tr := ListenLocal(t)
+	out, err := tr.DialAddressTimeout(Address{Addr: at(tr, "127.0.0.1").String(), Name: "x"}, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := out.Write([]byte("hello")); err != nil {
+		t.Fatal(err)
+	}
+	out.Close()
+	in := receiveStream(t, tr)
+	defer in.Close()
+	if got, err := io.ReadAll(in); err != nil || string(got) != "hello" {
+		t.Errorf("received %q, %v", got, err)
+	}
+}
+
+func TestMultipleBindAddrs(t *testing.T) {
+	tr := ListenLocal(t, "127.0.0.1", "::1")
+	for _, host := range []string{"127.0.0.1", "::1"} {
+		to := at(tr, host)
+		if _, err := tr.WriteToAddress([]byte(host), Address{Addr: to.String()}); err != nil {
+			t.Fatal(err)
+		}
+		if p := receivePacket(t, tr.PacketCh()); string(p.Buf) != host {
+			t.Errorf("received %q, want %q", p.Buf, host)
+		}
+		conn, err := tr.DialTimeout(to.String(), time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Close()
+		receiveStream(t, tr).Close()
+	}
+}
+
+func TestWriteToResolvesNames(t *testing.T) {
+	tr := ListenLocal(t, "0.0.0.0")
+	_, port, _ := net.SplitHostPort(at(tr, "127.0.0.1").String())
+	if _, err := tr.WriteTo([]byte("x"), net.JoinHostPort("localhost", port)); err != nil {
+		t.Fatal(err)
+	}
+	receivePacket(t, tr.PacketCh())
+	if _, err := tr.WriteTo([]byte("x"), "no port"); err == nil {
+		t.Error("write to an invalid address: no error")
+	}
+}
+
+func TestInvalidBindAddrs(t *testing.T) {
+	taken := ListenLocal(t)
+	for _, test := range []struct {
+		desc   string
+		config NetTransportConfig
+	}{
+		{"no address", NetTransportConfig{}},
+		{"an address with a port", NetTransportConfig{BindAddrs: []string{"127.0.0.1:7946"}}},
+		{"an invalid address", NetTransportConfig{BindAddrs: []string{"127.0.0.1", "127.0.0"}}},
+		{"an address of another host", NetTransportConfig{BindAddrs: []string{"127.0.0.1", "203.0.113.1"}}},
+		{"an invalid port", NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, BindPort: 65536}},
+		{"a port that is in use", NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, BindPort: taken.GetAutoBindPort()}},
+	} {
+		before := goleak.IgnoreCurrent()
+		if tr, err := NewNetTransport(&test.config); err == nil {
+			t.Errorf("%s: no error", test.desc)
+			tr.Shutdown()
+		}
+		goleak.VerifyNone(t, before)
+	}
+}
+
+// NewNetTransport and WriteTo accept ordinary forms of an address. Errors name
+// the cause.
+func TestNetTransportForms(t *testing.T) {
+	ListenLocal(t, " 127.0.0.1\n", "localhost") // the same address twice
+	tr := ListenLocal(t)
+	own := fmt.Sprintf("127.0.0.1:%d", tr.GetAutoBindPort())
+	for addr, want := range map[string]string{
+		own: "", " " + own + "\n": "", "127.0.0.1": "missing port", "http://" + own: "too many colons",
+	} {
+		if _, err := tr.WriteTo([]byte("x"), addr); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("WriteTo %q: got %v, want %q", addr, err, want)
+		}
+	}
+}
+
+// BindAddr has the same forms in Create and Validate.
+func TestBindAddrForms(t *testing.T) {
+	hostname, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for addr, want := range map[string]string{
+		"127.0.0.1": "127.0.0.1", " 127.0.0.1\n": "127.0.0.1", "localhost": "127.0.0.1", "::ffff:127.0.0.1": "127.0.0.1",
+		"0.0.0.0": "any", "": "any", "::": "any", "[::]": "any", hostname: "any",
+		"[::1": "", "[127.0.0.1]": "", "127.0.0.1:7946": "", "[::1]:7946": "", "127.0.0": "", "127.0.0.1/8": "", "http://127.0.0.1": "", "a b": "",
+	} {
+		conf := DefaultLANConfig()
+		conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort, conf.Logger = "a", addr, 0, 0, log.New(io.Discard, "", 0)
+		if err := Validate(conf); (err == nil) != (want != "") {
+			t.Errorf("BindAddr %q: Validate returns %v", addr, err)
+		}
+		if addr == hostname {
+			continue // may have no address
+		}
+		m, err := Create(conf)
+		if (err == nil) != (want != "") {
+			t.Errorf("BindAddr %q: Create returns %v", addr, err)
+		}
+		if err != nil {
+			if !strings.Contains(err.Error(), addr) {
+				t.Errorf("BindAddr %q: the error does not contain it: %v", addr, err)
+			}
+			continue
+		}
+		if got := m.LocalNode().Addr.String(); want != "any" && got != want {
+			t.Errorf("BindAddr %q: advertises %s, want %s", addr, got, want)
+		}
+		m.Shutdown()
+	}
+}
+
+// Arguments that are missing, or that lack a unit, result in an error that says so.
+func TestMistakenArguments(t *testing.T) {
+	tr := ListenLocal(t)
+	_, listenErr := NewNetTransport(nil)
+	_, dialErr := tr.DialTimeout(at(tr, "127.0.0.1").String(), 5)
+	_, _, labelErr := RemoveLabelHeaderFromStream(nil)
+	for _, tc := range []struct {
+		what string
+		err  error
+		want string
+	}{
+		{"NewNetTransport(nil)", listenErr, "no configuration"},
+		{"DialTimeout with 5", dialErr, "the timeout is 5ns, but the minimum is 1ms"},
+		{"IngestPacket without a connection", tr.IngestPacket(nil, nil, time.Now(), true), "no connection"},
+		{"IngestStream(nil)", tr.IngestStream(nil), "no connection"},
+		{"AddLabelHeaderToStream without a connection", AddLabelHeaderToStream(nil, "shop"), "no connection"},
+		{"RemoveLabelHeaderFromStream(nil)", labelErr, "no connection"},
+		{"Validate(nil)", Validate(nil), "DefaultLANConfig"},
+		{"TryQueueBroadcast(nil)", new(TransmitLimitedQueue).TryQueueBroadcast(nil), "there is none"},
+		{"AddKey without a Keyring", (*Keyring)(nil).AddKey(make([]byte, 16)), "there is none"},
+	} {
+		if tc.err == nil || !strings.Contains(tc.err.Error(), tc.want) {
+			t.Errorf("%s: got %v, want %q", tc.what, tc.err, tc.want)
+		}
+	}
+	new(TransmitLimitedQueue).QueueBroadcast(nil) // has no effect
+}
+
+// BindAddr may be a host name, and may begin with a space. The transport must
+// then listen only on the address of the host name.
+func TestBindToHostName(t *testing.T) {
+	for _, host := range []string{"localhost", " 127.0.0.1"} {
+		tr := ListenLocal(t, host)
+		if ip, _, err := tr.FinalAdvertiseAddr("", 0); err != nil || ip.String() != "127.0.0.1" {
+			t.Errorf("a transport that is bound to %q advertises %v, %v", host, ip, err)
+		}
+		if conn, err := net.Dial("tcp", at(tr, "127.0.0.2").String()); err == nil {
+			t.Errorf("a transport that is bound to %q also listens on 127.0.0.2", host)
+			conn.Close()
+		}
+	}
+}
+
+func TestShutdownEndsEverything(t *testing.T) {
+	tr := ListenLocal(t)
+	// The test does not receive from the channels. So one accepted stream
+	// waits, IngestStream blocks with another one, and PacketCh becomes full.
+	out, err := tr.DialTimeout(at(tr, "127.0.0.1").String(), time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	ours, theirs := net.Pipe()
+	defer theirs.Close()
+	ingestErr := make(chan error)
+	go func() { ingestErr <- tr.IngestStream(ours) }()
+	for range 500 {
+		if err := send(tr, []byte("x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	concurrentErr := make(chan error)
+	go func() { concurrentErr <- tr.Shutdown() }()
+	if err := tr.Shutdown(); err != nil {
+		t.Error(err)
+	}
+	if err := <-concurrentErr; err != nil {
+		t.Error(err)
+	}
+	if err := <-ingestErr; !errors.Is(err, ErrShutdown) {
+		t.Errorf("IngestStream: %v, want ErrShutdown", err)
+	}
+	ours.Close()
+	if _, err := out.Read(make([]byte, 1)); err == nil {
+		t.Error("the stream that was not received is still open")
+	}
+	if _, err := tr.WriteTo([]byte("x"), at(tr, "127.0.0.1").String()); err == nil {
+		t.Error("write after Shutdown: no error")
+	}
+	if err := tr.IngestStream(theirs); !errors.Is(err, ErrShutdown) {
+		t.Errorf("IngestStream after Shutdown: %v", err)
+	}
+}
+
+func TestIngestPacket(t *testing.T) {
+	for _, test := range []struct {
+		desc  string
+		size  int  // of the packet, in bytes
+		close bool // the argument shouldClose
+		fails bool // IngestPacket must return an error
+	}{
+		{"shouldClose", 5, true, false},
+		{"not shouldClose", 5, false, false},
+		{"maximum size", 1 << 20, true, false},
+		{"empty", 0, true, true},
+		{"too large", 1<<20 + 1, true, true},
+	} {
+		t.Run(test.desc, func(t *testing.T) {
+			tr := ListenLocal(t)
+			conn := &readOnlyConn{Reader: bytes.NewReader(make([]byte, test.size))}
+			from, now := &net.UDPAddr{IP: net.IPv4(10, 0, 0, 7), Port: 7946}, time.Unix(100, 0)
+			err := tr.IngestPacket(conn, from, now, test.close)
+			if (err != nil) != test.fails {
+				t.Fatalf("error %v", err)
+			}
+			if conn.closed != test.close {
+				t.Errorf("connection closed: %v", conn.closed)
+			}
+			if test.fails {
+				return
+			}
+			p := receivePacket(t, tr.PacketCh())
+			if len(p.Buf) != test.size || p.From != net.Addr(from) || !p.Timestamp.Equal(now) {
+				t.Errorf("received %d bytes from %v at %v", len(p.Buf), p.From, p.Timestamp)
+			}
+		})
+	}
+}
+
+// readOnlyConn is a connection that can only be read. It records whether it was
+// closed.
+type readOnlyConn struct {
+	net.Conn
+	io.Reader
+	closed bool
+}
+
+func (c *readOnlyConn) Read(b []byte) (int, error) { return c.Reader.Read(b) }
+
+func (c *readOnlyConn) Close() error { c.closed = true; return nil }
+
+func TestIngestStream(t *testing.T) {
+	tr := ListenLocal(t)
+	ours, theirs := net.Pipe()
+	defer theirs.Close()
+	done := make(chan error, 1)
+	go func() { done <- tr.IngestStream(ours) }()
+	if got := receiveStream(t, tr); got != ours {
+		t.Error("StreamCh returns another stream")
+	}
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+	ours.Close()
+}
+
+func TestHealthyTransportLogsNothing(t *testing.T) {
+	var out bytes.Buffer
+	tr, err := NewNetTransport(&NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: log.New(&out, "", 0)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := tr.Shutdown(); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.TrimSpace(out.String()); got != "" {
+		t.Errorf("logged %q", got)
+	}
+}
+
+func TestNetTransportDialAfterShutdown(t *testing.T) {
+	a, b := ListenLocal(t, "127.0.0.1"), ListenLocal(t, "127.0.0.1")
+	a.Shutdown()
+	to := net.JoinHostPort("127.0.0.1", strconv.Itoa(b.GetAutoBindPort()))
+	if conn, err := a.DialTimeout(to, time.Minute); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("dial: %v, %v", conn, err)
+	}
+}
+
+func TestFinalAdvertiseAddr(t *testing.T) {
+	for _, test := range []struct {
+		desc  string
+		bind  string
+		ip    string // AdvertiseAddr; empty: an address of the transport
+		port  int    // AdvertisePort, which is used only with AdvertiseAddr
+		want  string // empty: any address of the host
+		bytes int    // length of the returned address, as in hashicorp/memberlist
+	}{
+		{"bound IPv4 address", "127.0.0.1", "", 9, "127.0.0.1", 4},
+		{"bound IPv6 address", "::1", "", 9, "::1", 16},
+		{"given address and port", "127.0.0.1", "10.1.2.3", 9, "10.1.2.3", 4},
+		{"given IPv6 address", "127.0.0.1", "fd00::7", 9, "fd00::7", 16},
+		{"given IPv4 address in 16 bytes", "0.0.0.0", "::ffff:10.1.2.3", 9, "10.1.2.3", 4},
+		{"all IPv4 addresses", "0.0.0.0", "", 9, "", 16},
+		{"no bind address", "", "", 9, "", 16},
+	} {
+		t.Run(test.desc, func(t *testing.T) {
+			tr := ListenLocal(t, test.bind)
+			ip, port, err := tr.FinalAdvertiseAddr(test.ip, test.port)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if bound := tr.GetAutoBindPort(); test.ip == "" && port != bound || test.ip != "" && port != test.port {
+				t.Errorf("port %d, want %d with AdvertiseAddr, else %d", port, test.port, bound)
+			}
+			if len(ip) != test.bytes {
+				t.Errorf("%v has %d bytes, want %d", ip, len(ip), test.bytes)
+			}
+			if test.want != "" && ip.String() != test.want {
+				t.Errorf("got %v, want %v", ip, test.want)
+			}
+			if ip.IsUnspecified() {
+				t.Error("the unspecified address is advertised")
+			}
+		})
+	}
+}
+
+func TestInvalidAdvertiseAddr(t *testing.T) {
+	tr := ListenLocal(t)
+	for _, ip := range []string{"alpha.example", "10.0.0", "10.0.0.1:7946"} {
+		if got, _, err := tr.FinalAdvertiseAddr(ip, 1); err == nil {
+			t.Errorf("%q was accepted as %v", ip, got)
+		}
+	}
+}
+
+func TestUnspecifiedIPv6IsNotAdvertised(t *testing.T) {
+	tr := ListenLocal(t, "::")
+	ip, port, err := tr.FinalAdvertiseAddr("", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if ip.IsUnspecified() || port != tr.GetAutoBindPort() {
+		t.Errorf("advertised %v port %d", ip, port)
+	}
+	if _, err := tr.WriteTo([]byte("x"), netip.AddrPortFrom(mustFromIP(t, ip), uint16(port)).String()); err != nil {
+		t.Fatal(err)
+	}
+	receivePacket(t, tr.PacketCh())
+}
+
+func mustFromIP(t *testing.T, ip []byte) netip.Addr {
+	t.Helper()
+	addr, ok := netip.AddrFromSlice(ip)
+	if !ok {
+		t.Fatalf("%v is not an address", ip)
+	}
+	return addr
+}
 
 // Node a gets an error from the operating system when it sends packets. No
 // member may be declared dead, and the errors must be counted and logged.
@@ -156,68 +669,4 @@ func startOnSockets(t *testing.T, name, bind string) *Memberlist {
 	}
 	t.Cleanup(func() { m.Shutdown() })
 	return m
-}
-
-// DialTimeout of a custom transport may return a nil *tls.Conn with an error.
-// As a net.Conn it is not nil, but closing it would panic. Here it is returned
-// after the timeout, when Join has already given up.
-func TestLateDialError(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T, env *Env) {
-		a := env.Create("a", Intercept(&Interceptor{Dial: func(_ Address, limit time.Duration) (net.Conn, bool, error) {
-			time.Sleep(limit + time.Second)
-			return (*tls.Conn)(nil), true, errors.New("no handshake")
-		}}))
-		_, err := a.Join([]string{"10.0.0.9:7946"})
-		// The timeout of the dial is reported, not that of a context.
-		if !errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("join: %v", err)
-		}
-		time.Sleep(time.Minute) // until DialTimeout has returned
-	})
-}
-
-// The second call of Leave must not return before the leave message is sent,
-// because Shutdown follows.
-func TestSecondLeaveWaitsForFirst(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T, env *Env) {
-		events, slow := new(EventRecorder), new(atomic.Bool)
-		a := env.Create("a", func(c *Config) { c.Events = events })
-		z := env.Create("z", DelayWrites(slow, 20*time.Millisecond))
-		env.Join(z, a)
-		time.Sleep(20 * time.Second)
-		slow.Store(true)
-		first := make(chan error)
-		go func() { first <- z.Leave(5 * time.Second) }() // as in a signal handler
-		synctest.Wait()
-		second := z.Leave(5 * time.Second) // as at the end of main
-		z.Shutdown()
-		if err := errors.Join(second, <-first); err != nil {
-			t.Error(err)
-		}
-		time.Sleep(time.Minute)
-		if s := events.String(); !strings.HasSuffix(s, "left z") {
-			t.Errorf("events %q, want \"left z\" at the end", s)
-		}
-	})
-}
-
-func TestSecondShutdownWaitsForFirst(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T, env *Env) {
-		a := env.Create("a", func(c *Config) { c.Transport = &slowShutdown{c.Transport.(*MockTransport)} })
-		go a.Shutdown()
-		synctest.Wait()
-		begun := time.Now()
-		a.Shutdown()
-		if took := time.Since(begun); took != 400*time.Millisecond {
-			t.Errorf("the second Shutdown took %v, want 400ms", took)
-		}
-	})
-}
-
-// slowShutdown is a transport whose Shutdown takes 400 ms and returns an error.
-type slowShutdown struct{ *MockTransport }
-
-func (l *slowShutdown) Shutdown() error {
-	time.Sleep(400 * time.Millisecond)
-	return errors.Join(l.MockTransport.Shutdown(), errors.New("listener already closed"))
 }
