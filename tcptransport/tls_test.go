@@ -347,9 +347,7 @@ func TestOwnVerification(t *testing.T) {
 // TestDocumentedCommands runs the openssl commands in the package documentation
 // and connects two nodes with the certificate that they create.
 func TestDocumentedCommands(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip(err)
-	}
+	longtest.RequireProgram(t, "openssl")
 	doc, err := os.ReadFile("doc.go")
 	if err != nil {
 		t.Fatal(err)

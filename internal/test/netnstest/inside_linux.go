@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // Inside runs a test in new namespaces for the network and for mounts, in which
@@ -16,6 +18,7 @@ import (
 func Inside(t *testing.T, setup string) bool {
 	t.Helper()
 	const inside = "MEMBERLIST_TEST_IN_NAMESPACE"
+	longtest.RequireProgram(t, "ip")
 	if os.Getenv(inside) != "" {
 		if out, err := exec.Command("sh", "-ec", setup).CombinedOutput(); err != nil {
 			t.Skipf("no permission to configure the network: %v %s", err, out)
