@@ -4,19 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"strconv"
 	"strings"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -56,7 +52,7 @@ func keyArguments(r *request) (change string, key []byte, err error) {
 	case r.conf.Keyring == nil:
 		return "", nil, errors.New("the flag -key-file with the current key of the cluster is missing")
 	case !needsKey && change != "list":
-		return "", nil, fmt.Errorf("unknown change %q: use list, install, use, remove or rotate", change)
+		return "", nil, fmt.Errorf("unknown change %.100q: use list, install, use, remove or rotate", change)
 	case needsKey && len(r.args) < 3:
 		return "", nil, fmt.Errorf("%s needs a file with the key", change)
 	case !needsKey && len(r.args) > 2:
@@ -64,33 +60,55 @@ func keyArguments(r *request) (change string, key []byte, err error) {
 	case !needsKey:
 		return change, nil, nil
 	}
-	content, err := os.ReadFile(r.args[2])
+	ring, err := readKeyring(r.args[2])
+	return change, ring.GetPrimaryKey(), err
+}
+
+// readKeyring reads the encryption keys in a file.
+func readKeyring(file string) (*memberlist.Keyring, error) {
+	content, err := text.ReadFile(file)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	ring, err := memberlist.ParseKeyring(content)
 	if err != nil {
-		return "", nil, fmt.Errorf("%s: %w", r.args[2], err)
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	return change, ring.GetPrimaryKey(), nil
+	return ring, nil
 }
 
 // joinCluster starts a member with a random name.
 func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
-	conf := r.conf
-	conf.Name, conf.BindPort, conf.AdvertisePort = "memberlist-keys-"+rand.Text()[:8], 0, 0
-	conf.LogOutput = io.Discard
-	target, err := join.ParseTarget(r.args[0], uint16(memberlist.DefaultLANConfig().BindPort))
+	members, err := r.fetch(ctx) // its errors name the cause
 	if err != nil {
 		return nil, err
 	}
-	node := cluster.New(conf, cluster.Options{
-		Seeds:            discover.Static(net.JoinHostPort(target.Host, strconv.Itoa(int(target.Port)))),
-		BootstrapTimeout: r.timeout,
-		MinMembers:       2,
-		Visitor:          true,
-	})
+	seed, _, err := r.hostPort()
+	if err != nil {
+		return nil, err
+	}
+	conf := r.conf
+	conf.Name, conf.LogOutput = "memberlist-keys-"+rand.Text()[:8], io.Discard
+	conf.BindPort, conf.AdvertisePort, conf.AdvertiseAddr = 0, 0, localAddr(members)
+	node := cluster.New(conf, cluster.Options{Seeds: discover.Static(seed), BootstrapTimeout: r.timeout, MinMembers: 2, Visitor: true})
 	return node, node.Start(ctx)
+}
+
+// localAddr returns the address from which this host reaches the members, or "".
+// It may differ from the one that reaches the seed, such as "localhost".
+func localAddr(members []*memberlist.Node) (addr string) {
+	for _, m := range members {
+		conn, err := net.Dial("udp", m.Address()) // only selects the route
+		if err != nil {
+			continue
+		}
+		ip := conn.LocalAddr().(*net.UDPAddr).IP
+		conn.Close()
+		if addr = ip.String(); !ip.IsLoopback() && m.State == memberlist.StateAlive {
+			break
+		}
+	}
+	return addr
 }
 
 // memberKeys are the keys of a member in the output of the command keys.
@@ -119,7 +137,7 @@ func printKeys(r *request, results []cluster.KeyResult, self string) error {
 		members = append(members, m)
 	}
 	if r.json {
-		return json.NewEncoder(r.out).Encode(members)
+		return printJSON(r.out, members)
 	}
 	for _, m := range members {
 		keys := strings.Join(m.Keys, " ")

@@ -262,7 +262,8 @@ func TestHints(t *testing.T) {
 	addr, page := node.LocalNode().Address(), statusPage(t, node)
 	httpAddr, _, _ := strings.Cut(page, "/")
 	files := certificates(t)
-	secure := startSecure(t, files)
+	secure, others := startSecure(t, files), certificates(t)
+	plain := startNode(t, "plain", func(c *memberlist.Config) { c.SecretKey = nil }).LocalNode().Address()
 	other := filepath.Join(t.TempDir(), "other")
 	if err := os.WriteFile(other, []byte(strings.Repeat("ab", 16)), 0o600); err != nil {
 		t.Fatal(err)
@@ -278,11 +279,16 @@ func TestHints(t *testing.T) {
 		{[]string{"members", "-timeout", "1s", httpAddr}, "is an HTTP server"}, // which waits for more of the request
 		{[]string{"members", secure}, "-tls-ca FILE"},
 		{[]string{"members", "-tls-ca", files.ca, secure}, "-tls-cert"},
-		{[]string{"ping", "-label", "test", "-timeout", "200ms", addr}, "-key-file"},
-		{[]string{"explain", addr, "b"}, "This is no HTTP server"},
+		{[]string{"ping", "-label", "test", "-timeout", "1s", addr}, "-key-file"},
+		{[]string{"explain", "http://" + addr, "b"}, "This is no HTTP server"},
+		{append([]string{"ping", "-timeout", "1s", addr, "other"}, flags...), "another name"},
+		{append([]string{"members", "-tcp", addr}, flags...), "omit -tcp"},
+		{append([]string{"members", plain}, flags...), "omit -key-file"},
+		{[]string{"members", "-tls-ca", others.ca, "-tls-cert", files.cert, "-tls-key", files.key, secure}, "not from an authority"},
+		{[]string{"members", "-tls-ca", files.ca, "-tls-cert", others.cert, "-tls-key", others.key, secure}, "refuses the certificate"},
+		{append([]string{"problems", addr}, flags...), "URL of a status page"},
 		{[]string{"explain", httpAddr, "b"}, "/debug/members/"},
 		{[]string{"members", "http://" + httpAddr}, "404"},
-		{[]string{"ping", "-tls-ca", files.ca, "-tls-cert", files.cert, "-tls-key", files.key, secure}, "UDP"},
 	} {
 		err := run(t.Context(), tc.args, io.Discard, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), tc.want) {
@@ -346,6 +352,7 @@ func TestMembersWithTLS(t *testing.T) {
 	if !strings.Contains(text, addr+"  alive") {
 		t.Errorf("got %s", text)
 	}
+	output(t, "ping", "-tls-ca", files.ca, "-tls-cert", files.cert, "-tls-key", files.key, addr)
 }
 
 func TestVersion(t *testing.T) {
@@ -366,6 +373,7 @@ func TestWrongArguments(t *testing.T) {
 		"ping -other a":           "not defined: -other",
 		"-json members a":         "the command must come before the flag -json",
 		"members -state failed a": "the states are alive",
+		"members -timeout 5 a":    "the unit is missing: write 5s",
 		"members -name [ a":       "syntax error in pattern",
 		"ping http://a/members/":  "the address of a node, not the URL",
 	} {

@@ -5,18 +5,21 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
+	"net/netip"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/wire"
 )
+
+// pingsPerWait is the number of pings that are sent while no ack arrives, so
+// that a lost packet is no failure.
+const pingsPerWait = 4
 
 // filler is the source node in a ping. It makes the ping longer than its ack,
 // which may contain a payload. Without encryption, a node does not send an ack
@@ -28,93 +31,236 @@ var errNoAnswer = errors.New("no answer")
 
 // ping prints the round-trip time to a node.
 func ping(ctx context.Context, r *request) error {
-	if r.conf.Transport != nil {
-		return errors.New("ping uses UDP, which members with a TCP transport do not: use members")
-	}
-	name := ""
-	if len(r.args) > 1 {
-		name = r.args[1]
-	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	rtt, err := pingNode(ctx, r.conf, r.args[0], name)
-	if errors.Is(err, errNoAnswer) {
-		err = fmt.Errorf("%w\nA node answers only if -key-file, -label and NAME are right", err)
-	}
+	addr, name, err := r.hostPort()
 	if err != nil {
-		return fmt.Errorf("ping %s: %w", r.args[0], err)
+		return err
+	}
+	if len(r.args) > 1 {
+		name = cmp.Or(r.args[1], name)
+	}
+	p, err := r.pinger()
+	if err != nil {
+		return err
+	}
+	rtt, err := p.ping(ctx, addr, name, r.timeout)
+	if err != nil {
+		return withHint(fmt.Errorf("ping %s: %w", r.args[0], err), r.pingHint(ctx, name, err))
 	}
 	if r.json {
-		return json.NewEncoder(r.out).Encode(map[string]any{"address": r.args[0], "rtt_ns": rtt})
+		return printJSON(r.out, map[string]any{"address": r.args[0], "rtt_ns": rtt})
 	}
 	_, err = fmt.Fprintln(r.out, rtt.Round(time.Microsecond))
 	return err
 }
 
-// pingNode pings the node at addr over UDP and returns the round-trip time. addr
-// has the form [name/]host[:port]. A node answers only pings with its own name
-// or without a name.
-func pingNode(ctx context.Context, conf *memberlist.Config, addr, name string) (time.Duration, error) {
-	target, err := join.ParseTarget(addr, uint16(conf.BindPort))
-	if err != nil {
-		return 0, err
+// pingHint explains a failed ping. Silence shows nothing, so it asks the node
+// over TCP.
+func (r *request) pingHint(ctx context.Context, name string, failed error) string {
+	if !errors.Is(failed, errNoAnswer) || ctx.Err() != nil {
+		return ""
 	}
-	name = cmp.Or(name, target.Name)
-	conn, err := new(net.Dialer).DialContext(ctx, "udp", net.JoinHostPort(target.Host, strconv.Itoa(int(target.Port))))
-	if err != nil {
-		return 0, err
+	if _, err := r.fetch(ctx); err != nil {
+		return "Over TCP: " + err.Error()
 	}
-	defer conn.Close()
-	// When ctx is done, a deadline in the past makes Read return.
-	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	keys, err := wireKeys(conf)
-	if err != nil {
-		return 0, err
-	}
-	frame := wire.Frame{Label: conf.Label, SealVersion: 1} // encryption version 1
-	if len(keys) > 0 {
-		frame.Key = keys[0]
-	}
-	var nonce wire.Nonce
-	_, _ = rand.Read(nonce[:]) // never returns an error
-	// The nonce also provides a random sequence number.
-	msg := wire.Ping{SeqNo: binary.BigEndian.Uint32(nonce[:]), Node: name, SourceNode: filler}
-	packet, err := frame.AppendPacket(nil, &nonce, [][]byte{msg.Append(nil)})
-	if err != nil {
-		return 0, err
-	}
-	sent := time.Now()
-	if _, err := conn.Write(packet); err != nil {
-		return 0, err
-	}
-	opener := wire.Opener{Label: conf.Label, Verify: len(keys) > 0}
-	buf := make([]byte, 64<<10)
-	for {
-		n, err := conn.Read(buf)
-		if err != nil {
-			if ctx.Err() != nil {
-				err = errNoAnswer
-			}
-			return 0, err
+	if addr, _, _ := r.hostPort(); name != "" {
+		if _, err := r.pings.ping(ctx, addr, "", min(r.timeout, maxCheckTime)); err == nil {
+			return "The node has another name."
 		}
-		rtt := time.Since(sent)
-		opened, _ := opener.Open(buf[:n], keys) // unreadable packets are ignored
-		for _, answer := range opened.Messages {
-			var ack wire.Ack
-			if answer.Type == wire.TypeAck && ack.Decode(answer.Body) == nil && ack.SeqNo == msg.SeqNo {
-				return rtt, nil
+	}
+	return "The node answers over TCP, so UDP is blocked between this host and it."
+}
+
+// pinger sends pings and receives their acks. It is safe for concurrent use.
+type pinger struct {
+	frame wire.Frame
+	keys  []*wire.Key
+	send  func(packet []byte, to netip.AddrPort) error
+	// connects is set if the first packet to a node waits for a connection.
+	connects bool
+
+	mu      sync.Mutex
+	waiting map[uint32]sentPing // by sequence number
+}
+
+// sentPing is a ping that waits for its ack.
+type sentPing struct {
+	at  time.Time
+	rtt chan<- time.Duration
+}
+
+// pinger returns the pinger of a request, and starts it at the first call.
+func (r *request) pinger() (*pinger, error) {
+	if r.pings != nil {
+		return r.pings, nil
+	}
+	keys, err := wireKeys(r.conf.Keyring)
+	if err = errors.Join(err, r.openTransport()); err != nil {
+		return nil, err
+	}
+	p := &pinger{frame: wire.Frame{Label: r.conf.Label, SealVersion: 1}, keys: keys, waiting: make(map[uint32]sentPing)}
+	if len(keys) > 0 {
+		p.frame.Key = keys[0]
+	}
+	if r.conf.Transport != nil {
+		r.atEnd(p.useTransport(r.conf.Transport))
+	} else {
+		// The socket is not connected, because a host with several addresses
+		// may answer from another one (RFC 1122, section 4.1.3.5).
+		conn, err := net.ListenUDP("udp", nil)
+		if err != nil {
+			return nil, err
+		}
+		r.atEnd(p.useSocket(conn))
+	}
+	r.pings = p
+	return p, nil
+}
+
+func (p *pinger) useSocket(conn *net.UDPConn) (stop func()) {
+	p.send = func(packet []byte, to netip.AddrPort) error {
+		_, err := conn.WriteToUDPAddrPort(packet, to)
+		return err
+	}
+	go func() {
+		for buf := make([]byte, 64<<10); ; {
+			n, err := conn.Read(buf)
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			p.receive(buf[:n])
+		}
+	}()
+	return func() { conn.Close() }
+}
+
+func (p *pinger) useTransport(t memberlist.Transport) (stop func()) {
+	p.connects = true
+	p.send = func(packet []byte, to netip.AddrPort) error {
+		_, err := t.WriteTo(packet, to.String())
+		return err
+	}
+	done := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case packet := <-t.PacketCh():
+				p.receive(packet.Buf)
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() { close(done) }
+}
+
+// receive handles the acks in a packet, and ignores everything else.
+func (p *pinger) receive(packet []byte) {
+	now := time.Now()
+	opener := wire.Opener{Label: p.frame.Label, Verify: len(p.keys) > 0}
+	opened, _ := opener.Open(packet, p.keys)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range opened.Messages {
+		var ack wire.Ack
+		if m.Type != wire.TypeAck || ack.Decode(m.Body) != nil {
+			continue
+		}
+		if sent, ok := p.waiting[ack.SeqNo]; ok {
+			select {
+			case sent.rtt <- now.Sub(sent.at):
+			default: // another ping was answered first
 			}
 		}
 	}
 }
 
-// wireKeys converts the encryption keys in conf for package wire.
-func wireKeys(conf *memberlist.Config) (keys []*wire.Key, err error) {
-	if conf.Keyring == nil {
-		return nil, nil
+// ping returns the round-trip time to the node at addr, "host:port". A node
+// answers only pings with its own name or without a name.
+func (p *pinger) ping(ctx context.Context, addr, name string, wait time.Duration) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	targets, err := resolve(ctx, addr)
+	if err != nil {
+		return 0, err
 	}
-	for _, raw := range conf.Keyring.GetKeys() {
+	rtt, err := p.firstAck(ctx, targets, name, wait/pingsPerWait)
+	if err == nil && p.connects {
+		if second, err := p.firstAck(ctx, targets, name, wait/pingsPerWait); err == nil {
+			return second, nil
+		}
+	}
+	return rtt, err
+}
+
+// firstAck pings all addresses of a host at intervals, until one answers.
+func (p *pinger) firstAck(ctx context.Context, targets []netip.AddrPort, name string, interval time.Duration) (time.Duration, error) {
+	answered := make(chan time.Duration, 1)
+	for {
+		var errs []error
+		for _, to := range targets {
+			forget, err := p.sendPing(to, name, answered)
+			defer forget()
+			if err != nil {
+				errs = append(errs, err)
+			}
+		}
+		if len(errs) == len(targets) {
+			return 0, errors.Join(errs...)
+		}
+		select {
+		case rtt := <-answered:
+			return rtt, nil
+		case <-ctx.Done():
+			return 0, errNoAnswer
+		case <-time.After(interval):
+		}
+	}
+}
+
+// sendPing sends one ping, whose ack is awaited until forget is called.
+func (p *pinger) sendPing(to netip.AddrPort, name string, rtt chan<- time.Duration) (forget func(), err error) {
+	var nonce wire.Nonce
+	_, _ = rand.Read(nonce[:])               // never returns an error
+	seq := binary.BigEndian.Uint32(nonce[:]) // as good a random number as any
+	msg := wire.Ping{SeqNo: seq, Node: name, SourceNode: filler}
+	packet, err := p.frame.AppendPacket(nil, &nonce, [][]byte{msg.Append(nil)})
+	if err == nil {
+		p.mu.Lock()
+		p.waiting[seq] = sentPing{time.Now(), rtt}
+		p.mu.Unlock()
+		err = p.send(packet, to)
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.waiting, seq)
+	}, err
+}
+
+// resolve returns all addresses of "host:port".
+func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
+	if literal, err := netip.ParseAddrPort(addr); err == nil {
+		return []netip.AddrPort{literal}, nil
+	}
+	host, service, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	port, err := net.DefaultResolver.LookupPort(ctx, "udp", service)
+	if err != nil {
+		return nil, err
+	}
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	var targets []netip.AddrPort
+	for _, ip := range ips {
+		targets = append(targets, netip.AddrPortFrom(ip.Unmap(), uint16(port)))
+	}
+	return targets, err
+}
+
+// wireKeys converts encryption keys for package wire.
+func wireKeys(ring *memberlist.Keyring) (keys []*wire.Key, err error) {
+	for _, raw := range ring.GetKeys() {
 		key, err := wire.NewKey(raw)
 		if err != nil {
 			return nil, err

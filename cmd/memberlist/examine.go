@@ -1,0 +1,113 @@
+package main
+
+// A node's port tells the state of each member, but not its cause. So the
+// program asks the members itself. What it sees holds for the host on which it
+// runs.
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist"
+)
+
+const (
+	// pingsAtOnce is the maximum number of members that are pinged at the
+	// same time.
+	pingsAtOnce = 256
+	// pingWait is how long a member in a list may take to answer a ping.
+	pingWait = time.Second
+	// maxExamined is the maximum number of members whose cause is looked for.
+	// Each of them sends its whole table.
+	maxExamined = 16
+)
+
+// pageAdvice says how to find what the port of a node does not tell.
+const pageAdvice = `The port of a node does not tell its problems, or earlier failures. For these, read its log, or
+pass the URL of its status page, such as HOST:8080/debug/members/.
+`
+
+// examineAll sets the round-trip times of members, and the causes of those that
+// have failed or do not answer.
+func (r *request) examineAll(ctx context.Context, rows []row) error {
+	p, err := r.pinger()
+	if err != nil {
+		return err
+	}
+	var running, failed, silent []*row
+	for i := range rows {
+		if rows[i].State != "left" {
+			running = append(running, &rows[i])
+		}
+	}
+	forEach(running, func(m *row) { m.RTT, _ = p.ping(ctx, m.Address, m.Name, min(r.timeout, pingWait)) })
+	for _, m := range running {
+		if m.hasFailed() {
+			failed = append(failed, m)
+		} else if m.RTT == 0 {
+			silent = append(silent, m)
+		}
+	}
+	examined := append(failed, silent...)
+	forEach(examined[:min(len(examined), maxExamined)], func(m *row) { m.Cause = r.cause(ctx, m) })
+	return nil
+}
+
+// forEach calls f for all rows, for pingsAtOnce at the same time.
+func forEach(rows []*row, f func(*row)) {
+	slots := make(chan struct{}, pingsAtOnce)
+	var calls sync.WaitGroup
+	for _, m := range rows {
+		slots <- struct{}{}
+		calls.Go(func() {
+			defer func() { <-slots }()
+			f(m)
+		})
+	}
+	calls.Wait()
+}
+
+// cause returns why a member that was pinged has failed or has not answered.
+func (r *request) cause(ctx context.Context, m *row) string {
+	if m.RTT > 0 {
+		return "it answers this host, so a link to other members is cut, or it has just returned"
+	}
+	if err := r.connect(ctx, m.Address); err != nil {
+		if addr, _ := netip.ParseAddrPort(m.Address); addr.Addr().IsLoopback() && !r.isLocal() {
+			return "it advertises a loopback address, which only its own host reaches"
+		}
+		sentence := unreachable(err)
+		return strings.ToLower(sentence[:1]) + strings.TrimSuffix(sentence[1:], ".")
+	}
+	ctx, cancel := r.check(ctx)
+	defer cancel()
+	nodes, err := memberlist.FetchMembers(ctx, r.conf, m.Address)
+	isMember := func(n *memberlist.Node) bool {
+		return n.Name == m.Name && n.Address() == m.Address && n.State == memberlist.StateAlive
+	}
+	switch {
+	case isTimeout(err):
+		return "its host accepts connections, but the process does not answer: it is paused or overloaded"
+	case errors.As(err, new(*memberlist.RemoteError)):
+		return "the process at its address answers: " + err.Error()
+	case err != nil:
+		return "the process at its address has another key or label, or is no node"
+	case !slices.ContainsFunc(nodes, isMember):
+		return "another node has its address"
+	case r.conf.Transport != nil:
+		return "" // the ping was only late
+	}
+	return "it answers over TCP only: UDP is blocked between this host and it"
+}
+
+// isLocal reports whether the node that was asked runs on this host.
+func (r *request) isLocal() bool {
+	addr, _, _ := r.hostPort()
+	parsed, _ := netip.ParseAddrPort(addr)
+	return parsed.Addr().IsLoopback() || strings.HasPrefix(addr, "localhost:")
+}

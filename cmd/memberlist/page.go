@@ -1,0 +1,260 @@
+package main
+
+// This file reads the status page of a node (see package status).
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/certs"
+)
+
+// maxPage is the maximum number of bytes that are read from a status page.
+const maxPage = 64 << 20
+
+// errNoPage means that an HTTP server has answered, but not as a status page.
+var errNoPage = errors.New("is no status page")
+
+// isURL reports whether an argument is the URL of a status page, with or
+// without "http://", and not the address of a node. Both may have slashes: the
+// host is at the start of a URL, and at the end of "name/host:port".
+func isURL(arg string) bool {
+	parts := strings.Split(arg, "/")
+	switch last := parts[len(parts)-1]; {
+	case strings.Contains(arg, "://"), strings.ContainsAny(last, "?#"):
+		return true
+	case len(parts) == 1, isAddress(last):
+		return false
+	default:
+		return isAddress(parts[0]) || len(parts) > 2 || last == ""
+	}
+}
+
+// isAddress reports whether a text is an IP address, or ends with a port.
+func isAddress(text string) bool {
+	_, notIP := netip.ParseAddr(strings.Trim(text, "[]"))
+	i := strings.LastIndexByte(text, ':')
+	_, notPort := strconv.ParseUint(text[i+1:], 10, 16)
+	return notIP == nil || i > 0 && notPort == nil
+}
+
+// page is the client of a status page. It keeps one connection open.
+type page struct {
+	url     *url.URL
+	timeout time.Duration
+	ways    []way // the first one is tried first
+}
+
+// way is a way to request the routes of a page.
+type way struct {
+	client *http.Client
+	proxy  *url.URL // nil for a direct connection
+	// inPath selects "/page/json" instead of "/page?get=json". The second form
+	// works wherever the page is mounted, unless a proxy drops the query.
+	inPath bool
+}
+
+// newPage returns the client of the page at an address, which may lack
+// "http://". If the environment names a proxy (see http.ProxyFromEnvironment),
+// the client tries it first. It then tries without, because the proxies of
+// companies often do not reach the hosts of a cluster.
+func newPage(address string, files tlsFiles, timeout time.Duration) (*page, error) {
+	if !strings.Contains(address, "://") {
+		address = "http://" + address
+	}
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil, fmt.Errorf("the URL of the page is invalid: %.200s", errors.Unwrap(err)) // without the URL, which may have a password
+	}
+	secure, err := files.config()
+	if err != nil {
+		return nil, err
+	}
+	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: u})
+	if err != nil {
+		return nil, err
+	}
+	p := &page{url: u, timeout: timeout}
+	if proxy != nil {
+		p.addWays(proxy, secure)
+	}
+	p.addWays(nil, secure)
+	return p, nil
+}
+
+func (p *page) addWays(proxy *url.URL, secure *tls.Config) {
+	client := &http.Client{Transport: &http.Transport{Proxy: http.ProxyURL(proxy), TLSClientConfig: secure}}
+	p.ways = append(p.ways, way{client, proxy, false}, way{client, proxy, true})
+}
+
+// close closes the connection.
+func (p *page) close() {
+	for _, w := range p.ways {
+		w.client.CloseIdleConnections()
+	}
+}
+
+// look returns the members and problems on the page. The first way that works
+// is the only one from then on.
+func (p *page) look(ctx context.Context) (*view, error) {
+	var errs []error
+	for i, w := range p.ways {
+		if w.inPath && len(errs) > 0 && !errors.Is(errs[len(errs)-1], errNoPage) {
+			continue // no HTTP server has answered
+		}
+		v, err := p.lookBy(ctx, w)
+		if err == nil {
+			p.ways = p.ways[i : i+1]
+			return v, nil
+		}
+		if !w.inPath || len(errs) == 0 {
+			errs = append(errs, err)
+		}
+	}
+	// Only the last error is wrapped: a proxy answers even if there is no server.
+	last := errs[len(errs)-1]
+	if len(errs) > 1 {
+		last = fmt.Errorf("%v\nwithout the proxy: %w", errs[0], last)
+	}
+	return nil, withHint(last, pageHint(last))
+}
+
+func (p *page) lookBy(ctx context.Context, w way) (*view, error) {
+	body, err := p.getBy(ctx, w, "json", nil)
+	var data pageData
+	if err == nil && (json.Unmarshal(body, &data) != nil || data.Node == nil || data.Members == nil) {
+		err = fmt.Errorf("%s %w: it answers with other data", p.url.Redacted(), errNoPage)
+	}
+	if err != nil && w.proxy != nil {
+		return nil, fmt.Errorf("through the proxy %s: %w", w.proxy.Redacted(), err)
+	}
+	return data.view(), err
+}
+
+// explain returns the text about a member. look must have succeeded before.
+func (p *page) explain(ctx context.Context, member string) (string, error) {
+	body, err := p.getBy(ctx, p.ways[0], "explain", map[string]string{"member": member})
+	return string(body), err
+}
+
+func (p *page) getBy(ctx context.Context, w way, route string, parameters map[string]string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, w.locate(*p.url, route, parameters), nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := w.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPage+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(body) > maxPage:
+		return nil, fmt.Errorf("the answer of %s is longer than the maximum of %d MiB", p.url.Redacted(), maxPage>>20)
+	case resp.StatusCode != http.StatusOK:
+		line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
+		return nil, &statusError{p.url.Redacted(), resp.StatusCode, line}
+	}
+	return body, nil
+}
+
+// locate returns the URL of a route. It keeps the query of the page, which may
+// have a token.
+func (w way) locate(page url.URL, route string, parameters map[string]string) string {
+	query := page.Query()
+	for name, value := range parameters {
+		query.Set(name, value)
+	}
+	if query.Set("get", route); w.inPath {
+		query.Del("get")
+		page = *page.JoinPath(route)
+	}
+	page.RawQuery, page.Fragment = query.Encode(), ""
+	return page.String()
+}
+
+// statusError is an answer with another status than 200.
+type statusError struct {
+	url  string
+	code int
+	line string // the first one of the body
+}
+
+func (e *statusError) Error() string {
+	return fmt.Sprintf("%s: %d %s: %.200s", e.url, e.code, http.StatusText(e.code), e.line)
+}
+
+func (e *statusError) Unwrap() error { return errNoPage }
+
+// pageHint says what to do about the error of a request, or returns "".
+func pageHint(err error) string {
+	var status *statusError
+	switch {
+	case errors.As(err, &status) && status.code == http.StatusUnauthorized: // RFC 9110, section 15.5.2
+		return "The page needs a password: write http://USER:PASSWORD@HOST/PATH."
+	case errors.As(err, &status) && status.code != http.StatusNotFound:
+		return ""
+	case errors.Is(err, errNoPage):
+		return "Is the path that of the status page? Programs often use /debug/members/."
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "If the certificate of the page has a private authority, add -tls-ca FILE."
+	case isUnreachable(err):
+		return unreachable(err)
+	case isTimeout(err):
+		return "There is no answer: the host is down or cut off, or the process is paused."
+	case isAlert(err):
+		return "The server refuses the connection: does it need -tls-cert FILE and -tls-key FILE?"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return ""
+	}
+	return "This is no HTTP server. For the port of a node, pass only HOST:PORT."
+}
+
+// tlsFiles are the names of the files for a cluster that uses package
+// tcptransport with TLS, or for a status page with HTTPS.
+type tlsFiles struct{ ca, cert, key string }
+
+// given reports whether any file was given.
+func (f tlsFiles) given() bool { return f != tlsFiles{} }
+
+// config returns the configuration for HTTPS.
+func (f tlsFiles) config() (*tls.Config, error) {
+	conf := new(tls.Config)
+	if f.ca != "" {
+		file, err := certs.ReadFile(f.ca)
+		if err != nil {
+			return nil, fmt.Errorf("-tls-ca: %w", err)
+		}
+		if conf.RootCAs, err = certs.Authorities(file); err != nil {
+			return nil, fmt.Errorf("-tls-ca: %w", err)
+		}
+	}
+	if f.cert == "" && f.key == "" {
+		return conf, nil
+	}
+	if f.cert == "" || f.key == "" {
+		return nil, errors.New("-tls-cert and -tls-key must be given together; both may name the same file")
+	}
+	cert, certErr := certs.ReadFile(f.cert)
+	key, keyErr := certs.ReadFile(f.key)
+	if err := errors.Join(certErr, keyErr); err != nil {
+		return nil, err
+	}
+	pair, err := certs.KeyPair(cert, key)
+	conf.Certificates = []tls.Certificate{pair}
+	return conf, err
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// view is what a node knows, from its port or from its status page.
+type view struct {
+	rows     []row     // sorted by name
+	problems []problem // only from a status page
+}
+
+// row is a member in the output of the command members.
+type row struct {
+	Name     string        `json:"name"`
+	Address  string        `json:"address"`
+	State    string        `json:"state"`
+	RTT      time.Duration `json:"rtt_ns,omitempty"` // 0 if the member did not answer
+	Meta     []byte        `json:"meta,omitempty"`
+	MetaText string        `json:"meta_text,omitempty"`
+	Cause    string        `json:"cause,omitempty"` // why it has failed, or does not answer
+
+	// The fields below come only from a status page.
+	Code string `json:"code,omitempty"` // of the cause
+}
+
+// problem is a memberlist.Problem.
+type problem struct {
+	Time     time.Time `json:"time"`
+	Severity string    `json:"severity,omitempty"`
+	Code     string    `json:"code,omitempty"`
+	Text     string    `json:"text"`
+}
+
+// String returns the problem as a line that a terminal can show.
+func (p problem) String() string {
+	line := cmp.Or(p.Severity, "problem") + ": " + p.Text
+	if p.Code != "" {
+		line += " [" + p.Code + "]"
+	}
+	return text.Printable(line)
+}
+
+// pageData is the JSON of a status page. Every version has a node and members.
+type pageData struct {
+	Node    *string
+	Members []struct {
+		Name, Addr, State, Meta, Cause, Code string
+
+		RawMeta []byte        // if Meta is quoted
+		RTT     time.Duration // in microseconds
+	}
+	Problems []problem
+}
+
+// view converts the data of a page.
+func (d *pageData) view() *view {
+	v := &view{rows: []row{}, problems: append([]problem{}, d.Problems...)}
+	for _, m := range d.Members {
+		meta := m.RawMeta
+		if meta == nil {
+			meta = []byte(m.Meta)
+		}
+		v.rows = append(v.rows, row{
+			Name: m.Name, Address: m.Addr, State: m.State, RTT: m.RTT * time.Microsecond,
+			Meta: meta, MetaText: m.Meta, Cause: m.Cause, Code: m.Code,
+		})
+	}
+	return v
+}
+
+// look returns what the node in the first argument knows.
+func (r *request) look(ctx context.Context) (v *view, err error) {
+	if r.page != nil {
+		v, err = r.page.look(ctx)
+	} else if v, err = r.lookAtNode(ctx); errors.Is(err, errHTTP) && r.openPage() == nil {
+		if onPage, noPage := r.page.look(ctx); noPage == nil { // the page is at the root of the server
+			v, err = onPage, nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(v.rows, func(a, b row) int { return cmp.Compare(a.Name, b.Name) })
+	return v, nil
+}
+
+func (r *request) lookAtNode(ctx context.Context) (*view, error) {
+	nodes, err := r.fetch(ctx)
+	v := &view{rows: []row{}}
+	for _, n := range nodes {
+		v.rows = append(v.rows, row{Name: n.Name, Address: n.Address(), State: n.State.String(), Meta: n.Meta, MetaText: text.Meta(n.Meta)})
+	}
+	return v, err
+}
+
+// lookClosely returns the selected members with the causes of their failures.
+func (r *request) lookClosely(ctx context.Context) (*view, error) {
+	v, err := r.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v.rows = r.filter.apply(v.rows)
+	if r.page == nil {
+		return v, r.examineAll(ctx, v.rows)
+	}
+	// A page looks for a cause only when it is asked.
+	var unexplained []*row
+	for i := range v.rows {
+		if m := &v.rows[i]; m.hasFailed() && m.Cause == "" && len(unexplained) < maxExamined {
+			unexplained = append(unexplained, m)
+		}
+	}
+	if len(unexplained) == 0 {
+		return v, nil
+	}
+	forEach(unexplained, func(m *row) { _, _ = r.page.explain(ctx, m.Name) })
+	if v, err = r.look(ctx); err == nil {
+		v.rows = r.filter.apply(v.rows)
+	}
+	return v, err
+}
+
+// hasFailed reports whether a member is suspected or dead.
+func (m *row) hasFailed() bool { return m.State == "suspect" || m.State == "dead" }
+
+// stateText returns the state with its cause, if that is known.
+func stateText(state, cause string) string {
+	if cause != "" {
+		state += " (" + cause + ")"
+	}
+	return text.Printable(state)
+}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// watchPeriod is how long watch waits before it asks the node again.
+const watchPeriod = time.Second
+
+// watch prints the members and problems that a node knows, and then each change
+// until the program is interrupted. If the node stops answering, watch tries
+// again.
+func watch(ctx context.Context, r *request) error {
+	var last *view // nil before the first answer
+	for failed := false; ; {
+		v, err := r.look(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && last == nil:
+			return err
+		case err != nil && !failed:
+			r.printChange(change{Error: "the node does not answer: " + err.Error()})
+		case err == nil:
+			r.printChanges(ctx, last, v)
+			last = v
+		}
+		failed = err != nil
+		select {
+		case <-time.After(watchPeriod):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// change is a line in the output of the command watch: a member, a problem or an
+// error.
+type change struct {
+	Time    time.Time `json:"time"`
+	Name    string    `json:"name,omitempty"`
+	State   string    `json:"state,omitempty"`
+	Address string    `json:"address,omitempty"`
+	Cause   string    `json:"cause,omitempty"`
+	Problem *problem  `json:"problem,omitempty"`
+	Error   string    `json:"error,omitempty"`
+}
+
+// printChanges prints what is new in a view. last may be nil.
+func (r *request) printChanges(ctx context.Context, last, v *view) {
+	if last == nil {
+		last = new(view)
+	}
+	changed := r.filter.apply(changedRows(last.rows, v.rows))
+	if r.page == nil {
+		var failed []row
+		for _, m := range changed {
+			if m.hasFailed() {
+				failed = append(failed, m)
+			} else {
+				r.printMember(m)
+			}
+		}
+		_ = r.examineAll(ctx, failed) // without it, only the causes are missing
+		changed = failed
+	}
+	for _, m := range changed {
+		r.printMember(m)
+	}
+	for _, p := range newProblems(last.problems, v.problems) {
+		r.printChange(change{Problem: &p})
+	}
+}
+
+// changedRows returns the members that are new, have another state or address,
+// or whose failure has just been explained.
+func changedRows(last, rows []row) (changed []row) {
+	before := make(map[string]row, len(last))
+	for _, m := range last {
+		before[m.Name] = m
+	}
+	for _, m := range rows {
+		old := before[m.Name]
+		if old.State != m.State || old.Address != m.Address || m.hasFailed() && old.Cause == "" && m.Cause != "" {
+			changed = append(changed, m)
+		}
+	}
+	return changed
+}
+
+// newProblems returns the problems of each code that has become more frequent.
+// The texts cannot be compared, because they have counts and durations.
+func newProblems(last, problems []problem) (added []problem) {
+	growth := make(map[string]int)
+	for _, p := range last {
+		growth[p.Code]--
+	}
+	for _, p := range problems {
+		growth[p.Code]++
+	}
+	for _, p := range problems { // the latest first
+		if growth[p.Code] > 0 {
+			growth[p.Code]--
+			added = append(added, p)
+		}
+	}
+	return added
+}
+
+func (r *request) printMember(m row) {
+	r.printChange(change{Name: m.Name, State: m.State, Address: m.Address, Cause: m.Cause})
+}
+
+// printChange prints a line that starts with the current time.
+func (r *request) printChange(c change) {
+	c.Time = time.Now()
+	now := c.Time.Format(time.TimeOnly)
+	switch {
+	case r.json:
+		_ = printJSON(r.out, c)
+	case c.Error != "":
+		_ = printLines(r.out, now+" "+c.Error)
+	case c.Problem != nil:
+		fmt.Fprintln(r.out, now, c.Problem)
+	case c.State == "left":
+		fmt.Fprintln(r.out, now, text.Printable(c.Name), "has left")
+	default:
+		fmt.Fprintln(r.out, now, text.Printable(c.Name), "is", stateText(c.State, c.Cause), "at", text.Printable(c.Address))
+	}
+}
