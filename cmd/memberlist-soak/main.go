@@ -34,6 +34,8 @@ import (
 	"os"
 	"os/signal"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // options are the parameters of the test. Most of them are command-line flags.
@@ -49,11 +51,12 @@ type options struct {
 
 func main() {
 	log.SetFlags(0)
-	opts := options{measure: tcpTimeout + 2*time.Second} // see soak.measure
-	flag.DurationVar(&opts.total, "for", time.Minute, "total duration")
-	flag.DurationVar(&opts.faults, "faults", 20*time.Second, "duration of the faults in each round")
-	flag.DurationVar(&opts.faults, "trouble", opts.faults, "the former name of -faults")
-	flag.DurationVar(&opts.limit, "limit", 2*time.Minute, "maximum time to converge after the faults")
+	opts := options{total: time.Minute, faults: 20 * time.Second, limit: 2 * time.Minute}
+	opts.measure = tcpTimeout + 2*time.Second // see soak.measure
+	flag.Var((*text.DurationFlag)(&opts.total), "for", "total `duration`")
+	flag.Var((*text.DurationFlag)(&opts.faults), "faults", "`duration` of the faults in each round")
+	flag.Var((*text.DurationFlag)(&opts.faults), "trouble", "the former name of -faults")
+	flag.Var((*text.DurationFlag)(&opts.limit), "limit", "maximum `time` to converge after the faults")
 	flag.IntVar(&opts.nodes, "n", 50, "number of nodes, 4 to 200")
 	flag.Uint64Var(&opts.seed, "seed", uint64(time.Now().UnixNano()), "seed for the random actions; it does not determine scheduling")
 	flag.BoolVar(&opts.tcp, "tcp", false, "use package tcptransport instead of UDP")
