@@ -47,10 +47,29 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 	return engine.NewMonitor(host, c, log)
 }
 
-// notePing notes that a member has pinged this node.
-func (m *Memberlist) notePing(member string, from netip.AddrPort) {
-	m.reach.Pinged()
-	m.notifier.history.RecordPing(member, from)
+// notePing notes that another node has pinged this one. Only a member uses the
+// advertised address: any other sender may have got another one from its user.
+func (m *Memberlist) notePing(sender string, from netip.AddrPort) {
+	if m.reach.AwaitsPing() && m.isOtherMember(sender, from) {
+		m.reach.Pinged()
+	}
+	m.notifier.history.RecordPing(sender, from)
+}
+
+// isOtherMember reports whether the sender of a ping is another member. The name
+// is optional in a ping. Without it, the source address decides.
+func (m *Memberlist) isOtherMember(name string, from netip.AddrPort) (ok bool) {
+	m.engine.View(func(c *swim.Machine) {
+		if name != "" {
+			x, known := c.Lookup(name)
+			ok = known && x.State <= swim.Suspect && !x.Local
+			return
+		}
+		c.Present(func(_ int, id *swim.Identity, _ swim.State) {
+			ok = ok || unmap(id.Addr) == unmap(from) && id.Name != m.conf.Name
+		})
+	})
+	return ok
 }
 
 // afterEvents passes membership events to the parts of the node that depend on
@@ -60,10 +79,11 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 	for i := range events {
 		if e := &events[i]; e.Member.Local && (e.Kind == swim.Departed || e.Kind == swim.Joined) {
 			m.reach.Restart()
+			m.ready.Store(false)
 		}
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:
-			m.seeds.MemberGone(unmap(e.Member.Addr), e.Member.State == swim.Left)
+			m.joiner.Departed(unmap(e.Member.Addr), e.Member.State == swim.Left)
 			m.streams.Departed(swim.Peer{Addr: e.Member.Addr})
 			if nt != nil {
 				nt.sockets.Departed(e.Member.Addr)

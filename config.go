@@ -314,11 +314,12 @@ type Config struct {
 	// partition. Members that have left, or were removed by ForceRemove, are
 	// not contacted. 0 disables reconnects.
 	//
-	// If Join has reached a member by its host name, and this member later
-	// fails or leaves, this node also resolves the host name again. It then
-	// joins the node that now has this host name. For example, a recreated
-	// container keeps its host name, but may have another address and node
-	// name.
+	// For the same time, the node tries the addresses of earlier calls of Join
+	// again. While at least half of its members have failed, it joins whoever
+	// runs there. Otherwise it tries only a host name, or an address with a node
+	// name, whose member has failed or left, and does not merge with another
+	// cluster. For example, a recreated container keeps its host name, but may
+	// have another address and node name.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a

@@ -20,6 +20,10 @@ var (
 	// Leave, until the next Join.
 	ErrLeft = stream.ErrLeft
 
+	// ErrRefused is returned by WaitReady and by Start of package cluster if the
+	// seeds of a node refuse it, for example because of another key or label.
+	ErrRefused = join.ErrRefused
+
 	// ErrMessageTooLarge is returned for a message that is too large for a
 	// packet. SendReliable returns it for messages of more than 20 MiB, and
 	// TryQueueBroadcast for those longer than MaxMessageSize.
@@ -47,7 +51,7 @@ type JoinError struct {
 }
 
 // Error implements error.
-func (e *JoinError) Error() string { return fmt.Sprintf("join %s: %v", e.Addr, e.Err) }
+func (e *JoinError) Error() string { return fmt.Sprintf("join %s: %v", join.Shorten(e.Addr), e.Err) }
 
 // Unwrap returns the cause.
 func (e *JoinError) Unwrap() error { return e.Err }
@@ -60,7 +64,7 @@ type AddressError struct {
 }
 
 // Error implements error.
-func (e *AddressError) Error() string { return fmt.Sprintf("address %q: %s", e.Text, e.Reason) }
+func (e *AddressError) Error() string { return (*join.AddressError)(e).Error() }
 
 // RemoteError is returned if another node refuses a request: its delegates
 // refused this node, it is too busy, or it requires encryption. Join wraps it

@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -32,12 +33,11 @@ func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, erro
 	conf.replaceShortTimes(log)
 	ctx, cancel := context.WithTimeout(ctx, conf.TCPTimeout)
 	defer cancel()
-	m := &Memberlist{conf: conf, resolver: newResolver(conf, log)} // only for lookUp
-	targets, err := m.lookUp(ctx, addr)
-	errs := []error{err}
+	name, targets, err := newResolver(conf, log).Resolve(ctx, addr)
+	errs := []error{publicError(err)}
 	end, _ := ctx.Deadline()
 	for i, target := range targets {
-		to := addressOf(target)
+		to := Address{Name: name, Addr: target.String()}
 		share, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(len(targets)-i))
 		nodes, err := fetchFrom(share, conf, to)
 		cancel()
@@ -46,7 +46,7 @@ func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, erro
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", to.String(), err))
 	}
-	return nil, fmt.Errorf("fetch members of %s: %w", addr, errors.Join(errs...))
+	return nil, fmt.Errorf("fetch members of %s: %w", join.Shorten(addr), errors.Join(errs...))
 }
 
 // MembersOf returns the members that another member knows, including dead ones.

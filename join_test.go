@@ -133,7 +133,8 @@ func TestJoinAddressForms(t *testing.T) {
 		"other":                  "",
 		"[fe80::1":               "",
 		"10.0.0.7:9:9":           "",
-		"n/m/10.0.0.7:9":         "",
+		"n/m/10.0.0.7:9":         "n/m (10.0.0.7:9)",
+		"10.0.0.6,n/10.0.0.7:9":  "10.0.0.6:7946, n (10.0.0.7:9)",
 		"10.0.0.7:-1":            "",
 		strings.Repeat("x", 4e4): "",
 	} {
@@ -144,8 +145,8 @@ func TestJoinAddressForms(t *testing.T) {
 				return nil, true, errors.New("connection refused")
 			}}))
 			Part[*join.Resolver](m, "resolver").System = fakeResolver("some", "10.0.0.8", "10.0.0.9")
-			if n, err := m.Join([]string{text}); n != 0 || err == nil {
-				t.Errorf("%.40q: %d, %v", text, n, err)
+			if n, err := m.Join([]string{text}); n != 0 || err == nil || len(err.Error()) > 1000 {
+				t.Errorf("%.40q: %d, %.1000v", text, n, err)
 			}
 			if got := dialed.sorted(); got != want {
 				t.Errorf("%.40q: dialed %q, want %q", text, got, want)

@@ -3,87 +3,58 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"math/rand/v2"
+	"fmt"
 	"net"
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
-)
-
-// minJoinPause and maxJoinPause are the first and the longest pause between
-// attempts to join while the node knows no other members.
-const (
-	minJoinPause = time.Second
-	maxJoinPause = 30 * time.Second
 )
 
 // keepJoined joins the cluster, and then keeps the node joined to the seeds. It
 // returns when the node stops. If the application calls Leave of the Memberlist,
 // keepJoined does nothing until the application joins again.
 func (n *Node) keepJoined(list *memberlist.Memberlist) {
-	joined := false // the node has known another member
-	for pause := minJoinPause; n.stopping.Err() == nil; pause = min(2*pause, maxJoinPause) {
-		_, gone := list.JoinMissing(n.stopping, nil) // without addresses, it only checks whether the node has left or shut down
-		switch {
-		case joined && gone != nil:
-		case list.NumMembers() > 1:
-			n.joinMissing(list)
-			joined = true
-			pause = minJoinPause
-		default:
-			err := n.join(list)
-			isAlone := list.NumMembers() <= 1
-			if err != nil && isAlone && n.stopping.Err() == nil {
-				n.log.Warn("seeds", "no other member found", slog.Duration("retry", pause), logging.Error(err))
-			}
-			joined = joined || !isAlone
-		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)):
-		case <-n.stopping.Done():
-		}
+	keeper := join.Keeper{List: list, Source: n.opts.Seeds, Attempted: n.noteAttempt}
+	for errors.Is(keeper.Run(n.stopping), memberlist.ErrLeft) && keeper.AwaitMember(n.stopping) == nil {
 	}
 }
 
-// joinMissing keeps the node joined to the seeds until the node stops, leaves or
-// has lost all other members.
-func (n *Node) joinMissing(list *memberlist.Memberlist) {
-	ctx, cancel := context.WithCancel(n.stopping)
-	defer cancel()
-	_ = discover.Run(ctx, list, func(ctx context.Context) ([]string, error) {
-		if list.NumMembers() <= 1 {
-			cancel()
-			return nil, ctx.Err()
-		}
-		return n.opts.Seeds(ctx)
-	})
-}
-
-// join joins the members at the addresses that Options.Seeds returns.
-func (n *Node) join(list *memberlist.Memberlist) error {
-	addresses, err := n.opts.Seeds(n.stopping)
-	if err != nil {
-		n.joined.Store(&joinResult{err: err})
-		return err
-	}
-	usable, unusable := checkAddresses(addresses)
-	missing, err := list.JoinMissing(n.stopping, usable)
-	n.joined.Store(&joinResult{
-		isFirst:  missing == 0 && err == nil && unusable == nil && list.NumMembers() <= 1,
-		useless:  len(usable) == 0 && unusable != nil,
-		unusable: unusable,
-		err:      errors.Join(unusable, err),
-	})
+// noteAttempt passes the result of an attempt to join the seeds to Start.
+func (n *Node) noteAttempt(r join.Round) {
+	unusable := addressErrors(r.Invalid)
+	first := n.joined.Swap(&joinResult{
+		isFirst: r.Err() == nil && r.Alone, useless: len(r.Valid) == 0 && unusable != nil,
+		unusable: unusable, err: r.Err(),
+	}) == nil
 	signal(n.syncProgress)
-	if list.NumMembers() > 1 {
+	switch {
+	case !r.Alone:
 		n.updateStore((*replica.Member).RequestMissing)
+	case first && r.Err() != nil: // at once, because Start may end before the Keeper logs it
+		n.log.Warn("seeds", "no other member found", logging.Error(r.Err()))
 	}
-	return errors.Join(unusable, err)
+}
+
+// checkAccepted reports whether Start may return as far as refusals of the seeds
+// are concerned. It returns an error if they still refuse the node when Start has
+// timed out.
+func (n *Node) checkAccepted(waited time.Duration, timedOut bool) (ok bool, err error) {
+	if n.opts.Seeds != nil && n.joined.Load() == nil && waited < join.AnswerTime {
+		return false, nil
+	}
+	done, cancel := context.WithCancel(context.Background())
+	cancel() // so that WaitReady does not wait
+	var refusal *join.RefusedError
+	if !errors.As(n.Memberlist().WaitReady(done), &refusal) {
+		return true, nil
+	}
+	if timedOut {
+		return false, fmt.Errorf("cluster: %w", refusal)
+	}
+	return false, nil
 }
 
 // joinResult is the result of an attempt to join the seeds.
@@ -110,13 +81,16 @@ func (n *Node) unresolved() bool {
 // checkAddresses returns the addresses that have a valid form, and the errors of
 // the others.
 func checkAddresses(addresses []string) (usable []string, err error) {
-	for _, a := range join.SplitList(addresses) {
-		var invalid *join.AddressError
-		if _, parseErr := join.ParseTarget(a, 1); errors.As(parseErr, &invalid) {
-			err = errors.Join(err, &memberlist.AddressError{Text: invalid.Text, Reason: invalid.Reason})
-		} else {
-			usable = append(usable, a)
-		}
+	usable, invalid := join.Check(addresses)
+	return usable, addressErrors(invalid)
+}
+
+// addressErrors joins the public forms of errors. It returns nil if there are
+// none.
+func addressErrors(invalid []*join.AddressError) error {
+	errs := make([]error, len(invalid))
+	for i, err := range invalid {
+		errs[i] = (*memberlist.AddressError)(err)
 	}
-	return usable, err
+	return errors.Join(errs...)
 }

@@ -331,9 +331,10 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 // Start returns an error if ctx is done, if the configuration or the name of a
 // map or topic is invalid, if no seed is a valid address, if memberlist.Create
 // fails, ErrNameInUse or ErrTooFewMembers. If some seeds are valid and others are
-// not, it returns an error only if it finds no other member. The node is then
-// closed: create a new one. A second call of Start returns an error and has no
-// effect.
+// not, it returns an error only if it finds no other member. If the seeds still
+// refuse the node after BootstrapTimeout, as described at Memberlist.WaitReady, it
+// returns memberlist.ErrRefused. After an error, the node is closed: create a new
+// one. A second call of Start returns an error and has no effect.
 func (n *Node) Start(ctx context.Context) error {
 	list, err := n.create()
 	if err != nil {

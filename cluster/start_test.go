@@ -53,7 +53,7 @@ func TestLogOfSeeds(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Wait() // the log is written in the background
-			for _, text := range []string{"no other member found retry=", "this node starts as the first one"} {
+			for _, text := range []string{"no other member found error=", "this node starts as the first one"} {
 				if strings.Contains(log.String(), text) != (name == "a") {
 					t.Errorf("%s, %q:\n%s", name, text, log.String())
 				}

@@ -152,7 +152,7 @@ func (n *Node) waitSynced(ctx context.Context) error {
 	retry := time.NewTicker(retryInterval)
 	defer retry.Stop()
 	for timedOut := false; ; {
-		if done, err := n.checkSynced(timedOut); done || err != nil {
+		if done, err := n.checkSynced(time.Since(begun), timedOut); done || err != nil {
 			return err
 		}
 		select {
@@ -178,9 +178,12 @@ func (n *Node) waitSynced(ctx context.Context) error {
 	}
 }
 
-// checkSynced reports whether Start can return. timedOut is true after
-// Options.BootstrapTimeout.
-func (n *Node) checkSynced(timedOut bool) (done bool, err error) {
+// checkSynced reports whether Start can return after it has waited for some
+// time. timedOut is true after Options.BootstrapTimeout.
+func (n *Node) checkSynced(waited time.Duration, timedOut bool) (done bool, err error) {
+	if accepted, err := n.checkAccepted(waited, timedOut); !accepted {
+		return false, err
+	}
 	n.mu.Lock()
 	foundMember, haveAll := n.store.Found()
 	n.mu.Unlock()

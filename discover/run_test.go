@@ -175,7 +175,7 @@ func TestBadSeeds(t *testing.T) {
 				}
 				time.Sleep(2 * time.Minute)
 				source.set(nil, c.network.Addr("a"), c.network.Addr("b"), c.network.Addr("c"))
-				c.wantAllJoined(maxRetryInterval * 3 / 2) // Run adds up to 50 % to the interval
+				c.wantAllJoined(30 * time.Second * 3 / 2) // Run adds up to 50 % to the interval
 			})
 		})
 	}
@@ -393,7 +393,7 @@ func TestClustersMerge(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		left.set(nil, c.network.Addr("b"), c.network.Addr("d"))
-		c.wantAllJoined(joinedInterval * 3 / 2) // Run adds up to 50 % to the interval
+		c.wantAllJoined(5 * time.Minute * 3 / 2) // Run adds up to 50 % to the interval
 	})
 }
 
@@ -482,17 +482,4 @@ func TestRunEndsWithContext(t *testing.T) {
 			c.t.Errorf("Run returned %v after %v", err, time.Since(begun))
 		}
 	})
-}
-
-// TestRetryInterval checks the first and the longest interval after failures.
-func TestRetryInterval(t *testing.T) {
-	for _, test := range []struct {
-		members        int
-		first, longest time.Duration
-	}{{1, time.Second, 30 * time.Second}, {20, time.Second, 30 * time.Second}, {40, 2 * time.Second, time.Minute}, {5000, 10 * time.Second, 5 * time.Minute}} {
-		first, second, last := retryInterval(test.members, 0), retryInterval(test.members, 1), retryInterval(test.members, 100)
-		if first != test.first || second != 2*first || last != test.longest {
-			t.Errorf("%d members: %v, %v and finally %v; want %v at first and finally %v", test.members, first, second, last, test.first, test.longest)
-		}
-	}
 }

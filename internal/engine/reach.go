@@ -39,27 +39,49 @@ type Reach struct {
 	unpinged int            // probes answered only by stream since the last received ping
 	addrOK   bool           // the advertised address is right, because the node was pinged
 
-	ready        bool          // see Memberlist.WaitReady
-	becomesReady chan struct{} // closed when the node becomes ready; nil if no caller waits
+	reached   bool          // a member has pinged this node since it has joined
+	firstPing chan struct{} // closed when reached is set
 }
 
-// NewReach returns the Reach of a node that is not ready.
-func NewReach(limiter *logging.Limiter) *Reach { return &Reach{limiter: limiter} }
+// NewReach returns the Reach of a node that no member has pinged yet.
+func NewReach(limiter *logging.Limiter) *Reach {
+	return &Reach{limiter: limiter, firstPing: make(chan struct{})}
+}
 
-// Pinged notes that another node has pinged this one.
+// AwaitsPing reports whether a call of Pinged would change anything. It takes no
+// lock.
+func (r *Reach) AwaitsPing() bool { return !r.pinged.Load() }
+
+// Pinged notes that a member has pinged this node.
 func (r *Reach) Pinged() {
-	if !r.pinged.Load() { // avoids writes to a shared cache line
-		r.pinged.Store(true)
-		r.SetReady()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pinged.Store(true)
+	if !r.reached {
+		r.reached = true
+		close(r.firstPing)
 	}
+}
+
+// Reached reports whether a member has pinged this node since it has joined. If
+// not, pinged is closed when one does.
+func (r *Reach) Reached() (ok bool, pinged <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.reached {
+		return true, nil
+	}
+	return false, r.firstPing
 }
 
 // Restart resets the state when this node has left or joined.
 func (r *Reach) Restart() {
 	r.mu.Lock()
-	r.ready = false
-	r.mu.Unlock()
-	r.pinged.Store(false) // last, because Pinged does not set ready while pinged is true
+	defer r.mu.Unlock()
+	r.pinged.Store(false)
+	if r.reached {
+		r.reached, r.firstPing = false, make(chan struct{})
+	}
 }
 
 // Answered notes that a member has answered the direct ping of a probe.
@@ -101,32 +123,4 @@ func (r *Reach) count(name string) (inRow int, addrWrong, addrOK bool) {
 	r.byMember[name]++
 	r.inRow++
 	return max(r.inRow, r.byMember[name]), r.unpinged >= unpingedInRow, r.addrOK
-}
-
-// SetReady marks the node as ready, and wakes the callers that wait for it.
-func (r *Reach) SetReady() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.ready = true
-	if r.becomesReady != nil {
-		close(r.becomesReady)
-		r.becomesReady = nil
-	}
-}
-
-// IsReady reports whether the node is ready.
-func (r *Reach) IsReady() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.ready
-}
-
-// BecomesReady returns a channel that is closed when the node becomes ready.
-func (r *Reach) BecomesReady() <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.becomesReady == nil {
-		r.becomesReady = make(chan struct{})
-	}
-	return r.becomesReady
 }

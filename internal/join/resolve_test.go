@@ -322,7 +322,7 @@ func TestOneFamilySuffices(t *testing.T) {
 
 func TestResolveErrors(t *testing.T) {
 	var refused *AddressError
-	if _, _, err := testResolver("").Resolve(t.Context(), "a/b/c"); !errors.As(err, &refused) {
+	if _, _, err := testResolver("").Resolve(t.Context(), "a b"); !errors.As(err, &refused) {
 		t.Errorf("invalid address: got %v", err)
 	}
 	if got := resolveToText(t, testResolver("", "0.0.0.0"), "alpha"); !strings.Contains(got, "no address found") {

@@ -3,14 +3,32 @@ package join
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 )
 
-// maxHostLen is the maximum length of a host name (RFC 1035). IP addresses are
-// shorter.
-const maxHostLen = 255
+const (
+	// maxHostLen is the maximum length of a host name (RFC 1035, section 2.3.4).
+	// IP addresses are shorter.
+	maxHostLen = 255
+	// maxNameLen is the maximum length of a node name, which must fit into a UDP
+	// packet (RFC 768).
+	maxNameLen = 65535
+	// maxShown is the length after which Shorten cuts a text. It suffices for a
+	// usual node name and host name.
+	maxShown = 200
+)
+
+// Shorten returns the beginning of an address for an error or a log record. An
+// invalid one may have any length.
+func Shorten(text string) string {
+	if len(text) <= maxShown {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxShown], "") + "…"
+}
 
 // AddressError is the error for an invalid address.
 type AddressError struct {
@@ -20,7 +38,7 @@ type AddressError struct {
 
 // Error returns the text and the reason.
 func (e *AddressError) Error() string {
-	return fmt.Sprintf("address %q: %s", e.Text, e.Reason)
+	return fmt.Sprintf("address %q: %s", Shorten(e.Text), e.Reason)
 }
 
 // Target is a parsed address of the form "[name/]host[:port]".
@@ -36,9 +54,9 @@ type Target struct {
 func SplitList(texts []string) []string {
 	addrs := make([]string, 0, len(texts))
 	for _, text := range texts {
-		parts := []string{text}
-		if _, err := ParseTarget(text, 1); err != nil { // otherwise, a separator belongs to the name before the slash
-			parts = strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(",;\r\n", r) })
+		parts := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == '\r' || r == '\n' })
+		if len(parts) > 1 && isOneName(text, parts) {
+			parts = []string{text}
 		}
 		for _, part := range parts {
 			if part = strings.TrimSpace(part); part != "" {
@@ -49,54 +67,94 @@ func SplitList(texts []string) []string {
 	return addrs
 }
 
-// ParseTarget parses an address of the form "[name/]host[:port]". An IPv6
-// address with a port must be in brackets (RFC 5952, section 6). port is used if
-// the text has none.
-// Spaces around the text are ignored.
+// isOneName reports whether the separators between the parts of text belong to
+// a node name, as in "rack=1,slot=2/10.0.0.7". They do not if they are line
+// ends, or if a part before the last one is "localhost" or an address with a
+// dot, a colon or a slash. Another word may be a host name or a part of the name.
+// It is taken as the latter, because programs pass any name before the address of
+// a member.
+func isOneName(text string, parts []string) bool {
+	if _, reason := parseTarget(text, 1); reason != "" || strings.ContainsAny(strings.TrimSpace(text), "\r\n") {
+		return false
+	}
+	return !slices.ContainsFunc(parts[:len(parts)-1], func(part string) bool {
+		_, reason := parseTarget(part, 1)
+		return strings.TrimSpace(part) == "localhost" || reason == "" && strings.ContainsAny(part, ".:/")
+	})
+}
+
+// Check returns the valid addresses in a list, and the errors of the others.
+func Check(addrs []string) (valid []string, invalid []*AddressError) {
+	for _, text := range SplitList(addrs) {
+		if _, reason := parseTarget(text, 1); reason != "" {
+			invalid = append(invalid, &AddressError{Text: text, Reason: reason})
+		} else {
+			valid = append(valid, text)
+		}
+	}
+	return valid, invalid
+}
+
+// ParseTarget parses an address of the form "[name/]host[:port]". The name ends
+// at the last slash. An IPv6 address with a port must be in brackets (RFC 5952,
+// section 6). port is used if the text has none. Spaces around the text are
+// ignored. The error is an *AddressError.
 func ParseTarget(text string, port uint16) (Target, error) {
-	refuse := func(reason string) (Target, error) {
+	t, reason := parseTarget(text, port)
+	if reason != "" {
 		return Target{}, &AddressError{Text: text, Reason: reason}
 	}
-	name, hostPort, hasName := strings.Cut(strings.TrimSpace(text), "/")
-	if !hasName {
-		name, hostPort = "", name
-	} else if reason := checkSlash(name, hostPort); reason != "" {
-		return refuse(reason)
+	return t, nil
+}
+
+// parseTarget is ParseTarget. It returns why the text is invalid, or "".
+func parseTarget(text string, port uint16) (t Target, reason string) {
+	hostPort := strings.TrimSpace(text)
+	if i := strings.LastIndexByte(hostPort, '/'); i >= 0 {
+		t.Name, hostPort = hostPort[:i], hostPort[i+1:]
+		if reason := checkSlash(t.Name, hostPort); reason != "" {
+			return t, reason
+		}
 	}
 	host, digits, hasPort, ok := cutPort(hostPort)
 	if !ok && strings.ContainsAny(hostPort, separators) {
-		return refuse(severalAddresses)
+		return t, severalAddresses
 	}
 	if !ok {
-		return refuse("it is neither host, host:port nor an IPv6 address (an IPv6 address with a port must be in brackets)")
+		return t, "it is neither host, host:port nor an IPv6 address (an IPv6 address with a port must be in brackets)"
 	}
 	if reason := checkHost(host); reason != "" {
-		return refuse(reason)
+		return t, reason
 	}
+	t.Host, t.Port = host, port
 	if hasPort {
 		n, err := strconv.ParseUint(digits, 10, 16)
 		if err != nil || n == 0 {
-			return refuse("the port is not a number between 1 and 65535")
+			return t, "the port is not a number between 1 and 65535"
 		}
-		port = uint16(n)
+		t.Port = uint16(n)
 	}
-	return Target{Name: name, Host: host, Port: port}, nil
+	return t, ""
 }
 
 // checkSlash returns why an address with a slash is invalid, or "". before and
-// after are the parts before and after the first slash.
+// after are the parts before and after the last slash.
 func checkSlash(before, after string) string {
-	_, notIP := netip.ParseAddr(before)
-	_, notNumber := strconv.Atoi(after)
+	first, rest, several := strings.Cut(before, "/")
+	isURL := several && strings.HasSuffix(first, ":") && (rest == "" || rest[0] == '/')
+	_, notIP := netip.ParseAddr(before[strings.LastIndexByte(before, '/')+1:])
+	_, notNumber := strconv.ParseUint(after, 10, 8)
 	switch {
-	case strings.HasSuffix(before, ":") && strings.HasPrefix(after, "/"):
-		return "it is a URL: omit the scheme " + before + "// and any path"
+	case isURL:
+		return "it is a URL: omit the scheme " + Shorten(first) + "// and any path"
 	case before == "":
 		return "the name before the slash is empty"
+	case len(before) > maxNameLen:
+		return fmt.Sprintf("the node name has %d bytes, the limit is %d", len(before), maxNameLen)
 	case after == "":
 		return "nothing follows the slash: omit the slash"
 	case notIP == nil && notNumber == nil:
-		return "it is a network: omit the prefix length /" + after
+		return "it is a network: omit the prefix length /" + Shorten(after)
 	}
 	return ""
 }
@@ -109,6 +167,9 @@ const (
 
 // checkHost returns why a host name or IP address is invalid, or "".
 func checkHost(host string) string {
+	if len(host) > maxHostLen {
+		return fmt.Sprintf("the host name has %d bytes, the limit is %d", len(host), maxHostLen)
+	}
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if strings.ContainsAny(ip.Zone(), "[]") {
 			return "the zone of the IPv6 address contains a bracket"
@@ -118,8 +179,6 @@ func checkHost(host string) string {
 	switch {
 	case host == "":
 		return "the host is empty"
-	case len(host) > maxHostLen:
-		return "the host name is too long"
 	case strings.Trim(host, "0123456789") == "":
 		return "it is only a number: write host:port"
 	case strings.Trim(host, "0123456789.") == "":

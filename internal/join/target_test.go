@@ -2,6 +2,7 @@ package join
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"strconv"
 	"strings"
@@ -20,6 +21,8 @@ func TestParseTarget(t *testing.T) {
 		{"alpha/10.0.0.7:80", Target{"alpha", "10.0.0.7", 80}},
 		{"alpha/10.0.0.7", Target{"alpha", "10.0.0.7", 7946}},
 		{"node one/host", Target{"node one", "host", 7946}},
+		{"shop/web-0/10.0.0.7:80", Target{"shop/web-0", "10.0.0.7", 80}},
+		{"/shop/web-0/[::1]", Target{"/shop/web-0", "::1", 7946}},
 		{"host", Target{"", "host", 7946}},
 		{" host:80\r\n", Target{"", "host", 80}},
 		{"host_1", Target{"", "host_1", 7946}},
@@ -41,7 +44,6 @@ func TestParseTarget(t *testing.T) {
 		{"/", Target{}},
 		{"/host", Target{}},
 		{"alpha/", Target{}},
-		{"alpha/beta/host", Target{}},
 		{":80", Target{}},
 		{"[]:80", Target{}},
 		{"host:", Target{}},
@@ -91,6 +93,8 @@ func TestReasons(t *testing.T) {
 		"http://10.0.0.7:80": "URL: omit the scheme http://",
 		"10.0.0.7:80/":       "omit the slash",
 		"10.0.0.7/8":         "prefix length /8",
+		"http://host/path":   "URL: omit the scheme http://",
+		"a/10.0.0.7/8":       "prefix length /8",
 		"7946":               "only a number",
 		"10.0.0":             "not a valid IPv4 address",
 		"10.0.0.7;10.0.0.8":  "several addresses",
@@ -103,21 +107,42 @@ func TestReasons(t *testing.T) {
 	}
 }
 
+func TestLongAddress(t *testing.T) {
+	long := strings.Repeat("a", 1<<20)
+	for text, want := range map[string]string{
+		long: "the limit is 255", "n/" + long + ":1": "the limit is 255", "fe80::1%" + long: "the limit is 255",
+		long + "/host": "the limit is 65535", long + "://host": "URL", "host:" + long: "port",
+	} {
+		_, err := ParseTarget(text, 1)
+		if got := fmt.Sprint(err); len(got) > 1000 || !strings.Contains(got, want) {
+			t.Errorf("%.20q: the error has %d bytes, want %q: %.1000s", text, len(got), want, got)
+		}
+	}
+}
+
 // TestSplitList checks texts with several addresses.
 func TestSplitList(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                  "",
-		" \t\r\n":           "",
-		" a:1 ":             "a:1",
-		"a:1,b":             "a:1|b",
-		"a, b; [::1]:80,\n": "a|b|[::1]:80",
-		"a:1\r\nb:2\r\n":    "a:1|b:2",
-		"node one/a":        "node one/a", // names can contain spaces and commas
-		"x,y/a":             "x,y/a",
-		"x/a:1, y/b:1":      "x/a:1|y/b:1",
-		"a b":               "a b",
-		"a:1,b:x":           "a:1|b:x",
-		"http://a:80":       "http://a:80",
+		"":                    "",
+		" \t\r\n":             "",
+		" a:1 ":               "a:1",
+		"a:1,b":               "a:1|b",
+		"a, b; [::1]:80,\n":   "a|b|[::1]:80",
+		"a:1\r\nb:2\r\n":      "a:1|b:2",
+		"node one/a":          "node one/a", // names can contain spaces and commas
+		"x,y/a":               "x,y/a",
+		"x/a:1, y/b:1":        "x/a:1|y/b:1",
+		"10.0.0.7,b/10.0.0.8": "10.0.0.7|b/10.0.0.8",
+		"a:1; b/c:2":          "a:1|b/c:2",
+		"a/b,c/d":             "a/b|c/d",
+		"a,b.test,c/d":        "a|b.test|c/d",
+		"localhost,b/c":       "localhost|b/c",
+		"a\nb/c":              "a|b/c",
+		",b/c,":               "b/c",
+		"x=1,y=2/shop/a:1":    "x=1,y=2/shop/a:1",
+		"a b":                 "a b",
+		"a:1,b:x":             "a:1|b:x",
+		"http://a:80":         "http://a:80",
 	} {
 		if got := strings.Join(SplitList([]string{text}), "|"); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)

@@ -1,0 +1,90 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+)
+
+const (
+	// roundsUntilWarning is the number of successive rounds with a problem after
+	// which it is logged. Fewer are normal while a cluster starts.
+	roundsUntilWarning = 5
+	// maxMistakes is the maximum number of addresses that are logged as
+	// mistakes.
+	maxMistakes = 10
+)
+
+// report logs why a Keeper finds no other members.
+type report struct {
+	log *slog.Logger
+
+	// Numbers of successive rounds:
+	incomplete int // with an error, or without another member
+	useless    int // with an error that leaves the node without addresses of other members
+
+	mistakes map[string]bool // addresses and host names that have been logged
+}
+
+// add logs what a user should know about a round.
+func (r *report) add(ctx context.Context, round *Round) {
+	err := round.Err()
+	r.incomplete = countIf(r.incomplete, err != nil || round.Alone)
+	r.useless = countIf(r.useless, round.SourceErr != nil || err != nil && round.Alone) // the addresses of a member may be old
+	switch {
+	case r.useless == roundsUntilWarning && round.Alone:
+		r.log.WarnContext(ctx, "no other member found yet", "error", err)
+	case r.useless == roundsUntilWarning:
+		r.log.WarnContext(ctx, "the source of addresses fails", "error", err)
+	case r.incomplete == roundsUntilWarning && err == nil: // normal for the first node of a cluster
+		r.log.InfoContext(ctx, "no other member found yet: the source returns no address of another node")
+	default:
+		r.addMistakes(ctx, round)
+	}
+}
+
+// countIf returns the number of successive rounds in which something holds.
+func countIf(before int, holds bool) int {
+	if holds {
+		return before + 1
+	}
+	return 0
+}
+
+// addMistakes logs invalid addresses at once, and host names that do not exist
+// after roundsUntilWarning.
+func (r *report) addMistakes(ctx context.Context, round *Round) {
+	for _, invalid := range round.Invalid {
+		text := Shorten(invalid.Text)
+		r.addMistake(ctx, text, fmt.Errorf("join %s: %w", text, invalid))
+	}
+	all, ok := round.JoinErr.(interface{ Unwrap() []error })
+	if !ok || r.incomplete < roundsUntilWarning {
+		return
+	}
+	for _, err := range all.Unwrap() {
+		var lookup *net.DNSError
+		if errors.As(err, &lookup) && lookup.IsNotFound {
+			r.addMistake(ctx, lookup.Name, err)
+		}
+	}
+}
+
+// addMistake logs an address only once, because it may be one of many and never
+// change.
+func (r *report) addMistake(ctx context.Context, addr string, err error) {
+	if r.mistakes[addr] || len(r.mistakes) > maxMistakes {
+		return
+	}
+	if r.mistakes == nil {
+		r.mistakes = make(map[string]bool)
+	}
+	r.mistakes[addr] = true
+	if len(r.mistakes) > maxMistakes {
+		r.log.WarnContext(ctx, "more addresses cannot be used")
+		return
+	}
+	r.log.WarnContext(ctx, "an address cannot be used", "error", err)
+}

@@ -1,0 +1,76 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// closeMargin is how much longer than twice its first time a proxy may need to
+// close a second connection.
+const closeMargin = 250 * time.Millisecond
+
+// Refused reports whether err, the error of a push/pull that has taken the given
+// time, shows that a node runs at the address and does not accept this one.
+// Silence shows nothing.
+//
+// A node with another label closes the stream without an answer. So does a proxy
+// whose destination does not run. Only the node waits for a request, so Refused
+// then opens another stream and sends none.
+func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time.Duration) bool {
+	switch {
+	case isTimeout(err), errors.Is(err, context.Canceled):
+		return false
+	case errors.As(err, new(*RemoteError)):
+		return true
+	case isClosed(err):
+		return s.awaitsRequest(ctx, by, 2*took+closeMargin)
+	}
+	invalidAnswer := errors.As(err, new(*wire.Error)) || errors.Is(err, errUnexpected)
+	return invalidAnswer || isAlert(err) || diagnose.CodeOf(err, "") != "" // package tcptransport gives codes to failed handshakes
+}
+
+// awaitsRequest reports whether the other side keeps a stream open for the given
+// time although nothing is sent.
+func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, min(wait, s.Timeout/2)) // a node closes the stream after its own Timeout
+	defer cancel()
+	c, end, err := s.dial(ctx, to)
+	if err != nil {
+		return isClosed(err) // during the handshake of the transport, which is a request
+	}
+	defer end()
+	_, err = c.conn.Read(make([]byte, 1))
+	return !isClosed(err)
+}
+
+// isClosed reports whether the other side has closed or reset a connection.
+func isClosed(err error) bool {
+	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, syscall.EPIPE, syscall.ECONNRESET, connResetOnWindows} {
+		if errors.Is(err, closed) {
+			return true
+		}
+	}
+	return false
+}
+
+// isAlert reports whether the other side has sent a TLS alert, usually because it
+// rejects the certificate of this node. Package tls returns it as a net.OpError.
+func isAlert(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "remote error"
+}
+
+// isTimeout reports whether a deadline has passed.
+func isTimeout(err error) bool {
+	var network net.Error
+	return errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &network) && network.Timeout()
+}
