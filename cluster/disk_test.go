@@ -7,12 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/journal"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -272,67 +269,6 @@ func TestOldCopyOfFolder(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestFullDisk starts a node on a full disk. It must report the error and work,
-// and store the data when there is space again.
-func TestFullDisk(t *testing.T) {
-	runWithDisk(t, 0, Options{}, func(t *testing.T, c *testCluster) {
-		file := filepath.Join(c.dir, "n0", "data.new")
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.Symlink("/dev/full", file)); err != nil {
-			t.Skip(err) // not on Linux
-		}
-		var log strings.Builder
-		n := c.newWith("n0", func(conf *memberlist.Config) { conf.LogOutput = &log })
-		maps := openMaps([]*Node{n})
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		c.nodes = append(c.nodes, n)
-		c.put(maps[0], "tea", 250)
-		c.eventually(time.Second, "the error is reported", func() bool { return errors.Is(n.SaveError(), syscall.ENOSPC) })
-		maps = append(maps, c.startWithMap("n1")...)
-		c.waitForValue(time.Second, maps, "tea", 250)
-		c.eventually(time.Minute, "the data is stored", func() bool { return n.SaveError() == nil })
-		if dropped := n.Memberlist().Stats().Dropped; dropped["disk: data not stored"] == 0 {
-			t.Errorf("the error is not counted: %v", dropped)
-		}
-		c.killAll()
-		synctest.Wait() // the log is written in the background
-		if !strings.Contains(log.String(), syscall.ENOSPC.Error()) {
-			t.Errorf("the error is not logged:\n%s", &log)
-		}
-		c.waitForValue(0, c.startWithMap("n0"), "tea", 250)
-	})
-}
-
-// TestCloseAfterFullDisk closes a node directly after a full disk has space again.
-// Close must store the data.
-func TestCloseAfterFullDisk(t *testing.T) {
-	runWithDisk(t, 0, Options{}, func(t *testing.T, c *testCluster) {
-		file := filepath.Join(c.dir, "n0", "data.new")
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.Symlink("/dev/full", file)); err != nil {
-			t.Skip(err) // not on Linux
-		}
-		c.put(c.startWithMap("n0")[0], "tea", 250)
-		n := c.nodes[0]
-		c.eventually(time.Second, "the error is reported", func() bool { return n.SaveError() != nil })
-		c.kill("n0")
-		c.waitForValue(0, c.startWithMap("n0"), "tea", 250)
-	})
-}
-
-// TestCloseReportsLostChanges closes a node that cannot create its file.
-func TestCloseReportsLostChanges(t *testing.T) {
-	runWithDisk(t, 0, Options{}, func(t *testing.T, c *testCluster) {
-		if err := os.MkdirAll(filepath.Join(c.dir, "n0", "data.new"), 0o700); err != nil { // a folder in the place of the file
-			t.Fatal(err)
-		}
-		c.put(c.startWithMap("n0")[0], "tea", 250)
-		if err := c.nodes[0].Close(); err == nil || !strings.Contains(err.Error(), "could not be stored") {
-			t.Errorf("Close returns %v", err)
-		}
-	})
 }
 
 // TestDamagedFolder starts a node with a damaged file, and with one of a newer

@@ -101,17 +101,17 @@ type Options struct {
 	MaxBytes int
 
 	// Dir is a folder in which this node stores the entries of its maps. Start
-	// restores them, so they survive a restart of all members. A process that is
-	// killed loses at most the changes of the last second. Start returns an
-	// error if another process uses the folder, or if the data in it is damaged
+	// restores them, so they survive a restart of all members. A kill or a power
+	// failure loses at most the changes of the last second. Start returns an
+	// error if another process uses the folder, or if older data in it is damaged
 	// or was written by a newer version. It never overwrites such data. If the
-	// disk is full, the node continues without storing: see SaveError.
+	// disk is full or hangs, the node continues without storing: see SaveError.
 	//
-	// The folder is created if necessary. Each node needs its own. It contains
-	// one file with data, so a copy of it can be restored at any time: changes and
-	// deletions that other members made in the meantime win. If the node joins
-	// another cluster than before, both keep their data. If Dir is empty, nothing is
-	// stored.
+	// The folder is created if necessary. Each node needs its own. It can be
+	// copied at any time, and the copy can be restored while the node is stopped:
+	// changes and deletions that other members made in the meantime win. If the
+	// node joins another cluster than before, both keep their data. If Dir is
+	// empty, nothing is stored.
 	Dir string
 
 	// TombstoneTTL is how long a deleted key is remembered. A member that returns
@@ -226,9 +226,8 @@ type Node struct {
 	timerChanged chan struct{} // holds a token when runTimers must set its timer again
 	syncProgress chan struct{} // holds a token when waitSynced must check again
 
-	unsaved chan struct{}         // holds a token while changes must be stored on disk
-	disk    *disk                 // nil without Options.Dir
-	saveErr atomic.Pointer[error] // see SaveError
+	unsaved chan struct{} // holds a token while changes must be stored on disk
+	disk    disk
 
 	numMembers atomic.Int64
 	sentBytes  atomic.Int64               // size of the messages to single members, without broadcasts
@@ -296,6 +295,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.closing, n.close = context.WithCancel(context.Background())
 	n.stopping, n.stop = context.WithCancel(context.Background())
 	n.rpc.init(n)
+	n.disk.init(n)
 	n.outbox = outbox{node: n, waiting: make(map[string]*backlog)}
 	packetSize := cmp.Or(max(conf.UDPBufferSize, 0), 1400) // memberlist.Config uses the same default
 	n.store = replica.NewMember(replica.Options{
@@ -336,7 +336,7 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 // returns memberlist.ErrRefused. After an error, the node is closed: create a new
 // one. A second call of Start returns an error and has no effect.
 func (n *Node) Start(ctx context.Context) error {
-	list, err := n.create()
+	list, err := n.create(ctx)
 	if err != nil {
 		return err
 	}
@@ -345,9 +345,6 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	n.updateStore((*replica.Member).Start)
 	n.tasks.start(n.runTimers)
-	if n.disk != nil {
-		n.tasks.start(n.keepSaved)
-	}
 	if n.opts.Seeds != nil {
 		n.tasks.start(func() { n.keepJoined(list) })
 	} else if n.opts.MinMembers <= 1 {
@@ -376,7 +373,7 @@ func (n *Node) finishStart(ctx context.Context) {
 }
 
 // create creates the Memberlist, unless the node was started or closed before.
-func (n *Node) create() (*memberlist.Memberlist, error) {
+func (n *Node) create(ctx context.Context) (*memberlist.Memberlist, error) {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
 	switch {
@@ -385,7 +382,7 @@ func (n *Node) create() (*memberlist.Memberlist, error) {
 	case n.list.Load() != nil:
 		return nil, errors.New("cluster: the node has been started before")
 	}
-	list, err := n.createList()
+	list, err := n.createList(ctx)
 	if err != nil {
 		n.close()
 		n.closed = true
@@ -397,14 +394,14 @@ func (n *Node) create() (*memberlist.Memberlist, error) {
 }
 
 // createList creates the Memberlist, unless n.startErr is set.
-func (n *Node) createList() (*memberlist.Memberlist, error) {
+func (n *Node) createList(ctx context.Context) (*memberlist.Memberlist, error) {
 	n.mu.Lock()
 	err := n.startErr
 	n.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	if err := n.openDisk(); err != nil {
+	if err := n.openDisk(ctx); err != nil {
 		return nil, err
 	}
 	list, err := memberlist.Create(&n.conf)

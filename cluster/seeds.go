@@ -89,11 +89,8 @@ func (s *seeds) keepStored() {
 			s.found.Store(true)
 		}
 		if next := mergeAddresses(current, stored); !slices.Equal(next, stored) {
-			if err := s.store(next); err != nil {
-				n.log.Warn("store members", "members cannot be stored", logging.Error(err))
-			} else {
-				stored = next
-			}
+			stored = next
+			n.disk.replace(membersFile, strings.Join(stored, "\n")+"\n")
 			select {
 			case <-time.After(storeMembersPause):
 			case <-n.closing.Done():
@@ -136,17 +133,4 @@ func mergeAddresses(current, stored []string) []string {
 	rand.Shuffle(len(added), func(i, j int) { added[i], added[j] = added[j], added[i] })
 	all := slices.Concat(kept, added, gone)
 	return slices.Sorted(slices.Values(all[:min(len(all), maxStoredMembers)]))
-}
-
-// store replaces membersFile.
-func (s *seeds) store(addresses []string) error {
-	f, err := os.OpenFile(s.path()+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(strings.Join(addresses, "\n") + "\n")
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), s.path())
 }

@@ -1,0 +1,114 @@
+package journal
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// dir is a folder in which files appear complete or not at all.
+type dir struct {
+	fs   FS
+	path string
+	kept func(path string) // see Options.Kept
+}
+
+func (d dir) join(name string) string { return filepath.Join(d.path, name) }
+
+// makeDir creates a folder and its parents, and makes their names durable: also
+// of those that exist, which a killed process may just have created.
+func makeDir(files FS, path string) error {
+	parent := filepath.Dir(path)
+	if parent == path {
+		return nil
+	}
+	if err := makeDir(files, parent); err != nil {
+		return err
+	}
+	if err := files.Mkdir(path); err != nil {
+		return err
+	}
+	return files.SyncDir(parent)
+}
+
+// checkRoom returns an error if a write of this size would fill the disk, which
+// other programs may need as well.
+func (d dir) checkRoom(size int64) error {
+	if free := d.fs.Free(d.path); size > free {
+		return fmt.Errorf("%s: %w: %d bytes are needed, and %d are free", d.path, syscall.ENOSPC, size, free)
+	}
+	return nil
+}
+
+// create creates or replaces a file of about this size, with the content that
+// fill writes. After an error, the previous file remains. The caller must call
+// SyncDir.
+func (d dir) create(name string, size int64, fill func(File) error) (err error) {
+	temporary := d.join(name + ".new")
+	defer func() {
+		if err != nil {
+			_ = d.fs.Remove(temporary)
+		}
+	}()
+	if err := d.checkRoom(size); err != nil {
+		return err
+	}
+	file, err := d.fs.Open(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
+	if err != nil {
+		return err
+	}
+	if err = fill(file); err == nil {
+		err = file.Sync()
+	}
+	if err = errors.Join(err, file.Close()); err != nil {
+		return err
+	}
+	return d.fs.Rename(temporary, d.join(name))
+}
+
+// write is like create, for a content that is in memory.
+func (d dir) write(name string, content []byte) error {
+	return d.create(name, int64(len(content)), func(file File) error {
+		_, err := file.WriteAt(content, 0)
+		return err
+	})
+}
+
+// keep stores a copy of something that is about to be removed. The name of the
+// copy ends with a hash of the content, so that another attempt adds no file.
+func (d dir) keep(prefix string, content []byte) error {
+	sum := sha256.Sum256(content)
+	name := fmt.Sprintf("%s-%x", prefix, sum[:8])
+	if !d.has(name) {
+		if err := d.write(name, content); err != nil {
+			return err
+		}
+		d.kept(d.join(name))
+	}
+	return d.fs.SyncDir(d.path)
+}
+
+// has reports whether a file exists and can be read.
+func (d dir) has(name string) bool {
+	file, err := d.fs.Open(d.join(name), os.O_RDONLY)
+	if err == nil {
+		_ = file.Close()
+	}
+	return err == nil
+}
+
+// readFrom returns the content of a file from an offset on.
+func readFrom(file File, offset int64) ([]byte, error) {
+	size, err := file.Size()
+	if err != nil || size <= offset {
+		return nil, err
+	}
+	content := make([]byte, size-offset)
+	if n, err := file.ReadAt(content, offset); n < len(content) {
+		return nil, err
+	}
+	return content, nil
+}

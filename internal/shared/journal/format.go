@@ -1,0 +1,203 @@
+package journal
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"strconv"
+	"strings"
+)
+
+// A file begins with the line "memberlist data 1", in which 1 is the version of
+// the format. Then frames follow. Numbers are in little-endian order.
+//
+//	length of the record       4 bytes
+//	CRC-32C of these 4 bytes   4 bytes
+//	CRC-32C of the record      4 bytes
+//	record
+//	tag                        1 byte
+//
+// The first frame without a record ends the base: the part that was durable
+// before the file got its name. Later frames were appended.
+//
+// Each appended write begins with a mark, which says that everything before it
+// is durable. A mark consists of four frames without a record. Their tags are
+// the CRC-32C of the records of the base, followed by the offset of the mark in
+// 8 bytes. So a mark is valid only at its place in its file, and not in a block
+// that has once belonged to another file.
+//
+// A power failure can leave any bytes in the place of the last write. So an
+// invalid frame ends the file, unless it is in the base or a later write
+// follows. Then the file is damaged.
+//
+// Commit 499da43 skips marks and ignores tags when it reads. It writes no marks,
+// so each of its frames counts as a write.
+const (
+	// Version is the version of the format that this package writes.
+	Version = 1
+
+	headerText = "memberlist data " // precedes the version
+
+	frameHeader = 12              // bytes before the record
+	emptyFrame  = frameHeader + 1 // size of a frame without a record
+	markSize    = crc32.Size * emptyFrame
+
+	tagUnmarked = 1 // of a frame that 499da43 has written
+	tagMarked   = 2 // of a frame in the base, or in a write with a mark
+)
+
+var (
+	// ErrDamaged is returned for a file that was changed or shortened.
+	ErrDamaged = errors.New("the file is damaged")
+	// ErrNewer is returned for a file that a newer version has written.
+	ErrNewer = errors.New("the file was written by a newer version")
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// header returns the first line of a file.
+func header() []byte { return fmt.Appendf(nil, "%s%d\n", headerText, Version) }
+
+// appendFrames appends a frame for each record.
+func appendFrames(b []byte, records ...[]byte) []byte {
+	for _, record := range records {
+		b = binary.LittleEndian.AppendUint32(b, uint32(len(record)))
+		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[len(b)-4:], castagnoli))
+		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(record, castagnoli))
+		b = append(append(b, record...), tagMarked)
+	}
+	return b
+}
+
+// frame is an intact frame.
+type frame struct {
+	record []byte
+	tag    byte
+}
+
+func (f frame) size() int { return emptyFrame + len(f.record) }
+
+// readFrame returns the frame at the beginning of b, if it is intact.
+func readFrame(b []byte) (f frame, intact bool) {
+	if len(b) < emptyFrame {
+		return f, false
+	}
+	length := binary.LittleEndian.Uint32(b)
+	if uint64(length) > uint64(len(b)-emptyFrame) || crc32.Checksum(b[:4], castagnoli) != binary.LittleEndian.Uint32(b[4:]) {
+		return f, false
+	}
+	f = frame{record: b[frameHeader:][:length], tag: b[frameHeader+int(length)]}
+	return f, crc32.Checksum(f.record, castagnoli) == binary.LittleEndian.Uint32(b[8:])
+}
+
+// base describes the base of a file.
+type base struct {
+	size int64
+	sum  uint32 // CRC-32C of its records
+}
+
+// add adds records to the sum.
+func (b *base) add(records ...[]byte) {
+	for _, record := range records {
+		b.sum = crc32.Update(b.sum, castagnoli, record)
+	}
+}
+
+// mark returns the mark for a write that begins at an offset.
+func (b base) mark(offset int64) []byte {
+	sum := crc32.Update(b.sum, castagnoli, binary.LittleEndian.AppendUint64(nil, uint64(offset)))
+	mark := make([]byte, 0, markSize)
+	for _, tag := range binary.LittleEndian.AppendUint32(nil, sum) {
+		mark = appendFrames(mark, nil)
+		mark[len(mark)-1] = tag
+	}
+	return mark
+}
+
+// hasMark reports whether a write begins at an offset of a file.
+func (b base) hasMark(content []byte, offset int) bool {
+	return bytes.HasPrefix(content[offset:], b.mark(int64(offset)))
+}
+
+// parse calls read for each record of a file. size is the size of the file
+// without the remains of an interrupted write.
+func parse(content []byte, read func(record []byte) error) (b base, size int, err error) {
+	size, err = parseBase(content, func(record []byte) error {
+		b.add(record)
+		return read(record)
+	})
+	if err != nil {
+		return b, 0, err
+	}
+	b.size = int64(size)
+	for marked := false; ; {
+		f, intact := readFrame(content[size:])
+		switch {
+		case !intact, len(f.record) > 0 && f.tag == tagMarked && !marked:
+			if b.hasLaterWrite(content, size) {
+				return b, 0, fmt.Errorf("%w at offset %d", ErrDamaged, size)
+			}
+			return b, size, nil
+		case len(f.record) > 0:
+			if err := read(f.record); err != nil {
+				return b, 0, fmt.Errorf("%w at offset %d: %w", ErrDamaged, size, err)
+			}
+			size += f.size()
+		case b.hasMark(content, size):
+			marked, size = true, size+markSize
+		default: // a part of a mark, or the mark of another file
+			marked, size = false, size+emptyFrame
+		}
+	}
+}
+
+// parseBase calls read for each record of the base, and returns its size.
+func parseBase(content []byte, read func(record []byte) error) (size int, err error) {
+	if size, err = parseHeader(content); err != nil {
+		return 0, err
+	}
+	for {
+		f, intact := readFrame(content[size:])
+		if !intact {
+			return 0, fmt.Errorf("%w at offset %d", ErrDamaged, size)
+		}
+		if len(f.record) == 0 {
+			return size + emptyFrame, nil
+		}
+		if err := read(f.record); err != nil {
+			return 0, fmt.Errorf("%w at offset %d: %w", ErrDamaged, size, err)
+		}
+		size += f.size()
+	}
+}
+
+// parseHeader returns the length of the first line.
+func parseHeader(content []byte) (int, error) {
+	line, _, found := bytes.Cut(content[:min(len(content), 64)], []byte("\n"))
+	number, known := strings.CutPrefix(string(line), headerText)
+	version, err := strconv.Atoi(number)
+	switch {
+	case !found || !known || err != nil || version < 1:
+		return 0, fmt.Errorf("%w: it does not begin with %q and a version", ErrDamaged, headerText)
+	case version > Version:
+		return 0, fmt.Errorf("%w: its format is %d, and this version reads up to %d", ErrNewer, version, Version)
+	}
+	return len(line) + 1, nil
+}
+
+// hasLaterWrite reports whether a write begins after an offset of a file.
+func (b base) hasLaterWrite(content []byte, offset int) bool {
+	for end := len(bytes.TrimRight(content, "\x00")); offset < end; {
+		switch f, intact := readFrame(content[offset:]); {
+		case !intact:
+			offset++
+		case len(f.record) == 0 && b.hasMark(content, offset), len(f.record) > 0 && f.tag == tagUnmarked:
+			return true
+		default:
+			offset += f.size()
+		}
+	}
+	return false
+}

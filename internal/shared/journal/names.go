@@ -1,0 +1,78 @@
+package journal
+
+import (
+	"errors"
+	"slices"
+)
+
+// nameFile is the file with the names of maps. It only grows.
+type nameFile struct {
+	file   journal
+	all    []string
+	known  map[string]bool // the names in all
+	stored int             // the number of names in all that the file has
+}
+
+func newNameFile(d dir) nameFile {
+	return nameFile{file: journal{dir: d, name: "names"}, known: make(map[string]bool)}
+}
+
+// load reads the file. Without data, its names mean nothing, and it is replaced.
+func (n *nameFile) load(hasData bool) error {
+	if !hasData {
+		_ = n.file.load(func([]byte) error { return nil })
+		n.file.complete = false
+		return nil
+	}
+	err := n.file.load(func(name []byte) error {
+		n.add([]string{string(name)})
+		return nil
+	})
+	n.stored = len(n.all)
+	return err
+}
+
+// add adds the names that are new. save stores them.
+func (n *nameFile) add(names []string) {
+	for _, name := range names {
+		if !n.known[name] {
+			n.known[name] = true
+			n.all = append(n.all, name)
+		}
+	}
+}
+
+// check makes the next call of save write the file again if it is lost.
+func (n *nameFile) check() error {
+	file, err := n.file.open()
+	switch {
+	case err == nil:
+		_ = file.Close()
+	case errors.Is(err, errIncomplete):
+		n.stored, err = 0, nil
+	}
+	return err
+}
+
+// save stores the names that the file lacks.
+func (n *nameFile) save() error {
+	if n.stored == len(n.all) {
+		return nil
+	}
+	err := n.file.append(nameRecords(n.all[n.stored:]))
+	if errors.Is(err, errIncomplete) {
+		all := slices.Values(nameRecords(n.all))
+		err = n.file.rewrite(fileSize(all), all, func() ([][]byte, error) { return nil, nil })
+	}
+	if err == nil {
+		n.stored = len(n.all)
+	}
+	return err
+}
+
+func nameRecords(names []string) (records [][]byte) {
+	for _, name := range names {
+		records = append(records, []byte(name))
+	}
+	return records
+}
