@@ -15,7 +15,7 @@ func Random(seed uint64) *History {
 	g.Key, g.Label, g.Mixed = g.chance(0.3), g.chance(0.3), g.chance(0.25)
 	g.Loss = pick(g, 0, 0, 0, 0, 0.01, 0.05)
 	g.formCluster(pick(g, 2, 3, 3, 4, 5, 5, 6, 7, 9))
-	if g.chance(0.35) {
+	if g.chance(0.4) {
 		hosts := g.rand.Perm(len(g.Processes))
 		g.Defect = Defect{pick(g, NoUDPIn, NoUDP, Far, BrokenLink), Host(hosts[0] + 1), Host(hosts[1] + 1)}
 	}
@@ -62,15 +62,15 @@ func (g *generator) restart() {
 func (g *generator) crashLoop() {
 	p, at := g.victim(), g.now
 	for range 2 + g.rand.IntN(2) {
-		p = g.replace(p, at, Killed, g.between(time.Second, 40*time.Second), identity{})
+		p = g.replace(p, at, Killed, g.between(3*time.Second, 40*time.Second), identity{})
 		at = p.Start + g.between(time.Second, time.Minute)
 	}
 }
 
-// restartAndJoin lets a new process join one that has just been restarted.
+// restartAndJoin lets a new process join the seed just after its restart.
 func (g *generator) restartAndJoin() {
-	p := g.replace(g.victim(), g.now, g.ending(), g.between(100*time.Millisecond, 10*time.Second), identity{})
-	g.start(g.newName(), g.newHost(), p.Start+g.between(10*time.Millisecond, 3*time.Second)).Contacts = []Host{p.Host}
+	p := g.replace(g.preferring(seedHost), g.now, g.ending(), g.between(100*time.Millisecond, 3*time.Second), identity{})
+	g.start(g.newName(), g.newHost(), p.Start+g.between(10*time.Millisecond, 2*time.Second)).Contacts = []Host{p.Host}
 }
 
 // rollout replaces all processes, one after the other.
@@ -204,8 +204,13 @@ func (g *generator) shuffled(matches func(*Process) bool) []*Process {
 // victim returns a running process. It prefers the seed and the host with the
 // defect, because more depends on them.
 func (g *generator) victim() *Process {
-	all, preferred := g.running(), pick(g, seedHost, g.Defect.Host, g.Defect.Host)
-	return all[max(0, slices.IndexFunc(all, func(p *Process) bool { return p.Host == preferred }))]
+	return g.preferring(pick(g, seedHost, g.Defect.Host, g.Defect.Host))
+}
+
+// preferring returns the running process of a host, or else a random one.
+func (g *generator) preferring(host Host) *Process {
+	all := g.running()
+	return all[max(0, slices.IndexFunc(all, func(p *Process) bool { return p.Host == host }))]
 }
 
 // spareHost returns a new host, or one whose last process has ended.
