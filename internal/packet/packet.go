@@ -102,8 +102,7 @@ type Endpoint struct {
 	engine     *engine.Engine // runs the protocol
 	prefetched *prefetched    // user messages for the next protocol packet, such as a ping
 	sendQueue  *sendQueue     // if Direct is set, only for peers without an IP address
-	nonces     nonces
-	buffers    sync.Pool // of *buffer
+	buffers    sync.Pool      // of *buffer
 
 	mu     sync.Mutex // held by updateQueues
 	queues atomic.Pointer[queues]

@@ -2,10 +2,10 @@ package packet
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -192,50 +192,26 @@ func TestSlowDestination(t *testing.T) {
 	})
 }
 
+// With a repeated nonce, an observer who knows the text of one message could read
+// the other.
 func TestNoncesDiffer(t *testing.T) {
-	var (
-		random nonces
-		mu     sync.Mutex
-		all    sync.WaitGroup
-		seen   = make(map[wire.Nonce]bool)
-	)
-	const goroutines, each = 4, 500
-	for range goroutines {
-		all.Go(func() {
-			for range each {
-				var nonce wire.Nonce
-				random.next(&nonce)
-				mu.Lock()
-				seen[nonce] = true
-				mu.Unlock()
-			}
-		})
+	key, err := wire.NewKey(make([]byte, 16))
+	if err != nil {
+		t.Fatal(err)
 	}
-	all.Wait()
-	if len(seen) != goroutines*each || seen[wire.Nonce{}] {
-		t.Errorf("%d different nonces of %d", len(seen), goroutines*each)
+	e := New(Options{Encrypt: true, SealVersion: 1, Keys: func() []*wire.Key { return []*wire.Key{key} }})
+	b, msg, seen := e.buffer(), []byte{byte(wire.TypeUser)}, make(map[string]bool)
+	frame := e.frame(b, withChecksum)
+	const rounds = 100
+	for range rounds {
+		packet, packetErr := e.encode(b, &frame, [][]byte{msg})
+		stream, _, streamErr := e.AppendStream(nil, "", msg, nil, true, false)
+		if err := errors.Join(packetErr, streamErr); err != nil {
+			t.Fatal(err)
+		}
+		seen[string(packet)], seen[string(stream)] = true, true
 	}
-}
-
-// A virtual machine with a running node may be cloned, or restored twice from
-// one snapshot. Both copies then have the same memory, but must not use the same
-// nonces: an observer who knows the text of one packet could read the other.
-func TestNoncesOfClonesDiffer(t *testing.T) {
-	var original nonces
-	var first, second wire.Nonce
-	original.next(&first)
-	clone := nonces{block: original.block, left: original.left}
-	original.next(&first)
-	if clone.next(&second); first == second {
-		t.Error("two copies of a process use the same nonce")
-	}
-}
-
-func BenchmarkNonce(b *testing.B) {
-	var random nonces
-	var nonce wire.Nonce
-	b.ReportAllocs()
-	for b.Loop() {
-		random.next(&nonce)
+	if len(seen) != 2*rounds {
+		t.Errorf("%d encryptions of one message have only %d different results", 2*rounds, len(seen))
 	}
 }

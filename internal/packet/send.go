@@ -3,7 +3,6 @@ package packet
 import (
 	"crypto/rand"
 	"fmt"
-	"sync"
 
 	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -144,10 +143,7 @@ func (e *Endpoint) write(b *buffer, frame *wire.Frame, msgs [][]byte, to swim.Pe
 
 // encode returns the bytes of a packet, which are stored in b.packet.
 func (e *Endpoint) encode(b *buffer, frame *wire.Frame, msgs [][]byte) ([]byte, error) {
-	if frame.Key != nil {
-		e.nonces.next(&b.nonce)
-	}
-	packet, err := frame.AppendPacket(b.packet[:0], &b.nonce, msgs)
+	packet, err := frame.AppendPacket(b.packet[:0], b.newNonce(frame), msgs)
 	if err != nil {
 		return nil, err
 	}
@@ -223,33 +219,16 @@ func (e *Endpoint) AppendStream(dst []byte, label string, head, body []byte, fir
 			return nil, nil, err
 		}
 	}
-	e.nonces.next(&b.nonce)
-	return frame.AppendStreamHead(dst, &b.nonce, head, body)
+	return frame.AppendStreamHead(dst, b.newNonce(&frame), head, body)
 }
 
-// nonceBlock is the number of random bytes that are read at once: those of one
-// nonce. If more were read ahead, two copies of a virtual machine would use the
-// same nonces after the machine was cloned or restored from a snapshot. Linux
-// reseeds its own generator in this case (drivers/virt/vmgenid.c).
-const nonceBlock = len(wire.Nonce{})
-
-// nonces generates random nonces. The zero value is ready for use. It is safe
-// for concurrent use.
-type nonces struct {
-	mu    sync.Mutex
-	block [nonceBlock]byte
-	left  int // number of unused bytes at the end of block
-}
-
-// next stores a new random value in nonce.
-func (n *nonces) next(nonce *wire.Nonce) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.left < len(nonce) {
-		_, _ = rand.Read(n.block[:]) // never returns an error
-		n.left = len(n.block)
+// newNonce returns a random nonce if the frame is encrypted. Random bytes must
+// not be read ahead: two copies of a virtual machine would then use the same
+// nonces after the machine was cloned or restored from a snapshot. Linux reseeds
+// its own generator in this case (drivers/virt/vmgenid.c).
+func (b *buffer) newNonce(frame *wire.Frame) *wire.Nonce {
+	if frame.Key != nil {
+		_, _ = rand.Read(b.nonce[:]) // never returns an error
 	}
-	at := len(n.block) - n.left
-	copy(nonce[:], n.block[at:])
-	n.left -= len(nonce)
+	return &b.nonce
 }
