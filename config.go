@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/zone"
 )
 
 // The protocol versions that this package supports.
@@ -262,8 +263,16 @@ type Config struct {
 	Ping                    PingDelegate
 	Alive                   AliveDelegate
 
+	// Zone is the name of the availability zone or region of this node. Gossip,
+	// large broadcasts and periodic push/pulls then stay inside of the zone,
+	// except for a few copies of each broadcast. Members without a zone still
+	// receive everything. Applications must forward the broadcasts that they
+	// receive, as gossip always requires. A NodeSelection has priority. Only the
+	// first 128 bytes count. See docs/regions.md.
+	Zone string
+
 	// NodeSelection restricts gossip and periodic push/pulls to some of the
-	// members, usually those of the same zone. Probes, reconnects with failed
+	// members, if Zone does not suffice. Probes, reconnects with failed
 	// members, the message of Leave, and broadcasts above UDPBufferSize (see
 	// LargeBroadcastSize) are not restricted. It must be set before Create. nil
 	// selects all members.
@@ -540,7 +549,7 @@ func (c *Config) IPMustBeChecked() bool {
 // and AdvertiseAddr have no spaces or line ends around them.
 func (c *Config) withDefaults() *Config {
 	filled := *c
-	filled.Name = strings.TrimSpace(c.Name)
+	filled.Name, filled.Zone = strings.TrimSpace(c.Name), zone.Clean(c.Zone)
 	if addr, err := parseAdvertiseAddr(c.AdvertiseAddr); err == nil {
 		filled.AdvertiseAddr = ""
 		if addr.IsValid() {

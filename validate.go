@@ -12,6 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
 	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/zone"
 )
 
 var errNoConfig = errors.New("no configuration is given: start from DefaultLANConfig")
@@ -69,6 +70,7 @@ func (c *Config) checkRequired() error {
 // their text suggests. Create logs them.
 func (c *Config) checkText() (p problems) {
 	p.addIf(c.Name != strings.TrimSpace(c.Name), "Name %q has spaces or line ends around it, which are removed", c.Name)
+	p.addIf(c.Zone != zone.Clean(c.Zone), "Zone has spaces or line ends around it, or more than %d bytes, so %q is used", zone.MaxName, zone.Clean(c.Zone))
 	p.addIf(c.Label != strings.TrimSpace(c.Label),
 		"Label %q has spaces or line ends around it, which the labels of all other members must have, too", c.Label)
 	if addr, err := parseAdvertiseAddr(c.AdvertiseAddr); err == nil && !addr.IsValid() {

@@ -134,7 +134,7 @@ type queues struct {
 func (e *Endpoint) StartApp(app App) {
 	e.updateQueues(func(q *queues) {
 		if q.app == nil {
-			u := &userBroadcasts{Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1)}, sends: make(chan []swim.Target, 1), rounds: make(chan []swim.Packet)}
+			u := &userBroadcasts{Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1)}, sends: make(chan userSend, 1), rounds: make(chan []swim.Packet)}
 			q.app = u
 			e.Tasks.Go(func() { u.sender.run(u.run) })
 			e.Tasks.Go(func() {
@@ -214,16 +214,16 @@ func (e *Endpoint) MessageHandled() {
 }
 
 // SendUserBroadcasts sends new user messages to the targets. It does not wait
-// for the application.
-func (e *Endpoint) SendUserBroadcasts(targets []swim.Target) {
+// for the application. spare is swim.Output.UserSpare.
+func (e *Endpoint) SendUserBroadcasts(targets []swim.Target, spare int) {
 	u := e.queues.Load().app
 	if u == nil {
 		return
 	}
-	targets = slices.Clone(targets)
+	request := userSend{slices.Clone(targets), spare}
 	for {
 		select {
-		case u.sends <- targets:
+		case u.sends <- request:
 			return
 		default:
 		}

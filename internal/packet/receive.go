@@ -270,7 +270,7 @@ func (b *batch) apply(entries []entry, m *swim.Machine, now, arrival time.Time, 
 		case wire.TypeIndirectPing:
 			m.IndirectPing(now, from, &b.indirect[e.index])
 		case wire.TypeAck:
-			m.AckAt(now, arrival, &b.acks[e.index])
+			m.AckAt(now, arrival, from.Addr, &b.acks[e.index])
 		case wire.TypeNack:
 			m.Nack(now, &b.nacks[e.index])
 		case wire.TypeAlive:

@@ -35,7 +35,7 @@ type userBroadcasts struct {
 	app         App
 	appNotifies atomic.Bool        // the application has called PollBroadcasts
 	sender      *sender            // for the queues that GetBroadcasts uses
-	sends       chan []swim.Target // each value is a request to send new messages to these members
+	sends       chan userSend      // requests to send new messages
 	rounds      chan []swim.Packet // each value has the packets of a gossip round
 
 	requested bool // engine.ScheduleUserSend was called, so a send or a round follows soon
@@ -45,6 +45,7 @@ type userBroadcasts struct {
 	gotAny  bool     // GetBroadcasts has returned messages
 	drained bool     // GetBroadcasts has returned nothing although a whole packet was free
 	bytes   int      // size of all messages that GetBroadcasts has returned
+	latest  [][]byte // messages that GetBroadcasts has returned for the latest packet
 	unsent  [][]byte // messages that GetBroadcasts has returned although they did not fit
 }
 
@@ -76,8 +77,8 @@ func (u *userBroadcasts) run() {
 			u.round(packets)
 		case <-newMessages:
 			u.requested = u.engine.ScheduleUserSend()
-		case targets := <-u.sends:
-			u.send(targets)
+		case request := <-u.sends:
+			u.send(request.targets, request.spare)
 		case to := <-u.prefetched.requests:
 			if !u.requested { // otherwise the next send or round needs the messages
 				u.prefetch(to)
@@ -103,23 +104,29 @@ func (u *userBroadcasts) round(packets []swim.Packet) {
 }
 
 // send sends one packet of new messages to each target.
-func (u *userBroadcasts) send(targets []swim.Target) {
+func (u *userBroadcasts) send(targets []swim.Target, spare int) {
 	u.reset()
 	u.newOnly = true
 	select {
 	case <-u.sender.newMessages: // remove the token, because GetBroadcasts is called below
 	default:
 	}
-	for _, to := range targets {
+	var sentToAll [][]byte
+	for i, to := range targets {
 		if u.isSlow(to.Peer) {
 			continue
 		}
+		u.latest = nil
 		u.sendUser(u, to)
 		u.sendUnsent(to)
 		if u.drained {
 			break
 		}
+		if spare > 0 {
+			sentToAll = common(sentToAll, u.latest, i == 0)
+		}
 	}
+	u.leaveOut(sentToAll, spare, targets[0])
 	if u.gotAny && !u.drained { // there may be more messages
 		u.prefetch(targets[0])
 	}
@@ -168,6 +175,7 @@ func (u *userBroadcasts) Waiting() bool { return !u.drained || u.prefetched.Wait
 // messages use the space that remains.
 func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	latest := u.getForPacket(room)
+	u.latest = latest
 	if u.newOnly && len(latest) == 0 {
 		return dst
 	}

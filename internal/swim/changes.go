@@ -96,6 +96,7 @@ func (m *Machine) markAlive(x *member, c *claim) {
 		}
 	}
 	x.incarnation = c.incarnation
+	m.table.setZone(x, c.zone)
 	known := m.inReply && !was.present()
 	if !known {
 		m.dissemination.announce(x, nil) // before the change, because the number of transmissions depends on the previous state
@@ -325,7 +326,7 @@ func (m *Machine) receiveRow(r *wire.Row) {
 	switch State(r.State) {
 	case Alive:
 		m.receiveAlive(&wire.Alive{
-			Incarnation: r.Incarnation, Node: r.Name, Addr: r.Addr, Port: r.Port, Meta: r.Meta, Vsn: r.Vsn,
+			Incarnation: r.Incarnation, Node: r.Name, Addr: r.Addr, Port: r.Port, Meta: r.Meta, Vsn: r.Vsn, Zone: r.Zone,
 		}, fromPushPull)
 	case Left:
 		m.receiveDead(&wire.Dead{Incarnation: r.Incarnation, Node: r.Name, From: r.Name})

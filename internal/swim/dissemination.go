@@ -221,7 +221,7 @@ func (d *dissemination) forwardNew() {
 		return
 	}
 	f.next = d.clock.now.after(d.rounds.period / forwardGapParts)
-	to := d.sampleGossip(d.params.GossipNodes+forwardMore, isPresent)
+	to := d.sampleGossip(d.params.GossipNodes+forwardMore, true, isPresent)
 	if len(to) == 0 {
 		return
 	}
@@ -261,7 +261,7 @@ func (d *dissemination) round() {
 			}
 			d.forward.allowed.spend(d.clock.now, d.params.GossipNodes*size)
 		}
-		for _, x := range d.sampleGossip(d.params.GossipNodes, receivesGossip) {
+		for _, x := range d.sampleGossip(d.params.GossipNodes, false, receivesGossip) {
 			d.gossipTo(x)
 		}
 	}

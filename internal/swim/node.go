@@ -24,6 +24,7 @@ type node struct {
 	selfIP    []byte    // our address as encoded in pings
 	seq       uint32    // sequence number of the latest ping
 	selection selection // the members that receive gossip
+	distances distances
 }
 
 // HasLeft reports whether this node has left, or was started with StartLeft,

@@ -80,6 +80,7 @@ type Output struct {
 	Packets     []Packet
 	Gossip      []Packet   // the packets of a gossip round
 	User        []Target   // send user broadcasts; see Machine.UserBroadcasts
+	UserSpare   int        // transmissions to leave out for each user broadcast that all of User have received
 	PushPulls   []PushPull // start these push/pulls
 	RetrySeeds  bool       // resolve the addresses of earlier joins again, and join one that answers
 	StreamPings []StreamPing

@@ -31,11 +31,11 @@ func (n *node) judgeAlive(known *member, c *claim) verdict {
 		return refuse
 	case !sameAddress(known.Addr, c.Addr):
 		return n.judgeMove(known, c)
-	case us && (c.incarnation < known.incarnation || c.incarnation == known.incarnation && c.hasIdentity(known.Identity)):
+	case us && (c.incarnation < known.incarnation || c.incarnation == known.incarnation && c.hasIdentity(known.Identity) && c.allowsZone(known.zone())):
 		return skip
 	case us:
 		return wrong
-	case !newer(c.incarnation, known.incarnation):
+	case !newer(c.incarnation, known.incarnation) && !c.addsZone(known):
 		return skip
 	}
 	return accept

@@ -64,7 +64,7 @@ func (as *replies) relayPing(from *Source, p *wire.IndirectPing) {
 	as.out.Packets = append(as.out.Packets, ping)
 	r := &relay{seq: p.SeqNo, reply: reply, untrusted: untrusted, room: from.maxReply(untrusted, sent), frame: from.Overhead, nack: p.Nack}
 	a.phase, a.relay = direct, r
-	r.until = as.clock.now.after(as.params.ProbeTimeout)
+	r.until = as.clock.now.after(as.params.ProbeTimeout).after(as.extraWait(x))
 	first := r.until
 	if r.nack {
 		first = as.clock.now.after(multiply(as.params.ProbeTimeout, 4, 5)) // so that the nack arrives before the probe of the requester ends
@@ -77,7 +77,7 @@ func (as *replies) relayPing(from *Source, p *wire.IndirectPing) {
 func (as *replies) answerForAddress(reply Target, untrusted bool, room int, p *wire.IndirectPing) {
 	switch {
 	case p.Node == "" || p.Node == as.self.Name:
-		as.sendAck(reply, untrusted, room, p.SeqNo, nil)
+		as.sendAck(reply, untrusted, room, wire.Ack{SeqNo: p.SeqNo})
 	case p.Nack:
 		as.sendNack(&relay{seq: p.SeqNo, reply: reply, untrusted: untrusted, room: room})
 	}

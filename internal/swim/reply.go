@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/netip"
 
+	"github.com/memberlist/memberlist/internal/vivaldi"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -22,15 +23,21 @@ type replies struct {
 // ack answers a ping.
 func (as *replies) ack(from *Source, p *wire.Ping, payload []byte) {
 	reply, untrusted := as.replyTo(from, p.SourceAddr, p.SourcePort, p.SourceNode)
-	as.sendAck(reply, untrusted, from.maxReply(untrusted, 0), p.SeqNo, payload)
+	var space [vivaldi.Size]byte
+	a := wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: as.appendCoordinate(space[:0])}
+	as.sendAck(reply, untrusted, from.maxReply(untrusted, 0), a)
 }
 
 // sendAck sends an ack. untrusted is true if the requester is unauthenticated.
-// If the ack is longer than limit bytes, it is sent without the payload. If it
-// is still too long, it is not sent. A limit of 0 means any length.
-func (as *replies) sendAck(reply Target, untrusted bool, limit int, seq uint32, payload []byte) {
-	a := wire.Ack{SeqNo: seq, Payload: payload}
+// If the ack is longer than limit bytes, it is sent without the coordinate, and
+// then without the payload. If it is still too long, it is not sent. A limit of
+// 0 means any length.
+func (as *replies) sendAck(reply Target, untrusted bool, limit int, a wire.Ack) {
 	body := as.out.keep(a.Append(as.out.arena))
+	if limit > 0 && len(body) > limit {
+		a.Coordinate = nil
+		body = as.out.keep(a.Append(as.out.arena))
+	}
 	if limit > 0 && len(body) > limit {
 		a.Payload = nil
 		body = as.out.keep(a.Append(as.out.arena))

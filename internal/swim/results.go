@@ -84,6 +84,7 @@ func (m *Machine) probe() {
 		limit := multiply(m.params.ProbeInterval, m.health+1, 1)
 		wait := min(m.params.ProbeTimeout, limit)
 		m.asks.probe = m.asks.add(toProbe, x, x.Identity, limit-wait)
+		m.distances.noteProbe(sentPing{m.asks.probe.seq, x, m.clock.now})
 		m.asks.ping(m.asks.probe, nil, wait)
 	}
 }
@@ -161,7 +162,7 @@ func (m *Machine) askDue(a *ask) {
 // it has arrived.
 func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	m.asks.end(a)
-	if x := a.target; x != nil && a.why != toTakeName && m.table.find(x.Name) == x {
+	if x := a.target; x != nil && a.why != toTakeName && a.why != forUser && m.table.find(x.Name) == x {
 		m.table.setAnswered(x, true)
 		if a.phase == direct {
 			m.link.note(x, m.clock.now)
@@ -189,7 +190,7 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	case toLeave:
 		m.leaving.noteAck(a.target)
 	case toRelay:
-		m.replies.sendAck(a.relay.reply, a.relay.untrusted, a.relay.room, a.relay.seq, nil)
+		m.replies.sendAck(a.relay.reply, a.relay.untrusted, a.relay.room, wire.Ack{SeqNo: a.relay.seq})
 	case forUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user, OK: true, RTT: m.clock.between(a.began, at)})
 	}
@@ -251,7 +252,7 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 // probeAnswered ends a successful probe.
 func (m *Machine) probeAnswered(a *ask, at instant, payload []byte) {
 	rtt := m.clock.between(a.began, at)
-	inTime := a.phase == direct && rtt <= m.params.ProbeTimeout
+	inTime := a.phase == direct && rtt-a.extra <= m.params.ProbeTimeout
 	switch {
 	case inTime:
 		m.link.probes.next(false)

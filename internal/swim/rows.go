@@ -37,7 +37,7 @@ func (x *member) row(buf []byte) (wire.Row, []byte) {
 	buf = x.Versions.Append(buf)
 	return wire.Row{
 		Name: x.Name, Addr: addr, Port: x.Addr.Port(), Meta: x.Meta, Incarnation: x.incarnation, State: int(x.state),
-		Vsn: buf[start:len(buf):len(buf)],
+		Vsn: buf[start:len(buf):len(buf)], Zone: x.zone(),
 	}, buf
 }
 
@@ -65,12 +65,12 @@ func (m *Machine) NumRows() (rows int) {
 
 // isKnown reports whether a row has nothing new: it is about another living member
 // with the known address and versions, and either its incarnation is lower than the
-// known one, or both incarnation and metadata are the same.
+// known one, or incarnation and metadata are the same and it adds no zone.
 func (n *node) isKnown(r *wire.Row, x *member) bool {
 	if r.State != int(Alive) || x.state != Alive || newer(r.Incarnation, x.incarnation) || x == n.self || len(r.Meta) > maxField {
 		return false
 	}
 	v, complete := wire.ParseVersions(r.Vsn)
 	return complete && v == x.Versions && n.params.address(r.Addr, r.Port) == x.Addr &&
-		(r.Incarnation < x.incarnation || string(r.Meta) == string(x.Meta))
+		(r.Incarnation < x.incarnation || string(r.Meta) == string(x.Meta) && (r.Zone == "" || x.zone() != ""))
 }

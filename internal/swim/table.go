@@ -2,6 +2,8 @@ package swim
 
 import (
 	"math/rand/v2"
+
+	"github.com/memberlist/memberlist/internal/zone"
 )
 
 // member is one row of the table. A table may have ten thousand rows. To save
@@ -21,6 +23,7 @@ type member struct {
 	carried     instant    // time of the latest reply to it that could carry broadcasts
 	suspicion   *suspicion // nil unless suspect
 	removal     *timer     // when a dead or left member is removed from the table; nil: it stays
+	place       *place     // its zone and distance, or nil
 }
 
 // table is the member table: a map for lookups and a slice for everything that
@@ -30,13 +33,14 @@ type table struct {
 	byName   map[string]*member
 	order    []*member
 	cursor   int
-	present  int       // members alive or suspect
-	peak     int       // the highest value of present
-	answered int       // members that have answered this node
-	joins    int       // how often a dead, left or new member became alive
-	version  uint64    // grows with every visible change
-	samples  uint32    // number of calls of sample, see member.mark
-	sampled  []*member // result of the latest sample
+	present  int                 // members alive or suspect
+	peak     int                 // the highest value of present
+	answered int                 // members that have answered this node
+	joins    int                 // how often a dead, left or new member became alive
+	version  uint64              // grows with every visible change
+	samples  uint32              // number of calls of sample, see member.mark
+	sampled  []*member           // result of the latest sample
+	zones    zone.Table[*member] // the members that have a zone
 }
 
 // find returns the member with that name, or nil.
@@ -60,6 +64,7 @@ func (t *table) remove(x *member) {
 		t.present--
 	}
 	t.setAnswered(x, false)
+	t.exitZone(x)
 	delete(t.byName, x.Name)
 	hole, last := int(x.slot), len(t.order)-1
 	if hole < t.cursor { // x was probed in this round: fill the hole with another such member
@@ -93,7 +98,9 @@ func (t *table) setState(x *member, to State, now instant) bool {
 		t.peak = max(t.peak, t.present)
 		t.joins++
 	}
+	t.exitZone(x)
 	x.state, x.since = to, now
+	t.enterZone(x)
 	t.version++
 	return true
 }
@@ -102,6 +109,7 @@ func (t *table) setState(x *member, to State, now instant) bool {
 func (t *table) setIdentity(x *member, id *Identity) {
 	if id.Addr != x.Addr {
 		t.setAnswered(x, false) // the new address may be wrong
+		x.forgetDistance()
 	}
 	x.Identity = id
 	t.version++

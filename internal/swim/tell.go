@@ -136,6 +136,7 @@ func (n *node) appendAlive(b []byte, x *member) []byte {
 		Meta:        x.Meta,
 		Via:         n.appendVia(via[:0], x),
 		Vsn:         x.Versions.Append(vsn[:0]),
+		Zone:        x.zone(),
 	}
 	return a.Append(b)
 }

@@ -77,7 +77,15 @@ func (d *dissemination) sendUser() {
 	}
 	u.next = now.after(d.rounds.period / userGapParts)
 	u.count = max(u.count, d.params.GossipNodes+userMore)
-	to := d.sampleGossip(u.count, func(x *member) bool { return x.state.present() && !slices.Contains(u.recent, x) })
+	if d.usesZones() {
+		to, spare := d.sampleUserZones(u.count)
+		for _, x := range to {
+			d.out.User = append(d.out.User, x.target())
+		}
+		d.out.UserSpare = spare
+		return
+	}
+	to := d.sampleGossip(u.count, true, func(x *member) bool { return x.state.present() && !slices.Contains(u.recent, x) })
 	for _, x := range u.recent {
 		if x.state.present() && d.isSelected(x) && len(to) < u.count {
 			to = append(to, x)

@@ -87,9 +87,11 @@ func fuzzDecoder(f *testing.F, newMessage func() message, head int) {
 			wantShort(t, newMessage, b, err)
 			return
 		}
-		if a, ok := ours.(*Alive); ok {
-			a.Via = nil // not decoded by go-msgpack
+		withExtensions := ours.Append(nil)
+		if again := newMessage(); !decodesAll(again, withExtensions[head:]) || !bytes.Equal(again.Append(nil), withExtensions) {
+			t.Fatalf("%+v becomes %+v", ours, again)
 		}
+		dropExtensions(ours)
 		if diff := difference(theirs, ours); diff != "" {
 			t.Fatal("difference to go-msgpack:", diff)
 		}

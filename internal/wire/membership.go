@@ -77,24 +77,23 @@ type Alive struct {
 	// address, and the port in two bytes. It is not sent if it is empty.
 	// hashicorp/memberlist ignores it.
 	Via []byte `codec:"-"`
+	// Zone is the zone of the member. It is not sent if it is empty.
+	// hashicorp/memberlist ignores it, and does not pass it on.
+	Zone string `codec:"-"`
 }
 
 // Clone returns a copy that does not refer to the received packet.
 func (x *Alive) Clone() Alive {
 	return Alive{
 		Incarnation: x.Incarnation, Node: strings.Clone(x.Node), Addr: bytes.Clone(x.Addr), Port: x.Port,
-		Meta: bytes.Clone(x.Meta), Vsn: bytes.Clone(x.Vsn), Via: bytes.Clone(x.Via),
+		Meta: bytes.Clone(x.Meta), Vsn: bytes.Clone(x.Vsn), Via: bytes.Clone(x.Via), Zone: strings.Clone(x.Zone),
 	}
 }
 
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Alive) Append(b []byte) []byte {
-	fields := byte(6) // of a msgpack map
-	if len(x.Via) > 0 {
-		fields++
-	}
-	b = append(b, byte(TypeAlive), fixMap|fields)
+	b = append(b, byte(TypeAlive), fixMap|(6+count(len(x.Via) > 0)+count(x.Zone != "")))
 	b = appendBytes(append(b, keyAddr...), x.Addr)
 	b = appendUint(append(b, keyIncarnation...), x.Incarnation)
 	b = appendBytes(append(b, keyMeta...), x.Meta)
@@ -103,7 +102,27 @@ func (x *Alive) Append(b []byte) []byte {
 	if len(x.Via) > 0 {
 		b = appendBytes(append(b, keyVia...), x.Via)
 	}
-	return appendBytes(append(b, keyVsn...), x.Vsn)
+	return appendZone(appendBytes(append(b, keyVsn...), x.Vsn), x.Zone)
+}
+
+// appendZone appends the field Zone, unless it is empty.
+func appendZone(b []byte, zone string) []byte {
+	if zone == "" {
+		return b
+	}
+	return appendText(append(b, keyZone...), zone)
+}
+
+// zone reads the optional field Zone at the end of a map. n is the number of
+// fields that remain. If it is neither 0 nor 1, rest is nil.
+func (r reader) zone(n int) (zone string, rest reader) {
+	switch n {
+	case 0:
+		return "", r
+	case 1:
+		return r.key(keyZone).text()
+	}
+	return "", nil
 }
 
 // Decode decodes body, the bytes after the type byte. It ignores trailing
@@ -118,9 +137,6 @@ func (x *Alive) Decode(body []byte) error {
 func (x *Alive) DecodeNext(b []byte) (rest []byte, err error) {
 	var m Alive
 	r, fields := readMapLen(b)
-	if fields != 6 && fields != 7 {
-		r = nil
-	}
 	r = r.key(keyAddr)
 	m.Addr, r = r.bytes()
 	r = r.key(keyIncarnation)
@@ -131,12 +147,13 @@ func (x *Alive) DecodeNext(b []byte) (rest []byte, err error) {
 	m.Node, r = r.text()
 	r = r.key(keyPort)
 	m.Port, r = r.uint16()
-	if fields == 7 {
-		r = r.key(keyVia)
-		m.Via, r = r.bytes()
+	if next := r.key(keyVia); next != nil {
+		m.Via, r = next.bytes()
+		fields--
 	}
 	r = r.key(keyVsn)
 	m.Vsn, r = r.bytes()
+	m.Zone, r = r.zone(fields - 6)
 	if r == nil { // invalid, or encoded differently than by Append
 		return decodeGeneric(b, x)
 	}

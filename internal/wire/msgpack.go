@@ -36,6 +36,7 @@ const (
 	keyAddr         = "\xa4Addr"
 	keyAlgo         = "\xa4Algo"
 	keyBuf          = "\xa3Buf"
+	keyCoordinate   = "\xa1C"
 	keyError        = "\xa5Error"
 	keyFeatures     = "\xa1F"
 	keyFrom         = "\xa4From"
@@ -59,6 +60,7 @@ const (
 	keyUserStateLen = "\xacUserStateLen"
 	keyVia          = "\xa1V"
 	keyVsn          = "\xa3Vsn"
+	keyZone         = "\xa1Z"
 )
 
 // appendUint appends an unsigned integer in its shortest format.

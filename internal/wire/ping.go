@@ -104,6 +104,14 @@ func (x *IndirectPing) DecodeNext(b []byte) (rest []byte, err error) {
 	return r, nil
 }
 
+// count returns the number of fields that an optional field adds to a map.
+func count(present bool) byte {
+	if present {
+		return 1
+	}
+	return 0
+}
+
 // sourceFields returns the number of fields that appendSource appends.
 func sourceFields(addr []byte, node string, port uint16) int {
 	n := 0
@@ -158,13 +166,23 @@ func (r reader) source(n int) (addr []byte, node string, port uint16, rest reade
 type Ack struct {
 	SeqNo   uint32 // that of the Ping; for a user message see UserHeader.ID
 	Payload []byte // data of the application; may be nil
+	// Coordinate is the network coordinate of the sender, see package vivaldi.
+	// It is not sent if it is empty. hashicorp/memberlist ignores it.
+	Coordinate []byte `codec:"-"`
 }
 
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Ack) Append(b []byte) []byte {
-	b = append(b, byte(TypeAck), fixMap|2)
-	b = appendBytes(append(b, keyPayload...), x.Payload)
+	located := len(x.Coordinate) > 0
+	withPayload := !located || x.Payload != nil // a missing field is nil; the coordinate uses its space
+	b = append(b, byte(TypeAck), fixMap|(1+count(located)+count(withPayload)))
+	if located {
+		b = appendBytes(append(b, keyCoordinate...), x.Coordinate)
+	}
+	if withPayload {
+		b = appendBytes(append(b, keyPayload...), x.Payload)
+	}
 	return appendUint(append(b, keySeqNo...), x.SeqNo)
 }
 
@@ -179,12 +197,19 @@ func (x *Ack) Decode(body []byte) error {
 // error wraps ErrShort if b ends inside the message.
 func (x *Ack) DecodeNext(b []byte) (rest []byte, err error) {
 	var m Ack
-	r := readMap(b, 2)
-	r = r.key(keyPayload)
-	m.Payload, r = r.bytes()
+	r, fields := readMapLen(b)
+	if next := r.key(keyCoordinate); next != nil && fields > 1 {
+		m.Coordinate, r = next.bytes()
+		fields--
+	}
+	if fields == 2 {
+		r = r.key(keyPayload)
+		m.Payload, r = r.bytes()
+		fields--
+	}
 	r = r.key(keySeqNo)
 	m.SeqNo, r = r.uint32()
-	if r == nil { // invalid, or encoded differently than by Append
+	if r == nil || fields != 1 { // invalid, or encoded differently than by Append
 		return decodeGeneric(b, x)
 	}
 	*x = m

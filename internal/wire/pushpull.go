@@ -98,22 +98,20 @@ type Row struct {
 	Incarnation uint32
 	State       int    // 0 alive, 1 suspect, 2 dead, 3 left
 	Vsn         []byte // encoded Versions
+	Zone        string `codec:"-"` // see Alive.Zone
 }
-
-// RowOverhead is the maximum encoded size of a row without Name and Meta.
-const RowOverhead = 96
 
 // Append appends the encoded row, which has no type byte, and returns the
 // extended slice.
 func (x *Row) Append(b []byte) []byte {
-	b = append(b, fixMap|7)
+	b = append(b, fixMap|(7+count(x.Zone != "")))
 	b = appendBytes(append(b, keyAddr...), x.Addr)
 	b = appendUint(append(b, keyIncarnation...), x.Incarnation)
 	b = appendBytes(append(b, keyMeta...), x.Meta)
 	b = appendText(append(b, keyName...), x.Name)
 	b = appendUint(append(b, keyPort...), uint32(x.Port))
 	b = appendInt(append(b, keyState...), x.State)
-	return appendBytes(append(b, keyVsn...), x.Vsn)
+	return appendZone(appendBytes(append(b, keyVsn...), x.Vsn), x.Zone)
 }
 
 // DecodeNext decodes the row at the start of b and returns the bytes that
@@ -130,7 +128,7 @@ func (x *Row) DecodeNext(b []byte) (rest []byte, err error) {
 // produces. For all other rows it returns false.
 func (x *Row) decodeCanonical(b []byte) (rest []byte, ok bool) {
 	var m Row
-	r := readMap(b, 7)
+	r, fields := readMapLen(b)
 	r = r.key(keyAddr)
 	m.Addr, r = r.bytes()
 	r = r.key(keyIncarnation)
@@ -145,6 +143,7 @@ func (x *Row) decodeCanonical(b []byte) (rest []byte, ok bool) {
 	m.State, r = r.int()
 	r = r.key(keyVsn)
 	m.Vsn, r = r.bytes()
+	m.Zone, r = r.zone(fields - 7)
 	if r == nil {
 		return nil, false
 	}
@@ -190,11 +189,11 @@ type State struct {
 // returns the extended slice.
 func (x *State) Append(b []byte) []byte {
 	// The header takes less than typicalRow bytes. A row also takes less,
-	// not counting the contents of its name and its three byte slices.
+	// not counting the contents of its strings and its three byte slices.
 	size := typicalRow + len(x.User)
 	for i := range x.Rows {
 		r := &x.Rows[i]
-		size += typicalRow + len(r.Name) + len(r.Addr) + len(r.Meta) + len(r.Vsn)
+		size += typicalRow + len(r.Name) + len(r.Addr) + len(r.Meta) + len(r.Vsn) + len(r.Zone)
 	}
 	b = slices.Grow(b, size)
 	h := PushPullHeader{Nodes: len(x.Rows), UserStateLen: len(x.User), Join: x.Join, Features: x.Features}

@@ -9,7 +9,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/wire", "internal/shared/replica", "internal/shared/owners"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/wire", "internal/shared/replica", "internal/shared/owners"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -73,7 +73,7 @@ var allowedImports = map[string][]string{
 	"packet":         {"engine", "gossip", "logging", "swim", "task", "telemetry", "wire"},
 	"stream":         {"diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
 	"diagnose":       {"logging", "swim", "telemetry", "wire"},
-	"swim":           {"gossip", "wire"},
+	"swim":           {"gossip", "vivaldi", "wire", "zone"},
 	"sockets":        {"logging", "telemetry"},
 	"shared/replica": {"wire"},
 	"join":           {"task", "text"},

@@ -184,7 +184,7 @@ func (n *Node) apply(from *swim.Source, msg *wire.Message) error {
 			return err
 		}
 		n.checked.answered = s.now
-		n.machine.Ack(now, &g.ack)
+		n.machine.AckAt(now, now, from.Addr, &g.ack)
 	case wire.TypeNack:
 		if err := g.nack.Decode(msg.Body); err != nil {
 			return err

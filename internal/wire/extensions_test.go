@@ -1,0 +1,52 @@
+package wire
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+)
+
+// dropExtensions clears the fields that hashicorp/memberlist does not know.
+func dropExtensions(m message) {
+	switch m := m.(type) {
+	case *Alive:
+		m.Via, m.Zone = nil, ""
+	case *Row:
+		m.Zone = ""
+	case *Ack:
+		m.Coordinate = nil
+	}
+}
+
+// decodesAll decodes b into m, and reports whether b is exactly one message.
+func decodesAll(m message, b []byte) bool {
+	rest, err := m.DecodeNext(b)
+	return err == nil && len(rest) == 0
+}
+
+// hashicorp/memberlist decodes messages with go-msgpack, and so do earlier
+// versions of this library if a message has unknown fields.
+func TestOthersSkipZonesAndCoordinates(t *testing.T) {
+	addr := []byte{10, 0, 0, 2}
+	for _, c := range []struct {
+		m    message
+		head int
+	}{
+		{&Alive{Incarnation: 1, Node: "a", Addr: addr, Port: 1, Vsn: usualVersions, Zone: "z"}, 1},
+		{&Alive{Incarnation: 1, Node: "a", Addr: addr, Port: 1, Vsn: usualVersions, Via: []byte{1}, Zone: "z"}, 1},
+		{&Row{Name: "a", Addr: addr, Port: 1, Incarnation: 1, Vsn: usualVersions, Zone: "z"}, 0},
+		{&Ack{SeqNo: 1, Coordinate: []byte{1, 2}}, 1},
+		{&Ack{SeqNo: 1, Coordinate: []byte{1, 2}, Payload: []byte{3}}, 1},
+	} {
+		body, kind := c.m.Append(nil)[c.head:], reflect.TypeOf(c.m).Elem()
+		ours, theirs := reflect.New(kind).Interface().(message), reflect.New(kind).Interface()
+		if !decodesAll(ours, body) || !reflect.DeepEqual(ours, c.m) {
+			t.Errorf("decoded %+v, want %+v", ours, c.m)
+		}
+		dropExtensions(c.m)
+		if err := codec.NewDecoderBytes(body, referenceHandle).Decode(theirs); err != nil || !reflect.DeepEqual(theirs, c.m) {
+			t.Errorf("go-msgpack decodes %+v, %v, want %+v", theirs, err, c.m)
+		}
+	}
+}
