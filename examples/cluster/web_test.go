@@ -3,12 +3,8 @@ package main
 import (
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/memberlist/memberlist/internal/test/browsertest"
 )
 
 // serve runs a cluster of two nodes, and a server with its page.
@@ -60,37 +56,4 @@ func TestCommandsOfOtherSites(t *testing.T) {
 			t.Errorf("%s: %s, want %d", test.name, response.Status, test.want)
 		}
 	}
-}
-
-func TestPageInBrowser(t *testing.T) {
-	b := browsertest.Open(t, serve(t).URL)
-	// cell returns a JavaScript expression for a cell of the table: the state
-	// in which the node of this row sees the node of this column. Both are
-	// numbers from 0.
-	cell := func(row, column string) string {
-		return "document.querySelectorAll('#nodes tr')[" + row + "].querySelectorAll('.state')[" + column + "].textContent"
-	}
-	// press clicks the button with this text in a row of the table.
-	press := func(row, text string) {
-		b.Eval("[...document.querySelectorAll('#nodes tr')[" + row + "].querySelectorAll('button')].find(x => x.textContent === '" + text + "').click()")
-	}
-	b.Await("document.querySelectorAll('#nodes tr').length === 2 && " + cell("0", "1") + " === 'alive'")
-	b.Eval("document.querySelector('#add').click()")
-	b.Await("document.querySelectorAll('#nodes tr').length === 3 && " + cell("0", "2") + " === 'alive'")
-	press("2", "Leave")
-	b.Await(cell("0", "2") + " === 'left'")
-	press("2", "Restart")
-	b.Await(cell("0", "2") + " === 'alive'")
-	b.Eval("document.querySelectorAll('#nodes input')[2].click()") // selects the third node for the partition
-	b.Eval("document.querySelector('#partition').click()")
-	b.Await("!document.querySelector('#heal').disabled")
-	if os.Getenv("MEMBERLIST_SCREENSHOTS") != "" {
-		time.Sleep(5 * time.Second) // until the screenshots can show failed nodes
-	}
-	b.Screenshot("demo", 1180, 700, "light")
-	b.Screenshot("demo-dark-narrow", 420, 700, "dark")
-	b.Eval("document.querySelector('#heal').click()")
-	b.Eval("document.querySelector('#nodes a').click()")
-	b.Await("location.pathname === '/nodes/node1/' && document.querySelectorAll('#members tr').length === 3")
-	b.WantNoErrors()
 }

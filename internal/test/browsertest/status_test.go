@@ -1,4 +1,4 @@
-package status_test
+package browsertest
 
 import (
 	"encoding/json"
@@ -7,16 +7,19 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp/kb"
+
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/browsertest"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
 )
+
+// maliciousText would run a script if it was not escaped.
+const maliciousText = "<img src=x onerror=alert(1)></script>\x1b[2J"
 
 // startWeb starts a cluster of the nodes web-1, web-2 and web-3 in real time,
 // because the browser has no virtual time. The metadata of web-3 would run a
@@ -58,63 +61,61 @@ const namesInTable = "[...document.querySelectorAll('#members tr')].map(r => r.c
 func TestPageInBrowser(t *testing.T) {
 	t.Parallel()
 	nodes := startWeb(t)
-	b := browsertest.Open(t, serve(t, status.Handler(nodes[0],
+	b := open(t, serve(t, status.Handler(nodes[0],
 		status.Section{Name: "Ratios", Rows: func() any { return map[string]float64{"hits": math.NaN()} }},
 		status.Section{Name: "Broken", Rows: func() any { panic("no rows today") }},
 	))+"/")
-	b.Await("document.querySelectorAll('#members tr').length === 3")
-	if got := b.Eval("document.querySelector('#sections').innerText"); !strings.Contains(got, "NaN") || !strings.Contains(got, "no rows today") {
+	b.await("document.querySelectorAll('#members tr').length === 3")
+	if got := b.eval("document.querySelector('#sections').innerText"); !strings.Contains(got, "NaN") || !strings.Contains(got, "no rows today") {
 		t.Errorf("the sections show %q", got)
 	}
-	if got := b.Eval("document.querySelectorAll('img').length + document.querySelector('#members tr:last-child td:last-child').textContent"); !strings.HasPrefix(got, `0"<img src=x onerror`) {
+	if got := b.eval("document.querySelectorAll('img').length + document.querySelector('#members tr:last-child td:last-child').textContent"); !strings.HasPrefix(got, `0"<img src=x onerror`) {
 		t.Errorf("hostile metadata is not shown as text: %s", got)
 	}
 
 	// The key / moves the focus to the filter.
-	b.PressKey("/", "Slash", 191)
-	for _, letter := range "zone=b" {
-		b.PressKey(string(letter), "", 0)
-	}
-	if got := b.Eval(namesInTable); got != "web-2" {
+	b.press("/")
+	b.press("zone=b")
+	if got := b.eval(namesInTable); got != "web-2" {
 		t.Errorf("the filter zone=b shows %s", got)
 	}
 	// The Enter key opens the explanation of the selected member.
-	b.Eval("document.querySelector('#members tr').focus()")
-	b.PressKey("Enter", "Enter", 13)
-	b.Await("document.querySelector('#d-text').textContent.includes('web-2 has been alive')")
-	if b.Eval("document.querySelector('dialog').open") != "true" {
+	b.eval("document.querySelector('#members tr').focus()")
+	b.press(kb.Enter)
+	b.await("document.querySelector('#d-text').textContent.includes('web-2 has been alive')")
+	if b.eval("document.querySelector('dialog').open") != "true" {
 		t.Error("the Enter key that opens the explanation closes it again")
 	}
-	if got := b.Eval("document.querySelector('#d-facts').textContent"); !strings.HasSuffix(got, "rolewebzoneb") {
+	if got := b.eval("document.querySelector('#d-facts').textContent"); !strings.HasSuffix(got, "rolewebzoneb") {
 		t.Errorf("the details do not show all metadata: %s", got)
 	}
-	b.Screenshot("details", 1180, 800, "dark")
-	b.PressKey("Escape", "Escape", 27)
-	b.Await("!document.querySelector('dialog').open")
+	b.screenshot("details", 1180, 800, "dark")
+	b.press(kb.Escape)
+	b.await("!document.querySelector('dialog').open")
 
-	b.Eval("document.querySelector('#compare').click()")
-	b.Await("document.querySelector('#views').textContent === 'Yes: 3 members answered, and all see the same 3 members.'")
+	b.eval("document.querySelector('#compare').click()")
+	b.await("document.querySelector('#views').textContent === 'Yes: 3 members answered, and all see the same 3 members.'")
 
 	nodes[1].Shutdown()
-	b.Await("document.querySelector('#members .dot.dead')")
-	b.Await("document.querySelector('#summary').textContent === '2 of 3 members are alive. web-2 has failed.'")
-	b.Await("document.querySelector('#problems').textContent.includes('web-2 failed. Probable cause: the process has ended.')")
-	b.WantNoErrors()
+	b.await("document.querySelector('#members .dot.dead')")
+	b.await("document.querySelector('#summary').textContent === '2 of 3 members are alive. web-2 has failed.'")
+	b.await("document.querySelector('#problems').textContent.includes('web-2 failed. Probable cause: the process has ended.')")
+	b.wantNoErrors()
 }
 
 // TestPageOfEndedNode opens the page of a node that leaves and then shuts down.
 func TestPageOfEndedNode(t *testing.T) {
 	t.Parallel()
 	node := startWeb(t)[0]
-	b := browsertest.Open(t, serve(t, status.Handler(node))+"/")
+	b := open(t, serve(t, status.Handler(node))+"/")
 	if err := node.Leave(time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	b.Await("document.querySelector('#summary').textContent === 'This node is not a member.'")
+	b.await("document.querySelector('#summary').textContent === 'This node is not a member.'")
 	node.Shutdown()
-	b.Eval("document.querySelector('#compare').click()")
-	b.Await("document.querySelector('#views').textContent === 'No other member has answered.No answer from web-2 and web-3.'")
-	b.WantNoErrors()
+	b.eval("document.querySelector('#compare').click()")
+	b.await("document.querySelector('#views').textContent === 'No other member has answered.No answer from web-2 and web-3.'")
+	b.wantNoErrors()
 }
 
 // TestPageBehindProxies opens the page at paths that a proxy or a router has
@@ -136,16 +137,16 @@ func TestPageBehindProxies(t *testing.T) {
 		}
 	}))
 	url := serve(t, mux)
-	b := browsertest.Open(t, url+"/stripped")
+	b := open(t, url+"/stripped")
 	for _, path := range []string{"/stripped", "/stripped/", "/exact"} {
-		b.Navigate(url + path)
-		b.Await("location.pathname === '" + path + "' && document.querySelectorAll('#members tr').length === 3")
+		b.navigate(url + path)
+		b.await("location.pathname === '" + path + "' && document.querySelectorAll('#members tr').length === 3")
 	}
-	b.WantNoErrors()
-	b.Navigate(url + "/members/healthy")
-	b.Await("document.body.innerText.startsWith('not found')")
-	b.Navigate(url + "/login")
-	b.Await("document.querySelector('#summary').textContent.includes('403 Forbidden. the session has expired')")
+	b.wantNoErrors()
+	b.navigate(url + "/members/healthy")
+	b.await("document.body.innerText.startsWith('not found')")
+	b.navigate(url + "/login")
+	b.await("document.querySelector('#summary').textContent.includes('403 Forbidden. the session has expired')")
 }
 
 // A user scrolls in the tables, and selects text to copy it. Both must survive
@@ -158,30 +159,30 @@ func TestUpdatesKeepSelection(t *testing.T) {
 	}
 	updates := 1000 // above all other values in the column
 	rows := func() any { updates++; sessions["updates"] = updates; return sessions }
-	b := browsertest.Open(t, serve(t, status.Handler(startWeb(t)[0], status.Section{Name: "Sessions", Rows: rows}))+"/")
-	b.Await("document.querySelectorAll('#sections tbody tr').length === 101")
+	b := open(t, serve(t, status.Handler(startWeb(t)[0], status.Section{Name: "Sessions", Rows: rows}))+"/")
+	b.await("document.querySelectorAll('#sections tbody tr').length === 101")
 	for _, selected := range []string{"#sections tbody td", "#members td", "#history li span:last-child", "#address"} {
-		b.Eval("document.querySelector('#sections .scroll').scrollTop = 300")
-		text := b.Eval("getSelection().selectAllChildren(document.querySelector('" + selected + "')), getSelection().toString()")
-		b.Eval("update()")
-		if got := b.Eval("getSelection().toString()"); got != text || text == "" {
+		b.eval("document.querySelector('#sections .scroll').scrollTop = 300")
+		text := b.eval("getSelection().selectAllChildren(document.querySelector('" + selected + "')), getSelection().toString()")
+		b.eval("update()")
+		if got := b.eval("getSelection().toString()"); got != text || text == "" {
 			t.Errorf("%s: %q was selected, and now %q", selected, text, got)
 		}
-		if top := b.Eval("document.querySelector('#sections .scroll').scrollTop"); top != "300" {
+		if top := b.eval("document.querySelector('#sections .scroll').scrollTop"); top != "300" {
 			t.Errorf("the table jumps from 300 to %s", top)
 		}
 	}
 	// Nothing happens after a click on these rows, so they must not look like links.
-	if got := b.Eval("getComputedStyle(document.querySelector('#sections tbody tr')).cursor"); got == "pointer" {
+	if got := b.eval("getComputedStyle(document.querySelector('#sections tbody tr')).cursor"); got == "pointer" {
 		t.Error("the rows of a section look clickable")
 	}
 	// A click on the head of a column sorts by its numbers.
-	b.Eval("document.querySelectorAll('#sections th button')[1].click()")
-	column := b.Eval("[...document.querySelectorAll('#sections tbody tr')].slice(0, 12).map(r => r.cells[1].textContent).join()")
+	b.eval("document.querySelectorAll('#sections th button')[1].click()")
+	column := b.eval("[...document.querySelectorAll('#sections tbody tr')].slice(0, 12).map(r => r.cells[1].textContent).join()")
 	if !strings.HasPrefix(column, "0,1,2") || !strings.Contains(column, "8,9,10") {
 		t.Errorf("the sorted column begins with %s", column)
 	}
-	b.WantNoErrors()
+	b.wantNoErrors()
 }
 
 // TestPageOfLargeCluster shows invented clusters. In the largest one, the table
@@ -189,73 +190,75 @@ func TestUpdatesKeepSelection(t *testing.T) {
 func TestPageOfLargeCluster(t *testing.T) {
 	t.Parallel()
 	h := status.Handler(startWeb(t)[0])
-	b := browsertest.Open(t, "about:blank")
+	b := open(t, "about:blank")
 	openInvented(t, b, h, 60)
-	if got := b.Eval("document.querySelector('#summary').textContent"); got != "56 of 60 members are alive. 4 members have failed." {
+	if got := b.eval("document.querySelector('#summary').textContent"); got != "56 of 60 members are alive. 4 members have failed." {
 		t.Errorf("the summary is %q", got)
 	}
-	if got := b.Eval("document.querySelector('#problems').textContent"); !strings.Contains(got, "All members with rack=r3 are affected.") {
+	if got := b.eval("document.querySelector('#problems').textContent"); !strings.Contains(got, "All members with rack=r3 are affected.") {
 		t.Errorf("the page does not say what the failed members have in common: %s", got)
 	}
 	// The name of a member is very long. The other columns must remain visible.
-	if got := b.Eval("(() => { const t = document.querySelector('#table'); return t.scrollWidth - t.clientWidth })()"); got != "0" {
+	if got := b.eval("(() => { const t = document.querySelector('#table'); return t.scrollWidth - t.clientWidth })()"); got != "0" {
 		t.Errorf("the table is %s pixels too wide", got)
 	}
-	b.Eval("(() => { const s = document.querySelector('#group'); s.value = 'zone'; s.onchange() })()")
-	if got := b.Eval("[...document.querySelectorAll('#map .link')].map(e => e.textContent).join()"); got != "a: 16 of 20 alive,b: 20 alive,c: 20 alive" {
+	b.eval("(() => { const s = document.querySelector('#group'); s.value = 'zone'; s.onchange() })()")
+	if got := b.eval("[...document.querySelectorAll('#map .link')].map(e => e.textContent).join()"); got != "a: 16 of 20 alive,b: 20 alive,c: 20 alive" {
 		t.Errorf("the groups are %s", got)
 	}
-	b.Eval("document.querySelector('#map .link').click()")
-	if got := b.Eval("document.querySelector('#count').textContent"); got != "20 of 60" {
+	b.eval("document.querySelector('#map .link').click()")
+	if got := b.eval("document.querySelector('#count').textContent"); got != "20 of 60" {
 		t.Errorf("a click on the group shows %s", got)
 	}
-	if got := b.Eval("document.querySelector('#history').textContent"); !strings.Contains(got, time.Now().Add(-50*time.Hour).Format("Jan 2 15:")) {
+	if got := b.eval("document.querySelector('#history').textContent"); !strings.Contains(got, time.Now().Add(-50*time.Hour).Format("Jan 2 15:")) {
 		t.Errorf("an old event has no date: %s", got)
 	}
-	if got := b.Eval("document.querySelector('#stats .axis').textContent"); got != "1 h agomax 60now" {
+	if got := b.eval("document.querySelector('#stats .axis').textContent"); got != "1 h agomax 60now" {
 		t.Errorf("the scale of the first plot is %q", got)
 	}
-	if got := b.Eval("document.querySelector('#sections').innerText"); !strings.Contains(got, "Dropped since the start") || !strings.Contains(got, "send queue full\t7") {
+	if got := b.eval("document.querySelector('#sections').innerText"); !strings.Contains(got, "Dropped since the start") || !strings.Contains(got, "send queue full\t7") {
 		t.Errorf("the page does not say what was dropped: %q", got)
 	}
-	b.Eval("document.querySelector('#compare').click()")
-	b.Await("document.querySelector('#views').innerText === 'web-1 and web-3 see 60 members.\\nweb-7 sees 58 members, but not web-2 and web-4.\\nNo answer from web-5.'")
-	b.Eval("document.querySelector('#members tr').click()")
-	b.Await("document.querySelector('#d-facts a').href.match(/^http:..10.0.0.[0-9]+:8080.members.$/)")
+	b.eval("document.querySelector('#compare').click()")
+	b.await("document.querySelector('#views').innerText === 'web-1 and web-3 see 60 members.\\nweb-7 sees 58 members, but not web-2 and web-4.\\nNo answer from web-5.'")
+	b.eval("document.querySelector('#members tr').click()")
+	b.await("document.querySelector('#d-facts a').href.match(/^http:..10.0.0.[0-9]+:8080.members.$/)")
 	openInvented(t, b, h, 2000)
-	b.Eval("(() => { const t = document.querySelector('#table'); t.scrollTop = t.scrollHeight })()")
-	b.Await("document.querySelectorAll('#members tr').length > 100")
-	b.WantNoErrors()
-	if os.Getenv("MEMBERLIST_SCREENSHOTS") == "" {
+	b.eval("(() => { const t = document.querySelector('#table'); t.scrollTop = t.scrollHeight })()")
+	b.await("document.querySelectorAll('#members tr').length > 100")
+	b.wantNoErrors()
+	if screenshots == "" {
 		return
 	}
 	openInvented(t, b, h, 45)
-	b.Eval("(() => { const s = document.querySelector('#group'); s.value = 'zone'; s.onchange() })()")
-	b.Screenshot("status", 1180, 860, "light") // docs/status.png
+	b.eval("(() => { const s = document.querySelector('#group'); s.value = 'zone'; s.onchange() })()")
+	b.screenshot("status", 1180, 860, "light") // docs/status.png
 	for _, size := range []int{5, 60, 2000} {
 		for _, scheme := range []string{"light", "dark"} {
 			openInvented(t, b, h, size)
-			b.Screenshot(fmt.Sprintf("%d-wide-%s", size, scheme), 1300, 1000, scheme)
-			b.Screenshot(fmt.Sprintf("%d-narrow-%s", size, scheme), 380, 1000, scheme)
+			b.screenshot(fmt.Sprintf("%d-wide-%s", size, scheme), 1300, 1000, scheme)
+			b.screenshot(fmt.Sprintf("%d-narrow-%s", size, scheme), 380, 1000, scheme)
 		}
 	}
 }
 
 // BenchmarkPage measures how long the page takes to show 2,000 members.
 func BenchmarkPage(b *testing.B) {
-	tab := browsertest.Open(b, "about:blank")
+	tab := open(b, "about:blank")
 	openInvented(b, tab, status.Handler(startWeb(b)[0]), 2000)
 	for b.Loop() {
-		tab.Eval("document.querySelector('#map').replaceChildren(), document.querySelector('#members').replaceChildren(), render(), document.body.offsetHeight")
+		tab.eval("document.querySelector('#map').replaceChildren(), document.querySelector('#members').replaceChildren(), render(), document.body.offsetHeight")
 	}
 }
 
 // openInvented opens the page of an invented cluster with size members. h is
 // the handler of a running node. It supplies the data that openInvented does
 // not invent.
-func openInvented(t testing.TB, b *browsertest.Tab, h http.Handler, size int) {
+func openInvented(t testing.TB, b *tab, h http.Handler, size int) {
 	var data map[string]any
-	if err := json.Unmarshal(get(h, "/json", "").Body.Bytes(), &data); err != nil {
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest("GET", "/json", nil))
+	if err := json.Unmarshal(w.Body.Bytes(), &data); err != nil {
 		t.Fatal(err)
 	}
 	now, random := time.Now(), rand.New(rand.NewPCG(1, uint64(size)))
@@ -303,7 +306,7 @@ func openInvented(t testing.TB, b *browsertest.Tab, h http.Handler, size int) {
 		data["stats"] = map[string]any{"Dropped": map[string]int{"packet: send queue full": 7}}
 	}
 	text, _ := json.Marshal(data)
-	b.Navigate(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	b.navigate(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Query().Get("get") {
 		case "json":
 			_, _ = w.Write(text)
@@ -313,5 +316,5 @@ func openInvented(t testing.TB, b *browsertest.Tab, h http.Handler, size int) {
 			h.ServeHTTP(w, r)
 		}
 	})) + "/")
-	b.Await(fmt.Sprintf("document.querySelector('#count')?.textContent === '%d'", size))
+	b.await(fmt.Sprintf("document.querySelector('#count')?.textContent === '%d'", size))
 }
