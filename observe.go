@@ -74,17 +74,25 @@ func (m *Memberlist) Explain(memberOrAddr string) string {
 	if name := m.memberAt(memberOrAddr); name != "" {
 		memberOrAddr = name
 	}
-	if memberOrAddr == m.conf.Name {
-		return m.notifier.history.ExplainNode(m.condition())
-	}
 	events := m.notifier.history
+	if memberOrAddr == m.conf.Name {
+		return m.withStatus(memberOrAddr, events.ExplainNode(m.condition()))
+	}
 	if text := events.Explain(m.subject(memberOrAddr)); text != "" {
-		return text
+		return m.withStatus(memberOrAddr, text)
 	}
 	if text := events.ExplainAddress(memberOrAddr, hostOf(memberOrAddr)); text != "" {
 		return text
 	}
 	return events.ExplainUnknown(memberOrAddr)
+}
+
+// withStatus adds the status of a member of package cluster to its explanation.
+func (m *Memberlist) withStatus(member, text string) string {
+	if r, ok := m.conf.Delegate.(reporter); ok {
+		return strings.TrimSuffix(text+" "+r.ExplainStatus(member), " ")
+	}
+	return text
 }
 
 // subject returns the data that diagnose.History.Explain needs about a member: its

@@ -45,9 +45,19 @@ func (m *Memberlist) Problems() (all []Problem) {
 
 func (m *Memberlist) problems() []diagnose.Problem { return m.notifier.history.Problems(m.condition()) }
 
-// reporter is the Delegate of package cluster, which has problems of its own.
+// reporter is the Delegate of package cluster, which has problems of its own, and
+// knows the status of members.
 type reporter interface {
 	ReportedProblems() []diagnose.Problem
+	ExplainStatus(member string) string
+}
+
+// Delegate returns the Delegate that this node uses, or nil.
+func (m *Memberlist) Delegate() Delegate {
+	if !m.created() {
+		return nil
+	}
+	return m.delegates.Load().app
 }
 
 // condition returns the facts from which package diagnose finds problems.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/diagnose"
 )
 
 const (
@@ -89,6 +91,7 @@ func (c *checker) call(ctx context.Context) error {
 // drains or is closed. It calls checked after each result.
 func (s *serving) keepChecking(checked func()) {
 	defer checked()
+	defer s.reportHealth(nil)
 	opts, ctx := &s.node.opts, s.node.closing
 	c := checker{check: opts.Check, timeout: cmp.Or(opts.CheckTimeout, 2*time.Second)}
 	var h health
@@ -101,6 +104,7 @@ func (s *serving) keepChecking(checked func()) {
 		if before := h.status; h.add(err != nil) {
 			s.setStatus(h.status, checkErrorText(err))
 			s.logHealth(before, err)
+			s.reportHealth(err)
 		}
 		checked()
 		select {
@@ -118,6 +122,15 @@ func (s *serving) logHealth(before Status, err error) {
 		s.node.log.Event(slog.LevelWarn, "this node is unhealthy", slog.String("error", checkErrorText(err)))
 	case err == nil && before == Unhealthy:
 		s.node.log.Event(slog.LevelInfo, "this node is healthy again")
+	}
+}
+
+// reportHealth makes a failing check a problem of the node.
+func (s *serving) reportHealth(err error) {
+	if err == nil {
+		s.node.problems.Clear(diagnose.CheckFailing, "")
+	} else {
+		s.node.problems.Set(diagnose.CheckFailing, "", "The check of this node fails: "+checkErrorText(err)+".")
 	}
 }
 

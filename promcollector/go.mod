@@ -3,6 +3,7 @@ module github.com/memberlist/memberlist/promcollector
 go 1.25.0
 
 require (
+	github.com/hashicorp/go-metrics v0.7.0
 	github.com/prometheus/client_golang v1.24.1
 	github.com/memberlist/memberlist v0.1.0
 )
@@ -12,7 +13,6 @@ require (
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/google/btree v1.1.3 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.1 // indirect
-	github.com/hashicorp/go-metrics v0.7.0 // indirect
 	github.com/hashicorp/go-msgpack/v2 v2.1.5 // indirect
 	github.com/hashicorp/golang-lru v0.5.0 // indirect
 	github.com/klauspost/compress v1.19.1 // indirect

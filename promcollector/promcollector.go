@@ -6,7 +6,11 @@
 // The names of the metrics begin with memberlist_. Package status serves the
 // same metrics at /metrics, so Prometheus should scrape only one of the two.
 //
-// The folder alerts has alerting rules for these metrics.
+// If the program has configured go-metrics without a prefix, its Prometheus sink
+// exports memberlist_health_score, too. The series of this package then has the
+// label source="promcollector".
+//
+// The folder alerts has alerting rules and a Grafana dashboard for these metrics.
 //
 // OpenTelemetry reads the metrics through its bridge for Prometheus:
 //
@@ -18,44 +22,12 @@
 package promcollector
 
 import (
-	"strings"
-
+	"github.com/hashicorp/go-metrics"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/status"
 )
-
-// states are all states of members. The metrics contain a value for each state,
-// even if no member is in this state.
-var states = []memberlist.NodeStateType{
-	memberlist.StateAlive, memberlist.StateSuspect, memberlist.StateDead, memberlist.StateLeft,
-}
-
-// The metrics. Those of package status have the same names and help texts.
-var (
-	members     = desc("members", "Number of members by state, including this node.", "state")
-	suppressed  = desc("suppressed_members", "Number of failed members whose return is delayed by flap damping.")
-	healthScore = desc("health_score", "Health score of this node. 0 is healthy.")
-	ready       = desc("ready", "1 if other members reach this node, or if it is the first one.")
-	startTime   = desc("start_time_seconds", "Time at which this node was started, in seconds since the epoch.")
-	packets     = desc("packets_total", "Number of datagrams.", "direction")
-	packetBytes = desc("packet_bytes_total", "Number of bytes in datagrams.", "direction")
-	streams     = desc("streams_total", "Number of TCP connections.", "direction")
-	streamBytes = desc("stream_bytes_total", "Number of bytes in TCP connections.", "direction")
-	probes      = desc("probes_total", "Number of probes of other members.")
-	failed      = desc("failed_probes_total", "Number of probes without an answer.")
-	suspicions  = desc("suspicions_total", "Number of suspicions of members.")
-	refutations = desc("refutations_total", "Number of suspicions of this node that it refuted.")
-	reconnects  = desc("reconnects_total", "Number of failed members that were found again.")
-	rtt         = desc("rtt_seconds", "Round-trip time of direct pings.")
-	queueLength = desc("queue_length", "Number of queued items.", "queue")
-	dropped     = desc("dropped_total", "Number of discarded items by queue or layer and reason.", "queue", "reason")
-)
-
-// desc returns the description of a metric. labels are the names of its labels.
-func desc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("memberlist_"+name, help, labels, nil)
-}
 
 // New returns a collector of the statistics of a node. The collector reads the
 // statistics only when the metrics are collected. It may remain registered
@@ -74,55 +46,51 @@ type collector struct{ list *memberlist.Memberlist }
 
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{
-		members, suppressed, healthScore, ready, startTime, packets, packetBytes, streams, streamBytes,
-		probes, failed, suspicions, refutations, reconnects, rtt, queueLength, dropped,
-	} {
-		ch <- d
+	for _, m := range c.metrics() {
+		ch <- prometheus.NewDesc(m.Name, m.Help, m.Labels, nil)
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	s := c.list.Stats()
-	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	for _, m := range c.metrics() {
+		desc, kind := prometheus.NewDesc(m.Name, m.Help, m.Labels, nil), prometheus.GaugeValue
+		if m.Type == "counter" {
+			kind = prometheus.CounterValue
+		}
+		for _, s := range m.Series {
+			ch <- prometheus.MustNewConstMetric(desc, kind, s.Value, s.Labels...)
+		}
+		if m.Histogram != nil {
+			ch <- histogram(desc, m.Histogram)
+		}
 	}
-	count := func(d *prometheus.Desc, n uint64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), labels...)
+}
+
+// metrics returns the metrics of the node.
+//
+// The Prometheus sink of go-metrics exports the health score under the same name,
+// and uses this name as its help text. A Registry fails as a whole if two help
+// texts of a metric differ, or if two of its series have the same labels: see
+// Registry.Gather. Both names are in use, so neither can change.
+func (c *collector) metrics() []status.Metric {
+	all := status.Metrics(c.list)
+	for i := range all {
+		if m := &all[i]; m.Name == "memberlist_health_score" && sinkUsesSameNames() {
+			m.Help, m.Labels, m.Series[0].Labels = m.Name, []string{"source"}, []string{"promcollector"}
+		}
 	}
-	for _, state := range states {
-		gauge(members, float64(s.Members[state]), state.String())
-	}
-	gauge(suppressed, float64(s.Suppressed))
-	gauge(healthScore, float64(s.HealthScore))
-	if s.Ready {
-		gauge(ready, 1)
-	} else {
-		gauge(ready, 0)
-	}
-	gauge(startTime, float64(s.Start.UnixMilli())/1000)
-	traffic := func(number, bytes *prometheus.Desc, t *memberlist.TrafficStats) {
-		count(number, t.In, "in")
-		count(number, t.Out, "out")
-		count(bytes, t.InBytes, "in")
-		count(bytes, t.OutBytes, "out")
-	}
-	traffic(packets, packetBytes, &s.Packets)
-	traffic(streams, streamBytes, &s.Streams)
-	count(probes, s.Probes)
-	count(failed, s.FailedProbes)
-	count(suspicions, s.Suspicions)
-	count(refutations, s.Refutations)
-	count(reconnects, s.Reconnects)
-	ch <- histogram(rtt, &s.RTT)
-	for queue, n := range s.Queued {
-		gauge(queueLength, float64(n), queue)
-	}
-	for key, n := range s.Dropped {
-		queue, reason, _ := strings.Cut(key, ": ")
-		count(dropped, n, queue, reason)
-	}
+	return all
+}
+
+// sinkUsesSameNames reports whether the program has configured go-metrics so that
+// its gauges get no prefix. It cannot be asked for the kind of its sink.
+func sinkUsesSameNames() bool {
+	m := metrics.Default()
+	configured := m.TimerGranularity != 0 || m.FilterDefault
+	prefixed := m.EnableTypePrefix || m.ServiceName != "" && !m.EnableServiceLabel ||
+		m.HostName != "" && m.EnableHostname && !m.EnableHostnameLabel
+	return configured && !prefixed
 }
 
 // histogram converts h to a Prometheus histogram. A Prometheus bucket also

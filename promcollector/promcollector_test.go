@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-metrics"
+	promsink "github.com/hashicorp/go-metrics/prometheus"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
@@ -65,7 +67,9 @@ func lines(text string) []string {
 
 // series returns the lines of a text without their values.
 func series(text string) []string {
-	list := lines(text)
+	list := slices.DeleteFunc(lines(text), func(line string) bool {
+		return strings.Contains(line, "memberlist_problems") || strings.Contains(line, "memberlist_recent_failures")
+	})
 	for i, line := range list {
 		if !strings.HasPrefix(line, "#") {
 			list[i] = line[:strings.LastIndex(line, " ")]
@@ -87,8 +91,8 @@ func TestLint(t *testing.T) {
 	})
 }
 
-// The first scrape must contain all series, even if their value is still 0. No
-// series may appear or disappear when members join and fail.
+// The first scrape must contain all series, even if their value is still 0. Only
+// problems and failures appear and disappear.
 func TestFirstScrapeIsComplete(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b *memberlist.Memberlist) {
 		first := series(scrape(t, a))
@@ -122,4 +126,41 @@ func TestSameMetricsAsStatus(t *testing.T) {
 			t.Errorf("promcollector exports\n%s\npackage status\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	})
+}
+
+// A program that exports go-metrics to Prometheus also registers the collector,
+// before or after it configures go-metrics.
+func TestBesideGoMetrics(t *testing.T) {
+	defer metrics.NewGlobal(&metrics.Config{ServiceName: "ended"}, new(metrics.BlackholeSink))
+	for _, conf := range []metrics.Config{
+		{ServiceName: "shop"},
+		{},
+		{HostName: "h", EnableHostname: true},
+		{HostName: "h", EnableHostname: true, EnableHostnameLabel: true},
+		{ServiceName: "shop", EnableServiceLabel: true},
+	} {
+		withNodes(t, func(t *testing.T, a, _ *memberlist.Memberlist) {
+			r := prometheus.NewRegistry()
+			r.MustRegister(promcollector.New(a))
+			sink, err := promsink.NewPrometheusSinkFrom(promsink.PrometheusOpts{Registerer: r})
+			if err != nil {
+				t.Fatal(err)
+			}
+			conf.FilterDefault = true
+			if _, err := metrics.NewGlobal(&conf, sink); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+			families, err := r.Gather()
+			scores := 0
+			for _, f := range families {
+				if strings.HasSuffix(f.GetName(), "memberlist_health_score") {
+					scores += len(f.Metric)
+				}
+			}
+			if err != nil || scores < 2 {
+				t.Errorf("%+v: %d health scores, %v", conf, scores, err)
+			}
+		})
+	}
 }

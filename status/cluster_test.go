@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,5 +76,54 @@ func TestDropsAreCounted(t *testing.T) {
 		if metrics := get(status.Handler(lists[1]), "/metrics", "").Body.String(); !strings.Contains(metrics, "store full") {
 			t.Errorf("the metrics do not contain the reason:\n%s", metrics)
 		}
+	})
+}
+
+// The check of b fails, then that of a, and then b drains. Everything that an
+// operator reads must show it.
+func TestStatusIsShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		var failing [2]atomic.Bool
+		var nodes [2]*cluster.Node
+		for i, name := range []string{"a", "b"} {
+			nodes[i] = cluster.New(network.Config(name), cluster.Options{
+				Seeds: func(context.Context) ([]string, error) { return []string{network.Addr("a")}, nil },
+				Tags:  map[string]string{"role": "web"},
+				Check: func(context.Context) error {
+					if failing[i].Load() {
+						return errors.New("no database")
+					}
+					return nil
+				},
+			})
+			defer nodes[i].Close()
+			if err := nodes[i].Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a, b := status.Handler(nodes[0].Memberlist()), status.Handler(nodes[1].Memberlist())
+		want := func(h http.Handler, path string, code int, text string) {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			if w := get(h, path, ""); w.Code != code || !strings.Contains(w.Body.String(), text) {
+				t.Errorf("%s: want %d and %q, got %d %s", path, code, text, w.Code, w.Body)
+			}
+		}
+		want(b, "/ready", 200, "ready\n")
+		failing[1].Store(true)
+		want(b, "/ready", 503, "not ready: unhealthy: no database")
+		want(b, "/explain?member=b", 200, "no database")
+		want(b, "/metrics", 200, `memberlist_problems{code="check_failing",severity="warning"} 1`)
+		want(a, "/explain?member=b", 200, "Its status is unhealthy. Its check fails: no database.")
+		want(a, "/metrics", 200, `memberlist_cluster_members{status="unhealthy"} 1`)
+		want(a, "/json", 200, `"status":"unhealthy","check":"no database","tags":{"role":"web"}`)
+		want(a, "/", 200, "unhealthy: no database")
+		failing[0].Store(true)
+		want(b, "/ready", 200, "ready: unhealthy: no database") // no member is healthy
+		if err := nodes[1].Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		want(b, "/ready", 503, "not ready: draining")
 	})
 }

@@ -1,107 +1,153 @@
 package status
 
+// This file decides which metrics a node has.
+
 import (
-	"fmt"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
 )
 
-// states are all states of members. The metrics contain a value for each state,
-// even if no member is in this state.
-var states = []memberlist.NodeStateType{
-	memberlist.StateAlive, memberlist.StateSuspect, memberlist.StateDead, memberlist.StateLeft,
+// Metric is a metric in the data model of Prometheus, with its current values.
+type Metric struct {
+	Name   string
+	Help   string
+	Type   string   // "gauge", "counter" or "histogram"
+	Labels []string // names
+
+	Series    []Series              // of a gauge or a counter; there may be none
+	Histogram *memberlist.Histogram // of a histogram; its unit is the second
 }
 
-// exposition is a text in the Prometheus text format.
-type exposition []byte
+// Series is a value of a Metric.
+type Series struct {
+	Labels []string // values, in the order of Metric.Labels; valid UTF-8
+	Value  float64
+}
 
-// appendMetrics appends all statistics in the Prometheus text format.
-func appendMetrics(b []byte, s *memberlist.Stats) []byte {
-	e := exposition(b)
-	e.family("memberlist_members", "gauge", "Number of members by state, including this node.")
-	for _, state := range states {
-		e.value("memberlist_members", float64(s.Members[state]), "state", state.String())
+// Metrics returns the metrics that Handler serves, for exporters such as package
+// promcollector. For one node, it always returns the same names.
+// docs/monitoring.md lists them.
+func Metrics(list *memberlist.Memberlist) []Metric {
+	s := list.Stats()
+	all := slices.Concat(memberMetrics(&s), problemMetrics(list, &s), trafficMetrics(&s))
+	if node := cluster.NodeOf(list); node != nil {
+		all = append(all, clusterMetrics(node)...)
 	}
-	e.single("memberlist_suppressed_members", "gauge", "Number of failed members whose return is delayed by flap damping.", float64(s.Suppressed))
-	e.single("memberlist_health_score", "gauge", "Health score of this node. 0 is healthy.", float64(s.HealthScore))
-	ready := 0.0
-	if s.Ready {
-		ready = 1
+	return all
+}
+
+func gauge(name, help string, labels ...string) Metric {
+	return Metric{Name: name, Help: help, Type: "gauge", Labels: labels}
+}
+
+func counter(name, help string, labels ...string) Metric {
+	return Metric{Name: name, Help: help, Type: "counter", Labels: labels}
+}
+
+// plus returns m with a value added to the series that has the labels.
+func (m Metric) plus(value float64, labels ...string) Metric {
+	for i := range labels {
+		labels[i] = strings.ToValidUTF8(labels[i], "\uFFFD")
 	}
-	e.single("memberlist_ready", "gauge", "1 if other members reach this node, or if it is the first one.", ready)
-	e.single("memberlist_start_time_seconds", "gauge", "Time at which this node was started, in seconds since the epoch.", float64(s.Start.UnixMilli())/1000)
-	e.traffic("packet", "datagrams", &s.Packets)
-	e.traffic("stream", "TCP connections", &s.Streams)
-	e.single("memberlist_probes_total", "counter", "Number of probes of other members.", float64(s.Probes))
-	e.single("memberlist_failed_probes_total", "counter", "Number of probes without an answer.", float64(s.FailedProbes))
-	e.single("memberlist_suspicions_total", "counter", "Number of suspicions of members.", float64(s.Suspicions))
-	e.single("memberlist_refutations_total", "counter", "Number of suspicions of this node that it refuted.", float64(s.Refutations))
-	e.single("memberlist_reconnects_total", "counter", "Number of failed members that were found again.", float64(s.Reconnects))
-	e.histogram("memberlist_rtt_seconds", "Round-trip time of direct pings.", &s.RTT)
-	e.family("memberlist_queue_length", "gauge", "Number of queued items.")
+	i := slices.IndexFunc(m.Series, func(s Series) bool { return slices.Equal(s.Labels, labels) })
+	if i < 0 {
+		i, m.Series = len(m.Series), append(m.Series, Series{Labels: labels})
+	}
+	m.Series[i].Value += value
+	return m
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func memberMetrics(s *memberlist.Stats) []Metric {
+	members := gauge("memberlist_members", "Number of members by state, including this node.", "state")
+	for _, state := range []memberlist.NodeStateType{memberlist.StateAlive, memberlist.StateSuspect, memberlist.StateDead, memberlist.StateLeft} {
+		members = members.plus(float64(s.Members[state]), state.String())
+	}
+	return []Metric{
+		members,
+		gauge("memberlist_suppressed_members", "Number of failed members whose return is delayed by flap damping.").plus(float64(s.Suppressed)),
+		gauge("memberlist_health_score", "Health score of this node. 0 is healthy.").plus(float64(s.HealthScore)),
+		gauge("memberlist_ready", "1 if other members reach this node, or if it is the first one.").plus(oneIf(s.Ready)),
+		gauge("memberlist_start_time_seconds", "Time at which this node was started, in seconds since the epoch.").plus(float64(s.Start.UnixMilli()) / 1000),
+		counter("memberlist_probes_total", "Number of probes of other members.").plus(float64(s.Probes)),
+		counter("memberlist_failed_probes_total", "Number of probes without an answer.").plus(float64(s.FailedProbes)),
+		counter("memberlist_suspicions_total", "Number of suspicions of members.").plus(float64(s.Suspicions)),
+		counter("memberlist_refutations_total", "Number of suspicions of this node that it refuted.").plus(float64(s.Refutations)),
+		counter("memberlist_reconnects_total", "Number of failed members that were found again.").plus(float64(s.Reconnects)),
+		{Name: "memberlist_rtt_seconds", Help: "Round-trip time of direct pings.", Type: "histogram", Histogram: &s.RTT},
+	}
+}
+
+// recentFailure is how long a failed member counts as a recent failure. It is
+// listed for a day, but an alert for a member that was replaced must end sooner.
+const recentFailure = time.Hour
+
+// problemMetrics have a series only for what is wrong now. Dozens of zeros for
+// each node would double the size of the metrics.
+func problemMetrics(list *memberlist.Memberlist, s *memberlist.Stats) []Metric {
+	problems := gauge("memberlist_problems", "Number of current problems of this node.", "code", "severity")
+	for _, p := range list.Problems() {
+		problems = problems.plus(1, p.Code, string(p.Severity))
+	}
+	failures := gauge("memberlist_recent_failures", "Number of members that failed within an hour and have not returned, by probable cause.", "cause")
+	if s.Members[memberlist.StateDead] > 0 { // otherwise there is no need to copy the table
+		for _, row := range list.MemberTable() {
+			if row.Node.State == memberlist.StateDead && time.Since(row.Since) < recentFailure {
+				failures = failures.plus(1, cmp.Or(row.CauseCode, "unknown"))
+			}
+		}
+	}
+	return []Metric{problems, failures}
+}
+
+func trafficMetrics(s *memberlist.Stats) []Metric {
+	inOut := func(name, help string, in, out uint64) Metric {
+		return counter(name, help, "direction").plus(float64(in), "in").plus(float64(out), "out")
+	}
+	queued := gauge("memberlist_queue_length", "Number of queued items.", "queue")
 	for _, queue := range slices.Sorted(maps.Keys(s.Queued)) {
-		e.value("memberlist_queue_length", float64(s.Queued[queue]), "queue", queue)
+		queued = queued.plus(float64(s.Queued[queue]), queue)
 	}
-	e.family("memberlist_dropped_total", "counter", "Number of discarded items by queue or layer and reason.")
+	dropped := counter("memberlist_dropped_total", "Number of discarded items by queue or layer and reason.", "queue", "reason")
 	for _, key := range slices.Sorted(maps.Keys(s.Dropped)) {
 		queue, reason, _ := strings.Cut(key, ": ")
-		e.value("memberlist_dropped_total", float64(s.Dropped[key]), "queue", queue, "reason", reason)
+		dropped = dropped.plus(float64(s.Dropped[key]), queue, reason)
 	}
-	return e
-}
-
-// family appends the lines that precede the samples of a metric.
-func (e *exposition) family(name, kind, help string) {
-	*e = fmt.Appendf(*e, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
-}
-
-// value appends a sample. labels are pairs of names and values.
-func (e *exposition) value(name string, v float64, labels ...string) {
-	*e = append(*e, name...)
-	for i := 0; i < len(labels); i += 2 {
-		before := ","
-		if i == 0 {
-			before = "{"
-		}
-		*e = fmt.Appendf(*e, "%s%s=%q", before, labels[i], labels[i+1])
+	return []Metric{
+		inOut("memberlist_packets_total", "Number of datagrams.", s.Packets.In, s.Packets.Out),
+		inOut("memberlist_packet_bytes_total", "Number of bytes in datagrams.", s.Packets.InBytes, s.Packets.OutBytes),
+		inOut("memberlist_streams_total", "Number of TCP connections.", s.Streams.In, s.Streams.Out),
+		inOut("memberlist_stream_bytes_total", "Number of bytes in TCP connections.", s.Streams.InBytes, s.Streams.OutBytes),
+		queued, dropped,
 	}
-	if len(labels) > 0 {
-		*e = append(*e, '}')
+}
+
+// clusterMetrics returns the metrics of a node of package cluster. Maps and topics
+// are added up by kind, because a program may have thousands.
+func clusterMetrics(node *cluster.Node) []Metric {
+	members := gauge("memberlist_cluster_members", "Number of members by status, including this node.", "status")
+	for _, status := range []cluster.Status{cluster.Starting, cluster.Serving, cluster.Unhealthy, cluster.Draining} {
+		members = members.plus(0, status.String())
 	}
-	*e = fmt.Appendf(*e, " %v\n", v)
-}
-
-// single appends a metric that has one sample without labels.
-func (e *exposition) single(name, kind, help string, v float64) {
-	e.family(name, kind, help)
-	e.value(name, v)
-}
-
-// traffic appends the counters of packets or streams. The metric names contain
-// unit, and the help texts contain description.
-func (e *exposition) traffic(unit, description string, t *memberlist.TrafficStats) {
-	name := "memberlist_" + unit
-	e.family(name+"s_total", "counter", "Number of "+description+".")
-	e.value(name+"s_total", float64(t.In), "direction", "in")
-	e.value(name+"s_total", float64(t.Out), "direction", "out")
-	e.family(name+"_bytes_total", "counter", "Number of bytes in "+description+".")
-	e.value(name+"_bytes_total", float64(t.InBytes), "direction", "in")
-	e.value(name+"_bytes_total", float64(t.OutBytes), "direction", "out")
-}
-
-// histogram appends a histogram. A Prometheus bucket also counts the values of
-// all lower buckets, but a bucket of h does not.
-func (e *exposition) histogram(name, help string, h *memberlist.Histogram) {
-	e.family(name, "histogram", help)
-	sum := uint64(0)
-	for i, n := range h.Buckets[:len(h.Buckets)-1] { // without the last one, which has no upper bound
-		sum += n
-		e.value(name+"_bucket", float64(sum), "le", fmt.Sprint(h.Bound(i).Seconds()))
+	for _, m := range node.Members(cluster.Filter{}) {
+		members = members.plus(1, m.Status.String())
 	}
-	e.value(name+"_bucket", float64(h.Count), "le", "+Inf")
-	e.value(name+"_sum", h.Sum.Seconds())
-	e.value(name+"_count", float64(h.Count))
+	keys := gauge("memberlist_shared_keys", "Number of keys in open maps, and of recent messages in open topics.", "kind")
+	size := gauge("memberlist_shared_bytes", "Size of the keys and values in open maps and topics.", "kind")
+	for _, s := range node.Inspect(0) {
+		keys, size = keys.plus(float64(s.Len), s.Kind), size.plus(float64(s.Bytes), s.Kind)
+	}
+	return []Metric{members, keys, size, gauge("memberlist_cluster_serves", "1 if this node takes work.").plus(oneIf(node.Self().Serves))}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -56,6 +57,11 @@ type member struct {
 	Cause string    `json:"cause,omitempty"`   // of a failure; see memberlist.MemberStatus
 	Code  string    `json:"code,omitempty"`    // of the cause
 	Self  bool      `json:"self,omitempty"`
+
+	// The following fields are those of cluster.Member.
+	Status cluster.Status    `json:"status,omitempty"`
+	Check  string            `json:"check,omitempty"`
+	Tags   map[string]string `json:"tags,omitempty"`
 }
 
 // problem is a memberlist.Problem.
@@ -86,27 +92,39 @@ func (h *handler) snapshot() *snapshot {
 		s.Counts[state.String()] = n
 	}
 	s.Dropped, s.Stats = dropped(&stats), namedStats{stats, s.Counts}
-	for _, row := range h.list.MemberTable() {
-		s.Members = append(s.Members, member{
-			Name: row.Node.Name, Addr: row.Node.Address(), State: row.Node.State.String(), Since: row.Since,
-			RTT: row.RTT.Microseconds(), Meta: text.Meta(row.Node.Meta), Cause: row.Cause, Code: row.CauseCode, Self: row.Node.Name == self.Name,
-		})
-		if m := &s.Members[len(s.Members)-1]; m.Meta != string(row.Node.Meta) {
-			m.Raw = row.Node.Meta
-		}
-		if row.Cause == "" && mayFail(&row) {
-			h.findCause(row.Node.Name)
-		}
-	}
+	s.Members = h.members(self.Name)
 	for _, p := range h.list.Problems() {
 		s.Problems = append(s.Problems, problem(p))
 	}
-	slices.SortFunc(s.Members, func(a, b member) int { return cmp.Compare(a.Name, b.Name) })
 	history := h.list.History("")
 	for _, e := range slices.Backward(history[max(0, len(history)-shownEntries):]) {
 		s.History = append(s.History, entry{e.Time, e.Member, strings.TrimPrefix(e.String(), e.Member+" ")})
 	}
 	return s
+}
+
+// members returns the table of members, sorted by name.
+func (h *handler) members(self string) (all []member) {
+	node := cluster.NodeOf(h.list)
+	for _, row := range h.list.MemberTable() {
+		m := member{
+			Name: row.Node.Name, Addr: row.Node.Address(), State: row.Node.State.String(), Since: row.Since,
+			RTT: row.RTT.Microseconds(), Meta: text.Meta(row.Node.Meta), Cause: row.Cause, Code: row.CauseCode, Self: row.Node.Name == self,
+		}
+		if m.Meta != string(row.Node.Meta) {
+			m.Raw = row.Node.Meta
+		}
+		if node != nil {
+			profile, _ := node.Member(m.Name)
+			m.Status, m.Check, m.Tags = profile.Status, profile.CheckError, profile.Tags
+		}
+		if row.Cause == "" && mayFail(&row) {
+			h.findCause(m.Name)
+		}
+		all = append(all, m)
+	}
+	slices.SortFunc(all, func(a, b member) int { return cmp.Compare(a.Name, b.Name) })
+	return all
 }
 
 // unstable is how long a member that has become alive may be suspected again for
@@ -144,10 +162,19 @@ func (s *snapshot) writeTable(w io.Writer) {
 			rtt = (time.Duration(m.RTT) * time.Microsecond).String()
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", text.Printable(m.Name), m.Addr, m.State,
-			m.Since.Format(time.DateTime), rtt, text.Printable(m.Meta), text.Printable(m.Cause))
+			m.Since.Format(time.DateTime), rtt, text.Printable(m.Meta), text.Printable(cmp.Or(m.Cause, m.unusualStatus())))
 	}
 	for _, p := range s.Problems {
-		fmt.Fprintf(table, "\n%s  %s\n", p.Time.Format(time.DateTime), text.Printable(p.Text))
+		fmt.Fprintf(table, "\n%s  %s %s: %s\n", p.Time.Format(time.DateTime), p.Severity, p.Code, text.Printable(p.Text))
 	}
 	_ = table.Flush() // fails only if the client is gone
+}
+
+// unusualStatus returns the status and the error of the check, or "" for a member
+// that is serving or has no status.
+func (m *member) unusualStatus() string {
+	if m.Status == 0 || m.Status == cluster.Serving {
+		return ""
+	}
+	return strings.TrimSuffix(m.Status.String()+": "+m.Check, ": ")
 }

@@ -10,12 +10,10 @@ package status
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -54,6 +52,8 @@ const maxExamined = 16
 //	/compare           whether the members see the same members, as JSON
 //	/metrics           metrics in the Prometheus text format
 //	/ready             200 if the node is ready, else 503, see Memberlist.WaitReady
+//
+// A node of package cluster is ready only while it serves: see cluster.Member.
 //
 // The handler works at any path, with or without a slash at the end, with
 // http.StripPrefix, and behind a proxy that changes the path. The plain table is
@@ -103,8 +103,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.serveExplanation(w, r.FormValue("member"))
 	case "metrics":
 		header.Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		s := h.list.Stats()
-		_, _ = w.Write(appendMetrics(nil, &s))
+		writeMetrics(w, Metrics(h.list))
 	case "ready":
 		h.serveReady(w)
 	case "compare":
@@ -235,25 +234,4 @@ func (h *handler) serveExplanation(w http.ResponseWriter, member string) {
 		}
 		fmt.Fprintln(w, e.Time.Format("2006-01-02 15:04:05.000"), "", text.Printable(e.String()))
 	}
-}
-
-func (h *handler) serveReady(w http.ResponseWriter) {
-	if err := checkReady(h.list); err != nil {
-		http.Error(w, "not ready", http.StatusServiceUnavailable)
-		return
-	}
-	fmt.Fprintln(w, "ready")
-}
-
-// checkReady returns nil if the node is ready, and otherwise an error. After
-// Shutdown the error is memberlist.ErrShutdown.
-func checkReady(list *memberlist.Memberlist) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel() // so that WaitReady does not wait
-	return list.WaitReady(ctx)
-}
-
-// stopped reports whether the node has shut down.
-func stopped(list *memberlist.Memberlist) bool {
-	return errors.Is(checkReady(list), memberlist.ErrShutdown)
 }

@@ -126,5 +126,5 @@ func (c *contact) silentCause(ended bool) Cause {
 	case c.answered:
 		return Cause{HostDown, "the host is down, or cut off from the network", fmt.Sprintf("It answered until then. Now nothing at %s answers, neither over UDP nor over TCP.", c.addr)}
 	}
-	return Cause{Unreachable, "it advertises a wrong address, or a firewall blocks it", fmt.Sprintf("Nothing has ever answered at %s, the address that it advertises.", c.addr)}
+	return Cause{Unreachable, "it advertises a wrong address, a firewall blocks it, or its host is down", fmt.Sprintf("Nothing has ever answered at %s, the address that it advertises.", c.addr)}
 }

@@ -123,7 +123,7 @@ func TestCauses(t *testing.T) {
 		{"paused", true, Accepted, nil, "the process is paused or hangs"},
 		{"paused at its start", false, Accepted, nil, "the process is paused or hangs"},
 		{"host down", true, Unanswered, nil, "the host is down, or cut off from the network"},
-		{"nothing ever answered", false, Unanswered, nil, "it advertises a wrong address, or a firewall blocks it"},
+		{"nothing ever answered", false, Unanswered, nil, "it advertises a wrong address, a firewall blocks it, or its host is down"},
 		{"other process at its port", true, Closed, nil, "the process has ended, and another one uses its address"},
 		{"no stream pings", true, NoStream, nil, ""},
 		{"cut off in one direction", true, Unanswered, pingedBy("10.0.0.7:7946"), "packets pass in one direction only"},

@@ -1,0 +1,59 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// serveReady answers a readiness probe. Probes read the status code, and people
+// the reason.
+func (h *handler) serveReady(w http.ResponseWriter) {
+	ready, reason := readiness(h.list)
+	if reason != "" {
+		reason = ": " + text.Printable(reason)
+	}
+	if !ready {
+		http.Error(w, "not ready"+reason, http.StatusServiceUnavailable)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	fmt.Fprintln(w, "ready"+reason)
+}
+
+// readiness reports whether a node should get requests. reason may be empty.
+func readiness(list *memberlist.Memberlist) (ready bool, reason string) {
+	err := checkReady(list)
+	if err != nil && !errors.Is(err, context.Canceled) {
+		return false, err.Error()
+	}
+	node := cluster.NodeOf(list)
+	if node == nil {
+		return err == nil, ""
+	}
+	self := node.Self()
+	if self.Status != cluster.Serving {
+		reason = self.Status.String()
+	}
+	if self.CheckError != "" {
+		reason += ": " + self.CheckError
+	}
+	return err == nil && self.Serves, reason
+}
+
+// checkReady returns what WaitReady returns without waiting.
+func checkReady(list *memberlist.Memberlist) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return list.WaitReady(ctx)
+}
+
+// stopped reports whether the node has shut down.
+func stopped(list *memberlist.Memberlist) bool {
+	return errors.Is(checkReady(list), memberlist.ErrShutdown)
+}
