@@ -1,94 +1,189 @@
 package alerts
 
 import (
-	"io"
-	"maps"
-	"slices"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
 	"testing"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/prometheus/model/rulefmt"
-	"github.com/prometheus/prometheus/promql/parser"
-
-	"github.com/prometheus/common/model"
+	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/promcollector"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/test/promtest"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// exportedSeries returns the time series that a new node exports. The result
-// maps the name of each metric to the labels of its series.
-func exportedSeries(t *testing.T) map[string][]map[string]string {
-	t.Helper()
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput = "a", new(memberlist.MockNetwork).NewTransport("a"), io.Discard
-	list, err := memberlist.Create(conf)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { list.Shutdown() })
-	r := prometheus.NewRegistry()
-	r.MustRegister(promcollector.New(list))
-	families, err := r.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := make(map[string][]map[string]string)
-	for _, f := range families {
-		for _, m := range f.Metric {
-			series := make(map[string]string)
-			for _, l := range m.Label {
-				series[l.GetName()] = l.GetValue()
+// Planned changes fire nothing.
+func TestQuiet(t *testing.T) {
+	for name, change := range map[string]func(*job){
+		"scale-down":        func(j *job) { j.leave(names[2:]...) },
+		"scale-down to one": func(j *job) { j.leave(names[1:]...) },
+		"slow scale-down": func(j *job) {
+			for _, name := range names[1:] {
+				j.scrape(name) // the others are scraped after it has left
+				j.leave(name)
+				j.run(promtest.Interval)
 			}
-			all[f.GetName()] = append(all[f.GetName()], series)
-		}
-	}
-	return all
-}
-
-// selectsAny reports whether the selector of a rule matches at least one series
-// of its metric.
-func selectsAny(s *parser.VectorSelector, series []map[string]string) bool {
-	return slices.ContainsFunc(series, func(labels map[string]string) bool {
-		for _, m := range s.LabelMatchers {
-			if m.Name != model.MetricNameLabel && !m.Matches(labels[m.Name]) {
-				return false
-			}
-		}
-		return true
-	})
-}
-
-// TestRules checks that the alerting rules are complete, and that a node
-// exports the metrics that they use.
-func TestRules(t *testing.T) {
-	groups, errs := rulefmt.ParseFile("memberlist.yml", false, model.LegacyValidation)
-	for _, err := range errs {
-		t.Error(err)
-	}
-	if groups == nil {
-		t.FailNow()
-	}
-	series, used := exportedSeries(t), make(map[string]bool)
-	for _, rule := range groups.Groups[0].Rules {
-		if rule.Alert == "" || rule.Labels["severity"] == "" || rule.Annotations["summary"] == "" || rule.Annotations["description"] == "" {
-			t.Errorf("%s%s needs a severity, a summary and a description", rule.Alert, rule.Record)
-		}
-		expr, err := parser.ParseExpr(rule.Expr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		parser.Inspect(expr, func(n parser.Node, _ []parser.Node) error {
-			if s, ok := n.(*parser.VectorSelector); ok {
-				used[s.Name] = true
-				if !selectsAny(s, series[s.Name]) {
-					t.Errorf("%s: no node exports %s", rule.Alert, s)
+		},
+		"a node leaves and keeps running": func(j *job) { j.check(j.lists["f"].Leave(5 * time.Second)) },
+		"rolling update": func(j *job) {
+			for range 3 { // longer than any rule waits
+				for _, name := range names {
+					j.scrape(name)
+					j.leave(name)
+					j.run(promtest.Interval)
+					j.start(name)
 				}
 			}
-			return nil
+		},
+		"rolling update with new names": func(j *job) {
+			for _, name := range names {
+				j.start(name + "2")
+				j.run(promtest.Interval)
+				j.leave(name)
+				j.run(promtest.Interval)
+			}
+		},
+		"rolling update with new addresses": func(j *job) {
+			for _, name := range names {
+				j.leave(name)
+				j.run(promtest.Interval)
+				j.start(name+"2", func(c *memberlist.Config) { c.Name = name })
+				_, err := j.lists[name+"2"].Join([]string{j.Addr("a2")})
+				j.check(err)
+			}
+		},
+		"quick restart without Leave": func(j *job) {
+			j.kill("c")
+			j.run(promtest.Interval)
+			j.start("c")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			record(t, func(j *job) {
+				j.startAll()
+				change(j)
+				j.run(8 * time.Minute)
+			}).verify([]string{"memberlist:members:settled"}, []string{promtest.Fired("")})
 		})
 	}
-	if len(used) < 5 {
-		t.Errorf("the rules use only %v", slices.Collect(maps.Keys(used)))
+}
+
+// withoutPackets is a transport behind a firewall that blocks UDP.
+type withoutPackets struct{ memberlist.NodeAwareTransport }
+
+func (withoutPackets) WriteToAddress([]byte, memberlist.Address) (time.Time, error) {
+	return time.Now(), nil
+}
+
+// elsewhere is a transport that advertises an address at which nothing runs.
+type elsewhere struct{ memberlist.NodeAwareTransport }
+
+var unused = &net.TCPAddr{IP: net.IPv4(10, 9, 9, 9).To4(), Port: 7946}
+
+func (elsewhere) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return unused.IP, unused.Port, nil
+}
+
+// byAddress is a transport that ignores the names of nodes, as a real network does.
+type byAddress struct{ memberlist.NodeAwareTransport }
+
+func (b byAddress) WriteToAddress(packet []byte, to memberlist.Address) (time.Time, error) {
+	return b.WriteTo(packet, to.Addr)
+}
+
+func (b byAddress) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	return b.DialTimeout(to.Addr, timeout)
+}
+
+func transportOf(c *memberlist.Config) memberlist.NodeAwareTransport {
+	return c.Transport.(memberlist.NodeAwareTransport)
+}
+
+func withKey(b byte) func(*memberlist.Config) {
+	return func(c *memberlist.Config) { c.SecretKey = bytes.Repeat([]byte{b}, 32) }
+}
+
+// Each failure fires an alert that names its cause, and none that names a wrong
+// one.
+func TestFailures(t *testing.T) {
+	const failed, problem = `alertname="MemberlistMemberFailed",cause=`, `alertname="MemberlistProblem",code=`
+	const split, lost = `alertname="MemberlistSplit"`, `alertname="MemberlistMembersLost"`
+	for _, tc := range []struct {
+		name     string
+		scenario func(*job)
+		want     []string // labels of alerts that must fire
+		right    string   // all codes and causes that may be named
+	}{
+		{"killed", func(j *job) { j.startAll(); j.kill("f") }, []string{failed + `"process_ended"`}, "process_ended"},
+		{"four are killed", func(j *job) { j.startAll(); j.kill(names[2:]...) }, []string{lost}, "process_ended"},
+		{"paused", func(j *job) {
+			j.startAll()
+			j.Pause("f")
+			j.t.Cleanup(func() { j.Resume("f") })
+			delete(j.lists, "f")
+		}, []string{failed + `"process_paused"`}, "process_paused"},
+		{"host down", func(j *job) {
+			j.startAll()
+			j.Partition([]string{"f"})
+			delete(j.lists, "f")
+		}, []string{failed + `"host_down"`}, "host_down"},
+		{"equal halves", func(j *job) { j.startAll(); j.Partition(names[:3], names[3:]) }, []string{split, lost}, "host_down"},
+		{"unequal halves", func(j *job) { j.startAll(); j.Partition(names[:4], names[4:]) },
+			[]string{split, `alertname="MemberlistMembersDisagree"`}, "host_down"},
+		{"all stay alone", func(j *job) {
+			for _, name := range names {
+				j.create(name, j.config(name))
+			}
+		}, []string{split}, ""},
+		{"wrong key", func(j *job) { j.startAll(withKey(1)); j.start("x", withKey(2)) },
+			[]string{problem + `"wrong_key"`, problem + `~"join_.*",instance="x"`, split}, "wrong_key join_failed join_refused"},
+		{"wrong label", func(j *job) { j.startAll(); j.start("x", func(c *memberlist.Config) { c.Label = "test" }) },
+			[]string{problem + `"wrong_label"`, split}, "wrong_label join_failed join_refused"},
+		{"same name", func(j *job) {
+			j.startAll(func(c *memberlist.Config) { c.Transport = byAddress{transportOf(c)} })
+			j.start("x", func(c *memberlist.Config) { c.Name = "f" })
+		}, []string{problem + `"name_conflict"`}, "name_conflict"},
+		{"a node receives nothing", func(j *job) {
+			j.startAll()
+			for _, name := range names[:5] {
+				j.Link(name, "f").Set(memberlisttest.Conditions{Cut: true})
+			}
+		}, []string{problem + `"cut_off",instance="f",severity="critical"`}, "cut_off one_way"},
+		{"a node sends nothing", func(j *job) {
+			j.startAll()
+			for _, name := range names[:5] {
+				j.Link("f", name).Set(memberlisttest.Conditions{Cut: true})
+			}
+		}, []string{problem + `"not_heard",instance="f"`}, "not_heard one_way host_down"}, // the others cannot know more
+		{"UDP blocked", func(j *job) {
+			j.startAll()
+			j.start("x", func(c *memberlist.Config) { c.Transport = withoutPackets{transportOf(c)} })
+		}, []string{problem + `"udp_blocked"`}, "udp_blocked"},
+		{"wrong advertised address", func(j *job) {
+			j.startAll(func(c *memberlist.Config) { c.Transport = byAddress{transportOf(c)} })
+			j.start("x", func(c *memberlist.Config) { c.Transport = elsewhere{transportOf(c)} })
+		}, []string{problem + `"not_reached",instance="x"`, `alertname="MemberlistNodeNotReached"`}, "not_reached wrong_address"},
+		{"failing check", func(j *job) {
+			j.startNode("a", cluster.Options{})
+			j.startNode("b", cluster.Options{Check: func(context.Context) error { return errors.New("no database") }})
+		}, []string{problem + `"check_failing",instance="b"`}, "check_failing"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			var some []string
+			for _, labels := range tc.want {
+				some = append(some, promtest.Fired(labels))
+			}
+			right := "|" + strings.ReplaceAll(tc.right, " ", "|")
+			record(t, func(j *job) {
+				tc.scenario(j)
+				j.run(9 * time.Minute)
+			}).verify(some, []string{promtest.Fired(fmt.Sprintf("code!~%q", right)), promtest.Fired(fmt.Sprintf("cause!~%q", right))})
+		})
 	}
 }

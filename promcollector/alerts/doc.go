@@ -1,4 +1,4 @@
-// Package alerts tests memberlist.yml, a file with alerting rules for
-// Prometheus. It is a module of its own, so that programs which import
-// promcollector do not depend on the parser of Prometheus.
+// Package alerts tests memberlist.yml, the alerting rules for Prometheus, and
+// dashboard.json, the dashboard for Grafana. The tests record the metrics of
+// clusters in virtual time, and evaluate rules and queries with promtool.
 package alerts

@@ -1,11 +1,53 @@
-# Alerting rules for the metrics of the packages promcollector and status. All
-# members of a cluster must be scraped in one job. Load this file with
-# rule_files in the configuration of Prometheus.
+# Alerting rules for the metrics of the packages promcollector and status. Each
+# cluster must be a job of its own, in which all members are scraped. Load this
+# file with rule_files in the configuration of Prometheus. docs/monitoring.md
+# explains the labels code and cause.
 groups:
   - name: memberlist
     rules:
+      # The number of members that a node sees.
+      - record: memberlist:members:present
+        expr: sum without (state) (memberlist_members{state=~"alive|suspect"})
+
+      # The same, but only of members that have run for 2 minutes, and the highest
+      # number in that time. Scrapes are not simultaneous, so the current numbers
+      # differ during a whole rolling update.
+      - record: memberlist:members:settled
+        expr: >-
+          max_over_time(memberlist:members:present[2m])
+          and memberlist_start_time_seconds == memberlist_start_time_seconds offset 2m
+          unless ignoring (code, severity) memberlist_problems{code="not_member"}
+
+      - alert: MemberlistProblem
+        expr: memberlist_problems{severity!="info"} > 0
+        for: 2m
+        labels:
+          severity: "{{ $labels.severity }}"
+        annotations:
+          summary: "{{ $labels.instance }} has the problem {{ $labels.code }}"
+          description: >-
+            The status page and the log of this node have the details, such as
+            an error or the addresses of other nodes.
+
+      - alert: MemberlistMemberFailed
+        # Only the members that have probed a failed one know the cause.
+        expr: >-
+          max by (job, cause) (memberlist_recent_failures{cause!="unknown"})
+          or on (job) max by (job, cause) (memberlist_recent_failures)
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Failed members of {{ $labels.job }}: {{ $value }}, probable cause: {{ $labels.cause }}"
+          description: >-
+            The status page names them. A process that ends without Leave counts
+            as failed. The alert ends when they return or are removed with
+            ForceRemove, or after an hour.
+
       - alert: MemberlistNodeNotReached
-        expr: memberlist_ready == 0
+        expr: >-
+          memberlist_ready == 0
+          unless ignoring (code, severity) memberlist_problems{code="not_member"}
         for: 2m
         labels:
           severity: critical
@@ -18,24 +60,38 @@ groups:
             its own name, returns details.
 
       - alert: MemberlistMembersLost
+        # Members that leave are not dead, and dead ones may have been replaced.
         expr: >-
-          sum without (state) (memberlist_members{state=~"alive|suspect"})
-          < 0.5 * max_over_time(sum without (state) (memberlist_members{state=~"alive|suspect"})[15m:1m])
+          memberlist:members:present <= 0.5 * max_over_time(memberlist:members:present[15m])
+          and memberlist:members:present <= ignoring (state)
+          (max_over_time(memberlist_members{state="dead"}[15m]) - min_over_time(memberlist_members{state="dead"}[15m]))
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} sees only {{ $value }} members"
           description: >-
-            More than half of the members were lost within the last 15 minutes.
-            If most instances report this, these members have failed or the
+            At least half of the members have failed within the last 15 minutes.
+            If most instances report this, these members have ended or the
             network is partitioned. If only one instance reports it, that
             instance is cut off from the network.
 
+      - alert: MemberlistSplit
+        expr: min by (job) (memberlist:members:settled) < count by (job) (memberlist:members:settled)
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: The nodes of {{ $labels.job }} do not form one cluster
+          description: >-
+            A node sees {{ $value }} members, although more nodes run. The
+            network is partitioned, or some nodes have never joined the others.
+            Compare memberlist_members by instance.
+
       - alert: MemberlistMembersDisagree
         expr: >-
-          max by (job) (sum without (state) (memberlist_members{state=~"alive|suspect"}))
-          > min by (job) (sum without (state) (memberlist_members{state=~"alive|suspect"}))
+          max by (job) (min_over_time(memberlist:members:present[2m]) and memberlist:members:settled)
+          > min by (job) (memberlist:members:settled)
         for: 5m
         labels:
           severity: warning
