@@ -181,10 +181,11 @@ func (w *world) check(limit time.Duration) {
 }
 
 // Members of cluster a end, and their addresses go to new members of cluster b,
-// with the old names or other ones. The clusters must not merge.
+// with other names, or with the old ones after cluster a has dropped them. The
+// clusters must not merge.
 func TestRandomClustersStaySeparate(t *testing.T) {
 	histories(t, func(t *testing.T, w *world) {
-		for i := range 2 + w.IntN(5) {
+		for i := range 3 + w.IntN(4) { // a pair that loses a member follows its seed
 			w.start("a", fmt.Sprint("a", i), fmt.Sprint("a", i))
 		}
 		for i := range w.IntN(4) {
@@ -199,6 +200,8 @@ func TestRandomClustersStaySeparate(t *testing.T) {
 		name := victim.name
 		if w.IntN(2) == 0 {
 			name = "b9"
+		} else {
+			w.check(time.Minute)
 		}
 		w.start("b", name, victim.host)
 		if len(w.members("b")) == 1 {
@@ -302,6 +305,27 @@ func TestPingDoesNotMerge(t *testing.T) {
 		}
 		if a.NumMembers() != 2 || x.NumMembers() != 1 {
 			t.Errorf("a has %d members, x has %d, want 2 and 1", a.NumMembers(), x.NumMembers())
+		}
+	})
+}
+
+// The seed restarts and joins nobody. A new member joins it before the old
+// members have noticed anything.
+func TestRestartedSeedIsJoined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		seed, b, c := s.start("a", lan), s.start("b", lan), s.start("c", lan)
+		time.Sleep(20 * time.Second)
+		seed.Shutdown()
+		seed, worker := s.create("a", lan), s.create("worker", lan)
+		if _, err := worker.Join([]string{s.Addr("a")}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second) // less than PushPullInterval
+		for _, m := range []*memberlist.Memberlist{seed, b, c, worker} {
+			if m.NumMembers() != 4 {
+				t.Errorf("%s lists %v", m.LocalNode().Name, listed(m))
+			}
 		}
 	})
 }

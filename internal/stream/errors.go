@@ -31,11 +31,6 @@ var (
 	// streams or push/pulls.
 	ErrBusy = errors.New("too busy, try another member")
 
-	// ErrOtherCluster is the answer of a node that refuses a push/pull because
-	// it belongs to another cluster than the sender. See swim.Machine.Accepts.
-	ErrOtherCluster = errors.New("this node belongs to another cluster")
-
-	errNewNode     = errors.New("the node has just started, and may be about to join another cluster")
 	errTimeout     = os.ErrDeadlineExceeded
 	errWrongLabel  = errors.New("the label differs from ours")
 	errUnexpected  = errors.New("unexpected message")
@@ -60,15 +55,6 @@ func (e *RemoteError) Error() string { return "remote error: " + e.Text }
 // IsBusy reports whether another node has answered that it is too busy.
 func IsBusy(err error) bool { return isAnswer(err, ErrBusy) }
 
-// isOtherCluster reports whether another node has answered that it belongs to
-// another cluster.
-func isOtherCluster(err error) bool { return isAnswer(err, ErrOtherCluster) }
-
-// isRefusal reports whether another node has answered with an error.
-func isRefusal(err error) bool {
-	var remote *RemoteError
-	return errors.As(err, &remote)
-}
 
 // isAnswer reports whether err is the answer of another node with the text of
 // the given error.

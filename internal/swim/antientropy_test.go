@@ -40,7 +40,7 @@ func (m *testMachine) runPushPulls(d time.Duration, result func(index int) (lear
 			}
 			learned, ok := result(len(at))
 			at = append(at, m.now.Sub(begun))
-			m.PushPullDone(m.now, s, learned, ok)
+			m.PushPullDone(m.now, s, learned, errorUnless(ok))
 		}
 	})
 	return at

@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"io"
 	"math/rand/v2"
 	"net/netip"
 	"testing"
@@ -194,4 +195,12 @@ func maxTime(a, b time.Time) time.Time {
 		return a
 	}
 	return b
+}
+
+// errorUnless returns the result of a push/pull that has succeeded or not.
+func errorUnless(ok bool) error {
+	if ok {
+		return nil
+	}
+	return io.EOF
 }

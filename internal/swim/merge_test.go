@@ -273,21 +273,3 @@ func TestNoPushPullWithIncompatible(t *testing.T) {
 	}
 }
 
-// A former member has refused a push/pull, and its table has these members.
-func TestRecognizes(t *testing.T) {
-	m := newTestMachine(t)
-	m.addMembers("b", "c")
-	row := func(name string) wire.Row {
-		a := aliveOf(name, int(name[0]-'a')+1, 1)
-		return wire.Row{Name: name, Addr: a.Addr, Port: a.Port, Incarnation: 1, Vsn: a.Vsn}
-	}
-	for names, want := range map[string]bool{"": true, "b": true, "b c": true, "x": false, "b x": false, "b c x": true} {
-		var rows []wire.Row
-		for name := range strings.FieldsSeq(names) {
-			rows = append(rows, row(name))
-		}
-		if got := m.Recognizes(rows); got != want {
-			t.Errorf("%q: %v", names, got)
-		}
-	}
-}

@@ -10,18 +10,16 @@ import (
 )
 
 // Merging. The address of a former member may belong to a member of another
-// cluster now. So contact with that address must not merge the two clusters,
-// unless a user has requested it by a join. But the parts of a split cluster
-// must merge without a join.
+// cluster now. Contact with it must not merge the two clusters, unless a user
+// has requested a join. But the parts of a split cluster must merge without one.
+// Nodes with the same label belong together, so this file does not apply to
+// them. Without a label, two nodes belong together in these cases:
 //
-// The difference is that the parts of a split cluster remember each other's
-// members, for ReconcileTimeout. So a node refuses a push/pull that no user has
-// requested if the sender lists living members, and this node knows none of
-// them.
-//
-// A process that has restarted remembers nothing. So after a refusal the sender
-// requests the table of the other node. If it knows all living members in this
-// table, or one besides the other node, it joins them.
+//   - One lists the other, with its name and address, as alive or suspect. This
+//     is how hashicorp/memberlist finds a process that has restarted.
+//   - One lists or remembers a living member of the other. The member to which
+//     a node reconnects does not count: that is the one in question.
+//   - One is alone. For a reconnect, it must have run for settleTime.
 //
 // Gossip reaches a former address, too. So each alive message contains the
 // address of another member of the cluster (wire.Alive.Via). A node ignores an
@@ -31,10 +29,6 @@ const (
 	// does not know it may take it in. The cluster has resolved the host name
 	// of a former member, and the node may be the first one of a new cluster.
 	settleTime = 10 * time.Second
-	// unansweredTime is how long a node merges with any cluster after it has
-	// sent a join request without an answer. It is long enough for some
-	// periodic push/pulls of members that have merged the request.
-	unansweredTime = 2 * time.Minute
 	// strangerPause is the mean time between two attempts to reconnect to a
 	// member whose address belongs to another cluster.
 	strangerPause = 5 * time.Minute
@@ -42,36 +36,32 @@ const (
 
 // merging is what this node knows about the cluster to which it belongs.
 type merging struct {
-	merged     bool    // it has merged the table of another node
-	announced  bool    // it has announced itself since then, see Machine.MergeJoinReply
-	unanswered instant // until then it merges with any cluster, see unansweredTime
+	merged    bool // it has merged the table of another node
+	announced bool // it has announced itself since then, see Machine.MergeJoinReply
 }
 
 // belongs reports whether this node may merge with the sender of a push/pull.
-func (n *node) belongs(join bool, features wire.Features, rows []wire.Row) bool {
-	if join && features&wire.FeatureReconnect == 0 || !n.params.enabled(Separation) { // a user has requested the join
+func (n *node) belongs(theirs *wire.State) bool {
+	if theirs.Join && theirs.Features&wire.FeatureReconnect == 0 || !n.params.enabled(Separation) { // a user has requested the join
 		return true
 	}
-	strangers := 0
-	for i := range rows {
-		switch r := &rows[i]; {
-		case r.Name == n.self.Name || !State(r.State).present():
-		case n.knows(r):
-			return true
-		default:
-			strangers++
-		}
-	}
-	settled := !join || n.clock.since(n.self.since) >= settleTime
-	return strangers == 0 || n.isAlone() && settled || n.clock.now < n.merging.unanswered
+	known, strangers := n.countKnown(theirs.Rows, 1)
+	settled := !theirs.Join || n.clock.since(n.self.since) >= settleTime
+	return known > 0 || strangers == 0 || n.isAlone() && settled
 }
 
-// Recognizes reports whether a former member that has refused a push/pull still
+// recognizes reports whether a former member that has refused a push/pull still
 // belongs to the cluster of this node: whether this node knows all living members
 // in its table, or one besides that former member.
-func (n *node) Recognizes(rows []wire.Row) bool {
-	known, strangers := 0, 0
-	for i := range rows {
+func (n *node) recognizes(rows []wire.Row) bool {
+	known, strangers := n.countKnown(rows, 2)
+	return known > 1 || strangers == 0
+}
+
+// countKnown counts the living members in the table of another node that this
+// node knows, and those that it does not. It stops when enough are known.
+func (n *node) countKnown(rows []wire.Row, enough int) (known, strangers int) {
+	for i := 0; i < len(rows) && known < enough; i++ {
 		switch r := &rows[i]; {
 		case !State(r.State).present():
 		case n.knows(r):
@@ -80,11 +70,19 @@ func (n *node) Recognizes(rows []wire.Row) bool {
 			strangers++
 		}
 	}
-	return known > 1 || strangers == 0
+	return known, strangers
 }
 
-// knows reports whether a row is about a member that this node lists or
-// remembers, at the same address.
+// listedIn reports whether the table of another node lists this node, at its
+// address, as alive or suspect.
+func (n *node) listedIn(rows []wire.Row) bool {
+	return slices.ContainsFunc(rows, func(r wire.Row) bool {
+		return r.Name == n.self.Name && State(r.State).present() && n.knows(&r)
+	})
+}
+
+// knows reports whether a row is about this node, or about a member that it lists
+// or remembers, at the same address.
 func (n *node) knows(r *wire.Row) bool {
 	addr := n.params.address(r.Addr, r.Port)
 	if x := n.table.find(r.Name); x != nil {
@@ -103,7 +101,7 @@ func (n *node) isAlone() bool { return n.table.present <= 1 && n.records.failed 
 // have been alive for long, because the receivers know them. Before its first
 // push/pull, this node belongs to no cluster, and sends no address.
 func (n *node) appendVia(b []byte, x *member) []byte {
-	if !n.merging.merged {
+	if !n.merging.merged || !n.params.enabled(Separation) {
 		return nil
 	}
 	other := n.self

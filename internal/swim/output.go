@@ -141,39 +141,3 @@ func (p *Packet) AppendMessages(dst [][]byte) [][]byte {
 	}
 	return append(dst, p.Broadcasts...)
 }
-
-// Purpose is the reason for a push/pull, in which two nodes exchange their
-// member tables. The caller runs at most one push/pull per purpose at a time.
-// So a slow one delays only those with the same purpose.
-type Purpose uint8
-
-// The purposes of push/pulls that the protocol requests.
-const (
-	Routine     Purpose = iota // periodic, every PushPullInterval
-	AntiEntropy                // after a join or churn, to receive missed members
-	Reconnect                  // with a failed member that answers again
-
-	NumPurposes = iota
-)
-
-// The purposes of push/pulls that the user requests.
-const (
-	Join      Purpose = NumPurposes + iota // a join; a node that has left becomes a member again
-	Discovery                              // a join that fails if this node has left
-	Preview                                // to read the members of another cluster, without sending any
-)
-
-// Joins reports whether the push/pull may merge two clusters. This applies to
-// Reconnect, Join and Discovery. Such a push/pull is marked as a join,
-// and both sides call their Merge delegates.
-func (p Purpose) Joins() bool { return p >= Reconnect && p < Preview }
-
-// Enters reports whether the push/pull is a join that the user has requested.
-// It returns false for Reconnect, which this node begins by itself.
-func (p Purpose) Enters() bool { return p == Join || p == Discovery }
-
-// PushPull is a request for a push/pull. Its result goes to Machine.PushPullDone.
-type PushPull struct {
-	Peer
-	Purpose Purpose
-}

@@ -2,6 +2,7 @@ package swim
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -288,7 +289,7 @@ func TestOneReconnectAtATime(t *testing.T) {
 	if got := m.countPings(time.Minute); len(got) > 0 {
 		t.Errorf("pinged %v during a push/pull with another failed member", got)
 	}
-	m.PushPullDone(m.now, s, 0, false)
+	m.PushPullDone(m.now, s, 0, io.EOF)
 	if got := m.countPings(time.Minute); len(got) != 2 {
 		t.Errorf("pinged %v after the push/pull had failed, want b and c", got)
 	}
@@ -300,7 +301,7 @@ func TestReconnectIsRepeated(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.GossipInterval, p.PushPullInterval = 0, 0, time.Hour })
 	m.addMembers("b", "c", "d", "e", "f")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "x"})
-	m.PushPullDone(m.now, m.reconnect(), 0, true)
+	m.PushPullDone(m.now, m.reconnect(), 0, nil)
 	var with []string
 	for _, x := range m.pushPullsWithin(time.Minute) {
 		with = append(with, x.Name)
@@ -336,7 +337,7 @@ func TestReconnectWithoutRefutation(t *testing.T) {
 		out = m.takeOutput()
 		for _, s := range out.PushPulls {
 			pushPulls++
-			m.PushPullDone(m.now, s, 0, true)
+			m.PushPullDone(m.now, s, 0, nil)
 		}
 	})
 	if pushPulls < 30 || pushPulls > 150 {

@@ -144,3 +144,12 @@ func (rs *reconnects) answered(id *Identity) {
 	r.next = rs.pause(r.answers)
 	rs.out.PushPulls = append(rs.out.PushPulls, PushPull{Peer: Peer{Name: r.Name, Addr: r.Addr}, Purpose: Reconnect})
 }
+
+// done handles the end of that push/pull. refused is true if the address of the
+// member belongs to another cluster.
+func (rs *reconnects) done(refused bool) {
+	if r := rs.records.find(rs.connecting); r != nil && refused {
+		r.next = rs.clock.now.after(rs.jitter(strangerPause))
+	}
+	rs.connecting = ""
+}

@@ -20,12 +20,13 @@ type replies struct {
 	pingedBy netip.Addr // see Machine.PingedBy
 }
 
-// ack answers a ping.
-func (as *replies) ack(from *Source, p *wire.Ping, payload []byte) {
+// ack answers a ping, and returns the node that gets the answer.
+func (as *replies) ack(from *Source, p *wire.Ping, payload []byte) Peer {
 	reply, untrusted := as.replyTo(from, p.SourceAddr, p.SourcePort, p.SourceNode)
 	var space [vivaldi.Size]byte
 	a := wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: as.appendCoordinate(space[:0])}
 	as.sendAck(reply, untrusted, from.maxReply(untrusted, 0), a)
+	return reply.Peer
 }
 
 // sendAck sends an ack. untrusted is true if the requester is unauthenticated.

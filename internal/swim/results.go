@@ -2,6 +2,7 @@ package swim
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/memberlist/memberlist/internal/wire"
@@ -325,15 +326,25 @@ func (m *Machine) returned(c *claim) {
 	}
 }
 
+// inquire begins a push/pull with an unknown node that has pinged this one by
+// its name. After a join or churn, other push/pulls follow anyway.
+func (m *Machine) inquire(with Peer) {
+	if m.params.enabled(JoinExchanges) && !m.HasLeft() && !m.antiEntropy.isSet() &&
+		m.inquiries.allow(m.clock.now, m.params.unit(), m.pushPulls.scaled()) {
+		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: with, Purpose: Inquiry})
+	}
+}
+
 // pushPulled lists what follows from the result of a push/pull.
-func (m *Machine) pushPulled(s PushPull, learned int, ok bool) {
+func (m *Machine) pushPulled(s PushPull, learned int, err error) {
+	ok := err == nil
 	switch s.Purpose {
 	case Routine:
 		m.pushPulls.next() // the next push/pull of this interval
 	case AntiEntropy:
 		m.antiEntropy.done(learned, ok)
 	case Reconnect:
-		m.reconnects.connecting = ""
+		m.reconnects.done(errors.Is(err, ErrOtherCluster))
 		if ok {
 			m.antiEntropy.afterReconnect(s.Peer)
 		}

@@ -30,6 +30,7 @@ const (
 
 	// Separation is the rule in merging.go, by which separate clusters stay
 	// separate. It is not in AllRules, because it concerns several clusters.
+	// Nodes with a label do without it.
 	Separation = Takeover << 1
 )
 

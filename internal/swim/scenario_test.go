@@ -181,7 +181,7 @@ func (s *scenario) doClaim(w *command) bool {
 			m.Merge(m.now, []wire.Row{row})
 		}
 	case "exchanged": // exchanged 3: an anti-entropy push/pull has brought three members
-		m.PushPullDone(m.now, PushPull{Purpose: AntiEntropy}, int(w.number(1)), true)
+		m.PushPullDone(m.now, PushPull{Purpose: AntiEntropy}, int(w.number(1)), nil)
 	default:
 		return false
 	}

@@ -2,6 +2,7 @@ package swim
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -153,7 +154,7 @@ func TestSelectedDeadMembers(t *testing.T) {
 	m.pushPulls.startInterval()
 	for out := m.takeOutput(); len(out.PushPulls) > 0; out = m.takeOutput() {
 		with = append(with, out.PushPulls[0].Name)
-		m.PushPullDone(m.now, out.PushPulls[0], 0, true)
+		m.PushPullDone(m.now, out.PushPulls[0], 0, nil)
 	}
 	if slices.Sort(with); !slices.Equal(with, []string{"c", "d"}) {
 		t.Errorf("push/pull with %v, want c and d", with)
@@ -176,7 +177,7 @@ func TestAntiEntropyObeysSelection(t *testing.T) {
 			}
 			with = append(with, x.Name)
 			if len(with) == 3 {
-				m.PushPullDone(m.now, x, 0, false) // a busy member does not end the round
+				m.PushPullDone(m.now, x, 0, io.EOF) // a busy member does not end the round
 			}
 		}
 	})
@@ -228,7 +229,7 @@ func TestPushPullNodes(t *testing.T) {
 				}
 				x := out.PushPulls[0]
 				names[x.Name] = true
-				m.PushPullDone(m.now, x, 0, len(names) != 2) // the second one fails; the others must follow nevertheless
+				m.PushPullDone(m.now, x, 0, errorUnless(len(names) != 2)) // the second one fails; the others must follow nevertheless
 			}
 			if len(names) != want {
 				t.Errorf("push/pulls with %v, want %d members", names, want)
@@ -255,7 +256,7 @@ func TestPushPullNodes(t *testing.T) {
 		other := map[string]string{"b": "c", "c": "b"}[x.Name]
 		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: other, From: "d"})
 		m.takeOutput()
-		m.PushPullDone(m.now, x, 0, true)
+		m.PushPullDone(m.now, x, 0, nil)
 		if got := m.takeOutput().PushPulls; len(got) != 0 {
 			t.Errorf("push/pull with a dead member: %v", got)
 		}

@@ -85,6 +85,9 @@ func (s *Sim) startAt(hostNum int, name string, meta []byte) *Node {
 	if s.opt.Settings.classic(n.index) { // this node follows only the SWIM and Lifeguard papers
 		p.Without |= swim.NonPaperRules
 	}
+	if s.opt.Settings.Label != "" {
+		p.Without |= swim.Separation
+	}
 	n.without = p.Without
 	if s.hooks != nil && s.hooks.params != nil {
 		s.hooks.params(n, &p)
@@ -131,7 +134,7 @@ func (n *Node) act() {
 		n.streamPing(&out.StreamPings[i])
 	}
 	for i := range out.PushPulls {
-		n.runPushPull(&out.PushPulls[i])
+		n.runPushPull(out.PushPulls[i])
 	}
 }
 

@@ -1,45 +1,35 @@
 package sim
 
 import (
+	"errors"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
+// The errors of a simulated push/pull, besides those of package swim.
+var (
+	errStream = errors.New("the stream failed")
+	errBusy   = errors.New("too busy")
+)
+
 // runPushPull starts a push/pull that the node's swim.Machine has requested,
 // and passes the result to the machine. If a push/pull with the same purpose is
 // in progress, it does not start another one, and reports a failure.
-func (n *Node) runPushPull(requested *swim.PushPull) {
-	s, request, streamPurpose := n.sim, *requested, toPushPull
-	if request.Purpose.Joins() {
-		streamPurpose = toJoin
-	}
+func (n *Node) runPushPull(request swim.PushPull) {
+	s := n.sim
 	if n.inProgress[request.Purpose] {
-		n.machine.PushPullDone(s.time(), request, 0, false)
+		n.machine.PushPullDone(s.time(), request, 0, errBusy)
 		return
 	}
 	n.inProgress[request.Purpose] = true
 	n.trace("push/pull with %s", request.Name)
-	features := n.features()
-	if request.Purpose.Joins() {
-		features |= wire.FeatureReconnect
-	}
-	var callback func(x *stream, learned int, ok bool)
-	callback = func(x *stream, learned int, ok bool) {
-		if x.stranger && request.Purpose.Joins() && !x.peer.gone && n.machine.Recognizes(x.peer.machine.Rows(nil)) { // a real node requests these rows first
-			n.openPushPull(streamPurpose, x.hostNum, n.features(), callback)
-			return
-		}
+	n.sendRequest(n.machine.Begin(request), func(learned int, err error) {
 		n.inProgress[request.Purpose] = false
-		if x.stranger {
-			n.machine.PushPullRefused(s.time(), request)
-		} else {
-			n.machine.PushPullDone(s.time(), request, learned, ok)
-		}
+		n.machine.PushPullDone(s.time(), request, learned, err)
 		n.act()
-	}
-	n.openPushPull(streamPurpose, s.hostAt(request.Addr), features, callback)
+	})
 }
 
 // Join makes node n join the process at the address of the other node, by a
@@ -60,9 +50,10 @@ func (n *Node) Join(with *Node, callback func(ok bool)) {
 // retry.
 func (n *Node) joinBy(with *Node, deadline, maxPause time.Duration, callback func(ok bool)) {
 	s := n.sim
-	n.openPushPull(toJoin, with.host, n.features(), func(x *stream, _ int, ok bool) {
+	join := swim.PushPull{Peer: swim.Peer{Addr: with.currentHost().addr}, Purpose: swim.Join}
+	n.sendRequest(n.machine.Begin(join), func(_ int, err error) {
 		pause := swim.BusyLeast + time.Duration(s.netRand.Int64N(int64(maxPause)))
-		if x.busy && n.without&swim.JoinExchanges == 0 && s.now+pause < deadline {
+		if err == errBusy && n.without&swim.JoinExchanges == 0 && s.now+pause < deadline {
 			s.After(pause, func() {
 				if !n.gone && !n.machine.HasLeft() {
 					n.joinBy(with, deadline, maxPause+maxPause/2, callback)
@@ -70,11 +61,8 @@ func (n *Node) joinBy(with *Node, deadline, maxPause time.Duration, callback fun
 			})
 			return
 		}
-		if !ok {
-			n.machine.JoinUnanswered(s.time())
-		}
 		if callback != nil {
-			callback(ok)
+			callback(err == nil)
 		}
 	})
 }
@@ -87,12 +75,12 @@ func (n *Node) features() wire.Features {
 	return wire.FeatureSnappy | wire.FeatureAck
 }
 
-// openPushPull opens a stream to a host and sends the node's table. features
-// are the optional features that the node announces. callback is called with
-// the result and the number of new members.
-func (n *Node) openPushPull(purpose purpose, hostNum int, features wire.Features, callback func(x *stream, learned int, ok bool)) {
-	x := &stream{purpose: purpose, hostNum: hostNum, deadline: n.sim.now + n.sim.opt.Settings.StreamTimeout, done: callback}
-	x.state = n.encodeTable(purpose == toJoin, features)
+// sendRequest opens a stream and sends the next request of a push/pull. done is
+// called at the end of the push/pull, with the number of new members.
+func (n *Node) sendRequest(e swim.Exchange, done func(learned int, err error)) {
+	s := n.sim
+	x := &stream{purpose: toPushPull, exchange: e, hostNum: s.hostAt(e.Addr), deadline: s.now + s.opt.Settings.StreamTimeout, done: done}
+	x.state = n.encodeTable(e.Request)
 	n.open(x)
 }
 
@@ -103,13 +91,13 @@ func (x *stream) serve(s *Sim) {
 	n, set := x.peer, &s.opt.Settings
 	if set.MaxPushPulls > 0 && n.serving >= set.MaxPushPulls {
 		s.recycleBytes(x.state)
-		x.busy = true
+		x.err = errBusy
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
 		return
 	}
 	n.serving++
 	x.stage = serving
-	rows := x.read(s)
+	rows := x.read(s).Rows
 	duration := set.PushPullTime + time.Duration(n.machine.Len()+len(rows))*set.RowTime
 	n.idle = max(s.now, n.idle) + duration // n.idle was the end of the previous request
 	s.events.add(n.idle, x)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/swim"
@@ -13,7 +14,6 @@ type purpose uint8
 const (
 	toPing     purpose = iota // a stream ping
 	toPushPull                // a push/pull
-	toJoin                    // a push/pull of a join
 	toSend                    // a message for the application
 )
 
@@ -38,14 +38,13 @@ type stream struct {
 	seq      uint32        // sequence number of a stream ping
 	name     string        // expected node name in a stream ping
 	state    []byte        // the data that is being sent: an encoded table, or a message
-	features wire.Features // features in the state that was read last
+	exchange swim.Exchange // of a push/pull
 	deadline time.Duration
-	breaksAt stage                                 // the stage in which the connection breaks, or the value failing if it does not break
-	ended    bool                                  // the dialer has the result
-	refused  bool                                  // the host has refused the connection
-	busy     bool                                  // the peer has rejected the request because it is busy
-	stranger bool                                  // the peer has refused the push/pull because it belongs to another cluster
-	done     func(x *stream, learned int, ok bool) // learned: number of new members
+	breaksAt stage                        // the stage in which the connection breaks, or the value failing if it does not break
+	ended    bool                         // the dialer has the result
+	refused  bool                         // the host has refused the connection
+	err      error                        // the answer of a peer that has rejected the request
+	done     func(learned int, err error) // learned: number of new members
 }
 
 // streamPing starts a stream ping.
@@ -53,13 +52,13 @@ func (n *Node) streamPing(k *swim.StreamPing) {
 	n.open(&stream{purpose: toPing, hostNum: n.sim.hostAt(k.Addr), seq: k.Seq, name: k.Name, deadline: since(k.Until)})
 }
 
-// encodeTable encodes the node's table for a push/pull. If join is true, the
-// push/pull is marked as part of a join. features are the optional features
-// that the node announces.
-func (n *Node) encodeTable(join bool, features wire.Features) []byte {
+// encodeTable encodes a request or a response of a push/pull.
+func (n *Node) encodeTable(r swim.Request) []byte {
 	g := &n.sim.scratch
-	g.rows = n.machine.Rows(g.rows[:0])
-	h := wire.PushPullHeader{Nodes: len(g.rows), Join: join, Features: features}
+	if g.rows = g.rows[:0]; !r.Empty {
+		g.rows = n.machine.Rows(g.rows)
+	}
+	h := wire.PushPullHeader{Nodes: len(g.rows), Join: r.Join, Features: r.Features | n.features()}
 	b := h.Append(n.sim.newBytes())
 	for i := range g.rows {
 		b = g.rows[i].Append(b)
@@ -222,7 +221,7 @@ func (x *stream) asked(s *Sim) {
 	case toSend:
 		n.readShared(x.state)
 		return
-	case toPushPull, toJoin:
+	case toPushPull:
 		x.serve(s)
 		return
 	}
@@ -251,36 +250,33 @@ func (x *stream) served(s *Sim) {
 	n.serving--
 	x.stage = answering
 	request := x.state
-	rows, _, err := n.machine.Check(x.read(s), s.hosts[x.dialer.host].addr)
-	x.stranger = err == nil && !n.machine.Accepts(s.time(), x.purpose == toJoin, x.features, rows)
-	if x.stranger {
+	theirs := x.read(s)
+	if x.err = n.machine.Receive(s.time(), &theirs, s.hosts[x.dialer.host].addr); x.err != nil {
 		n.trace("refuses to merge with %v", x.dialer)
-	}
-	if err != nil || x.stranger {
 		s.recycleBytes(request)
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
 		return
 	}
-	x.state = n.respond(x)
+	x.state = n.respond(theirs.Join)
 	n.trace("merges what %v knows", x.dialer)
 	n.sendOrHold(x)
-	n.merge(rows, false)
+	n.merge(theirs.Rows, false)
 	s.recycleBytes(request)
 }
 
 // respond returns the response to a push/pull. scratch.rows contains the rows of
 // the request, and still does so afterwards.
-func (n *Node) respond(x *stream) (response []byte) {
+func (n *Node) respond(join bool) (response []byte) {
 	g := &n.sim.scratch
 	requestRows := g.rows
 	g.rows = g.answer
-	response = n.encodeTable(x.purpose == toJoin, n.features())
+	response = n.encodeTable(swim.Request{Join: join})
 	g.answer, g.rows = g.rows, requestRows
 	return response
 }
 
 // read decodes the received table.
-func (x *stream) read(s *Sim) []wire.Row {
+func (x *stream) read(s *Sim) wire.State {
 	g := &s.scratch
 	s.hashBytes(x.state)
 	var h wire.PushPullHeader
@@ -296,8 +292,8 @@ func (x *stream) read(s *Sim) []wire.Row {
 	if err != nil {
 		s.violate(x.dialer, "", invEncoding, "%v", err)
 	}
-	g.rows, x.features = rows, h.Features
-	return rows
+	g.rows = rows
+	return wire.State{Join: h.Join, Features: h.Features, Rows: rows}
 }
 
 // answered processes a response that has arrived at the dialer.
@@ -316,20 +312,35 @@ func (x *stream) answered(s *Sim) {
 		x.end(s, 0, true)
 		return
 	}
-	learned := 0
-	rows, _, err := n.machine.Check(x.read(s), s.hosts[x.hostNum].addr)
-	if err == nil {
+	defer s.recycleBytes(x.state)
+	theirs := x.read(s)
+	var again bool
+	switch again, x.err = n.machine.Response(&x.exchange, &theirs); {
+	case again:
+		x.next()
+	case x.err != nil:
+		x.end(s, 0, false)
+	default:
 		n.trace("merges what %v answers", x.peer)
-		learned = n.merge(rows, x.purpose == toJoin)
+		x.end(s, n.merge(theirs.Rows, x.exchange.Request.Join), true)
 	}
-	s.recycleBytes(x.state)
-	x.end(s, learned, err == nil)
+}
+
+// next continues the push/pull on another stream, unless it has timed out.
+func (x *stream) next() {
+	if !x.ended {
+		x.ended = true
+		x.dialer.sendRequest(x.exchange, x.done)
+	}
 }
 
 // end ends the stream and passes the result to the dialer. learned is the
 // number of members that the dialer did not know before. Only the first call
 // has an effect.
 func (x *stream) end(s *Sim, learned int, ok bool) {
+	if !x.ended && x.err == swim.ErrOtherCluster && x.exchange.Refused() {
+		x.next()
+	}
 	if x.ended {
 		return
 	}
@@ -350,10 +361,11 @@ func (x *stream) end(s *Sim, learned int, ok bool) {
 		x.dialer.act()
 	}
 	if !ok && x.purpose != toPing {
+		x.err = cmp.Or(x.err, errStream)
 		x.dialer.trace("the stream failed")
 	}
 	if x.done != nil {
-		x.done(x, learned, ok)
+		x.done(learned, x.err)
 	}
 }
 

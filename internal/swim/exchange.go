@@ -1,0 +1,133 @@
+package swim
+
+import (
+	"errors"
+	"net/netip"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// Push/pulls. The caller carries requests and responses over streams, and calls
+// the delegates. What is requested, refused and merged is decided here:
+//
+//	the node that begins                   the other node
+//	x := Begin
+//	sends x.Request        ─────────────▶  Receive
+//	Response or x.Refused  ◀─────────────  sends its table, or the error
+//	again, or Merge                        Merge
+//
+// Most push/pulls have one request. Those that may lead to another cluster
+// first look at the table of the other node:
+//
+//	Reconnect  offer ── refused ──▶ look ── recognized ──▶ join
+//	Inquiry    look ── it lists this node ──▶ routine push/pull
+
+// Purpose is the reason for a push/pull, in which two nodes exchange their
+// member tables. The caller runs at most one push/pull per purpose at a time.
+// So a slow one delays only those with the same purpose.
+type Purpose uint8
+
+// The purposes of push/pulls that the protocol requests.
+const (
+	Routine     Purpose = iota // periodic, every PushPullInterval
+	AntiEntropy                // after a join or churn, to receive missed members
+	Inquiry                    // with an unknown node that has pinged this one
+	Reconnect                  // with a failed member that answers again
+
+	NumPurposes = iota
+)
+
+// The purposes of push/pulls that the user requests.
+const (
+	Join      Purpose = NumPurposes + iota // a join; a node that has left becomes a member again
+	Discovery                              // a join that fails if this node has left
+	Preview                                // to read the members of another cluster, without sending any
+)
+
+// Joins reports whether the push/pull may merge two clusters. This applies to
+// Reconnect, Join and Discovery. Such a push/pull is marked as a join,
+// and both sides call their Merge delegates.
+func (p Purpose) Joins() bool { return p >= Reconnect && p < Preview }
+
+// PushPull is a request for a push/pull. Its result goes to Machine.PushPullDone.
+type PushPull struct {
+	Peer
+	Purpose Purpose
+}
+
+// The errors of a push/pull between nodes that do not belong together.
+var (
+	// ErrOtherCluster is sent to the other node, which recognizes it by its text.
+	ErrOtherCluster = errors.New("this node belongs to another cluster")
+	// ErrNewNode ends a reconnect that may succeed later, see settleTime.
+	ErrNewNode = errors.New("the node has just started, and may be about to join another cluster")
+)
+
+// Request describes a request in a push/pull.
+type Request struct {
+	Empty    bool          // it has neither members nor the state of the application
+	Join     bool          // it is marked as a join
+	Features wire.Features // in addition to those that the caller supports
+}
+
+// Exchange is a push/pull that this node has begun.
+type Exchange struct {
+	PushPull
+	Request Request // the one to send next
+}
+
+// Begin begins a push/pull.
+func (m *Machine) Begin(p PushPull) Exchange {
+	x := Exchange{p, Request{Empty: p.Purpose == Preview || p.Purpose == Inquiry, Join: p.Purpose.Joins()}}
+	if p.Purpose == Reconnect && m.params.enabled(Separation) {
+		x.Request.Features = wire.FeatureReconnect
+	}
+	return x
+}
+
+// Refused handles the answer ErrOtherCluster. It reports whether another
+// request follows. A process that has restarted remembers nothing, so it
+// refuses a reconnect although this node may recognize its members.
+func (x *Exchange) Refused() (again bool) {
+	if x.Request.Features&wire.FeatureReconnect == 0 {
+		return false
+	}
+	x.Request = Request{Empty: true}
+	return true
+}
+
+// Response handles the response to x.Request. If again is true, another request
+// follows. Otherwise, and if there is no error, theirs is what may be merged.
+func (m *Machine) Response(x *Exchange, theirs *wire.State) (again bool, err error) {
+	switch {
+	case !x.Request.Empty || x.Purpose == Preview:
+		return false, m.keepCompatible(theirs, x.Addr)
+	case x.Purpose == Inquiry && m.listedIn(theirs.Rows), x.Purpose == Reconnect && m.recognizes(theirs.Rows):
+		x.Request = Request{Join: x.Purpose.Joins()}
+		return true, nil
+	case len(theirs.Rows) == 1:
+		return false, ErrNewNode
+	}
+	return false, ErrOtherCluster
+}
+
+// Receive handles the request of another node. from is its address; the port is
+// 0 if it is unknown. If there is no error, theirs is what may be merged.
+func (m *Machine) Receive(now time.Time, theirs *wire.State, from netip.AddrPort) error {
+	if m.observe(now) && !m.belongs(theirs) {
+		return ErrOtherCluster
+	}
+	return m.keepCompatible(theirs, from)
+}
+
+// keepCompatible removes from a state what comes, or may come, from members with
+// incompatible versions.
+func (m *Machine) keepCompatible(theirs *wire.State, from netip.AddrPort) error {
+	rows, doubtful, err := m.Check(theirs.Rows, from)
+	theirs.Rows = rows
+	if doubtful {
+		theirs.User = nil
+	}
+	return err
+}
