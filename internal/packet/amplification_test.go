@@ -91,7 +91,7 @@ func lanSettings() *nodeSettings {
 		Params: swim.Params{
 			Name: "alpha", ProbeTimeout: 500 * time.Millisecond, IndirectChecks: 3, AwarenessMax: 8,
 			SuspicionMult: 4, SuspicionMaxTimeoutMult: 6, GossipNodes: 3, RetransmitMult: 4, PacketSize: 1400,
-			GossipToTheDeadTime: 30 * time.Second, BindPort: 7946, UnauthenticatedPeers: true,
+			GossipToTheDeadTime: 30 * time.Second, BindPort: 7946,
 		},
 	}
 }

@@ -55,7 +55,6 @@ func (e *RemoteError) Error() string { return "remote error: " + e.Text }
 // IsBusy reports whether another node has answered that it is too busy.
 func IsBusy(err error) bool { return isAnswer(err, ErrBusy) }
 
-
 // isAnswer reports whether err is the answer of another node with the text of
 // the given error.
 func isAnswer(err, answer error) bool {

@@ -26,7 +26,11 @@ func (s *Server) RunPing(p swim.StreamPing) {
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), p.Until)
 	defer cancel()
-	err := s.Ping(ctx, p)
+	ping := s.Ping
+	if p.Stranger {
+		ping = s.PingUnrecorded
+	}
+	err := ping(ctx, p)
 	if err != nil {
 		s.Log.Debug("stream ping failed", "member", p.Name, logging.Error(err))
 	}

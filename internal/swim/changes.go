@@ -20,7 +20,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	c := m.params.read(a)
 	if known == nil {
 		if via != fromGossip || !m.fromStranger(a) {
-			m.receiveUnknown(&c, via)
+			m.receiveUnknown(&c)
 		}
 		return
 	}
@@ -49,9 +49,9 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 // receiveUnknown handles an alive claim about a node that is not in the table. If
 // it was removed, and the claim is not newer than its removal, the claim is
 // probably outdated. Then the node is asked, and told that it is dead in our
-// table, so that it refutes this. All members receive a gossiped claim, so only a
-// few of them ask.
-func (m *Machine) receiveUnknown(c *claim, via origin) {
+// table, so that it refutes this. Each node asks, because the others may run
+// hashicorp/memberlist, which has forgotten the node and accepts the claim.
+func (m *Machine) receiveUnknown(c *claim) {
 	r := m.records.find(c.Name)
 	outdated := r != nil && r.removed && r.removedAt.after(removalTime) > m.clock.now && !newer(c.incarnation, r.incarnation)
 	switch {
@@ -59,11 +59,9 @@ func (m *Machine) receiveUnknown(c *claim, via origin) {
 		if !m.returns.postpones(c) {
 			m.addMember(c)
 		}
-	case (via != fromGossip || !m.params.UnauthenticatedPeers && m.chosenToReact()) && m.tells.latest.allow(c.Name, m.clock.now):
+	case m.tells.latest.allow(c.Name, m.clock.now):
 		kept := c.kept()
-		a := m.asks.add(toAdd, nil, &kept.Identity, m.params.ProbeTimeout)
-		a.claim = kept
-		m.asks.ping(a, m.encodeDead(c.Name, r.incarnation), m.params.ProbeTimeout)
+		m.asks.check(toAdd, nil, &kept.Identity, m.encodeDead(c.Name, r.incarnation), m.params.ProbeTimeout).claim = kept
 	}
 }
 
@@ -168,7 +166,12 @@ func (m *Machine) confirm(x *member, s *wire.Suspect) {
 // scheduleDeath sets the time at which a suspect is declared dead. It counts from
 // the beginning of the suspicion.
 func (m *Machine) scheduleDeath(x *member) {
-	m.timers.set(&x.suspicion.timer, x, x.suspicion.began.after(x.suspicion.timeout(m.self.Name)))
+	s := x.suspicion
+	timeout := s.timeout(m.self.Name)
+	if s.declaredBy != "" {
+		timeout = min(timeout, m.params.intervals(resumeGrace))
+	}
+	m.timers.set(&s.timer, x, s.began.after(timeout))
 }
 
 // receiveDead handles a claim that a member has failed or left.
@@ -178,7 +181,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		(r.test == nil || d.Incarnation >= r.test.claim.incarnation) { // otherwise it has returned since then, and is tested
 		m.returns.stop(r)
 		if d.From == d.Node && d.Incarnation >= r.incarnation {
-			m.forget(r)
+			m.passOnLeave(r, d.Incarnation)
 		}
 	}
 	switch {
@@ -187,12 +190,44 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		m.ignore(x.Name, ReasonTooFar, nil)
 	case !x.state.present():
 		x.incarnation = d.Incarnation // an alive claim must be newer than this
+	case x != m.self && m.mayBeOutdated(x, d):
+		m.doubtDeath(x, d)
 	case x != m.self:
 		m.markDead(x, d, 0)
 	case !m.holdDown.postpones(d.Incarnation, d.From, false):
 		m.refute(d.Incarnation, d.From)
 		m.sendAlive()
 	}
+}
+
+// mayBeOutdated reports whether a dead message may stem from the other side of a
+// partition that has just ended: its sender is or was absent in our table, and
+// the member has not had the time to refute a suspicion.
+func (m *Machine) mayBeOutdated(x *member, d *wire.Dead) bool {
+	if d.From == d.Node || !m.params.enabled(Verification) ||
+		d.Incarnation == x.incarnation && x.suspicion.age(m.clock.now) >= m.params.intervals(resumeGrace) {
+		return false
+	}
+	accuser, r := m.table.find(d.From), m.records.find(d.From)
+	return accuser != nil && accuser.state == Suspect || r != nil && (r.failed || r.back > m.clock.now)
+}
+
+// doubtDeath treats such a message as a suspicion that lasts only long enough for
+// a refutation.
+func (m *Machine) doubtDeath(x *member, d *wire.Dead) {
+	m.receiveSuspect((*wire.Suspect)(d))
+	x.suspicion.declaredBy = m.nameOf(d.From)
+	m.scheduleDeath(x)
+}
+
+// passOnLeave forgets a member that has left or was removed by force. If it had
+// failed, the others still try to reconnect, so this is broadcast.
+func (m *Machine) passOnLeave(r *record, incarnation uint32) {
+	if r.failed {
+		x := &member{Identity: r.Identity, incarnation: incarnation, state: Left}
+		m.dissemination.announceDead(x, x.Name, nil)
+	}
+	m.forget(r)
 }
 
 // forget ends the attempts to reconnect to a member that has left.
@@ -226,6 +261,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead, missing int) {
 // other parts, whatever the reason of the change.
 func (m *Machine) change(x *member, to State) {
 	was, since := x.state, x.since
+	falseAlarm := was == Suspect && !x.suspicion.refused                // if it becomes alive
 	if was == Alive && m.clock.since(since) >= m.params.intervals(10) { // a forged member would be suspected by then
 		x.proven = true
 	}
@@ -249,7 +285,7 @@ func (m *Machine) change(x *member, to State) {
 	switch to {
 	case Alive:
 		m.takeovers.settle(x.Name)
-		m.noteReturn(x, was)
+		m.noteReturn(x, falseAlarm)
 	case Dead:
 		r := m.record(x)
 		r.doubtful = !x.answered && !x.proven
@@ -261,19 +297,16 @@ func (m *Machine) change(x *member, to State) {
 	}
 }
 
-// noteReturn records that a member is alive. If it was suspect or dead before,
-// this was a false alarm.
-func (m *Machine) noteReturn(x *member, was State) {
-	r := m.records.find(x.Name)
-	if r == nil && was == Suspect {
-		r = m.record(x)
+// noteReturn records that a member is alive. It was a false alarm if the member
+// has refuted a suspicion. A return after a death or a refused connection is
+// none, because it is usually a restart.
+func (m *Machine) noteReturn(x *member, falseAlarm bool) {
+	if falseAlarm {
+		m.record(x).alarm = m.clock.now.after(alarmTime)
 	}
-	if r != nil {
-		if was == Suspect || r.failed {
-			r.alarm = m.clock.now.after(alarmTime)
-		}
+	if r := m.records.find(x.Name); r != nil {
 		m.records.setFailed(r, false, 0)
-		r.removed = false
+		r.removed, r.back = false, m.clock.now.after(backTime)
 	}
 }
 

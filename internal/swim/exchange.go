@@ -23,39 +23,6 @@ import (
 //	Reconnect  offer ── refused ──▶ look ── recognized ──▶ join
 //	Inquiry    look ── it lists this node ──▶ routine push/pull
 
-// Purpose is the reason for a push/pull, in which two nodes exchange their
-// member tables. The caller runs at most one push/pull per purpose at a time.
-// So a slow one delays only those with the same purpose.
-type Purpose uint8
-
-// The purposes of push/pulls that the protocol requests.
-const (
-	Routine     Purpose = iota // periodic, every PushPullInterval
-	AntiEntropy                // after a join or churn, to receive missed members
-	Inquiry                    // with an unknown node that has pinged this one
-	Reconnect                  // with a failed member that answers again
-
-	NumPurposes = iota
-)
-
-// The purposes of push/pulls that the user requests.
-const (
-	Join      Purpose = NumPurposes + iota // a join; a node that has left becomes a member again
-	Discovery                              // a join that fails if this node has left
-	Preview                                // to read the members of another cluster, without sending any
-)
-
-// Joins reports whether the push/pull may merge two clusters. This applies to
-// Reconnect, Join and Discovery. Such a push/pull is marked as a join,
-// and both sides call their Merge delegates.
-func (p Purpose) Joins() bool { return p >= Reconnect && p < Preview }
-
-// PushPull is a request for a push/pull. Its result goes to Machine.PushPullDone.
-type PushPull struct {
-	Peer
-	Purpose Purpose
-}
-
 // The errors of a push/pull between nodes that do not belong together.
 var (
 	// ErrOtherCluster is sent to the other node, which recognizes it by its text.

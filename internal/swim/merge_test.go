@@ -272,4 +272,3 @@ func TestNoPushPullWithIncompatible(t *testing.T) {
 		}
 	}
 }
-

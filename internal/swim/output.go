@@ -48,6 +48,9 @@ type StreamPing struct {
 	Peer
 	Seq   uint32
 	Until time.Time // the time limit
+	// Stranger is true if the node is not a member at this address. The result
+	// does not show why a member is missing.
+	Stranger bool
 }
 
 // Outcome is the result of a stream ping.
@@ -82,7 +85,6 @@ type Output struct {
 	User        []Target   // send user broadcasts; see Machine.UserBroadcasts
 	UserSpare   int        // transmissions to leave out for each user broadcast that all of User have received
 	PushPulls   []PushPull // start these push/pulls
-	RetrySeeds  bool       // resolve the addresses of earlier joins again, and join one that answers
 	StreamPings []StreamPing
 	Events      []Event
 	Answers     []Answer
@@ -140,4 +142,37 @@ func (p *Packet) AppendMessages(dst [][]byte) [][]byte {
 		}
 	}
 	return append(dst, p.Broadcasts...)
+}
+
+// Purpose is the reason for a push/pull, in which two nodes exchange their
+// member tables. The caller runs at most one push/pull per purpose at a time.
+// So a slow one delays only those with the same purpose.
+type Purpose uint8
+
+// The purposes of push/pulls that the protocol requests.
+const (
+	Routine     Purpose = iota // periodic, every PushPullInterval
+	AntiEntropy                // after a join or churn, to receive missed members
+	Inquiry                    // with an unknown node that has pinged this one
+	Reconnect                  // with a failed member that answers again
+
+	NumPurposes = iota
+)
+
+// The purposes of push/pulls that the user requests.
+const (
+	Join      Purpose = NumPurposes + iota // a join; a node that has left becomes a member again
+	Discovery                              // a join that fails if this node has left
+	Preview                                // to read the members of another cluster, without sending any
+)
+
+// Joins reports whether the push/pull may merge two clusters. This applies to
+// Reconnect, Join and Discovery. Such a push/pull is marked as a join,
+// and both sides call their Merge delegates.
+func (p Purpose) Joins() bool { return p >= Reconnect && p < Preview }
+
+// PushPull is a request for a push/pull. Its result goes to Machine.PushPullDone.
+type PushPull struct {
+	Peer
+	Purpose Purpose
 }

@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"strings"
@@ -155,6 +156,9 @@ func outcome(t *testing.T, member, claim string, inc uint32) string {
 func describe(t *testing.T, before, after Member, isKnown bool, inc uint32, out *Output) string {
 	wasKnown := before.Name != ""
 	changed := wasKnown && after.State != before.State
+	if before.State == Dead && len(out.Queued) == 1 && bytes.Equal(out.Queued[0].Body, (&wire.Dead{Incarnation: inc, Node: before.Name, From: before.Name}).Append(nil)) {
+		out.Queued = nil // see TestForceRemoveIsPassedOn
+	}
 	announced := after.Incarnation != before.Incarnation && len(out.Queued) > 0
 	var words []string
 	if isKnown && (!wasKnown || changed || announced) {

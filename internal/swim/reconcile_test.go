@@ -28,6 +28,9 @@ func (m *testMachine) countPings(d time.Duration) map[string]int {
 	got := map[string]int{}
 	m.run(d, func(out *Output) {
 		for _, p := range out.Packets {
+			if wire.Type(p.Body[0]) == wire.TypeIndirectPing {
+				continue
+			}
 			if !p.NoPiggyback || p.Extra != nil {
 				m.Errorf("the ping may carry broadcasts: %+v", p)
 			}
@@ -107,22 +110,43 @@ func TestPossiblyForgedMemberIsPingedRarely(t *testing.T) {
 	}
 }
 
-// Eleven members have failed, l as the last one. Half of the pings must go to
-// l, and the others to all other failed members in turn.
+// 300 members failed an hour ago, and l has just failed. All must be tried, and l
+// more often than the others.
 func TestReconnectOrder(t *testing.T) {
-	names := []string{"b", "c", "d", "e", "f", "g", "h", "i", "j", "k"}
-	m := newReconnectingMachine(t, names...)
-	m.run(time.Hour, nil)
+	m := newReconnectingMachine(t)
+	for i := range 300 {
+		name := fmt.Sprint("n", i)
+		m.Alive(m.now, aliveOf(name, 100+i, 1))
+		m.table.find(name).proven = true
+		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: name, From: "x"})
+	}
+	m.advance(time.Hour)
 	m.addMembers("l")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "l", From: "x"})
-	m.takeOutput()
-	got := m.countPings(time.Minute)
-	if got["l"] < 14 { // there are about 30 pings in a minute
-		t.Errorf("the member that failed last was pinged %d times in a minute, want 15", got["l"])
+	if got := m.countPings(time.Minute); got["l"] < 4 {
+		t.Errorf("the member that failed last was pinged %d times in a minute", got["l"])
 	}
-	for _, name := range names {
-		if got[name] == 0 {
-			t.Errorf("%s was not pinged within a minute", name)
+	if got := m.countPings(5 * time.Minute); len(got) < 270 {
+		t.Errorf("only %d members were pinged within five minutes", len(got))
+	}
+}
+
+// The node that removes a failed member by force, and each that learns of this,
+// broadcasts it once.
+func TestForceRemoveIsPassedOn(t *testing.T) {
+	for desc, happens := range map[string]func(m *testMachine){
+		"ForceRemove": func(m *testMachine) { m.ForceRemove(m.now, "b") },
+		"its message": func(m *testMachine) { m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "b"}) },
+	} {
+		for _, after := range []time.Duration{time.Second, time.Hour} { // b is in the table, or not
+			m := newReconnectingMachine(t, "b")
+			m.countPings(after)
+			happens(m)
+			happens(m)
+			want := (&wire.Dead{Incarnation: 1, Node: "b", From: "b"}).Append(nil)
+			if got := m.takeOutput().Queued; len(got) != 1 || !slices.Equal(got[0].Body, want) {
+				t.Errorf("%s after %v: broadcasts %q", desc, after, got)
+			}
 		}
 	}
 }
@@ -160,8 +184,9 @@ func TestNoReconnect(t *testing.T) {
 				m.Error("the failed member must be known")
 			}
 		},
-		"has been dead for too long": func(m *testMachine) { m.run(25*time.Hour, nil) }, // ReconcileTimeout is 24 h
-		"this node has left":         func(m *testMachine) { m.Leave(m.now, nil, nil) },
+		"its address belongs to a living member": func(m *testMachine) { m.Alive(m.now, aliveOf("c", 2, 1)) },
+		"has been dead for too long":             func(m *testMachine) { m.run(25*time.Hour, nil) }, // ReconcileTimeout is 24 h
+		"this node has left":                     func(m *testMachine) { m.Leave(m.now, nil, nil) },
 	} {
 		m := newReconnectingMachine(t, "b")
 		happens(m)
@@ -342,36 +367,6 @@ func TestReconnectWithoutRefutation(t *testing.T) {
 	})
 	if pushPulls < 30 || pushPulls > 150 {
 		t.Errorf("%d push/pulls in ten minutes, want three per reconnect", pushPulls)
-	}
-}
-
-// If at least half of the cluster has failed, this node again resolves the
-// addresses that the user has joined. This node counts as an alive member.
-func TestRetrySeeds(t *testing.T) {
-	for _, c := range []struct {
-		alive, failed int // numbers of other members
-		least, most   int // how often the addresses must be resolved in ten minutes
-	}{
-		{0, 0, 0, 0}, {0, 1, 10, 80}, {0, 5, 10, 80}, {2, 3, 10, 80}, {3, 3, 0, 0}, {9, 1, 0, 0},
-	} {
-		m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.GossipInterval, p.PushPullInterval = 0, 0, 0 })
-		for i := range c.alive {
-			m.Alive(m.now, aliveOf(fmt.Sprint("here", i), 100+i, 1))
-		}
-		for i := range c.failed {
-			m.Alive(m.now, aliveOf(fmt.Sprint("lost", i), 200+i, 1))
-			m.table.find(fmt.Sprint("lost", i)).proven = true // as if it had been a member for some time
-			m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: fmt.Sprint("lost", i), From: "x"})
-		}
-		resolved := 0
-		m.run(10*time.Minute, func(out *Output) {
-			if out.RetrySeeds {
-				resolved++
-			}
-		})
-		if resolved < c.least || resolved > c.most {
-			t.Errorf("%d other members, %d failed: resolved %d times in ten minutes, want %d to %d", c.alive, c.failed, resolved, c.least, c.most)
-		}
 	}
 }
 

@@ -1,6 +1,10 @@
 package swim
 
-import "time"
+import (
+	"math"
+	"slices"
+	"time"
+)
 
 // Reconnects. Failed members are pinged again and again. After a long partition
 // neither side has members of the other side in its table, so nothing else
@@ -15,6 +19,10 @@ const (
 	maxReconnectInterval = 2 * time.Second
 	reconnectFew         = 5
 	reconnectMany        = 40
+	// For every failedPerPing failed members, one more is pinged in each interval,
+	// up to maxPings.
+	failedPerPing = 50
+	maxPings      = 8
 	// After a failed member has answered a ping, it is not pinged for
 	// backoffUnit. Otherwise a member that refuses the push/pull that follows
 	// would be contacted all the time. The pause grows by backoffUnit with each
@@ -36,10 +44,7 @@ type reconnects struct {
 	timer
 	from       instant // when the current interval began
 	percent    int     // its length, in percent of interval()
-	latest     bool    // the latest ping was for the member that failed last
 	connecting string  // name of the member that has answered, during the push/pull with it; or ""
-	seedTries  int     // number of RetrySeeds without a pause
-	nextSeeds  instant // earliest time of the next RetrySeeds
 }
 
 // interval returns the mean time between two pings of this node to failed
@@ -70,34 +75,42 @@ func (rs *reconnects) schedule() {
 // jitter returns a random duration between d/2 and 3d/2.
 func (n *node) jitter(d time.Duration) time.Duration { return n.randomBetween(d/2, d+d/2) }
 
-// next pings one failed member, unless a push/pull with another one is in
+// next pings failed members, unless a push/pull with another one is in
 // progress.
 func (rs *reconnects) next() {
 	rs.records.dropExpired(rs.clock.now)
 	if rs.HasLeft() || rs.records.failed == 0 {
 		return
 	}
-	if r := rs.choose(); r != nil && rs.connecting == "" {
-		rs.send(r)
-	}
-	// If at least as many members have failed as are still present, new members
-	// may have replaced them. The addresses that the user has joined may lead
-	// to these.
-	switch {
-	case rs.records.failed < rs.table.present:
-		rs.seedTries = 0
-	case rs.nextSeeds <= rs.clock.now:
-		rs.seedTries++
-		rs.nextSeeds = rs.pause(rs.seedTries)
-		rs.out.RetrySeeds = true
+	for i := 0; i < rs.records.pingsPerInterval() && rs.connecting == ""; i++ {
+		if r := rs.choose(); r != nil {
+			rs.send(r)
+		}
 	}
 	rs.schedule()
 }
 
-// send pings a failed member.
+// pingsPerInterval returns how many failed members are pinged at once. Members
+// that may be forged do not raise the number.
+func (rs *records) pingsPerInterval() int {
+	failed := 0
+	for _, r := range rs.list {
+		if r.failed && !r.doubtful {
+			failed++
+		}
+	}
+	return min(1+failed/failedPerPing, maxPings)
+}
+
+// send pings a failed member. If a living member has its address now, it is given
+// up instead.
 func (rs *reconnects) send(r *record) {
+	if slices.ContainsFunc(rs.table.order, func(x *member) bool { return isAlive(x) && sameAddress(x.Addr, r.Addr) }) {
+		rs.records.setFailed(r, false, 0)
+		return
+	}
 	r.pinged = rs.clock.now
-	rs.ping(rs.add(toReconnect, nil, r.Identity, 0), nil, rs.interval())
+	rs.check(toReconnect, nil, r.Identity, nil, rs.params.ProbeTimeout)
 }
 
 // pause returns the end of the pause after a number of tries.
@@ -105,20 +118,19 @@ func (rs *reconnects) pause(tries int) instant {
 	return rs.clock.now.after(rs.jitter(multiply(backoffUnit, min(tries, maxBackoff), 1)))
 }
 
-// choose returns the failed member to ping, or nil. Every second ping goes to the
-// member that failed last, because the network may have failed only for a
-// moment. The other pings go to the member that was pinged longest ago. So after
-// a partition, members of the other side are found even if most of the failed
-// members never return. A member that must pass a test is pinged by this test
-// (see returntest.go).
+// choose returns a failed member to ping, or nil. The choice is random, so that
+// the nodes together soon try all of them. The weight of a member falls with the
+// square root of the time since its failure: recent failures are more likely to
+// end, but a long partition must end, too. A member that must pass a test is
+// pinged by this test (see returntest.go).
 func (rs *reconnects) choose() (found *record) {
-	rs.latest = !rs.latest
-	list := rs.records.list
-	start := rs.rand.IntN(len(list))
-	for i := range list {
-		r := list[(start+i)%len(list)]
-		if rs.mayPing(r) &&
-			(found == nil || rs.latest && r.failedAt > found.failedAt || !rs.latest && r.pinged < found.pinged) {
+	total := 0.0
+	for _, r := range rs.records.list {
+		if !rs.mayPing(r) {
+			continue
+		}
+		weight := 1 / math.Sqrt(1+float64(rs.clock.since(r.failedAt)/time.Second))
+		if total += weight; rs.rand.Float64() < weight/total {
 			found = r
 		}
 	}

@@ -24,6 +24,9 @@ const (
 	removalTime = time.Hour
 	// alarmTime is how long a false alarm counts.
 	alarmTime = 10 * time.Minute
+	// backTime is how long messages from the time of a partition may be queued
+	// somewhere after its end.
+	backTime = time.Minute
 )
 
 // record is what this node remembers of a name. It outlives the row in the
@@ -45,7 +48,8 @@ type record struct {
 	removed   bool    // its row was removed from the table
 	removedAt instant // when this has happened
 
-	alarm instant     // until when its latest false alarm counts: it was suspect or dead, and then alive
+	alarm instant     // until when its latest false alarm counts: it has refuted a suspicion
+	back  instant     // until when its dead messages may stem from its latest absence
 	rival *rival      // another process that claims the name, or nil
 	test  *returnTest // it must pass this test to return, or nil
 
@@ -54,7 +58,7 @@ type record struct {
 
 // expires returns the time at which a record is out of date.
 func (r *record) expires(reconcileTimeout time.Duration) instant {
-	until := max(r.alarm, r.formerTill)
+	until := max(r.alarm, r.back, r.formerTill)
 	if r.failed {
 		until = max(until, r.failedAt.after(reconcileTimeout))
 	}
@@ -75,8 +79,8 @@ type rival struct {
 type returnTest struct {
 	timer
 	claim   *claim // the latest claim that it is alive
-	sent    int    // number of pings sent in the current attempt; 0 between two attempts
-	missing int    // number of these without an ack
+	ask     *ask   // the latest ping
+	answers int    // number of answers in the current attempt
 	failed  int    // number of failed attempts
 }
 

@@ -103,12 +103,12 @@ func (m *Machine) received() {
 }
 
 // isolated reports whether nobody has answered this node for so long that it would
-// have declared every member dead if its own network worked: the time of the
-// longest probe and of the longest suspicion. Only probe intervals in which this
-// process was running count.
+// have declared members dead if its own network worked: the time of a silence,
+// and of the longest suspicion or the current probe. Only probe intervals in
+// which this process was running count.
 func (m *Machine) isolated() bool {
 	_, longest, _ := m.params.suspicionBounds(len(m.table.order))
-	return m.params.enabled(Corroboration) && m.params.intervals(m.link.idle-silenceLimit-min(m.params.AwarenessMax, 1<<30)) > longest
+	return m.params.enabled(Corroboration) && m.params.intervals(m.link.idle-silenceLimit) > max(longest, m.params.intervals(m.health))
 }
 
 // loseContact lists all other members as dead, because this node is isolated. The
@@ -136,6 +136,8 @@ func (m *Machine) suspicionDue(x *member) {
 		m.timers.set(&x.suspicion.timer, x, m.clock.now.after(m.params.unit()))
 	case m.link.resumed > 0 && grace > m.clock.now:
 		m.timers.set(&x.suspicion.timer, x, grace)
+	case x.suspicion.declaredBy != "":
+		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: x.suspicion.declaredBy}, 0)
 	default:
 		missing := max(0, x.suspicion.need-x.suspicion.confirmations())
 		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name}, missing)
@@ -214,6 +216,8 @@ func (m *Machine) unanswered(a *ask) {
 		m.takeovers.askRival(a.target)
 	case toTakeName:
 		m.takeovers.keep(a.target)
+	case toReturn:
+		m.returns.missed(a)
 	case forUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user})
 	}
@@ -299,6 +303,7 @@ func (m *Machine) accuse(a *ask) {
 	}
 	m.receiveSuspect(&wire.Suspect{Incarnation: a.incarnation, Node: id.Name, From: m.self.Name})
 	if s := x.suspicion; s != nil && x.incarnation == a.incarnation {
+		s.refused = s.refused || a.refused
 		s.shorten(&m.params, a.refused)
 		m.scheduleDeath(x)
 	}

@@ -1,21 +1,17 @@
 package swim
 
-import (
-	"math/bits"
-	"time"
-)
+import "time"
 
 // Return tests. If the link of a member loses most packets, the member is
 // declared dead and returns again and again, and applications react each time.
 // So a returning member must first pass a test if it had a false alarm in the
-// last ten minutes: it must answer several pings. Until then it stays dead in our
-// table. A healthy member passes the test at once.
+// last ten minutes: it must answer several pings in a row, by any path that a
+// probe uses. Until then it stays dead in our table.
 //
 // Each node decides by its own observations. (RFC 2439 damps routes in a
 // similar way.)
 const (
-	// testPings is the number of pings in a test. A link that loses 80 % of the
-	// acks passes one of 3,000 tests.
+	// testPings is the number of pings in a test.
 	testPings = 5
 	// testPause is the maximum number of probe intervals between two tests.
 	// There is one interval after the first failed test, two after the second,
@@ -65,62 +61,49 @@ func (rs *returns) postpones(c *claim) bool {
 	return true
 }
 
-// next begins the next attempt, or ends the current one because the time for the
-// answers is over.
+// next sends the next ping of a test.
 func (rs *returns) next(t *returnTest) {
-	switch r := rs.records.find(t.claim.Name); {
-	case r == nil || r.test != t:
-	case rs.HasLeft() || t.failed >= maxFailedTests:
-		rs.stop(r)
-	case t.sent == 0:
-		rs.send(t, 1) // the others follow after its ack, because a member that is still dead does not answer
-	default:
-		if t.failed++; t.failed == 1 {
-			rs.emit(Event{Kind: Suppressed, Member: Member{Identity: &t.claim.Identity, State: Dead}})
-		}
-		t.sent, t.missing = 0, 0
-		rs.timers.set(&t.timer, t, rs.clock.now.after(rs.params.intervals(min(t.failed, testPause))))
+	if rs.HasLeft() || t.failed >= maxFailedTests {
+		rs.stop(rs.records.find(t.claim.Name))
+		return
 	}
+	t.ask = rs.check(toReturn, nil, &t.claim.Identity, nil, rs.params.ProbeTimeout)
 }
 
-// send sends the next pings of an attempt, so that their number reaches total.
-func (rs *returns) send(t *returnTest, total int) {
-	wait, search := rs.params.ProbeTimeout, time.Duration(0)
-	if rs.params.ProbeByStream || rs.link.probes.streamOnly() { // one stream ping replaces all pings
-		wait = max(rs.params.ProbeInterval, wait)
-		t.sent, total, search = testPings-1, testPings, wait
+// testOf returns the test that waits for an ask, or nil if it has ended.
+func (rs *returns) testOf(a *ask) *returnTest {
+	if r := rs.records.find(a.identity.Name); r != nil && r.test != nil && r.test.ask == a {
+		return r.test
 	}
-	for ; t.sent < total; t.sent++ {
-		a := rs.add(toReturn, nil, &t.claim.Identity, search)
-		t.missing++
-		if search > 0 {
-			rs.widen(a)
-		} else {
-			rs.ping(a, nil, wait)
-		}
-	}
-	rs.timers.set(&t.timer, t, rs.clock.now.after(wait))
+	return nil
 }
 
-// passed handles an ack. It returns the claim of the member if the member has
-// passed the test. If some of the last eight probes of this node had no direct
-// ack, its own link may lose packets. So the same share of the pings in a test
-// may remain without an ack.
+// passed handles an answer. It returns the claim of the member if the member has
+// passed the test.
 func (rs *returns) passed(a *ask) *claim {
-	r := rs.records.find(a.identity.Name)
-	if r == nil || r.test == nil || r.test.sent == 0 {
+	t := rs.testOf(a)
+	if t == nil {
 		return nil
 	}
-	t := r.test
-	if t.missing--; t.missing > bits.OnesCount8(rs.link.probes.missed)*testPings/8 {
+	if t.answers++; t.answers < testPings {
+		rs.next(t)
 		return nil
 	}
-	if t.sent < testPings {
-		rs.send(t, testPings)
-		return nil
-	}
-	rs.stop(r)
+	rs.stop(rs.records.find(t.claim.Name))
 	return t.claim
+}
+
+// missed handles a ping without an answer: the test begins again after a pause.
+func (rs *returns) missed(a *ask) {
+	t := rs.testOf(a)
+	if t == nil {
+		return
+	}
+	if t.failed++; t.failed == 1 {
+		rs.emit(Event{Kind: Suppressed, Member: Member{Identity: &t.claim.Identity, State: Dead}})
+	}
+	t.answers = 0
+	rs.timers.set(&t.timer, t, rs.clock.now.after(rs.params.intervals(min(t.failed, testPause))))
 }
 
 // stop ends the test of a member. It does not change its state.

@@ -349,9 +349,6 @@ func (s *scenario) write(out *Output) {
 	for _, x := range out.PushPulls {
 		add("↔ %s  %s", peerText(x.Peer), purposeTexts[x.Purpose])
 	}
-	if out.RetrySeeds {
-		add("resolve the joined addresses again")
-	}
 	for _, q := range out.Queued {
 		add("broadcast  %s", messageText(s, q.Body))
 	}

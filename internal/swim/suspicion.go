@@ -21,6 +21,9 @@ type suspicion struct {
 	// the timeout is at most checked.
 	checked time.Duration // 0: this node has not asked it, or its answer is no reason for a shorter timeout
 	quorum  int           // number of accusers that this requires, including this node; 0: checked is never set
+
+	refused    bool   // the host of the suspect has refused a connection: its process has ended
+	declaredBy string // a member that has declared it dead already, see Machine.doubtDeath
 }
 
 // timeout returns the total time of the suspicion for the current accusers. self

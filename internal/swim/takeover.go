@@ -33,7 +33,7 @@ func (t *takeovers) consider(x *member, c *claim) {
 		return
 	}
 	r.rival = &rival{claim: c.kept()}
-	t.ping(t.add(toKeepName, x, x.Identity, t.params.searchTime()), nil, t.params.ProbeTimeout/5) // a short wait: indirect pings follow
+	t.check(toKeepName, x, x.Identity, nil, t.params.ProbeTimeout/5) // a short wait: indirect pings follow
 }
 
 // keep lets a member keep its name, and reports the conflict unless the claim of
@@ -52,7 +52,7 @@ func (t *takeovers) keep(x *member) {
 // askRival asks the process that claims the name of a silent member.
 func (t *takeovers) askRival(x *member) {
 	if r := t.records.find(x.Name); r != nil && r.rival != nil {
-		t.ping(t.add(toTakeName, x, &r.rival.claim.Identity, 0), nil, t.params.ProbeTimeout)
+		t.check(toTakeName, x, &r.rival.claim.Identity, nil, t.params.ProbeTimeout)
 	}
 }
 

@@ -137,6 +137,7 @@ func TestTakeover(t *testing.T) {
 		{name: "suspect holder", before: suspect, claimant: &peer{name: "b"}, moved: true, events: []EventKind{Departed, Joined}},
 		{name: "dead holder", before: dead, claimant: &peer{name: "b"}, moved: true, events: []EventKind{Joined}},
 		{name: "by stream", claimant: &peer{name: "b"}, byStream: true, moved: true, events: []EventKind{Departed, Joined}},
+		{name: "claimant behind a firewall", claimant: &peer{name: "b", streamOnly: true}, moved: true, events: []EventKind{Departed, Joined}},
 		{name: "living holder", holder: &peer{name: "b", incarnation: 5}, claimant: &peer{name: "b"}, events: []EventKind{Conflict}},
 		{name: "living holder by stream", byStream: true, holder: &peer{name: "b", incarnation: 5}, claimant: &peer{name: "b"}, events: []EventKind{Conflict}},
 		{name: "holder behind a firewall", holder: &peer{name: "b", incarnation: 5, streamOnly: true}, claimant: &peer{name: "b"}, events: []EventKind{Conflict}},
@@ -158,18 +159,20 @@ func TestTakeover(t *testing.T) {
 				p.at[addrOf(3)] = c.claimant
 			}
 			p.Alive(p.now, aliveOf("b", 3, 1))
-			p.runWithPeers(1500 * time.Millisecond)
+			if p.runWithPeers(2 * time.Second); !c.moved && c.holder == nil {
+				p.runWithPeers(2500 * time.Millisecond) // a late ack of the claimant would count
+			}
 			if moved := p.addrOf("b") == addrOf(3); moved != c.moved {
 				t.Errorf("moved: %v, want %v", moved, c.moved)
 			}
-			if x, _ := p.Lookup("b"); c.moved && x.Incarnation <= 5 {
+			if x, _ := p.Lookup("b"); c.moved && !c.claimant.streamOnly && x.Incarnation <= 5 {
 				t.Errorf("the claimant has incarnation %d, want more than 5, the one of the holder", x.Incarnation)
 			}
 			got := slices.DeleteFunc(p.events("b"), func(k EventKind) bool { return k == Suspected })
 			if !slices.Equal(got, c.events) {
 				t.Errorf("events %v, want %v", got, c.events)
 			}
-			if p.Health() != 0 && c.moved {
+			if p.Health() != 0 && c.moved && !c.claimant.streamOnly {
 				t.Errorf("health %d, want 0: a holder that does not answer does not mean that this node is unhealthy", p.Health())
 			}
 		})

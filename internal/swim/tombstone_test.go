@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -51,7 +52,7 @@ func TestWithoutTombstones(t *testing.T) {
 func TestOldLeaveDuringReturnTest(t *testing.T) {
 	m := newTestMachine(t)
 	m.addMembers("b", "c")
-	m.Dead(m.now, &wire.Dead{Node: "b", Incarnation: 1, From: "c"})
+	m.Suspect(m.now, &wire.Suspect{Node: "b", Incarnation: 1, From: "c"})
 	m.Alive(m.now, aliveOf("b", 2, 2)) // a false alarm
 	m.createTombstone("b", 2, 3)
 	m.Merge(m.now, []wire.Row{m.rowOf("b", 2, 9)})
@@ -71,5 +72,20 @@ func TestOldLeaveDuringReturnTest(t *testing.T) {
 	})
 	if m.state("b") != "alive" {
 		t.Errorf("b is %q, want alive", m.state("b"))
+	}
+}
+
+// b has rebooted, and nodes of hashicorp/memberlist gossip its first incarnation.
+// They do not ask it, so this node must, however large the cluster is.
+func TestRebootedMemberIsAsked(t *testing.T) {
+	p := newPeers(newTestMachine(t, noReconnects, func(p *Params) { p.ProbeInterval = 0 }))
+	for i := range 500 {
+		p.Alive(p.now, aliveOf(fmt.Sprint("n", i), 100+i, 1))
+	}
+	p.createTombstone("b", 2, 5)
+	p.at[addrOf(2)] = &peer{name: "b", incarnation: 1}
+	p.claim(addrOf(2))
+	if p.runWithPeers(0); p.state("b") != "alive" {
+		t.Errorf("b is %q, want alive", p.state("b"))
 	}
 }

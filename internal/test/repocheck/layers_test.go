@@ -17,8 +17,8 @@ var layers = []string{
 	"node selection compatible precedence merging",
 	"tell",
 	"ask relay reply dissemination userbroadcasts",
-	"verification returntest takeover reconnect holddown leave move antientropy pushpull",
-	"machine queries rows changes results",
+	"verification returntest takeover reconnect holddown leave move antientropy pushpull inquiry",
+	"machine queries rows changes results exchange",
 }
 
 func TestLayers(t *testing.T) {

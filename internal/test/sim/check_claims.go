@@ -74,7 +74,11 @@ func (c *checker) checkClaims(n *Node) {
 			// A member that has left must not be dead, unless another claim in
 			// this step says so.
 			leftAsDead := claim.state == swim.Left && now.State == swim.Dead && aliveOrSuspect(was.State) && observed.receivedOnce(claim.name)
-			ignored = now.Incarnation < claim.incarnation || aliveOrSuspect(now.State) && now.Incarnation == claim.incarnation || leftAsDead
+			doubted := claim.state == swim.Dead && now.State == swim.Suspect && n.without&swim.Verification == 0
+			ignored = now.Incarnation < claim.incarnation || aliveOrSuspect(now.State) && now.Incarnation == claim.incarnation && !doubted || leftAsDead
+			if doubted {
+				was.doubted = claim.incarnation
+			}
 		}
 		if ignored {
 			c.sim.violate(n, claim.name, invPrecedence, "received %v %d, state is %v %d", claim.state, claim.incarnation, now.State, now.Incarnation)
