@@ -837,3 +837,36 @@ func TestJoinMissingThroughLoadBalancer(t *testing.T) {
 		}
 	})
 }
+
+// All other members are replaced while m is cut off. It finds the new ones
+// through its seed, even if that is only an IP address.
+func TestCutOffNodeFollowsSeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		start := func(name, host, seed string) *Memberlist {
+			conf := DefaultLANConfig()
+			conf.Name, conf.Transport, conf.Slog = name, network.Transport(host), slog.New(slog.DiscardHandler)
+			m, err := Create(conf)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { m.Shutdown() })
+			if _, err := m.Join([]string{network.Addr(seed)}); err != nil {
+				t.Fatal(err)
+			}
+			return m
+		}
+		a, b, m := start("a", "a", "a"), start("b", "b", "a"), start("m", "m", "a")
+		network.Partition([]string{"m"})
+		a.Shutdown()
+		b.Shutdown()
+		start("new-a", "a", "a")
+		start("new-b", "b", "a")
+		time.Sleep(3 * time.Minute)
+		network.Heal()
+		time.Sleep(time.Minute)
+		if got := Names(m); got != "m new-a new-b" {
+			t.Errorf("m lists %q", got)
+		}
+	})
+}

@@ -147,10 +147,10 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 // still be delivered. The connection is kept for 5 s and used for further
 // messages.
 //
-// A member that runs hashicorp/memberlist does not acknowledge messages. After
-// the first message to a member, SendReliableContext does not know yet which
-// library the member runs. It then waits for an acknowledgement for up to 10 ms
-// plus two round trips, and returns no error if none arrives.
+// A member that runs hashicorp/memberlist does not acknowledge messages. Before
+// the first message to a member, SendReliableContext may not know which library
+// the member runs. If no acknowledgement arrives within 10 ms plus two round
+// trips, it then pings the member by stream, and returns an error if that fails.
 //
 // A member that runs hashicorp/memberlist may still refuse a message and reply
 // with an error. So after each later message to such a member,

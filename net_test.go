@@ -593,3 +593,27 @@ func TestCompressionAlgorithms(t *testing.T) {
 		})
 	}
 }
+
+// A member is killed, and a proxy still accepts the connections to it.
+func TestSendReliableThroughDeadProxy(t *testing.T) {
+	for _, ackedBefore := range []bool{true, false} {
+		for _, delay := range []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Minute} {
+			InVirtualTime(t, func(t *testing.T, env *Env) {
+				tr := &Interceptor{}
+				from, to := env.Create("from", NoTimers, Intercept(tr)), env.Create("to", NoTimers)
+				if ackedBefore {
+					if err := from.SendReliable(to.LocalNode(), nil); err != nil {
+						t.Fatal(err)
+					}
+				}
+				to.Shutdown()
+				tr.Dial = deadProxy(delay)
+				for i := range 3 {
+					if from.SendReliable(to.LocalNode(), []byte("x")) == nil {
+						t.Errorf("acknowledged before: %t, closed after %v: no error for message %d", ackedBefore, delay, i)
+					}
+				}
+			})
+		}
+	}
+}

@@ -30,8 +30,7 @@ const (
 //     this one cannot be reached.
 //   - It is the first node of its cluster: it is alone, and has received nothing
 //     for 10 seconds. This takes a minute if a host name in the latest join
-//     could not be resolved, if its members have failed, or if nodes that are no
-//     members keep pinging it.
+//     could not be resolved, or if it has lost all other members.
 //
 // A node is not ready while its seeds refuse it, for example because of another
 // key or label: while more addresses refuse its joins than it has other members.

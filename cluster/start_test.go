@@ -38,6 +38,20 @@ func TestUnusableSeeds(t *testing.T) {
 	})
 }
 
+// TestRefusedStart starts a node with another label than its seed. It is not the
+// first one of its cluster, however short BootstrapTimeout is.
+func TestRefusedStart(t *testing.T) {
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		for _, timeout := range []time.Duration{time.Millisecond, 10 * time.Second} {
+			n := c.newWith(fmt.Sprint("a", timeout), func(conf *memberlist.Config) { conf.Label = "other" })
+			n.opts.Seeds, n.opts.BootstrapTimeout = fixedSeeds(c.net.Addr("n0")), timeout
+			if err := n.Start(t.Context()); !errors.Is(err, memberlist.ErrRefused) || errors.Is(err, context.Canceled) {
+				t.Errorf("with a timeout of %v: %v", timeout, err)
+			}
+		}
+	})
+}
+
 // TestLogOfSeeds starts a node whose seeds do not answer, and one that finds a
 // member although another seed does not answer. Only the log of the first one may
 // say that no other member was found.

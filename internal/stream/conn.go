@@ -450,8 +450,7 @@ func (c *conn) refusal(writeErr error, id uint64) error {
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, connResetOnWindows):
 		return fmt.Errorf("the other side closed the stream before it had read the message: %w", err)
 	}
-	var alert *net.OpError
-	if errors.As(err, &alert) && alert.Op == "remote error" { // TLS: the other side rejects the certificate of this node
+	if isAlert(err) {
 		return err
 	}
 	c.closedByPeer = errors.Is(err, io.EOF)

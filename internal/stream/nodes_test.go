@@ -941,14 +941,18 @@ func referenceStream(conn net.Conn, deliver func()) {
 	case wire.TypePushPull:
 		in.PushPull()
 		conn.Write((&wire.State{}).Append(nil))
+	case wire.TypePing:
+		var ping wire.Ping
+		in.Ping(&ping)
+		conn.Write((&wire.Ack{SeqNo: ping.SeqNo}).Append(nil))
 	}
 }
 
 // Node z knows which protocol extensions node m supports. Then a node that runs
 // hashicorp/memberlist takes over the address of m. The next request of z uses
 // an extension that the new node does not support, and is refused. So z must
-// repeat the request without extensions, on a second connection. Further
-// requests must need only one connection.
+// repeat the request without extensions, on a second connection. After a message,
+// it also pings the node. Further requests must need only one connection.
 func TestOlderNodeTakesAddress(t *testing.T) {
 	for name, use := range map[string]func(from *Memberlist, to *Node) error{
 		"push/pull": func(from *Memberlist, to *Node) error { // like the periodic push/pulls
@@ -973,7 +977,7 @@ func TestOlderNodeTakesAddress(t *testing.T) {
 					go referenceStream(theirs, func() { delivered++ })
 					return ours, true, nil
 				}
-				for i, wantDials := range []int{2, 1} {
+				for i, wantDials := range []int{map[string]int{"push/pull": 2, "user message": 3}[name], 1} {
 					dials = 0
 					if err := use(z, m.LocalNode()); err != nil || dials != wantDials {
 						t.Errorf("%v after %d connections, want %d", err, dials, wantDials)

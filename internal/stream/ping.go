@@ -63,7 +63,7 @@ func (s *Server) Ping(ctx context.Context, p swim.StreamPing) error {
 	if s.History.LatestStreamPing(p.Name) == diagnose.NoStream { // otherwise the earlier result holds until there is a new one
 		record(nil)
 	}
-	err := s.ping(ctx, p, func() { result = diagnose.Accepted; record(nil) })
+	err := s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, func() { result = diagnose.Accepted; record(nil) })
 	var timeout interface{ Timeout() bool }
 	switch outcome := OutcomeOf(err); {
 	case outcome == swim.Refused:
@@ -85,19 +85,18 @@ func (s *Server) Ping(ctx context.Context, p swim.StreamPing) error {
 // PingUnrecorded is Ping without the record. It is for an address at which the
 // member may not run.
 func (s *Server) PingUnrecorded(ctx context.Context, p swim.StreamPing) error {
-	return s.ping(ctx, p, func() {})
+	return s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, func() {})
 }
 
 // ping sends a stream ping and waits for the answer. It calls connected when
 // the other side has accepted the connection.
-func (s *Server) ping(ctx context.Context, p swim.StreamPing, connected func()) error {
-	c, end, err := s.dial(ctx, p.Peer)
+func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connected func()) error {
+	c, end, err := s.dial(ctx, to)
 	if err != nil {
 		return err
 	}
 	defer end()
 	connected()
-	ping := wire.Ping{SeqNo: p.Seq, Node: p.Name}
 	s.Engine.View(func(m *swim.Machine) {
 		self := m.Self()
 		ping.SourceNode, ping.SourceAddr, ping.SourcePort = self.Name, self.Addr.Addr().AsSlice(), self.Addr.Port()
@@ -120,8 +119,8 @@ func (s *Server) ping(ctx context.Context, p swim.StreamPing, connected func()) 
 	if err := c.in.Ack(&ack); err != nil {
 		return err
 	}
-	if ack.SeqNo != p.Seq {
-		return fmt.Errorf("ack of ping %d for ping %d", ack.SeqNo, p.Seq)
+	if ack.SeqNo != ping.SeqNo {
+		return fmt.Errorf("ack of ping %d for ping %d", ack.SeqNo, ping.SeqNo)
 	}
 	return nil
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// errNotAcked is the error of a message that a node with wire.FeatureAck did
-// not acknowledge.
+// errNotAcked is the error of a message that may not have been received.
 var errNotAcked = errors.New("the message was not acknowledged")
 
 // userHead returns the encoded header of a user message. kind is wire.TypeUser
@@ -33,8 +32,8 @@ func (s *Server) Frame(body []byte) ([]byte, error) {
 
 // Send sends a user message. A node with wire.FeatureAck acknowledges the
 // message, and the connection is kept for the next one. A node without this
-// feature does not acknowledge messages. For such a node, Send returns an error
-// only if writing fails or the node refuses the message at once (see
+// feature does not acknowledge messages. Once it is known as such, Send returns
+// an error only if writing fails or the node refuses the message at once (see
 // conn.refusal).
 //
 // If a connection was kept and does not work any more, the message is sent
@@ -137,6 +136,9 @@ func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64
 	if !errors.Is(err, ErrTooLarge) {
 		err = c.refusal(err, id)
 	}
+	if err == nil && id != 0 && !c.acked {
+		err = s.checkReceiver(ctx, c, to, id)
+	}
 	stopped := stop()
 	switch {
 	case err == nil && c.acked && stopped:
@@ -148,6 +150,21 @@ func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64
 	}
 	c.end()
 	return err
+}
+
+// checkReceiver is called if a first message on c gets no acknowledgement. A node
+// without wire.FeatureAck sends none, but neither does a proxy whose destination
+// does not run. So checkReceiver returns an error unless a node answers a ping.
+func (s *Server) checkReceiver(ctx context.Context, c *conn, to swim.Peer, id uint64) error {
+	const anyName = "" // like the message
+	if err := s.ping(ctx, to, wire.Ping{SeqNo: uint32(id), Node: anyName}, func() {}); err != nil {
+		return fmt.Errorf("%w, and no node answers a ping: %w", errNotAcked, err)
+	}
+	if c.closedByPeer || c.received > 0 {
+		return nil
+	}
+	c.nextReader()
+	return c.refusal(nil, id) // the answer may have arrived meanwhile
 }
 
 // wrapTooLarge turns an encoding error into one that wraps ErrTooLarge.
