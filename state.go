@@ -198,13 +198,29 @@ func (m *Memberlist) NumMembers() (alive int) {
 // restriction.
 func (m *Memberlist) LocalNode() (n *Node) {
 	m.engine.View(func(c *swim.Machine) {
-		self, state := c.Self(), StateAlive
-		if self.State > swim.Suspect {
-			state = NodeStateType(self.State)
+		if m.list.local.node == nil || m.list.local.version != c.Version() {
+			m.list.local = localNode{m.nodeOfSelf(c.Self()), c.Version()}
 		}
-		n = cachedNode(self, state)
-		m.returned.Add(&n.Meta, self.Meta)
+		n = m.list.local.node
 	})
+	return n
+}
+
+// localNode is the latest result of LocalNode.
+type localNode struct {
+	node    *Node
+	version uint64 // of the member table, for which node is up to date
+}
+
+// nodeOfSelf returns the Node of this node, and watches it for assigned
+// metadata. The lock of the engine must be held.
+func (m *Memberlist) nodeOfSelf(self swim.Member) *Node {
+	state := StateAlive
+	if self.State > swim.Suspect {
+		state = NodeStateType(self.State)
+	}
+	n := cachedNode(self, state)
+	m.returned.Add(&n.Meta, self.Meta)
 	return n
 }
 
@@ -291,6 +307,7 @@ type memberList struct {
 	readers *int             // number of iterations over nodes that are in progress
 	version uint64           // version of the member table at the last update
 	known   []*swim.Identity // the identities for which nodes are up to date; nil: none
+	local   localNode
 }
 
 // update updates the list if the member table has changed since the last call,

@@ -19,9 +19,9 @@ const degree = 32
 // Message is a message to be queued.
 type Message[T any] struct {
 	Name  string // the message replaces the queued one with the same name; "" replaces none
-	Plain bool   // whether the message can be found with [Queue.Plain] and then removed; ignored if Name is set
 	Body  []byte // must not be modified while the message is queued
 	Owner T      // returned to the caller when the message is finished, see [Queue]
+	Plain bool   // whether the message can be found with [Queue.Plain] and then removed; ignored if Name is set
 
 	// Priority is the order among messages that were sent equally often.
 	// The highest priority comes first. It is at most MaxPriority.
