@@ -67,6 +67,7 @@ type conn struct {
 	copied      bool            // the application has no part of the buffer, but a copy of the last data
 	deliver     func()          // passes the received message or state to the application; nil: there is none
 	delivered   <-chan struct{} // closed when the application has handled the previous message; nil: it has
+	spare       handover        // one that has not taken place
 
 	received int // bytes received; set to 0 before each further user message
 	preface  int // bytes of the label header before the message; MaxInt until the header is read

@@ -55,14 +55,9 @@ func (c *conn) run(err error) {
 // deliverInTime calls c.deliver. If that takes longer than maxDelivery, another
 // goroutine serves the stream from then on, and deliverInTime returns false.
 func (c *conn) deliverInTime() bool {
-	deliver, previous, delivered := c.deliver, c.delivered, make(chan struct{})
+	deliver, previous := c.deliver, c.delivered
 	c.deliver, c.delivered = nil, nil
-	late := time.AfterFunc(maxDelivery, func() {
-		c.server.Tasks.Go(func() {
-			c.delivered = delivered
-			c.run(c.serveNext())
-		})
-	})
+	h := c.scheduleHandover()
 	if previous != nil {
 		select {
 		case <-previous:
@@ -70,8 +65,35 @@ func (c *conn) deliverInTime() bool {
 		}
 	}
 	deliver()
-	close(delivered)
-	return late.Stop()
+	if !h.timer.Stop() {
+		close(h.delivered)
+		return false
+	}
+	c.spare = h
+	return true
+}
+
+// A handover passes a stream to another goroutine when its timer fires. Until
+// then it can be used for any number of messages.
+type handover struct {
+	timer     *time.Timer
+	delivered chan struct{} // becomes conn.delivered
+}
+
+// scheduleHandover schedules a handover after maxDelivery.
+func (c *conn) scheduleHandover() handover {
+	if h := c.spare; h.timer != nil {
+		c.spare = handover{}
+		h.timer.Reset(maxDelivery)
+		return h
+	}
+	delivered := make(chan struct{})
+	return handover{time.AfterFunc(maxDelivery, func() {
+		c.server.Tasks.Go(func() {
+			c.delivered = delivered
+			c.run(c.serveNext())
+		})
+	}), delivered}
 }
 
 // nextReader prepares c.in for the next message. It reuses the buffer if the
