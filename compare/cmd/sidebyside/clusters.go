@@ -17,9 +17,6 @@ import (
 func clusterBenchmarks() []benchmark {
 	return []benchmark{
 		{name: "ping → ack over UDP", quantities: []quantity{{unit: "µs CPU"}}, run: pingOverUDP},
-		{name: "reliable messages of 1 KB, one after another", quantities: []quantity{
-			{name: ": time each", unit: "µs"}, {name: ": CPU each", unit: "µs CPU"},
-		}, run: sendReliable},
 		{name: "10 nodes send 500 broadcasts each", quantities: []quantity{
 			{name: ": CPU per received broadcast", unit: "µs CPU"},
 		}, run: sendBroadcasts},
@@ -153,35 +150,6 @@ func pingOverUDP(library harness.Kind) ([]float64, error) {
 		return nil
 	})
 	return []float64{microseconds(cpu) / pings}, err
-}
-
-// sendReliable measures the time and the CPU time to send a message of 1 KB to
-// another node with SendReliable, which uses TCP.
-func sendReliable(library harness.Kind) ([]float64, error) {
-	received := harness.NewCounter()
-	nodes, shutdown, err := startNodes(library, 2, func(s *harness.Settings) {
-		s.Hook = &harness.Hook{Message: func([]byte) { received.Count() }}
-	})
-	if err != nil {
-		return nil, err
-	}
-	defer shutdown()
-	if err := formCluster(nodes); err != nil {
-		return nil, err
-	}
-	const messages = 2000
-	msg := make([]byte, 1024)
-	received.Expect(messages)
-	began := time.Now()
-	cpu, err := measureCPU(func() error {
-		for range messages {
-			if err := nodes[0].Send(harness.SendReliable, nodes[1].Name(), msg); err != nil {
-				return err
-			}
-		}
-		return received.Wait(clusterTimeout)
-	})
-	return []float64{microseconds(time.Since(began)) / messages, microseconds(cpu) / messages}, err
 }
 
 // sendBroadcasts makes ten nodes send broadcasts at the same time, and waits

@@ -74,6 +74,18 @@ func newPopulatedNodeWith(hook harness.Hook, library harness.Kind, members int, 
 	if err != nil {
 		return nil, nil, nil, err
 	}
+	request, err = pushPullRequest(library, members, c)
+	if err == nil {
+		_, err = pushPull(n, merged, request)
+	}
+	if listed := n.Listed(); err == nil && listed != members+1 {
+		err = fmt.Errorf("the node has %d members, want %d", listed, members+1)
+	}
+	return n, merged, request, err
+}
+
+// pushPullRequest returns a request that lists the given number of members.
+func pushPullRequest(library harness.Kind, members int, c compression) ([]byte, error) {
 	state := wire.State{User: []byte("state")} // without it, the node would not call hook.Merged
 	for i := range members {
 		state.Rows = append(state.Rows, wire.Row{
@@ -87,14 +99,7 @@ func newPopulatedNodeWith(hook harness.Hook, library harness.Kind, members int, 
 	if c == libraryDefault && library == harness.Ours {
 		state.Features, frame.Compress.Algorithm = wire.FeatureSnappy, wire.Snappy
 	}
-	request, err = frame.AppendStream(nil, nil, state.Append(nil))
-	if err == nil {
-		_, err = pushPull(n, merged, request)
-	}
-	if listed := n.Listed(); err == nil && listed != members+1 {
-		err = fmt.Errorf("the node has %d members, want %d", listed, members+1)
-	}
-	return n, merged, request, err
+	return frame.AppendStream(nil, nil, state.Append(nil))
 }
 
 // pushPull sends a push/pull request to a node and waits until the node has

@@ -5,6 +5,7 @@ import "slices"
 // benchmarks returns all benchmarks.
 func benchmarks() []benchmark {
 	return slices.Concat(
-		codecBenchmarks(), packetBenchmarks(), pushPullBenchmarks(), queueBenchmarks(), processBenchmarks(), clusterBenchmarks(),
+		codecBenchmarks(), packetBenchmarks(), pushPullBenchmarks(), memberBenchmarks(), queueBenchmarks(),
+		processBenchmarks(), reliableBenchmarks(), clusterBenchmarks(),
 	)
 }

@@ -18,12 +18,15 @@
 //     "with reused memory", encoder, decoder and message are reused.
 //   - push/pull: both sides send a table with the same members, compressed with
 //     LZW or, between nodes of this library, with snappy.
+//   - new members: a node learns them, calls NotifyJoin for each, and Members
+//     once. Its memory includes the queued broadcasts about them.
 //   - queue: add broadcasts to a TransmitLimitedQueue and take them out. The
 //     result is the time for one broadcast.
 //
 // # Clusters in one process, with real sockets
 //
-//   - reliable messages: one node sends 2,000 messages to another.
+//   - reliable messages: one node sends them to another. Those of 100 bytes are
+//     compared with an open TCP connection on which one byte answers each.
 //   - partition: two halves cannot reach each other for 25 s. The time is
 //     measured from the end of the partition. Join is not called again.
 //   - idle: busy loops in other processes keep the processors awake, because on

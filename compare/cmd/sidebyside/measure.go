@@ -116,6 +116,15 @@ func allocatedBytes() uint64 {
 	return stats.TotalAlloc
 }
 
+// liveBytes returns the size of the reachable objects on the heap.
+func liveBytes() int64 {
+	runtime.GC()
+	runtime.GC() // the first one only ages the contents of each sync.Pool
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
 // nsPerOp returns the time per operation in nanoseconds. f must execute n
 // operations. The result is the minimum of several runs, because other programs
 // can only increase the time.

@@ -43,7 +43,7 @@ func (r result) targetMet() string {
 func (r result) targetText() string {
 	switch {
 	case r.maxVsReference > 0:
-		return fmt.Sprintf("at most %.1f of it", r.maxVsReference)
+		return fmt.Sprintf("at most %g of it", r.maxVsReference)
 	case r.minRatio > 0:
 		return fmt.Sprintf("%.0f ×", r.minRatio)
 	default:
