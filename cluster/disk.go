@@ -211,6 +211,7 @@ func (d *disk) save(write func() error) error {
 	d.mu.Lock()
 	s := d.next
 	d.next = &save{done: make(chan struct{})}
+	drain(d.node.unsaved)
 	d.mu.Unlock()
 	s.err = d.watch(write)
 	d.mu.Lock()
@@ -265,6 +266,14 @@ func (d *disk) watch(write func() error) error {
 
 func (d *disk) hangError() error {
 	return fmt.Errorf("%s: the disk has not completed a write within %v", d.node.opts.Dir, hangTimeout)
+}
+
+// drain removes the token of signal from a channel, if it has one.
+func drain(c <-chan struct{}) {
+	select {
+	case <-c:
+	default:
+	}
 }
 
 func isClosed(c <-chan struct{}) bool {

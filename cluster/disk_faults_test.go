@@ -128,6 +128,30 @@ func TestSyncDisk(t *testing.T) {
 	})
 }
 
+// Changes in quick succession cost one write, which a power failure may tear.
+func TestOneWriteForManyChanges(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		files := disktest.New()
+		_, m := c.startOnDisk("n0", files)
+		c.put(m, "tea", 1)
+		time.Sleep(time.Second)
+		var writes atomic.Int64
+		files.Before(func(op, _ string) error {
+			if op == "write" {
+				writes.Add(1)
+			}
+			return nil
+		})
+		for cents := range 10 {
+			c.put(m, "tea", cents)
+			time.Sleep(saveDelay / 20)
+		}
+		if time.Sleep(5 * time.Second); writes.Load() != 1 {
+			t.Errorf("%d writes", writes.Load())
+		}
+	})
+}
+
 // hangAt makes the operation with this number block until release is called.
 // hangs reports whether it has begun.
 func hangAt(files *disktest.FS, number int64) (hangs func() bool, release func()) {
