@@ -1,0 +1,116 @@
+// Member is a member of a cluster that a test controls. It is built with the
+// current and with an earlier version of the library.
+//
+//	member name folder [seed...]
+//
+// It writes its address, and then answers each line of its input with a JSON
+// object. At the end of the input, it closes its node.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"maps"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
+)
+
+var echo = cluster.Query[string, string]{Name: "echo"}
+
+type member struct {
+	node   *cluster.Node
+	values *cluster.Map[string]
+	own    *cluster.MemberMap[string]
+	topic  *cluster.Topic[string]
+
+	mu    sync.Mutex
+	heard map[string]string // the latest message of each member
+}
+
+func main() {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort = os.Args[1], "127.0.0.1", 0, 0
+	conf.Label = fmt.Sprint(os.Getppid()) // other tests may get the ports of stopped seeds
+	opts := cluster.Options{Dir: os.Args[2], Zone: "zone " + conf.Name, BootstrapTimeout: time.Minute, LeaveTimeout: time.Minute}
+	if len(os.Args) > 3 {
+		opts.Seeds = discover.Static(os.Args[3:]...)
+	}
+	node := cluster.New(conf, opts)
+	m := &member{
+		node: node, values: cluster.OpenMap[string](node, "values"), own: cluster.OpenMemberMap[string](node, "own"),
+		topic: cluster.OpenTopic[string](node, "topic"), heard: make(map[string]string),
+	}
+	check(echo.Handle(node, func(_ context.Context, _, text string) (string, error) { return text, nil }))
+	messages := m.topic.Subscribe(context.Background())
+	go func() {
+		for msg := range messages {
+			m.mu.Lock()
+			m.heard[msg.From] = msg.Value
+			m.mu.Unlock()
+		}
+	}()
+	check(node.Start(context.Background()))
+
+	out, in := json.NewEncoder(os.Stdout), bufio.NewScanner(os.Stdin)
+	check(out.Encode(map[string]string{"address": node.Memberlist().LocalNode().Address()}))
+	for in.Scan() {
+		result, err := m.do(strings.Fields(in.Text()))
+		check(err)
+		check(out.Encode(result))
+	}
+	check(node.Close())
+}
+
+func (m *member) do(words []string) (map[string]string, error) {
+	switch words[0] {
+	case "put":
+		return nil, m.values.Put(words[1], words[2])
+	case "lend":
+		return nil, m.values.PutTTL(words[1], words[2], time.Hour)
+	case "delete":
+		return nil, m.values.Delete(words[1])
+	case "values":
+		return maps.Collect(m.values.All()), nil
+	case "get":
+		value, _ := m.values.Get(words[1])
+		return map[string]string{words[1]: value}, nil
+	case "set":
+		return nil, m.own.Set(words[1])
+	case "own":
+		return maps.Collect(m.own.All()), nil
+	case "publish":
+		return nil, m.topic.Publish(words[1])
+	case "heard":
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return maps.Clone(m.heard), nil
+	case "call":
+		answers := make(map[string]string)
+		for r := range echo.CallAll(context.Background(), m.node, words[1]) {
+			answers[r.From] = r.Value
+		}
+		return answers, nil
+	case "owners":
+		owners := make(map[string]string)
+		for _, key := range words[1:] {
+			owners[key] = fmt.Sprint(m.node.Owners(key, 2))
+		}
+		return owners, nil
+	}
+	return nil, fmt.Errorf("unknown command %q", words[0])
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}

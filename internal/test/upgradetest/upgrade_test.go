@@ -1,0 +1,264 @@
+package upgradetest
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+const (
+	// released is the commit from which clusters can be upgraded.
+	released = "499da43"
+	// patience only ends a test that fails.
+	patience = 2 * time.Minute
+
+	ownersCommand = "owners 1 2 3 4 5 6 7 8 9"
+)
+
+// TestUpgradeAndBack replaces the members of a cluster one by one by the current
+// version, and then by the released one, while the others write. After each
+// step, all must have each change, and messages, queries and owners must work. Finally
+// each version reads the folders that the other one has written.
+func TestUpgradeAndBack(t *testing.T) {
+	longtest.Require(t)
+	longtest.RequireProgram(t, "git")
+	old, current := build(t, checkOut(t, released), "./member"), build(t, ".", "./testdata/member")
+	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member), want: make(map[string]string)}
+	for _, name := range names {
+		c.start(old, name)
+	}
+	c.await(c.members["a"], map[string]string{"b": "ready", "c": "ready"}, "call ready")
+	c.owners = c.members["a"].do(ownersCommand)
+	for _, program := range []string{current, old} {
+		for _, name := range names {
+			c.replace(program, name)
+			c.verify()
+		}
+	}
+	c.replace(current, names[0])
+	c.verify()
+	for _, name := range names {
+		c.stop(name)
+	}
+	for _, program := range []string{old, current, old} {
+		for _, name := range names {
+			if got := c.start(program, name).do("values"); !maps.Equal(got, c.want) {
+				t.Errorf("the folder of %s: %s", name, difference(got, c.want))
+			}
+			c.stop(name)
+		}
+	}
+	t.Logf("%d rounds of changes, %d keys", c.rounds, len(c.want))
+}
+
+// checkOut returns a folder with the files of a commit, and the program member.
+func checkOut(t *testing.T, commit string) string {
+	git := exec.Command("git", "archive", "--format=zip", "-0", commit)
+	git.Dir = "../../.."
+	archive, err := git.Output()
+	if err != nil && os.Getenv("CI") == "" {
+		t.Skipf("commit %s is not available: %v", commit, err)
+	}
+	check(t, err)
+	files, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
+	check(t, err)
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, files))
+	check(t, os.CopyFS(filepath.Join(dir, "member"), os.DirFS("testdata/member")))
+	return dir
+}
+
+// build builds a program, and returns its path.
+func build(t *testing.T, dir, pkg string) string {
+	program := filepath.Join(t.TempDir(), "member.exe")
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", program, pkg)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return program
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// member is a process of testdata/member.
+type member struct {
+	t       *testing.T
+	name    string
+	address string
+	cmd     *exec.Cmd
+	in      io.WriteCloser
+	out     *json.Decoder
+}
+
+// do sends a command, and returns the answer.
+func (m *member) do(words ...string) map[string]string {
+	_, _ = fmt.Fprintln(m.in, strings.Join(words, " ")) // if it fails, so does read
+	return m.read()
+}
+
+func (m *member) read() (answer map[string]string) {
+	if err := m.out.Decode(&answer); err != nil {
+		m.t.Errorf("%s does not answer: %v", m.name, err)
+	}
+	return answer
+}
+
+var names = []string{"a", "b", "c"}
+
+// cluster knows the running members, and what they have acknowledged.
+type cluster struct {
+	t      *testing.T
+	dir    string
+	owners map[string]string // the answer of the released version to ownersCommand
+
+	mu      sync.Mutex // guards the fields below while replace runs
+	members map[string]*member
+	want    map[string]string
+	rounds  int
+}
+
+// start starts a member with the running ones as its seeds.
+func (c *cluster) start(program, name string) *member {
+	args := []string{name, filepath.Join(c.dir, name)}
+	for _, other := range c.members {
+		args = append(args, other.address)
+	}
+	m := &member{t: c.t, name: name, cmd: exec.CommandContext(c.t.Context(), program, args...)}
+	in, err := m.cmd.StdinPipe()
+	check(c.t, err)
+	out, err := m.cmd.StdoutPipe()
+	check(c.t, err)
+	m.in, m.out, m.cmd.Stderr = in, json.NewDecoder(out), c.t.Output()
+	check(c.t, m.cmd.Start())
+	c.t.Cleanup(func() { _ = m.cmd.Wait() })
+	m.address = m.read()["address"]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.members[name] = m
+	return m
+}
+
+// stop makes a member close its node directly after its latest change.
+func (c *cluster) stop(name string) {
+	c.mu.Lock()
+	m := c.members[name]
+	delete(c.members, name)
+	c.mu.Unlock()
+	check(c.t, m.in.Close())
+	check(c.t, m.cmd.Wait())
+}
+
+// replace restarts a member with a program, while all running members write.
+func (c *cluster) replace(program, name string) {
+	done := make(chan struct{})
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer close(done)
+	writer.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(20 * time.Millisecond):
+				c.write()
+			}
+		}
+	})
+	c.write()
+	c.stop(name)
+	c.write()
+	c.start(program, name)
+	c.write()
+}
+
+// write makes a round of changes on all running members. A member changes a key
+// of another one only if it has the latest value, so the result is certain.
+func (c *cluster) write() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.rounds++
+	value := fmt.Sprint(c.rounds)
+	for name, m := range c.members {
+		put := func(how, key, value string) {
+			m.do(how, key, value)
+			c.want[key] = value
+		}
+		put([]string{"put", "lend"}[c.rounds%2], name+value, value)
+		put("put", "large-"+name, strings.Repeat(value, 1000))
+		if m.do("get", "shared")["shared"] == c.want["shared"] {
+			put("put", "shared", name+value)
+		}
+		key := names[c.rounds%len(names)] + fmt.Sprint(c.rounds-10)
+		if m.do("get", key)[key] != "" {
+			m.do("delete", key)
+			delete(c.want, key)
+		}
+	}
+}
+
+// verify waits until all members have the same data, and can reach each other.
+func (c *cluster) verify() {
+	round, all := fmt.Sprint("round-", c.rounds), make(map[string]string)
+	for name := range c.members {
+		all[name] = round
+	}
+	for name, m := range c.members {
+		others := maps.Clone(all)
+		delete(others, name)
+		c.await(m, others, "call", round)
+		c.await(m, c.want, "values")
+	}
+	for _, m := range c.members {
+		m.do("set", round)
+		m.do("publish", round)
+	}
+	for _, m := range c.members {
+		c.await(m, all, "own")
+		c.await(m, all, "heard")
+		c.await(m, c.owners, ownersCommand)
+	}
+}
+
+// await repeats a command until it has the wanted answer.
+func (c *cluster) await(m *member, want map[string]string, words ...string) {
+	for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		got := m.do(words...)
+		if maps.Equal(got, want) {
+			return
+		}
+		if c.t.Failed() || time.Since(begun) > patience {
+			c.t.Fatalf("%s of %s: %s", words[0], m.name, difference(got, want))
+		}
+	}
+}
+
+// difference describes the keys whose values differ.
+func difference(got, want map[string]string) (text string) {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(got)), maps.Keys(want))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		if got[key] != want[key] {
+			text += fmt.Sprintf("\n%s has %.20q, want %.20q", key, got[key], want[key])
+		}
+	}
+	return text
+}
