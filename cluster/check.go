@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -91,46 +90,34 @@ func (c *checker) call(ctx context.Context) error {
 // drains or is closed. It calls checked after each result.
 func (s *serving) keepChecking(checked func()) {
 	defer checked()
-	defer s.reportHealth(nil)
-	opts, ctx := &s.node.opts, s.node.closing
+	defer s.node.problems.Clear(diagnose.CheckFailing, "")
+	opts, ctx := &s.node.opts, s.draining
 	c := checker{check: opts.Check, timeout: cmp.Or(opts.CheckTimeout, 2*time.Second)}
 	var h health
-	for s.profile().status() != Draining {
+	for ctx.Err() == nil {
 		next := time.After(cmp.Or(opts.CheckInterval, time.Second))
 		err := c.call(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if before := h.status; h.add(err != nil) {
-			s.setStatus(h.status, checkErrorText(err))
-			s.logHealth(before, err)
-			s.reportHealth(err)
+		if h.add(err != nil) {
+			s.setHealth(h.status, err)
 		}
 		checked()
 		select {
 		case <-next:
 		case <-ctx.Done():
-			return
 		}
 	}
 }
 
-// logHealth logs a change of the status. err is the result that has caused it.
-func (s *serving) logHealth(before Status, err error) {
-	switch {
-	case err != nil && before != Unhealthy:
-		s.node.log.Event(slog.LevelWarn, "this node is unhealthy", slog.String("error", checkErrorText(err)))
-	case err == nil && before == Unhealthy:
-		s.node.log.Event(slog.LevelInfo, "this node is healthy again")
-	}
-}
-
-// reportHealth makes a failing check a problem of the node.
-func (s *serving) reportHealth(err error) {
-	if err == nil {
-		s.node.problems.Clear(diagnose.CheckFailing, "")
-	} else {
+// setHealth announces a status. err is the result that has caused it.
+func (s *serving) setHealth(status Status, err error) {
+	s.setStatus(status, checkErrorText(err))
+	if status == Unhealthy {
 		s.node.problems.Set(diagnose.CheckFailing, "", "The check of this node fails: "+checkErrorText(err)+".")
+	} else {
+		s.node.problems.Clear(diagnose.CheckFailing, "")
 	}
 }
 

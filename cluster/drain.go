@@ -7,10 +7,11 @@ import (
 	"slices"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
-// drainQuery returns when the called member has nothing left to do for the
-// caller's Drain.
+// drainQuery returns when the called member knows that the caller drains, and has
+// started the shards that it takes over.
 var drainQuery = Query[struct{}, struct{}]{Name: "\x00drain"}
 
 // Drain hands the work of this node over to other members. The node becomes
@@ -28,8 +29,47 @@ func (n *Node) Drain(ctx context.Context) error {
 	if n.closing.Err() != nil {
 		return memberlist.ErrShutdown
 	}
-	n.serving.setStatus(Draining, "")
+	n.serving.beginDrain()
+	if err := n.serving.awaitShards(ctx); err != nil {
+		return fmt.Errorf("cluster: drain: %w", err)
+	}
 	return n.serving.awaitMembers(ctx)
+}
+
+// beginDrain announces that this node takes no work any more.
+func (s *serving) beginDrain() {
+	s.setStatus(Draining, "")
+	s.setDraining()
+}
+
+// awaitShards waits until no shard runs on this node.
+func (s *serving) awaitShards(ctx context.Context) error {
+	for _, sh := range s.opened() {
+		if !sh.await(ctx, sh.isIdle) {
+			info := sh.inspect()
+			return fmt.Errorf("shards %q: %d still run, and %d have not returned after their context ended: %w",
+				info.Name, len(info.Running), len(info.Ending), ctx.Err())
+		}
+	}
+	return nil
+}
+
+// close is called when Close begins. It ends all shards and waits for their
+// functions: after the leave, other members would start the shards in any case.
+func (s *serving) close() error {
+	if len(s.opened()) == 0 || s.node.closing.Err() != nil {
+		return nil
+	}
+	s.beginDrain()
+	for _, sh := range s.opened() {
+		sh.step((*shards.Machine).Close)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), s.node.opts.LeaveTimeout)
+	defer cancel()
+	if err := s.awaitShards(ctx); err != nil {
+		return fmt.Errorf("cluster: close: %w", err)
+	}
+	return nil
 }
 
 // awaitMembers waits until all other members have answered drainQuery or are gone.
@@ -61,10 +101,13 @@ func (s *serving) awaitMembers(ctx context.Context) error {
 // awaitDrained handles drainQuery. If this node closes, the caller need not wait
 // for it.
 func (s *serving) awaitDrained(ctx context.Context, from string, _ struct{}) (struct{}, error) {
-	for v := range s.roster.views(ctx) {
+	for v := range s.node.views(ctx) {
 		if m := v.find(from); m == nil || m.Status == Draining || m.Status == Visiting {
 			break
 		}
+	}
+	for _, sh := range s.opened() {
+		sh.await(ctx, func() bool { return !sh.machine.Awaits(from) })
 	}
 	if s.node.closing.Err() != nil {
 		return struct{}{}, nil

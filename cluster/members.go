@@ -97,7 +97,7 @@ func (n *Node) Self() Member {
 // Member returns the member with this name. ok is false if there is none, or if
 // it does not use this package.
 func (n *Node) Member(name string) (m Member, ok bool) {
-	if listed := n.serving.roster.view().find(name); listed != nil {
+	if listed := n.view().find(name); listed != nil {
 		return listed.Member, true
 	}
 	return Member{}, false
@@ -106,7 +106,7 @@ func (n *Node) Member(name string) (m Member, ok bool) {
 // Members returns the members that use this package and match a filter,
 // including this one, sorted by name. Before Start and after Close, there are
 // none.
-func (n *Node) Members(f Filter) []Member { return n.serving.roster.view().matching(f) }
+func (n *Node) Members(f Filter) []Member { return n.view().matching(f) }
 
 // MemberChange is a member that is new, has changed or is gone.
 type MemberChange struct {
@@ -121,7 +121,7 @@ func (n *Node) WatchMembers(ctx context.Context, f Filter) iter.Seq[MemberChange
 	f.Tags = maps.Clone(f.Tags)
 	return func(yield func(MemberChange) bool) {
 		var known []Member
-		for v := range n.serving.roster.views(ctx) {
+		for v := range n.views(ctx) {
 			current := v.matching(f)
 			for _, c := range memberChanges(known, current) {
 				if ctx.Err() != nil || !yield(c) {

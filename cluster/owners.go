@@ -20,5 +20,5 @@ package cluster
 //
 // Before Start and after Close, there are no owners.
 func (n *Node) Owners(key string, count int) []string {
-	return n.serving.roster.view().owners.Owners(key, count)
+	return n.view().owners.Owners(key, count)
 }

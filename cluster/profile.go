@@ -13,16 +13,16 @@ type profile struct {
 	CheckError string            `json:"e,omitempty"`
 	Tags       map[string]string `json:"t,omitempty"`
 	Shards     map[string]offer  `json:"h,omitempty"` // by name
+	Process    uint64            `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
+	First      bool              `json:"f,omitempty"` // it has found no other member in Start; see lookout
 
 	isOld bool // the member runs 499da43, which announces no profile
 }
 
 // offer is what a member announces about Shards that it has opened.
 type offer struct {
-	Process uint64 `json:"p"` // random, so that a restarted member is another participant
-	Count   int    `json:"n"`
-	Runs    bool   `json:"r,omitempty"` // Shards.Run is in progress
-	First   bool   `json:"f,omitempty"` // the member has started without another one
+	Count int  `json:"n"`
+	Runs  bool `json:"r,omitempty"` // Shards.Run is in progress
 }
 
 // oldVisitorPrefix begins the name of the command "memberlist keys" of 499da43.

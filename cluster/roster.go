@@ -18,12 +18,11 @@ import (
 // program that never does pays little for changes. The zero value is ready for
 // use.
 type roster struct {
+	self    string
 	current atomic.Pointer[view] // nil after a change
 
 	mu      sync.Mutex // no other lock is taken while it is held
-	self    string
 	entries map[string]*rosterEntry
-	closed  bool
 }
 
 // rosterEntry is what is known about a member.
@@ -38,7 +37,6 @@ type view struct {
 	members  []listed // sorted by name
 	owners   *owners.Table
 	outdated chan struct{} // closed when the roster changes
-	isLast   bool          // the node is closed
 }
 
 // listed is a member in a view.
@@ -51,6 +49,9 @@ type listed struct {
 // entry in the directory has changed. n.mu is held.
 func (n *Node) noteMember(name string) {
 	zone, encoded, announced := n.store.Announcement(name)
+	if name == n.conf.Name { // the entry may still be that of an earlier process
+		zone, encoded = n.opts.Zone, n.serving.profile().encode()
+	}
 	if node := n.members[name]; node != nil && announced {
 		n.serving.roster.set(name, &rosterEntry{node: node, zone: zone, encoded: encoded})
 	} else {
@@ -64,7 +65,7 @@ func (r *roster) set(name string, e *rosterEntry) {
 	defer r.mu.Unlock()
 	old := r.entries[name]
 	switch {
-	case r.closed, old == nil && e == nil:
+	case old == nil && e == nil:
 		return
 	case e == nil:
 		delete(r.entries, name)
@@ -75,19 +76,6 @@ func (r *roster) set(name string, e *rosterEntry) {
 	default:
 		r.entries[name] = e
 	}
-	r.outdate()
-}
-
-// close empties the roster for good.
-func (r *roster) close() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.entries, r.closed = nil, true
-	r.outdate()
-}
-
-// outdate discards the current view. r.mu is held.
-func (r *roster) outdate() {
 	if v := r.current.Swap(nil); v != nil {
 		close(v.outdated)
 	}
@@ -102,18 +90,30 @@ func (r *roster) view() *view {
 	defer r.mu.Unlock()
 	if r.current.Load() == nil {
 		members := r.list()
-		r.current.Store(&view{members: members, owners: ownersAmong(members), outdated: make(chan struct{}), isLast: r.closed})
+		r.current.Store(&view{members: members, owners: ownersAmong(members), outdated: make(chan struct{})})
 	}
 	return r.current.Load()
 }
 
+// emptyView is the view of a node that is closed.
+var emptyView = &view{owners: owners.NewTable(nil)}
+
+// view returns the view for the application, which is empty when Close has begun.
+func (n *Node) view() *view {
+	if !n.isCreated() || n.closing.Err() != nil {
+		return emptyView
+	}
+	return n.serving.roster.view()
+}
+
 // views yields the current view, and then the latest one after each change,
-// until ctx is done or the roster is closed.
-func (r *roster) views(ctx context.Context) iter.Seq[*view] {
+// until ctx is done or the node is closed.
+func (n *Node) views(ctx context.Context) iter.Seq[*view] {
 	return func(yield func(*view) bool) {
-		for v := r.view(); !v.isLast && ctx.Err() == nil && yield(v); v = r.view() {
+		for v := n.view(); v != emptyView && ctx.Err() == nil && yield(v); v = n.view() {
 			select {
 			case <-v.outdated:
+			case <-n.closing.Done():
 			case <-ctx.Done():
 			}
 		}

@@ -83,7 +83,7 @@ func (s *seeds) stored() []string {
 // any of them may start first.
 func (s *seeds) keepStored() {
 	n, stored := s.node, s.stored()
-	for v := range n.serving.roster.views(n.closing) {
+	for v := range n.views(n.closing) {
 		current := s.addressesOf(v)
 		if len(current) > 0 {
 			s.found.Store(true)

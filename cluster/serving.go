@@ -14,9 +14,17 @@ import (
 // serving is the part of a Node that says who takes work: it announces the
 // profile of this node, and knows those of the others.
 type serving struct {
-	node   *Node
-	roster roster
-	seeds  seeds
+	node    *Node
+	roster  roster
+	seeds   seeds
+	lookout lookout
+
+	draining    context.Context // done when Drain or Close has begun
+	setDraining context.CancelFunc
+
+	opening sync.Mutex                // held while Shards are opened or started
+	shards  atomic.Pointer[[]*Shards] // see opened
+	started bool                      // guarded by opening
 
 	announcing sync.Mutex              // orders the changes of own; taken before Node.mu
 	own        atomic.Pointer[profile] // nil unless New has created the node
@@ -36,15 +44,16 @@ func (o *Options) checkServing() error {
 // init is called by New.
 func (s *serving) init(n *Node) {
 	s.node, s.roster.self = n, n.conf.Name
+	s.draining, s.setDraining = context.WithCancel(n.closing)
 	s.seeds.init(n)
+	s.lookout.node = n
 	s.announce(func(p *profile) {
 		p.Status, p.Tags = uint8(Starting), maps.Clone(n.opts.Tags)
 		if n.opts.Visitor {
 			p.Status = uint8(Visiting)
 		}
 	})
-	_ = drainQuery.Handle(n, s.awaitDrained)     // the name is valid, and not in use yet
-	context.AfterFunc(n.closing, s.roster.close) // also if Start fails
+	_ = drainQuery.Handle(n, s.awaitDrained) // the name is valid, and not in use yet
 }
 
 // start is called when Start is about to return nil. It waits for the first
@@ -54,6 +63,10 @@ func (s *serving) start(ctx context.Context) {
 	if n.opts.Rejoin {
 		n.tasks.start(s.seeds.keepStored)
 	}
+	if n.Memberlist().NumMembers() <= 1 {
+		s.announce(func(p *profile) { p.First = true })
+	}
+	s.startShards()
 	if n.opts.Check == nil || n.opts.Visitor {
 		s.setStatus(Serving, "")
 		return
@@ -64,18 +77,6 @@ func (s *serving) start(ctx context.Context) {
 		<-first.Done()
 	}
 }
-
-// close is called when Close begins.
-func (s *serving) close() error {
-	s.roster.close()
-	return nil
-}
-
-// kindShards is the kind of the messages of package shards.
-const kindShards = 32
-
-// receive handles a message of package shards.
-func (s *serving) receive([]byte) {}
 
 // profile returns the profile of this node.
 func (s *serving) profile() *profile {

@@ -9,7 +9,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/wire", "internal/shared/replica", "internal/shared/owners"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/wire", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -75,6 +75,7 @@ var allowedImports = map[string][]string{
 	"diagnose":       {"logging", "swim", "telemetry", "wire"},
 	"swim":           {"gossip", "vivaldi", "wire", "zone"},
 	"sockets":        {"logging", "telemetry"},
+	"shared/shards":  {"shared/owners"},
 	"shared/replica": {"wire"},
 	"join":           {"task", "text"},
 	"certs":          {"text"},

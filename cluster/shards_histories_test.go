@@ -1,0 +1,159 @@
+package cluster_test
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+// These histories use real nodes. Package internal/shared/shards plays many more
+// with the state machine alone.
+
+var shardHistories = flag.Int("shard-histories", 0, "number of random histories in the tests of shards")
+
+func shardSeeds(brief, long int) int {
+	if *shardHistories > 0 {
+		return *shardHistories
+	}
+	return longtest.Pick(brief, long)
+}
+
+// playPlanned starts up to largest workers at once, and makes bursts of planned
+// changes. Only the seed is restarted in its burst, because Start of the others
+// would wait for it.
+func (f *fleet) playPlanned(r *rand.Rand, largest int) {
+	var burst sync.WaitGroup
+	within := func(d time.Duration, do func()) {
+		delay := time.Duration(r.Int64N(int64(d)))
+		burst.Go(func() { time.Sleep(delay); do() })
+	}
+	names := 0
+	join := func(d time.Duration) {
+		name, withoutShards := fmt.Sprint("n", names), names > 1 && r.IntN(5) == 0
+		names++
+		within(d, func() {
+			f.start(name, cluster.Options{}, func(w *worker) {
+				if withoutShards {
+					w.work = nil
+				}
+			})
+		})
+	}
+	for range 2 + r.IntN(largest-1) {
+		join(time.Second)
+	}
+	burst.Wait()
+	time.Sleep(7 * time.Second)
+	for range 6 {
+		workers := f.all()
+		for _, i := range r.Perm(len(workers))[:min(len(workers), 1+r.IntN(4))] {
+			switch w, kind := workers[i], r.IntN(5); {
+			case kind == 0:
+				join(100 * time.Millisecond)
+			case kind == 1:
+				within(100*time.Millisecond, func() { f.setCheck(w, errors.New("no database")) })
+			case kind == 2 || w.name == "n1": // it stays, so that shards always have a place
+				within(100*time.Millisecond, func() { f.setCheck(w, nil) })
+			default:
+				within(100*time.Millisecond, func() {
+					f.drain(w)
+					f.remove(w)
+					if kind == 3 || w.name == "n0" {
+						f.start(w.name, cluster.Options{})
+					}
+				})
+			}
+		}
+		burst.Wait()
+		time.Sleep(time.Duration(r.Int64N(int64(3 * time.Second))))
+	}
+	time.Sleep(15 * time.Second)
+}
+
+func TestShardHistories(t *testing.T) {
+	for _, loss := range []float64{0, 0.05} {
+		var gaps []time.Duration
+		for range shardSeeds(2, 30) {
+			seed := rand.Uint64()
+			withFleet(t, 0, 64, func(f *fleet) {
+				defer func() {
+					if f.t.Failed() {
+						f.t.Logf("seed %d, loss %v", seed, loss)
+					}
+				}()
+				r := rand.New(rand.NewPCG(seed, 0))
+				f.setLoss(loss)
+				f.playPlanned(r, []int{4, 4, 8, 8, 12, 12, 12, longtest.Pick(12, 50)}[r.IntN(8)])
+				f.wantOnce()
+				gaps = append(gaps, f.gaps...)
+			})
+		}
+		if slices.Sort(gaps); len(gaps) > 0 {
+			t.Logf("loss %v: %d moves, gap: median %v, p99 %v, longest %v", loss, len(gaps), gaps[len(gaps)/2], gaps[len(gaps)*99/100], gaps[len(gaps)-1])
+		}
+	}
+}
+
+func TestQuorumHistories(t *testing.T) {
+	for range shardSeeds(1, 15) {
+		seed := rand.Uint64()
+		r := rand.New(rand.NewPCG(seed, 0))
+		withFleet(t, 3+r.IntN(4), 32, func(f *fleet) {
+			defer func() {
+				if f.t.Failed() {
+					f.t.Logf("seed %d", seed)
+				}
+			}()
+			f.setLoss(0.05)
+			for range 8 {
+				sides := make([][]string, 3)
+				for _, w := range f.all() {
+					side := r.IntN(1 + r.IntN(3))
+					sides[side] = append(sides[side], w.name)
+				}
+				f.net.Partition(sides...)
+				time.Sleep(time.Duration(r.Int64N(int64(30 * time.Second))))
+			}
+			f.net.Heal()
+			time.Sleep(5 * time.Minute) // members that fail often are suppressed for a while
+			f.wantOnce()
+		}, cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0))
+	}
+}
+
+var largeFleet = flag.Bool("large-fleet", false, "run TestLargeFleet")
+
+func TestLargeFleet(t *testing.T) {
+	if !*largeFleet {
+		t.Skip("needs -large-fleet")
+	}
+	withFleet(t, 200, 4096, func(f *fleet) {
+		sent := func() (bytes uint64) {
+			for _, w := range f.all() {
+				stats := w.Memberlist().Stats()
+				bytes += stats.Packets.OutBytes + stats.Streams.OutBytes
+			}
+			return bytes
+		}
+		measure := func(what string, change func()) {
+			before, begun := sent(), time.Now()
+			f.gaps = nil
+			change()
+			took := time.Since(begun)
+			time.Sleep(2*time.Second - took)
+			f.wantOnce()
+			t.Logf("%s takes %v: %d moves, longest gap %v, all traffic in 2 s: %d kB", what, took, len(f.gaps), slices.Max(append(f.gaps, 0)), (sent()-before)/1000)
+		}
+		measure("nothing", func() {})
+		measure("Start", func() { f.start("new", cluster.Options{}) })
+		measure("Drain", func() { f.drain(f.get("n7")) })
+	})
+}

@@ -1,0 +1,207 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/shared/shards"
+)
+
+// ShardsInfo describes Shards as one node sees them.
+type ShardsInfo struct {
+	Name   string
+	Count  int      // as opened on this node
+	Owners []string // the member to which each shard is assigned, or ""
+
+	Running []Shard // on this node, sorted
+	Ending  []int   // their context on this node has ended, but their function has not returned
+	Waiting []int   // assigned to this node, but not started yet
+
+	Problem string      // the texts that Memberlist.Problems has about these shards, or ""
+	Moves   []ShardMove // the latest 32, oldest first
+
+	Starts       uint64 // shards that have started on this node
+	EarlyReturns uint64 // calls that have returned or panicked before their context ended
+}
+
+// ShardMove says that shards were assigned to another member.
+type ShardMove struct {
+	Time     time.Time
+	From, To string // "" for no member
+	Shards   int    // their number
+}
+
+// InspectShards describes all Shards that are open on this node, sorted by name.
+// The status page uses it.
+func (n *Node) InspectShards() (all []ShardsInfo) {
+	for _, s := range n.serving.opened() {
+		all = append(all, s.inspect())
+	}
+	slices.SortFunc(all, func(a, b ShardsInfo) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+func (s *Shards) inspect() ShardsInfo {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.machine.Assignment()
+	info := ShardsInfo{
+		Name: s.opts.Name, Count: s.opts.Count, Owners: make([]string, cmp.Or(len(a.Owners), s.opts.Count)),
+		Waiting: slices.Collect(s.machine.Waiting().All), Problem: s.record.problem, Moves: slices.Clone(s.record.moves),
+		Starts: s.record.starts, EarlyReturns: s.record.earlyReturns,
+	}
+	for shard := range info.Owners {
+		info.Owners[shard] = a.Owner(shard)
+	}
+	for _, shard := range slices.Sorted(maps.Keys(s.jobs.running)) {
+		if j := s.jobs.running[shard]; j.ctx.Err() == nil {
+			info.Running = append(info.Running, j.shard)
+		} else {
+			info.Ending = append(info.Ending, shard)
+		}
+	}
+	return info
+}
+
+// maxMoves is the length of ShardsInfo.Moves.
+const maxMoves = 32
+
+// shardRecord is what Shards remember only for operators.
+type shardRecord struct {
+	starts, earlyReturns uint64
+	moves                []ShardMove
+	problem              string
+
+	// The numbers of calls of reportProblems in a row that have found waiting
+	// shards, and no lease.
+	waiting, leaseless int
+}
+
+// addMoves records the differences between two assignments.
+func (r *shardRecord) addMoves(before, after *shards.Assignment) {
+	if before == after {
+		return
+	}
+	moved := make(map[[2]string]int)
+	for shard := range max(len(before.Owners), len(after.Owners)) {
+		if from, to := before.Owner(shard), after.Owner(shard); from != to {
+			moved[[2]string{from, to}]++
+		}
+	}
+	now := time.Now()
+	for _, m := range slices.SortedFunc(maps.Keys(moved), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		r.moves = append(r.moves, ShardMove{now, m[0], m[1], moved[m]})
+	}
+	r.moves = slices.Delete(r.moves, 0, max(0, len(r.moves)-maxMoves))
+}
+
+const (
+	// stuckIntervals is the number of probe intervals after which shards that wait
+	// are a problem. It is longer than a usual detection of a failure.
+	stuckIntervals = 15
+	// leaselessIntervals is the same for a missing lease.
+	leaselessIntervals = 3
+	// returnTimeout is the time after which a function that ignores the end of its
+	// context is a problem.
+	returnTimeout = 10 * time.Second
+)
+
+// reportProblems is called in each probe interval.
+func (s *Shards) reportProblems() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	inARow := func(n int, holds bool) int {
+		if holds {
+			return n + 1
+		}
+		return 0
+	}
+	s.record.leaseless = inARow(s.record.leaseless, !s.machine.HasLease())
+	s.record.waiting = inARow(s.record.waiting, s.machine.HasLease() && !s.machine.Waiting().Empty())
+	var texts []string
+	report := func(code diagnose.Code, text string) {
+		if text == "" {
+			s.node.problems.Clear(code, s.opts.Name)
+			return
+		}
+		texts = append(texts, fmt.Sprintf("Shards %q: %s.", s.opts.Name, text))
+		s.node.problems.Set(code, s.opts.Name, texts[len(texts)-1])
+	}
+	report(diagnose.NoQuorum, s.quorumProblem())
+	report(diagnose.ShardsDiffer, s.countProblem())
+	report(diagnose.ShardStuck, cmp.Or(s.jobProblem(), s.waitProblem()))
+	s.record.problem = strings.Join(texts, " ")
+}
+
+// The following methods describe a problem, or return "". s.mu is held.
+
+func (s *Shards) quorumProblem() string {
+	if s.record.leaseless < leaselessIntervals {
+		return ""
+	}
+	absent := slices.Clone(s.opts.Voters)
+	for _, p := range s.participants() {
+		absent = slices.DeleteFunc(absent, func(voter string) bool { return voter == p.Name })
+	}
+	text := fmt.Sprintf("this node runs none, because no majority of the %d voters confirms it", len(s.opts.Voters))
+	if len(absent) > 0 {
+		text += fmt.Sprintf("; no members with these shards: %s", someNames(absent))
+	}
+	return text
+}
+
+func (s *Shards) countProblem() string {
+	for _, p := range s.participants() {
+		if p.Count != s.opts.Count {
+			return fmt.Sprintf("this node has %d of them and %q has %d, and only members with %d run them",
+				s.opts.Count, p.Name, p.Count, cmp.Or(len(s.machine.Assignment().Owners), s.opts.Count))
+		}
+	}
+	return ""
+}
+
+func (s *Shards) jobProblem() string {
+	var hanging, retrying []int
+	for shard, j := range s.jobs.running {
+		if j.retries {
+			retrying = append(retrying, shard)
+		} else if !j.canceledAt.IsZero() && time.Since(j.canceledAt) > returnTimeout {
+			hanging = append(hanging, shard)
+		}
+	}
+	switch {
+	case len(hanging) > 0:
+		return fmt.Sprintf("%d cannot move, such as shard %d, because their function does not return although its context has ended", len(hanging), slices.Min(hanging))
+	case len(retrying) > 0:
+		return fmt.Sprintf("%d do no work, such as shard %d, because their function has returned before its context ended", len(retrying), slices.Min(retrying))
+	}
+	return ""
+}
+
+func (s *Shards) waitProblem() string {
+	if s.record.waiting < stuckIntervals {
+		return ""
+	}
+	switch running, late := s.machine.Obstacles(); {
+	case len(running) > 0:
+		return "some cannot start here, because they have not ended on " + someNames(running)
+	case len(late) > 0:
+		return "some cannot start here, because these members do not answer or list other members: " + someNames(late)
+	}
+	return "some cannot start here, because another member claims them"
+}
+
+// someNames returns the first names of a list, quoted.
+func someNames(names []string) string {
+	const shown = 3
+	text := strings.Trim(fmt.Sprintf("%q", names[:min(len(names), shown)]), "[]")
+	if len(names) > shown {
+		text += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return text
+}

@@ -1,0 +1,188 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/shards"
+)
+
+// This file connects a shards.Machine to the roster, the network and the clock.
+
+// kindShards is the kind of the messages about shards. It is followed by the name
+// of the shards, preceded by its length, and a shards.Message.
+const kindShards = 32
+
+// shardPacket is an encoded message and its receiver.
+type shardPacket struct {
+	to  string
+	msg []byte
+}
+
+// encodeShards returns a message about the shards with this name.
+func encodeShards(name string, msg *shards.Message) []byte {
+	b := append(make([]byte, 0, 128), replica.Prefix...)
+	return msg.Append(append(append(b, kindShards, byte(len(name))), name...))
+}
+
+// decodeShards decodes what follows kindShards.
+func decodeShards(b []byte) (name string, msg shards.Message, err error) {
+	if len(b) == 0 || int(b[0]) >= len(b) {
+		return "", msg, shards.ErrInvalid
+	}
+	msg, err = shards.Decode(b[1:][b[0]:])
+	return string(b[1:][:b[0]]), msg, err
+}
+
+// receive handles a message of kindShards.
+func (s *serving) receive(b []byte) {
+	name, msg, err := decodeShards(b)
+	if err != nil {
+		s.node.drop("shards", err.Error())
+	} else if sh := s.find(name); sh != nil { // otherwise it is for an earlier process
+		sh.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Receive(t, &msg) })
+	}
+}
+
+func newShards(n *Node, opts shards.Options) *Shards {
+	s := &Shards{node: n, opts: opts, clock: newClock()}
+	s.machine = shards.New(s.now(), opts)
+	s.jobs.running = make(map[int]*job)
+	s.timer = time.AfterFunc(time.Hour, s.tick)
+	s.timer.Stop()
+	return s
+}
+
+// start is called when the shards are open and Start has joined the cluster.
+func (s *Shards) start() {
+	s.step((*shards.Machine).Start)
+	s.node.tasks.start(s.follow)
+	s.node.serving.lookout.start()
+}
+
+// follow passes changes of members to the machine and reports problems, until the
+// node is closed.
+func (s *Shards) follow() {
+	ticker := time.NewTicker(s.opts.ProbeInterval)
+	defer ticker.Stop()
+	for {
+		v := s.node.serving.roster.view()
+		s.tick()
+		select {
+		case <-v.outdated:
+		case <-ticker.C:
+			s.reportProblems()
+		case <-s.node.closing.Done():
+			return
+		}
+	}
+}
+
+func (s *Shards) tick() { s.step((*shards.Machine).Tick) }
+
+// now returns the time of an input. s.mu is held.
+func (s *Shards) now() shards.Time {
+	t := s.clock.now()
+	return shards.Time{Now: t.Now, Wall: t.Wall}
+}
+
+// step passes an input to the machine, after the current members, and carries
+// out its output.
+func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
+	s.mu.Lock()
+	t := s.now()
+	s.updateView(t)
+	s.apply(input(s.machine, t))
+	if at, ok := s.machine.Next(); ok && s.node.closing.Err() == nil {
+		s.timer.Reset(at - t.Now)
+	} else {
+		s.timer.Stop()
+	}
+	if s.stepped != nil {
+		close(s.stepped)
+		s.stepped = nil
+	}
+	outbox := s.outbox
+	s.outbox = nil
+	s.mu.Unlock()
+	for _, p := range outbox {
+		s.node.send(p.to, p.msg)
+	}
+}
+
+// isWilling reports whether this member can start shards. That ends with the
+// context of Run, before Run has announced it. s.mu is held.
+func (s *Shards) isWilling() bool { return s.runner != nil && s.runner.ctx.Err() == nil }
+
+// updateView tells the machine about changes of members. s.mu is held.
+func (s *Shards) updateView(t shards.Time) {
+	v, willing := s.node.serving.roster.view(), s.isWilling()
+	if v == s.view && willing == s.willing {
+		return
+	}
+	s.view, s.willing = v, willing
+	before := s.machine.Assignment()
+	s.apply(s.machine.SetParticipants(t, s.participants()))
+	s.table.Store(newOwnerTable(s.machine.Assignment(), v))
+	s.record.addMoves(before, s.machine.Assignment())
+}
+
+// participants returns the members of s.view that have opened the shards.
+func (s *Shards) participants() []shards.Participant {
+	list := make([]shards.Participant, 0, len(s.view.members))
+	for i := range s.view.members {
+		m := &s.view.members[i]
+		o := m.profile.Shards[s.opts.Name]
+		if o.Count < 1 || o.Count > shards.MaxCount {
+			continue
+		}
+		p := shards.Participant{Name: m.Name, Process: m.profile.Process, Count: o.Count}
+		switch {
+		case !o.Runs || m.Name == s.opts.Self && !s.willing:
+		case m.Status == Serving:
+			p.Willingness = shards.Willing
+		case m.Status == Unhealthy:
+			p.Willingness = shards.LastResort
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// apply carries out an output of the machine. s.mu is held.
+func (s *Shards) apply(out *shards.Output) {
+	for _, end := range out.Ends {
+		s.cancelJobs(end)
+	}
+	for _, start := range out.Starts {
+		s.startJob(start)
+	}
+	for i := range out.Messages {
+		e := &out.Messages[i]
+		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message)})
+	}
+}
+
+// await waits until a condition holds, and returns false if ctx ends before. The
+// condition is checked after each input, with s.mu held.
+func (s *Shards) await(ctx context.Context, condition func() bool) bool {
+	s.tick() // the machine must know the current members
+	for {
+		s.mu.Lock()
+		if condition() {
+			s.mu.Unlock()
+			return true
+		}
+		if s.stepped == nil {
+			s.stepped = make(chan struct{})
+		}
+		stepped := s.stepped
+		s.mu.Unlock()
+		select {
+		case <-stepped:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}

@@ -1,0 +1,34 @@
+// Package shards decides when a member starts and ends shards, so that each
+// shard runs on one member. A [Machine] is a pure state machine like that of
+// package swim: each input carries its time, and what must be done is collected
+// in an [Output].
+//
+// The participants are the members that have opened the shards. Each of them
+// computes the owner of each shard from its own list of participants, its view.
+// Views differ while news spreads, so this is only a wish. One rule decides:
+//
+//	A member starts a shard only after it has claimed the shard, and then every
+//	other participant has reported the same participants, and that it neither
+//	claims nor runs the shard.
+//
+// Of two members that list each other, the one that claims later learns of the
+// other's claim. If two members do not list each other, a participant that both
+// ask lists them both by its second report, which then does not match. So a shard
+// runs twice only if a member has removed another one that still runs it, or if
+// two groups have no member in common. This is no consensus: there is no leader,
+// and nothing is stored.
+//
+// A shard moves in three steps. The new owner asks all participants for their
+// reports (round.go). Only when nothing else is in the way, it tells the member
+// that runs the shard to end it. That member reports when the function has
+// returned (handover.go). So a shard pauses for the time of one packet, however
+// long the views take to agree, and only members that gain shards ask.
+//
+// Three additions cover what the rule does not:
+//
+//   - A group of new members waits before its first shard, so that the cluster
+//     can find it if there is one: see Machine.settle.
+//   - With voters, a member runs shards only while it has a lease (lease.go).
+//   - Epochs order the owners of a shard (epoch.go). When two groups merge, the
+//     owner continues with the highest one: see Machine.receiveNotice.
+package shards

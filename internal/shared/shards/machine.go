@@ -1,0 +1,340 @@
+package shards
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/owners"
+)
+
+// MaxCount is the maximum number of shards.
+const MaxCount = 16384
+
+// pauseIntervals is the number of probe intervals without an input after which
+// the process counts as paused. Other members need longer to declare it dead.
+const pauseIntervals = 3
+
+// Options are the settings of a Machine.
+type Options struct {
+	Name          string // of the shards
+	Self          string
+	Process       uint64 // see Participant
+	Count         int
+	ProbeInterval time.Duration // all times but Lease are multiples of it
+	Voters        []string      // different names, or none; see lease.go
+	Lease         time.Duration
+}
+
+// Time is the time of an input.
+type Time struct {
+	Now  time.Duration // on a monotonic clock that continues while the process is paused
+	Wall uint64        // microseconds since 1970
+}
+
+// Reason says why shards end.
+type Reason uint8
+
+const (
+	Moved      Reason = iota // another member takes them
+	Unassigned               // no member can take them, or most have another number of shards
+	Superseded               // another member has run them with a higher epoch
+	LeaseEnded
+	Paused
+	Closed
+)
+
+// Output is what the caller of a Machine must do, in this order.
+type Output struct {
+	Ends     []End
+	Starts   []Start // each must be followed by a call of Ended
+	Messages []Envelope
+}
+
+// Start tells the caller to call the function of a shard.
+type Start struct {
+	Shard int
+	Epoch uint64
+}
+
+// End tells the caller to cancel the functions of shards.
+type End struct {
+	Shards Set
+	Reason Reason
+}
+
+// Envelope is a message and its receiver.
+type Envelope struct {
+	To      string
+	Message Message
+}
+
+// Machine runs the protocol for one member. Each input returns an Output, which is
+// valid until the next input.
+type Machine struct {
+	opts    Options
+	out     Output
+	now     time.Duration
+	created time.Duration
+	clock   epochClock
+	lastRef uint64
+	closed  bool
+
+	view       view
+	viewHash   uint64
+	assignment *Assignment
+	settled    bool
+	settleAt   time.Duration
+
+	own     Set      // assigned to this member
+	claims  Set      // own, but not in runs; empty without a lease
+	granted Set      // claims that a round has permitted
+	runs    Set      // started, and the function has not returned
+	ending  Set      // in runs, and canceled
+	epochs  []uint64 // of the shards in granted and runs
+
+	round     *round              // nil if there is none
+	awaited   map[string]handover // granted shards, by the participant on which they run
+	takers    map[string]handover // ending shards, by the participant that waits for them
+	askTimer  backoff
+	takeTimer backoff
+	tickAt    time.Duration // for notices, and to notice a pause
+
+	lease  lease
+	grants grants
+}
+
+// never is a time that does not come.
+const never = time.Duration(math.MaxInt64)
+
+// New returns a machine that lists no participant.
+func New(t Time, o Options) *Machine {
+	return &Machine{
+		opts: o, now: t.Now, created: t.Now, lastRef: o.Process, settleAt: never,
+		assignment: new(Assignment), epochs: make([]uint64, o.Count),
+		awaited: make(map[string]handover), takers: make(map[string]handover), grants: make(grants),
+		lease: lease{voters: o.Voters, duration: o.Lease, ends: make(map[string]time.Duration)},
+	}
+}
+
+// Start is called once, when the member has joined the cluster or found none.
+func (m *Machine) Start(t Time) *Output {
+	m.begin(t)
+	m.settleAt = m.now + SettleIntervals*m.opts.ProbeInterval
+	return m.finish()
+}
+
+// SetParticipants replaces the view. The participants are sorted by name, and
+// must not be modified afterwards. Unless this process is among them, it runs
+// nothing.
+func (m *Machine) SetParticipants(t Time, participants []Participant) *Output {
+	m.begin(t)
+	before := m.view
+	if m.view = participants; !m.view.lists(m.opts.Self, m.opts.Process) {
+		m.view = nil
+	}
+	if hash := m.view.hash(); hash != m.viewHash {
+		m.viewHash, m.round = hash, nil
+		m.revokeAwaited(before)
+		m.grants.forget(m.now)
+		m.tickAt = min(m.tickAt, m.now+m.opts.ProbeInterval/10) // two groups may have merged
+	}
+	m.assign()
+	return m.finish()
+}
+
+// assign computes the owners of the shards.
+func (m *Machine) assign() {
+	members, count := m.view.candidates()
+	if next := m.assignment.next(members, count, owners.Hash(m.opts.Name)); next != m.assignment {
+		m.assignment, m.own = next, next.shardsOf(m.opts.Self)
+	}
+	if count != m.opts.Count {
+		m.end(m.runs, Unassigned) // nobody will ask for them
+	}
+}
+
+// Receive handles a message.
+func (m *Machine) Receive(t Time, msg *Message) *Output {
+	m.begin(t)
+	if msg.Kind == Release { // the news of its leave may be faster
+		delete(m.grants, process{msg.From, msg.Process})
+	}
+	if msg.From != m.opts.Self && m.view.lists(msg.From, msg.Process) {
+		m.clock.observe(m.now, msg.Clock)
+		switch msg.Kind {
+		case Ask:
+			m.receiveAsk(msg)
+		case Report:
+			m.receiveReport(msg)
+		case Notice:
+			m.receiveNotice(msg)
+		case Renew:
+			m.receiveRenew(msg)
+		case Confirm:
+			m.receiveConfirm(msg)
+		}
+	}
+	return m.finish()
+}
+
+// Ended records that the functions of shards have returned.
+func (m *Machine) Ended(t Time, shards Set) *Output {
+	m.begin(t)
+	m.runs, m.ending = m.runs.minus(shards), m.ending.minus(shards)
+	m.tellTakers()
+	if m.closed && m.runs.Empty() {
+		m.releaseLease()
+	}
+	return m.finish()
+}
+
+// Supersede records that a shard has run with an epoch, which is at most MaxEpoch.
+// If it runs here with one that is not higher, it starts again.
+func (m *Machine) Supersede(t Time, shard int, epoch uint64) *Output {
+	m.begin(t)
+	m.clock.observe(m.now, epoch)
+	if m.epochs[shard] <= epoch {
+		m.end(SetOf(shard), Superseded)
+	}
+	return m.finish()
+}
+
+// Close ends all shards, and starts none any more. The machine still reports.
+func (m *Machine) Close(t Time) *Output {
+	m.begin(t)
+	m.closed = true
+	m.abandon(Closed)
+	if m.runs.Empty() {
+		m.releaseLease()
+	}
+	return m.finish()
+}
+
+// Tick handles the timers that are due.
+func (m *Machine) Tick(t Time) *Output {
+	m.begin(t)
+	return m.finish()
+}
+
+// Next returns when Tick must be called. ok is false if no call is necessary.
+func (m *Machine) Next() (at time.Duration, ok bool) {
+	at = never
+	if !m.runs.Empty() {
+		at = m.tickAt
+	}
+	if !m.unasked().Empty() {
+		at = min(at, m.askTimer.at)
+	}
+	if len(m.awaited) > 0 {
+		at = min(at, m.takeTimer.at)
+	}
+	if m.needsLease() {
+		at = min(at, m.lease.renewAt)
+	}
+	if m.lease.until > m.now {
+		at = min(at, m.lease.until)
+	}
+	return max(at, m.now), at != never
+}
+
+// begin precedes each input. It handles the time that has passed, before a late
+// message can hide that.
+func (m *Machine) begin(t Time) {
+	m.out = Output{m.out.Ends[:0], m.out.Starts[:0], m.out.Messages[:0]}
+	paused := t.Now-m.now > pauseIntervals*m.opts.ProbeInterval
+	m.now = max(m.now, t.Now)
+	m.clock.observe(m.now, t.Wall)
+	switch {
+	case paused:
+		m.abandon(Paused)
+	case !m.lease.isHeld(m.now):
+		m.abandon(LeaseEnded)
+	}
+	if m.now >= m.settleAt {
+		m.settle()
+	}
+}
+
+// finish follows each input. It derives the claims, and pursues them.
+func (m *Machine) finish() *Output {
+	m.renewLease()
+	if !m.closed && m.lease.isHeld(m.now) {
+		m.setClaims(m.own.minus(m.runs))
+	}
+	m.pursueClaims()
+	m.pursueHandovers()
+	if m.now >= m.tickAt {
+		m.tickAt = m.now + m.opts.ProbeInterval
+		m.sendNotices()
+	}
+	return &m.out
+}
+
+// setClaims replaces the claims. A claim that is dropped loses its progress.
+func (m *Machine) setClaims(claims Set) {
+	m.claims, m.granted = claims, m.granted.intersect(claims)
+	if m.round != nil {
+		m.round.shards = m.round.shards.intersect(claims)
+	}
+}
+
+// abandon ends all shards and drops all claims.
+func (m *Machine) abandon(why Reason) {
+	m.end(m.runs, why)
+	m.setClaims(nil)
+}
+
+// start starts granted shards.
+func (m *Machine) start(shards Set) {
+	for shard := range shards.All {
+		m.out.Starts = append(m.out.Starts, Start{shard, m.epochs[shard]})
+	}
+	m.runs = m.runs.union(shards)
+	m.setClaims(m.claims.minus(shards))
+}
+
+// end cancels those of the shards that run and are not canceled yet.
+func (m *Machine) end(shards Set, why Reason) {
+	if shards = shards.intersect(m.runs).minus(m.ending); !shards.Empty() {
+		m.ending = m.ending.union(shards)
+		m.out.Ends = append(m.out.Ends, End{shards, why})
+	}
+}
+
+func (m *Machine) send(to string, msg Message) {
+	msg.From, msg.Process, msg.Count, msg.Clock = m.opts.Self, m.opts.Process, m.opts.Count, m.clock.read(m.now)
+	m.out.Messages = append(m.out.Messages, Envelope{to, msg})
+}
+
+// newRef returns a Ref that no other Ask of this member has, also in an earlier
+// process.
+func (m *Machine) newRef() uint64 {
+	m.lastRef++
+	return m.lastRef
+}
+
+// Assignment returns the owners of the shards in the current view. The pointer
+// changes only if they may have changed.
+func (m *Machine) Assignment() *Assignment { return m.assignment }
+
+// Waiting returns the shards that are assigned to this member, but do not run here.
+func (m *Machine) Waiting() Set { return m.own.minus(m.runs) }
+
+// HasLease reports whether this member has a lease, or needs none.
+func (m *Machine) HasLease() bool { return m.lease.isHeld(m.now) || !m.needsLease() }
+
+// Awaits reports whether this member has claims that may be for the shards of
+// another one.
+func (m *Machine) Awaits(name string) bool {
+	return !m.unasked().Empty() || !m.awaited[name].shards.Empty()
+}
+
+// Obstacles returns the participants on which granted shards still run, and those
+// from which a round needs a report.
+func (m *Machine) Obstacles() (running, late []string) {
+	if m.round != nil {
+		late = slices.Collect(m.late)
+	}
+	return sortedNames(m.awaited), late
+}

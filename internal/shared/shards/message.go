@@ -1,0 +1,180 @@
+package shards
+
+import (
+	"encoding/binary"
+	"errors"
+	"time"
+)
+
+// Kind is the kind of a Message.
+type Kind uint8
+
+// The kinds of messages, and the fields that they use in addition to From,
+// Process, Count and Clock.
+const (
+	Ask     Kind = iota + 1 // requests a Report, and that the receiver ends Shards; Ref
+	Report                  // Shards that run, Claims, View, Settled, Vouches, Span (the uptime); the Ref of the Ask
+	Notice                  // Shards that run on the sender but belong to the receiver; Ref is their highest epoch
+	Renew                   // requests a Confirm; Span is how long the voter must remember it; Ref
+	Confirm                 // the voter lists the receiver; the Ref of the Renew
+	Release                 // the sender will never run a shard again
+)
+
+// Message is a message to one participant. It may be lost, duplicated or late.
+type Message struct {
+	Kind    Kind
+	From    string
+	Process uint64 // see Participant
+	Count   int    // the sender's number of shards
+	Clock   uint64 // see epochClock
+	Ref     uint64
+	View    uint64 // hash of the participants that the sender lists
+	Span    time.Duration
+	Settled bool // see Machine.settle
+	Vouches bool // see grants.allListed
+	Shards  Set
+	Claims  Set
+}
+
+// ErrInvalid is returned for a message that cannot be decoded.
+var ErrInvalid = errors.New("invalid message")
+
+// The flags of an encoded message.
+const (
+	flagSettled = 1 << iota
+	flagVouches
+)
+
+// Append appends the encoded message to b:
+//
+//	kind, flags, process, clock, ref, view, count, span, from, shards, claims
+//
+// Kind and flags have 1 byte, and the next four numbers 8, in little-endian
+// order. Count and span, in milliseconds, are varints. The rest are strings that
+// are preceded by their length; see appendSet. Later versions may append fields.
+func (m *Message) Append(b []byte) []byte {
+	var flags byte
+	if m.Settled {
+		flags |= flagSettled
+	}
+	if m.Vouches {
+		flags |= flagVouches
+	}
+	b = append(b, byte(m.Kind), flags)
+	for _, n := range [...]uint64{m.Process, m.Clock, m.Ref, m.View} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	b = binary.AppendUvarint(b, uint64(m.Count))
+	b = binary.AppendUvarint(b, uint64(m.Span/time.Millisecond))
+	b = appendBytes(b, []byte(m.From))
+	return appendSet(appendSet(b, m.Shards), m.Claims)
+}
+
+func appendBytes(b, s []byte) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }
+
+// The first byte of an encoded set that is not empty.
+const (
+	asGaps   = 0 // for each shard, a varint with the number of shards skipped before it
+	asBitmap = 1 // words in little-endian order
+)
+
+// appendSet appends the shorter encoding of a set.
+func appendSet(b []byte, s Set) []byte {
+	if s.Empty() {
+		return appendBytes(b, nil)
+	}
+	encoded, next := []byte{asGaps}, 0
+	for shard := range s.All {
+		encoded, next = binary.AppendUvarint(encoded, uint64(shard-next)), shard+1
+	}
+	if len(encoded) > 1+8*len(s) {
+		encoded = append(encoded[:0], asBitmap)
+		for _, word := range s {
+			encoded = binary.LittleEndian.AppendUint64(encoded, word)
+		}
+	}
+	return appendBytes(b, encoded)
+}
+
+// Decode decodes a message. The result does not refer to b.
+func Decode(b []byte) (m Message, err error) {
+	const fixed = 2 + 4*8
+	if len(b) < fixed {
+		return m, ErrInvalid
+	}
+	m.Kind, m.Settled, m.Vouches = Kind(b[0]), b[1]&flagSettled != 0, b[1]&flagVouches != 0
+	for i, n := range [...]*uint64{&m.Process, &m.Clock, &m.Ref, &m.View} {
+		*n = binary.LittleEndian.Uint64(b[2+8*i:])
+	}
+	r := reader{b: b[fixed:]}
+	m.Count = int(r.number(MaxCount))
+	m.Span = time.Duration(r.number(uint64(maxSpan/time.Millisecond))) * time.Millisecond
+	m.From = string(r.bytes())
+	m.Shards, m.Claims = r.set(m.Count), r.set(m.Count)
+	if r.failed {
+		return Message{}, ErrInvalid
+	}
+	return m, nil
+}
+
+// maxSpan is the longest Span of a message.
+const maxSpan = 2 * MaxLease
+
+// reader decodes the fields of a message. After an error, failed is true.
+type reader struct {
+	b      []byte
+	failed bool
+}
+
+// number reads a varint that is at most limit.
+func (r *reader) number(limit uint64) uint64 {
+	v, n := binary.Uvarint(r.b)
+	if n <= 0 || v > limit {
+		r.b, r.failed = nil, true
+		return 0
+	}
+	r.b = r.b[n:]
+	return v
+}
+
+// bytes reads a string that is preceded by its length.
+func (r *reader) bytes() (b []byte) {
+	n := int(r.number(uint64(len(r.b))))
+	if n > len(r.b) {
+		r.b, r.failed = nil, true
+		return nil
+	}
+	b, r.b = r.b[:n], r.b[n:]
+	return b
+}
+
+// set reads a set of shards below count.
+func (r *reader) set(count int) (s Set) {
+	b := r.bytes()
+	add := func(shard int) {
+		if r.failed = r.failed || shard >= count; !r.failed {
+			s.add(shard)
+		}
+	}
+	switch {
+	case len(b) == 0:
+	case b[0] == asGaps:
+		gaps := reader{b: b[1:]}
+		for next := 0; len(gaps.b) > 0 && !r.failed; next++ {
+			next += int(gaps.number(MaxCount))
+			add(next)
+		}
+		r.failed = r.failed || gaps.failed
+	case b[0] == asBitmap && len(b)%8 == 1 && len(b) <= 1+MaxCount/8:
+		var bitmap Set
+		for b = b[1:]; len(b) > 0; b = b[8:] {
+			bitmap = append(bitmap, binary.LittleEndian.Uint64(b))
+		}
+		for shard := range bitmap.All {
+			add(shard)
+		}
+	default:
+		r.failed = true
+	}
+	return s
+}

@@ -1,0 +1,83 @@
+package shards
+
+import (
+	"bytes"
+	"encoding/hex"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+)
+
+// Members of different versions must understand each other, and agree on the
+// shard of a key and on its owner.
+func TestFormat(t *testing.T) {
+	msg := Message{Report, "a", 1, 200, 2, 3, 4, time.Second, true, true, SetOf(0, 199), SetOf(0, 1, 2, 3, 4, 5, 6, 7, 9)}
+	const want = "0203" + "0100000000000000" + "0200000000000000" + "0300000000000000" + "0400000000000000" +
+		"c801" + "e807" + "0161" + "040000c601" + "0901ff02000000000000"
+	if got := hex.EncodeToString(msg.Append(nil)); got != want {
+		t.Errorf("encoded as\n%s, want\n%s", got, want)
+	}
+	owners := new(Assignment).next([]string{"a", "b", "c"}, 8, 1).Owners
+	if got := fmt.Sprint(Index("customer-17", 256), owners); got != "101 [2 2 0 0 2 0 1 1]" {
+		t.Errorf("shard and owners: %s", got)
+	}
+}
+
+func TestMessagesAreDecoded(t *testing.T) {
+	seed := rand.Uint64()
+	r := rand.New(rand.NewPCG(seed, 0))
+	for range 200 {
+		count := 1 + r.IntN(4096)
+		msg := Message{Kind: Report, From: "node", Process: r.Uint64(), Count: count, Settled: r.IntN(2) == 0,
+			Shards: SetOf(r.Perm(count)[:r.IntN(count+1)]...), Claims: SetOf(r.Perm(count)[:r.IntN(min(count, 30))]...)}
+		encoded := msg.Append(nil)
+		if got, err := Decode(encoded); err != nil || !reflect.DeepEqual(got, msg) || len(encoded) > 700 {
+			t.Fatalf("seed %d: %+v has %d bytes, and is decoded as %+v, %v", seed, msg, len(encoded), got, err)
+		}
+		if _, err := Decode(encoded[:r.IntN(len(encoded))]); err == nil {
+			t.Fatalf("seed %d: a part of %+v is accepted", seed, msg)
+		}
+	}
+}
+
+// FuzzReceive passes any message to a member that runs shards.
+func FuzzReceive(f *testing.F) {
+	for kind := range Release + 2 {
+		f.Add((&Message{Kind: kind, Count: 16, Ref: 1 << 61, Shards: SetOf(1, 15), Claims: SetOf(2)}).Append(nil))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		msg, err := Decode(b)
+		if err != nil {
+			return
+		}
+		if again, err := Decode(msg.Append(nil)); err != nil || !bytes.Equal(again.Append(nil), msg.Append(nil)) {
+			t.Fatalf("%+v is decoded as %+v, %v", msg, again, err)
+		}
+		w := newWorld(1, 16)
+		w.startAll(2)
+		msg.From, msg.Process = "n1", w.byName["n1"].Process
+		w.send(Envelope{"n0", msg})
+		w.sleep(5 * time.Second)
+		if err := w.check(); err != nil || w.overlaps > 0 {
+			t.Errorf("after %+v: %d shards ran twice: %v", msg, w.overlaps, err)
+		}
+	})
+}
+
+// Members compute the same owners, whichever views they had before.
+func TestAssignmentHasNoMemory(t *testing.T) {
+	seed := rand.Uint64()
+	r := rand.New(rand.NewPCG(seed, 0))
+	a := new(Assignment)
+	for range 300 {
+		members := slices.DeleteFunc([]string{"a", "b", "c", "d", "e", "f"}, func(string) bool { return r.IntN(3) == 0 })
+		count := min(len(members), 1) * (50 + r.IntN(2))
+		a = a.next(members, count, 7)
+		if want := new(Assignment).next(members, count, 7); !slices.Equal(a.Owners, want.Owners) {
+			t.Fatalf("seed %d: owners among %q: %v, want %v", seed, members, a.Owners, want.Owners)
+		}
+	}
+}

@@ -1,0 +1,385 @@
+package shards
+
+import (
+	"container/heap"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// world simulates members in virtual time. In the place of the membership
+// protocol, each change of a member reaches each other one after a random delay.
+type world struct {
+	rand   *rand.Rand
+	now    time.Duration
+	events events
+	serial int // of events and entries
+
+	count  int
+	voters []string
+	loss   float64
+	tamper func(to *member, msg *Message) // changes messages, unless nil
+
+	members []*member
+	byName  map[string]*member
+	cut     map[[2]string]bool // links that lose all messages
+
+	running  []int           // for each shard, on how many members it runs
+	endedAt  []time.Duration // for each shard; 0 if it has never run
+	epochs   []uint64        // the latest of each shard
+	gaps     []time.Duration
+	overlaps int
+	regress  int // starts with an epoch that is not above the previous one
+	packets  int
+	bytes    int // only if measure is set
+	measure  bool
+}
+
+// member is a process that has opened the shards.
+type member struct {
+	Participant
+	machine  *Machine
+	group    int // changes spread only within a group
+	skew     time.Duration
+	entry    entry
+	known    map[string]entry
+	alive    []Participant   // of known, sorted
+	failed   map[string]bool // members that it has declared dead
+	jobs     map[int]uint64  // the epochs of the shards that run
+	tickAt   time.Duration
+	wakeAt   time.Duration // the end of a pause
+	frozen   Set           // shards that do not count as running, after a long pause
+	draining bool
+	gone     bool
+	onGone   func()
+}
+
+// entry is a version of what members know about a member.
+type entry struct {
+	Participant
+	version int
+	gone    bool
+}
+
+type event struct {
+	at     time.Duration
+	serial int
+	do     func()
+}
+
+type events []*event
+
+func (e events) Len() int      { return len(e) }
+func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
+func (e *events) Push(x any)   { *e = append(*e, x.(*event)) }
+func (e events) Less(i, j int) bool {
+	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].serial < e[j].serial
+}
+
+func (e *events) Pop() any {
+	last := (*e)[len(*e)-1]
+	*e = (*e)[:len(*e)-1]
+	return last
+}
+
+func newWorld(seed uint64, count int) *world {
+	return &world{
+		rand: rand.New(rand.NewPCG(seed, 0)), count: count, byName: make(map[string]*member), cut: make(map[[2]string]bool),
+		running: make([]int, count), endedAt: make([]time.Duration, count), epochs: make([]uint64, count),
+	}
+}
+
+func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rand.Int64N(int64(d))) }
+
+func (w *world) after(d time.Duration, do func()) {
+	w.serial++
+	heap.Push(&w.events, &event{w.now + d, w.serial, do})
+}
+
+func (w *world) sleep(d time.Duration) {
+	end := w.now + d
+	for len(w.events) > 0 && w.events[0].at <= end {
+		e := heap.Pop(&w.events).(*event)
+		w.now = e.at
+		e.do()
+	}
+	w.now = end
+}
+
+func (w *world) time(m *member) Time {
+	return Time{w.now, uint64((50*365*24*time.Hour + w.now + m.skew) / time.Microsecond)}
+}
+
+// start starts a willing member in a group.
+func (w *world) start(name string, group int, change ...func(*member)) *member {
+	m := &member{
+		Participant: Participant{name, w.rand.Uint64(), w.count, Willing}, group: group,
+		known: make(map[string]entry), failed: make(map[string]bool), jobs: make(map[int]uint64),
+	}
+	for _, f := range change {
+		f(m)
+	}
+	m.machine = New(w.time(m), Options{"jobs", name, m.Process, m.Count, time.Second, w.voters, 5 * time.Second})
+	w.members, w.byName[name] = append(w.members, m), m
+	w.input(m, m.machine.Start)
+	w.announce(m, m.Willingness)
+	for _, other := range w.members {
+		if other != m && other.group == group {
+			w.tell(m, other.entry, w.upTo(3*ms))
+		}
+	}
+	return m
+}
+
+// gossipDelay is the time in which a change reaches a member. If all its packets
+// are lost, a comparison brings it.
+func (w *world) gossipDelay() time.Duration {
+	if w.rand.Float64() < w.loss/25 {
+		return w.upTo(2 * time.Second)
+	}
+	return ms + w.upTo(25*ms)
+}
+
+// announce spreads the state of a member.
+func (w *world) announce(m *member, willingness Willingness) {
+	w.serial++
+	m.Willingness = willingness
+	m.entry = entry{m.Participant, w.serial, m.gone}
+	w.learn(m, m.entry)
+	for _, other := range w.members {
+		if other != m && other.group == m.group {
+			w.tell(other, m.entry, w.gossipDelay())
+		}
+	}
+}
+
+func (w *world) tell(m *member, e entry, delay time.Duration) {
+	w.after(delay, func() { w.learn(m, e) })
+}
+
+func (w *world) learn(m *member, e entry) {
+	if e.version > m.known[e.Name].version {
+		m.known[e.Name] = e
+		i, found := slices.BinarySearchFunc(m.alive, e.Name, func(p Participant, name string) int { return strings.Compare(p.Name, name) })
+		if found {
+			m.alive = slices.Delete(m.alive, i, i+1)
+		}
+		if !e.gone {
+			m.alive = slices.Insert(m.alive, i, e.Participant)
+		}
+		w.setView(m)
+	}
+}
+
+func (w *world) setView(m *member) {
+	w.input(m, func(t Time) *Output {
+		list := slices.DeleteFunc(slices.Clone(m.alive), func(p Participant) bool { return m.failed[p.Name] })
+		return m.machine.SetParticipants(t, list)
+	})
+}
+
+// merge joins a group to group 0. Members of both learn all changes of the other.
+func (w *world) merge(group int) {
+	latest := make(map[string]entry)
+	for _, m := range w.members {
+		if m.group == group || m.group == 0 {
+			m.group = 0
+			for name, e := range m.known {
+				if e.version > latest[name].version {
+					latest[name] = e
+				}
+			}
+		}
+	}
+	names := sortedNames(latest)
+	for _, m := range w.members {
+		for _, name := range names {
+			if e := latest[name]; m.group == 0 && e.version > m.known[name].version {
+				w.tell(m, e, w.gossipDelay())
+			}
+		}
+	}
+}
+
+// input passes an input to the machine of a member, and carries out the output.
+func (w *world) input(m *member, f func(Time) *Output) {
+	if m.gone {
+		return
+	}
+	if w.now < m.wakeAt {
+		w.after(m.wakeAt-w.now, func() { w.input(m, f) })
+		return
+	}
+	out := f(w.time(m))
+	if !m.frozen.minus(m.machine.ending).intersect(m.machine.runs).Empty() {
+		w.overlaps++ // it continues after a long pause
+	}
+	for _, end := range out.Ends {
+		w.after(w.upTo(40*ms), func() { w.input(m, func(t Time) *Output { return w.ended(m, t, end.Shards) }) })
+	}
+	for _, s := range out.Starts {
+		w.begin(m, s)
+	}
+	for _, e := range out.Messages {
+		w.send(e)
+	}
+	if at, ok := m.machine.Next(); ok && (m.tickAt <= w.now || at < m.tickAt) {
+		m.tickAt = at
+		w.after(at-w.now, func() {
+			if m.tickAt == at {
+				w.input(m, m.machine.Tick)
+			}
+		})
+	}
+	if m.draining && len(m.jobs) == 0 {
+		m.draining = false
+		w.after(5*ms+w.upTo(100*ms), func() { w.leave(m) })
+	}
+}
+
+func (w *world) send(e Envelope) {
+	if w.packets++; w.measure {
+		w.bytes += len(e.Message.Append(nil))
+	}
+	if w.rand.Float64() < w.loss || len(w.cut) > 0 && w.cut[[2]string{e.Message.From, e.To}] {
+		return
+	}
+	w.after(ms+w.upTo(ms), func() {
+		if m := w.byName[e.To]; m != nil {
+			if w.tamper != nil {
+				w.tamper(m, &e.Message)
+			}
+			w.input(m, func(t Time) *Output { return m.machine.Receive(t, &e.Message) })
+		}
+	})
+}
+
+func (w *world) begin(m *member, s Start) {
+	m.jobs[s.Shard] = s.Epoch
+	switch {
+	case w.running[s.Shard] > 0:
+		w.overlaps++
+	case w.endedAt[s.Shard] > 0:
+		w.gaps = append(w.gaps, w.now-w.endedAt[s.Shard])
+	}
+	if s.Epoch <= w.epochs[s.Shard] {
+		w.regress++
+	}
+	w.running[s.Shard]++
+	w.epochs[s.Shard] = max(w.epochs[s.Shard], s.Epoch)
+}
+
+func (w *world) ended(m *member, t Time, shards Set) *Output {
+	w.stop(m, shards)
+	m.frozen = m.frozen.minus(shards)
+	for shard := range shards.All {
+		delete(m.jobs, shard)
+	}
+	return m.machine.Ended(t, shards)
+}
+
+// stop records that shards do no more work on a member.
+func (w *world) stop(m *member, shards Set) {
+	for shard := range shards.minus(m.frozen).All {
+		w.running[shard]--
+		w.endedAt[shard] = w.now
+	}
+}
+
+// drain makes a member hand its shards over, and leave.
+func (w *world) drain(m *member, then func()) {
+	m.draining, m.onGone = true, then
+	w.announce(m, Unwilling)
+}
+
+func (w *world) leave(m *member) {
+	w.input(m, m.machine.Close)
+	w.kill(m)
+	w.announce(m, Unwilling)
+	if m.onGone != nil {
+		m.onGone()
+	}
+}
+
+// kill ends a process. The others notice that with announce.
+func (w *world) kill(m *member) {
+	w.stop(m, m.machine.runs)
+	m.gone = true
+	w.members = slices.DeleteFunc(w.members, func(other *member) bool { return other == m })
+	delete(w.byName, m.Name)
+}
+
+// pause stops a process for a time.
+func (w *world) pause(m *member, d time.Duration) {
+	m.wakeAt = w.now + d
+	if d > pauseIntervals*time.Second {
+		w.stop(m, m.machine.runs)
+		m.frozen = m.machine.runs
+	}
+	w.input(m, m.machine.Tick)
+}
+
+// setFailed makes a member declare another one dead, or list it again.
+func (w *world) setFailed(m *member, name string, failed bool) {
+	if m.failed[name] != failed {
+		m.failed[name] = failed
+		w.setView(m)
+	}
+}
+
+// partition cuts the links between two sides. Each member notices that after some
+// seconds.
+func (w *world) partition(side func(*member) bool) {
+	for _, a := range w.members {
+		detected := 2*time.Second + w.upTo(5*time.Second)
+		for _, b := range w.members {
+			if link := [2]string{a.Name, b.Name}; side(a) != side(b) {
+				w.cut[link] = true
+				w.after(detected, func() { w.setFailed(a, b.Name, w.cut[link]) })
+			}
+		}
+	}
+}
+
+func (w *world) heal() {
+	clear(w.cut)
+	for _, m := range w.members {
+		for _, name := range sortedNames(m.failed) {
+			w.after(w.upTo(time.Second), func() { w.setFailed(m, name, false) })
+		}
+	}
+}
+
+// startAll starts n members at once, and waits until they run the shards.
+func (w *world) startAll(n int) {
+	for i := range n {
+		w.start(fmt.Sprint("n", i), 0)
+	}
+	w.sleep(15 * time.Second)
+}
+
+// check returns an error unless each shard runs once, on its owner.
+func (w *world) check() error {
+	for shard, n := range w.running {
+		owner := w.byName[w.members[0].machine.Assignment().Owner(shard)]
+		if n != 1 || owner == nil || owner.jobs[shard] == 0 {
+			return fmt.Errorf("at the end, shard %d runs %d times, or not on its owner", shard, n)
+		}
+		if owner.jobs[shard] != w.epochs[shard] {
+			return fmt.Errorf("at the end, shard %d has epoch %d, but it had %d before", shard, owner.jobs[shard], w.epochs[shard])
+		}
+	}
+	return nil
+}
+
+// checkAlways is like check, and requires that no shard has ever run twice.
+func (w *world) checkAlways() error {
+	if w.overlaps > 0 || w.regress > 0 {
+		return fmt.Errorf("%d starts of shards that ran, and %d without a higher epoch", w.overlaps, w.regress)
+	}
+	return w.check()
+}
