@@ -45,7 +45,10 @@ func (r *request) examineAll(ctx context.Context, rows []row) error {
 			running = append(running, &rows[i])
 		}
 	}
-	forEach(running, func(m *row) { m.RTT, _ = p.ping(ctx, m.Address, m.Name, min(r.timeout, pingWait)) })
+	forEach(running, func(m *row) {
+		answer, _ := p.ping(ctx, m.Address, m.Name, min(r.timeout, pingWait))
+		m.RTT = answer.rtt
+	})
 	for _, m := range running {
 		if m.hasFailed() {
 			failed = append(failed, m)

@@ -67,5 +67,5 @@ func (r *request) examineMember(ctx context.Context, member string) (string, err
 	}
 	err = r.examineAll(ctx, rows[:1])
 	m := rows[0]
-	return fmt.Sprintf("%s is %s at %s.\n", m.Name, stateText(m.State, m.Cause), m.Address), err
+	return fmt.Sprintf("%s is %s at %s.\n", m.Name, m.stateText(), m.Address), err
 }

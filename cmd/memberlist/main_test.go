@@ -231,6 +231,23 @@ func TestMembersOfPage(t *testing.T) {
 	}
 }
 
+// TestNear sorts by the distance from b, as soon as both nodes have coordinates.
+func TestNear(t *testing.T) {
+	t.Parallel()
+	a, _, flags := startCluster(t)
+	want := regexp.MustCompile(`DISTANCE.*\nb +\S+ +alive +\S+ +- .*\na +\S+ +alive +\S+ +\d\S*s `)
+	for limit := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		var out strings.Builder
+		err := run(t.Context(), append([]string{"members", "-near", "b", a.LocalNode().Address()}, flags...), &out, io.Discard)
+		if want.MatchString(out.String()) {
+			break
+		}
+		if time.Now().After(limit) {
+			t.Fatalf("%v\n%s", err, out.String())
+		}
+	}
+}
+
 // TestFilters selects members by state, name and metadata.
 func TestFilters(t *testing.T) {
 	node, _, flags := startCluster(t)

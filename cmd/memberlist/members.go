@@ -1,10 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -15,6 +19,9 @@ import (
 // error, so that scripts read only members.
 func members(ctx context.Context, r *request) error {
 	v, err := r.lookClosely(ctx)
+	if err == nil && r.near != "" {
+		err = r.sortByDistance(ctx, v)
+	}
 	if err != nil {
 		return err
 	}
@@ -38,22 +45,60 @@ func (r *request) advise() {
 	}
 }
 
+// columns are those of the command members. An optional one is shown only if a
+// member has a value in it.
+var columns = []struct {
+	title    string
+	optional bool
+	value    func(m *row) string
+}{
+	{"NAME", false, func(m *row) string { return m.Name }},
+	{"ADDRESS", false, func(m *row) string { return m.Address }},
+	{"STATE", false, (*row).stateText},
+	{"RTT", false, func(m *row) string { return cmp.Or(durationText(m.RTT), "-") }},
+	{"DISTANCE", true, func(m *row) string { return durationText(m.Distance) }},
+	{"ZONE", true, func(m *row) string { return m.Zone }},
+	{"TAGS", true, func(m *row) string { return tagsText(m.Tags) }},
+	{"METADATA", false, func(m *row) string { return m.MetaText }},
+}
+
 func printTable(w io.Writer, rows []row) error {
+	lines := make([][]string, 1+len(rows))
+	for _, c := range columns {
+		if c.optional && !slices.ContainsFunc(rows, func(m row) bool { return c.value(&m) != "" }) {
+			continue
+		}
+		lines[0] = append(lines[0], c.title)
+		for i := range rows {
+			cell := text.Printable(c.value(&rows[i]))
+			if c.optional {
+				cell = cmp.Or(cell, "-")
+			}
+			lines[1+i] = append(lines[1+i], cell)
+		}
+	}
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "NAME\tADDRESS\tSTATE\tRTT\tMETADATA")
-	for _, m := range rows {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", text.Printable(m.Name), text.Printable(m.Address),
-			stateText(m.State, m.Cause), durationText(m.RTT), text.Printable(m.MetaText))
+	for _, cells := range lines {
+		fmt.Fprintln(table, strings.Join(cells, "\t"))
 	}
 	return table.Flush()
 }
 
-// durationText returns "-" for 0.
+// durationText returns "" for 0.
 func durationText(d time.Duration) string {
 	if d <= 0 {
-		return "-"
+		return ""
 	}
 	return d.Round(time.Microsecond).String()
+}
+
+// tagsText returns tags as "a=1,b=2".
+func tagsText(tags map[string]string) string {
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(tags)) {
+		pairs = append(pairs, name+"="+tags[name])
+	}
+	return strings.Join(pairs, ",")
 }
 
 // problems prints the problems on a status page.

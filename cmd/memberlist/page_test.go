@@ -117,7 +117,7 @@ func TestPageAndNodeAgree(t *testing.T) {
 func TestControlCharactersAreEscaped(t *testing.T) {
 	const evil = "\x1b[2J\u009b2J\x7f\u202e\U000e0001"
 	quoted, _ := json.Marshal(evil)
-	url := serve(t, answering(strings.ReplaceAll(`{"node":"a","members":[{"name":X,"addr":X,"state":X,"meta":X,"cause":X}],
+	url := serve(t, answering(strings.ReplaceAll(`{"node":"a","members":[{"name":X,"addr":X,"state":X,"meta":X,"cause":X,"zone":X,"tags":{X:X}},{"state":"alive","status":X,"check":X}],
 		"problems":[{"text":X,"code":X,"severity":X}]}`, "X", string(quoted)))) + "/"
 	for _, args := range [][]string{{"members", url}, {"problems", url}, {"explain", url, evil}} {
 		for _, format := range []string{"-json=false", "-json"} {
@@ -129,7 +129,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 		}
 	}
 	var rows []row
-	if err := json.Unmarshal([]byte(output(t, "members", "-json", url)), &rows); err != nil || rows[0].Name != evil {
+	if err := json.Unmarshal([]byte(output(t, "members", "-json", url)), &rows); err != nil || rows[1].Name != evil {
 		t.Errorf("got %+v, %v", rows, err)
 	}
 }
@@ -170,5 +170,18 @@ func TestWatchPrintsEachProblemOnce(t *testing.T) {
 	later, other := problem{Code: "disk_full", Text: "for 2 s"}, problem{Code: "wrong_key", Text: "from b"}
 	if got := newProblems([]problem{disk, key}, []problem{later, other, key}); !reflect.DeepEqual(got, []problem{other}) {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestStatusZoneAndTags(t *testing.T) {
+	url := serve(t, answering(`{"node":"a","members":[
+		{"name":"a","addr":"10.0.0.1:7946","state":"alive","status":"serving","zone":"eu","tags":{"role":"web","v":"2"},"meta":"x"},
+		{"name":"b","addr":"10.0.0.2:7946","state":"alive","status":"unhealthy","check":"no database","rtt":250,"meta":"y"}]}`)) + "/"
+	const want = `NAME  ADDRESS        STATE                           RTT    ZONE  TAGS          METADATA
+a     10.0.0.1:7946  alive                           -      eu    role=web,v=2  x
+b     10.0.0.2:7946  alive (unhealthy: no database)  250µs  -     -             y
+`
+	if got := output(t, "members", url); got != want {
+		t.Errorf("got\n%s", got)
 	}
 }

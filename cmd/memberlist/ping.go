@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/vivaldi"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -42,14 +43,14 @@ func ping(ctx context.Context, r *request) error {
 	if err != nil {
 		return err
 	}
-	rtt, err := p.ping(ctx, addr, name, r.timeout)
+	answer, err := p.ping(ctx, addr, name, r.timeout)
 	if err != nil {
 		return withHint(fmt.Errorf("ping %s: %w", r.args[0], err), r.pingHint(ctx, name, err))
 	}
 	if r.json {
-		return printJSON(r.out, map[string]any{"address": r.args[0], "rtt_ns": rtt})
+		return printJSON(r.out, map[string]any{"address": r.args[0], "rtt_ns": answer.rtt})
 	}
-	_, err = fmt.Fprintln(r.out, rtt.Round(time.Microsecond))
+	_, err = fmt.Fprintln(r.out, answer.rtt.Round(time.Microsecond))
 	return err
 }
 
@@ -84,8 +85,14 @@ type pinger struct {
 
 // sentPing is a ping that waits for its ack.
 type sentPing struct {
-	at  time.Time
-	rtt chan<- time.Duration
+	at       time.Time
+	answered chan<- answer
+}
+
+// answer is the result of a ping.
+type answer struct {
+	rtt        time.Duration
+	coordinate vivaldi.Coordinate // the zero value if the node has none
 }
 
 // pinger returns the pinger of a request, and starts it at the first call.
@@ -166,35 +173,36 @@ func (p *pinger) receive(packet []byte) {
 			continue
 		}
 		if sent, ok := p.waiting[ack.SeqNo]; ok {
+			coordinate, _ := vivaldi.Parse(ack.Coordinate)
 			select {
-			case sent.rtt <- now.Sub(sent.at):
+			case sent.answered <- answer{now.Sub(sent.at), coordinate}:
 			default: // another ping was answered first
 			}
 		}
 	}
 }
 
-// ping returns the round-trip time to the node at addr, "host:port". A node
+// ping pings the node at addr, "host:port". A node
 // answers only pings with its own name or without a name.
-func (p *pinger) ping(ctx context.Context, addr, name string, wait time.Duration) (time.Duration, error) {
+func (p *pinger) ping(ctx context.Context, addr, name string, wait time.Duration) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	targets, err := resolve(ctx, addr)
 	if err != nil {
-		return 0, err
+		return answer{}, err
 	}
-	rtt, err := p.firstAck(ctx, targets, name, wait/pingsPerWait)
+	first, err := p.firstAck(ctx, targets, name, wait/pingsPerWait)
 	if err == nil && p.connects {
 		if second, err := p.firstAck(ctx, targets, name, wait/pingsPerWait); err == nil {
 			return second, nil
 		}
 	}
-	return rtt, err
+	return first, err
 }
 
 // firstAck pings all addresses of a host at intervals, until one answers.
-func (p *pinger) firstAck(ctx context.Context, targets []netip.AddrPort, name string, interval time.Duration) (time.Duration, error) {
-	answered := make(chan time.Duration, 1)
+func (p *pinger) firstAck(ctx context.Context, targets []netip.AddrPort, name string, interval time.Duration) (answer, error) {
+	answered := make(chan answer, 1)
 	for {
 		var errs []error
 		for _, to := range targets {
@@ -205,20 +213,20 @@ func (p *pinger) firstAck(ctx context.Context, targets []netip.AddrPort, name st
 			}
 		}
 		if len(errs) == len(targets) {
-			return 0, errors.Join(errs...)
+			return answer{}, errors.Join(errs...)
 		}
 		select {
-		case rtt := <-answered:
-			return rtt, nil
+		case a := <-answered:
+			return a, nil
 		case <-ctx.Done():
-			return 0, errNoAnswer
+			return answer{}, errNoAnswer
 		case <-time.After(interval):
 		}
 	}
 }
 
 // sendPing sends one ping, whose ack is awaited until forget is called.
-func (p *pinger) sendPing(to netip.AddrPort, name string, rtt chan<- time.Duration) (forget func(), err error) {
+func (p *pinger) sendPing(to netip.AddrPort, name string, answered chan<- answer) (forget func(), err error) {
 	var nonce wire.Nonce
 	_, _ = rand.Read(nonce[:])               // never returns an error
 	seq := binary.BigEndian.Uint32(nonce[:]) // as good a random number as any
@@ -226,7 +234,7 @@ func (p *pinger) sendPing(to netip.AddrPort, name string, rtt chan<- time.Durati
 	packet, err := p.frame.AppendPacket(nil, &nonce, [][]byte{msg.Append(nil)})
 	if err == nil {
 		p.mu.Lock()
-		p.waiting[seq] = sentPing{time.Now(), rtt}
+		p.waiting[seq] = sentPing{time.Now(), answered}
 		p.mu.Unlock()
 		err = p.send(packet, to)
 	}

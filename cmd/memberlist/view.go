@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/text"
@@ -14,6 +15,7 @@ import (
 type view struct {
 	rows     []row     // sorted by name
 	problems []problem // only from a status page
+	near     *row      // the member in the flag -near, even if it is not selected
 }
 
 // row is a member in the output of the command members.
@@ -24,10 +26,15 @@ type row struct {
 	RTT      time.Duration `json:"rtt_ns,omitempty"` // 0 if the member did not answer
 	Meta     []byte        `json:"meta,omitempty"`
 	MetaText string        `json:"meta_text,omitempty"`
-	Cause    string        `json:"cause,omitempty"` // why it has failed, or does not answer
+	Cause    string        `json:"cause,omitempty"`       // why it has failed, or does not answer
+	Distance time.Duration `json:"distance_ns,omitempty"` // estimated round trip from the member in the flag -near
 
 	// The fields below come only from a status page.
-	Code string `json:"code,omitempty"` // of the cause
+	Code   string            `json:"code,omitempty"` // of the cause
+	Zone   string            `json:"zone,omitempty"`
+	Status string            `json:"status,omitempty"` // see cluster.Member
+	Check  string            `json:"check,omitempty"`
+	Tags   map[string]string `json:"tags,omitempty"`
 }
 
 // problem is a memberlist.Problem.
@@ -51,8 +58,9 @@ func (p problem) String() string {
 type pageData struct {
 	Node    *string
 	Members []struct {
-		Name, Addr, State, Meta, Cause, Code string
+		Name, Addr, State, Meta, Cause, Code, Zone, Status, Check string
 
+		Tags    map[string]string
 		RawMeta []byte        // if Meta is quoted
 		RTT     time.Duration // in microseconds
 	}
@@ -70,6 +78,7 @@ func (d *pageData) view() *view {
 		v.rows = append(v.rows, row{
 			Name: m.Name, Address: m.Addr, State: m.State, RTT: m.RTT * time.Microsecond,
 			Meta: meta, MetaText: m.Meta, Cause: m.Cause, Code: m.Code,
+			Zone: m.Zone, Status: m.Status, Check: m.Check, Tags: m.Tags,
 		})
 	}
 	return v
@@ -88,6 +97,11 @@ func (r *request) look(ctx context.Context) (v *view, err error) {
 		return nil, err
 	}
 	slices.SortFunc(v.rows, func(a, b row) int { return cmp.Compare(a.Name, b.Name) })
+	for _, m := range v.rows {
+		if m.Name == r.near {
+			v.near = &m
+		}
+	}
 	return v, nil
 }
 
@@ -130,10 +144,15 @@ func (r *request) lookClosely(ctx context.Context) (*view, error) {
 // hasFailed reports whether a member is suspected or dead.
 func (m *row) hasFailed() bool { return m.State == "suspect" || m.State == "dead" }
 
-// stateText returns the state with its cause, if that is known.
-func stateText(state, cause string) string {
-	if cause != "" {
-		state += " (" + cause + ")"
+// stateText returns the state of a member with its cause, or with its status if
+// it does not serve.
+func (m *row) stateText() string {
+	detail := m.Cause
+	if m.State == "alive" && m.Status != "" && m.Status != "serving" {
+		detail = strings.TrimSuffix(m.Status+": "+m.Check, ": ")
 	}
-	return text.Printable(state)
+	if detail == "" {
+		return text.Printable(m.State)
+	}
+	return text.Printable(m.State + " (" + detail + ")")
 }

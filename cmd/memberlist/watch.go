@@ -46,6 +46,8 @@ type change struct {
 	State   string    `json:"state,omitempty"`
 	Address string    `json:"address,omitempty"`
 	Cause   string    `json:"cause,omitempty"`
+	Status  string    `json:"status,omitempty"`
+	Check   string    `json:"check,omitempty"`
 	Problem *problem  `json:"problem,omitempty"`
 	Error   string    `json:"error,omitempty"`
 }
@@ -76,8 +78,8 @@ func (r *request) printChanges(ctx context.Context, last, v *view) {
 	}
 }
 
-// changedRows returns the members that are new, have another state or address,
-// or whose failure has just been explained.
+// changedRows returns the members that are new, have another state, status or
+// address, or whose failure has just been explained.
 func changedRows(last, rows []row) (changed []row) {
 	before := make(map[string]row, len(last))
 	for _, m := range last {
@@ -85,7 +87,7 @@ func changedRows(last, rows []row) (changed []row) {
 	}
 	for _, m := range rows {
 		old := before[m.Name]
-		if old.State != m.State || old.Address != m.Address || m.hasFailed() && old.Cause == "" && m.Cause != "" {
+		if old.State != m.State || old.Status != m.Status || old.Address != m.Address || m.hasFailed() && old.Cause == "" && m.Cause != "" {
 			changed = append(changed, m)
 		}
 	}
@@ -112,7 +114,7 @@ func newProblems(last, problems []problem) (added []problem) {
 }
 
 func (r *request) printMember(m row) {
-	r.printChange(change{Name: m.Name, State: m.State, Address: m.Address, Cause: m.Cause})
+	r.printChange(change{Name: m.Name, State: m.State, Address: m.Address, Cause: m.Cause, Status: m.Status, Check: m.Check})
 }
 
 // printChange prints a line that starts with the current time.
@@ -129,6 +131,7 @@ func (r *request) printChange(c change) {
 	case c.State == "left":
 		fmt.Fprintln(r.out, now, text.Printable(c.Name), "has left")
 	default:
-		fmt.Fprintln(r.out, now, text.Printable(c.Name), "is", stateText(c.State, c.Cause), "at", text.Printable(c.Address))
+		m := row{State: c.State, Cause: c.Cause, Status: c.Status, Check: c.Check}
+		fmt.Fprintln(r.out, now, text.Printable(c.Name), "is", m.stateText(), "at", text.Printable(c.Address))
 	}
 }
