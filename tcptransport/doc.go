@@ -62,7 +62,8 @@
 // certificate of either end expires. On Linux it is also closed when the peer
 // has not acknowledged sent data for 5 seconds. A node has at most 1,024 packet
 // connections. To open another one, it closes the one that has not been used
-// for the longest time.
+// for the longest time. After 50 seconds without packets, TCP sends a keepalive,
+// so that firewalls do not forget the connection.
 //
 // Up to 4 MiB of packets to a member wait while the connection is being opened,
 // or while the member reads slowly. If there are more, the oldest are dropped, and

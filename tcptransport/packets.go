@@ -34,6 +34,13 @@ const (
 	maxConns = 1024
 	// idleTimeout is how long an unused packet connection stays open.
 	idleTimeout = 10 * time.Minute
+	// keepAliveAfter is the idle time after which the system sends a keepalive.
+	// Firewalls forget idle connections and then drop their packets without an
+	// answer: some security groups of EC2 after 350 s
+	// (ConnectionTrackingConfiguration in the EC2 API Reference). The time is not
+	// shorter, because with setAckTimeout a single lost keepalive closes the
+	// connection (TCP_USER_TIMEOUT in tcp(7)).
+	keepAliveAfter = 50 * time.Second
 	// dialTimeout is the timeout for opening a packet connection.
 	dialTimeout = 5 * time.Second
 	// writeTimeout is how long the peer may take to acknowledge data. It is
@@ -253,6 +260,7 @@ func newPacketConn(conn net.Conn, peerAddr netip.AddrPort, addr string) *packetC
 	c := &packetConn{Conn: conn, peerAddr: peerAddr, addr: addr, ended: make(chan struct{})}
 	c.lastUsed.Store(time.Now().UnixNano())
 	setAckTimeout(tcpConn(conn), writeTimeout)
+	_ = tcpConn(conn).SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveAfter, Interval: writeTimeout})
 	return c
 }
 

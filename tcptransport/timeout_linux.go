@@ -15,12 +15,7 @@ const tcpUserTimeout = 0x12
 // unreachable host for about 15 minutes (tcp_retries2 in ip-sysctl), and
 // retransmits data less and less often. When the address is reachable again,
 // packets would be delayed or lost until the next retransmission.
-//
-// It also disables keepalives. With TCP_USER_TIMEOUT, the system closes an idle
-// connection after a single lost keepalive (tcp(7)). They are not needed, because
-// the next packet shows whether the peer can be reached.
 func setAckTimeout(conn *net.TCPConn, timeout time.Duration) {
-	_ = conn.SetKeepAlive(false) // after an error, only the risk above remains
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return

@@ -2,6 +2,7 @@ package tcptransport
 
 import (
 	"os/exec"
+	"syscall"
 	"testing"
 	"time"
 
@@ -45,6 +46,29 @@ func TestCutConnection(t *testing.T) {
 	}
 	setLoopback("up")
 	sendPacket(t, a, b, addr, "after the failure")
+}
+
+// TestKeepAlive checks that both ends keep an idle packet connection in the
+// tables of firewalls.
+func TestKeepAlive(t *testing.T) {
+	a, _ := listen(t, Config{BindAddr: "127.0.0.1"})
+	b, addr := listen(t, Config{BindAddr: "127.0.0.1"})
+	sendPacket(t, a, b, addr, "packet")
+	for _, end := range []*Transport{a, b} {
+		var enabled, seconds int
+		end.mu.Lock()
+		for c := range end.conns {
+			raw, _ := tcpConn(c.Conn).SyscallConn()
+			raw.Control(func(fd uintptr) {
+				enabled, _ = syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE)
+				seconds, _ = syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE)
+			})
+		}
+		end.mu.Unlock()
+		if enabled == 0 || seconds >= 60 {
+			t.Errorf("SO_KEEPALIVE is %d and TCP_KEEPIDLE %d, want a keepalive within a minute", enabled, seconds)
+		}
+	}
 }
 
 // TestLostAddress sends a packet after the host has lost the address from which

@@ -22,6 +22,9 @@ const (
 	// that other members receive each change. It does not apply if the host has
 	// lost the address.
 	changePause = 5 * time.Second
+	// downSilence is the time without messages after which a check looks at the
+	// state of the interfaces.
+	downSilence = 2 * time.Second
 	// sampledMembers is the number of other members that a check looks at: it
 	// determines from which local address this node reaches them.
 	sampledMembers = 8
@@ -35,7 +38,8 @@ const (
 //
 // Later, the node changes the advertised address in two cases:
 //
-//   - The host has lost the address, or had no network address before.
+//   - The host has lost the address, its interface is down, or the host had no
+//     network address before.
 //   - No other host has pinged the node at the address, and the node reaches
 //     the other members from another local address.
 //
@@ -62,6 +66,8 @@ type Host interface {
 	SourceAddr(to netip.Addr) netip.Addr
 	// IsForeign reports whether an address does not belong to this host.
 	IsForeign(netip.Addr) bool
+	// IsDown reports whether the interface of an address is down. It is slow.
+	IsDown(netip.Addr) bool
 	// AdvertisedForm converts an address to the form that is advertised. If the
 	// node is bound to "0.0.0.0", an IPv4 address gets 16 bytes instead of 4,
 	// as in hashicorp/memberlist.
@@ -154,15 +160,16 @@ func (a *Monitor) check() {
 	var (
 		current, pingedBy netip.Addr
 		others            []netip.Addr
+		silent            bool // otherwise some interface works
 	)
 	a.cluster.View(func(m *swim.Machine) {
 		current, pingedBy = m.Self().Addr.Addr().Unmap(), m.PingedBy()
-		others = otherAddrs(m)
+		others, silent = otherAddrs(m), time.Since(m.LastReceived()) >= downSilence
 	})
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	lostBefore := a.lost
-	a.lost = a.host.IsForeign(current)
+	a.lost = a.host.IsForeign(current) || silent && a.host.IsDown(current)
 	switch {
 	case a.lost && lostBefore:
 		a.replace(current, others, "the host has lost the previous one")

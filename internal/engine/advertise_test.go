@@ -18,6 +18,7 @@ import (
 // fakeHost implements Host, the addresses of the host that a node runs on.
 type fakeHost struct {
 	addrs  []string          // the IP addresses of the host
+	down   string            // an address whose interface is down
 	routes map[string]string // for each network, the local address from which the host reaches it
 }
 
@@ -40,6 +41,8 @@ func (h *fakeHost) SourceAddr(to netip.Addr) netip.Addr {
 func (h *fakeHost) IsForeign(addr netip.Addr) bool {
 	return !addr.IsLoopback() && !slices.Contains(h.addrs, addr.String())
 }
+
+func (h *fakeHost) IsDown(addr netip.Addr) bool { return addr.String() == h.down }
 
 func (h *fakeHost) AdvertisedForm(addr netip.Addr) netip.Addr { return addr }
 
@@ -188,7 +191,7 @@ func TestAddressChanges(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := newMonitoredNode(&fakeHost{test.own, test.routes}, test.before, test.members...)
+				n := newMonitoredNode(&fakeHost{addrs: test.own, routes: test.routes}, test.before, test.members...)
 				// There is one check per second. The second one replaces a lost
 				// address.
 				if got := n.addressAfter(3); got != test.want {
@@ -204,7 +207,7 @@ func TestAddressChanges(t *testing.T) {
 // until the host loses it.
 func TestProvenAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host := &fakeHost{[]string{"10.1.0.1", "10.0.0.1"}, map[string]string{"10.0.0.0/24": "10.0.0.1"}}
+		host := &fakeHost{addrs: []string{"10.1.0.1", "10.0.0.1"}, routes: map[string]string{"10.0.0.0/24": "10.0.0.1"}}
 		n := newMonitoredNode(host, "10.1.0.1", "10.0.0.2")
 		n.receivePing("m0", "10.0.0.2")
 		if got := n.addressAfter(60); got != "10.1.0.1" {
@@ -225,7 +228,7 @@ func TestProvenAddress(t *testing.T) {
 // (5 s) between two changes of the advertised address.
 func TestAddressChangesRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host := &fakeHost{[]string{"10.0.0.1", "10.1.0.1"}, map[string]string{"10.9.0.0/24": "10.0.0.1"}}
+		host := &fakeHost{addrs: []string{"10.0.0.1", "10.1.0.1"}, routes: map[string]string{"10.9.0.0/24": "10.0.0.1"}}
 		n := newMonitoredNode(host, "172.17.0.1", "10.9.0.2")
 		var advertised []string // all addresses in order, beginning with 172.17.0.1
 		last := ""
@@ -278,4 +281,19 @@ func TestLostPacketsAreNoCause(t *testing.T) {
 	if log.Len() > 0 {
 		t.Errorf("logged %s", log.String())
 	}
+}
+
+// The host keeps the address when its interface goes down, and reaches the other
+// member from another one.
+func TestInterfaceGoesDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := &fakeHost{addrs: []string{"10.0.0.1", "10.1.0.1"}, routes: map[string]string{"10.0.0.0/8": "10.0.0.1"}}
+		n := newMonitoredNode(host, "10.0.0.1", "10.0.0.2")
+		n.receivePing("m0", "10.0.0.2")
+		n.addressAfter(10)
+		host.down, host.routes["10.0.0.0/8"] = "10.0.0.1", "10.1.0.1"
+		if got := n.addressAfter(5); got != "10.1.0.1" {
+			t.Errorf("advertises %s", got)
+		}
+	})
 }

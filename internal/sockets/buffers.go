@@ -43,28 +43,34 @@ func (s *Sockets) growReceiveBuffer(u *udpSocket, size int) {
 }
 
 // errUnresolved is returned for packets that sendBuffer refuses.
-var errUnresolved = fmt.Errorf("the host does not answer ARP or neighbor discovery: %w", syscall.EHOSTUNREACH)
+var errUnresolved = fmt.Errorf("the host or its gateway does not answer ARP or neighbor discovery: %w", syscall.EHOSTUNREACH)
 
-// sendBuffer is the send buffer of a UDP socket. Packets to a host in the same
-// network stay in it until the system knows the link-layer address of the host
-// (unres_qlen_bytes in ip-sysctl). If the host has failed, the system gives up
-// after 3 s (mcast_solicit and retrans_time_ms in arp(7)). A write blocks while
-// the buffer is full (send(2)), so a few failed hosts would delay the packets to
-// all others.
-//
-// Therefore, while the buffer is more than a quarter full, packets to hosts
-// without a known link-layer address are refused. This is only necessary on
-// Linux.
-type sendBuffer struct {
-	socket     syscall.RawConn
-	size       int                                 // 0: nothing is refused
-	unchecked  atomic.Int64                        // space that packets have needed since the last check
-	waiting    atomic.Bool                         // another check is due after recheckInterval
-	unresolved atomic.Pointer[map[netip.Addr]bool] // the hosts whose packets are refused; nil: none
+// neighbor is a host on a link of this one.
+type neighbor struct {
+	addr netip.Addr
+	link uint32 // index of the interface; 0: any
 }
 
-// accepts reports whether a packet of n bytes may be written to an address.
-func (b *sendBuffer) accepts(to netip.Addr, n int) bool {
+// sendBuffer is the send buffer of a UDP socket. A packet stays in it until the
+// system knows the link-layer address of its next hop, which is the destination
+// or a gateway (unres_qlen_bytes in ip-sysctl). If that host has failed, the
+// system gives up after 3 s (mcast_solicit and retrans_time_ms in arp(7)). A write
+// blocks while the buffer is full (send(2)), so a few failed hosts would delay the
+// packets to all others.
+//
+// Therefore, while the buffer is more than a quarter full, packets whose next hop
+// has no known link-layer address are refused. This is only necessary on Linux.
+type sendBuffer struct {
+	socket     syscall.RawConn
+	size       int                               // 0: nothing is refused
+	unchecked  atomic.Int64                      // space that packets have needed since the last check
+	waiting    atomic.Bool                       // another check is due after recheckInterval
+	unresolved atomic.Pointer[map[neighbor]bool] // the next hops whose packets are refused; nil: none
+}
+
+// accepts reports whether a packet of n bytes may be written. from is the address
+// of the socket.
+func (b *sendBuffer) accepts(from, to netip.Addr, n int) bool {
 	if b.size == 0 {
 		return true
 	}
@@ -74,7 +80,7 @@ func (b *sendBuffer) accepts(to netip.Addr, n int) bool {
 		b.check()
 		refused = b.unresolved.Load()
 	}
-	return refused == nil || !(*refused)[to]
+	return refused == nil || len(*refused) == 0 || !(*refused)[nextHop(from, to)]
 }
 
 // check updates unresolved.
@@ -84,7 +90,7 @@ func (b *sendBuffer) check() {
 		b.unresolved.Store(nil)
 		return
 	}
-	hosts := unresolvedHosts()
+	hosts := unresolvedNeighbors()
 	b.unresolved.Store(&hosts)
 	if b.waiting.CompareAndSwap(false, true) {
 		time.AfterFunc(recheckInterval, func() {

@@ -1,10 +1,8 @@
 package sockets
 
 import (
-	"encoding/binary"
 	"math"
 	"net"
-	"net/netip"
 	"syscall"
 	"unsafe"
 )
@@ -49,39 +47,4 @@ func bytesToSend(socket syscall.RawConn) int {
 		_, _, _ = syscall.Syscall(syscall.SYS_IOCTL, fd, syscall.TIOCOUTQ, uintptr(unsafe.Pointer(&n)))
 	})
 	return int(n)
-}
-
-// unresolvedHosts returns the hosts whose link-layer addresses the system is
-// looking for. The messages and constants are described in rtnetlink(7).
-func unresolvedHosts() map[netip.Addr]bool {
-	const (
-		headerLen     = 12 // struct ndmsg
-		stateOffset   = 8
-		nudIncomplete = 1
-		ndaDst        = 1
-		attrHeaderLen = 4
-	)
-	hosts := make(map[netip.Addr]bool)
-	answer, err := syscall.NetlinkRIB(syscall.RTM_GETNEIGH, syscall.AF_UNSPEC)
-	if err != nil {
-		return hosts
-	}
-	messages, _ := syscall.ParseNetlinkMessage(answer)
-	for _, m := range messages {
-		if m.Header.Type != syscall.RTM_NEWNEIGH || len(m.Data) < headerLen ||
-			binary.NativeEndian.Uint16(m.Data[stateOffset:]) != nudIncomplete {
-			continue
-		}
-		for attrs := m.Data[headerLen:]; len(attrs) >= attrHeaderLen; {
-			size, kind := int(binary.NativeEndian.Uint16(attrs)), binary.NativeEndian.Uint16(attrs[2:])
-			if size < attrHeaderLen || size > len(attrs) {
-				break
-			}
-			if addr, ok := netip.AddrFromSlice(attrs[attrHeaderLen:size]); ok && kind == ndaDst {
-				hosts[addr] = true
-			}
-			attrs = attrs[min((size+3)&^3, len(attrs)):] // attributes are aligned to 4 bytes
-		}
-	}
-	return hosts
 }

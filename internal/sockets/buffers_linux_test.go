@@ -48,6 +48,50 @@ func TestFailedHostsDoNotFillBuffer(t *testing.T) {
 	}
 }
 
+// TestFailedGatewaysDoNotFillBuffer is like TestFailedHostsDoNotFillBuffer for
+// hosts behind gateways that have failed.
+func TestFailedGatewaysDoNotFillBuffer(t *testing.T) {
+	if !netnstest.Inside(t, `ip link set lo up; ip link add v0 type veth peer name v1
+		ip addr add 10.77.0.1/24 dev v0; ip addr add fd77::1/64 dev v0 nodad; ip link set v0 up; ip link set v1 up
+		ip route add 10.78.1.0/24 via 10.77.0.11; ip route add 10.78.2.0/24 via inet6 fd77::12
+		ip route add fd78:3::/64 via fe80::13 dev v0
+		ip route add 10.78.4.0/24 via 10.77.0.14; ip neigh add 10.77.0.14 lladdr 02:00:00:00:00:14 dev v0`) {
+		return
+	}
+	s, packet := listen(t, "::"), make([]byte, 1300)
+	for _, failed := range []string{"10.78.1.1:7946", "10.78.2.1:7946", "[fd78:3::1]:7946"} {
+		for range 300 {
+			if err := s.Write(packet, netip.MustParseAddrPort(failed)); err != nil && !errors.Is(err, errUnresolved) {
+				t.Fatal(err)
+			}
+			if out := s.udp[0].out; bytesToSend(out.socket) > out.size/2 {
+				t.Fatalf("packets to %s use over half of the send buffer", failed)
+			}
+		}
+		if err := s.Write(packet, netip.MustParseAddrPort("10.78.4.1:7946")); err != nil {
+			t.Fatalf("a packet through another gateway: %v", err)
+		}
+	}
+}
+
+// TestInterfaceThatIsDown has private addresses, which are preferred, only on an
+// interface that is disabled and on one without a carrier. The first of them
+// also has the public address of an interface that is up.
+func TestInterfaceThatIsDown(t *testing.T) {
+	if !netnstest.Inside(t, `ip link set lo up; ip link add v0 type veth peer name v1
+		ip addr add 10.77.0.1/24 dev v0; ip addr add 10.77.1.1/24 dev v1; ip link set v1 up
+		ip addr add 44.0.0.1/32 dev v0; ip addr add 44.0.0.1/32 dev lo`) {
+		return
+	}
+	s := listen(t, "0.0.0.0")
+	if got := s.ChooseAddr(); got.String() != "44.0.0.1" {
+		t.Errorf("advertises %v", got)
+	}
+	if !s.IsDown(netip.MustParseAddr("10.77.0.1")) || s.IsDown(netip.MustParseAddr("127.0.0.1")) {
+		t.Error("IsDown returns a wrong result")
+	}
+}
+
 // TestNonlocalBind checks that an address of another host is recognized if the
 // system lets sockets bind to any address.
 func TestNonlocalBind(t *testing.T) {

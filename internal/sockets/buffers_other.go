@@ -24,4 +24,6 @@ func newSendBuffer(*net.UDPConn) *sendBuffer { return new(sendBuffer) }
 
 func bytesToSend(syscall.RawConn) int { return 0 }
 
-func unresolvedHosts() map[netip.Addr]bool { return nil }
+func unresolvedNeighbors() map[neighbor]bool { return nil }
+
+func nextHop(_, to netip.Addr) neighbor { return neighbor{addr: to} }

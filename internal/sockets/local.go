@@ -25,7 +25,35 @@ func (s *Sockets) AdvertisedForm(addr netip.Addr) netip.Addr {
 func (s *Sockets) ChooseAddr() netip.Addr {
 	// One request returns all addresses. A request for each interface takes
 	// seconds if there are hundreds.
-	return s.chooseFrom(s.localAddrs(net.InterfaceAddrs()))
+	addrs, down := s.localAddrs(net.InterfaceAddrs()), downAddrs()
+	return s.chooseFrom(slices.DeleteFunc(addrs, func(a localAddr) bool {
+		down[a.addr]--                          // an interface that is up may have the address, too
+		return down[a.addr] >= 0 && !a.outgoing // with the default route, it only waits for its carrier
+	}))
+}
+
+// IsDown reports whether an address belongs to an interface that is down.
+func (s *Sockets) IsDown(addr netip.Addr) bool { return downAddrs()[addr.Unmap()] > 0 }
+
+// downAddrs counts the addresses of the interfaces that are disabled or have no
+// carrier (IFF_UP and IFF_RUNNING in netdevice(7)). Linux binds sockets to such
+// IPv4 addresses without an error. It returns none if the interfaces cannot be
+// listed.
+func downAddrs() map[netip.Addr]int {
+	down := make(map[netip.Addr]int)
+	interfaces, _ := net.Interfaces()
+	for _, i := range interfaces {
+		if i.Flags&net.FlagUp != 0 && i.Flags&net.FlagRunning != 0 {
+			continue
+		}
+		listed, _ := i.Addrs()
+		for _, a := range listed {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+				down[prefix.Addr().Unmap()]++
+			}
+		}
+	}
+	return down
 }
 
 // chooseFrom returns the address with the highest rank to which a socket can be
@@ -41,8 +69,7 @@ func (s *Sockets) chooseFrom(addrs []localAddr) netip.Addr {
 		case bindError(best) == nil:
 			return best
 		}
-		// The interface is down, or the address cannot be used yet, because it is
-		// tentative (RFC 4862, section 5.4).
+		// The address cannot be used yet: it is tentative (RFC 4862, section 5.4).
 		addrs = slices.DeleteFunc(addrs, func(a localAddr) bool { return a.addr == best })
 	}
 }

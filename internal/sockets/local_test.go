@@ -76,7 +76,7 @@ func TestAddressWithoutInterfaceList(t *testing.T) {
 }
 
 // An address to which no socket can be bound must not be chosen. For example,
-// its interface may be down.
+// it may be tentative.
 func TestUnusableAddress(t *testing.T) {
 	s := listen(t, "0.0.0.0")
 	foreign, loopback := netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("127.0.0.1")

@@ -119,7 +119,7 @@ func (s *Sockets) Write(b []byte, to netip.AddrPort) error {
 	if u == nil {
 		u = s.socketFor(to.Addr())
 	}
-	if !u.out.accepts(to.Addr(), len(b)) {
+	if !u.out.accepts(u.at, to.Addr(), len(b)) {
 		return errUnresolved
 	}
 	_, err := u.conn.WriteToUDPAddrPort(b, netip.AddrPortFrom(s.WithZone(to.Addr()), to.Port()))
