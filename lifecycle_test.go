@@ -860,3 +860,34 @@ func TestTimeoutWithoutUnit(t *testing.T) {
 		wantExplained("Leave", nodes[0].Leave(5))
 	})
 }
+
+// Short jobs leave before most members have heard of them. In the last case, the
+// job can only open streams.
+func TestLeaveRightAfterJoin(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		nodes := env.Cluster(12)
+		time.Sleep(5 * time.Second)
+		for i := range 7 {
+			name, tr := fmt.Sprint("job-", i), &Interceptor{}
+			if i == 6 {
+				tr.Write = func([]byte, Address) error { return errors.New("blocked") }
+			}
+			job := env.Create(name, Intercept(tr))
+			env.Join(job, nodes[0])
+			if err := job.Leave(5 * time.Second); err != nil {
+				t.Fatal(err)
+			}
+			job.Shutdown()
+			time.Sleep(time.Second)
+			listing := 0
+			for _, m := range nodes {
+				if _, ok := m.Member(name); ok {
+					listing++
+				}
+			}
+			if listing > len(nodes)/2 { // single members may miss the gossip
+				t.Errorf("%d members list %s a second after Leave", listing, name)
+			}
+		}
+	})
+}

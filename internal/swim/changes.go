@@ -190,6 +190,9 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		m.ignore(x.Name, ReasonTooFar, nil)
 	case !x.state.present():
 		x.incarnation = d.Incarnation // an alive claim must be newer than this
+		if x == m.self {
+			m.leaving.noteEcho()
+		}
 	case x != m.self && m.mayBeOutdated(x, d):
 		m.doubtDeath(x, d)
 	case x != m.self:

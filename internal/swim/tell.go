@@ -92,10 +92,15 @@ func (t *tells) tellLost(x *member) {
 }
 
 // accusation returns a suspect or dead message about x, to send to x together
-// with an ack, so that x can refute it. It returns nil if x is nil or neither
-// suspect nor dead, or if x was told recently.
+// with an ack, so that x can refute it. It returns nil if x is nil or alive, or if
+// x was told recently. A member that has left always gets its own leave message,
+// for which it may wait: see leave.go.
 func (t *tells) accusation(x *member) []byte {
-	if x == nil || x.state == Alive || x.state == Left || !t.reserveTell(x.Name) {
+	switch {
+	case x != nil && x.state == Left:
+		d := wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: x.Name}
+		return t.out.keep(d.Append(t.out.arena))
+	case x == nil || x.state == Alive || !t.reserveTell(x.Name):
 		return nil
 	}
 	return t.encodeState(x)
