@@ -10,6 +10,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +47,7 @@ const (
 )
 
 // BroadcasterOptions are the settings of a Broadcaster and what it needs from the node.
-// All fields are required.
+// All fields but Zones are required.
 type BroadcasterOptions struct {
 	MaxSize int                 // longest broadcast that is forwarded, in bytes
 	Self    string              // name of the local node
@@ -54,6 +55,9 @@ type BroadcasterOptions struct {
 	Tasks   *task.Group         // runs the sends; closed when the node shuts down
 	Drop    func(reason string) // counts a broadcast that was not sent or not forwarded
 
+	// Zones returns the zone of the local node and the living members by zone,
+	// or "" if the node does not use zones.
+	Zones func() (own string, members map[string][]swim.Peer)
 	// Frame encodes a message for a stream.
 	Frame func(msg []byte) ([]byte, error)
 	// Send sends the result of Frame to a member. It is called once for each
@@ -106,9 +110,22 @@ func (b *Broadcaster) Broadcast(msg []byte) {
 		b.release(len(msg))
 		return
 	}
-	packed := append(append(append(make([]byte, 0, BulkHeaderSize+len(msg)), mark...), id[:]...), msg...)
-	b.forward(id, packed, len(msg))
+	z := b.zones()
+	if !z.worthwhile() {
+		b.forward(id, pack(id, msg), len(msg), (*transfer).spreadToAll)
+		return
+	}
+	id = id.with(byZones)
+	b.markSeen(id)
+	packed := pack(id, msg)
+	b.forward(id, packed, len(msg), func(t *transfer) {
+		t.spreadInZone(z)
+		t.cross(z, func() { b.Receive(pack(id.with(detour), packed[BulkHeaderSize:])) })
+	})
 }
+
+// pack returns a message with the header of a large broadcast.
+func pack(id id, msg []byte) []byte { return slices.Concat([]byte(mark), id[:], msg) }
 
 // Receive handles a user message from a stream, and forwards it if it is a new
 // large broadcast. body is the message for the application. deliver is false
@@ -127,12 +144,17 @@ func (b *Broadcaster) Receive(msg []byte) (body []byte, deliver bool) {
 		}
 		return nil, false
 	}
+	deliver = id.route() != detour || b.markSeen(id.with(byZones))
 	if !reserved {
 		b.Drop("not forwarded")
-		return body, true
+		return body, deliver
 	}
-	b.forward(id, msg, len(body))
-	return body, true
+	send := (*transfer).spreadToAll
+	if z := b.zones(); z.own != "" && id.route() == byZones {
+		send = func(t *transfer) { t.spreadInZone(z) }
+	}
+	b.forward(id, msg, len(body), send)
+	return body, deliver
 }
 
 // markSeen records that a message has been seen, and reports whether it is new.
@@ -181,19 +203,17 @@ func (b *Broadcaster) release(n int) {
 	b.held.Release(n)
 }
 
-// forward sends a message to several members in the background and then
-// releases the reserved space. It does not retain msg.
-func (b *Broadcaster) forward(id id, msg []byte, reserved int) {
+// forward calls send, which starts to send a message to several members. When
+// that has ended, the reserved space is released. forward does not retain msg.
+func (b *Broadcaster) forward(id id, msg []byte, reserved int, send func(*transfer)) {
 	framed, err := b.Frame(msg)
 	if err != nil {
 		b.release(reserved)
 		b.Drop("cannot be framed")
 		return
 	}
-	t := &transfer{Broadcaster: b, ring: newRing(b.Members(), b.Self, id), framed: framed}
-	for i := range fanOut(len(t.ring.left)) {
-		t.start(func() { t.deliver(i < successors) })
-	}
+	t := &transfer{Broadcaster: b, id: id, framed: framed}
+	send(t)
 	t.Tasks.Go(func() {
 		t.running.Wait()
 		b.release(reserved)
@@ -203,7 +223,7 @@ func (b *Broadcaster) forward(id id, msg []byte, reserved int) {
 // transfer is one message that is being sent to several members.
 type transfer struct {
 	*Broadcaster
-	ring    *ring
+	id      id
 	framed  []byte
 	running sync.WaitGroup // functions that start has started
 }
@@ -220,24 +240,38 @@ func (t *transfer) start(f func()) {
 	}
 }
 
-// deliver sends the message to one member. If that member does not accept the
-// message in time, deliver tries another one. If successor is true, it selects
-// successors of the local node on the ring, otherwise random members.
-func (t *transfer) deliver(successor bool) {
+// spreadToAll forwards the message without regard to zones.
+func (t *transfer) spreadToAll() { t.spread(t.Members(), nil) }
+
+// spread sends the message to some of the members. It leaves out those of them
+// for which skip returns true. skip may be nil.
+func (t *transfer) spread(members []swim.Peer, skip func(swim.Peer) bool) {
+	r := newRing(members, t.Self, t.id)
+	for i := range fanOut(len(r.left)) {
+		t.start(func() { t.deliver(r, i < successors, skip) })
+	}
+}
+
+// deliver sends the message to one member of a ring. If that member does not
+// accept the message in time, deliver tries another one. If successor is true,
+// it selects successors of the local node on the ring, otherwise random members.
+// It returns false if no member has accepted the message.
+func (t *transfer) deliver(r *ring, successor bool, skip func(swim.Peer) bool) bool {
 	for range maxTries {
 		select {
 		case t.sends <- struct{}{}: // blocks while maxSends sends are in progress
 		case <-t.Tasks.Closed():
-			return
+			return true
 		}
-		to, ok := t.ring.next(successor)
-		done := !ok || t.send(to)
+		to, ok := r.next(successor)
+		done := ok && (skip != nil && skip(to) || t.send(to))
 		<-t.sends
-		if done {
-			return
+		if done || !ok {
+			return done
 		}
 	}
 	t.Drop("no member accepts it")
+	return false
 }
 
 // send sends the message to a member and reports whether that succeeded in

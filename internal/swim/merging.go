@@ -131,6 +131,6 @@ func (n *node) fromStranger(a *wire.Alive) bool {
 		return false
 	}
 	via := netip.AddrPortFrom(ip, binary.BigEndian.Uint16(a.Via[len(a.Via)-2:]))
-	return !slices.ContainsFunc(n.table.order, func(x *member) bool { return x != n.self && sameAddress(x.Addr, via) }) &&
+	return !n.table.hasAddress(via, n.self) &&
 		!slices.ContainsFunc(n.records.list, func(r *record) bool { return r.failed && sameAddress(r.Addr, via) })
 }

@@ -1,7 +1,9 @@
 package swim
 
 import (
+	"encoding/binary"
 	"math/rand/v2"
+	"net/netip"
 
 	"github.com/memberlist/memberlist/internal/zone"
 )
@@ -32,6 +34,7 @@ type member struct {
 type table struct {
 	byName   map[string]*member
 	order    []*member
+	digests  []uint32 // of the addresses in order, see hasAddress
 	cursor   int
 	present  int                 // members alive or suspect
 	peak     int                 // the highest value of present
@@ -46,12 +49,32 @@ type table struct {
 // find returns the member with that name, or nil.
 func (t *table) find(name string) *member { return t.byName[name] }
 
+// hasAddress reports whether a member other than the excluded one has an address.
+// It is called for each new member. A search through the digests is twenty times
+// as fast as one through the members, and a map would take five times the memory.
+func (t *table) hasAddress(addr netip.AddrPort, excluded *member) bool {
+	want := digest(addr)
+	for i, d := range t.digests {
+		if d == want && t.order[i] != excluded && sameAddress(t.order[i].Addr, addr) {
+			return true
+		}
+	}
+	return false
+}
+
+// digest returns a number that is equal for the same addresses, and rarely for
+// others.
+func digest(addr netip.AddrPort) uint32 {
+	ip := addr.Addr().As16() // IPv4 in its IPv6 form
+	return binary.BigEndian.Uint32(ip[12:]) ^ binary.BigEndian.Uint32(ip[4:]) ^ uint32(addr.Port())<<16
+}
+
 // add adds a row for a new member, which is dead at first. It gets a random
 // position among the members that are still to be probed in this round.
 func (t *table) add(id *Identity, now instant, r *rand.Rand) *member {
 	x := &member{Identity: id, state: Dead, since: now, slot: int32(len(t.order))}
 	t.byName[id.Name] = x
-	t.order = append(t.order, x)
+	t.order, t.digests = append(t.order, x), append(t.digests, digest(id.Addr))
 	t.swap(t.cursor+r.IntN(len(t.order)-t.cursor), len(t.order)-1)
 	t.version++
 	return x
@@ -74,12 +97,13 @@ func (t *table) remove(x *member) {
 	}
 	t.swap(hole, last)
 	t.order[last] = nil
-	t.order = t.order[:last]
+	t.order, t.digests = t.order[:last], t.digests[:last]
 	t.version++
 }
 
 func (t *table) swap(i, j int) {
 	t.order[i], t.order[j] = t.order[j], t.order[i]
+	t.digests[i], t.digests[j] = t.digests[j], t.digests[i]
 	t.order[i].slot, t.order[j].slot = int32(i), int32(j)
 }
 
@@ -111,7 +135,7 @@ func (t *table) setIdentity(x *member, id *Identity) {
 		t.setAnswered(x, false) // the new address may be wrong
 		x.forgetDistance()
 	}
-	x.Identity = id
+	x.Identity, t.digests[x.slot] = id, digest(id.Addr)
 	t.version++
 }
 

@@ -13,9 +13,9 @@ import (
 // gossip among the members with a zone. Those without one receive as much as
 // they would without zones.
 
-// maxDuties limits the copies of a broadcast that leave a zone, if
-// RetransmitMult is very high.
-const maxDuties = 16
+// maxTransmissions limits the receivers of a send, and the copies of a broadcast
+// that leave a zone, if RetransmitMult is very high.
+const maxTransmissions = 16
 
 // zone returns the zone of a member, or "".
 func (x *member) zone() string {
@@ -79,40 +79,49 @@ func (n *node) Zone(name string) string {
 	return ""
 }
 
+// GossipZone returns the zone of this node if the zones decide who receives
+// gossip, and otherwise "".
+func (n *node) GossipZone() string {
+	if !n.usesZones() {
+		return ""
+	}
+	return n.self.zone()
+}
+
 // usesZones reports whether the zones decide who receives gossip. A Selection has
 // priority.
 func (n *node) usesZones() bool {
 	return n.table.zones.Zones() > 1 && n.self.zone() != "" && n.self.state == Alive && !n.selection.enabled
 }
 
-// duties returns how many copies of each broadcast leave the zone.
-func (n *node) duties() int {
-	return max(1, min(gossip.TransmitLimit(n.params.RetransmitMult, len(n.table.order)), maxDuties))
+// transmissions returns how often a member sends each broadcast.
+func (n *node) transmissions() int {
+	return max(1, min(gossip.TransmitLimit(n.params.RetransmitMult, len(n.table.order)), maxTransmissions))
 }
 
 // sampleZones returns up to k members for which fit returns true, most of them
 // in our own zone. first is true if they receive new broadcasts. The result is
 // valid until the next call of sample.
 func (n *node) sampleZones(k int, first bool, fit func(*member) bool) []*member {
-	to, drawn := n.sampleZoneless(k, fit)
-	return n.pickInZones(to, k-drawn, first, fit)
+	to := n.sampleZoneless(k, fit)
+	return n.pickInZones(to, k-len(to), n.transmissions(), first, fit)
 }
 
-// sampleZoneless draws k random members, and returns those that have no zone and
-// fit. drawn is their number.
-func (n *node) sampleZoneless(k int, fit func(*member) bool) (to []*member, drawn int) {
+// sampleZoneless draws k random members that fit, and returns those that have no
+// zone.
+func (n *node) sampleZoneless(k int, fit func(*member) bool) []*member {
 	if n.table.zones.Len() == len(n.table.order) {
-		return n.table.sampled[:0], 0
+		return n.table.sampled[:0]
 	}
-	to = slices.DeleteFunc(n.sample(k, nil, fit), func(x *member) bool { return x.zone() != "" })
-	return to, len(to)
+	return slices.DeleteFunc(n.sample(k, nil, fit), func(x *member) bool { return x.zone() != "" })
 }
 
 // pickInZones appends up to k members that have a zone, and shuffles the result:
 // if there are more broadcasts than fit into a packet, each receiver gets others.
-func (n *node) pickInZones(to []*member, k int, first bool, fit func(*member) bool) []*member {
+// limit is zone.Request.Limit.
+func (n *node) pickInZones(to []*member, k, limit int, first bool, fit func(*member) bool) []*member {
 	to = n.table.zones.Pick(to, zone.Request[*member]{
-		From: n.self.entry(), Count: k, Limit: n.duties(), First: first, Second: n.clock.time(n.clock.now).Unix(),
+		From: n.self.entry(), Count: k, Limit: limit, First: first, Second: n.clock.time(n.clock.now).Unix(),
 		Fit: func(x *member) bool { return x != n.self && fit(x) }, Rand: n.rand,
 	})
 	if first && n.table.answered >= minAnswered && !slices.ContainsFunc(to, hasAnswered) {
@@ -136,13 +145,17 @@ func (n *node) pickInZones(to []*member, k int, first bool, fit func(*member) bo
 // zones is left out: the neighbors on the ring are more reliable than random
 // receivers.
 func (n *node) sampleUserZones(k int) (to []*member, spare int) {
-	limit := n.duties()
-	if k >= limit || n.table.zones.Alive(n.self.zone()) <= limit-limit/4 {
+	limit, size := n.transmissions(), n.table.zones.Alive(n.self.zone())
+	if k >= limit || size <= limit-limit/4 {
 		return n.sampleZones(k, true, isPresent), 0
 	}
-	to, drawn := n.sampleZoneless(limit, isPresent)
-	spare = (limit - drawn) / 4
-	return n.pickInZones(to, limit-drawn-spare, true, isPresent), spare
+	to = n.sampleZoneless(limit, isPresent)
+	spare = (limit - len(to)) / 4
+	k = limit - len(to) - spare
+	if size < 2*limit { // fewer copies leave a small zone, or they would be a tenth of all
+		limit -= spare
+	}
+	return n.pickInZones(to, k, limit, true, isPresent), spare
 }
 
 // helperElsewhere returns a member for an indirect ping that is neither in our
