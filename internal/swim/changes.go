@@ -264,7 +264,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead, missing int) {
 // other parts, whatever the reason of the change.
 func (m *Machine) change(x *member, to State) {
 	was, since := x.state, x.since
-	falseAlarm := was == Suspect && !x.suspicion.refused                // if it becomes alive
+	ended := was == Suspect && x.suspicion.refused                      // its process has ended
 	if was == Alive && m.clock.since(since) >= m.params.intervals(10) { // a forged member would be suspected by then
 		x.proven = true
 	}
@@ -288,10 +288,13 @@ func (m *Machine) change(x *member, to State) {
 	switch to {
 	case Alive:
 		m.takeovers.settle(x.Name)
-		m.noteReturn(x, falseAlarm)
+		m.noteReturn(x, was == Suspect && !ended)
 	case Dead:
 		r := m.record(x)
 		r.doubtful = !x.answered && !x.proven
+		if ended { // the false alarms were not about the next process
+			r.alarm = 0
+		}
 		m.records.setFailed(r, true, m.clock.now)
 		m.reconnects.schedule()
 	case Left:

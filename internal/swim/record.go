@@ -78,10 +78,10 @@ type rival struct {
 // returnTest is the test of a member that wants to return.
 type returnTest struct {
 	timer
-	claim   *claim // the latest claim that it is alive
-	ask     *ask   // the latest ping
-	answers int    // number of answers in the current attempt
-	failed  int    // number of failed attempts
+	claim  *claim // the latest claim that it is alive
+	ask    *ask   // the latest ping
+	score  int    // see passScore
+	missed int    // number of pings without an answer
 }
 
 // records are the records of this node.

@@ -5,27 +5,32 @@ import "time"
 // Return tests. If the link of a member loses most packets, the member is
 // declared dead and returns again and again, and applications react each time.
 // So a returning member must first pass a test if it had a false alarm in the
-// last ten minutes: it must answer several pings in a row, by any path that a
-// probe uses. Until then it stays dead in our table.
+// last ten minutes: it must answer most pings, by any path that a probe uses.
+// Until then it stays dead in our table.
 //
 // Each node decides by its own observations. (RFC 2439 damps routes in a
 // similar way.)
 const (
-	// testPings is the number of pings in a test.
-	testPings = 5
-	// testPause is the maximum number of probe intervals between two tests.
-	// There is one interval after the first failed test, two after the second,
-	// and so on. The first pauses are short because ARP may need a second to
-	// find a host that is back on the network.
+	// Each answer adds one to the score of a test, and a ping without an answer
+	// subtracts missCost, down to minScore. The member passes at passScore. So it
+	// must answer more than three of four pings. With a link that loses 80 % of
+	// the packets, it answers fewer than two of three.
+	passScore = 8
+	missCost  = 3
+	minScore  = -16
+	// testPause is the maximum number of probe intervals between a ping without
+	// an answer and the next one. There is one interval after the first such
+	// ping, two after the second, and so on. The first pauses are short because
+	// ARP may need a second to find a host that is back on the network.
 	testPause = 5
 	// All nodes test a returning member. Each begins after a random delay,
 	// which is at most testSpread times the number of members, and never
 	// more than testSpreadMost.
 	testSpread     = 250 * time.Microsecond
 	testSpreadMost = time.Second
-	// maxFailedTests is the number of failed tests after which the member stays
-	// dead.
-	maxFailedTests = 60
+	// maxMissed is the number of pings without an answer after which the member
+	// stays dead.
+	maxMissed = 60
 	// maxTests is the maximum number of members that are tested at the same
 	// time. Further members return without a test: if so many return together,
 	// the network or this node was probably the cause.
@@ -63,7 +68,7 @@ func (rs *returns) postpones(c *claim) bool {
 
 // next sends the next ping of a test.
 func (rs *returns) next(t *returnTest) {
-	if rs.HasLeft() || t.failed >= maxFailedTests {
+	if rs.HasLeft() || t.missed >= maxMissed {
 		rs.stop(rs.records.find(t.claim.Name))
 		return
 	}
@@ -85,7 +90,7 @@ func (rs *returns) passed(a *ask) *claim {
 	if t == nil {
 		return nil
 	}
-	if t.answers++; t.answers < testPings {
+	if t.score++; t.score < passScore {
 		rs.next(t)
 		return nil
 	}
@@ -93,17 +98,17 @@ func (rs *returns) passed(a *ask) *claim {
 	return t.claim
 }
 
-// missed handles a ping without an answer: the test begins again after a pause.
+// missed handles a ping without an answer: the test continues after a pause.
 func (rs *returns) missed(a *ask) {
 	t := rs.testOf(a)
 	if t == nil {
 		return
 	}
-	if t.failed++; t.failed == 1 {
+	if t.missed++; t.missed == 1 {
 		rs.emit(Event{Kind: Suppressed, Member: Member{Identity: &t.claim.Identity, State: Dead}})
 	}
-	t.answers = 0
-	rs.timers.set(&t.timer, t, rs.clock.now.after(rs.params.intervals(min(t.failed, testPause))))
+	t.score = max(t.score-missCost, minScore)
+	rs.timers.set(&t.timer, t, rs.clock.now.after(rs.params.intervals(min(t.missed, testPause))))
 }
 
 // stop ends the test of a member. It does not change its state.

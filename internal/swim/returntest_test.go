@@ -61,7 +61,7 @@ func TestReturnByAnyPath(t *testing.T) {
 			m.Alive(m.now, aliveOf("b", 2, 2))
 			m.Dead(m.now, &wire.Dead{Incarnation: 2, Node: "b", From: "c"})
 			passed, ok := begin(m), false
-			for end := m.now.Add(15 * time.Second); !ok && m.now.Before(end); m.run(50*time.Millisecond, nil) {
+			for end := m.now.Add(20 * time.Second); !ok && m.now.Before(end); m.run(50*time.Millisecond, nil) {
 				out := m.takeOutputCopy()
 				ok = passed(out)
 				answer(m, out)
