@@ -9,6 +9,9 @@ import (
 	"syscall"
 )
 
+// errNoRoom is returned instead of a write that cannot succeed.
+var errNoRoom = fmt.Errorf("%w", syscall.ENOSPC)
+
 // dir is a folder in which files appear complete or not at all.
 type dir struct {
 	fs   FS
@@ -38,7 +41,7 @@ func makeDir(files FS, path string) error {
 // other programs may need as well.
 func (d dir) checkRoom(size int64) error {
 	if free := d.fs.Free(d.path); size > free {
-		return fmt.Errorf("%s: %w: %d bytes are needed, and %d are free", d.path, syscall.ENOSPC, size, free)
+		return fmt.Errorf("%s: %w: %d bytes are needed, and %d are free", d.path, errNoRoom, size, free)
 	}
 	return nil
 }

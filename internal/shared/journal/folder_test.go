@@ -179,6 +179,11 @@ func TestNoRoomForCopy(t *testing.T) {
 		if written := files.Written() - before; written > 10_000 {
 			t.Errorf("%d bytes were written for 30 deletions", written)
 		}
+		files.SetCapacity(10 * mib)
+		check(t, tb.put("last", "1"))
+		if size := len(files.Files()["data"]); size > 800_000 {
+			t.Errorf("with room for a copy, the file still has %d bytes", size)
+		}
 	})
 }
 

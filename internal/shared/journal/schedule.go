@@ -1,6 +1,9 @@
 package journal
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 const (
 	// minGrowth is the number of bytes by which any file may grow, if the disk
@@ -17,6 +20,8 @@ const (
 	// repairPause is the time between rewrites while changes cannot be stored.
 	// If they can, the time doubles with each failure, up to obsoleteDelay.
 	repairPause = 5 * time.Second
+	// noRoomPause limits that time if the failure has written nothing.
+	noRoomPause = time.Minute
 )
 
 // isLong reports whether a file should be rewritten because of its size: it has
@@ -96,5 +101,8 @@ func (s *schedule) succeeded(now time.Time) {
 // failed records that the previous file remains, with whatever it has.
 func (s *schedule) failed(now time.Time, err error) {
 	s.err, s.failedAt, s.pause = err, now, min(max(2*s.pause, repairPause), obsoleteDelay)
+	if errors.Is(err, errNoRoom) {
+		s.pause = min(s.pause, noRoomPause)
+	}
 	s.due, s.erased = now, true
 }
