@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/shards"
@@ -81,13 +82,7 @@ func (s *serving) awaitMembers(ctx context.Context) error {
 		}
 	}
 	for len(late) > 0 {
-		asked := late
-		late = nil
-		for r := range drainQuery.callEach(ctx, s.node, struct{}{}, func() []string { return asked }) {
-			if r.Err != nil && !errors.Is(r.Err, ErrMemberGone) && !errors.Is(r.Err, ErrNoHandler) {
-				late = append(late, r.From)
-			}
-		}
+		late = s.askDrained(ctx, late)
 		switch {
 		case s.node.closing.Err() != nil:
 			return memberlist.ErrShutdown
@@ -96,6 +91,22 @@ func (s *serving) awaitMembers(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// drainAttempt is the time after which a member is asked anew: a call is not
+// repeated for ever.
+const drainAttempt = 10 * time.Second
+
+// askDrained calls drainQuery once, and returns the members that must be asked again.
+func (s *serving) askDrained(ctx context.Context, members []string) (late []string) {
+	ctx, cancel := context.WithTimeout(ctx, drainAttempt)
+	defer cancel()
+	for r := range drainQuery.callEach(ctx, s.node, struct{}{}, func() []string { return members }) {
+		if r.Err != nil && !errors.Is(r.Err, ErrMemberGone) && !errors.Is(r.Err, ErrNoHandler) {
+			late = append(late, r.From)
+		}
+	}
+	return late
 }
 
 // awaitDrained handles drainQuery. If this node closes, the caller need not wait

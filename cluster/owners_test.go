@@ -1,10 +1,16 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/cputime"
 )
 
 // owners returns the owners of 1,000 keys according to a node. It checks that
@@ -127,4 +133,92 @@ func TestOwnersInZones(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A member of 499da43 knows no status. It counts as serving, takes no shards, and
+// must agree with the others on the owners of keys.
+func TestOwnersWithOlderMember(t *testing.T) {
+	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+		jobs := OpenShards(n, "jobs", 4)
+		go jobs.Run(t.Context(), func(ctx context.Context, _ Shard) { <-ctx.Done() })
+		time.Sleep(6 * time.Second)
+		if m, _ := n.Member("n0"); m.Status != Serving || len(n.InspectShards()[0].Running) != 4 {
+			t.Errorf("the older member is %+v, and the shards are %+v", m, n.InspectShards())
+		}
+		if err := n.Drain(t.Context()); err != nil || len(n.Owners("key", 9)) != 2 {
+			t.Errorf("Drain returns %v, and the owners are %q", err, n.Owners("key", 9))
+		}
+		old.check(old.list.Leave(time.Second))
+		time.Sleep(time.Second)
+		if owners := n.Owners("key", 9); owners != nil {
+			t.Errorf("without the older member, the owners are %q", owners)
+		}
+	})
+}
+
+// FuzzProfile gives a node another member with any profile.
+func FuzzProfile(f *testing.F) {
+	f.Add("a", `{"s":2,"t":{"k":"v"},"h":{"jobs":{"n":4,"r":true}},"p":1,"later":[]}`)
+	f.Add("a", `{"s":200,"h":{"jobs":{"n":-1,"r":true}}}`)
+	f.Add(oldVisitorPrefix+"ABCD", "")
+	f.Fuzz(func(t *testing.T, name, encoded string) {
+		conf := memberlist.DefaultLANConfig()
+		conf.Name = "self"
+		n := New(conf, Options{})
+		defer n.Close()
+		jobs := OpenShards(n, "jobs", 4)
+		n.serving.roster.set("self", &rosterEntry{node: new(memberlist.Node), encoded: n.serving.profile().encode()})
+		n.serving.roster.set(name, &rosterEntry{node: new(memberlist.Node), encoded: encoded})
+		jobs.tick()
+		m, listed := n.Member(name)
+		owner, hasOwner := jobs.Owner("key")
+		if !listed || m.Status.String() == "" || hasOwner && owner.Name != name {
+			t.Errorf("the member is %+v, %v, and the owner %+v", m, listed, owner)
+		}
+		if encoded == "" && strings.HasPrefix(name, oldVisitorPrefix) && n.Owners("key", 1) != nil {
+			t.Error("a visitor owns a key")
+		}
+	})
+}
+
+// BenchmarkOwners compares Owners and Shards.Owner among 100 members with a ring
+// of 50 points for each member, such as that of golang/groupcache.
+func BenchmarkOwners(b *testing.B) {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name = "node-0"
+	n := New(conf, Options{})
+	defer n.Close()
+	jobs := OpenShards(n, "jobs", 4096)
+	worker := profile{Status: uint8(Serving), Process: jobs.opts.Process, Shards: map[string]offer{"jobs": {4096, true}}}
+	var ring []uint32
+	names := make(map[uint32]string)
+	for i := range 100 {
+		name := fmt.Sprint("node-", i)
+		n.serving.roster.set(name, &rosterEntry{node: new(memberlist.Node), encoded: worker.encode()})
+		for point := range 50 {
+			hash := crc32.ChecksumIEEE([]byte(fmt.Sprint(point, name)))
+			ring, names[hash] = append(ring, hash), name
+		}
+	}
+	slices.Sort(ring)
+	jobs.tick()
+	var keys [1024]string
+	for i := range keys {
+		keys[i] = fmt.Sprint("user:", i*7919)
+	}
+	cost := func(owner func(key string) string) float64 {
+		begun := cputime.Used()
+		for i := range b.N {
+			if owner(keys[i%len(keys)]) == "" {
+				b.Fatal("no owner")
+			}
+		}
+		return float64(cputime.Used() - begun + 1)
+	}
+	ofRing := cost(func(key string) string {
+		i, _ := slices.BinarySearch(ring, crc32.ChecksumIEEE([]byte(key)))
+		return names[ring[i%len(ring)]]
+	})
+	b.ReportMetric(cost(func(key string) string { return n.Owners(key, 1)[0] })/ofRing, "Owners/ring")
+	b.ReportMetric(cost(func(key string) string { m, _ := jobs.Owner(key); return m.Name })/ofRing, "Shards.Owner/ring")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 )
 
 func TestShardsFollowMembers(t *testing.T) {
@@ -121,6 +123,24 @@ func TestSeedRestarts(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A second process with the name of a member is refused, and must not take its
+// shards or make the others take them.
+func TestNamesakeRunsNoShards(t *testing.T) {
+	withFleet(t, 3, 32, func(f *fleet) {
+		conf := memberlist.DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = "n1", f.net.Transport("namesake"), io.Discard
+		namesake := cluster.New(conf, cluster.Options{Seeds: discover.Static(f.net.Addr("n0"))})
+		go cluster.OpenShards(namesake, "jobs", 32).Run(f.t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
+		if err := namesake.Start(f.t.Context()); !errors.Is(err, cluster.ErrNameInUse) {
+			t.Errorf("Start returns %v", err)
+		}
+		time.Sleep(20 * time.Second)
+		f.wantStatus("n1", cluster.Serving, "")
+		f.drain(f.get("n2"))
+		f.wantOnce()
+	})
 }
 
 func TestShardsInPartition(t *testing.T) {

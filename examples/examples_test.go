@@ -50,7 +50,7 @@ func TestExamples(t *testing.T) {
 		t.Skip("ends programs by signals")
 	}
 	dir := programDir(t.TempDir())
-	for _, name := range []string{"cluster", "node", "state", "chat", "send", "discover", "service"} {
+	for _, name := range []string{"cluster", "node", "state", "chat", "send", "discover", "service", "scheduler"} {
 		// Unlike go build, go run stores the linked program in the build cache.
 		// With -exec it copies the program instead of running it.
 		build := exec.Command("go", "run", "-buildvcs=false", "-ldflags=-s -w", "-exec=cp", "./"+name, string(dir))
@@ -71,6 +71,8 @@ func TestExamples(t *testing.T) {
 		"small messages go in packets, large ones over streams":                 sendUsesPacketsAndStreams,
 		"peers find each other in any starting order":                           discoverFindsPeers,
 		"service instances share a cache, and one leaves":                       serviceSharesCache,
+		"no request fails in a rolling update":                                  serviceIsUpdated,
+		"no job runs twice in a rolling update":                                 schedulerIsUpdated,
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -274,7 +276,7 @@ func serviceSharesCache(t *testing.T, dir programDir) {
 	// the instance at the address seed.
 	instance := func(name, bind, seed string) *process {
 		_, port, _ := net.SplitHostPort(bind)
-		return dir.start(t, "service", "-name", name, "-port", port, "-http", "127.0.0.1:0", "-admin", "127.0.0.1:0", seed)
+		return dir.start(t, "service", "-name", name, "-bind", "127.0.0.1", "-port", port, "-http", "127.0.0.1:0", "-admin", "127.0.0.1:0", seed)
 	}
 	addrs := []string{freeAddress(t), freeAddress(t)}
 	a, b := instance("a", addrs[0], addrs[1]), instance("b", addrs[1], addrs[0])

@@ -185,4 +185,7 @@ func (c *cluster) close() {
 			n.stop()
 		}
 	}
+	for _, n := range c.nodes {
+		n.closing.Wait()
+	}
 }

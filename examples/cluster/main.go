@@ -1,6 +1,6 @@
 // Cluster runs several nodes in one process, on an in-memory network. It shows
-// in which state each node sees the others while you kill, pause and restart
-// nodes.
+// in which state each node sees the others, and how 16 shards move between them,
+// while you kill, pause and restart nodes.
 //
 //	go run ./examples/cluster                 a live table; type a command and Enter
 //	go run ./examples/cluster -n 8 -for 20s   the same for 20 s; a script kills the last node
@@ -13,13 +13,13 @@
 // In a terminal the program shows a table with the latest events below it. If
 // the output is not a terminal, it prints only the events. Each row of the
 // table is a node: its address, the latest round-trip time of a probe to it,
-// and the states in which it sees the other nodes. Commands may be shortened,
-// such as k 2 for kill 2:
+// the states in which it sees the other nodes, and the shards that it runs. They
+// start after 5 seconds. Commands may be shortened, such as k 2 for kill 2:
 //
 //	kill 2         end node2 without notice; the others detect it and mark it dead
 //	pause 2        hold all that node2 sends and receives; it is suspected, then marked dead
 //	continue 2     resume node2 after pause; it refutes its death
-//	leave 2        node2 leaves; the others mark it left immediately
+//	leave 2        node2 hands its shards over and leaves; the others mark it left immediately
 //	restart 2      start node2 again after kill or leave, at its old address
 //	partition 1 2  disconnect node1 and node2 from the others; each side marks the other dead
 //	heal           end the partition; the two sides reconnect
@@ -112,6 +112,7 @@ type app struct {
 	web     *web
 	typed   <-chan string // lines that the user types
 	watch   watch
+	shards  placement // where each shard has run last
 	screen  *screen
 	events  []event // the latest ones, for the web page
 	script  []step  // the remaining steps
@@ -174,6 +175,9 @@ func (s *app) update() {
 		s.log("%s", line)
 	}
 	for _, line := range s.watch.newAgreements(&s.cluster, tables) {
+		s.log("%s", line)
+	}
+	for _, line := range s.shards.update(s.cluster.placement()) {
 		s.log("%s", line)
 	}
 	if !s.screen.live && time.Since(s.printed) >= progressInterval {

@@ -82,7 +82,17 @@ func TestMissedChangeIsReported(t *testing.T) {
 
 func TestTypedCommands(t *testing.T) {
 	output, _ := runScript(t, 3, time.Minute, "1h quit", "help", "Members", "KILL", "2")
-	wantLines(t, output, `^ .* running, \d+ of 60 s left$`, `^ .* partition 1 2 +disconnect node1 and node2`,
+	wantLines(t, output, `^ .* partition 1 2 +disconnect node1 and node2`,
 		`^ .* node2, 127\.0\.0\.1:\d+, is running; node1 and node3 see it as alive$`,
-		`^ .* kill which node\? Type 1 or 2 or 3$`, `^ .* node2 was killed$`)
+		`^ .* kill which node\? Type 1 or 2 or 3$`, `^ .* node2 was killed$`, `^ .* running, \d+ of 60 s left$`)
+}
+
+func TestShardsMove(t *testing.T) {
+	output, err := runScript(t, 3, 5*time.Minute, "10s leave 3; 12s partition 2; 40s heal; 80s kill 1; 100s quit")
+	if err != nil {
+		t.Error(err)
+	}
+	wantLines(t, output, ` shards .* start on node3$`, ` node3 left$`, ` moves? from node3 to node[12]$`,
+		` shards .* run twice, on node1 and node2$`, ` the partition has ended$`, ` shards .* run only on node1$`,
+		` node1 was killed$`, ` shards .* move from node1 to node2$`)
 }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	shared "github.com/memberlist/memberlist/cluster"
 	statuspage "github.com/memberlist/memberlist/status"
 )
 
@@ -22,7 +24,7 @@ const (
 	left    status = "left"
 )
 
-// leaveTimeout is the timeout of LeaveContext.
+// leaveTimeout is the timeout for handing the shards over, and again for the leave.
 const leaveTimeout = 2 * time.Second
 
 // node is one member of the cluster, running or not. It also holds the state in
@@ -31,9 +33,12 @@ type node struct {
 	name   string
 	status status
 	list   *memberlist.Memberlist // nil while the node does not run
+	shared *shared.Node           // runs the shards
 	page   http.Handler           // the node's status page
 	net    *network
 	cutOff bool // a partition separates this node from those whose cutOff is false
+
+	closing sync.WaitGroup // of the processes that were stopped
 
 	action    string    // the latest event of this node, such as "was killed"
 	since     time.Time // time of the latest event
@@ -79,14 +84,16 @@ func (n *node) start(addrs []string) error {
 	conf.ReportSuspects = true // the table shows suspected members
 	conf.Ping = n.net          // stores the round-trip times
 	conf.LogOutput = io.Discard
-	list, err := memberlist.Create(conf)
-	if err != nil {
+	n.shared = shared.New(conf, shared.Options{LeaveTimeout: leaveTimeout})
+	jobs := shared.OpenShards(n.shared, "jobs", numShards)
+	if err := n.shared.Start(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}
-	n.list = list
-	n.page = statuspage.Handler(list)
+	go jobs.Run(context.Background(), func(ctx context.Context, _ shared.Shard) { <-ctx.Done() })
+	n.list = n.shared.Memberlist()
+	n.page = statuspage.Handler(n.list)
 	n.setStatus(running, "started at "+n.address(), memberlist.StateAlive.String())
-	if _, err := list.Join(addrs); err != nil {
+	if _, err := n.list.Join(addrs); err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}
 	return nil
@@ -98,12 +105,13 @@ func (n *node) kill() error {
 	return n.stop()
 }
 
-// leave makes the node leave the cluster, and stops it.
+// leave makes the node hand its shards over and leave the cluster.
 func (n *node) leave() error {
 	n.setStatus(left, "left", memberlist.StateLeft.String())
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
-	return errors.Join(n.list.LeaveContext(ctx), n.stop())
+	_ = n.shared.Drain(ctx) // fails until a failure of another node is detected; Close ends the shards then
+	return errors.Join(n.shared.Close(), n.stop())
 }
 
 // pause stops all traffic of the node until resume.
@@ -122,9 +130,10 @@ func (n *node) resume() error {
 
 // stop shuts the node down without notice to the others.
 func (n *node) stop() error {
-	list := n.list
-	n.list = nil
-	if err := list.Shutdown(); err != nil {
+	err, node := n.list.Shutdown(), n.shared
+	n.list, n.shared = nil, nil
+	n.closing.Go(func() { _ = node.Close() }) // it tries to reach the others for a moment
+	if err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}
 	return nil

@@ -76,15 +76,15 @@ func (s *screen) draw(c *cluster, tables memberTables, progress string) {
 }
 
 // table returns the lines of the table: a heading, and a row for each node. A
-// row has the address of the node, the latest round-trip time to it, and the
-// state in which it sees each node.
+// row has the address of the node, the latest round-trip time to it, the state in
+// which it sees each node, and its shards.
 func table(c *cluster, tables memberTables) []string {
 	var head strings.Builder
 	fmt.Fprintf(&head, "%-7s%-16s%-9s%-8s", "", "address", "", "rtt")
 	for _, n := range c.nodes {
 		fmt.Fprintf(&head, "%-8s", n.name)
 	}
-	rows := []string{head.String()}
+	rows := []string{head.String() + "shards"}
 	for i, observer := range c.nodes {
 		rtt := "-"
 		if d := c.net.rtt(observer.name); observer.status == running && d > 0 {
@@ -95,7 +95,7 @@ func table(c *cluster, tables memberTables) []string {
 		for _, subject := range c.nodes {
 			row.WriteString(cell(tables[i] != nil, tables[i][subject.name]))
 		}
-		rows = append(rows, row.String())
+		rows = append(rows, row.String()+strings.Trim(fmt.Sprint(observer.shards()), "[]"))
 	}
 	return rows
 }

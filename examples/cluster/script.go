@@ -34,7 +34,7 @@ var verbs = []verb{
 	{"kill", "2", "end node2 without notice; the others detect it and mark it dead", 1},
 	{"pause", "2", "hold all that node2 sends and receives; it is suspected, then marked dead", 1},
 	{"continue", "2", "resume node2 after pause; it refutes its death", 1},
-	{"leave", "2", "node2 leaves; the others mark it left immediately", 1},
+	{"leave", "2", "node2 hands its shards over and leaves; the others mark it left immediately", 1},
 	{"restart", "2", "start node2 again after kill or leave, at its old address", 1},
 	{"partition", "1 2", "disconnect node1 and node2 from the others; each side marks the other dead", anyNumber},
 	{"heal", "", "end the partition; the two sides reconnect", 0},

@@ -116,6 +116,7 @@ type clusterView struct {
 	Summary     string     `json:"summary"`
 	Partitioned bool       `json:"partitioned"`
 	Nodes       []nodeView `json:"nodes"`
+	Shards      placement  `json:"shards"`
 	Events      []event    `json:"events"`
 }
 
@@ -140,7 +141,7 @@ func (w *web) serveCluster(out http.ResponseWriter, r *http.Request) {
 // pageData returns the current data of the page.
 func (s *app) pageData() clusterView {
 	c, tables := &s.cluster, s.cluster.memberTables()
-	data := clusterView{Summary: s.summary(), Partitioned: c.partitioned(), Events: s.events}
+	data := clusterView{Summary: s.summary(), Partitioned: c.partitioned(), Shards: c.placement(), Events: s.events}
 	for i, n := range c.nodes {
 		row := nodeView{Name: n.name, Address: n.address(), Status: n.condition(), Commands: []string{}}
 		if n.status == running {

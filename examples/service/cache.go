@@ -43,14 +43,10 @@ func newCache(node *cluster.Node, load func(context.Context, string) (string, er
 	return c, lookup.Handle(node, func(ctx context.Context, _, key string) (string, error) { return c.local(ctx, key) })
 }
 
-// get returns the value of a key. If another instance owns the key but does not
-// answer, this instance loads the value itself.
+// get returns the value of a key from its owner. If that instance fails or has
+// just stopped, the next owner replaces it, and then this instance.
 func (c *cache) get(ctx context.Context, key string) (string, error) {
-	self := c.node.Memberlist().LocalNode().Name
-	for _, owner := range c.node.Owners(key, 1) { // none after Close
-		if owner == self {
-			break
-		}
+	for _, owner := range c.node.Owners(key, 2) { // only instances that serve
 		callCtx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		if value, err := lookup.Call(callCtx, c.node, owner, key); err == nil {

@@ -24,6 +24,16 @@ spec:
   ports:
     - {name: http, port: 80, targetPort: http}
 ---
+# Maintenance of nodes stops one pod at a time, as a rolling update does.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: cache
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: cache}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -37,9 +47,9 @@ spec:
     metadata:
       labels: {app: cache}
     spec:
-      # preStop takes 5 seconds. After SIGTERM, an instance leaves the cluster
-      # within 5 seconds and completes its requests within 10 seconds.
-      terminationGracePeriodSeconds: 30
+      # preStop takes 5 seconds. After SIGTERM, an instance drains and completes
+      # its requests within 15 seconds, and leaves the cluster within 10 seconds.
+      terminationGracePeriodSeconds: 35
       containers:
         - name: cache
           image: registry.example.com/cache:1
@@ -49,7 +59,7 @@ spec:
             - {name: admin, containerPort: 8081}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: gossip-tcp, containerPort: 7946}
-          readinessProbe:
+          readinessProbe: # fails while the instance starts, is unhealthy or drains
             httpGet: {path: /ready, port: admin}
             periodSeconds: 2
           lifecycle:

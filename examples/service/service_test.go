@@ -38,19 +38,14 @@ func start(t *testing.T, f func(s *instances)) {
 		names := []string{"a", "b", "c"}
 		for _, name := range names {
 			var err error
-			node := cluster.New(s.network.Config(name), cluster.Options{})
+			node := cluster.New(s.network.Config(name), cluster.Options{Seeds: discover.Static(s.network.Addr("a"))})
 			if s.caches[name], err = newCache(node, s.load); err != nil {
 				t.Fatal(err)
 			}
 			if err := node.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			ctx, stop := context.WithCancel(t.Context())
-			go discover.Run(ctx, node.Memberlist(), discover.Static(s.network.Addr("a"), s.network.Addr("b")))
-			t.Cleanup(func() { stop(); node.Close() })
-			if err := node.Memberlist().WaitReady(ctx); err != nil {
-				t.Fatal(err)
-			}
+			t.Cleanup(func() { node.Close() })
 		}
 		time.Sleep(time.Second) // until each instance knows that the others answer queries
 		f(s)
@@ -122,23 +117,25 @@ func TestPartition(t *testing.T) {
 	})
 }
 
-// When instance c leaves, the others must load only the values that c has
+// When instance c drains, the others must load only the values that c has
 // cached.
-func TestLeave(t *testing.T) {
+func TestDrain(t *testing.T) {
 	start(t, func(s *instances) {
 		s.request("a")
 		moved := len(s.caches["c"].items)
-		if err := s.caches["c"].node.Close(); err != nil {
+		if err := s.caches["c"].node.Drain(s.t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		begun := time.Now()
 		if n := s.request("a", "b"); n != moved {
-			t.Errorf("%d keys were loaded after the owner of %d has left", n, moved)
+			t.Errorf("%d keys were loaded after the owner of %d has drained", n, moved)
 		}
 		if took := time.Since(begun); took > 100*time.Millisecond {
-			t.Errorf("the requests took %v: they must not wait for an instance that has left", took)
+			t.Errorf("the requests took %v: they must not wait for an instance that has drained", took)
 		}
-		s.request("c") // after leaving, c must complete HTTP requests that are in progress
+		if n := s.request("c"); n != 0 { // c completes its HTTP requests
+			t.Errorf("%d keys were loaded again", n)
+		}
 	})
 }
 

@@ -46,6 +46,18 @@ function fill(row, node) {
   });
 }
 
+// showShard updates the tile of a shard. It has the color of its node, and lights
+// up when the shard moves.
+function showShard(names, index) {
+  const tile = $("shards").children[index] || $("shards").appendChild(el("div"));
+  const text = names ? names.join(" + ") : "nowhere";
+  if (tile.lastChild?.textContent === text) return;
+  tile.replaceChildren(el("span", "mono", "shard " + index), el("b", "", text));
+  tile.className = !names ? "nowhere" : names.length > 1 ? "twice" : "once";
+  if (names) tile.style.setProperty("--hue", names[0].slice("node".length) * 137.5); // the golden angle keeps hues apart
+  if (!matchMedia("(prefers-reduced-motion)").matches) tile.animate({boxShadow: ["0 0 0 3px currentColor", "0 0 0 0 transparent"]}, 1500);
+}
+
 // select allows a partition if some nodes, but not all, are selected.
 function select() {
   const chosen = rows.filter(row => row.box.checked);
@@ -57,6 +69,7 @@ function show(cluster) {
   while (rows.length < cluster.nodes.length) addRow(rows.length + 1);
   $("head").replaceChildren(...["", "Node", "Address", "RTT", "Process", ...cluster.nodes.map(n => n.name), ""].map(text => el("th", "", text)));
   cluster.nodes.forEach((node, i) => fill(rows[i], node));
+  cluster.shards.forEach(showShard);
   $("summary").textContent = cluster.summary;
   $("heal").disabled = !cluster.partitioned;
   select();

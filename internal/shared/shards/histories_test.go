@@ -242,6 +242,23 @@ func TestFaultsWithoutVoters(t *testing.T) {
 	}
 }
 
+func TestPause(t *testing.T) {
+	for pause, wantEnd := range map[time.Duration]bool{1900 * ms: false, 3100 * ms: true, time.Hour: true} {
+		w := newWorld(1, 32)
+		w.startAll(2)
+		m := w.members[0]
+		w.pause(m, pause)
+		w.sleep(pause)
+		if ends := m.machine.runs.minus(m.machine.ending).Empty(); ends != wantEnd {
+			t.Errorf("after a pause of %v, the shards end: %v", pause, ends)
+		}
+		w.sleep(time.Second)
+		if err := w.checkAlways(); err != nil {
+			t.Errorf("after a pause of %v: %v", pause, err)
+		}
+	}
+}
+
 func TestMajorityContinues(t *testing.T) {
 	w := newWorld(1, 32)
 	w.voters = []string{"n0", "n1", "n2"}

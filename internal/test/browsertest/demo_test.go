@@ -54,7 +54,10 @@ func TestDemo(t *testing.T) {
 	b.await("document.querySelectorAll('#nodes tr').length === 2 && " + cell("0", "1") + " === 'alive'")
 	b.eval("document.querySelector('#add').click()")
 	b.await("document.querySelectorAll('#nodes tr').length === 3 && " + cell("0", "2") + " === 'alive'")
+	const shards = "[...document.querySelectorAll('#shards .once b')].map(x => x.textContent)"
+	b.await(shards + ".length === 16 && " + shards + ".includes('node3')")
 	press("2", "Leave")
+	b.await(shards + ".length === 16 && !" + shards + ".includes('node3')")
 	b.await(cell("0", "2") + " === 'left'")
 	press("2", "Restart")
 	b.await(cell("0", "2") + " === 'alive'")
