@@ -13,6 +13,7 @@ type Hook struct {
 	Joined       func()            // EventDelegate.NotifyJoin
 	Departed     func(name string) // EventDelegate.NotifyLeave
 	Merged       func()            // Delegate.MergeRemoteState
+	Asked        func()            // Delegate.LocalState
 	Message      func([]byte)      // Delegate.NotifyMsg; also enables the broadcast queue
 	Updated      func()            // EventDelegate.NotifyUpdate
 	CheckedAlive func()            // AliveDelegate.NotifyAlive

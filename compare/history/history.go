@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// never is the end of what does not end.
-const never = time.Duration(math.MaxInt64)
+// Never is the end of what does not end.
+const Never = time.Duration(math.MaxInt64)
 
 // History is what happens to a cluster. Its times count from the start of the
 // first process.
@@ -108,7 +108,7 @@ func (h *History) events() (all []event) {
 			library = " with the reference"
 		}
 		all = append(all, event{p.Start, fmt.Sprintf("%s@%v starts%s and joins %v", p.Name, p.Host, library, p.Contacts), p})
-		if p.End != never {
+		if p.End != Never {
 			all = append(all, event{p.End, fmt.Sprintf("%s@%v %s", p.Name, p.Host, p.Ending), p})
 		}
 	}

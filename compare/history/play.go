@@ -32,6 +32,7 @@ const (
 type Options struct {
 	Reference bool              // all processes run the reference
 	Enough    func(Errors) bool // if not nil, ends the run early by returning true
+	Hook      *harness.Hook     // if not nil, the delegates of all nodes
 	Log       io.Writer         // if not nil, gets the events and the logs of all nodes
 }
 
@@ -145,7 +146,7 @@ func (r *run) settings(p *Process) harness.Settings {
 	addr := p.Host.addr()
 	s := harness.Settings{
 		Name: p.Name, Bind: addr.Addr().String(), Port: int(addr.Port()), Timers: harness.LANTimers(),
-		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400,
+		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400, Hook: r.Hook,
 	}
 	if r.history.Key {
 		s.Key = []byte("0123456789abcdef")

@@ -166,7 +166,7 @@ func (g *generator) replace(p *Process, at time.Duration, ending Ending, down ti
 
 // start adds a process. Unless the caller sets its contacts, addContacts does.
 func (g *generator) start(name string, host Host, at time.Duration) *Process {
-	p := &Process{Name: name, Host: host, Start: at, End: never, Reference: g.Mixed && g.chance(0.5)}
+	p := &Process{Name: name, Host: host, Start: at, End: Never, Reference: g.Mixed && g.chance(0.5)}
 	g.Processes = append(g.Processes, p)
 	return p
 }
@@ -191,7 +191,7 @@ func (g *generator) addContacts() {
 // running returns, in random order, the processes that run now and have no end
 // yet.
 func (g *generator) running() []*Process {
-	return g.shuffled(func(p *Process) bool { return p.Start < g.now && p.End == never })
+	return g.shuffled(func(p *Process) bool { return p.Start < g.now && p.End == Never })
 }
 
 // shuffled returns the matching processes in random order.

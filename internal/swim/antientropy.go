@@ -94,7 +94,8 @@ func (a *antiEntropy) next() {
 		to = a.sampleSelected(1, nil, isAlive)
 	}
 	for _, x := range to {
-		a.out.PushPulls = append(a.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: AntiEntropy})
+		membersOnly := a.with == Peer{} // after a partition, the applications have missed changes, too
+		a.out.PushPulls = append(a.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: AntiEntropy, MembersOnly: membersOnly})
 	}
 	if len(to) == 0 || a.left == 0 {
 		a.stop()

@@ -50,6 +50,9 @@ func (m *Machine) Begin(p PushPull) Exchange {
 	if p.Purpose == Reconnect && m.params.enabled(Separation) {
 		x.Request.Features = wire.FeatureReconnect
 	}
+	if p.MembersOnly {
+		x.Request.Features |= wire.FeatureMembersOnly
+	}
 	return x
 }
 

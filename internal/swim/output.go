@@ -174,5 +174,6 @@ func (p Purpose) Joins() bool { return p >= Reconnect && p < Preview }
 // PushPull is a request for a push/pull. Its result goes to Machine.PushPullDone.
 type PushPull struct {
 	Peer
-	Purpose Purpose
+	Purpose     Purpose
+	MembersOnly bool // the states of the applications, which may be large, are left out
 }

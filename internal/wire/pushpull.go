@@ -40,6 +40,9 @@ const (
 	// the join. The sender reconnects to a former member by itself, and the
 	// receiver may refuse if it belongs to another cluster.
 	FeatureReconnect
+	// FeatureMembersOnly means that the message lacks the state of the
+	// application. The response to such a request need not have it either.
+	FeatureMembersOnly
 )
 
 // Append appends the encoded header, including its type byte, and returns the

@@ -23,7 +23,7 @@ func (h hooks) configure(conf *memberlist.Config) {
 	if h.Joined != nil || h.Departed != nil || h.Updated != nil {
 		conf.Events = h
 	}
-	if h.Merged != nil || h.Message != nil {
+	if h.Asked != nil || h.Merged != nil || h.Message != nil {
 		conf.Delegate = h
 	}
 	if h.CheckedAlive != nil {
@@ -32,7 +32,7 @@ func (h hooks) configure(conf *memberlist.Config) {
 }
 
 func (h hooks) NodeMeta(int) []byte                { return nil }
-func (h hooks) LocalState(bool) []byte             { return h.State }
+func (h hooks) LocalState(bool) []byte             { call(h.Asked); return h.State }
 func (h hooks) NotifyUpdate(*memberlist.Node)      { call(h.Updated) }
 func (h hooks) NotifyJoin(*memberlist.Node)        { call(h.Joined) }
 func (h hooks) MergeRemoteState([]byte, bool)      { call(h.Merged) }

@@ -40,8 +40,9 @@ type (
 		SourceNode string `codec:",omitempty"`
 	}
 	mAck struct {
-		SeqNo   uint32
-		Payload []byte
+		SeqNo      uint32
+		Payload    []byte
+		Coordinate []byte `codec:"-"`
 	}
 	mNack    struct{ SeqNo uint32 }
 	mSuspect struct {
@@ -55,6 +56,7 @@ type (
 		Port        uint16
 		Meta, Vsn   []byte
 		Via         []byte `codec:"-"`
+		Zone        string `codec:"-"`
 	}
 	mHeader struct {
 		Nodes, UserStateLen int
@@ -69,6 +71,7 @@ type (
 		Incarnation uint32
 		State       int
 		Vsn         []byte
+		Zone        string `codec:"-"`
 	}
 	mUser struct {
 		UserMsgLen int
