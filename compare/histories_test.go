@@ -3,8 +3,10 @@ package compare
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"testing"
+	"time"
 
 	"github.com/memberlist/memberlist/compare/history"
 )
@@ -29,7 +31,7 @@ func TestHistories(t *testing.T) {
 			h := history.Random(seed)
 			if *logOf != "" {
 				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", Log: t.Output()}))
-			} else if errors := worseThanReference(t, h); len(errors) > 0 {
+			} else if errors := worseThanReference(t, h, h.Play(t, history.Options{})); len(errors) > 0 {
 				worse++
 				repeat(t, h, errors)
 			}
@@ -41,11 +43,11 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-// worseThanReference plays h with this library, and returns the errors that are
-// worse than in each of three runs of the reference. The reference takes most
-// of the time, so it runs only while there are such errors.
-func worseThanReference(t *testing.T, h *history.History) history.Errors {
-	worse := h.Play(t, history.Options{}).WorseThan(nil)
+// worseThanReference returns those errors of this library that are worse than
+// in each of three runs of the reference. The reference takes most of the time,
+// so it runs only while there are such errors.
+func worseThanReference(t *testing.T, h *history.History, ours history.Errors) history.Errors {
+	worse := ours.WorseThan(nil)
 	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
 	for i := 0; i < 3 && len(worse) > 0; i++ {
 		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Enough: noneWorse}))
@@ -53,22 +55,31 @@ func worseThanReference(t *testing.T, h *history.History) history.Errors {
 	return worse
 }
 
-// repeat decides whether a history that was worse once is worse in most runs.
-// It repeats the comparison until the worse runs are behind, or ahead by lead.
-// As in the gambler's ruin, a history that is worse in a fifth of its runs
-// fails in 1 of a million tests, and one that is worse in nine tenths in 89 %.
-func repeat(t *testing.T, h *history.History, errors history.Errors) {
-	const lead = 10
-	worse, other := 1, 0
-	for worse >= other && worse < other+lead {
-		if len(worseThanReference(t, h)) > 0 {
-			worse++
-		} else {
-			other++
+// repeat fails if a pair that was worse once is worse in most runs. It must be
+// the same pair: among hundreds, some pair is worse in most runs by chance.
+//
+// Each pair takes part until its worse runs are behind, or ahead by failingLead.
+// As in the gambler's ruin, a pair that is worse in a fifth of its runs fails in
+// one of a million tests, and one that is worse in nine tenths in 89 %.
+func repeat(t *testing.T, h *history.History, worse history.Errors) {
+	const failingLead = 10
+	leads, runs := make(map[history.Pair]int), 1
+	for pair := range worse {
+		leads[pair] = 1
+	}
+	for ; len(leads) > 0; runs++ {
+		ours := h.Play(t, history.Options{})
+		maps.DeleteFunc(ours, func(pair history.Pair, _ time.Duration) bool { _, in := leads[pair]; return !in })
+		worse = worseThanReference(t, h, ours)
+		for pair := range leads {
+			if worse[pair] == 0 {
+				leads[pair]--
+			} else if leads[pair]++; leads[pair] == failingLead {
+				t.Fatalf("worse than the reference in %d of %d runs:\n%v%vlogs: go test -run Histories -v -histories 1 -first %d -log ours",
+					(runs+1+failingLead)/2, runs+1, h, worse, h.Seed)
+			}
 		}
+		maps.DeleteFunc(leads, func(_ history.Pair, lead int) bool { return lead < 0 })
 	}
-	t.Logf("worse than the reference in %d of %d runs", worse, worse+other)
-	if worse > other {
-		t.Errorf("%v%vto see the logs: go test -run Histories -v -histories 1 -first %d -log ours", h, errors, h.Seed)
-	}
+	t.Logf("worse than the reference once, but not in most of %d runs", runs)
 }
