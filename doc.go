@@ -7,6 +7,17 @@
 // Nodes of both libraries can form one cluster, and a program migrates by
 // changing the import path.
 //
+// # Create or cluster.New
+//
+// Use [Create] if the program needs the list of members, or has its own protocol
+// on top of it, as programs written for hashicorp/memberlist do. The program
+// then joins and leaves, and implements a [Delegate] for its own data.
+//
+// Use New of package [github.com/memberlist/memberlist/cluster] if members
+// share data, send each other requests, or divide work into shards. It creates a
+// Memberlist, keeps it joined to its seeds, and needs no Delegate. Its method
+// Memberlist returns that Memberlist, so all of this package is available, too.
+//
 // # A node
 //
 // [Create] starts a node, and [Memberlist.Join] joins a cluster, given the
@@ -29,6 +40,24 @@
 // [Memberlist.Leave] notifies the other members, so that they do not declare
 // the node dead. [Memberlist.Shutdown] stops the node. Methods that wait for
 // other nodes have a variant with a context.
+//
+// # Which list of members
+//
+// Most programs need only the members that are alive or suspected:
+//
+//   - [Memberlist.Members] returns them in a new slice.
+//   - [Memberlist.AllMembers] iterates over them without a copy, for hot paths.
+//   - [Memberlist.Member] finds one by its name, and [Memberlist.NumMembers]
+//     counts them, both in constant time.
+//
+// The other lists are for status pages and tools. They include members that are
+// gone, so look at Node.State:
+//
+//   - [Memberlist.Departed] has only those that have just failed or left.
+//   - [Memberlist.MemberTable] has all that this node knows, with times and the
+//     causes of failures. It costs the most.
+//   - [Memberlist.MembersOf] asks another member for its list.
+//   - [FetchMembers] does the same for a program that runs no node.
 //
 // # Events
 //
@@ -76,7 +105,7 @@
 // join. [Memberlist.History] returns the events of a member, and
 // [Memberlist.Stats] returns counters. [Memberlist.WaitReady] waits until
 // another member has pinged this node, or until this node is assumed to be the
-// first of the cluster.
+// first of the cluster. It is for readiness probes.
 //
 // Config.Slog is the logger. Metrics are sent to
 // github.com/hashicorp/go-metrics. Package memberlisttest has an in-memory
