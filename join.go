@@ -2,19 +2,11 @@ package memberlist
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
-	"net"
-	"net/netip"
 	"strings"
-	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/swim"
 )
 
 // Join is JoinContext without a context.
@@ -167,94 +159,4 @@ func listed[T any](items []T, text func(T) string, separator string) string {
 		texts = append(texts, fmt.Sprintf("and %d more", len(items)-maxListed))
 	}
 	return strings.Join(texts, separator)
-}
-
-// newResolver returns a resolver for the arguments of Join.
-func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
-	return &join.Resolver{
-		Config: conf.DNSConfigPath, Port: uint16(conf.BindPort),
-		System: net.DefaultResolver.LookupNetIP, Log: log,
-	}
-}
-
-// newJoiner returns the Joiner of this node.
-func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
-	return join.NewJoiner(join.Options{
-		Node: joining{m}, Resolver: m.resolver, Tasks: m.loops,
-		Slow:        func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
-		LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
-	})
-}
-
-// joining implements join.Node.
-type joining struct{ m *Memberlist }
-
-// PushPull implements join.Node. Only a node that is not ready needs to know
-// whether it was refused.
-func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
-	if j.m.conf.RequireNodeNames && with.Name == "" {
-		return false, ErrNameRequired
-	}
-	to, begun := swim.Peer{Name: with.Name, Addr: with.Addr}, time.Now()
-	if err = j.pushPull(ctx, mode, to); err == nil {
-		return false, nil
-	}
-	refused = !j.m.ready.Load() && (isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun)))
-	err = fmt.Errorf("push/pull: %w", publicError(err))
-	if refused {
-		err = diagnose.WithCode(diagnose.CodeOf(err, diagnose.JoinRefused), err)
-	}
-	return refused, err
-}
-
-// pushPull does the push/pull of a mode.
-func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) error {
-	streams := j.m.streams
-	if mode == join.All {
-		return streams.Join(ctx, to)
-	}
-	if mode != join.Missing && to.Name != "" { // a push/pull does not check the name
-		if err := streams.PingUnrecorded(ctx, swim.StreamPing{Peer: to, Seq: rand.Uint32()}); err != nil {
-			return err
-		}
-	}
-	if mode == join.Reconnect {
-		return streams.Reconnect(to)
-	}
-	if err := streams.Preview(ctx, to); err != nil { // asks the Merge delegate before the other node gets any members
-		return err
-	}
-	return streams.PushPull(ctx, to, swim.Discovery) // unlike swim.Join, it fails if this node has left
-}
-
-// isOwnRefusal reports whether this node has refused the members of another one.
-func isOwnRefusal(err error) bool {
-	return errors.As(err, new(*VetoError)) || errors.As(err, new(*swim.VersionError))
-}
-
-// Addresses implements join.Node.
-func (j joining) Addresses() map[netip.AddrPort]bool {
-	addrs := make(map[netip.AddrPort]bool, j.m.engine.Len())
-	j.m.engine.View(func(c *swim.Machine) {
-		c.Present(func(_ int, id *swim.Identity, _ swim.State) { addrs[unmap(id.Addr)] = true })
-	})
-	return addrs
-}
-
-// Count implements join.Node.
-func (j joining) Count() (living int, lostHalf bool, err error) {
-	j.m.engine.View(func(c *swim.Machine) { living, lostHalf = c.NumAlive(), c.LostHalf() })
-	return living, lostHalf, j.m.checkMember()
-}
-
-// Record implements join.Node: it keeps the result for Problems and Explain. A
-// failure is a problem only if the user has called Join, or if JoinMissing leaves
-// this node alone. Otherwise the address may just be old.
-func (j joining) Record(mode join.Mode, addr string, err error) {
-	switch {
-	case err == nil, mode == join.All, mode == join.Missing && j.m.NumMembers() <= 1:
-		j.m.notifier.history.RecordJoin(addr, err)
-	case mode != join.Missing:
-		j.m.log.Debug("a seed could not be joined", "address", addr, logging.Error(err))
-	}
 }

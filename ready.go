@@ -110,7 +110,7 @@ func (r *readiness) isFirst() bool {
 	switch {
 	case r.others > 0:
 		return false
-	case r.departed: // they may live, but not reach this node; then they answer its joins
+	case r.departed: // the attempts to join them again may show that they live
 		return r.silence >= firstNodeInDoubt
 	}
 	return r.age >= firstNodeInDoubt || r.silence >= firstNodeAfter && !r.joins.Unresolved

@@ -119,3 +119,23 @@ func TestOnlyPingOfMemberMakesReady(t *testing.T) {
 		}
 	})
 }
+
+// No ping arrives, so m and its seed declare each other dead. The seed still
+// answers joins, so m is not the first node.
+func TestUnreachableNodeIsNotFirst(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		noPings := func(c *Config) {
+			c.DisableTcpPings = true
+			Intercept(&Interceptor{Write: func([]byte, Address) error { return net.ErrClosed }})(c)
+		}
+		seed, m := env.Create("seed", noPings), env.Create("m", noPings)
+		env.Join(m, seed)
+		if waitReady(m, 3*time.Minute) == nil {
+			t.Error("m is ready while its seed runs")
+		}
+		seed.Shutdown()
+		if err := waitReady(m, 2*time.Minute); err != nil {
+			t.Errorf("after the end of the seed: %v", err)
+		}
+	})
+}

@@ -23,7 +23,8 @@ const (
 	// Missing joins the addresses that belong to no living member.
 	Missing
 	// Follow is Missing for the seeds of a node of which at least half of the
-	// members have failed. If an address has a name, the node must have it.
+	// members have failed. The node at a seed must list a new member, and have the
+	// name in the seed, if any.
 	Follow
 	// Reconnect is Follow, but fails if the node belongs to another cluster.
 	Reconnect

@@ -1175,6 +1175,20 @@ func withoutID(t *testing.T, msg []byte) []byte {
 	return append(head.Append(nil), body...)
 }
 
+// answerPing returns a stream whose other side answers a ping.
+func answerPing(string) (net.Conn, error) {
+	nodeEnd, peerEnd := net.Pipe()
+	go func() {
+		defer peerEnd.Close()
+		var ping wire.Ping
+		in := wire.NewStreamReader(peerEnd, nil)
+		if kind, _, _ := in.Next(wire.StreamFrame{}); kind == wire.TypePing && in.Ping(&ping) == nil {
+			peerEnd.Write((&wire.Ack{SeqNo: ping.SeqNo}).Append(nil))
+		}
+	}()
+	return nodeEnd, nil
+}
+
 // sendStream makes a node send the same stream as the recorded node, and
 // returns its bytes.
 func sendStream(t *testing.T, v *vector, captured []byte) []byte {
@@ -1190,6 +1204,11 @@ func sendStream(t *testing.T, v *vector, captured []byte) []byte {
 		msg, err := s.UserMessage()
 		if err != nil {
 			t.Fatal(err)
+		}
+		record := r.transport.dial
+		r.transport.dial = func(addr string) (net.Conn, error) {
+			r.transport.dial = answerPing // the node checks that the message has not only reached a proxy
+			return record(addr)
 		}
 		if err := r.m.SendReliable(&Node{Name: "bravo", Addr: capturedPeer.IP, Port: 7946}, msg); err != nil {
 			t.Fatal(err)

@@ -1,0 +1,143 @@
+package memberlist
+
+// This file connects package join, which decides which addresses are joined and
+// when, to the streams and the member table of the node.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/swim"
+)
+
+// newResolver returns a resolver for the arguments of Join.
+func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
+	return &join.Resolver{
+		Config: conf.DNSConfigPath, Port: uint16(conf.BindPort),
+		System: net.DefaultResolver.LookupNetIP, Log: log,
+	}
+}
+
+// newJoiner returns the Joiner of this node.
+func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
+	return join.NewJoiner(join.Options{
+		Node: joining{m}, Resolver: m.resolver, Tasks: m.loops,
+		Slow:        func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
+		LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
+	})
+}
+
+// joining implements join.Node.
+type joining struct{ m *Memberlist }
+
+// PushPull implements join.Node. Only a node that is not ready needs to know
+// whether it was refused.
+func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
+	if j.m.conf.RequireNodeNames && with.Name == "" {
+		return false, ErrNameRequired
+	}
+	to, begun := swim.Peer{Name: with.Name, Addr: with.Addr}, time.Now()
+	if err = j.pushPull(ctx, mode, to); err == nil {
+		return false, nil
+	}
+	refused = !j.m.ready.Load() && (isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun)))
+	err = fmt.Errorf("push/pull: %w", publicError(err))
+	if refused {
+		err = diagnose.WithCode(diagnose.CodeOf(err, diagnose.JoinRefused), err)
+	}
+	return refused, err
+}
+
+// pushPull does the push/pull of a mode.
+func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) error {
+	streams := j.m.streams
+	if mode == join.All {
+		return streams.Join(ctx, to)
+	}
+	if mode != join.Missing {
+		if err := j.checkSeed(ctx, to); err != nil {
+			return err
+		}
+	}
+	if mode == join.Reconnect {
+		return streams.Reconnect(to)
+	}
+	if err := streams.Preview(ctx, to); err != nil { // asks the Merge delegate before the other node gets any members
+		return err
+	}
+	return streams.PushPull(ctx, to, swim.Discovery) // unlike swim.Join, it fails if this node has left
+}
+
+// errNothingNew is the error for a seed that would bring no new member.
+var errNothingNew = errors.New("the node there lists only members that do not answer the pings of this one")
+
+// checkSeed returns an error unless the node at a seed has the expected name, if
+// any, and lists a new member. Failed members return by answering pings. If a
+// join added them, one that answers no probe would fail again and again.
+func (j joining) checkSeed(ctx context.Context, seed swim.Peer) error {
+	if seed.Name != "" { // a push/pull does not check the name
+		if err := j.m.streams.PingUnrecorded(ctx, swim.StreamPing{Peer: seed, Seq: rand.Uint32()}); err != nil {
+			return err
+		}
+	}
+	rows, err := j.m.streams.Members(ctx, seed)
+	if err != nil {
+		return err
+	}
+	known := make(map[string]netip.AddrPort)
+	add := func(x swim.Member) bool {
+		if x.State != swim.Left {
+			known[x.Name] = unmap(x.Addr)
+		}
+		return true
+	}
+	j.m.engine.View(func(c *swim.Machine) { c.All(add); c.Failed(add) })
+	for _, n := range rowNodes(rows, j.m.conf) {
+		if n.State <= StateSuspect && n.Name != j.m.conf.Name && known[n.Name].String() != n.Address() {
+			return nil
+		}
+	}
+	return errNothingNew
+}
+
+// isOwnRefusal reports whether another node has answered, but this one has not
+// accepted its members.
+func isOwnRefusal(err error) bool {
+	return errors.As(err, new(*VetoError)) || errors.As(err, new(*swim.VersionError)) || errors.Is(err, errNothingNew)
+}
+
+// Addresses implements join.Node.
+func (j joining) Addresses() map[netip.AddrPort]bool {
+	addrs := make(map[netip.AddrPort]bool, j.m.engine.Len())
+	j.m.engine.View(func(c *swim.Machine) {
+		c.Present(func(_ int, id *swim.Identity, _ swim.State) { addrs[unmap(id.Addr)] = true })
+	})
+	return addrs
+}
+
+// Count implements join.Node.
+func (j joining) Count() (living int, lostHalf bool, err error) {
+	j.m.engine.View(func(c *swim.Machine) { living, lostHalf = c.NumAlive(), c.LostHalf() })
+	return living, lostHalf, j.m.checkMember()
+}
+
+// Record implements join.Node: it keeps the result for Problems and Explain. A
+// failure is a problem only if the user has called Join, or if JoinMissing leaves
+// this node alone. Otherwise the address may just be old.
+func (j joining) Record(mode join.Mode, addr string, err error) {
+	switch {
+	case err == nil, mode == join.All, mode == join.Missing && j.m.NumMembers() <= 1:
+		j.m.notifier.history.RecordJoin(addr, err)
+	case mode != join.Missing:
+		j.m.log.Debug("a seed could not be joined", "address", addr, logging.Error(err))
+	}
+}
