@@ -21,6 +21,11 @@ type MemberStatus struct {
 	// MemberTable. So RTT is 0 until the member has answered a later ping.
 	RTT time.Duration
 
+	// Zone and Distance are the results of Memberlist.Zone and of
+	// Memberlist.Distance from this node. They are zero if they are not known.
+	Zone     string
+	Distance time.Duration
+
 	// Cause is the probable cause if the member has failed, is suspected or has
 	// just refuted a suspicion, such as "the process has ended". It is "" if it
 	// is not known. Explain may find it.
@@ -37,11 +42,15 @@ type MemberStatus struct {
 // ForceRemove. MemberTable is for status pages; Members costs less.
 func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 	rttOf := m.notifier.history.RTTs()
-	add := func(row swim.Member) bool {
-		rows = append(rows, MemberStatus{Node: newNode(row.Identity, NodeStateType(row.State)), Since: row.Since, RTT: rttOf(row.Name)})
-		return true
-	}
 	m.engine.View(func(c *swim.Machine) {
+		add := func(row swim.Member) bool {
+			distance, _ := c.Distance(m.conf.Name, row.Name)
+			rows = append(rows, MemberStatus{
+				Node: newNode(row.Identity, NodeStateType(row.State)), Since: row.Since,
+				RTT: rttOf(row.Name), Zone: c.Zone(row.Name), Distance: distance,
+			})
+			return true
+		}
 		c.All(add)
 		c.Failed(add)
 	})

@@ -64,11 +64,11 @@ func (m *Memberlist) Delegate() Delegate {
 func (m *Memberlist) condition() *diagnose.Node {
 	alive := sync.OnceValue(m.aliveAddrs) // usually not needed
 	n := &diagnose.Node{
-		Stopped: m.isShutdown(), ProbeInterval: m.conf.ProbeInterval, Reported: m.reported.Problems(),
+		Stopped: m.isShutdown(), ProbeInterval: m.conf.ProbeInterval,
 		IsMember: func(addr netip.AddrPort) bool { return alive()[addr] },
 	}
 	if r, ok := m.conf.Delegate.(reporter); ok {
-		n.Reported = append(n.Reported, r.ReportedProblems()...)
+		n.Reported = r.ReportedProblems()
 	}
 	m.engine.View(func(c *swim.Machine) {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()

@@ -127,3 +127,30 @@ func TestStatusIsShown(t *testing.T) {
 		want(b, "/ready", 503, "not ready: draining")
 	})
 }
+
+// A member fails while nobody looks at the page. Its zone and its tags are shown
+// long after the node has forgotten them.
+func TestLabelsOfFailedMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		var lists []*memberlist.Memberlist
+		for _, name := range []string{"a", "b"} {
+			node := cluster.New(network.Config(name), cluster.Options{
+				Seeds: func(context.Context) ([]string, error) { return []string{network.Addr("a")}, nil },
+				Zone:  name, Tags: map[string]string{"version": name},
+			})
+			defer node.Close()
+			if err := node.Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			lists = append(lists, node.Memberlist())
+		}
+		h := status.Handler(lists[0])
+		time.Sleep(15 * time.Second)
+		lists[1].Shutdown()
+		time.Sleep(2 * time.Minute)
+		if text := get(h, "/json", "").Body.String(); !strings.Contains(text, `"code":"process_ended","tags":{"version":"b"},"zone":"b"`) {
+			t.Errorf("got %s", text)
+		}
+	})
+}

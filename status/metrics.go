@@ -37,7 +37,7 @@ func Metrics(list *memberlist.Memberlist) []Metric {
 	s := list.Stats()
 	all := slices.Concat(memberMetrics(&s), problemMetrics(list, &s), trafficMetrics(&s))
 	if node := cluster.NodeOf(list); node != nil {
-		all = append(all, clusterMetrics(node)...)
+		all = slices.Concat(all, clusterMetrics(node), shardMetrics(node))
 	}
 	return all
 }
@@ -150,4 +150,19 @@ func clusterMetrics(node *cluster.Node) []Metric {
 		keys, size = keys.plus(float64(s.Len), s.Kind), size.plus(float64(s.Bytes), s.Kind)
 	}
 	return []Metric{members, keys, size, gauge("memberlist_cluster_serves", "1 if this node takes work.").plus(oneIf(node.Self().Serves))}
+}
+
+func shardMetrics(node *cluster.Node) []Metric {
+	configured := gauge("memberlist_shards_configured", "Number of shards in the cluster.", "name")
+	here := gauge("memberlist_shards", "Number of shards on this node by state.", "name", "state")
+	starts := counter("memberlist_shard_starts_total", "Number of shards that have started on this node.", "name")
+	returns := counter("memberlist_shard_early_returns_total", "Number of functions of shards that returned before their context ended.", "name")
+	for _, s := range node.InspectShards() {
+		configured = configured.plus(float64(s.Count), s.Name)
+		here = here.plus(float64(len(s.Running)), s.Name, "running").
+			plus(float64(len(s.Ending)), s.Name, "ending").
+			plus(float64(len(s.Waiting)), s.Name, "waiting")
+		starts, returns = starts.plus(float64(s.Starts), s.Name), returns.plus(float64(s.EarlyReturns), s.Name)
+	}
+	return []Metric{configured, here, starts, returns}
 }

@@ -22,7 +22,8 @@ type samples struct {
 
 // sampler records a sample of the statistics at regular intervals.
 type sampler struct {
-	node *memberlist.Memberlist
+	node    *memberlist.Memberlist
+	members *memberTable
 
 	mu   sync.Mutex // guards the following fields
 	all  samples
@@ -31,9 +32,9 @@ type sampler struct {
 }
 
 // startSampler returns a sampler that runs until the node shuts down.
-func startSampler(list *memberlist.Memberlist) *sampler {
-	s := &sampler{node: list, last: list.Stats(), at: time.Now()}
-	list.MemberTable() // the first call makes the node record round-trip times
+func startSampler(list *memberlist.Memberlist, members *memberTable) *sampler {
+	s := &sampler{node: list, members: members, last: list.Stats(), at: time.Now()}
+	members.read() // the first call makes the node record round-trip times
 	time.AfterFunc(samplePeriod, s.run)
 	return s
 }
@@ -44,6 +45,7 @@ func (s *sampler) run() {
 	if stopped(s.node) {
 		return
 	}
+	s.members.read() // so that their labels are known if they fail while nobody looks
 	now := s.node.Stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()

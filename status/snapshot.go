@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -33,6 +32,7 @@ type snapshot struct {
 	History  []entry        `json:"history"`  // latest first
 	Samples  samples        `json:"samples"`
 	Sections []sectionRows  `json:"sections,omitempty"`
+	Shards   []shards       `json:"shards,omitempty"`
 	Page     string         `json:"page,omitempty"` // see pageOfMember
 
 	Stats namedStats `json:"stats"`
@@ -43,25 +43,6 @@ type snapshot struct {
 type namedStats struct {
 	memberlist.Stats
 	Members map[string]int
-}
-
-// member is a row of the table of members.
-type member struct {
-	Name  string    `json:"name"`
-	Addr  string    `json:"addr"`
-	State string    `json:"state"`
-	Since time.Time `json:"since"`
-	RTT   int64     `json:"rtt"`
-	Meta  string    `json:"meta"`
-	Raw   []byte    `json:"rawMeta,omitempty"` // the metadata, unless Meta has the same bytes
-	Cause string    `json:"cause,omitempty"`   // of a failure; see memberlist.MemberStatus
-	Code  string    `json:"code,omitempty"`    // of the cause
-	Self  bool      `json:"self,omitempty"`
-
-	// The following fields are those of cluster.Member.
-	Status cluster.Status    `json:"status,omitempty"`
-	Check  string            `json:"check,omitempty"`
-	Tags   map[string]string `json:"tags,omitempty"`
 }
 
 // problem is a memberlist.Problem.
@@ -79,7 +60,8 @@ type entry struct {
 	Text   string    `json:"text"` // does not begin with the name of the member
 }
 
-// snapshot returns the current data of the page, except the field Sections.
+// snapshot returns the current data of the page, except the fields that only the
+// JSON has: Sections, Shards and Page.
 func (h *handler) snapshot() *snapshot {
 	stats, self := h.list.Stats(), h.list.LocalNode()
 	s := &snapshot{
@@ -92,7 +74,12 @@ func (h *handler) snapshot() *snapshot {
 		s.Counts[state.String()] = n
 	}
 	s.Dropped, s.Stats = dropped(&stats), namedStats{stats, s.Counts}
-	s.Members = h.members(self.Name)
+	s.Members = h.members.read()
+	for _, m := range s.Members {
+		if m.mayFail && m.Cause == "" {
+			h.findCause(m.Name)
+		}
+	}
 	for _, p := range h.list.Problems() {
 		s.Problems = append(s.Problems, problem(p))
 	}
@@ -101,40 +88,6 @@ func (h *handler) snapshot() *snapshot {
 		s.History = append(s.History, entry{e.Time, e.Member, strings.TrimPrefix(e.String(), e.Member+" ")})
 	}
 	return s
-}
-
-// members returns the table of members, sorted by name.
-func (h *handler) members(self string) (all []member) {
-	node := cluster.NodeOf(h.list)
-	for _, row := range h.list.MemberTable() {
-		m := member{
-			Name: row.Node.Name, Addr: row.Node.Address(), State: row.Node.State.String(), Since: row.Since,
-			RTT: row.RTT.Microseconds(), Meta: text.Meta(row.Node.Meta), Cause: row.Cause, Code: row.CauseCode, Self: row.Node.Name == self,
-		}
-		if m.Meta != string(row.Node.Meta) {
-			m.Raw = row.Node.Meta
-		}
-		if node != nil {
-			profile, _ := node.Member(m.Name)
-			m.Status, m.Check, m.Tags = profile.Status, profile.CheckError, profile.Tags
-		}
-		if row.Cause == "" && mayFail(&row) {
-			h.findCause(m.Name)
-		}
-		all = append(all, m)
-	}
-	slices.SortFunc(all, func(a, b member) int { return cmp.Compare(a.Name, b.Name) })
-	return all
-}
-
-// unstable is how long a member that has become alive may be suspected again for
-// the same cause.
-const unstable = 10 * time.Second
-
-// mayFail reports whether there may be a cause to look for.
-func mayFail(row *memberlist.MemberStatus) bool {
-	return row.Node.State == memberlist.StateDead || row.Node.State == memberlist.StateSuspect ||
-		row.Node.State == memberlist.StateAlive && time.Since(row.Since) < unstable
 }
 
 // findCause starts to look for the cause of a member's failure, unless many
@@ -168,13 +121,4 @@ func (s *snapshot) writeTable(w io.Writer) {
 		fmt.Fprintf(table, "\n%s  %s %s: %s\n", p.Time.Format(time.DateTime), p.Severity, p.Code, text.Printable(p.Text))
 	}
 	_ = table.Flush() // fails only if the client is gone
-}
-
-// unusualStatus returns the status and the error of the check, or "" for a member
-// that is serving or has no status.
-func (m *member) unusualStatus() string {
-	if m.Status == 0 || m.Status == cluster.Serving {
-		return ""
-	}
-	return strings.TrimSuffix(m.Status.String()+": "+m.Check, ": ")
 }

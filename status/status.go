@@ -9,12 +9,9 @@
 package status
 
 import (
-	"bytes"
-	"crypto/sha256"
-	_ "embed"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"path"
@@ -23,18 +20,16 @@ import (
 	"sync"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/text"
 )
-
-//go:embed page.html
-var page []byte
 
 // handler serves the page of a node.
 type handler struct {
 	list     *memberlist.Memberlist
 	sections *sections
 	samples  *sampler
-	policy   string // Content-Security-Policy
+	members  *memberTable
 
 	comparing sync.Mutex    // held while other members are asked
 	examined  chan struct{} // has an element for each failed member whose cause is being looked for
@@ -64,23 +59,11 @@ func Handler(list *memberlist.Memberlist, sections ...Section) http.Handler {
 	if list == nil {
 		panic("status: Handler needs a Memberlist: create it first")
 	}
+	members := &memberTable{list: list}
 	return &handler{
-		list: list, sections: newSections(sections), samples: startSampler(list), policy: policy(page),
+		list: list, sections: newSections(sections), members: members, samples: startSampler(list, members),
 		examined: make(chan struct{}, maxExamined),
 	}
-}
-
-// policy returns a Content-Security-Policy that allows only the script and the
-// style of the page, images in data URLs, and requests to the same origin.
-func policy(page []byte) string {
-	hash := func(tag string) string { // of the text between <tag> and </tag>
-		_, rest, _ := bytes.Cut(page, []byte("<"+tag+">"))
-		text, _, _ := bytes.Cut(rest, []byte("</"+tag+">"))
-		sum := sha256.Sum256(text)
-		return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
-	}
-	return "default-src 'none'; connect-src 'self'; img-src data:; script-src " + hash("script") + "; style-src " + hash("style") +
-		"; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 }
 
 // ServeHTTP implements http.Handler.
@@ -88,7 +71,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
-	header.Set("Content-Security-Policy", h.policy)
+	_, policy := page()
+	header.Set("Content-Security-Policy", policy)
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		header.Set("Allow", "GET, HEAD")
 		http.Error(w, "the status page is read-only", http.StatusMethodNotAllowed)
@@ -172,7 +156,8 @@ func (h *handler) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	if acceptsHTML(r) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		_, _ = w.Write(page)
+		document, _ := page()
+		_, _ = io.WriteString(w, document)
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -183,6 +168,9 @@ func (h *handler) servePage(w http.ResponseWriter, r *http.Request) {
 func (h *handler) serveJSON(w http.ResponseWriter, r *http.Request) {
 	s := h.snapshot()
 	s.Sections, s.Page = h.sections.current(), pageOfMember(r)
+	if node := cluster.NodeOf(h.list); node != nil {
+		s.Shards = shardsOf(node)
+	}
 	writeJSON(w, s)
 }
 

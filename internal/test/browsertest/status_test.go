@@ -1,6 +1,7 @@
 package browsertest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -8,12 +9,15 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
 )
@@ -24,14 +28,16 @@ const maliciousText = "<img src=x onerror=alert(1)></script>\x1b[2J"
 // startWeb starts a cluster of the nodes web-1, web-2 and web-3 in real time,
 // because the browser has no virtual time. The metadata of web-3 would run a
 // script if the page did not escape it.
-func startWeb(t testing.TB) (nodes []*memberlist.Memberlist) {
+func startWeb(t testing.TB) []*memberlist.Memberlist {
+	return startWith(t, "role=web zone=a", "role=web zone=b", maliciousText)
+}
+
+// startWith starts the nodes web-1, web-2 and so on, with metadata.
+func startWith(t testing.TB, metas ...string) (nodes []*memberlist.Memberlist) {
 	network := memberlisttest.NewNetwork(t)
-	for i, name := range []string{"web-1", "web-2", "web-3"} {
-		conf := network.Config(name)
-		conf.Meta = fmt.Appendf(nil, "role=web zone=%c", 'a'+i)
-		if i == 2 {
-			conf.Meta = []byte(maliciousText)
-		}
+	for i, meta := range metas {
+		conf := network.Config(fmt.Sprint("web-", i+1))
+		conf.Meta, conf.SuspicionFloor = []byte(meta), 3*time.Second // the browser may take all processors
 		m, err := memberlist.Create(conf)
 		if err != nil {
 			t.Fatal(err)
@@ -136,6 +142,14 @@ func TestPageBehindProxies(t *testing.T) {
 			http.Error(w, "the session has expired", http.StatusForbidden)
 		}
 	}))
+	mux.HandleFunc("/password", func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password == "secret" && r.FormValue("token") == "1" {
+			h.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("WWW-Authenticate", `Basic realm="members"`)
+		w.WriteHeader(http.StatusUnauthorized)
+	})
 	url := serve(t, mux)
 	b := open(t, url+"/stripped")
 	for _, path := range []string{"/stripped", "/stripped/", "/exact"} {
@@ -143,10 +157,96 @@ func TestPageBehindProxies(t *testing.T) {
 		b.await("location.pathname === '" + path + "' && document.querySelectorAll('#members tr').length === 3")
 	}
 	b.wantNoErrors()
+	b.navigate(strings.Replace(url, "//", "//user:secret@", 1) + "/password?token=1")
+	b.awaitText("#summary", "All 3 members are alive.")
 	b.navigate(url + "/members/healthy")
 	b.await("document.body.innerText.startsWith('not found')")
 	b.navigate(url + "/login")
 	b.await("document.querySelector('#summary').textContent.includes('403 Forbidden. the session has expired')")
+}
+
+// The process hangs, so requests stay open. Later it continues.
+func TestPageOfHangingNode(t *testing.T) {
+	t.Parallel()
+	var hanging sync.RWMutex
+	h := status.Handler(startWeb(t)[0])
+	b := open(t, serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		hanging.RLock()
+		defer hanging.RUnlock()
+		h.ServeHTTP(w, r)
+	})))
+	b.awaitText("#summary", "alive")
+	func() {
+		hanging.Lock()
+		defer hanging.Unlock()
+		b.awaitText("#summary", "This node does not answer. The page shows the state of ")
+		b.screenshot("stale", 1180, 600, "light")
+	}()
+	b.await("document.querySelector('#summary').textContent.includes('alive') && !document.querySelector('.stale')")
+}
+
+// A group shows exactly the members that it counts, however their metadata is
+// written.
+func TestGroupsAndFilters(t *testing.T) {
+	t.Parallel()
+	b := open(t, serve(t, status.Handler(startWith(t,
+		"role=web, zone=a\r\n",
+		"role=webhook zone=a and some text",
+		"\ufeff{\n\t\"role\": \"web\", \"id\": 12345678901234567890, \"version\": 1.10, \"place\": {\"rack\": 7}}\n",
+		`{"role": "Web"}`,
+		`role="web !x=1"`,
+		"subrole=web",
+	)[0])))
+	b.awaitText("#count", "6")
+	b.eval("($('group').value = 'role', $('group').onchange())")
+	groups := b.eval("[...$('map').querySelectorAll('button')].map(g => (g.click(), g.textContent + ' ' + " + namesInTable + ")).sort().join('; ')")
+	if want := "Web: 1 alive web-4; web !x=1: 1 alive web-5; web: 2 alive web-1,web-3; webhook: 1 alive web-2; without role: 1 alive web-6"; groups != want {
+		t.Errorf("the groups are %s", groups)
+	}
+	for filter, want := range map[string]string{
+		"role=web, zone=a": "web-1", "zone:a": "web-1,web-2", "ROLE=WEBHOOK": "web-2", "role=we": "", "zone=": "web-1,web-2",
+		"hook": "web-2", "version=1.10 place.rack=7": "web-3", "version=1.1": "", "role=web !zone": "web-3",
+	} {
+		if got := b.eval(fmt.Sprintf("($('filter').value = %q, $('filter').oninput(), %s)", filter, namesInTable)); got != want {
+			t.Errorf("the filter %q shows %q, want %q", filter, got, want)
+		}
+	}
+	for name, want := range map[string]string{"web-2": "and some text", "web-3": "id12345678901234567890version1.10place.rack7"} {
+		b.eval("details('" + name + "')")
+		b.awaitText("#d-facts", want)
+	}
+	b.wantNoErrors()
+}
+
+// The shards of two members that fail move to the third one. The page still knows
+// their zone and their tags.
+func TestPageOfCluster(t *testing.T) {
+	t.Parallel()
+	network := memberlisttest.NewNetwork(t)
+	var nodes []*cluster.Node
+	for i, zone := range []string{"east", "west", "west"} {
+		conf := network.Config(fmt.Sprint("web-", i+1))
+		conf.SuspicionFloor, conf.GossipToTheDeadTime = 3*time.Second, time.Second
+		node := cluster.New(conf, cluster.Options{
+			Seeds: discover.Static(network.Addr("web-1")), Zone: zone, Tags: map[string]string{"version": fmt.Sprint(min(i, 1))},
+		})
+		t.Cleanup(func() { node.Close() })
+		if err := node.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		go cluster.OpenShards(node, "jobs", 64).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
+		nodes = append(nodes, node)
+	}
+	b := open(t, serve(t, status.Handler(nodes[0].Memberlist())))
+	b.awaitText("#shards", "64 on 3 members")
+	b.await("[...$('members').children].every(row => /serving.*(east|west).*version=/.test(row.textContent))")
+	b.screenshot("cluster", 1180, 900, "light")
+	nodes[1].Memberlist().Shutdown()
+	nodes[2].Memberlist().Shutdown()
+	b.awaitText("#shards", "64 on 1 member · 64 running here")
+	b.awaitText("#shards", "to web-1")
+	b.awaitText("#problems", "All members with zone=west and version=1 are affected.")
+	b.wantNoErrors()
 }
 
 // A user scrolls in the tables, and selects text to copy it. Both must survive
@@ -192,17 +292,16 @@ func TestPageOfLargeCluster(t *testing.T) {
 	h := status.Handler(startWeb(t)[0])
 	b := open(t, "about:blank")
 	openInvented(t, b, h, 60)
-	if got := b.eval("document.querySelector('#summary').textContent"); got != "56 of 60 members are alive. 4 members have failed." {
+	if got := b.eval("document.querySelector('#summary').textContent"); got != "56 of 60 members are alive. 4 members have failed. web-8 is unhealthy." {
 		t.Errorf("the summary is %q", got)
 	}
-	if got := b.eval("document.querySelector('#problems').textContent"); !strings.Contains(got, "All members with rack=r3 are affected.") {
+	if got := b.eval("document.querySelector('#problems').textContent"); !strings.Contains(got, "All members with rack=r3 are affected. They share zone=a") {
 		t.Errorf("the page does not say what the failed members have in common: %s", got)
 	}
 	// The name of a member is very long. The other columns must remain visible.
 	if got := b.eval("(() => { const t = document.querySelector('#table'); return t.scrollWidth - t.clientWidth })()"); got != "0" {
 		t.Errorf("the table is %s pixels too wide", got)
 	}
-	b.eval("(() => { const s = document.querySelector('#group'); s.value = 'zone'; s.onchange() })()")
 	if got := b.eval("[...document.querySelectorAll('#map .link')].map(e => e.textContent).join()"); got != "a: 16 of 20 alive,b: 20 alive,c: 20 alive" {
 		t.Errorf("the groups are %s", got)
 	}
@@ -231,13 +330,12 @@ func TestPageOfLargeCluster(t *testing.T) {
 		return
 	}
 	openInvented(t, b, h, 45)
-	b.eval("(() => { const s = document.querySelector('#group'); s.value = 'zone'; s.onchange() })()")
-	b.screenshot("status", 1180, 860, "light") // docs/status.png
-	for _, size := range []int{5, 60, 2000} {
+	b.screenshot("status", 1180, 1108, "light") // docs/status.png
+	for _, size := range []int{5, 2000} {
+		openInvented(t, b, h, size)
 		for _, scheme := range []string{"light", "dark"} {
-			openInvented(t, b, h, size)
-			b.screenshot(fmt.Sprintf("%d-wide-%s", size, scheme), 1300, 1000, scheme)
-			b.screenshot(fmt.Sprintf("%d-narrow-%s", size, scheme), 380, 1000, scheme)
+			b.screenshot(fmt.Sprintf("%d-wide-%s", size, scheme), 1300, 1400, scheme)
+			b.screenshot(fmt.Sprintf("%d-narrow-%s", size, scheme), 380, 1800, scheme)
 		}
 	}
 }
@@ -249,6 +347,24 @@ func BenchmarkPage(b *testing.B) {
 	for b.Loop() {
 		tab.eval("document.querySelector('#map').replaceChildren(), document.querySelector('#members').replaceChildren(), render(), document.body.offsetHeight")
 	}
+}
+
+// inventShards distributes 256 shards among the members that serve.
+func inventShards(members []map[string]any, movedAt string) map[string]any {
+	var serving []string
+	for _, m := range members[:min(len(members), 12)] {
+		if m["status"] == "serving" {
+			serving = append(serving, m["name"].(string))
+		}
+	}
+	owners, random := make(map[string][]int), rand.New(rand.NewPCG(1, 2))
+	for shard := range 256 {
+		name := serving[random.IntN(len(serving))]
+		owners[name] = append(owners[name], shard)
+	}
+	return map[string]any{"name": "jobs", "count": 256, "owners": owners, "running": len(owners["web-1"]), "moves": []map[string]any{
+		{"time": movedAt, "from": "web-10", "to": "web-2", "shards": 3}, {"time": movedAt, "from": "web-10", "to": "web-5", "shards": 2},
+	}}
 }
 
 // openInvented opens the page of an invented cluster with size members. h is
@@ -282,9 +398,15 @@ func openInvented(t testing.TB, b *tab, h http.Handler, size int) {
 		}
 		counts[state]++
 		members[i] = map[string]any{"name": name, "addr": fmt.Sprintf("10.0.%d.%d:7946", i/250, i%250+1), "state": state, "since": ago(since),
-			"rtt": rtt, "meta": fmt.Sprintf("role=web zone=%c version=1.%d rack=r%d%c", 'a'+i%3, 8+i%7/6, rack, "abc"[i%3]), "cause": cause, "self": i == 0}
+			"rtt": rtt, "meta": fmt.Sprintf("role=web version=1.%d rack=r%d%c", 8+i%7/6, rack, "abc"[i%3]), "cause": cause, "self": i == 0,
+			"zone": "abc"[i%3:][:1], "distance": rtt * 9 / 10, "status": "serving"}
+		if state == "dead" {
+			members[i]["code"], members[i]["status"] = "host_down", nil
+		} else if i == 7 {
+			members[i]["status"], members[i]["check"] = "unhealthy", "dial tcp 10.0.3.2:5432: connection refused"
+		}
 		if i%3 == 0 && rack == 3 {
-			members[i]["meta"] = fmt.Sprintf("role=web zone=a version=1.%d rack=r3", 8+i%7/6)
+			members[i]["meta"] = fmt.Sprintf("role=web version=1.%d rack=r3", 8+i%7/6)
 		}
 	}
 	var series [3][]float64 // for the plots: members, RTT and packets
@@ -298,6 +420,7 @@ func openInvented(t testing.TB, b *tab, h http.Handler, size int) {
 	}
 	data["node"], data["address"], data["time"], data["start"] = "web-1", "10.0.0.1:7946", now, ago(5*time.Hour)
 	data["members"], data["counts"], data["rtt"], data["dropped"], data["health"], data["ready"] = members, counts, 310, 0, 0, true
+	data["problems"], data["shards"] = []any{}, []any{inventShards(members, ago(20*time.Second))}
 	data["history"] = append(history, map[string]any{"time": ago(3 * time.Hour), "member": "web-3", "text": "joined (at 10.0.0.3:7946)"},
 		map[string]any{"time": ago(50 * time.Hour), "member": "web-2", "text": "joined (at 10.0.0.2:7946)"})
 	data["samples"] = map[string]any{"members": series[0], "rtt": series[1], "packets": series[2], "drops": make([]int, 360)}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
@@ -95,10 +97,17 @@ func (b *tab) navigate(url string) {
 	b.check(chromedp.Run(b.ctx, chromedp.Navigate(url)))
 }
 
-// press types keys; see package kb.
+// press types keys; see package kb. chromedp.KeyEvent would send the text as an
+// event of its own, which a page cannot prevent as it can with a keyboard.
 func (b *tab) press(keys string) {
 	b.t.Helper()
-	b.check(chromedp.Run(b.ctx, chromedp.KeyEvent(keys)))
+	for _, key := range keys {
+		events := kb.Encode(key) // down, the text if there is one, up
+		down, up := *events[0], *events[len(events)-1]
+		down.Text = events[1].Text
+		b.check(chromedp.Call(b.ctx, input.DispatchKeyEvent, down))
+		b.check(chromedp.Call(b.ctx, input.DispatchKeyEvent, up))
+	}
 }
 
 // eval returns the value of a JavaScript expression as text.

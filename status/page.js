@@ -1,0 +1,433 @@
+// This file shows the data of the node, and updates it every second.
+
+const $ = id => document.getElementById(id);
+const el = (tag, cls, ...children) => { const e = document.createElement(tag); if (cls) e.className = cls; e.append(...children); return e; };
+const button = (text, onclick) => Object.assign(el("button", "link", text), {onclick});
+const collate = new Intl.Collator(undefined, {numeric: true}).compare;
+const order = {dead: 0, suspect: 1, unhealthy: 2, draining: 3, starting: 4, left: 5, alive: 6, visiting: 7};
+const manyMembers = 8; // from this number on, members are also shown as squares
+const batch = 100; // rows are added when the table is scrolled
+let data = null, sort = {key: "state", up: true}, limit = batch, matching = 0;
+
+// An element changes only if its text does. Otherwise the user could not select
+// text, because the page is updated every second.
+const set = (e, property, value) => { if (e[property] !== value) e[property] = value; };
+const text = (e, t) => set(e, "textContent", String(t ?? ""));
+
+// arrange makes nodes the children of parent, and moves as few as possible.
+function arrange(parent, nodes) {
+  const wanted = new Set(nodes), focused = document.activeElement;
+  for (const child of [...parent.children]) if (!wanted.has(child)) child.remove();
+  nodes.forEach((node, i) => { if (parent.children[i] !== node) parent.insertBefore(node, parent.children[i] || null); });
+  if (focused !== document.activeElement && focused.isConnected) focused.focus({preventScroll: true});
+}
+
+// keyed returns a function that returns the element for a key. It creates the
+// element at the first call, and forgets it when a key was not used in a round.
+function keyed(create) {
+  let old = new Map(), current = new Map();
+  return {
+    get(key, value) { let e = current.get(key) || old.get(key); if (!e) e = create(value); current.set(key, e); return e; },
+    next() { old = current; current = new Map(); },
+  };
+}
+
+const isNumber = v => typeof v === "number" || typeof v === "string" && v.trim() !== "" && isFinite(v);
+const compare = (a, b) => isNumber(a) && isNumber(b) ? a - b : collate(String(a ?? ""), String(b ?? ""));
+const list = names => names.length > 1 ? names.slice(0, -1).join(", ") + " and " + names.at(-1) : names.join("");
+const plural = (n, noun) => n + " " + noun + (n === 1 ? "" : "s");
+const span = s => s < 60 ? s + " s" : s < 3600 ? Math.floor(s / 60) + " min" : s < 172800 ? Math.floor(s / 3600) + " h" : Math.floor(s / 86400) + " d";
+const age = t => span(Math.max(0, Math.round((Date.parse(data.time) - Date.parse(t)) / 1000)));
+const ms = us => !us ? "–" : us < 1000 ? us + " µs" : (us / 1000).toFixed(us < 10000 ? 1 : 0) + " ms";
+const short = n => n >= 1e6 ? (n / 1e6).toFixed(1) + " M" : n >= 1e4 ? Math.round(n / 1e3) + " k" : String(Math.round(n * 10) / 10);
+
+// clock returns a time of day, with the date unless it is today.
+function clock(t) {
+  const at = new Date(t), day = {month: "short", day: "numeric"};
+  return (at.toDateString() === new Date(data.time).toDateString() ? "" : at.toLocaleDateString("en", day) + " ") + at.toTimeString().slice(0, 8);
+}
+
+// condition returns the status of a living member unless it is serving, and
+// otherwise its state.
+const condition = m => m.state === "alive" && m.status && m.status !== "serving" ? m.status : m.state;
+const when = t => `${clock(t)}, ${age(t)} ago`;
+
+// announce sets the first line of the page, and the color of its icon.
+function announce(level, sentence) {
+  const color = {alive: "2b8a3e", suspect: "d9730d", dead: "d6336c"}[level], icon = $("icon").href.replace(/%23\w{6}/, "%23" + color);
+  if ($("icon").href !== icon) $("icon").href = icon;
+  $("summary").firstChild.className = "dot " + level;
+  text($("summary").lastChild, sentence);
+}
+
+function summary(d) {
+  const n = d.counts, dead = n.dead || 0, suspect = n.suspect || 0, here = (n.alive || 0) + suspect;
+  const about = (what, one, many) => {
+    const names = d.members.filter(m => condition(m) === what).map(m => m.name).sort(collate);
+    return !names.length ? "" : ` ${names.length > 3 ? names.length + " members" : list(names)} ${names.length > 1 ? many : one}.`;
+  };
+  let s = "";
+  if (d.members.some(m => m.self && m.state === "left")) s = "This node is not a member.";
+  else if (dead) s = `${here} of ${here + dead} members ${here === 1 ? "is" : "are"} alive.` + about("dead", "has failed", "have failed");
+  else if (here === 1) s = "This node is alone.";
+  else if (!suspect) s = d.health ? `As far as this node knows, all ${here} members are alive.` : here === 2 ? "Both members are alive." : `All ${here} members are alive.`;
+  s += about("suspect", "is suspected of having failed", "are suspected of having failed");
+  for (const status of ["unhealthy", "draining"]) s += about(status, "is " + status, "are " + status);
+  const has = severity => d.problems.some(p => p.severity === severity);
+  if (has("critical")) s += " This node has a critical problem.";
+  const unwell = suspect || d.health || !d.ready || has("warning") || d.members.some(m => m.status === "unhealthy");
+  announce(dead || has("critical") ? "dead" : unwell ? "suspect" : "alive", s.trim());
+}
+
+// groupBy returns the items by the results of a function.
+function groupBy(items, key) {
+  const groups = new Map();
+  for (const item of items) { const k = key(item); if (groups.has(k)) groups.get(k).push(item); else groups.set(k, [item]); }
+  return groups;
+}
+
+// memberProblems returns a line for each group of members that fail in the same way.
+function memberProblems(d) {
+  const failing = d.members.filter(m => m.state === "dead" || m.state === "suspect" || m.state === "alive" && (m.cause || m.check && !m.self));
+  const groups = [...groupBy(failing, m => m.state + (m.cause || m.check))], dead = failing.filter(m => m.state === "dead");
+  const lines = groups.sort((a, b) => order[a[1][0].state] - order[b[1][0].state] || b[1].length - a[1].length).map(([key, all]) => {
+    const [m] = all.sort((a, b) => compare(a.name, b.name)), shown = all.slice(0, all.length > 6 ? 5 : 6), rest = all.length - shown.length;
+    const line = {key, level: m.state === "dead" ? "dead" : "suspect", names: shown.map(m => m.name), text: rest ? `and ${rest} more ` : ""}, is = all.length > 1 ? "are" : "is";
+    if (m.state === "alive" && !m.cause) return {...line, code: "check_failing", text: `${line.text}${is} unhealthy. The check fails: ${m.check}.`};
+    line.text += {dead: "failed", alive: "refuted a suspicion", suspect: is + " suspected"}[m.state];
+    line.text += (m.cause ? `. Probable cause: ${m.cause}.` : ". The cause is not known yet.") + common(all, d.members);
+    return {...line, code: m.code, time: all.map(m => m.since).sort()[0]};
+  });
+  const shared = lines.filter(line => line.level === "dead").length > 1 && common(dead, d.members);
+  return shared ? [{key: "shared", level: "dead", text: `${dead.length} members have failed.` + shared}, ...lines] : lines;
+}
+
+// ownProblems returns a line for each problem of this node.
+function ownProblems(d) {
+  const lines = d.problems.map((p, i) => ({...p, key: p.code + i, level: p.severity})), drops = d.samples.drops.slice(-30);
+  const add = (key, level, text) => lines.push({key, level, text}), dropped = drops.reduce((a, b) => a + b, 0);
+  if (!d.ready && !lines.length) add("ready", "warning", "No other member has reached this node yet.");
+  if (d.health) add("health", "warning", `This node misses answers, or was suspected itself. Its health score is ${d.health}; 0 is healthy.`);
+  if (dropped) add("drops", "info", `${plural(dropped, "message")} dropped within ${span(drops.length * 10)}. See “Dropped” below.`);
+  return lines;
+}
+
+// problems lists all that is wrong. A critical problem of this node comes first,
+// because it may be the reason why members seem to have failed.
+const problemRows = keyed(() => el("li", "", el("span", "dot"), el("span", "any"), el("span", "soft")));
+function problems(d) {
+  const own = ownProblems(d), lines = [...own.filter(p => p.level === "critical"), ...memberProblems(d), ...own.filter(p => p.level !== "critical")];
+  arrange($("problems"), lines.map(({key, level, names = [], text: sentences, code, time}) => {
+    const li = problemRows.get(key), signature = JSON.stringify([names, sentences, code]);
+    li.children[0].className = "dot " + level;
+    if (li.signature !== signature) {
+      li.signature = signature;
+      li.children[1].replaceChildren(...names.flatMap((name, i) => [i ? ", " : "", button(name, () => details(name))]),
+        (names.length ? " " : "") + sentences + " ", code ? el("span", "mono code", code) : "");
+    }
+    text(li.children[2], time ? when(time) : "");
+    return li;
+  }));
+  problemRows.next();
+  $("problem-card").hidden = !lines.length;
+}
+
+// stat shows a value, and a plot of its last hour with its highest value.
+function stat(i, title, now, unit, values, format) {
+  let card = $("stats").children[i];
+  if (!card) {
+    card = el("div", "card"); $("stats").append(card);
+    card.innerHTML = `<h2 class="soft"></h2><div class="value"><span></span><small></small></div><svg preserveAspectRatio="none" viewBox="0 0 100 40" aria-hidden="true"><path class="area"/><path/></svg><div class="axis"><span></span><span></span><span>now</span></div>`;
+  }
+  const [area, line] = card.querySelectorAll("path"), top = Math.max(...values, 0), max = top || 1, n = Math.max(values.length - 1, 1);
+  const path = (values.length === 1 ? [...values, ...values] : values).map((v, i) => (i ? "L" : "M") + (i / n * 100).toFixed(2) + " " + (40 - v / max * 37).toFixed(2)).join("");
+  line.setAttribute("d", path); area.setAttribute("d", path && path + "L100 40L0 40Z");
+  text(card.firstChild, title); text(card.querySelector(".value span"), now); text(card.querySelector("small"), unit);
+  text(card.lastChild.children[0], span(values.length * 10) + " ago"); text(card.lastChild.children[1], top ? "max " + format(top) : "");
+}
+
+const rows = keyed(() => {
+  const tr = el("tr"); tr.tabIndex = 0;
+  tr.append(el("td", "wrap", el("span")), el("td", "mono"), el("td", "", el("span", "dot"), el("span")), el("td", "soft"),
+    el("td", "zone"), el("td", "num"), el("td", "num distance"), el("td", "wrap mono soft", el("span")));
+  tr.onclick = () => { if (getSelection().isCollapsed) details(tr.name); };
+  tr.onkeydown = e => {
+    if (e.key === "Enter") { e.preventDefault(); details(tr.name); } // or it would press the button of the dialog
+    const to = e.key === "ArrowDown" ? tr.nextElementSibling : e.key === "ArrowUp" ? tr.previousElementSibling : null;
+    if (to) { e.preventDefault(); to.focus(); }
+  };
+  return tr;
+});
+
+function fill(tr, m) {
+  const [name, addr, state, since, zone, rtt, distance, meta] = tr.children;
+  const described = [...Object.entries(m.tags || {}).map(p => pairText(...p)), m.text].join(" ").trim();
+  tr.name = m.name;
+  text(name.firstChild, m.name); name.title = m.name;
+  text(addr, m.addr); text(zone, m.zone);
+  text(state.lastChild, m.state === "alive" && m.status || m.state); state.firstChild.className = "dot " + condition(m); state.title = m.check || m.cause || "";
+  text(since, age(m.since)); since.title = new Date(m.since).toLocaleString();
+  text(rtt, m.self ? "this node" : ms(m.rtt)); text(distance, m.self ? "" : ms(m.distance));
+  text(meta.firstChild, described); meta.title = described;
+}
+
+function members(d) {
+  const matches = matcher($("filter").value, d.members), state = $("state").value;
+  const found = d.members.filter(m => (!state || m.state === state || m.status === state) && matches(m));
+  const get = m => sort.key === "state" ? order[condition(m)] : sort.key === "since" ? -Date.parse(m.since) : m[sort.key];
+  found.sort((a, b) => (sort.up ? 1 : -1) * compare(get(a), get(b)) || collate(a.name, b.name));
+  matching = found.length;
+  arrange($("members"), found.slice(0, limit).map(m => { const tr = rows.get(m.name); fill(tr, m); return tr; }));
+  rows.next();
+  $("table").classList.toggle("zones", d.members.some(m => m.zone));
+  $("table").classList.toggle("distances", d.members.some(m => m.distance));
+  $("statuses").hidden = !d.members.some(m => m.status);
+  $("none").hidden = found.length > 0;
+  text($("count"), found.length === d.members.length ? found.length : `${found.length} of ${d.members.length}`);
+}
+
+// groupings updates the choice of the tags by which members are grouped. A tag
+// that is the same for all members is no choice, unless it is the only one.
+function groupings(d) {
+  const byKey = groupBy(d.members.flatMap(m => [...m.pairs]), p => p[0]), select = $("group");
+  const keys = [...byKey].filter(([, pairs]) => {
+    const values = new Set(pairs.map(p => p[1])).size;
+    return values <= 50 && (values > 1 || pairs.length < d.members.length || byKey.size === 1);
+  }).map(([k]) => k).filter(Boolean).sort(collate);
+  select.hidden = !keys.length;
+  if (select.keys !== keys.join()) {
+    const chosen = select.keys ? select.value : d.members.length >= manyMembers ? "zone" : "";
+    select.keys = keys.join();
+    select.replaceChildren(new Option("not grouped", ""), ...keys.map(k => new Option("by " + k, k)));
+    select.value = keys.includes(chosen) ? chosen : "";
+  }
+}
+
+// resize gives an element a number of children with a tag.
+function resize(parent, n, tag) {
+  while (parent.children.length > n) parent.lastChild.remove();
+  while (parent.children.length < n) parent.append(el(tag));
+}
+
+// map shows each member as a square: by groups, and in the order of the names. A
+// click on a group filters the table, and another click ends that.
+const blocks = keyed(() => el("div", "", button("", e => {
+  $("filter").value = $("filter").value === e.target.filter ? "" : e.target.filter;
+  $("state").value = "";
+  $("filter").oninput();
+}), el("div", "squares")));
+function map(d) {
+  const key = $("group").value;
+  $("map").hidden = d.members.length < manyMembers && !key; $("map").className = d.members.length > 400 ? "many" : "";
+  if ($("map").hidden) return;
+  const groups = groupBy([...d.members].sort((a, b) => collate(a.name, b.name)), m => key ? m.pairs.get(key) : undefined);
+  arrange($("map"), [...groups].sort((a, b) => collate(a[0] ?? "", b[0] ?? "")).map(([value, all]) => {
+    const filter = value === undefined ? "!" + quote(key) : pairText(key, value), block = blocks.get(filter), [label, squares] = block.children;
+    const here = all.filter(m => m.state === "alive" || m.state === "suspect").length;
+    label.hidden = !key; label.filter = filter;
+    text(label, `${value === undefined ? "without " + key : value || '""'}: ${here === all.length ? here : here + " of " + all.length} alive`);
+    resize(squares, all.length, "i");
+    all.forEach((m, i) => { set(squares.children[i], "className", condition(m)); set(squares.children[i], "title", m.name); });
+    return block;
+  }));
+  blocks.next();
+}
+$("map").onclick = e => { if (e.target.tagName === "I") details(e.target.title); };
+
+// color returns the color of a member's shards. It stays the same while the page
+// is open. The golden angle separates the hues of any number of members.
+const colors = new Map();
+function color(name) {
+  if (!colors.has(name)) colors.set(name, `oklch(${[0.66, 0.78, 0.56][colors.size % 3]} 0.12 ${(255 + colors.size * 137.5) % 360})`);
+  return colors.get(name);
+}
+
+// shardCard shows each shard as a square in the color of its owner, and the
+// latest moves. Pointing at an owner shows only its shards.
+const shardCards = keyed(name => Object.assign(
+  el("section", "card shards", el("div", "bar", el("h2", "", `Shards “${name}”`), el("span", "soft")), el("div"), el("div", "owners"), el("ul")),
+  {owners: keyed(owner => el("span", "", el("span", "dot"), button(owner, () => details(owner)), el("span", "soft"))),
+    moves: keyed(m => el("li", "any", el("span", "soft mono", clock(m.time)), moveText(m)))}));
+const moveText = m => plural(m.shards, "shard") + (!m.from ? ` assigned to ${m.to}` : !m.to ? ` of ${m.from} left without an owner` : ` moved from ${m.from} to ${m.to}`);
+function shardCard(s) {
+  const card = shardCards.get(s.name, s.name), [bar, squares, owners, moves] = card.children, names = Object.keys(s.owners).sort(collate), ownerOf = [];
+  for (const name of names) for (const shard of s.owners[name]) ownerOf[shard] = name;
+  const free = s.count - names.reduce((n, name) => n + s.owners[name].length, 0);
+  text(bar.lastChild, [`${s.count - free} on ${plural(names.length, "member")}`, free && `${free} without an owner`, `${s.running} running here`,
+    s.ending && `${s.ending} ending`, s.waiting && `${s.waiting} waiting`].filter(Boolean).join(" · "));
+  arrange(owners, names.map(name => {
+    const owner = card.owners.get(name, name), point = on => { card.pointed = on ? name : undefined; data.shards.forEach(shardCard); };
+    owner.style.setProperty("--owner", color(name));
+    owner.onmouseenter = () => point(true); owner.onmouseleave = () => point(false);
+    text(owner.lastChild, " " + s.owners[name].length);
+    return owner;
+  }));
+  squares.className = "squares" + (s.count > 1024 ? " many" : "") + (names.includes(card.pointed) ? " pointed" : "");
+  resize(squares, s.count, "i");
+  [...squares.children].forEach((cell, shard) => {
+    const name = ownerOf[shard], title = `shard ${shard}: ${name ?? "no owner"}`;
+    if (cell.title !== title) { cell.title = title; cell.style.setProperty("--owner", name ? color(name) : ""); }
+    set(cell, "className", !name ? "nobody" : name === card.pointed ? "own" : "");
+  });
+  arrange(moves, s.moves.map(m => card.moves.get(JSON.stringify(m), m)));
+  moves.hidden = !s.moves.length;
+  card.owners.next(); card.moves.next();
+  return card;
+}
+
+const events = keyed(h => el("li", "", el("span", "soft mono"), h.member ? button(h.member, () => details(h.member)) : el("b"), el("span", "any", h.text)));
+function history(d) {
+  const seen = new Map(); // equal entries get different keys
+  arrange($("history"), (d.history.length ? d.history : [{member: "", text: "Nothing has happened yet."}]).map(h => {
+    let key = h.time + h.member + h.text; seen.set(key, (seen.get(key) || 0) + 1); key += seen.get(key);
+    const li = events.get(key, h);
+    text(li.firstChild, h.time ? clock(h.time) : "");
+    return li;
+  }));
+  events.next();
+}
+
+// table shows rows of any form in a card whose columns can be sorted.
+const cards = keyed(name => {
+  const head = el("tr"), body = el("tbody"), error = el("div", "empty soft any");
+  const card = el("section", "card", el("div", "bar", el("h2", "", name)), error, el("div", "scroll", el("table", "", el("thead", "", head), body)));
+  return Object.assign(card, {head, body, error, sort: null, trs: keyed(() => el("tr"))});
+});
+function table(key, s) {
+  const card = cards.get(key, s.name), isMap = s.rows && !Array.isArray(s.rows);
+  let all = isMap ? Object.entries(s.rows).map(([key, value]) => value && typeof value === "object" && !Array.isArray(value) ? {key, ...value} : {key, value}) : s.rows || [];
+  const isRow = r => r && typeof r === "object" && !Array.isArray(r), cell = (r, k) => isRow(r) ? r[k] : r;
+  const keys = [...new Set(all.flatMap(r => isRow(r) ? Object.keys(r) : ["value"]))];
+  if (card.head.keys !== keys.join("\0")) {
+    card.head.keys = keys.join("\0");
+    card.head.replaceChildren(...keys.map(k => { const th = el("th", "", el("button", "", k)); th.key = k; return th; }));
+    for (const th of card.head.children) th.firstChild.onclick = () => { card.sort = nextSort(card.sort, th.key); if (data) sections(data); };
+  }
+  for (const th of card.head.children) { mark(th, card.sort, th.key); th.className = all.every(r => typeof cell(r, th.key) === "number") ? "num" : ""; }
+  if (card.sort) all = [...all].sort((a, b) => (card.sort.up ? 1 : -1) * compare(cell(a, card.sort.key), cell(b, card.sort.key)));
+  const seen = new Map(); // a row is recognized by its first column
+  arrange(card.body, all.map(r => {
+    let id = JSON.stringify(cell(r, keys[0])); seen.set(id, (seen.get(id) || 0) + 1); id += seen.get(id);
+    const tr = card.trs.get(id);
+    resize(tr, keys.length, "td");
+    keys.forEach((k, i) => {
+      const v = cell(r, k);
+      set(tr.children[i], "className", typeof v === "number" ? "mono num" : "mono wrap");
+      text(tr.children[i], v && typeof v === "object" ? JSON.stringify(v) : v);
+    });
+    return tr;
+  }));
+  card.trs.next();
+  card.error.hidden = !s.error && all.length > 0; text(card.error, s.error || "There are no rows.");
+  return card;
+}
+
+function sections(d) {
+  const drops = Object.entries(d.stats.Dropped || {}).filter(([, n]) => n).map(([k, n]) => ({"queue or layer": k.split(": ")[0], reason: k.split(": ").slice(1).join(": "), number: n}));
+  const out = (d.sections || []).map((s, i) => table(i + s.name, s));
+  if (drops.length) out.push(table("drops", {name: "Dropped since the start", rows: drops.sort((a, b) => b.number - a.number)}));
+  cards.next();
+  arrange($("sections"), out);
+}
+
+function render() {
+  const d = data, s = d.samples, last = a => a.length ? a.at(-1) : 0;
+  document.title = d.node + " · memberlist";
+  text($("name"), d.node); text($("address"), d.address); text($("clock"), "running for " + age(d.start));
+  summary(d); problems(d);
+  stat(0, "Members", (d.counts.alive || 0) + (d.counts.suspect || 0), "alive", s.members, short);
+  stat(1, "Round trip", ms(d.rtt), "median", s.rtt, ms);
+  stat(2, "Packets", short(last(s.packets)), "per second", s.packets, short);
+  stat(3, "Dropped", short(d.dropped), "in total", s.drops, n => short(n) + " in 10 s");
+  members(d); groupings(d); map(d); history(d); sections(d);
+  arrange($("shards"), (d.shards || []).map(shardCard));
+  shardCards.next();
+}
+
+// request returns the response to a request to the address of this page. A proxy
+// may have added a prefix to it, and may need its parameters. The address is
+// absolute, because fetch refuses one that inherits a password from the page
+// (Fetch Standard, constructor of Request). Fetch has no timeout of its own.
+async function request(parameters) {
+  const url = new URL(location.origin + location.pathname + location.search);
+  for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
+  let r, body;
+  try {
+    r = await fetch(url, {signal: AbortSignal.timeout(30000)});
+    body = await r.text();
+  } catch { throw new Error(noAnswer); }
+  if (!r.ok) throw new Error(`The server answered: ${r.status} ${r.statusText}. ${body.startsWith("<") ? "" : body.slice(0, 300)}`);
+  return body;
+}
+
+const noAnswer = "This node does not answer.";
+const parse = body => { try { return parseExact(body); } catch { throw new Error("The server answered with another page. Is a login required?"); } };
+
+async function details(name) {
+  const m = data.members.find(m => m.name === name), facts = [];
+  const fact = (k, v) => { if (v) facts.push(el("dt", "", k), el("dd", "", v)); };
+  if (m) {
+    const host = m.addr.replace(/:\d+$/, ""), own = data.address.replace(/:\d+$/, "");
+    fact("address", m.addr); fact("state", `${m.state} since ${clock(m.since)}, for ${age(m.since)}`); fact("round trip", m.rtt ? ms(m.rtt) : "");
+    fact("distance", m.distance ? ms(m.distance) : ""); fact("status", m.status); fact("check", m.check); fact("metadata", m.text);
+    for (const [k, v] of m.pairs) fact(k, v || '""');
+    if (data.page && host !== own) { const a = el("a", "", data.page.replace("HOST", host)); a.href = a.textContent; fact("its own page", a); }
+  }
+  text($("d-name"), name); text($("d-text"), "…"); $("d-facts").replaceChildren(...facts);
+  if (!$("details").open) $("details").showModal();
+  let answer;
+  try { answer = await request({get: "explain", member: name}); } catch (e) { answer = e.message; }
+  if ($("d-name").textContent === name) text($("d-text"), answer.trim());
+}
+
+$("compare").onclick = async () => {
+  $("views").hidden = false; text($("views"), "Asking the other members …");
+  try {
+    const {groups, silent} = parse(await request({get: "compare"})), lines = [];
+    const few = a => a.length > 5 ? a.slice(0, 4).join(", ") + ` and ${a.length - 4} more` : list(a);
+    if (groups.length === 1 && groups[0].members.length === 1) lines.push("No other member has answered.");
+    else if (groups.length === 1) lines.push(`Yes: ${plural(groups[0].members.length, "member")} answered, and all see the same ${groups[0].alive} members.`);
+    else for (const g of groups) lines.push(`${few(g.members)} see${g.members.length > 1 ? "" : "s"} ${plural(g.alive, "member")}` + (g.missing ? `, but not ${few(g.missing)}` : "") + (g.extra ? `, and also ${few(g.extra)}` : "") + ".");
+    if (silent) lines.push(`No answer from ${few(silent)}.`);
+    $("views").replaceChildren(...lines.map(l => el("div", "", l)));
+  } catch (e) { text($("views"), e.message); }
+};
+
+// showStale says why the page is out of date, and takes the colors out of it.
+function showStale(reason) {
+  document.body.classList.add("stale");
+  announce("dead", reason + (data ? ` The page shows the state of ${clock(data.time)}.` : ""));
+}
+
+// update reads the data. A late answer is announced but awaited, because the
+// connection may just be slow.
+let nextUpdate = 0; // a timer, or 0 during an update
+async function update() {
+  clearTimeout(nextUpdate); nextUpdate = 0;
+  const late = setTimeout(showStale, 5000, noAnswer);
+  try {
+    data = parse(await request({get: "json"}));
+    data.members.forEach(addTags);
+    document.body.classList.remove("stale");
+    render();
+  } catch (e) { showStale(e.message); }
+  clearTimeout(late); clearTimeout(nextUpdate);
+  nextUpdate = setTimeout(update, document.hidden ? 10000 : 1000);
+}
+document.onvisibilitychange = () => { if (nextUpdate && !document.hidden) update(); };
+
+const nextSort = (s, key) => ({key, up: s && s.key === key ? !s.up : true});
+const mark = (th, s, key) => { if (s && s.key === key) th.setAttribute("aria-sort", s.up ? "ascending" : "descending"); else th.removeAttribute("aria-sort"); };
+$("filter").oninput = $("state").onchange = () => { limit = batch; if (data) members(data); };
+$("group").onchange = () => { if (data) map(data); };
+$("table").onscroll = e => {
+  const t = e.target;
+  if (limit < matching && t.scrollTop + 2 * t.clientHeight > t.scrollHeight) { limit += batch; members(data); }
+};
+for (const th of document.querySelectorAll("th[data-key]")) th.firstChild.onclick = () => {
+  sort = nextSort(sort, th.dataset.key);
+  for (const o of document.querySelectorAll("th[data-key]")) mark(o, sort, o.dataset.key);
+  if (data) members(data);
+};
+addEventListener("keydown", e => { if (e.key === "/" && !/INPUT|SELECT/.test(document.activeElement.tagName) && !$("details").open) { e.preventDefault(); $("filter").focus(); } });
+update();
