@@ -82,6 +82,7 @@ var commonDrops = []drop{
 	{"packet", "send queue full"},
 	{"packet", "write failed"},
 	{"label", "label does not match"},
+	{"label", "not ours"},
 	{"policy", "encrypted message but no keys configured"},
 	{"policy", "plaintext message but encryption is required"},
 	{"seal", "no installed key decrypts the message"},

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -71,6 +73,34 @@ func TestQuiet(t *testing.T) {
 			}).verify([]string{"memberlist:members:settled"}, []string{promtest.Fired("")})
 		})
 	}
+}
+
+// Members with a folder and shards are drained and restarted, and then removed.
+func TestQuietWithShards(t *testing.T) {
+	t.Parallel()
+	record(t, func(j *job) {
+		nodes, dir := make(map[string]*cluster.Node), j.t.TempDir()
+		start := func(name string) {
+			nodes[name] = j.startNode(name, cluster.Options{Dir: filepath.Join(dir, name)})
+			j.runShards(nodes[name], untilMoved)
+			j.run(time.Minute)
+		}
+		stop := func(name string) {
+			j.check(errors.Join(nodes[name].Drain(j.t.Context()), nodes[name].Close()))
+			delete(j.lists, name)
+			j.run(promtest.Interval)
+		}
+		for _, name := range names[:3] {
+			start(name)
+		}
+		for _, name := range names[:3] {
+			stop(name)
+			start(name)
+		}
+		stop("c")
+		stop("b")
+		j.run(6 * time.Minute)
+	}).verify([]string{`memberlist_shards{state="running"} == 8`}, []string{promtest.Fired("")})
 }
 
 // withoutPackets is a transport behind a firewall that blocks UDP.
@@ -172,6 +202,20 @@ func TestFailures(t *testing.T) {
 			j.startNode("a", cluster.Options{})
 			j.startNode("b", cluster.Options{Check: func(context.Context) error { return errors.New("no database") }})
 		}, []string{problem + `"check_failing",instance="b"`}, "check_failing"},
+		{"failing disk", func(j *job) {
+			dir := filepath.Join(j.t.TempDir(), "data")
+			prices := cluster.OpenMap[int](j.startNode("a", cluster.Options{Dir: dir}), "prices")
+			if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+				j.t.Skip(err) // Windows does not remove open files
+			}
+			j.check(prices.Put("tea", 1))
+			j.run(promtest.Interval)
+			j.check(prices.Delete("tea"))
+		}, []string{problem + `"disk_failing",severity="critical"`}, "disk_failing join_failed"},
+		{"shards without a quorum", func(j *job) {
+			shards := cluster.OpenShards(j.startNode("a", cluster.Options{}), "jobs", 8, cluster.WithQuorum(names[:3], 10*time.Second))
+			go shards.Run(j.t.Context(), untilMoved)
+		}, []string{problem + `"no_quorum"`, `alertname="MemberlistShardsNotRunning"`}, "no_quorum join_failed"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

@@ -102,6 +102,19 @@ groups:
             may be partitioned, or some nodes may never have joined it. Compare
             memberlist_members by instance.
 
+      - alert: MemberlistShardsNotRunning
+        expr: >-
+          max by (job, name) (memberlist_shards_configured)
+          - sum by (job, name) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} shards of {{ $labels.name }} in {{ $labels.job }} run nowhere"
+          description: >-
+            No member serves and calls Shards.Run, there is no quorum, or a
+            function does not return. The status page shows owners and problems.
+
       - alert: MemberlistMemberFlaps
         expr: max by (job) (memberlist_suppressed_members) > 0
         for: 5m

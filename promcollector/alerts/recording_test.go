@@ -1,7 +1,9 @@
 package alerts
 
 import (
+	"context"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
@@ -25,13 +27,14 @@ type job struct {
 	promtest.Recording
 	t *testing.T
 
-	lists map[string]*memberlist.Memberlist // the nodes that answer scrapes
+	lists    map[string]*memberlist.Memberlist // the nodes that answer scrapes
+	handlers map[*memberlist.Memberlist]http.Handler
 }
 
 // record runs a scenario in virtual time.
 func record(t *testing.T, scenario func(*job)) *job {
 	longtest.RequireProgram(t, "promtool")
-	j := &job{lists: make(map[string]*memberlist.Memberlist)}
+	j := &job{lists: make(map[string]*memberlist.Memberlist), handlers: make(map[*memberlist.Memberlist]http.Handler)}
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // until all dials have returned
 		j.Network, j.t = memberlisttest.NewNetwork(t), t
@@ -86,13 +89,20 @@ func (j *job) startAll(changes ...func(*memberlist.Config)) {
 
 // startNode starts a node of package cluster.
 func (j *job) startNode(name string, opts cluster.Options) *cluster.Node {
-	opts.Seeds = discover.Static(j.Addr("a"))
+	opts.Seeds = discover.Static(j.Addr("a"), j.Addr("b"))
 	node := cluster.New(j.config(name), opts)
 	j.t.Cleanup(func() { node.Close() })
 	j.check(node.Start(j.t.Context()))
 	j.lists[name] = node.Memberlist()
 	return node
 }
+
+// runShards runs a function for the shards of a node.
+func (j *job) runShards(node *cluster.Node, f func(context.Context, cluster.Shard)) {
+	go cluster.OpenShards(node, "jobs", 8).Run(j.t.Context(), f)
+}
+
+func untilMoved(ctx context.Context, _ cluster.Shard) { <-ctx.Done() }
 
 func (j *job) kill(names ...string) {
 	for _, name := range names {
@@ -122,7 +132,11 @@ func (j *job) run(d time.Duration) {
 // scrape records the metrics of a node as those of the current round.
 func (j *job) scrape(instance string) {
 	w := httptest.NewRecorder()
-	status.Handler(j.lists[instance]).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	list := j.lists[instance]
+	if j.handlers[list] == nil {
+		j.handlers[list] = status.Handler(list)
+	}
+	j.handlers[list].ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	j.Add(instance, w.Body.String())
 }
 
