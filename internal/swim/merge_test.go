@@ -266,7 +266,7 @@ func TestNoPushPullWithIncompatible(t *testing.T) {
 	m.Alive(m.now, canary)
 	m.takeOutput()
 	for range 20 {
-		m.pushPulls.startInterval()
+		m.beginPushPulls()
 		if pushPulls := m.takeOutput().PushPulls; len(pushPulls) != 1 || pushPulls[0].Name != "b" {
 			t.Fatalf("push/pull with %+v, want b", pushPulls)
 		}

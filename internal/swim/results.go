@@ -2,7 +2,6 @@ package swim
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	"github.com/memberlist/memberlist/internal/wire"
@@ -52,7 +51,7 @@ func (m *Machine) due(owner any) {
 func (m *Machine) tick(t *ticker) {
 	interval := t.period
 	if t == &m.pushPulls.ticker {
-		interval = m.pushPulls.scaled()
+		interval = m.pushPulls.interval(m.Len())
 	}
 	m.timers.set(&t.timer, t, m.clock.now.after(interval))
 	switch t {
@@ -61,7 +60,7 @@ func (m *Machine) tick(t *ticker) {
 	case &m.dissemination.rounds:
 		m.dissemination.round()
 	case &m.pushPulls.ticker:
-		m.pushPulls.startInterval()
+		m.beginPushPulls()
 	}
 }
 
@@ -328,33 +327,5 @@ func (m *Machine) returned(c *claim) {
 		m.addMember(c)
 	case x.state == Dead && newer(c.incarnation, x.incarnation) && sameAddress(x.Addr, c.Addr):
 		m.markAlive(x, c)
-	}
-}
-
-// inquire begins a push/pull with an unknown node that has pinged this one by
-// its name. After a join or churn, other push/pulls follow anyway.
-func (m *Machine) inquire(with Peer) {
-	if m.params.enabled(JoinExchanges) && !m.HasLeft() && !m.antiEntropy.isSet() &&
-		m.inquiries.allow(m.clock.now, m.params.unit(), m.pushPulls.scaled()) {
-		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: with, Purpose: Inquiry})
-	}
-}
-
-// pushPulled lists what follows from the result of a push/pull.
-func (m *Machine) pushPulled(s PushPull, learned int, err error) {
-	ok := err == nil
-	switch s.Purpose {
-	case Routine:
-		m.pushPulls.next() // the next push/pull of this interval
-	case AntiEntropy:
-		m.antiEntropy.done(learned, ok)
-	case Reconnect:
-		m.reconnects.done(errors.Is(err, ErrOtherCluster))
-		if ok {
-			m.antiEntropy.afterReconnect(s.Peer)
-		}
-		if x := m.table.find(s.Name); ok && x != nil {
-			m.emitFor(x, Event{Kind: Reconnected})
-		}
 	}
 }

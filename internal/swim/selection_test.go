@@ -151,7 +151,7 @@ func TestSelectedDeadMembers(t *testing.T) {
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "e", From: "c"})
 	m.takeOutput()
 	var with []string
-	m.pushPulls.startInterval()
+	m.beginPushPulls()
 	for out := m.takeOutput(); len(out.PushPulls) > 0; out = m.takeOutput() {
 		with = append(with, out.PushPulls[0].Name)
 		m.PushPullDone(m.now, out.PushPulls[0], 0, nil)
@@ -218,7 +218,7 @@ func TestPushPullNodes(t *testing.T) {
 			m := newTestMachine(t, func(p *Params) { p.PushPullNodes = nodes })
 			m.addMembers("b", "c", "d", "e")
 			names := map[string]bool{}
-			m.pushPulls.startInterval()
+			m.beginPushPulls()
 			for range 10 {
 				out := m.takeOutput()
 				if len(out.PushPulls) == 0 {
@@ -242,7 +242,7 @@ func TestPushPullNodes(t *testing.T) {
 		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "c"})
 		for range 20 {
 			m.takeOutput()
-			m.pushPulls.startInterval()
+			m.beginPushPulls()
 			if got := m.takeOutput().PushPulls; len(got) != 1 || got[0].Name != "c" {
 				t.Fatalf("push/pull with %v, want c", got)
 			}
@@ -251,7 +251,7 @@ func TestPushPullNodes(t *testing.T) {
 	t.Run("a member dies meanwhile", func(t *testing.T) {
 		m := newTestMachine(t, func(p *Params) { p.PushPullNodes = 2 })
 		m.addMembers("b", "c")
-		m.pushPulls.startInterval()
+		m.beginPushPulls()
 		x := m.takeOutput().PushPulls[0]
 		other := map[string]string{"b": "c", "c": "b"}[x.Name]
 		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: other, From: "d"})
