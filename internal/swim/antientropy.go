@@ -29,7 +29,6 @@ const (
 
 // antiEntropy is the current round of push/pulls, and the detection of churn.
 type antiEntropy struct {
-	*node
 	timer
 	pause time.Duration // the latest delay between two push/pulls
 	left  int           // remaining push/pulls; 0: there is no round
@@ -41,86 +40,53 @@ type antiEntropy struct {
 	backoff   time.Duration // additional delay of the next round if the churn continues
 }
 
-// start starts a round, or restarts the current one. The first push/pull
-// follows after a random delay in the given range.
-func (a *antiEntropy) start(least, most time.Duration) {
-	if !a.params.enabled(JoinExchanges) || a.HasLeft() {
-		return
-	}
-	a.left, a.idle, a.changes, a.with = maxPushPulls, 0, 0, Peer{}
-	wait := a.randomBetween(least, most)
+// start starts a round, or restarts the current one. The first push/pull follows
+// after wait.
+//
+// After a reconnect, with is the member that has answered again, and the first
+// push/pulls are with it. In the push/pull of the reconnect, each side learned
+// that the other one lists some of its members as dead, and these members
+// refute. The following push/pulls transfer the refutations.
+func (a *antiEntropy) start(wait time.Duration, with Peer) {
+	a.left, a.idle, a.changes, a.with = maxPushPulls, 0, 0, with
 	a.pause = min(wait, maxChurnDelay) // wait may include a long backoff
-	a.timers.set(&a.timer, a, a.clock.now.after(wait))
 }
 
-// afterJoin starts a round after a join or a reconnect.
-func (a *antiEntropy) afterJoin() { a.start(minJoinDelay, maxJoinDelay) }
-
-// afterReconnect starts a round whose first push/pulls are with the member that has
-// answered again. In the push/pull of the reconnect, each side learned that the
-// other one lists some of its members as dead, and these members refute. The
-// following push/pulls transfer the refutations.
-func (a *antiEntropy) afterReconnect(with Peer) {
-	a.afterJoin()
-	a.with = with
-}
-
-// noteChange counts a member that has joined, left or failed, and starts a
-// round when there is churn.
-func (a *antiEntropy) noteChange() {
-	if a.clock.since(a.changedAt) >= churnGap {
+// noteChange counts a member that has joined, left or failed. It reports whether
+// a round is to start because there are many, and its additional delay.
+func (a *antiEntropy) noteChange(now instant, many int) (backoff time.Duration, churn bool) {
+	if now >= a.changedAt.after(churnGap) {
 		a.changes, a.backoff = 0, 0
 	}
-	a.changedAt = a.clock.now
-	a.changes++
-	if a.changes >= a.churnSize() && a.left == 0 {
-		a.start(a.backoff+minChurnDelay, a.backoff+maxChurnDelay)
-		a.backoff = min(max(2*a.backoff, churnGap), maxChurnBackoff)
+	a.changedAt = now
+	if a.changes++; a.changes < many || a.left > 0 {
+		return 0, false
 	}
+	backoff, a.backoff = a.backoff, min(max(2*a.backoff, churnGap), maxChurnBackoff)
+	return backoff, true
 }
 
-// next starts the next push/pull of the round. The first one is with the
-// preferred member (see Selection) if there is one, the others are with random
-// members.
-func (a *antiEntropy) next() {
-	a.left--
-	var to []*member
-	switch x := a.named(a.with.Name); {
-	case x != nil && x.state != Left && sameAddress(x.Addr, a.with.Addr) && a.left >= maxPushPulls-repeats:
-		to = []*member{x}
-	case a.left == maxPushPulls-1:
-		to = a.samplePreferred(1, isAlive)
-	default:
-		to = a.sampleSelected(1, nil, isAlive)
-	}
-	for _, x := range to {
-		membersOnly := a.with == Peer{} // after a partition, the applications have missed changes, too
-		a.out.PushPulls = append(a.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: AntiEntropy, MembersOnly: membersOnly})
-	}
-	if len(to) == 0 || a.left == 0 {
-		a.stop()
-		return
-	}
+// next counts the next push/pull of the round. It returns the reconnected member
+// if it is still its turn, and whether this is the first push/pull.
+func (a *antiEntropy) next() (with Peer, first bool) {
 	a.pause += a.pause / 2
-	a.timers.set(&a.timer, a, a.clock.now.after(a.pause))
+	if a.left--; a.left >= maxPushPulls-repeats {
+		with = a.with
+	}
+	return with, a.left == maxPushPulls-1
 }
 
-// done handles the result of a push/pull. learned is the number of new members
-// that it brought.
-func (a *antiEntropy) done(learned int, ok bool) {
-	switch {
-	case !ok:
-	case learned > 0:
+// done handles a successful push/pull, which has brought so many new members. It
+// reports whether the round is over.
+func (a *antiEntropy) done(learned int) (over bool) {
+	if a.idle++; learned > 0 {
 		a.idle = 0
-	default:
-		if a.idle++; a.idle >= maxIdlePushPulls {
-			a.stop()
-		}
 	}
+	return a.idle >= maxIdlePushPulls
 }
 
 // stop ends the round.
-func (a *antiEntropy) stop() {
-	a.timers.clear(&a.timer)
+func (a *antiEntropy) stop(ts *timers) {
+	ts.clear(&a.timer)
 	a.left, a.idle, a.changes = 0, 0, 0
 }

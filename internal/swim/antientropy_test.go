@@ -259,3 +259,14 @@ func TestContinuingChurnBacksOff(t *testing.T) {
 		t.Errorf("%d push/pulls in ten minutes, want 40 to 100", total)
 	}
 }
+
+// A round ends after two push/pulls in a row that bring no member.
+func TestRoundEndsWhenIdle(t *testing.T) {
+	var a antiEntropy
+	a.start(time.Second, Peer{})
+	for i, learned := range []int{0, 3, 0, 1, 0, 0} {
+		if over := a.done(learned); over != (i == 5) {
+			t.Errorf("after push/pull %d: over is %v", i+1, over)
+		}
+	}
+}

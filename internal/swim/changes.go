@@ -283,7 +283,7 @@ func (m *Machine) change(x *member, to State) {
 		x.removal = nil
 	}
 	if was.present() != to.present() {
-		m.antiEntropy.noteChange()
+		m.noteChurn()
 	}
 	switch to {
 	case Alive:

@@ -39,8 +39,7 @@ func (m *Machine) due(owner any) {
 	case *relocation:
 		t.arrive()
 	case *antiEntropy:
-		m.firstJoin = false
-		t.next()
+		m.continueRound()
 	default:
 		panic(fmt.Sprintf("swim: no action for a timer of %T", owner))
 	}

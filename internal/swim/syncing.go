@@ -1,13 +1,16 @@
 package swim
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // When push/pulls begin: the machine's side of pushpull.go, antientropy.go and
 // inquiry.go. What happens in one is in exchange.go.
 
 // requestPushPull requests a push/pull from the caller.
 func (m *Machine) requestPushPull(with Peer, p Purpose) {
-	m.out.PushPulls = append(m.out.PushPulls, PushPull{with, p})
+	m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: with, Purpose: p})
 }
 
 // beginPushPulls chooses the members for the push/pulls of an interval, and
@@ -23,6 +26,50 @@ func (m *Machine) nextPushPull() {
 	if x := m.pushPulls.next(&m.table); x != nil {
 		m.requestPushPull(x.target().Peer, Routine)
 	}
+}
+
+// startRound starts a round of anti-entropy after a random delay in the given
+// range. with is as for antiEntropy.start.
+func (m *Machine) startRound(least, most time.Duration, with Peer) {
+	if m.params.enabled(JoinExchanges) && !m.HasLeft() {
+		wait := m.randomBetween(least, most)
+		m.antiEntropy.start(wait, with)
+		m.timers.set(&m.antiEntropy.timer, &m.antiEntropy, m.clock.now.after(wait))
+	}
+}
+
+// noteChurn is called when a member has joined, left or failed.
+func (m *Machine) noteChurn() {
+	if backoff, churn := m.antiEntropy.noteChange(m.clock.now, m.table.churnSize()); churn {
+		m.startRound(backoff+minChurnDelay, backoff+maxChurnDelay, Peer{})
+	}
+}
+
+// continueRound starts the next push/pull of the round. The first one is with the
+// preferred member (see Selection) if there is one, the others are with random
+// members.
+func (m *Machine) continueRound() {
+	m.firstJoin = false
+	a := &m.antiEntropy
+	with, first := a.next()
+	var to []*member
+	switch x := m.named(with.Name); {
+	case x != nil && x.state != Left && sameAddress(x.Addr, with.Addr):
+		to = []*member{x}
+	case first:
+		to = m.samplePreferred(1, isAlive)
+	default:
+		to = m.sampleSelected(1, nil, isAlive)
+	}
+	for _, x := range to {
+		membersOnly := a.with == Peer{} // after a partition, the applications have missed changes, too
+		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: AntiEntropy, MembersOnly: membersOnly})
+	}
+	if len(to) == 0 || a.left == 0 {
+		a.stop(&m.timers)
+		return
+	}
+	m.timers.set(&a.timer, a, m.clock.now.after(a.pause))
 }
 
 // inquire begins a push/pull with an unknown node that has pinged this one by
@@ -41,11 +88,13 @@ func (m *Machine) pushPulled(s PushPull, learned int, err error) {
 	case Routine:
 		m.nextPushPull()
 	case AntiEntropy:
-		m.antiEntropy.done(learned, ok)
+		if ok && m.antiEntropy.done(learned) {
+			m.antiEntropy.stop(&m.timers)
+		}
 	case Reconnect:
 		m.reconnects.done(errors.Is(err, ErrOtherCluster))
 		if ok {
-			m.antiEntropy.afterReconnect(s.Peer)
+			m.startRound(minJoinDelay, maxJoinDelay, s.Peer)
 		}
 		if x := m.table.find(s.Name); ok && x != nil {
 			m.emitFor(x, Event{Kind: Reconnected})

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"net/netip"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/zone"
 )
@@ -171,3 +172,14 @@ func (t *table) nextToProbe(self *member, r *rand.Rand) *member {
 	}
 	return nil
 }
+
+// Churn is a series of at least minChurn changes, or of 1/churnShare of the
+// members, each less than churnGap after the previous one.
+const (
+	minChurn   = 8
+	churnShare = 50
+	churnGap   = 2 * time.Second
+)
+
+// churnSize returns the number of changes that count as churn.
+func (t *table) churnSize() int { return max(minChurn, t.present/churnShare) }

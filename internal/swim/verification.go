@@ -30,11 +30,6 @@ const (
 	// A suspect is asked ProbeTimeout/checkDelayParts after the suspicion. A
 	// suspect that is alive has usually refuted by then.
 	checkDelayParts = 10
-	// Many suspicions are at least minChurn, or 1/churnShare of the members,
-	// each less than churnGap after the previous one.
-	minChurn   = 8
-	churnShare = 50
-	churnGap   = 2 * time.Second
 )
 
 // verification asks members that are suspect or may have failed.
@@ -97,9 +92,6 @@ func (v *verification) begin(a *ask) {
 	v.widen(a)
 }
 
-// churnSize returns the number of changes that count as many.
-func (n *node) churnSize() int { return max(minChurn, n.table.present/churnShare) }
-
 // noteSuspicion counts a new suspicion, and schedules a sweep if there are many.
 func (v *verification) noteSuspicion() {
 	s := &v.sweep
@@ -107,7 +99,7 @@ func (v *verification) noteSuspicion() {
 		s.suspicions = 0
 	}
 	s.latest = v.clock.now
-	if s.suspicions++; s.suspicions >= v.churnSize() {
+	if s.suspicions++; s.suspicions >= v.table.churnSize() {
 		v.scheduleSweep()
 	}
 }
