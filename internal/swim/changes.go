@@ -137,13 +137,12 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 	from := m.nameOf(s.From)
 	x.incarnation = s.Incarnation
 	m.change(x, Suspect)
-	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.verification.quorumFor(x)}
+	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x)}
 	x.suspicion.min, x.suspicion.max, x.suspicion.need = m.params.suspicionBounds(len(m.table.order))
 	m.scheduleDeath(x)
 	m.dissemination.announceSuspect(x, s)
 	m.emitFor(x, Event{Kind: Suspected, From: from})
-	m.verification.noteSuspicion()
-	m.verification.check(x)
+	m.verify(x)
 }
 
 // confirm adds another accuser to the suspicion of x, which shortens its

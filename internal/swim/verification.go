@@ -1,9 +1,6 @@
 package swim
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Verification. A suspicion lasts long because the accuser may be wrong, and
 // because the suspect may recover. If both are unlikely, the suspicion can be
@@ -32,12 +29,6 @@ const (
 	checkDelayParts = 10
 )
 
-// verification asks members that are suspect or may have failed.
-type verification struct {
-	*asks
-	sweep sweep
-}
-
 // sweep is the next sweep.
 type sweep struct {
 	timer
@@ -49,93 +40,45 @@ type sweep struct {
 	accused    int     // number of these that are suspected now
 }
 
-// searchTime returns how long a node is searched by indirect pings and a stream
-// ping: 6/5 of ProbeTimeout. This is long enough for the nacks, which come after
-// 4/5 of ProbeTimeout.
-func (p *Params) searchTime() time.Duration { return multiply(p.ProbeTimeout, 6, 5) }
-
-// quorumFor returns the number of accusers that can shorten the suspicion of a
-// member; 0 means that it must not be shortened.
-func (v *verification) quorumFor(x *member) int {
-	accusers := v.table.present - 1 // all members except the suspect may become accusers
-	r := v.records.find(x.Name)
-	if accusers < 2 || !v.params.enabled(Verification) || r != nil && r.alarm > v.clock.now {
+// quorumFor returns the number of accusers that can shorten a suspicion in a
+// cluster with so many members; 0 means that it must not be shortened.
+// recentAlarm is true if the suspect has refuted a suspicion recently.
+func quorumFor(present int, recentAlarm bool) int {
+	accusers := present - 1 // all members except the suspect may become accusers
+	if accusers < 2 || recentAlarm {
 		return 0
 	}
 	return min(quorum, accusers)
 }
 
-// check decides whether this node asks a new suspect, too. It does so a moment
-// later, because a refutation may be on its way.
-func (v *verification) check(x *member) {
-	if x.suspicion.quorum == 0 || x.suspicion.accusers[0] == v.self.Name || v.HasLeft() || v.probes(x) ||
-		v.count(toVerify) >= maxChecks || !v.chosenToReact() {
-		return
-	}
-	a := v.add(toVerify, x, x.Identity, v.params.searchTime())
-	v.timers.set(&a.timer, a, v.clock.now.after(v.params.ProbeTimeout/checkDelayParts))
-}
-
-// probes reports whether the current probe is of that member.
-func (as *asks) probes(x *member) bool { return as.probe != nil && as.probe.target == x }
-
-// begin asks a suspect in all ways at once, unless it has refuted.
-func (v *verification) begin(a *ask) {
-	x := a.target
-	if x.suspicion == nil || x.incarnation != a.incarnation || v.table.find(a.identity.Name) != x {
-		v.end(a)
-		return
-	}
-	if !v.params.ProbeByStream {
-		v.out.Packets = append(v.out.Packets, Packet{To: x.target(), Body: v.encodePing(a.seq, x.Name), Extra: v.encodeState(x)})
-	}
-	v.widen(a)
-}
-
-// noteSuspicion counts a new suspicion, and schedules a sweep if there are many.
-func (v *verification) noteSuspicion() {
-	s := &v.sweep
-	if v.clock.since(s.latest) >= churnGap {
+// noteSuspicion counts a new suspicion, and reports whether there are many.
+func (s *sweep) noteSuspicion(now instant, many int) bool {
+	if now >= s.latest.after(churnGap) {
 		s.suspicions = 0
 	}
-	s.latest = v.clock.now
-	if s.suspicions++; s.suspicions >= v.table.churnSize() {
-		v.scheduleSweep()
-	}
+	s.latest = now
+	s.suspicions++
+	return s.suspicions >= many
 }
 
-func (v *verification) scheduleSweep() {
-	s := &v.sweep
-	if s.isSet() || !v.params.enabled(Sweep) {
-		return
-	}
+// earliest returns the earliest time of the next sweep. unit is the probe
+// interval.
+func (s *sweep) earliest(unit time.Duration) instant {
 	pause := 1
 	if s.accused == 0 { // the previous sweep was in vain
 		pause += s.size / 4
 	}
-	at := v.clock.now.after(v.params.ProbeTimeout / checkDelayParts)
-	v.timers.set(&s.timer, s, max(at, s.last.after(v.params.intervals(pause))))
+	return s.last.after(multiply(unit, pause, 1))
 }
 
-// run asks several random members at once.
-func (v *verification) run() {
-	s := &v.sweep
-	if v.HasLeft() {
-		return
-	}
+// begin begins a sweep, and returns the number of members to ask.
+func (s *sweep) begin(now instant) int {
 	if 2*s.missed < s.size || s.size == 0 {
 		s.size = numReacting / 2
 	}
 	s.size *= 2
-	s.suspicions, s.missed, s.accused, s.last = 0, 0, 0, v.clock.now
-	v.emit(Event{Kind: Swept})
-	for _, x := range slices.Clone(v.sample(s.size, nil, isAlive)) {
-		if !v.probes(x) {
-			a := v.add(toVerify, x, x.Identity, v.params.searchTime())
-			a.sweeps = true
-			v.ping(a, nil, v.params.ProbeTimeout/2)
-		}
-	}
+	s.suspicions, s.missed, s.accused, s.last = 0, 0, 0, now
+	return s.size
 }
 
 // shorten limits the timeout of a suspicion after this node has asked the

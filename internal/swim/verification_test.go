@@ -110,7 +110,7 @@ func TestMaxChecks(t *testing.T) {
 	for _, name := range []string{"b", "c", "d", "e", "f", "g", "h", "i", "j", "k"} {
 		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: name, From: "m"})
 	}
-	if n := len(m.verification.bySeq); n > maxChecks {
+	if n := len(m.asks.bySeq); n > maxChecks {
 		t.Errorf("%d checks at the same time, want %d at most", n, maxChecks)
 	}
 }
@@ -119,5 +119,24 @@ func TestWithoutVerification(t *testing.T) {
 	m, check := newSuspect(t, func(p *Params) { p.Without = Verification })
 	if check != nil || m.table.find("b").suspicion.quorum != 0 {
 		t.Error("a check was created")
+	}
+}
+
+func TestQuorumFor(t *testing.T) {
+	for present, want := range map[int]int{2: 0, 3: 2, 4: 3, 100: 3} {
+		if got, alarmed := quorumFor(present, false), quorumFor(present, true); got != want || alarmed != 0 {
+			t.Errorf("%d members: %d, want %d; after a false alarm %d, want 0", present, got, want, alarmed)
+		}
+	}
+}
+
+// A sweep is twice as large as the previous one if half of that had no answer.
+func TestSweepGrows(t *testing.T) {
+	var s sweep
+	for _, c := range []struct{ size, missed int }{{8, 4}, {16, 16}, {32, 15}, {8, 0}} {
+		if got := s.begin(0); got != c.size {
+			t.Fatalf("a sweep of %d members, want %d", got, c.size)
+		}
+		s.missed = c.missed
 	}
 }
