@@ -26,10 +26,10 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	}
 	switch m.judgeAlive(known, &c) {
 	case skip:
-		if known == m.self {
-			m.holdDown.listedAlive(c.incarnation)
-		} else {
+		if known != m.self {
 			m.tells.contradict(known, &c, via) // the member may have to correct our table
+		} else if c.incarnation == m.self.incarnation {
+			m.holdDown.listedAlive()
 		}
 	case refuse:
 		m.ignore(known.Name, ReasonTooFar, nil)
@@ -127,7 +127,7 @@ func (m *Machine) receiveSuspect(s *wire.Suspect) {
 	case x.state != Alive:
 	case x != m.self:
 		m.markSuspect(x, s)
-	case !m.holdDown.postpones(s.Incarnation, s.From, true):
+	case !m.holdsDown(s.Incarnation, s.From, true):
 		m.refute(s.Incarnation, s.From)
 	}
 }
@@ -196,7 +196,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		m.doubtDeath(x, d)
 	case x != m.self:
 		m.markDead(x, d, 0)
-	case !m.holdDown.postpones(d.Incarnation, d.From, false):
+	case !m.holdsDown(d.Incarnation, d.From, false):
 		m.refute(d.Incarnation, d.From)
 		m.sendAlive()
 	}

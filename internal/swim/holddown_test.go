@@ -217,3 +217,23 @@ func TestWithoutHoldDown(t *testing.T) {
 		t.Error("without the rule every death is refuted immediately")
 	}
 }
+
+// The hold-down lasts as long as the silence and the time to detect another one,
+// but at most 30 probe intervals. Without a test of the link there is none.
+func TestHoldDownDuration(t *testing.T) {
+	const second = instant(time.Second)
+	for _, c := range []struct {
+		silence, want instant
+		tested        bool
+	}{{10, 13, true}, {100, 30, true}, {10, 0, false}} {
+		var h holdDown
+		if h.announces(0, 4*second); c.tested {
+			h.noteTest(0, 4*second)
+		}
+		end := c.silence * second
+		repeat, over := h.silenceEnds(0, end, time.Second/2, time.Second), end+c.want*second
+		if !repeat || h.lasts(over-1, false) != c.tested || h.lasts(over, false) {
+			t.Errorf("%+v: the hold-down lasts until %v, repeat is %v", c, time.Duration(h.until), repeat)
+		}
+	}
+}

@@ -18,7 +18,7 @@ func (m *Machine) probe() {
 	if m.link.idle++; m.table.present <= 1 { // there is nobody who could answer
 		m.link.idle = 0
 	}
-	m.holdDown.testLink()
+	m.testLink()
 	if m.isolated() {
 		m.loseContact()
 	}

@@ -28,9 +28,7 @@ func (m *Machine) due(owner any) {
 	case *returnTest:
 		m.returns.next(t)
 	case *holdDown:
-		if t.over() {
-			m.refute(t.accused, t.from)
-		}
+		m.holdDownDue()
 	case *reconnects:
 		t.next()
 	case *leaving:
@@ -59,42 +57,6 @@ func (m *Machine) tick(t *ticker) {
 		m.dissemination.round()
 	case &m.pushPulls.ticker:
 		m.beginPushPulls()
-	}
-}
-
-// received records that a message was received, and handles the end of a
-// silence.
-func (m *Machine) received() {
-	if silence := m.clock.since(m.link.received); silence > m.params.intervals(silenceLimit) {
-		m.holdDown.silenceEnds(silence)
-		if m.params.enabled(Corroboration) {
-			m.link.resumed = m.clock.now
-		}
-	}
-	m.link.received = m.clock.now
-}
-
-// isolated reports whether nobody has answered this node for so long that it would
-// have declared members dead if its own network worked: the time of a silence,
-// and of the longest suspicion or the current probe. Only probe intervals in
-// which this process was running count.
-func (m *Machine) isolated() bool {
-	_, longest, _ := m.params.suspicionBounds(len(m.table.order))
-	return m.params.enabled(Corroboration) && m.params.intervals(m.link.idle-silenceLimit) > max(longest, m.params.intervals(m.health))
-}
-
-// loseContact lists all other members as dead, because this node is isolated. The
-// fault is probably its own, so it tells nobody, and keeps an incarnation below
-// the known one. Then any message that lists a member as alive is newer.
-func (m *Machine) loseContact() {
-	for _, x := range m.table.order {
-		if x != m.self && x.state.present() {
-			sus := x.suspicion
-			x.incarnation--
-			m.change(x, Dead)
-			m.record(x).incarnation++ // so that the member can refute our state
-			m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now), LocalOnly: true})
-		}
 	}
 }
 

@@ -1,0 +1,96 @@
+package swim
+
+import "slices"
+
+// What a node does while it receives nothing, and afterwards: the machine's side
+// of link.go and holddown.go.
+
+// received records that a message was received, and handles the end of a
+// silence.
+func (m *Machine) received() {
+	if m.clock.since(m.link.received) > m.params.intervals(silenceLimit) {
+		if !m.HasLeft() && m.holdDown.silenceEnds(m.link.received, m.clock.now, m.params.ProbeTimeout, m.params.unit()) {
+			m.dissemination.announce(m.self, nil)
+		}
+		if m.params.enabled(Corroboration) {
+			m.link.resumed = m.clock.now
+		}
+	}
+	m.link.received = m.clock.now
+}
+
+// isolated reports whether nobody has answered this node for so long that it would
+// have declared members dead if its own network worked: the time of a silence,
+// and of the longest suspicion or the current probe. Only probe intervals in
+// which this process was running count.
+func (m *Machine) isolated() bool {
+	_, longest, _ := m.params.suspicionBounds(len(m.table.order))
+	return m.params.enabled(Corroboration) && m.params.intervals(m.link.idle-silenceLimit) > max(longest, m.params.intervals(m.health))
+}
+
+// loseContact lists all other members as dead, because this node is isolated. The
+// fault is probably its own, so it tells nobody, and keeps an incarnation below
+// the known one. Then any message that lists a member as alive is newer.
+func (m *Machine) loseContact() {
+	for _, x := range m.table.order {
+		if x != m.self && x.state.present() {
+			sus := x.suspicion
+			x.incarnation--
+			m.change(x, Dead)
+			m.record(x).incarnation++ // so that the member can refute our state
+			m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now), LocalOnly: true})
+		}
+	}
+}
+
+// testLink is called in every probe interval. While this node receives nothing,
+// it announces itself once, and pings members that have answered before. Probes
+// do not suffice to test the link: during a silence each of them may take eight
+// probe intervals, and its target may be a forged member.
+func (m *Machine) testLink() {
+	if !m.silent() || !m.params.enabled(HoldDown) {
+		return
+	}
+	if !m.HasLeft() && m.holdDown.announces(m.link.received, m.clock.now) {
+		m.self.incarnation = next(m.self.incarnation)
+		m.dissemination.announce(m.self, nil)
+	}
+	to := m.sample(1, nil, hasAnswered)
+	for _, last := range m.link.recent { // if few members are left, they keep in touch by this
+		if x := last.member; x != nil && m.table.find(x.Name) == x && x.state.present() && !slices.Contains(to, x) {
+			to = append(to, x)
+		}
+	}
+	for _, x := range to {
+		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(m.nextSeq(), x.Name), NoPiggyback: true})
+		m.holdDown.noteTest(m.link.received, m.clock.now)
+	}
+}
+
+// holdsDown reports whether the refutation of a death or a suspicion must wait,
+// and remembers the claim if so.
+func (m *Machine) holdsDown(accused uint32, accuser string, suspected bool) bool {
+	h := &m.holdDown
+	shortest, _, _ := m.params.suspicionBounds(len(m.table.order))
+	if !h.lasts(m.clock.now, m.silent()) || suspected && !h.coversSuspicions(shortest) {
+		return false
+	}
+	if h.postpone(accused, m.nameOf(accuser)) {
+		m.timers.set(&h.timer, h, m.clock.now.after(m.params.unit()))
+	}
+	return true
+}
+
+// holdDownDue sends the pending refutation if the hold-down is over. It is dropped
+// if this node has left, or has already announced a higher incarnation.
+func (m *Machine) holdDownDue() {
+	switch h := &m.holdDown; {
+	case m.HasLeft() || m.self.incarnation > h.accused:
+		h.pending = false
+	case h.lasts(m.clock.now, m.silent()):
+		m.timers.set(&h.timer, h, m.clock.now.after(m.params.unit()))
+	default:
+		h.pending = false
+		m.refute(h.accused, h.from)
+	}
+}
