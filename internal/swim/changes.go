@@ -40,7 +40,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	case wrong:
 		m.refute(c.incarnation, "")
 	case accept:
-		if known.state != Dead || !sameAddress(known.Addr, c.Addr) || !m.returns.postpones(&c) {
+		if known.state != Dead || !sameAddress(known.Addr, c.Addr) || !m.testsReturn(&c) {
 			m.markAlive(known, &c)
 		}
 	}
@@ -56,7 +56,7 @@ func (m *Machine) receiveUnknown(c *claim) {
 	outdated := r != nil && r.removed && r.removedAt.after(removalTime) > m.clock.now && !newer(c.incarnation, r.incarnation)
 	switch {
 	case !outdated || !m.params.enabled(Tombstones):
-		if !m.returns.postpones(c) {
+		if !m.testsReturn(c) {
 			m.addMember(c)
 		}
 	case m.tells.latest.allow(c.Name, m.clock.now):
@@ -178,7 +178,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 	x := m.table.find(d.Node)
 	if r := m.records.find(d.Node); r != nil && x != m.self && !forged(d.Incarnation, r.incarnation) &&
 		(r.test == nil || d.Incarnation >= r.test.claim.incarnation) { // otherwise it has returned since then, and is tested
-		m.returns.stop(r)
+		m.stopTest(r)
 		if d.From == d.Node && d.Incarnation >= r.incarnation {
 			m.passOnLeave(r, d.Incarnation)
 		}
@@ -235,7 +235,7 @@ func (m *Machine) passOnLeave(r *record, incarnation uint32) {
 // forget ends the attempts to reconnect to a member that has left.
 func (m *Machine) forget(r *record) {
 	if r != nil {
-		m.returns.stop(r)
+		m.stopTest(r)
 		m.records.setFailed(r, false, 0)
 		r.alarm = 0
 	}

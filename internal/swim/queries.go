@@ -86,7 +86,7 @@ func (n *node) Version() uint64 { return n.table.version }
 func (m *Machine) HeldDown() bool { return m.holdDown.pending }
 
 // Suppressed returns how many members must pass a test before they return.
-func (m *Machine) Suppressed() int { return m.returns.running }
+func (m *Machine) Suppressed() int { return m.tests }
 
 // PingedBy returns the address of a member on another host that has pinged this
 // node since our address was set, or the zero Addr. Such a ping shows that

@@ -79,7 +79,7 @@ type rival struct {
 type returnTest struct {
 	timer
 	claim  *claim // the latest claim that it is alive
-	ask    *ask   // the latest ping
+	seq    uint32 // sequence number of the latest ping
 	score  int    // see passScore
 	missed int    // number of pings without an answer
 }

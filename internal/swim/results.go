@@ -26,7 +26,7 @@ func (m *Machine) due(owner any) {
 	case *sweep:
 		m.runSweep()
 	case *returnTest:
-		m.returns.next(t)
+		m.continueTest(t)
 	case *holdDown:
 		m.holdDownDue()
 	case *reconnects:
@@ -115,13 +115,11 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 			m.transferName(a.target, c)
 		}
 	case toReturn:
-		if c := m.returns.passed(a); c != nil {
-			m.returned(c)
-		}
+		m.testAsked(a, true)
 	case toReconnect:
 		m.reconnects.answered(a.identity)
 	case toAdd:
-		if m.table.find(a.claim.Name) == nil && !m.returns.postpones(a.claim) {
+		if m.table.find(a.claim.Name) == nil && !m.testsReturn(a.claim) {
 			m.addMember(a.claim)
 		}
 	case toLeave:
@@ -151,7 +149,7 @@ func (m *Machine) unanswered(a *ask) {
 	case toTakeName:
 		m.takeovers.keep(a.target)
 	case toReturn:
-		m.returns.missed(a)
+		m.testAsked(a, false)
 	case forUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user})
 	}
@@ -198,14 +196,4 @@ func (m *Machine) transferName(x *member, c *claim) {
 		m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now)})
 	}
 	m.markAlive(x, c)
-}
-
-// returned accepts a member that has passed its test.
-func (m *Machine) returned(c *claim) {
-	switch x := m.table.find(c.Name); {
-	case x == nil: // it was removed from the table in the meantime
-		m.addMember(c)
-	case x.state == Dead && newer(c.incarnation, x.incarnation) && sameAddress(x.Addr, c.Addr):
-		m.markAlive(x, c)
-	}
 }

@@ -37,85 +37,30 @@ const (
 	maxTests = 16
 )
 
-// returns are the tests of returning members.
-type returns struct {
-	*asks
-	running int
-}
+// testDelay returns the maximum delay of the first ping of a test, in a table with
+// so many rows.
+func testDelay(rows int) time.Duration { return min(multiply(testSpread, rows, 1), testSpreadMost) }
 
-// postpones reports whether a claim that a dead member is alive must wait until the
-// member has passed a test.
-func (rs *returns) postpones(c *claim) bool {
-	r := rs.records.find(c.Name)
-	if r == nil || r.test == nil && (r.alarm <= rs.clock.now || rs.running >= maxTests || !rs.params.enabled(FlapDamping)) {
-		return false
-	}
-	if r.test != nil && !sameAddress(c.Addr, r.test.claim.Addr) { // the claim comes from another process with the same name
-		rs.stop(r)
-		return false
-	}
-	if r.test == nil {
-		r.test = &returnTest{}
-		rs.running++
-		maxDelay := min(multiply(testSpread, len(rs.table.order), 1), testSpreadMost)
-		rs.timers.set(&r.test.timer, r.test, rs.clock.now.after(rs.randomBetween(0, maxDelay)))
-	}
-	if t := r.test; t.claim == nil || c.incarnation > t.claim.incarnation {
+// noteClaim records a claim that the tested member is alive.
+func (t *returnTest) noteClaim(c *claim) {
+	if t.claim == nil || c.incarnation > t.claim.incarnation {
 		t.claim = c.kept()
 	}
-	return true
 }
 
-// next sends the next ping of a test.
-func (rs *returns) next(t *returnTest) {
-	if rs.HasLeft() || t.missed >= maxMissed {
-		rs.stop(rs.records.find(t.claim.Name))
-		return
-	}
-	t.ask = rs.check(toReturn, nil, &t.claim.Identity, nil, rs.params.ProbeTimeout)
+// noteAnswer counts an answer, and reports whether the member has passed.
+func (t *returnTest) noteAnswer() (passed bool) {
+	t.score++
+	return t.score >= passScore
 }
 
-// testOf returns the test that waits for an ask, or nil if it has ended.
-func (rs *returns) testOf(a *ask) *returnTest {
-	if r := rs.records.find(a.identity.Name); r != nil && r.test != nil && r.test.ask == a {
-		return r.test
-	}
-	return nil
-}
-
-// passed handles an answer. It returns the claim of the member if the member has
-// passed the test.
-func (rs *returns) passed(a *ask) *claim {
-	t := rs.testOf(a)
-	if t == nil {
-		return nil
-	}
-	if t.score++; t.score < passScore {
-		rs.next(t)
-		return nil
-	}
-	rs.stop(rs.records.find(t.claim.Name))
-	return t.claim
-}
-
-// missed handles a ping without an answer: the test continues after a pause.
-func (rs *returns) missed(a *ask) {
-	t := rs.testOf(a)
-	if t == nil {
-		return
-	}
-	if t.missed++; t.missed == 1 {
-		rs.emit(Event{Kind: Suppressed, Member: Member{Identity: &t.claim.Identity, State: Dead}})
-	}
+// noteMiss counts a ping without an answer, and returns the number of probe
+// intervals until the next one.
+func (t *returnTest) noteMiss() (pause int) {
+	t.missed++
 	t.score = max(t.score-missCost, minScore)
-	rs.timers.set(&t.timer, t, rs.clock.now.after(rs.params.intervals(min(t.missed, testPause))))
+	return min(t.missed, testPause)
 }
 
-// stop ends the test of a member. It does not change its state.
-func (rs *returns) stop(r *record) {
-	if r != nil && r.test != nil {
-		rs.timers.clear(&r.test.timer)
-		r.test = nil
-		rs.running--
-	}
-}
+// failed reports whether the member stays dead.
+func (t *returnTest) failed() bool { return t.missed >= maxMissed }

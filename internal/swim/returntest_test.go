@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -70,5 +71,27 @@ func TestReturnByAnyPath(t *testing.T) {
 				t.Errorf("b does not pass the %s by the path %q", check, path)
 			}
 		}
+	}
+}
+
+// A member that answers nine of ten pings returns, and one that answers six
+// nearly never does.
+func TestScoreSeparatesLinks(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	passes := func(share float64) (n int) {
+		for range 1000 {
+			for test := new(returnTest); !test.failed(); {
+				if r.Float64() >= share {
+					test.noteMiss()
+				} else if test.noteAnswer() {
+					n++
+					break
+				}
+			}
+		}
+		return n
+	}
+	if good, bad := passes(0.9), passes(0.6); good < 1000 || bad > 100 {
+		t.Errorf("of 1,000 tests, the good link passes %d, and the bad one %d", good, bad)
 	}
 }
