@@ -36,7 +36,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	case dispute:
 		m.emitFor(known, Event{Kind: Conflict, Other: c.identity()})
 	case verify:
-		m.takeovers.consider(known, &c)
+		m.askHolder(known, &c)
 	case wrong:
 		m.refute(c.incarnation, "")
 	case accept:
@@ -286,7 +286,7 @@ func (m *Machine) change(x *member, to State) {
 	}
 	switch to {
 	case Alive:
-		m.takeovers.settle(x.Name)
+		m.settleName(x)
 		m.noteReturn(x, was == Suspect && !ended)
 	case Dead:
 		r := m.record(x)
@@ -297,7 +297,7 @@ func (m *Machine) change(x *member, to State) {
 		m.records.setFailed(r, true, m.clock.now)
 		m.reconnects.schedule()
 	case Left:
-		m.takeovers.settle(x.Name)
+		m.settleName(x)
 		m.forget(m.records.find(x.Name))
 	}
 }

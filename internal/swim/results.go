@@ -109,11 +109,9 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	case toProbe:
 		m.probeAnswered(a, at, payload)
 	case toKeepName:
-		m.takeovers.keep(a.target)
+		m.keepName(a.target)
 	case toTakeName:
-		if c := m.takeovers.answeredBy(a); c != nil {
-			m.transferName(a.target, c)
-		}
+		m.transferName(a)
 	case toReturn:
 		m.testAsked(a, true)
 	case toReconnect:
@@ -145,9 +143,9 @@ func (m *Machine) unanswered(a *ask) {
 			m.accuse(a)
 		}
 	case toKeepName:
-		m.takeovers.askRival(a.target)
+		m.askRival(a.target)
 	case toTakeName:
-		m.takeovers.keep(a.target)
+		m.keepName(a.target)
 	case toReturn:
 		m.testAsked(a, false)
 	case forUser:
@@ -184,16 +182,4 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 		a.refused = true
 		m.endWait(a)
 	}
-}
-
-// transferName gives the name of a silent member to the process that claims it.
-// If the member is still alive or suspect in our table, it is declared dead
-// first. So the user gets a leave event before the join event.
-func (m *Machine) transferName(x *member, c *claim) {
-	if x.state.present() {
-		sus := x.suspicion
-		m.change(x, Dead)
-		m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now)})
-	}
-	m.markAlive(x, c)
 }

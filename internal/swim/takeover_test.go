@@ -263,3 +263,15 @@ func TestHighestIncarnationOfOurs(t *testing.T) {
 		t.Errorf("incarnation %d, want 1", got)
 	}
 }
+
+// A rejected claim is checked again after a second.
+func TestRivalIsCheckedAgain(t *testing.T) {
+	const second = instant(time.Second)
+	r := new(rival)
+	if !r.deciding() || r.justRejected(0) {
+		t.Error("a new claim must be decided")
+	}
+	if r.reject(second); r.deciding() || !r.justRejected(2*second-1) || r.justRejected(2*second) {
+		t.Error("a rejection must hold for a second")
+	}
+}
