@@ -295,7 +295,7 @@ func (m *Machine) change(x *member, to State) {
 			r.alarm = 0
 		}
 		m.records.setFailed(r, true, m.clock.now)
-		m.reconnects.schedule()
+		m.scheduleReconnects()
 	case Left:
 		m.settleName(x)
 		m.forget(m.records.find(x.Name))

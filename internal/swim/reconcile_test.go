@@ -43,9 +43,9 @@ func (m *testMachine) countPings(d time.Duration) map[string]int {
 	return got
 }
 
-// reconnect answers the next ping to a failed member, and returns the push/pull
+// awaitReconnect answers the next ping to a failed member, and returns the push/pull
 // that follows.
-func (m *testMachine) reconnect() PushPull {
+func (m *testMachine) awaitReconnect() PushPull {
 	m.Helper()
 	var found []PushPull
 	for range 60 {
@@ -66,22 +66,11 @@ func (m *testMachine) reconnect() PushPull {
 }
 
 // The more members there are, the fewer pings each of them sends to failed
-// member b.
-func TestReconnectRate(t *testing.T) {
-	for _, c := range []struct {
-		members int // alive members, including this node
-		pings   int // expected number of pings to b in ten minutes
-	}{
-		{1, 300}, {2, 150}, {3, 100}, {5, 60}, {20, 60}, {40, 60}, {400, 6},
-	} {
-		m := newReconnectingMachine(t, "b")
-		for i := range c.members - 1 {
-			m.Alive(m.now, aliveOf(fmt.Sprint("n", i), 100+i, 1))
-		}
-		m.takeOutput()
-		got := m.countPings(100 * time.Minute)["b"] // the intervals are random, so a longer time is more precise
-		if want := 10 * c.pings; got < want*9/10 || got > want*11/10 {
-			t.Errorf("%d members: %d pings in 100 minutes, want about %d", c.members, got, want)
+// members.
+func TestReconnectInterval(t *testing.T) {
+	for members, want := range map[int]time.Duration{0: 2, 1: 2, 2: 4, 5: 10, 40: 10, 400: 100} {
+		if got := reconnectInterval(time.Second, members); got != want*time.Second {
+			t.Errorf("%d members: %v, want %d s", members, got, want)
 		}
 	}
 }
@@ -277,10 +266,10 @@ func TestReconnectAfterMove(t *testing.T) {
 	}
 }
 
-// The helper reconnect also checks that the push/pull is marked as a join.
+// The helper awaitReconnect also checks that the push/pull is marked as a join.
 func TestReconnectIsAJoin(t *testing.T) {
 	m := newReconnectingMachine(t, "b")
-	if s := m.reconnect(); s.Name != "b" || s.Addr != addrOf(2) {
+	if s := m.awaitReconnect(); s.Name != "b" || s.Addr != addrOf(2) {
 		t.Errorf("push/pull with %+v, want b", s)
 	}
 }
@@ -310,7 +299,7 @@ func TestReconnectByStream(t *testing.T) {
 
 func TestOneReconnectAtATime(t *testing.T) {
 	m := newReconnectingMachine(t, "b", "c")
-	s := m.reconnect()
+	s := m.awaitReconnect()
 	if got := m.countPings(time.Minute); len(got) > 0 {
 		t.Errorf("pinged %v during a push/pull with another failed member", got)
 	}
@@ -326,7 +315,7 @@ func TestReconnectIsRepeated(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.GossipInterval, p.PushPullInterval = 0, 0, time.Hour })
 	m.addMembers("b", "c", "d", "e", "f")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "x"})
-	m.PushPullDone(m.now, m.reconnect(), 0, nil)
+	m.PushPullDone(m.now, m.awaitReconnect(), 0, nil)
 	var with []string
 	for _, x := range m.pushPullsWithin(time.Minute) {
 		with = append(with, x.Name)

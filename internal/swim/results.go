@@ -30,7 +30,7 @@ func (m *Machine) due(owner any) {
 	case *holdDown:
 		m.holdDownDue()
 	case *reconnects:
-		t.next()
+		m.pingFailed()
 	case *leaving:
 		t.next()
 	case *relocation:
@@ -115,7 +115,7 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	case toReturn:
 		m.testAsked(a, true)
 	case toReconnect:
-		m.reconnects.answered(a.identity)
+		m.reconnect(a.identity)
 	case toAdd:
 		if m.table.find(a.claim.Name) == nil && !m.testsReturn(a.claim) {
 			m.addMember(a.claim)

@@ -1,9 +1,6 @@
 package swim
 
-import (
-	"errors"
-	"time"
-)
+import "time"
 
 // When push/pulls begin: the machine's side of pushpull.go, antientropy.go and
 // inquiry.go. What happens in one is in exchange.go.
@@ -83,21 +80,14 @@ func (m *Machine) inquire(with Peer) {
 
 // pushPulled lists what follows from the result of a push/pull.
 func (m *Machine) pushPulled(s PushPull, learned int, err error) {
-	ok := err == nil
 	switch s.Purpose {
 	case Routine:
 		m.nextPushPull()
 	case AntiEntropy:
-		if ok && m.antiEntropy.done(learned) {
+		if err == nil && m.antiEntropy.done(learned) {
 			m.antiEntropy.stop(&m.timers)
 		}
 	case Reconnect:
-		m.reconnects.done(errors.Is(err, ErrOtherCluster))
-		if ok {
-			m.startRound(minJoinDelay, maxJoinDelay, s.Peer)
-		}
-		if x := m.table.find(s.Name); ok && x != nil {
-			m.emitFor(x, Event{Kind: Reconnected})
-		}
+		m.reconnected(s.Peer, err)
 	}
 }
