@@ -190,7 +190,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 	case !x.state.present():
 		x.incarnation = d.Incarnation // an alive claim must be newer than this
 		if x == m.self {
-			m.leaving.noteEcho()
+			m.leaveEchoed()
 		}
 	case x != m.self && m.mayBeOutdated(x, d):
 		m.doubtDeath(x, d)

@@ -34,3 +34,23 @@ func TestLeaveWaitsForEcho(t *testing.T) {
 		t.Errorf("Leave ends after the echo: %t; %d push/pulls before it, want 1", done, pushPulls)
 	}
 }
+
+func TestWhenLeaveNoticesEnd(t *testing.T) {
+	acked, sent := make(chan struct{}), make(chan struct{})
+	for _, c := range []struct {
+		staying, acks, rounds int
+		echoed                bool
+		want                  chan struct{} // nil: they go on
+	}{
+		{0, 0, 0, false, acked}, {2, 2, 1, true, acked}, {9, 3, 1, true, acked},
+		{9, 2, 1, true, nil}, {9, 5, 1, false, nil}, {9, 5, maxLeaveRounds, false, sent},
+	} {
+		l := leaving{acked: acked, sent: sent, rounds: c.rounds, echoed: c.echoed}
+		for range c.acks {
+			l.noteAck(new(member))
+		}
+		if done, over := l.over(c.staying); over != (c.want != nil) || over && done != c.want {
+			t.Errorf("%+v: over is %v, acknowledged is %v", c, over, done == acked)
+		}
+	}
+}

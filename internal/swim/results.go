@@ -32,7 +32,7 @@ func (m *Machine) due(owner any) {
 	case *reconnects:
 		m.pingFailed()
 	case *leaving:
-		t.next()
+		m.sendLeaveNotices()
 	case *relocation:
 		t.arrive()
 	case *antiEntropy:
@@ -121,7 +121,7 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 			m.addMember(a.claim)
 		}
 	case toLeave:
-		m.leaving.noteAck(a.target)
+		m.leaveAcked(a.target)
 	case toRelay:
 		m.replies.sendAck(a.relay.reply, a.relay.untrusted, a.relay.room, wire.Ack{SeqNo: a.relay.seq})
 	case forUser:

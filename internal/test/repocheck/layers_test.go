@@ -18,7 +18,7 @@ var layers = []string{
 	"tell",
 	"ask relay reply dissemination userbroadcasts",
 	"verification returntest takeover reconnect holddown leave move antientropy pushpull inquiry",
-	"machine queries rows changes results returning silence probing syncing exchange",
+	"machine queries rows changes results departure returning silence probing syncing exchange",
 }
 
 func TestLayers(t *testing.T) {
