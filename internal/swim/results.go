@@ -34,7 +34,7 @@ func (m *Machine) due(owner any) {
 	case *leaving:
 		m.sendLeaveNotices()
 	case *relocation:
-		t.arrive()
+		m.arrive()
 	case *antiEntropy:
 		m.continueRound()
 	default:
