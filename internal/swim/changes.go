@@ -27,7 +27,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	switch m.judgeAlive(known, &c) {
 	case skip:
 		if known != m.self {
-			m.tells.contradict(known, &c, via) // the member may have to correct our table
+			m.contradict(known, &c, via) // the member may have to correct our table
 		} else if c.incarnation == m.self.incarnation {
 			m.holdDown.listedAlive()
 		}
@@ -59,7 +59,7 @@ func (m *Machine) receiveUnknown(c *claim) {
 		if !m.testsReturn(c) {
 			m.addMember(c)
 		}
-	case m.tells.latest.allow(c.Name, m.clock.now):
+	case m.told.allow(c.Name, m.clock.now):
 		kept := c.kept()
 		m.asks.check(toAdd, nil, &kept.Identity, m.encodeDead(c.Name, r.incarnation), m.params.ProbeTimeout).claim = kept
 	}
@@ -252,7 +252,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead, missing int) {
 	x.incarnation = d.Incarnation
 	m.change(x, to)
 	m.dissemination.announceDead(x, d.From, nil)
-	m.tells.tellLost(x)
+	m.tellLost(x)
 	if was.present() {
 		m.emitFor(x, Event{Kind: Departed, From: m.nameOf(d.From), Confirmations: sus.confirmations(),
 			MissingConfirmations: missing, SuspectFor: sus.age(m.clock.now)})

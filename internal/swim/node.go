@@ -19,6 +19,7 @@ type node struct {
 	health  int // see addHealth
 	out     Output
 	merging merging
+	told    rateLimiter // the members that were told their state recently
 
 	self      *member   // nil before Start
 	selfIP    []byte    // our address as encoded in pings

@@ -120,7 +120,7 @@ func (m *Machine) askSuspect(a *ask) {
 		return
 	}
 	if !m.params.ProbeByStream {
-		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(a.seq, x.Name), Extra: m.tells.encodeState(x)})
+		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(a.seq, x.Name), Extra: m.encodeState(x)})
 	}
 	m.asks.widen(a)
 }

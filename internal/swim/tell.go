@@ -1,11 +1,6 @@
 package swim
 
-import (
-	"maps"
-	"time"
-
-	"github.com/memberlist/memberlist/internal/wire"
-)
+import "github.com/memberlist/memberlist/internal/wire"
 
 // Contradictions. The other members ignore the alive messages of a node if they
 // list it as dead, or with a higher incarnation than its own. The node does not
@@ -16,36 +11,6 @@ import (
 // concerned its state in our table. Only the member itself can correct it, with
 // a higher incarnation. A member that is listed as dead and sends a ping is told
 // so, too.
-const (
-	// tellInterval is the minimum time between two contradictions to the same
-	// member.
-	tellInterval = time.Second
-	// maxTells is the maximum number of contradictions per tellInterval. Further
-	// ones are sent when the claim is repeated.
-	maxTells = 64
-)
-
-// tells sends members their state in our table.
-type tells struct {
-	*node
-	latest rateLimiter
-}
-
-// rateLimiter limits how often something is allowed per member. It contains the
-// times of the recent permissions.
-type rateLimiter map[string]instant
-
-// allow reports whether something is allowed for the member now. If so, it
-// records the time. In each tellInterval it allows one case per member, and
-// maxTells cases for all members together.
-func (r rateLimiter) allow(name string, now instant) bool {
-	maps.DeleteFunc(r, func(_ string, at instant) bool { return at.after(tellInterval) <= now })
-	if _, told := r[name]; told || len(r) >= maxTells {
-		return false
-	}
-	r[clone(name)] = now
-	return true
-}
 
 // contradict handles an alive claim about another member that is not newer than
 // our table, for example that of a process that has restarted. The member is
@@ -55,7 +20,7 @@ func (r rateLimiter) allow(name string, now instant) bool {
 // If the claim is a row of a push/pull, the member is told its state only if the
 // metadata or versions differ at the same incarnation. Two runs of a process may
 // have used that incarnation, and only the process itself can resolve this.
-func (t *tells) contradict(x *member, c *claim, via origin) {
+func (n *node) contradict(x *member, c *claim, via origin) {
 	differs := !c.hasIdentity(x.Identity)
 	send := differs // whether to tell the member its state
 	switch {
@@ -66,28 +31,28 @@ func (t *tells) contradict(x *member, c *claim, via origin) {
 	case x.state == Dead:
 		send = true
 	}
-	if send && x.state != Left && (via != fromGossip || t.chosenToReact()) && t.reserveTell(x.Name) {
-		t.tell(x)
+	if send && x.state != Left && (via != fromGossip || n.chosenToReact()) && n.reserveTell(x.Name) {
+		n.tell(x)
 	}
 }
 
-func (t *tells) reserveTell(name string) bool {
-	return t.params.enabled(Contradiction) && t.latest.allow(name, t.clock.now)
+func (n *node) reserveTell(name string) bool {
+	return n.params.enabled(Contradiction) && n.told.allow(name, n.clock.now)
 }
 
 // tell sends a member its state in our table.
-func (t *tells) tell(x *member) {
-	t.out.Packets = append(t.out.Packets, Packet{To: x.target(), Body: t.encodeState(x), NoPiggyback: !t.reservePiggyback(x)})
+func (n *node) tell(x *member) {
+	n.out.Packets = append(n.out.Packets, Packet{To: x.target(), Body: n.encodeState(x), NoPiggyback: !n.reservePiggyback(x)})
 }
 
 // tellLost tells a member that it was declared dead or has left, because gossip
 // may reach it late. Only a few random nodes do so. A member that has never
 // answered may be forged, and is not told.
-func (t *tells) tellLost(x *member) {
+func (n *node) tellLost(x *member) {
 	// About as many nodes have had an answer from x as members have answered
 	// this node.
-	if x.answered && t.params.enabled(Contradiction) && t.rand.IntN(max(1, t.table.answered)) < numReacting {
-		t.out.Packets = append(t.out.Packets, Packet{To: x.target(), Body: t.encodeState(x), NoPiggyback: true})
+	if x.answered && n.params.enabled(Contradiction) && n.rand.IntN(max(1, n.table.answered)) < numReacting {
+		n.out.Packets = append(n.out.Packets, Packet{To: x.target(), Body: n.encodeState(x), NoPiggyback: true})
 	}
 }
 
@@ -95,31 +60,31 @@ func (t *tells) tellLost(x *member) {
 // with an ack, so that x can refute it. It returns nil if x is nil or alive, or if
 // x was told recently. A member that has left always gets its own leave message,
 // for which it may wait: see leave.go.
-func (t *tells) accusation(x *member) []byte {
+func (n *node) accusation(x *member) []byte {
 	switch {
 	case x != nil && x.state == Left:
 		d := wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: x.Name}
-		return t.out.keep(d.Append(t.out.arena))
-	case x == nil || x.state == Alive || !t.reserveTell(x.Name):
+		return n.out.keep(d.Append(n.out.arena))
+	case x == nil || x.state == Alive || !n.reserveTell(x.Name):
 		return nil
 	}
-	return t.encodeState(x)
+	return n.encodeState(x)
 }
 
 // encodeState encodes the state of a member in our table.
-func (t *tells) encodeState(x *member) []byte {
+func (n *node) encodeState(x *member) []byte {
 	switch x.state {
 	case Alive:
-		return t.out.keep(t.appendAlive(t.out.arena, x))
+		return n.out.keep(n.appendAlive(n.out.arena, x))
 	case Suspect:
-		s := wire.Suspect{Incarnation: x.incarnation, Node: x.Name, From: t.self.Name}
-		return t.out.keep(s.Append(t.out.arena))
+		s := wire.Suspect{Incarnation: x.incarnation, Node: x.Name, From: n.self.Name}
+		return n.out.keep(s.Append(n.out.arena))
 	}
 	incarnation := x.incarnation
-	if r := t.records.find(x.Name); r != nil { // it may be higher, see Machine.loseContact
+	if r := n.records.find(x.Name); r != nil { // it may be higher, see Machine.loseContact
 		incarnation = max(incarnation, r.incarnation)
 	}
-	return t.encodeDead(x.Name, incarnation)
+	return n.encodeDead(x.Name, incarnation)
 }
 
 // encodeDead encodes a dead message of this node.
@@ -154,14 +119,14 @@ func (n *node) appendAlive(b []byte, x *member) []byte {
 // our replies. So only alive and suspect members get broadcasts with a reply.
 // The minimum time between two such replies to a member is GossipInterval or
 // half a ProbeInterval, whichever is longer.
-func (t *tells) reservePiggyback(x *member) bool {
+func (n *node) reservePiggyback(x *member) bool {
 	if x == nil || !x.state.present() {
 		return false
 	}
-	pause := max(t.params.GossipInterval, t.params.ProbeInterval/2)
-	if x.carried != 0 && t.clock.since(x.carried) < pause {
+	pause := max(n.params.GossipInterval, n.params.ProbeInterval/2)
+	if x.carried != 0 && n.clock.since(x.carried) < pause {
 		return false
 	}
-	x.carried = t.clock.now
+	x.carried = n.clock.now
 	return true
 }

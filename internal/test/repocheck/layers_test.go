@@ -12,7 +12,7 @@ import (
 // layer and of those above it in this list, so that a rule cannot reach another
 // one.
 var layers = []string{
-	"clock timers params rule versions member event output claim suspicion",
+	"clock timers ratelimit params rule versions member event output claim suspicion",
 	"table record link",
 	"node selection compatible precedence merging",
 	"tell",
