@@ -61,18 +61,27 @@
 //
 // # Files
 //
-//   - Values: clock, timers, params, rule, member, event, output, claim, suspicion.
+//   - Values: clock, timers, ratelimit, params, rule, versions, member, event,
+//     output, claim, suspicion.
 //   - What is known: table (the members), record (what outlives their rows),
 //     link (our own network connection).
-//   - What all parts share: node. Its methods are also in precedence (which
-//     claim wins), merging, compatible, rows and selection.
-//   - Messages: tell (a member its state), ask (all pings), relay (indirect
-//     pings for others), reply (acks), dissemination, userbroadcasts.
-//   - Rules, which do not call each other: verification, holddown, returntest,
-//     takeover, reconnect, leave, move, antientropy, pushpull.
-//   - The machine, which connects them: machine (inputs), queries, changes (what
-//     follows from a claim), results (what follows from a timer, an answer or
-//     silence).
+//   - What the senders of messages share: node. Its methods are also in
+//     precedence (which claim wins), merging (who belongs to the cluster), tell
+//     (a member its state), compatible, selection, zones and distance.
+//   - Messages: ask (all pings), relay (indirect pings for others), reply (acks),
+//     dissemination, userbroadcasts.
+//   - The machine: machine (inputs), queries, rows, exchange (the steps of a
+//     push/pull), changes (what follows from a claim), results (what follows
+//     from a timer, an answer or silence).
+//
+// The rules are plain values. They get facts as arguments, and know neither the
+// machine nor each other. Five files carry out what they decide:
+//
+//	probing    verification
+//	silence    holddown
+//	returning  returntest, takeover, reconnect
+//	syncing    pushpull, antientropy, inquiry
+//	departure  leave, move
 //
 // # References
 //

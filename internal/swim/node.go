@@ -136,12 +136,6 @@ func (n *node) randomBetween(least, most time.Duration) time.Duration {
 	return least + time.Duration(n.rand.Int64N(int64(most-least)))
 }
 
-// numReacting is the number of nodes that react to a message that all nodes
-// receive, for example to a suspicion. It is an average, because each node
-// decides at random. A single reaction could be lost. Reactions of all nodes
-// would overload the member concerned.
-const numReacting = 8
-
 // chosenToReact reports whether this node is one of the few that react.
 func (n *node) chosenToReact() bool {
 	return n.rand.IntN(max(1, n.table.present)) < numReacting
@@ -175,15 +169,3 @@ func (n *node) sample(k int, excluded *member, fit func(*member) bool) []*member
 	}
 	return t.sampled
 }
-
-func isAlive(x *member) bool   { return x.state == Alive }
-func isPresent(x *member) bool { return x.state.present() }
-
-// hasAnswered selects the members that have answered this node and have not
-// left.
-func hasAnswered(x *member) bool { return x.answered && x.state != Left }
-
-// receivesGossip selects the members for gossip: all but those that have left.
-// Dead members are included, because a member that is wrongly considered dead
-// can then refute this.
-func receivesGossip(x *member) bool { return x.state != Left }

@@ -29,6 +29,18 @@ type member struct {
 	place       *place     // its zone and distance, or nil
 }
 
+func isAlive(x *member) bool   { return x.state == Alive }
+func isPresent(x *member) bool { return x.state.present() }
+
+// hasAnswered selects the members that have answered this node and have not
+// left.
+func hasAnswered(x *member) bool { return x.answered && x.state != Left }
+
+// receivesGossip selects the members for gossip: all but those that have left.
+// Dead members are included, because a member that is wrongly considered dead
+// can then refute this.
+func receivesGossip(x *member) bool { return x.state != Left }
+
 // table is the member table: a map for lookups and a slice for everything that
 // depends on an order. The slice is also the probe order: members before cursor
 // have been probed in this round.

@@ -9,17 +9,18 @@ import (
 )
 
 // layers are the files of package swim. A file may use only files of its own
-// layer and of those above it in this list, so that a rule cannot reach another
-// one.
+// layer and of those above it in this list. The rules are above node, so they
+// cannot reach what it holds, and they must not use each other.
 var layers = []string{
 	"clock timers ratelimit params rule versions member event output claim suspicion",
 	"table record link",
-	"node selection compatible precedence merging",
-	"tell",
+	rules,
+	"node selection compatible precedence merging tell zones distance",
 	"ask relay reply dissemination userbroadcasts",
-	"verification returntest takeover reconnect holddown leave move antientropy pushpull inquiry",
-	"machine queries rows changes results departure returning silence probing syncing exchange",
+	"machine queries rows changes results exchange probing silence returning syncing departure",
 }
+
+const rules = "verification returntest takeover reconnect holddown leave move antientropy pushpull inquiry"
 
 func TestLayers(t *testing.T) {
 	layerOf := map[string]int{"doc": 0}
@@ -47,8 +48,11 @@ func TestLayers(t *testing.T) {
 		}
 		found++
 		from, to := positions.Position(name.Pos()), positions.Position(object.Pos())
-		if layerOf[layerName(from.Filename)] < layerOf[layerName(to.Filename)] {
+		switch user, used := layerOf[layerName(from.Filename)], layerOf[layerName(to.Filename)]; {
+		case user < used:
 			t.Errorf("%v uses %s of %s, which is in a later layer", from, name.Name, to.Filename)
+		case user == used && layers[user] == rules && from.Filename != to.Filename:
+			t.Errorf("%v uses %s of %s, which is another rule", from, name.Name, to.Filename)
 		}
 	}
 	if found < 5000 {
