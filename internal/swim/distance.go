@@ -20,45 +20,6 @@ const (
 	maxFarZones = 64
 )
 
-// place is where a member is. A member has one only if something is known.
-type place struct {
-	zone       string
-	coordinate vivaldi.Coordinate // in its latest ack; for this node, its own one
-	rtts       roundTrips
-}
-
-// located returns the place of a member, and adds one if there is none.
-func (x *member) located() *place {
-	if x.place == nil {
-		x.place = new(place)
-	}
-	return x.place
-}
-
-// forgetDistance is called when a member has moved to another address.
-func (x *member) forgetDistance() {
-	if x.place != nil {
-		*x.place = place{zone: x.place.zone}
-	}
-}
-
-// roundTrips are the two latest round-trip times in seconds, the latest first. 0
-// means none.
-type roundTrips [2]float32
-
-func (r *roundTrips) add(rtt time.Duration) {
-	*r = roundTrips{float32(max(rtt, 1).Seconds()), r[0]}
-}
-
-// usual returns the shorter time, because a single late ack does not show that a
-// member is far away. It returns 0 if there is none.
-func (r roundTrips) usual() time.Duration {
-	if r[1] > 0 {
-		r[0] = min(r[0], r[1])
-	}
-	return time.Duration(float64(r[0]) * float64(time.Second))
-}
-
 // distances is what this node needs to measure distances.
 type distances struct {
 	// probes are the latest probes, the latest first. The first ack of a distant
@@ -154,10 +115,4 @@ func (n *node) Distance(a, b string) (time.Duration, bool) {
 		return 0, false
 	}
 	return x.place.coordinate.RTT(y.place.coordinate), true
-}
-
-// hasCoordinate reports whether the coordinate of a member is known. x may be
-// nil.
-func (x *member) hasCoordinate() bool {
-	return x != nil && x.place != nil && x.place.coordinate.Valid()
 }

@@ -63,8 +63,8 @@
 //
 //   - Values: clock, timers, ratelimit, params, rule, versions, member, event,
 //     output, claim, suspicion.
-//   - What is known: table (the members), record (what outlives their rows),
-//     link (our own network connection).
+//   - What is known: table (the members), place (their zones and distances),
+//     record (what outlives their rows), link (our own network connection).
 //   - What the senders of messages share: node. Its methods are also in
 //     precedence (which claim wins), merging (who belongs to the cluster), tell
 //     (a member its state), compatible, selection, zones and distance.

@@ -17,51 +17,6 @@ import (
 // that leave a zone, if RetransmitMult is very high.
 const maxTransmissions = 16
 
-// zone returns the zone of a member, or "".
-func (x *member) zone() string {
-	if x.place == nil {
-		return ""
-	}
-	return x.place.zone
-}
-
-// entry describes a member with a zone for table.zones.
-func (x *member) entry() zone.Entry {
-	return zone.Entry{Zone: x.place.zone, Name: x.Name, Alive: x.state == Alive}
-}
-
-// enterZone adds a member to table.zones, if it has a zone. exitZone removes it.
-// They are called around each change of its state or zone.
-func (t *table) enterZone(x *member) {
-	if x.zone() != "" {
-		t.zones.Add(x.entry(), x)
-	}
-}
-
-func (t *table) exitZone(x *member) {
-	if x.zone() != "" {
-		t.zones.Remove(x.entry(), x)
-	}
-}
-
-// setZone sets the zone of a member.
-func (t *table) setZone(x *member, name string) {
-	if name != x.zone() {
-		t.exitZone(x)
-		x.located().zone = t.zones.Name(name)
-		t.enterZone(x)
-		t.version++
-	}
-}
-
-// statedZone returns the zone in a message, or "" if it is too long.
-func statedZone(name string) string {
-	if len(name) > zone.MaxName {
-		return ""
-	}
-	return name
-}
-
 // addsZone reports whether a claim is the known one, but with the zone that the
 // known one has lost on its way.
 func (c *claim) addsZone(known *member) bool {

@@ -13,7 +13,7 @@ import (
 // cannot reach what it holds, and they must not use each other.
 var layers = []string{
 	"clock timers ratelimit params rule versions member event output claim suspicion",
-	"table record link",
+	"table place record link",
 	rules,
 	"node selection compatible precedence merging tell zones distance",
 	"ask relay reply dissemination userbroadcasts",
