@@ -1,7 +1,6 @@
 package memberlist
 
 import (
-	"bytes"
 	"fmt"
 	"sync"
 	"time"
@@ -345,30 +344,6 @@ func (m *Memberlist) setDelegates() (app, others bool) {
 		m.delegates.Store(&next)
 	}
 	return app, others
-}
-
-// hideSharedData returns a Delegate that does not receive the messages of package
-// cluster, unless d is the Delegate of that package, which understands them. A
-// node without package cluster receives such messages during an upgrade, if
-// another member already uses the package.
-func hideSharedData(d Delegate) Delegate {
-	if _, ok := d.(interface{ ReceivesSharedData() }); ok { // only the Delegate of package cluster has this method
-		return d
-	}
-	return withoutSharedData{d}
-}
-
-// withoutSharedData is a result of hideSharedData.
-type withoutSharedData struct{ Delegate }
-
-// sharedData is the prefix of the messages of package cluster.
-var sharedData = []byte(wire.SharedDataPrefix)
-
-// NotifyMsg drops the messages of package cluster.
-func (d withoutSharedData) NotifyMsg(msg []byte) {
-	if !bytes.HasPrefix(msg, sharedData) {
-		d.Delegate.NotifyMsg(msg)
-	}
 }
 
 // NodeState is a member with details of its state in the local member table. It

@@ -98,7 +98,7 @@ func (m *Memberlist) Explain(memberOrAddr string) string {
 
 // withStatus adds the status of a member of package cluster to its explanation.
 func (m *Memberlist) withStatus(member, text string) string {
-	if r, ok := m.conf.Delegate.(reporter); ok {
+	if r, ok := m.conf.Delegate.(clusterDelegate); ok {
 		return strings.TrimSuffix(text+" "+r.ExplainStatus(member), " ")
 	}
 	return text

@@ -45,13 +45,6 @@ func (m *Memberlist) Problems() (all []Problem) {
 
 func (m *Memberlist) problems() []diagnose.Problem { return m.notifier.history.Problems(m.condition()) }
 
-// reporter is the Delegate of package cluster, which has problems of its own, and
-// knows the status of members.
-type reporter interface {
-	ReportedProblems() []diagnose.Problem
-	ExplainStatus(member string) string
-}
-
 // Delegate returns the Delegate that this node uses, or nil.
 func (m *Memberlist) Delegate() Delegate {
 	if !m.created() {
@@ -67,7 +60,7 @@ func (m *Memberlist) condition() *diagnose.Node {
 		Stopped: m.isShutdown(), ProbeInterval: m.conf.ProbeInterval,
 		IsMember: func(addr netip.AddrPort) bool { return alive()[addr] },
 	}
-	if r, ok := m.conf.Delegate.(reporter); ok {
+	if r, ok := m.conf.Delegate.(clusterDelegate); ok {
 		n.Reported = r.ReportedProblems()
 	}
 	m.engine.View(func(c *swim.Machine) {

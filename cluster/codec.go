@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 )
 
 // rawPrefix precedes the bytes of a []byte in a value of type any. No JSON text
@@ -104,4 +105,40 @@ func isBinary(t reflect.Type) bool {
 		t = reflect.PointerTo(t) // it has the methods of t, and those with a pointer receiver
 	}
 	return t.Implements(marshaler) && t.Implements(unmarshaler)
+}
+
+// encodeBytes is like encode. If v is a []byte, it returns v.
+func encodeBytes[T any](v T) ([]byte, error) {
+	if b, ok := any(&v).(*[]byte); ok {
+		return *b, nil
+	}
+	data, err := encode(v)
+	return []byte(data), err
+}
+
+// decodeBytes is like decode. If T is []byte, it returns data.
+func decodeBytes[T any](data []byte) (v T, err error) {
+	if b, ok := any(&v).(*[]byte); ok {
+		*b = data
+		return v, nil
+	}
+	return decode[T](string(data))
+}
+
+// isShareable reports whether copies of a value cannot affect each other, so that
+// it can be decoded once for all readers.
+func isShareable(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface, reflect.Chan, reflect.Func, reflect.UnsafePointer:
+		return false
+	case reflect.Array:
+		return isShareable(t.Elem())
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if !isShareable(t.Field(i).Type) {
+				return t == reflect.TypeFor[time.Time]() // its Location never changes
+			}
+		}
+	}
+	return true
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"sync/atomic"
+	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
@@ -20,14 +21,17 @@ type delegate struct {
 // prefix starts every message of this package.
 var prefix = []byte(replica.Prefix)
 
-// ReceivesSharedData marks a delegate that understands the messages of this
-// package. Package memberlist does not pass them to delegates without this
-// method.
-func (d *delegate) ReceivesSharedData() {}
+// host is what the Memberlist offers to this package besides its API.
+type host struct {
+	metrics *telemetry.Recorder
+	wake    func()    // makes the Memberlist call GetBroadcasts soon
+	since   time.Time // when it began to receive
+}
 
-// UseMetrics is called by package memberlist when the node is created. What this
-// package drops is then counted together with the rest.
-func (d *delegate) UseMetrics(m *telemetry.Recorder) { d.node.metrics.Store(m) }
+// Attach is called by package memberlist before it starts.
+func (d *delegate) Attach(metrics *telemetry.Recorder, wake func()) {
+	d.node.host.Store(&host{metrics, wake, time.Now()})
+}
 
 // NodeMeta implements memberlist.Delegate.
 func (d *delegate) NodeMeta(limit int) []byte {
@@ -137,18 +141,17 @@ func (c *conflicts) NotifyConflict(existing, other *memberlist.Node) {
 // setMember records that a member is alive. If m is nil, it records that the
 // member has left or failed.
 func (n *Node) setMember(name string, m *memberlist.Node) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if m == nil {
-		delete(n.members, name)
-		n.store.Left(name)
-	} else {
-		n.members[name] = m
-		delete(n.failed, name)
-		n.store.Joined(n.clock.now(), name)
-		signal(n.timerChanged)
-	}
-	n.numMembers.Store(int64(len(n.members)))
-	n.noteMember(name)
-	n.eachQuorum((*Quorum).update)
+	n.updateStore(func(store *replica.Member, t replica.Time) {
+		if m == nil {
+			delete(n.members, name)
+			store.Left(t, name)
+		} else {
+			n.members[name] = m
+			delete(n.failed, name)
+			store.Joined(t, name)
+		}
+		n.numMembers.Store(int64(len(n.members)))
+		n.noteMember(name)
+		n.eachQuorum((*Quorum).update)
+	})
 }

@@ -72,7 +72,14 @@ func (n *Node) openDisk(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cluster: Options.Dir: %w", err)
 	}
-	n.updateStore(func(store *replica.Member, t replica.Time) { store.Restore(t, &r) })
+	for _, name := range folder.Names() {
+		r.Name(name)
+	}
+	n.updateStore(func(store *replica.Member, t replica.Time) { err = store.Restore(t, &r) })
+	if err != nil {
+		folder.Unlock()
+		return publicError(err)
+	}
 	close(n.disk.opened)
 	go n.disk.run(folder)
 	return nil
@@ -80,7 +87,7 @@ func (n *Node) openDisk(ctx context.Context) error {
 
 // unsavedChanges returns the changes since its last call.
 func (n *Node) unsavedChanges() (c journal.Changes) {
-	n.updateStore(func(store *replica.Member, t replica.Time) { c.Records = store.Unsaved(t) })
+	n.updateStore(func(store *replica.Member, t replica.Time) { c = journal.Changes(store.Unsaved(t)) })
 	return c
 }
 

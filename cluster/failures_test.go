@@ -352,7 +352,7 @@ func TestSlowSubscriber(t *testing.T) {
 				}
 				time.Sleep(5 * time.Millisecond)
 			}
-			time.Sleep(time.Minute) // a member can publish only 1,024 messages in this time
+			time.Sleep(time.Minute)
 		}
 		read, missed := 0, 0
 		for m := range messages {
@@ -367,18 +367,17 @@ func TestSlowSubscriber(t *testing.T) {
 	})
 }
 
-// A member can publish only 1,024 messages before the first ones expire.
+// The messages of a minute may fill three quarters of the memory, and not more.
 func TestTopicLimit(t *testing.T) {
-	run(t, 1, func(t *testing.T, c *testCluster) {
+	runWith(t, 1, Options{MaxBytes: 1 << 20}, func(t *testing.T, c *testCluster) {
 		topic := OpenTopic[string](c.nodes[0], "flood")
-		var err error
 		sent := 0
-		for ; err == nil; sent++ {
-			err = topic.Publish("x")
+		for ; topic.Publish("x") == nil; sent++ {
 		}
-		if !errors.Is(err, ErrFull) || sent != 1025 { // sent includes the call that failed
+		if err := topic.Publish("x"); !errors.Is(err, ErrTopicLimit) || sent != 3<<18/177 {
 			t.Errorf("after %d messages: %v", sent, err)
 		}
+		c.put(openMaps(c.nodes)[0], "tea", 250)
 		time.Sleep(time.Minute)
 		if err := topic.Publish("x"); err != nil {
 			t.Errorf("a minute later: %v", err)
@@ -453,7 +452,7 @@ func TestRequestsAfterSuspension(t *testing.T) {
 			t.Fatal(err)
 		}
 		receive := func(id uint64) {
-			c.nodes[0].rpc.receiveRequest(requestKey{"n1", id}, "count", "0")
+			c.nodes[0].rpc.receiveRequest(requestKey{"n1", id}, "count", []byte("0"))
 			synctest.Wait()
 		}
 		receive(1)

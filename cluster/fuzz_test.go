@@ -26,8 +26,8 @@ func fuzzRPC(f *testing.F, kind byte) {
 		n := New(conf, Options{})
 		defer n.Close()
 		runs := make(chan string, 2)
-		if err := n.rpc.handle("echo", func(_ context.Context, _, data string) (string, error) {
-			runs <- data
+		if err := n.rpc.handle("echo", func(_ context.Context, _ string, data []byte) ([]byte, error) {
+			runs <- string(data)
 			return data, nil
 		}); err != nil {
 			t.Fatal(err)

@@ -21,37 +21,32 @@ type SpaceInfo struct {
 type EntryInfo struct {
 	Key     string
 	Value   string // in the encoding in which it is sent, for example JSON
-	Version uint64 // grows with each change of the key; usually the time in microseconds since 1970
+	Version uint64 // grows with each change of the key; usually the time in microseconds since 1970; 0 for a draft
 	Writer  string // the member that wrote the value
 }
 
 // Inspect describes all maps, member maps and topics that are open on this
-// node. It returns up to maxEntries entries of each map. The status page uses
-// Inspect.
+// node. It returns the maxEntries lowest keys of each map. Its cost depends on
+// maxEntries, not on the number of keys, except in the first call. The status page
+// uses Inspect.
 func (n *Node) Inspect(maxEntries int) (spaces []SpaceInfo) {
 	n.mu.Lock()
 	for _, space := range n.store.Spaces() {
-		spaces = append(spaces, inspect(space))
+		spaces = append(spaces, inspect(space, maxEntries))
 	}
 	n.mu.Unlock()
-	for i := range spaces {
-		s := &spaces[i]
-		slices.SortFunc(s.Entries, func(a, b EntryInfo) int { return strings.Compare(a.Key, b.Key) })
-		s.Entries = slices.Clone(s.Entries[:min(max(0, maxEntries), len(s.Entries))]) // a copy does not keep the other entries in memory
-	}
 	slices.SortFunc(spaces, func(a, b SpaceInfo) int {
 		return cmp.Or(strings.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
 	})
 	return spaces
 }
 
-// inspect describes a space (a map, member map or topic), with all entries.
-func inspect(space *replica.Space) SpaceInfo {
-	s := SpaceInfo{Kind: [...]string{"map", "member map", "topic"}[space.Kind], Name: space.Name}
-	for key, v := range space.All {
-		s.Len++
-		s.Bytes += len(key) + len(v.Data)
-		if space.Kind != replica.Topic {
+// inspect describes a space: a map, member map or topic.
+func inspect(space *replica.Space, maxEntries int) SpaceInfo {
+	s := SpaceInfo{Kind: [...]string{"map", "member map", "topic"}[space.Kind], Name: space.Name, Len: space.Len(), Bytes: space.Bytes()}
+	if space.Kind != replica.Topic {
+		for _, key := range space.FirstKeys(maxEntries) {
+			v, _ := space.Get(key)
 			s.Entries = append(s.Entries, EntryInfo{Key: key, Value: v.Data, Version: v.Version, Writer: v.Writer})
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // keepJoined joins the cluster, and then keeps the node joined to the seeds. It
@@ -30,10 +29,7 @@ func (n *Node) noteAttempt(r join.Round) {
 		unusable: unusable, err: r.Err(),
 	}) == nil
 	signal(n.syncProgress)
-	switch {
-	case !r.Alone:
-		n.updateStore((*replica.Member).RequestMissing)
-	case first && r.Err() != nil: // at once, because Start may end before the Keeper logs it
+	if first && r.Alone && r.Err() != nil { // at once, because Start may end before the Keeper logs it
 		n.log.Warn("seeds", "no other member found", logging.Error(r.Err()))
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
-	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -29,50 +28,35 @@ type Change[T any] struct {
 
 // handle is what Map, MemberMap and Topic have in common.
 type handle struct {
-	node  *Node
-	space *replica.Space // the entries of the map, or the messages of the topic
-	err   error          // ErrInvalidName, errNoNode or nil; after an error, space is empty and is not shared
+	node    *Node
+	space   *replica.Space // the entries of the map, or the messages of the topic
+	err     error          // ErrInvalidName, errNoNode or nil; after an error, space is empty and is not shared
+	memoize bool           // decoded values are kept: see isShareable
 }
 
 // open opens a space for values of a type. A space is the data of one map,
-// member map or topic. If the space is new, open announces it to other members
-// and requests their data.
-func open(n *Node, kind replica.Kind, name string, typ reflect.Type) handle {
+// member map or topic.
+func open(n *Node, kind replica.Kind, name string, typ reflect.Type) (h handle) {
 	if !n.isCreated() {
-		return handle{New(nil, Options{}), new(replica.Space), errNoNode}
+		return handle{node: New(nil, Options{}), space: new(replica.Space), err: errNoNode}
 	}
-	space, added, err := n.open(kind, name, typ)
-	if added {
-		n.updateStore(func(store *replica.Member, t replica.Time) {
-			store.Announce(t)
-			store.Request(t, space)
-		})
-	}
-	return handle{n, space, err}
-}
-
-// open returns the space with this kind and name, and reports whether this call
-// has added it. The only error is ErrInvalidName.
-func (n *Node) open(kind replica.Kind, name string, typ reflect.Type) (space *replica.Space, added bool, err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	space, err = n.store.Open(kind, name)
-	switch known := n.types[space]; {
-	case err != nil || n.store.IsDirectory(space): // the directory is reserved for package replica
-		err = fmt.Errorf("%w: %q", ErrInvalidName, name)
-	case known == typ:
-		return space, false, nil
-	case known != nil:
-		err = fmt.Errorf("%w: %q was opened with type %v", ErrInvalidName, name, known)
-	default:
-		n.types[space] = typ
-		space.Opened(n.clock.now())
-		return space, true, nil
-	}
-	if n.startErr == nil {
-		n.startErr = err
-	}
-	return new(replica.Space), false, err
+	h = handle{node: n, memoize: typ != reflect.TypeFor[string]() && isShareable(typ)}
+	n.updateStore(func(store *replica.Member, t replica.Time) {
+		h.space, h.err = store.Open(t, kind, name)
+		switch known := n.types[h.space]; {
+		case h.err != nil:
+			h.err = publicError(h.err)
+		case known != nil && known != typ:
+			h.err = fmt.Errorf("%w: %q was opened with type %v", ErrInvalidName, name, known)
+		default:
+			n.types[h.space] = typ
+			return
+		}
+		if h.space = new(replica.Space); n.startErr == nil {
+			n.startErr = h.err
+		}
+	})
+	return h
 }
 
 // OpenMap opens the map with this name. Opening it again with the same type
@@ -86,23 +70,23 @@ func OpenMap[T any](n *Node, name string) *Map[T] {
 }
 
 // Put sets the value of a key on all members. It returns as soon as the value
-// is stored on this member.
+// is stored on this member. Node.Sync waits until it is safe.
 //
 // Before this node has the data of the other members, Put replaces only the
 // value that Get returns on this node. If the key has another value in the
 // cluster, that value stays: see Wait. So a program can put default values
 // before Start.
 //
-// Errors: memberlist.ErrMessageTooLarge for a key
-// over 255 bytes or an encoded value over 1 MiB, ErrFull,
-// memberlist.ErrShutdown after Close, and errors of the encoding.
+// Errors: memberlist.ErrMessageTooLarge for a key over 255 bytes or an encoded
+// value over 1 MiB, ErrFull, memberlist.ErrShutdown once Close has begun, and
+// errors of the encoding.
 func (m *Map[T]) Put(key string, v T) error { return m.PutTTL(key, v, 0) }
 
 // PutTTL is like Put, but the value expires on all members after ttl. 0 means
 // never. If ttl is negative, the value has expired already, so PutTTL deletes
 // the key. A ttl below 1 ms, such as a number without a unit, is an error, and one
-// above 36 years is shortened. An expired key takes memory like a deleted one; see
-// Delete.
+// above 36 years is shortened. An expired key does not prevent other keys from
+// being stored.
 func (m *Map[T]) PutTTL(key string, v T, ttl time.Duration) error {
 	data, err := encode(v)
 	if err != nil {
@@ -114,7 +98,7 @@ func (m *Map[T]) PutTTL(key string, v T, ttl time.Duration) error {
 	if err := checkTTL(ttl); err != nil {
 		return err
 	}
-	return m.put(key, data, ttl)
+	return m.change(func(store *replica.Member, t replica.Time) error { return store.Put(t, m.space, key, data, ttl) })
 }
 
 // checkTTL returns an error if ttl is a number without a unit. A negative one is
@@ -123,33 +107,32 @@ func checkTTL(ttl time.Duration) error {
 	return text.CheckDuration("cluster: ttl", max(ttl, 0), text.MinTime)
 }
 
-// put stores an encoded value. It implements Map.PutTTL, MemberMap.Set and
-// Topic.Publish.
-func (h *handle) put(key, data string, ttl time.Duration) (err error) {
-	if err := h.checkUsable(); err != nil {
-		return err
+// change calls f, which changes the space, unless the name is invalid or the node
+// is closed. Close hands over each change for which it has returned nil.
+func (h *handle) change(f func(store *replica.Member, t replica.Time) error) error {
+	err := h.err
+	if err == nil {
+		h.node.updateStore(func(store *replica.Member, t replica.Time) {
+			if err = memberlist.ErrShutdown; h.node.closing.Err() == nil {
+				err = f(store, t)
+			}
+		})
 	}
-	h.node.updateStore(func(store *replica.Member, t replica.Time) { err = store.Put(t, h.space, key, data, ttl) })
 	return publicError(err)
-}
-
-// checkUsable returns an error if the name is invalid or the node is closed.
-func (h *handle) checkUsable() error {
-	if h.err == nil && h.node.closing.Err() != nil {
-		return memberlist.ErrShutdown
-	}
-	return h.err
 }
 
 // publicError returns the public form of an error of package replica.
 func publicError(err error) error {
+	details := func(internal error) string { return strings.TrimPrefix(err.Error(), internal.Error()) }
 	switch {
 	case errors.Is(err, replica.ErrFull):
 		return ErrFull
 	case errors.Is(err, replica.ErrTopicLimit):
 		return ErrTopicLimit
 	case errors.Is(err, replica.ErrTooLarge):
-		return memberlist.ErrMessageTooLarge
+		return fmt.Errorf("cluster: %w%s", memberlist.ErrMessageTooLarge, details(replica.ErrTooLarge))
+	case errors.Is(err, replica.ErrName):
+		return fmt.Errorf("%w%s", ErrInvalidName, details(replica.ErrName))
 	}
 	return err
 }
@@ -159,6 +142,9 @@ func publicError(err error) error {
 // node receives or makes another change of the key meanwhile, Update calls f
 // again with the changed value. If f returns an error, Update returns this
 // error and changes nothing. The new value does not expire: see UpdateTTL.
+//
+// If the current value cannot be decoded, for example because a newer version of
+// the program has written it, Update returns ErrUndecodable. Put can replace it.
 //
 // If two members update a key at the same time, one of the two updates is lost,
 // although Update returns nil on both. Call Wait first if the map was opened a
@@ -177,62 +163,99 @@ func (m *Map[T]) UpdateTTL(key string, ttl time.Duration, f func(old T, ok bool)
 		return err
 	}
 	for {
-		before, _ := m.lookup(key)
-		old, ok := m.Get(key)
-		v, err := f(old, ok)
-		if err != nil {
+		if err := m.tryUpdate(key, ttl, f); !errors.Is(err, errChanged) {
 			return err
-		}
-		data, err := encode(v)
-		if err != nil {
-			return err
-		}
-		if err := m.checkUsable(); err != nil {
-			return err
-		}
-		unchanged := false // the key has not changed since the call of lookup
-		m.node.updateStore(func(store *replica.Member, t replica.Time) {
-			current, _ := m.space.Get(key)
-			unchanged = current.Version == before.Version && current.Writer == before.Writer
-			switch {
-			case unchanged && ttl < 0:
-				store.Delete(t, m.space, key)
-			case unchanged:
-				err = store.Put(t, m.space, key, data, ttl)
-			}
-		})
-		if unchanged {
-			return publicError(err)
 		}
 	}
 }
 
-// Delete removes a key on all members. The key takes memory for a little longer
-// than Options.TombstoneTTL.
-func (m *Map[T]) Delete(key string) error {
-	if err := m.checkUsable(); err != nil {
+// errChanged is returned by tryUpdate if the key has changed during the call of f.
+var errChanged = errors.New("the key has changed")
+
+func (m *Map[T]) tryUpdate(key string, ttl time.Duration, f func(old T, ok bool) (T, error)) (err error) {
+	var v T
+	before, ok := m.lookup(key)
+	if ok {
+		if v, err = decode[T](before.Data); err != nil {
+			return fmt.Errorf("%w: key %q of %q: %w", ErrUndecodable, key, m.space.Name, err)
+		}
+	}
+	if v, err = f(v, ok); err != nil {
 		return err
 	}
-	m.node.updateStore(func(store *replica.Member, t replica.Time) { store.Delete(t, m.space, key) })
-	return nil
+	data, err := encode(v)
+	if err != nil {
+		return err
+	}
+	return m.change(func(store *replica.Member, t replica.Time) error {
+		switch current, exists := m.space.Get(key); {
+		case exists != ok || current.Data != before.Data:
+			return errChanged
+		case ttl < 0:
+			return store.Delete(t, m.space, key)
+		}
+		return store.Put(t, m.space, key, data, ttl)
+	})
+}
+
+// Delete removes a key on all members, even if its value has not reached this
+// member yet. A deleted key takes memory for a little longer than
+// Options.TombstoneTTL, or for two minutes if it had no value.
+//
+// Before this node has the data of the other members, Delete removes only the
+// value that Get returns on this node: see Put.
+//
+// Errors: memberlist.ErrShutdown, and ErrFull only for a key without a value,
+// when the data exceeds Options.MaxBytes by half.
+func (m *Map[T]) Delete(key string) error {
+	return m.change(func(store *replica.Member, t replica.Time) error { return store.Delete(t, m.space, key) })
 }
 
 // lookup returns the encoded value of a key.
-func (m *Map[T]) lookup(key string) (replica.Value, bool) {
-	m.node.mu.Lock()
-	defer m.node.mu.Unlock()
-	return m.space.Get(key)
+func (h *handle) lookup(key string) (replica.Value, bool) {
+	h.node.mu.RLock()
+	v, ok := h.space.Get(key)
+	h.node.mu.RUnlock()
+	return v, ok
 }
 
 // Get returns the value of a key. ok is false if there is none, or if the value
-// cannot be decoded as T.
-func (m *Map[T]) Get(key string) (v T, ok bool) {
-	stored, ok := m.lookup(key)
+// cannot be decoded as T. Calls do not wait for each other. A value that contains
+// no pointers, slices, maps or interfaces is decoded only once.
+func (m *Map[T]) Get(key string) (v T, ok bool) { return get[T](&m.handle, key) }
+
+// get implements Map.Get and MemberMap.Get.
+func get[T any](h *handle, key string) (v T, ok bool) {
+	stored, ok := h.lookup(key)
 	if !ok {
 		return v, false
 	}
-	v, err := decode[T](stored.Data)
-	return v, err == nil
+	if memo, ok := stored.Memo.(*T); ok {
+		return *memo, true
+	}
+	if text, ok := any(&v).(*string); ok {
+		*text = stored.Data
+		return v, true
+	}
+	decoded, err := decode[T](stored.Data)
+	if err == nil && h.memoize {
+		stored.Memo = &decoded
+		h.setMemo(key, stored, int(reflect.TypeFor[T]().Size())+len(stored.Data))
+	}
+	return decoded, err == nil
+}
+
+// setMemo keeps a decoded value if there is room. Only then do other readers wait.
+func (h *handle) setMemo(key string, v replica.Value, size int) {
+	n := h.node
+	n.mu.RLock()
+	hasRoom := n.store.HasRoomForMemo(size)
+	n.mu.RUnlock()
+	if hasRoom {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.store.SetMemo(h.space, key, v, size)
+	}
 }
 
 // All returns a snapshot of all keys and values, in no particular order.
@@ -240,12 +263,12 @@ func (m *Map[T]) All() iter.Seq2[string, T] { return all[T](&m.handle) }
 
 // all implements Map.All and MemberMap.All.
 func all[T any](h *handle) iter.Seq2[string, T] {
-	h.node.mu.Lock()
+	h.node.mu.RLock()
 	values := make(map[string]string, h.space.Len())
 	for key, v := range h.space.All {
 		values[key] = v.Data
 	}
-	h.node.mu.Unlock()
+	h.node.mu.RUnlock()
 	return func(yield func(string, T) bool) {
 		for key, data := range values {
 			if v, err := decode[T](data); err == nil && !yield(key, v) {
@@ -263,105 +286,4 @@ func all[T any](h *handle) iter.Seq2[string, T] {
 // when ctx is done or the node is closed. The sequence can be ranged over once.
 func (m *Map[T]) Watch(ctx context.Context) iter.Seq[Change[T]] {
 	return watch[T](ctx, &m.handle)
-}
-
-// subscription is what keyWatcher and subscriber have in common.
-type subscription struct {
-	ready chan struct{} // holds a token while there is something to read
-	ended chan struct{} // closed by end
-	once  sync.Once
-}
-
-func newSubscription() *subscription {
-	return &subscription{ready: make(chan struct{}, 1), ended: make(chan struct{})}
-}
-
-// end implements watcher.
-func (s *subscription) end() { s.once.Do(func() { close(s.ended) }) }
-
-// isOver reports whether end was called.
-func (s *subscription) isOver() bool {
-	select {
-	case <-s.ended:
-		return true
-	default:
-		return false
-	}
-}
-
-// keyWatcher is the subscription of a map.
-type keyWatcher struct {
-	*subscription
-	keys replica.Watcher // changed keys that the loop has not read yet; guarded by Node.mu
-}
-
-// changed implements watcher.
-func (w *keyWatcher) changed(key string) {
-	if w.keys.Add(key) {
-		signal(w.ready)
-	}
-}
-
-// next returns the next changed key with its value.
-func (w *keyWatcher) next(h *handle) (key string, v replica.Value, deleted, ok bool) {
-	h.node.mu.Lock()
-	defer h.node.mu.Unlock()
-	return w.keys.Next(h.space)
-}
-
-// watch implements Map.Watch and MemberMap.Watch.
-func watch[T any](ctx context.Context, h *handle) iter.Seq[Change[T]] {
-	w := &keyWatcher{subscription: newSubscription()}
-	unsubscribe := h.node.subscribe(ctx, h.space, w)
-	h.node.mu.Lock()
-	for key := range h.space.All { // the current entries come first
-		w.changed(key)
-	}
-	h.node.mu.Unlock()
-	return func(yield func(Change[T]) bool) {
-		defer unsubscribe()
-		for {
-			for key, stored, deleted, ok := w.next(h); ok; key, stored, deleted, ok = w.next(h) {
-				if w.isOver() {
-					return
-				}
-				c := Change[T]{Key: key, Deleted: deleted, Writer: stored.Writer}
-				if !deleted {
-					v, err := decode[T](stored.Data)
-					c.Value, c.Deleted = v, err != nil
-				}
-				if !yield(c) {
-					return
-				}
-			}
-			select {
-			case <-w.ready:
-			case <-w.ended:
-				return
-			}
-		}
-	}
-}
-
-// subscribe registers a watcher until ctx is done, the node is closed or the
-// returned function is called.
-func (n *Node) subscribe(ctx context.Context, space *replica.Space, w watcher) (unsubscribe func()) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.closing.Err() != nil {
-		w.end()
-		return func() {}
-	}
-	n.watchers[space] = append(n.watchers[space], w)
-	remove := func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.watchers[space] = slices.DeleteFunc(n.watchers[space], func(other watcher) bool { return other == w })
-		w.end()
-	}
-	stop := context.AfterFunc(ctx, remove)
-	return func() {
-		stop()
-		remove()
-	}
 }

@@ -24,13 +24,11 @@ func (m *MemberMap[T]) Set(v T) error {
 	if err != nil {
 		return err
 	}
-	return m.put(m.node.conf.Name, data, 0)
+	return m.change(func(store *replica.Member, t replica.Time) error { return store.Put(t, m.space, store.Self, data, 0) })
 }
 
 // Get returns the value of a member.
-func (m *MemberMap[T]) Get(member string) (v T, ok bool) {
-	return (&Map[T]{m.handle}).Get(member)
-}
+func (m *MemberMap[T]) Get(member string) (v T, ok bool) { return get[T](&m.handle, member) }
 
 // All returns a snapshot of the values of all members.
 func (m *MemberMap[T]) All() iter.Seq2[string, T] { return all[T](&m.handle) }

@@ -89,15 +89,16 @@ type Options struct {
 	// error is returned to the caller of ChangeKeys.
 	KeysChanged func(keys [][]byte) error
 
-	// LeaveTimeout is the timeout that Close passes to Memberlist.Leave. 0
-	// means 5 seconds.
+	// LeaveTimeout is the timeout that Close passes to Memberlist.Leave, and how
+	// long it waits for a member to confirm changes. 0 means 5 seconds.
 	LeaveTimeout time.Duration
 
-	// MaxBytes limits the memory of stored keys and values. Deleted keys count
-	// until they are forgotten (see TombstoneTTL). Each entry counts 160 bytes
-	// more than its content. Put returns ErrFull above the limit. Data from
-	// other members is stored up to twice the limit. 0 means 64 MiB. MaxBytes
-	// should be equal on all members.
+	// MaxBytes limits the memory of keys, values and topic messages. Each counts
+	// 160 bytes more than its content, and a deleted key counts until it is
+	// forgotten (see TombstoneTTL). Put returns ErrFull above the limit. Data from
+	// other members is stored up to twice the limit. With queues and decoded
+	// values, shared data takes at most 6 × MaxBytes + 64 MiB, besides what waits
+	// for slow subscribers. 0 means 64 MiB. MaxBytes should be equal on all members.
 	MaxBytes int
 
 	// Dir is a folder in which this node stores the entries of its maps. Start
@@ -157,10 +158,10 @@ func (o *Options) setDefaults() {
 
 var (
 	// ErrFull is returned when a value does not fit into Options.MaxBytes.
-	ErrFull = errors.New("cluster: no room for more data")
-	// ErrTopicLimit is returned when this node has published 1,024 messages or
-	// 4 MiB in a topic within a minute. Try again later. errors.Is also reports
-	// it as ErrFull.
+	ErrFull = errors.New("cluster: no room for more data within Options.MaxBytes")
+	// ErrTopicLimit is returned when a topic has no room for a message until
+	// earlier ones have expired: see Topic.Publish. Try again later. errors.Is also
+	// reports it as ErrFull.
 	ErrTopicLimit error = topicLimitError{}
 	// ErrNameInUse is returned by Start if another member has the name of this
 	// node.
@@ -170,12 +171,15 @@ var (
 	ErrTooFewMembers = errors.New("cluster: too few members found")
 	// ErrInvalidName is returned for names that are empty, longer than 64
 	// bytes, or already used: by a map or topic of another type, or by the
-	// handler of a query.
+	// handler of a query. One member also cannot use two names that have the same
+	// 32-bit hash.
 	ErrInvalidName = errors.New("cluster: invalid name")
 	// ErrNoResponse is returned when a member has not responded in time.
 	ErrNoResponse = errors.New("cluster: no response")
+	// ErrUndecodable is returned by Update if the current value cannot be decoded.
+	ErrUndecodable = errors.New("cluster: the value cannot be decoded")
 	// ErrMemberGone is returned when the called member is not in the cluster,
-	// or leaves or fails during the call.
+	// or leaves, fails or restarts during the call.
 	ErrMemberGone = errors.New("cluster: the member is gone")
 	// ErrNoHandler is returned when the called member has no handler for a
 	// query.
@@ -190,7 +194,7 @@ type topicLimitError struct{}
 
 // Error implements error.
 func (topicLimitError) Error() string {
-	return "cluster: too many messages within a minute; try again later"
+	return "cluster: too many topic messages within a minute (the limit is 3/4 of MaxBytes, or 1,024 with older members); try again later"
 }
 
 // Is reports that the error is also an ErrFull, which Publish has returned in
@@ -203,10 +207,9 @@ type Node struct {
 	conf     memberlist.Config
 	opts     Options
 	log      *logging.Limiter
-	problems diagnose.Board                     // shown by Memberlist.Problems
-	metrics  atomic.Pointer[telemetry.Recorder] // from Create on, that of the Memberlist
+	problems diagnose.Board // shown by Memberlist.Problems
+	host     atomic.Pointer[host]
 	list     atomic.Pointer[memberlist.Memberlist]
-	queue    memberlist.TransmitLimitedQueue // broadcasts; its lock may be taken while mu is held, but not the other way round
 	rpc      rpc
 	outbox   outbox
 	serving  serving
@@ -236,25 +239,19 @@ type Node struct {
 
 	namesake atomic.Pointer[memberlist.Node] // a process with the name of this node that was seen last, or nil
 
-	topicSeq sequence // numbers the topic messages of this node
-
 	keyChange sync.Mutex // held while the encryption keys are changed
 
-	mu       sync.Mutex // guards the fields below
+	mu       sync.RWMutex // guards the fields below
 	clock    clock
 	store    *replica.Member                 // this node's copy of the shared data
 	types    map[*replica.Space]reflect.Type // of the spaces that the application has opened
 	watchers map[*replica.Space][]watcher
+	waiters  []*waiter
+	tickAt   time.Duration               // when runTimers calls Tick next
 	members  map[string]*memberlist.Node // living members by name
 	failed   map[string]time.Time        // when members have failed that did not return
 	quorums  []weak.Pointer[Quorum]      // see eachQuorum
 	startErr error                       // the first error of New, OpenMap, OpenMemberMap or OpenTopic; returned by Start
-}
-
-// watcher is notified of changed keys. It is called with Node.mu held.
-type watcher interface {
-	changed(key string)
-	end()
 }
 
 // New creates a Node. Open maps and topics and register handlers, then call
@@ -276,6 +273,8 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	if conf.LogOutput != nil && conf.Logger == nil { // one Logger for both packages, so that they do not write at the same time
 		conf.Logger, conf.LogOutput = log.New(conf.LogOutput, "", log.LstdFlags), nil
 	}
+	opts.Zone = cmp.Or(opts.Zone, conf.Zone)
+	conf.Zone = opts.Zone
 	patient := opts.BootstrapTimeout == 0
 	opts.setDefaults()
 	n := &Node{
@@ -291,21 +290,20 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		failed:       make(map[string]time.Time),
 	}
 	n.started, n.setStarted = context.WithCancel(context.Background())
-	n.metrics.Store(telemetry.New(conf.MetricLabels))
+	n.host.Store(&host{metrics: telemetry.New(conf.MetricLabels), wake: func() {}})
 	n.closing, n.close = context.WithCancel(context.Background())
 	n.stopping, n.stop = context.WithCancel(context.Background())
 	n.rpc.init(n)
 	n.disk.init(n)
-	n.outbox = outbox{node: n, waiting: make(map[string]*backlog)}
+	n.outbox.init(n)
 	packetSize := cmp.Or(max(conf.UDPBufferSize, 0), 1400) // memberlist.Config uses the same default
 	n.store = replica.NewMember(replica.Options{
 		Self: conf.Name, Zone: opts.Zone, MaxBytes: opts.MaxBytes, TombstoneTTL: opts.TombstoneTTL,
-		MaxBroadcast: packetSize * 2 / 3, // leaves room for other messages in the packet
-		Rand:         rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
-		Persistent:   opts.Dir != "",
+		MaxBroadcast:   packetSize * 2 / 3, // leaves room for other messages in the packet
+		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+		Persistent:     opts.Dir != "",
+		RetransmitMult: conf.RetransmitMult, Congested: n.outbox.isCongested,
 	})
-	n.queue.NumNodes = func() int { return int(n.numMembers.Load()) }
-	n.queue.RetransmitMult = max(1, conf.RetransmitMult)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
 	_ = failedQuery.Handle(n, n.failedMembers)
 	n.serving.init(n)
@@ -415,20 +413,15 @@ func (n *Node) createList(ctx context.Context) (*memberlist.Memberlist, error) {
 // while Start waits for other members: see Options.Created.
 func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 
-// flushTimeout is the maximum time that Close waits until the latest changes
-// have been sent.
-const flushTimeout = time.Second
-
-// flushIdle is how long the send queues must have been empty before Close
-// continues. For a large value, this node broadcasts only a notice. In this
-// time, members that have received the notice can request the value.
-const flushIdle = 100 * time.Millisecond
-
-// Close leaves the cluster and shuts the node down. All subscriptions end.
-// Before the node leaves, it sends its latest changes, for up to a second.
-// Close does not wait for query handlers. It returns the error of
-// Memberlist.Leave, and an error if the latest changes could not be stored in
-// Options.Dir. It shuts the node down in any case. Further calls return nil.
+// Close leaves the cluster and shuts the node down. All subscriptions end, and
+// changes return memberlist.ErrShutdown from now on. Close does not wait for
+// query handlers.
+//
+// Before the node leaves, Close makes its changes safe like Sync. If no member
+// confirms them, and the transfer makes no progress for Options.LeaveTimeout,
+// Close returns ErrNotConfirmed. It is no error if all other members close, too.
+// Close also returns the errors of Memberlist.Leave and SaveError. It shuts the
+// node down in any case. Further calls return nil.
 func (n *Node) Close() error {
 	stillRunning := n.serving.close()
 	n.close()
@@ -443,7 +436,10 @@ func (n *Node) Close() error {
 	if list == nil {
 		return nil
 	}
-	n.flush()
+	var notConfirmed error
+	if n.started.Err() != nil { // otherwise all changes are drafts of a Start that has failed
+		notConfirmed = n.handOver(list)
+	}
 	n.stop()
 	n.tasks.wait() // otherwise keepJoined could join the cluster again after Leave
 	notStored := n.closeDisk()
@@ -451,25 +447,7 @@ func (n *Node) Close() error {
 	if errors.Is(err, memberlist.ErrShutdown) {
 		err = nil
 	}
-	return errors.Join(stillRunning, notStored, err, list.Shutdown())
-}
-
-// flush waits until the latest changes have been sent, but at most for
-// flushTimeout.
-func (n *Node) flush() {
-	begun := time.Now()
-	idleSince := begun
-	for n.numMembers.Load() > 1 && time.Since(idleSince) < flushIdle && time.Since(begun) < flushTimeout {
-		time.Sleep(10 * time.Millisecond)
-		if n.sending() {
-			idleSince = time.Now()
-		}
-	}
-}
-
-// sending reports whether changes wait to be sent to other members.
-func (n *Node) sending() bool {
-	return n.numMembers.Load() > 1 && (n.queue.NumQueued() > 0 || n.outbox.busy())
+	return errors.Join(stillRunning, notConfirmed, notStored, err, list.Shutdown())
 }
 
 // endSubscriptions ends all subscriptions to maps, topics and quorums.

@@ -119,7 +119,7 @@ func TestTooLongData(t *testing.T) {
 		"value":   values.Put("k", strings.Repeat("v", 1<<20+1)),
 		"request": callErr,
 	} {
-		if err != memberlist.ErrMessageTooLarge {
+		if !errors.Is(err, memberlist.ErrMessageTooLarge) {
 			t.Errorf("too long %s: %v", what, err)
 		}
 	}

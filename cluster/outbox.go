@@ -2,119 +2,154 @@ package cluster
 
 import (
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 const (
 	// maxPacket is the length of the longest message to one member that is sent
 	// as a packet.
 	maxPacket = 1200
-	// maxBacklog is the maximum total size of the messages that wait to be sent
-	// to one member. It must be larger than the longest response to a single
-	// message, which has 17 MiB.
-	maxBacklog = 32 << 20
-	// maxOutbox is the maximum total size of the messages that wait to be sent
-	// to all members.
-	maxOutbox = 128 << 20
+	// minOutbox is the least total size of the messages that may wait to be sent.
+	// It is twice Options.MaxBytes if that is more. Half of it may be for one
+	// member, which is enough for the longest response to a message.
+	minOutbox = 32 << 20
+	// minDelay is the time in the outbox from which the ages of entries are
+	// corrected, which needs a copy of the message.
+	minDelay = 50 * time.Millisecond
 )
 
 // send sends a message to one member: as a packet if it is short, else over a
 // stream in the background. Messages may be lost. That does no harm, because
 // members compare their data regularly and repeat their requests.
-func (n *Node) send(to string, msg []byte) {
-	n.sentBytes.Add(int64(len(msg)))
-	if len(msg) > maxPacket {
-		n.outbox.add(to, msg)
-		return
-	}
-	if member := n.memberNode(to); member != nil {
-		_ = n.list.Load().SendBestEffort(member, msg)
+func (n *Node) send(to string, msg []byte) { n.sendMessage(replica.Message{To: to, Msg: msg}) }
+
+func (n *Node) sendMessage(m replica.Message) {
+	n.sentBytes.Add(int64(len(m.Msg)))
+	if m.Stream || len(m.Msg) > maxPacket {
+		n.outbox.add(m)
+	} else if member := n.memberNode(m.To); member != nil {
+		_ = n.list.Load().SendBestEffort(member, m.Msg)
 	}
 }
 
 // memberNode returns the living member with this name, or nil if there is none.
 // Before Start it always returns nil.
 func (n *Node) memberNode(name string) *memberlist.Node {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.mu.RLock()
+	defer n.mu.RUnlock()
 	if n.list.Load() == nil {
 		return nil
 	}
 	return n.members[name]
 }
 
-// outbox sends messages that are too long for a packet. Each member has its own
-// queue and goroutine, so that a slow member does not delay messages to others.
+// outbox sends messages over streams. Each member has its own queue and
+// goroutine, so that a slow member does not delay messages to others.
 type outbox struct {
-	node *Node
+	node  *Node
+	limit int64
+	size  atomic.Int64 // of all waiting messages in bytes
 
 	mu      sync.Mutex
-	size    int                 // of all waiting messages in bytes
 	waiting map[string]*backlog // by member; an entry exists while its goroutine runs
 }
 
 // backlog holds the messages that wait for one member.
 type backlog struct {
-	msgs [][]byte
-	size int
+	msgs []waitingMessage
+	size int64
 }
 
-// busy reports whether messages wait to be sent.
-func (o *outbox) busy() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.waiting) > 0
+type waitingMessage struct {
+	replica.Message
+	since time.Time
 }
 
-// add queues a message for a member, and starts the goroutine that sends it if
-// none is running.
-func (o *outbox) add(to string, msg []byte) {
+// size returns the memory of the message in bytes.
+func (m waitingMessage) size() int64 { return int64(cap(m.Msg)) + 100 }
+
+// delayed returns the message as it must be sent now.
+func (m waitingMessage) delayed() replica.Message {
+	if waited := time.Since(m.since); waited >= minDelay {
+		m.Msg = replica.Delayed(m.Msg, waited)
+	}
+	return m.Message
+}
+
+func (o *outbox) init(n *Node) {
+	o.node, o.waiting = n, make(map[string]*backlog)
+	o.limit = max(minOutbox, 2*min(int64(n.opts.MaxBytes), 1<<40))
+}
+
+// isCongested reports whether a burst should pause.
+func (o *outbox) isCongested() bool { return o.size.Load() > minOutbox/4 }
+
+// add queues a message, and starts the goroutine that sends it if none is
+// running.
+func (o *outbox) add(msg replica.Message) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	b := o.waiting[to]
-	if o.size+len(msg) > maxOutbox || b != nil && b.size+len(msg) > maxBacklog {
+	m, b := waitingMessage{msg, time.Now()}, o.waiting[msg.To]
+	if o.size.Load()+m.size() > o.limit || b != nil && b.size+m.size() > o.limit/2 {
 		o.node.drop("shared data", "too much to send")
 		return
 	}
 	if b == nil {
 		b = new(backlog)
-		if !o.node.tasks.start(func() { o.drain(to, b) }) {
+		if !o.node.tasks.start(func() { o.drain(msg.To, b) }) {
 			return
 		}
-		o.waiting[to] = b
+		o.waiting[msg.To] = b
 	}
-	b.msgs = append(b.msgs, msg)
-	b.size += len(msg)
-	o.size += len(msg)
+	b.msgs, b.size = append(b.msgs, m), b.size+m.size()
+	o.size.Add(m.size())
 }
 
-// drain sends the messages for one member. If a message cannot be sent, drain
-// discards all messages that still wait for the member.
+// drain sends the messages for one member. If one cannot be sent, it gives up
+// all that wait for the member.
 func (o *outbox) drain(to string, b *backlog) {
 	for {
-		o.mu.Lock()
-		if len(b.msgs) == 0 {
-			delete(o.waiting, to)
-			o.mu.Unlock()
+		msgs := o.peek(to, b)
+		if len(msgs) == 0 {
 			return
 		}
-		msg := b.msgs[0]
-		o.mu.Unlock()
-		sent := false
-		if member := o.node.memberNode(to); member != nil {
-			sent = o.node.list.Load().SendReliableContext(o.node.stopping, member, msg) == nil
+		member := o.node.memberNode(to)
+		if member != nil && o.node.list.Load().SendReliableContext(o.node.stopping, member, msgs[0].delayed().Msg) == nil {
+			o.remove(b, 1)
+			continue
 		}
-		o.mu.Lock()
-		if sent {
-			b.msgs[0] = nil
-			b.msgs = b.msgs[1:]
-			b.size -= len(msg)
-			o.size -= len(msg)
-		} else {
-			o.size -= b.size
-			*b = backlog{}
+		msgs = o.peek(to, b)
+		for _, m := range msgs {
+			if m.Stream && o.node.stopping.Err() == nil {
+				o.node.updateStore(func(store *replica.Member, t replica.Time) { store.Undelivered(t, m.delayed()) })
+			}
 		}
-		o.mu.Unlock()
+		o.remove(b, len(msgs))
 	}
+}
+
+// peek returns the waiting messages. If there are none, it removes the backlog.
+func (o *outbox) peek(to string, b *backlog) []waitingMessage {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(b.msgs) == 0 {
+		delete(o.waiting, to)
+	}
+	return b.msgs
+}
+
+// remove removes the first n messages.
+func (o *outbox) remove(b *backlog, n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, m := range b.msgs[:n] {
+		b.size -= m.size()
+		o.size.Add(-m.size())
+	}
+	clear(b.msgs[:n])
+	b.msgs = b.msgs[n:]
 }

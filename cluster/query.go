@@ -48,22 +48,22 @@ func (q Query[Req, Resp]) Handle(n *Node, f func(ctx context.Context, from strin
 	case f == nil:
 		return errNoFunc
 	}
-	return n.rpc.handle(q.Name, func(ctx context.Context, from, data string) (string, error) {
-		req, err := decode[Req](data)
+	return n.rpc.handle(q.Name, func(ctx context.Context, from string, data []byte) ([]byte, error) {
+		req, err := decodeBytes[Req](data)
 		if err != nil {
-			return "", fmt.Errorf("decode request: %w", err)
+			return nil, fmt.Errorf("decode request: %w", err)
 		}
 		resp, err := f(ctx, from, req)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
-		return encode(resp)
+		return encodeBytes(resp)
 	})
 }
 
 // Call sends a request to a member and waits for the response. The handler runs
-// at most once. It may have run even if Call returns ErrNoResponse. If ctx has
-// no deadline, Call waits for up to 10 seconds.
+// at most once, even if its process restarts. It may have run if Call returns
+// ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to 10 seconds.
 //
 // Call returns ErrNoResponse, ErrMemberGone, ErrNoHandler,
 // memberlist.ErrMessageTooLarge for a request over 1 MiB,
@@ -74,7 +74,7 @@ func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req 
 	if !n.isCreated() {
 		return resp, errNoNode
 	}
-	data, err := encode(req)
+	data, err := encodeBytes(req)
 	if err != nil {
 		return resp, err
 	}
@@ -82,7 +82,7 @@ func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req 
 	if err != nil {
 		return resp, err
 	}
-	return decode[Resp](answer)
+	return decodeBytes[Resp](answer)
 }
 
 // CallAll calls all other members that use this package, up to 64 at a time. It

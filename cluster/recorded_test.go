@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -42,11 +44,13 @@ const (
 	recordedIDEnd  = 16
 )
 
-func (r *recordedMember) ReceivesSharedData()             {}
-func (r *recordedMember) NodeMeta(int) []byte             { return nil }
-func (r *recordedMember) GetBroadcasts(int, int) [][]byte { return nil }
-func (r *recordedMember) LocalState(bool) []byte          { return nil }
-func (r *recordedMember) MergeRemoteState([]byte, bool)   {}
+func (r *recordedMember) Attach(*telemetry.Recorder, func())   {}
+func (r *recordedMember) ReportedProblems() []diagnose.Problem { return nil }
+func (r *recordedMember) ExplainStatus(string) string          { return "" }
+func (r *recordedMember) NodeMeta(int) []byte                  { return nil }
+func (r *recordedMember) GetBroadcasts(int, int) [][]byte      { return nil }
+func (r *recordedMember) LocalState(bool) []byte               { return nil }
+func (r *recordedMember) MergeRemoteState([]byte, bool)        {}
 
 func (r *recordedMember) NotifyMsg(msg []byte) {
 	r.mu.Lock()

@@ -48,12 +48,12 @@ type listed struct {
 // noteMember updates the roster when a member has joined, changed or left, or its
 // entry in the directory has changed. n.mu is held.
 func (n *Node) noteMember(name string) {
-	zone, encoded, announced := n.store.Announcement(name)
+	a, announced := n.store.Announcement(name)
 	if name == n.conf.Name { // the entry may still be that of an earlier process
-		zone, encoded = n.opts.Zone, n.serving.profile().encode()
+		a.Zone, a.Profile = n.opts.Zone, n.serving.profile().encode()
 	}
 	if node := n.members[name]; node != nil && announced {
-		n.serving.roster.set(name, &rosterEntry{node: node, zone: zone, encoded: encoded})
+		n.serving.roster.set(name, &rosterEntry{node: node, zone: a.Zone, encoded: a.Profile})
 	} else {
 		n.serving.roster.set(name, nil)
 	}

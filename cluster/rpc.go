@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,8 +53,11 @@ const (
 
 // The kinds of messages; see package replica for the others.
 //
-//	request  = name of the sender, id of 8 bytes, name of the query, value
+//	request  = name of the sender, id of 8 bytes, name of the query, value, [process]
 //	response = name of the sender, id of 8 bytes, status, value
+//
+// process is that of the receiver, in 8 bytes. Members of commit 499da43 neither
+// send nor read it.
 const (
 	kindRequest  = 8
 	kindResponse = 9
@@ -63,11 +68,12 @@ const (
 	statusOK        = 0
 	statusError     = 1 // the value is the text of the error
 	statusNoHandler = 2
+	statusRestarted = 3 // the request names another process; the value is an encoded otherProcess
 )
 
 // handlerFunc handles a request of the member from. Request and response are
 // encoded.
-type handlerFunc func(ctx context.Context, from, data string) (string, error)
+type handlerFunc func(ctx context.Context, from string, data []byte) ([]byte, error)
 
 // handler is the registered handler of a query.
 type handler struct {
@@ -101,7 +107,7 @@ type call struct {
 // result is the response to a call, or the error with which the call has
 // failed.
 type result struct {
-	data string
+	data []byte
 	err  error
 }
 
@@ -136,9 +142,9 @@ func (r *rpc) handle(query string, f handlerFunc) error {
 
 // call sends a request to a member and waits for the response. query is the
 // name of the query, and data is the encoded request.
-func (r *rpc) call(ctx context.Context, member, query, data string) (string, error) {
+func (r *rpc) call(ctx context.Context, member, query string, data []byte) ([]byte, error) {
 	if len(data) > replica.MaxValue {
-		return "", memberlist.ErrMessageTooLarge
+		return nil, fmt.Errorf("%w: the request has %d bytes, and the maximum is %d", memberlist.ErrMessageTooLarge, len(data), replica.MaxValue)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -148,30 +154,60 @@ func (r *rpc) call(ctx context.Context, member, query, data string) (string, err
 	if member == r.node.conf.Name {
 		return r.callSelf(ctx, query, data)
 	}
-	if err := r.node.waitCallable(ctx, member); err != nil {
-		return "", err
+	process, err := r.node.waitCallable(ctx, member)
+	if err != nil {
+		return nil, err
 	}
+	for {
+		begun := time.Now()
+		response, err := r.callProcess(ctx, member, process, query, data)
+		other, restarted := err.(otherProcess)
+		switch {
+		case !restarted:
+			return response, err
+		case other.uptime <= time.Since(begun) || other.process == process: // the previous process may have run the handler
+			return nil, fmt.Errorf("%w: %s has restarted", ErrMemberGone, member)
+		}
+		process = other.process
+	}
+}
+
+// otherProcess is the result of a request that has reached another process than
+// the one that it names.
+type otherProcess struct {
+	process uint64
+	uptime  time.Duration
+}
+
+func (otherProcess) Error() string { return "the member has restarted" }
+
+func (p otherProcess) encode() []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, p.process), uint64(p.uptime))
+}
+
+// callProcess sends a request that only one process of a member accepts.
+func (r *rpc) callProcess(ctx context.Context, member string, process uint64, query string, data []byte) ([]byte, error) {
 	id, c := r.begin(member)
 	defer r.forget(id)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	msg := appendString(appendString(r.header(kindRequest, id), query), data)
+	msg := binary.LittleEndian.AppendUint64(appendBytes(appendString(r.header(kindRequest, id), query), data), process)
 	go r.sendRepeatedly(ctx, member, msg)
 	return r.wait(ctx, member, c.done)
 }
 
 // wait waits for the response of a member.
-func (r *rpc) wait(ctx context.Context, member string, done <-chan result) (string, error) {
+func (r *rpc) wait(ctx context.Context, member string, done <-chan result) ([]byte, error) {
 	select {
 	case res := <-done:
 		return res.data, res.err
 	case <-r.node.closing.Done():
-		return "", memberlist.ErrShutdown
+		return nil, memberlist.ErrShutdown
 	case <-ctx.Done():
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return "", fmt.Errorf("%w from %s", ErrNoResponse, member)
+			return nil, fmt.Errorf("%w from %s", ErrNoResponse, member)
 		}
-		return "", ctx.Err()
+		return nil, ctx.Err()
 	}
 }
 
@@ -198,33 +234,34 @@ func (r *rpc) sendRepeatedly(ctx context.Context, member string, msg []byte) {
 	}
 }
 
-// waitCallable returns an error if a member cannot be called. A member that has
-// just joined needs a moment to announce that it uses this package. So
-// waitCallable waits for the announcement, for up to replica.JoinDelay.
-func (n *Node) waitCallable(ctx context.Context, name string) error {
+// waitCallable returns the process of a member, or an error if it cannot be
+// called. A member that has just joined needs a moment to announce that it uses
+// this package. So waitCallable waits for that, for up to replica.JoinDelay.
+func (n *Node) waitCallable(ctx context.Context, name string) (process uint64, err error) {
 	for begun := time.Now(); ; {
-		err := n.checkCallable(name)
+		process, err := n.checkCallable(name)
 		unannounced := errors.Is(err, ErrNoHandler)
 		if !unannounced || time.Since(begun) >= replica.JoinDelay || ctx.Err() != nil {
-			return err
+			return process, err
 		}
 		time.Sleep(replica.JoinDelay / 50)
 	}
 }
 
-// checkCallable returns an error if a member cannot be called.
-func (n *Node) checkCallable(name string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch {
+// checkCallable is waitCallable without waiting.
+func (n *Node) checkCallable(name string) (process uint64, err error) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	switch peer, announced := n.store.Peer(name); {
 	case n.closing.Err() != nil:
-		return memberlist.ErrShutdown
+		return 0, memberlist.ErrShutdown
 	case n.members[name] == nil:
-		return fmt.Errorf("%w: %s", ErrMemberGone, name)
-	case !n.store.SharesData(name): // the member does not use this package, or has not announced it yet
-		return fmt.Errorf("%w: %s", ErrNoHandler, name)
+		return 0, fmt.Errorf("%w: %s", ErrMemberGone, name)
+	case !announced: // the member does not use this package, or has not announced it yet
+		return 0, fmt.Errorf("%w: %s", ErrNoHandler, name)
+	default:
+		return peer.Process, nil
 	}
-	return nil
 }
 
 // begin registers a call, so that its response can be received.
@@ -246,10 +283,10 @@ func (r *rpc) forget(id uint64) {
 
 // callSelf runs the handler of a query for a call from this node to itself.
 // When ctx is done, callSelf returns even if the handler still runs.
-func (r *rpc) callSelf(ctx context.Context, query, data string) (string, error) {
+func (r *rpc) callSelf(ctx context.Context, query string, data []byte) ([]byte, error) {
 	self := r.node.conf.Name
 	if r.node.closing.Err() != nil {
-		return "", memberlist.ErrShutdown
+		return nil, memberlist.ErrShutdown
 	}
 	r.mu.Lock()
 	h := r.handlers[query]
@@ -260,20 +297,21 @@ func (r *rpc) callSelf(ctx context.Context, query, data string) (string, error) 
 	r.mu.Unlock()
 	switch {
 	case h == nil:
-		return "", fmt.Errorf("%w: %s", ErrNoHandler, self)
+		return nil, fmt.Errorf("%w: %s", ErrNoHandler, self)
 	case busy:
-		return "", fmt.Errorf("%w: %d handlers are running", ErrNoResponse, maxHandlers)
+		return nil, fmt.Errorf("%w: %d handlers are running", ErrNoResponse, maxHandlers)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan result, 1)
+	data = bytes.Clone(data)
 	go func() {
 		defer r.handlerEnded(h)
 		out, err := r.run(ctx, h, self, data)
 		if err != nil {
 			err = &memberlist.RemoteError{Text: err.Error()}
 		}
-		done <- result{out, err}
+		done <- result{bytes.Clone(out), err}
 	}()
 	return r.wait(ctx, self, done)
 }
@@ -287,7 +325,7 @@ func (r *rpc) handlerEnded(h *handler) {
 
 // run calls a handler. It returns an error if the handler panics, or if its
 // response is too large.
-func (r *rpc) run(ctx context.Context, h *handler, from, data string) (out string, err error) {
+func (r *rpc) run(ctx context.Context, h *handler, from string, data []byte) (out []byte, err error) {
 	err = errors.New("the handler panicked") // replaced if h.f returns
 	defer func() {
 		if p := recover(); p != nil {
@@ -296,7 +334,7 @@ func (r *rpc) run(ctx context.Context, h *handler, from, data string) (out strin
 		}
 	}()
 	if out, err = h.f(ctx, from, data); err == nil && len(out) > replica.MaxValue {
-		return "", errors.New("the response is too large")
+		return nil, errors.New("the response is too large")
 	}
 	return out, err
 }
@@ -317,8 +355,14 @@ func (r *rpc) receive(msg []byte) {
 	if !ok {
 		return
 	}
-	if data, _, ok := cutString(b); ok {
-		r.receiveRequest(requestKey{from, id}, query, data)
+	data, process, ok := cutBytes(b)
+	switch own := r.node.store.Process; {
+	case !ok:
+	case len(process) >= 8 && binary.LittleEndian.Uint64(process) != own:
+		self := otherProcess{own, time.Since(r.node.host.Load().since)}
+		r.reply(from, appendBytes(append(r.header(kindResponse, id), statusRestarted), self.encode()))
+	default:
+		r.receiveRequest(requestKey{from, id}, query, bytes.Clone(data))
 	}
 }
 
@@ -328,17 +372,20 @@ func (r *rpc) receiveResponse(from string, id uint64, body []byte) {
 	if len(body) < 1 {
 		return
 	}
-	data, _, ok := cutString(body[1:])
+	data, _, ok := cutBytes(body[1:])
 	if !ok {
 		return
 	}
-	res := result{data: data}
-	switch body[0] {
-	case statusOK:
-	case statusNoHandler:
+	var res result
+	switch status := body[0]; {
+	case status == statusOK:
+		res.data = bytes.Clone(data)
+	case status == statusRestarted && len(data) >= 16:
+		res.err = otherProcess{binary.LittleEndian.Uint64(data), time.Duration(binary.LittleEndian.Uint64(data[8:]))}
+	case status == statusNoHandler:
 		res = result{err: fmt.Errorf("%w: %s", ErrNoHandler, from)}
 	default:
-		res = result{err: &memberlist.RemoteError{Text: data}}
+		res = result{err: &memberlist.RemoteError{Text: string(data)}}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -363,13 +410,13 @@ func (r *rpc) memberGone(name string) {
 // receiveRequest starts the handler of a new request. If it has received the
 // request before, it sends the same response again. This time it uses a stream,
 // because the first response may have been lost in a packet.
-func (r *rpc) receiveRequest(key requestKey, query, data string) {
+func (r *rpc) receiveRequest(key requestKey, query string, data []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.noteRequest(time.Now())
 	if req := r.requests[key]; req != nil {
 		if req.response != nil {
-			r.node.outbox.add(key.from, req.response)
+			r.node.outbox.add(replica.Message{To: key.from, Msg: req.response})
 		}
 		return
 	}
@@ -416,7 +463,7 @@ func (r *rpc) expire() {
 }
 
 // serve runs the handler of a request and sends its response.
-func (r *rpc) serve(key requestKey, req *request, h *handler, data string) {
+func (r *rpc) serve(key requestKey, req *request, h *handler, data []byte) {
 	defer r.handlerEnded(h) // also if the handler calls runtime.Goexit
 	ctx, cancel := context.WithTimeout(r.node.closing, requestTTL)
 	defer cancel()
@@ -426,7 +473,7 @@ func (r *rpc) serve(key requestKey, req *request, h *handler, data string) {
 		text := err.Error()
 		msg = appendString(append(msg, statusError), strings.ToValidUTF8(text[:min(len(text), maxErrorText)], ""))
 	} else {
-		msg = appendString(append(msg, statusOK), out)
+		msg = appendBytes(append(msg, statusOK), out)
 	}
 	r.keepResponse(req, msg)
 	r.node.send(key.from, msg)
@@ -473,11 +520,22 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// cutString reads a string that is preceded by its length.
-func cutString(b []byte) (s string, rest []byte, ok bool) {
+// appendBytes is like appendString. It leaves room for a process.
+func appendBytes(b, data []byte) []byte {
+	b = slices.Grow(binary.AppendUvarint(b, uint64(len(data))), len(data)+8)
+	return append(b, data...)
+}
+
+// cutBytes reads a string that is preceded by its length, without copying it.
+func cutBytes(b []byte) (data, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
-		return "", nil, false
+		return nil, nil, false
 	}
-	return string(b[size : size+int(n)]), b[size+int(n):], true
+	return b[size : size+int(n)], b[size+int(n):], true
+}
+
+func cutString(b []byte) (s string, rest []byte, ok bool) {
+	data, rest, ok := cutBytes(b)
+	return string(data), rest, ok
 }

@@ -4,207 +4,117 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
-// retryInterval is how often Start requests data that the node still lacks.
-const retryInterval = 250 * time.Millisecond
+// ErrNotConfirmed is returned by Close if no other member has confirmed the latest
+// changes of this node, although there is one. They may be lost.
+var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the latest changes")
 
-// updateStore calls f, which changes the store or passes it a message or the
-// time. Then updateStore sends the resulting messages and notifies the watchers
-// of changed keys.
-func (n *Node) updateStore(f func(store *replica.Member, t replica.Time)) {
-	n.mu.Lock()
-	t := n.clock.now()
-	n.discardStaleBroadcasts(t)
-	f(n.store, t)
-	out := n.store.Take()
-	for _, c := range out.Changes {
-		if n.store.IsDirectory(c.Space) {
-			n.noteMember(c.Key)
-		}
-		for _, w := range n.watchers[c.Space] {
-			w.changed(c.Key)
-		}
+// Sync waits until all changes that this node has made before the call are safe:
+// they are on its disk, if Options.Dir is set, and at another member, if there is
+// one that has the map or topic open. Members that have failed or are closing do
+// not count. A change that a newer one has replaced counts as safe if that one is.
+//
+// On a healthy network, Sync takes one to three round trips and one write to the
+// disk. Before Start has returned, it also waits for Start.
+//
+// Errors: ctx.Err(), memberlist.ErrShutdown, and that of SaveError. The changes
+// remain in effect after an error.
+func (n *Node) Sync(ctx context.Context) error {
+	if !n.isCreated() {
+		return errNoNode
 	}
-	for _, b := range out.Broadcasts { // with the lock held, so that a newer change is never queued before an older one
-		n.queue.QueueBroadcast(broadcast{b})
+	if err := n.awaitStart(ctx); err != nil {
+		return err
 	}
-	if n.store.HasUnsaved() {
-		signal(n.unsaved)
+	var ticket *replica.Ticket
+	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Confirm(t) })
+	defer n.release(ticket)
+	if err := n.await(ctx, n.stopping, func() bool { return ticket.Waiting() == nil }); err != nil {
+		return err
 	}
-	n.mu.Unlock()
-	for _, m := range out.Messages {
-		n.send(m.To, m.Msg)
-	}
-	for _, reason := range out.Dropped {
-		n.drop("shared data", reason)
-		n.log.Warn(reason, "shared data was dropped", slog.String("reason", reason))
-	}
-	if out.MaybeDeleted > 0 {
-		n.log.Warn("restored", "values returned that may have been deleted: members were apart for longer than TombstoneTTL",
-			slog.Int("keys", out.MaybeDeleted))
-	}
-	signal(n.timerChanged)
-	signal(n.syncProgress)
+	return n.syncDisk(ctx) // last, because drafts have their final form only now
 }
 
-// signal puts a token into a channel that has room for one token. If the
-// channel is full, signal does nothing.
-func signal(c chan<- struct{}) {
+// awaitStart waits until Start has returned nil. It returns an error if the node
+// is closed or ctx is done.
+func (n *Node) awaitStart(ctx context.Context) error {
 	select {
-	case c <- struct{}{}:
-	default:
+	case <-n.started.Done():
+	case <-n.closing.Done():
+	case <-ctx.Done():
 	}
+	if n.closing.Err() != nil {
+		return memberlist.ErrShutdown
+	}
+	return ctx.Err()
 }
 
-// broadcast is a queued change. A newer change of the same key replaces it.
-type broadcast struct{ replica.Broadcast }
-
-// Name implements memberlist.NamedBroadcast. In the queue, a broadcast replaces
-// an older one with the same name.
-func (b broadcast) Name() string { return b.Broadcast.Name }
-
-// Message implements memberlist.Broadcast.
-func (b broadcast) Message() []byte { return b.Msg }
-
-// Invalidates implements memberlist.Broadcast. The queue does not call it,
-// because each broadcast has a name.
-func (b broadcast) Invalidates(memberlist.Broadcast) bool { return false }
-
-// Finished implements memberlist.Broadcast.
-func (b broadcast) Finished() {}
-
-// broadcasts returns queued changes for a packet; see
-// memberlist.Delegate.GetBroadcasts.
-func (n *Node) broadcasts(overhead, limit int) [][]byte {
-	n.mu.Lock()
-	n.discardStaleBroadcasts(n.clock.now())
-	n.mu.Unlock()
-	return n.queue.GetBroadcasts(overhead, limit)
-}
-
-// discardStaleBroadcasts discards all queued changes if the process was
-// suspended. They contain the ages of entries, which are too low after a
-// suspension. So other members could accept entries that have expired. n.mu is
-// held.
-func (n *Node) discardStaleBroadcasts(t replica.Time) {
-	if n.store.Suspended(t) {
-		n.queue.Reset()
-	}
-}
-
-// receive handles a message of this package.
-func (n *Node) receive(msg []byte) {
-	if len(msg) > 0 && msg[0] == kindShards {
-		n.serving.receive(msg[1:])
-		return
-	}
-	if len(msg) > 0 && (msg[0] == kindRequest || msg[0] == kindResponse) {
-		n.rpc.receive(msg)
-		return
-	}
-	n.updateStore(func(store *replica.Member, t replica.Time) {
-		if err := store.Receive(t, msg); err != nil {
-			n.drop("shared data", err.Error())
-		}
-	})
-}
-
-// runTimers calls replica.Member.Tick whenever a timer of the store is due,
-// until the node stops.
-func (n *Node) runTimers() {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-			n.updateStore((*replica.Member).Tick)
-		case <-n.timerChanged:
-		case <-n.stopping.Done():
-			return
-		}
-		timer.Reset(n.untilTick())
-	}
-}
-
-// untilTick returns the time until the next call of Tick.
-func (n *Node) untilTick() time.Duration {
+func (n *Node) release(ticket *replica.Ticket) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if tickAt, ok := n.store.Next(); ok {
-		return max(time.Millisecond, tickAt-n.clock.now().Now)
-	}
-	return replica.SyncInterval
+	n.store.Release(ticket)
 }
 
-// waitSynced waits until the node has the data of the other members, or until it
-// is clear that it is the first node. After Options.BootstrapTimeout, it returns
-// an error if another member has the name of this node, because the other
-// members do not answer this node then.
-func (n *Node) waitSynced(ctx context.Context) error {
-	begun, bootstrap := time.Now(), time.NewTimer(n.opts.BootstrapTimeout)
-	defer bootstrap.Stop()
-	retry := time.NewTicker(retryInterval)
-	defer retry.Stop()
-	for timedOut := false; ; {
-		if done, err := n.checkSynced(time.Since(begun), timedOut); done || err != nil {
-			return err
-		}
-		select {
-		case <-n.syncProgress:
-		case <-retry.C:
-			if n.joined.Load() != nil || n.opts.Seeds == nil && n.numMembers.Load() > 1 { // otherwise this node may not know all members
-				n.updateStore((*replica.Member).RequestMissing)
-			}
-		case <-bootstrap.C:
-			if n.patient && n.unresolved() && time.Since(begun) < unresolvedTimeout {
-				bootstrap.Reset(time.Second) // the host name may be resolved in the meantime
-				continue
-			}
-			if n.nameInUse(ctx) {
-				return fmt.Errorf("%w: %q", ErrNameInUse, n.conf.Name)
-			}
-			timedOut = ctx.Err() == nil && n.closing.Err() == nil // these may have ended during the ping
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-n.closing.Done():
-			return memberlist.ErrShutdown
-		}
-	}
-}
+// flushTimeout is how long Close waits for what it does not promise: that another
+// member confirms the data of third members, and that all queues are empty.
+const flushTimeout = time.Second
 
-// checkSynced reports whether Start can return after it has waited for some
-// time. timedOut is true after Options.BootstrapTimeout.
-func (n *Node) checkSynced(waited time.Duration, timedOut bool) (done bool, err error) {
-	if accepted, err := n.checkAccepted(waited, timedOut); !accepted {
-		return false, err
+// handOver passes the data of a closing node to another member. It returns an
+// error if changes of this node are not confirmed.
+func (n *Node) handOver(list *memberlist.Memberlist) error {
+	var own, all *replica.Ticket
+	isMember := false // otherwise nobody answers
+	n.updateStore(func(store *replica.Member, t replica.Time) {
+		own, all = store.Close(t)
+		isMember = n.members[n.conf.Name] != nil && !isClosed(list.Done())
+	})
+	defer n.release(own)
+	defer n.release(all)
+	if isMember {
+		if n.awaitTicket(own, n.opts.LeaveTimeout) {
+			n.awaitTicket(all, flushTimeout)
+		}
+		n.flush()
 	}
 	n.mu.Lock()
-	foundMember, haveAll := n.store.Found()
-	n.mu.Unlock()
-	var seeds joinResult
-	if latest := n.joined.Load(); latest != nil {
-		seeds = *latest
+	defer n.mu.Unlock()
+	if space := own.Waiting(); space != nil {
+		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
 	}
-	members := int(n.numMembers.Load())
-	switch {
-	case seeds.useless:
-		return false, fmt.Errorf("cluster: no seed is usable: %w", seeds.unusable)
-	case members < n.opts.MinMembers && timedOut:
-		return false, errors.Join(fmt.Errorf("%w: %d of %d", ErrTooFewMembers, members, n.opts.MinMembers), seeds.err)
-	case members < n.opts.MinMembers:
-		return false, nil
-	case !foundMember && timedOut && members <= 1 && seeds.unusable != nil:
-		return false, fmt.Errorf("cluster: no other member found, and some seeds are not usable: %w", seeds.unusable)
-	}
-	return haveAll || !foundMember && (timedOut || seeds.isFirst), nil
+	return nil
 }
 
-// drop counts something that was discarded. Stats of the Memberlist, the status
-// page and the metrics show the number for each queue and reason.
-func (n *Node) drop(queue, reason string) { n.metrics.Load().Drop(queue, reason) }
+// awaitTicket reports whether the changes of a ticket were confirmed before the
+// handover has stalled for timeout.
+func (n *Node) awaitTicket(ticket *replica.Ticket, timeout time.Duration) (confirmed bool) {
+	var seen uint64
+	for err := error(nil); err == nil && !confirmed; {
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		err = n.await(ctx, n.stopping, func() bool {
+			before := seen
+			seen, confirmed = n.store.Progress(), ticket.Waiting() == nil
+			return confirmed || seen != before
+		})
+		cancel()
+	}
+	return confirmed
+}
+
+// flush waits until nothing waits to be sent, but at most for flushTimeout.
+func (n *Node) flush() {
+	for begun := time.Now(); n.sending() && time.Since(begun) < flushTimeout; {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// sending reports whether changes wait to be sent to other members.
+func (n *Node) sending() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.members) > 1 && (n.store.IsSending() || n.outbox.size.Load() > 0)
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"reflect"
-	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/replica"
@@ -13,22 +12,6 @@ import (
 // Topic delivers messages to all subscribers on all members. All methods are
 // safe for concurrent use.
 type Topic[T any] struct{ handle }
-
-// sequence generates the sequence numbers of this node's topic messages. A
-// number is at least the current time in microseconds. So the numbers still
-// increase after the node is restarted.
-type sequence struct {
-	mu   sync.Mutex
-	last uint64
-}
-
-// next returns the sequence number of the next message.
-func (s *sequence) next() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last = max(s.last+1, uint64(time.Now().UnixMicro()))
-	return s.last
-}
 
 // Message is a message of a Topic.
 type Message[T any] struct {
@@ -45,20 +28,27 @@ func OpenTopic[T any](n *Node, name string) *Topic[T] {
 
 // Publish sends a message to all subscribers, including those on this member.
 // It returns as soon as the message is queued. It returns the same errors as
-// Map.Put, and ErrTopicLimit if this member has published 1,024 messages or 4 MiB
-// in the topic within a minute.
+// Map.Put, and ErrTopicLimit if the messages of the last minute, of all members and
+// topics together, would take more than three quarters of Options.MaxBytes. Each
+// takes 176 bytes more than its value.
+//
+// While a member of commit 499da43 has the topic open, each member can publish
+// only 1,024 messages and 4 MiB in a minute, because that member drops the rest.
 func (t *Topic[T]) Publish(v T) error {
 	data, err := encode(v)
 	if err != nil {
 		return err
 	}
-	return t.put(replica.MessageKey(t.node.conf.Name, t.node.topicSeq.next()), data, 0)
+	return t.change(func(store *replica.Member, now replica.Time) error {
+		_, err := store.Publish(now, t.space, data)
+		return err
+	})
 }
 
 // Subscribe returns the messages that are published from now on. Up to 1,024
-// messages, with a total size of up to 16 MiB, wait for a slow subscriber. If
-// there are more, the oldest are dropped and counted in Missed. Messages that
-// cannot be decoded are skipped.
+// messages wait for a slow subscriber for any time, and further ones for 10
+// seconds, with a total size of up to 16 MiB. Beyond that, the oldest are dropped
+// and counted in Missed. Messages that cannot be decoded are skipped.
 //
 // The subscription begins with the call of Subscribe, not with the loop. It
 // ends when ctx is done or the node is closed. The sequence can be ranged over
@@ -66,7 +56,7 @@ func (t *Topic[T]) Publish(v T) error {
 func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 	t.node.mu.Lock()
 	since := t.node.clock.now().Now // the subscriber ignores messages that were published earlier
-	s := &subscriber{subscription: newSubscription(), topic: t.space, messages: replica.Subscriber{Since: since}}
+	s := &subscriber{subscription: newSubscription(), messages: replica.Subscriber{Since: since}}
 	t.node.mu.Unlock()
 	unsubscribe := t.node.subscribe(ctx, t.space, s)
 	return func(yield func(Message[T]) bool) {
@@ -99,13 +89,12 @@ func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 // subscriber is the subscription of a topic.
 type subscriber struct {
 	*subscription
-	topic    *replica.Space
 	messages replica.Subscriber // messages that the loop has not read yet; guarded by Node.mu
 }
 
 // changed implements watcher.
-func (s *subscriber) changed(key string) {
-	if s.messages.Add(s.topic, key) {
+func (s *subscriber) changed(now time.Duration, c replica.Change) {
+	if s.messages.Add(now, c) {
 		signal(s.ready)
 	}
 }
@@ -114,5 +103,5 @@ func (s *subscriber) changed(key string) {
 func (s *subscriber) next(n *Node) (m replica.Unread, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return s.messages.Next()
+	return s.messages.Next(n.clock.now().Now)
 }

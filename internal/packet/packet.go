@@ -204,6 +204,15 @@ func (e *Endpoint) PollBroadcasts() {
 	}
 }
 
+// NotifyBroadcasts is what a TransmitLimitedQueue does for a new broadcast. Unlike
+// PollBroadcasts, it does not end the calls of GetBroadcasts in gossip rounds.
+func (e *Endpoint) NotifyBroadcasts() {
+	if u := e.queues.Load().app; u != nil {
+		u.sender.hasQueue.Store(true)
+		engine.Wake(u.sender.newMessages)
+	}
+}
+
 // MessageHandled is called when the application has handled a user message from
 // a stream. The application may have queued a broadcast, so the node calls
 // GetBroadcasts soon.

@@ -28,6 +28,8 @@ type Changes struct {
 	Names     []string // of maps, which records identify only by a hash
 	Discarded [][]byte // records of what Records remove without the user's request; they get a file of their own
 	Erased    bool     // Records remove something that should not stay on the disk
+	// Incomplete is true if Records lack changes, so the file must be rewritten.
+	Incomplete bool
 }
 
 // Options are the settings of a Folder. All are required.
@@ -130,8 +132,8 @@ func (f *Folder) appendChanges() error {
 	return f.appendPending()
 }
 
-// take adds the changes of the source to f.pending, and returns their records.
-func (f *Folder) take() [][]byte {
+// take adds the changes of the source to f.pending, and returns them.
+func (f *Folder) take() Changes {
 	if f.source.HasUnsaved() {
 		f.schedule.changed(time.Now())
 	}
@@ -142,7 +144,8 @@ func (f *Folder) take() [][]byte {
 	f.names.add(c.Names)
 	f.pending.Records = append(f.pending.Records, c.Records...)
 	f.pending.Discarded = append(f.pending.Discarded, c.Discarded...)
-	return c.Records
+	f.data.complete = f.data.complete && !c.Incomplete
+	return c
 }
 
 // appendPending stores f.pending.
@@ -229,7 +232,11 @@ func (f *Folder) allRecords(yield func([]byte) bool) {
 // It appends them to the previous file as well, so that they need not wait.
 func (f *Folder) laterRecords() (records [][]byte, err error) {
 	if f.source.HasUnsaved() {
-		records = f.take()
+		c := f.take()
+		if c.Incomplete {
+			return nil, errIncomplete
+		}
+		records = c.Records
 	}
 	if err := f.saveOtherFiles(); err != nil {
 		return nil, err

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"cmp"
-	"encoding/binary"
 	"hash/crc32"
 	"math"
 	"strings"
@@ -12,18 +11,9 @@ import (
 // The limits of one entry.
 const (
 	MaxKey   = 255     // bytes
-	MaxName  = 64      // bytes of the name of a Space, which is a map or a topic
+	MaxName  = 64      // bytes of the name of a Space
 	MaxValue = 1 << 20 // bytes
 
-	// Entries with a version of maxVersion or higher are refused. A version is
-	// usually the time of writing, in microseconds since 1970.
-	maxVersion = 1 << 62
-	// maxAhead is how far a received version may be ahead of the local clock:
-	// 100 years in microseconds. A member whose clock was reset to 1970
-	// therefore still accepts the versions of others. A forged version within
-	// this limit is far below maxVersion, so it can be replaced by a higher
-	// one.
-	maxAhead = 100 * 365 * 24 * 3600 * 1e6
 	// MaxTTL is the longest lifetime, 36 years. A longer one is shortened, so
 	// that the sum of a lifetime and an age does not exceed what reader.duration
 	// accepts, in messages and on the disk.
@@ -35,38 +25,108 @@ const (
 	entryOverhead = 160
 )
 
-// entry is the latest known version of a key: a value or a tombstone.
+// The ranges of versions. An ordinary version is a time in microseconds since
+// 1970. Weak versions are below all ordinary ones.
+const (
+	// minOrdinary is the lowest ordinary version: April 1970.
+	minOrdinary = 1 << 43
+	// maxVersion and higher versions are refused.
+	maxVersion = 1 << 62
+	// maxAhead is how far a received version may be ahead of the local clock:
+	// 100 years. A member whose clock was reset to 1970 therefore still accepts
+	// the versions of others. A forged version within this limit is far below
+	// maxVersion, so it can be replaced by a higher one.
+	maxAhead = 100 * 365 * 24 * 3600 * 1e6
+	// seenStep is the least difference between the versions of an ordinary
+	// change and of another member's entry that it replaces. So the change wins
+	// over weak changes of that entry, even if the clock of its writer is behind.
+	seenStep = 1000
+)
+
+// entry is the latest known version of a key: a value or a tombstone. The
+// fields in the first group never change while the entry is stored.
 type entry struct {
 	key, value, writer string
 	version            uint64
-	deleted            bool          // it is a tombstone
-	early              bool          // this member wrote it before it had the data of the others: see early.go
-	overrode           bool          // it, or an entry that it has replaced, has replaced an early change of this member: see Ignored
-	expired            bool          // the lifetime of this tombstone or topic message is over: it is no longer sent or counted in digests
-	known              bool          // this member wrote it before the latest time when it was cut off: others knew it, and may have deleted it
-	estimated          bool          // its age contains a time measured by the system clock, which may be wrong
-	ttl                time.Duration // its lifetime; 0: does not expire
-	written            time.Duration // when it was written, measured like the field Now of Time; 0 if it was received without its age
 	hash               uint64        // see computeHash
-	next               *entry        // another key with the same hash
+	ttl                time.Duration // its lifetime; 0: does not expire
+	written            time.Duration // when it was written, as Time.Now; 0 if it was received without its age
+	deleted            bool          // it is a tombstone
+	expired            bool          // its lifetime is over: it has no value, and is neither sent nor counted in digests
+	estimated          bool          // its age contains a time measured by the system clock, which may be wrong
+
+	covers   bool  // an older value of the key may outlive it: see expire.go
+	isDraft  bool  // see draft.go
+	replaced bool  // it is not stored any more
+	inBurst  bool  // its key is in burst.pending
+	deadline int32 // 1 + its position in a deadlines heap, or 0
+	memoSize int32
+	memo     any // see Member.SetMemo
 }
 
-// size returns the memory that the entry takes, in bytes.
-func (e *entry) size() int { return entryOverhead + len(e.key) + len(e.value) }
+// size returns the memory that the entry takes, in bytes. e may be nil.
+func (e *entry) size() int {
+	if e == nil {
+		return 0
+	}
+	return entryOverhead + len(e.key) + len(e.value)
+}
 
-// newerThan reports whether e replaces oldEntry, which may be nil. If the
-// versions are equal, other fields decide, so that all members keep the same
-// entry.
-func (e *entry) newerThan(oldEntry *entry) bool {
-	if oldEntry == nil {
+// isValue reports whether the key exists. e may be nil.
+func (e *entry) isValue() bool { return e != nil && !e.deleted && !e.expired }
+
+// isWeak reports whether the entry loses to every ordinary change.
+func (e *entry) isWeak() bool { return e.version < minOrdinary }
+
+// end returns when the lifetime of the entry ends.
+func (e *entry) end() time.Duration {
+	if e.ttl == 0 {
+		return never
+	}
+	return e.written + e.ttl
+}
+
+// newerThan reports whether e replaces old, which may be nil. This is the only
+// order of entries. If the versions are equal, other fields decide, so that all
+// members keep the same entry.
+func (e *entry) newerThan(old *entry) bool {
+	if old == nil {
 		return true
 	}
+	if e.version != old.version {
+		return e.version > old.version
+	}
 	return cmp.Or(
-		cmp.Compare(e.version, oldEntry.version),
-		strings.Compare(e.writer, oldEntry.writer),
-		cmp.Compare(flag(e.deleted), flag(oldEntry.deleted)),
-		strings.Compare(e.value, oldEntry.value),
+		strings.Compare(e.writer, old.writer),
+		cmp.Compare(flag(!e.isValue()), flag(!old.isValue())),
+		strings.Compare(e.value, old.value),
 	) > 0
+}
+
+// ordinaryVersion returns the version of a change that writer makes at the time
+// wall: that time, or a higher number if the change would otherwise not replace
+// old, which may be nil.
+func ordinaryVersion(wall uint64, writer string, old *entry) uint64 {
+	version := max(wall, minOrdinary)
+	switch {
+	case old == nil:
+	case old.writer == writer:
+		version = max(version, old.version+1)
+	default:
+		version = max(version, old.version+seenStep)
+	}
+	return min(version, maxVersion-1)
+}
+
+// weakVersion returns the version of a change that must replace old, which may
+// be nil, but no ordinary change that its writer has not seen. Of two weak values
+// the older one wins, because it is more likely to be in use.
+func weakVersion(wall uint64, old *entry) uint64 {
+	if old != nil {
+		return min(old.version+1, maxVersion-1)
+	}
+	const margin = 1 << 32 // so that further changes of the key remain weak
+	return minOrdinary - min(max(wall/1000, margin), minOrdinary/2)
 }
 
 // flag returns 1 for true and 0 for false.
@@ -113,64 +173,4 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (e *entry) computeHash() uint64 {
 	sum := uint64(crc32.Checksum([]byte(e.value), castagnoli))
 	return mix(Hash(e.key) + mix(e.version) + mix(fnv64(e.writer)) + mix(sum) + flag(e.deleted))
-}
-
-// The flags of an encoded entry.
-const (
-	flagDeleted = 1
-	flagTTL     = 2
-	knownFlags  = flagDeleted | flagTTL
-)
-
-// appendEntry encodes an entry in the format described in message.go.
-func appendEntry(b []byte, space uint32, e *entry, now time.Duration) []byte {
-	flags := byte(0)
-	if e.deleted {
-		flags |= flagDeleted
-	}
-	if e.ttl > 0 {
-		flags |= flagTTL
-	}
-	b = append(b, flags)
-	b = binary.LittleEndian.AppendUint32(b, space)
-	b = binary.AppendUvarint(b, e.version)
-	if e.ttl > 0 {
-		b = binary.AppendUvarint(b, uint64(e.ttl/time.Millisecond))
-		age := max(0, now-e.written)
-		b = binary.AppendUvarint(b, uint64(age/time.Millisecond))
-	}
-	b = appendString(b, e.writer)
-	b = appendString(b, e.key)
-	return appendString(b, e.value)
-}
-
-func appendString(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-// readEntry decodes an entry. If the entry is invalid, r.failed is true
-// afterwards.
-func (r *reader) readEntry(now time.Duration) (space uint32, e *entry) {
-	flags := r.byte()
-	if flags&^knownFlags != 0 {
-		r.fail()
-		return 0, nil
-	}
-	space = r.uint32()
-	e = &entry{version: r.uvarint(), deleted: flags&flagDeleted != 0}
-	if flags&flagTTL != 0 {
-		e.ttl = min(r.duration(), earlyTTL)
-		age := r.duration()
-		e.written = now - age
-	}
-	e.writer, e.key, e.value = r.string(maxWriter), r.string(MaxKey), r.string(MaxValue)
-	badTTL := flags&flagTTL != 0 && e.ttl <= 0
-	badTombstone := e.deleted && (e.value != "" || e.ttl <= 0) // a tombstone has a lifetime, but no value
-	if e.version >= maxVersion || badTTL || badTombstone {
-		r.fail()
-	}
-	if r.failed {
-		return 0, nil
-	}
-	return space, e
 }

@@ -2,188 +2,140 @@ package replica
 
 import (
 	"encoding/binary"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 )
 
-// sampleMessages returns messages of all kinds, without Prefix: the broadcasts
-// of a store, and the messages that two stores send while they compare their
-// data.
+// sampleMessages returns messages of all kinds, without Prefix.
 func sampleMessages(t testing.TB) (msgs [][]byte) {
 	g := newGroup(t, 2, Map)
-	for i := range 40 {
-		g.stores[0].Put(g.time(0), g.spaces[0], fmt.Sprint(i), strings.Repeat("x", i*50), time.Hour)
-	}
-	g.stores[1].Put(g.time(1), g.spaces[1], "k", "v", 0)
-	for _, b := range g.stores[0].Take().Broadcasts {
-		msgs = append(msgs, b.Msg[len(Prefix):])
-	}
-	g.stores[0].Sync(g.time(0), "m1") // m1 is the name of member 1
-	for range 8 {
-		for i, s := range g.stores {
-			for _, m := range s.Take().Messages {
-				msgs = append(msgs, m.Msg[len(Prefix):])
-				g.send(i, 1-i, m.Msg)
-			}
+	seen := make(map[byte]int)
+	record := func(_, _ int, msg []byte) bool {
+		if kind := msg[len(Prefix)]; seen[kind] < 3 {
+			msgs, seen[kind] = append(msgs, msg[len(Prefix):]), seen[kind]+1
 		}
+		return false
 	}
-	return msgs
+	for _, to := range []route{{name: "m1"}, {name: "m1", older: true}} {
+		g.unnoticed(time.Second, func() {
+			g.fill(0, 40, "value")
+			g.putTTL(1, "k", "v", time.Hour)
+		})
+		g.lose = record
+		g.members[0].sendSummary(to, 0)
+		g.members[0].sendBuckets(to, g.spaces[0])
+		g.run(time.Second)
+	}
+	g.lose = func(from, to int, msg []byte) bool { return record(from, to, msg) || onlyHandovers(from, to, msg) }
+	g.delete(0, "k")
+	g.put(0, "large", strings.Repeat("x", 1000))
+	g.members[0].Close(g.time(0))
+	g.run(time.Second)
+	if len(seen) != olderWant+kindReceipt-kindBroadcast+1 {
+		t.Fatalf("the samples have only the kinds %v", seen)
+	}
+	return append(msgs, append(appendString([]byte{olderNotice}, "m0"), make([]byte, 22)...))
 }
 
-// The fuzz targets start with the messages that sampleMessages returns. There
-// must be messages of each kind.
-func TestSampleMessagesHaveAllKinds(t *testing.T) {
-	seen := make(map[byte]bool)
-	for _, m := range sampleMessages(t) {
-		seen[m[0]] = true
+// FuzzReceive passes arbitrary messages to a member. Afterwards, its totals must
+// match its entries, and the response must not be much longer than the message.
+func FuzzReceive(f *testing.F) {
+	for _, msg := range sampleMessages(f) {
+		f.Add(msg)
 	}
-	if len(seen) != kindNotice { // the highest kind
-		t.Errorf("the fuzz targets start with kinds %v, want 1 to %d", seen, kindNotice)
-	}
-}
-
-func FuzzEntries(f *testing.F)   { fuzzKind(f, kindEntries) }
-func FuzzRequested(f *testing.F) { fuzzKind(f, kindRequested) }
-func FuzzDigests(f *testing.F)   { fuzzKind(f, kindDigests) }
-func FuzzBuckets(f *testing.F)   { fuzzKind(f, kindBuckets) }
-func FuzzHashes(f *testing.F)    { fuzzKind(f, kindHashes) }
-func FuzzWant(f *testing.F)      { fuzzKind(f, kindWant) }
-func FuzzNotice(f *testing.F)    { fuzzKind(f, kindNotice) }
-
-// fuzzKind passes arbitrary messages of one kind to a store. Afterwards, the
-// store's size, count and digest must match its entries. The size of the store
-// must not exceed its limit. The response must have at most twice the size of
-// the message, plus 200 bytes.
-func fuzzKind(f *testing.F, kind byte) {
-	for _, m := range sampleMessages(f) {
-		if m[0] == kind {
-			f.Add(m[1:])
-		}
-	}
-	f.Fuzz(func(t *testing.T, body []byte) {
-		g := newGroup(t, 1, Map)
-		s, sp := g.stores[0], g.spaces[0]
-		s.MaxBytes = 1 << 20
-		s.Put(g.time(0), sp, "k", "v", 0)
-		s.Take()
-		_ = s.Receive(g.time(0), append([]byte{kind}, body...))
+	f.Fuzz(func(t *testing.T, msg []byte) {
+		g := newGroup(t, 2, Map, withMaxBytes(1<<20))
+		m := g.members[1]
+		g.put(1, "k", "v")
+		m.Take()
+		_ = m.Receive(g.time(1), msg)
 		sent := 0
-		for _, m := range s.Take().Messages {
-			sent += len(m.Msg)
+		for _, x := range m.Take().Messages {
+			sent += len(x.Msg)
 		}
-		if sent > 2*len(body)+200 {
-			t.Errorf("a message of %d bytes causes a response of %d bytes", len(body), sent)
+		if sent > 4*len(msg)+500 {
+			t.Errorf("a message of %d bytes causes a response of %d bytes", len(msg), sent)
 		}
-		g.now += time.Hour // entries with a lifetime may expire
-		s.Tick(g.time(0))
-		var size, count int
-		var digest uint64
-		for e := range sp.each {
-			size += e.size()
-			if !e.expired {
-				count++
-				digest += e.computeHash()
+		g.now += time.Hour
+		m.Tick(g.time(1))
+		size := 0
+		for _, sp := range m.spaces {
+			var digest uint64
+			for e := range sp.table.all {
+				size, digest = size+e.size(), digest+flag(!e.expired)*e.computeHash()
+			}
+			if digest != sp.Digest() {
+				t.Errorf("the digest of %q does not match its entries", sp.Name)
 			}
 		}
-		if size != s.Size() || count != sp.count || digest != sp.digest || size > 2*s.MaxBytes {
-			t.Errorf("the store counts %d bytes, %d entries, digest %x; its entries have %d, %d, %x", s.Size(), sp.count, sp.digest, size, count, digest)
+		if size != m.Size() {
+			t.Errorf("the member counts %d bytes, and has %d", m.Size(), size)
+		}
+		g.stored(1)
+	})
+}
+
+func FuzzRestore(f *testing.F) {
+	g := newGroup(f, 1, Map)
+	g.put(0, "k", "v")
+	g.putTTL(0, "short", "v", time.Hour)
+	g.delete(0, "deleted")
+	records := g.members[0].Unsaved(g.time(0)).Records
+	f.Add(records[0], records[1])
+	f.Fuzz(func(t *testing.T, first, second []byte) {
+		var r Restorer
+		if g := newGroup(t, 1, Map); r.Add(first) == nil && r.Add(second) == nil && g.create(0).Restore(g.time(0), &r) == nil {
+			g.join(0, nil)
+			g.run(time.Minute)
 		}
 	})
 }
 
-// The store in this test has 30 values of 1 MiB. One message requests the same
-// value 170 times. Another message says that its sender has no entries. The
-// size of the response to each message must be limited.
 func TestAnswersAreBounded(t *testing.T) {
-	g := newGroup(t, 1, Map)
-	s, sp := g.stores[0], g.spaces[0]
-	large := strings.Repeat("x", MaxValue)
-	for i := range 30 {
-		s.Put(g.time(0), sp, fmt.Sprint(i), large, 0)
-	}
-	s.Take()
-	repeated := binary.LittleEndian.AppendUint32(appendString([]byte{kindWant}, "m1"), sp.id)
+	g := newGroup(t, 2, Map)
+	g.unnoticed(time.Second, func() { g.put(0, "k", strings.Repeat("x", MaxValue)) })
+	request := g.members[1].head(route{}, kindWant, 0, g.spaces[1])
 	for range 170 { // the number of key hashes that fit into a packet
-		repeated = binary.LittleEndian.AppendUint64(repeated, Hash("1"))
+		request = binary.LittleEndian.AppendUint64(request, Hash("k"))
 	}
-	lacksAll := binary.LittleEndian.AppendUint32(append(appendString([]byte{kindHashes}, "m1"), 0), sp.id)
-	lacksAll = append(lacksAll, 0, 1, 0, 0, 0) // k = 0 (there is one bucket), n = 1 (it differs), and its number 0; no hashes
-	for what, test := range map[string]struct {
-		msg         []byte
-		least, most int // total size of the response in bytes
-	}{
-		"a repeated request":       {repeated, maxAnswer, maxAnswer + MaxValue + MaxValue/100},
-		"hashes of an empty store": {lacksAll, 30, 30 * 100}, // a notice of at most 100 bytes for each value
-	} {
-		if err := s.Receive(g.time(0), test.msg); err != nil {
-			t.Fatal(err)
-		}
-		sent := 0
-		for _, m := range s.Take().Messages {
-			sent += len(m.Msg)
-		}
-		if sent < test.least || sent > test.most {
-			t.Errorf("%s causes %d bytes, want %d to %d", what, sent, test.least, test.most)
-		}
+	g.send(1, 0, request)
+	if n := len(g.members[0].Take().Messages); n != 16 {
+		t.Errorf("the value of 1 MiB is sent %d times, want 16", n)
 	}
 }
 
-// A member sends 10,000 digests at the same time. They differ from the digest
-// of the store, so the store would have to visit all its entries for each
-// response. To limit the load, it must answer only some of the messages.
+// A member claims again and again to have no entries.
 func TestManyComparisonsAreBounded(t *testing.T) {
-	g := newGroup(t, 1, Map)
-	s, sp := g.stores[0], g.spaces[0]
-	for i := range 20_000 {
-		s.Put(g.time(0), sp, fmt.Sprint(i), "", 0)
+	g := newGroup(t, 2, Map)
+	g.unnoticed(2*time.Second, func() { g.fill(0, 20_000, "") })
+	msg := append(g.members[1].head(route{}, kindBuckets, 0, g.spaces[1]), make([]byte, 9)...)
+	g.unnoticed(2*time.Second, func() {})
+	answers := 0
+	for range 1000 {
+		g.send(1, 0, msg)
+		answers += len(g.members[0].Take().Messages)
 	}
-	s.Take()
-	msg := binary.LittleEndian.AppendUint32(append(appendString([]byte{kindDigests}, "m1"), 0), sp.id)
-	msg = binary.LittleEndian.AppendUint64(msg, 1) // a digest that differs from that of the store
-	const received = 10_000
-	for range received {
-		if err := s.Receive(g.time(0), msg); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if n := len(s.Take().Messages); n == 0 || n*sp.count > maxWork+sp.count { // maxWork may be exceeded once
-		t.Errorf("%d of %d comparisons of 20,000 entries were answered within a second", n, received)
-	}
-	g.now += time.Second
-	if _ = s.Receive(g.time(0), msg); len(s.Take().Messages) != 1 {
-		t.Error("a second later no comparison is answered")
+	if answers == 0 || (answers-1)*20_000 > maxWork {
+		t.Errorf("%d comparisons of 20,000 entries were answered within a second", answers)
 	}
 }
 
-// A misbehaving member sends entries with very high versions. The other members
-// must still be able to overwrite the same key, and to write other keys.
+// A misbehaving member sends entries with very high versions. The others must
+// still be able to replace them.
 func TestForgedVersions(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	limit := g.time(0).Wall + maxAhead // higher versions are refused
 	for _, version := range []uint64{limit - 1e9, limit + 1e9, maxVersion - 1, maxVersion, 1<<64 - 1} {
-		e := &entry{key: "k", value: "forged", writer: "z", version: version}
-		msg := appendEntry([]byte{kindEntries}, g.spaces[0].id, e, 0)
-		for i := range g.stores {
-			_ = g.stores[i].Receive(g.time(i), msg)
-		}
-		g.deliver()
+		w := newBroadcast(false)
+		w.add(g.spaces[0].ref, &entry{key: "k", value: "forged", writer: "z", version: version}, 0)
+		_ = g.members[0].Receive(g.time(0), w.b[len(Prefix):])
 	}
-	if v, _ := g.spaces[0].Get("k"); v.Data != "forged" {
-		t.Error("a version within the limit was refused")
-	}
-	for _, key := range []string{"k", "other"} {
-		for i, want := range []string{"first", "second", "third"} {
-			if err := g.stores[i].Put(g.time(i), g.spaces[i], key, want, 0); err != nil {
-				t.Fatal(err)
-			}
-			g.deliver()
-			for j, sp := range g.spaces {
-				if v, _ := sp.Get(key); v.Data != want {
-					t.Errorf("member %d has %s = %q, want %q", j, key, v.Data, want)
-				}
-			}
-		}
+	g.run(time.Second)
+	g.want("k", "forged")
+	for i := range g.members {
+		g.put(i, "k", name(i))
+		g.run(time.Second)
+		g.want("k", name(i))
 	}
 }

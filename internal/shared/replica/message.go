@@ -3,7 +3,9 @@ package replica
 import (
 	"encoding/binary"
 	"errors"
+	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/wire"
@@ -15,128 +17,350 @@ const Prefix = wire.SharedDataPrefix
 // The kinds of messages. A message consists of Prefix, a byte with its kind,
 // and this content:
 //
-//	kinds 1, 2  entry…
-//	kind 3      from, state, (space, digest)…; see also origin.go
-//	kind 4      from, state, space, k, 2^k bucket digests
-//	kind 5      from, state, space, k, n, n bucket numbers, (key hash, entry hash)…
-//	kind 6      from, space, key hash…
-//	kind 7      from, space, key hash, entry hash, version, size of the value
+//	broadcast  entry…
+//	burst      waited, after, before, n, n identifiers of spaces, entry…
+//	requested  waited, head, entry…
+//	summary    head, age, digest
+//	digests    head, age, (space, state, digest, forgotten)…
+//	buckets    head, space, k, 2^k digests
+//	hashes     head, space, k, n, n numbers of buckets, (key hash, entry hash)…
+//	want       head, space, key hash…
+//	receipt    head
 //
-//	entry       flags, space, version, [ttl, age], writer, key, value
+//	head       name of the sender, flags, token
+//	age        origin, contact in seconds, total − contact in seconds
+//	space      kind, name, [identifier, if the name is empty]
+//	entry      flags, [space], version, [ttl, age], writer, key, value
 //
-// An item before … can occur several times. ttl and age are in milliseconds,
-// and are present only if the entry has a lifetime. from is the name of the
-// sender. For state, see the type with this name. The keys of a space are
-// divided into 2^k buckets.
+// An item before … can occur several times, and flags say whether one in
+// brackets is present. An entry without a space belongs to that of the entry
+// before. waited, ttl and the age of an entry are in milliseconds. The keys of a
+// space are divided into 2^k buckets.
 //
-// Strings are preceded by their length. Flags, state and k have 1 byte, n and
-// bucket numbers 2, the identifier of a space 4, and digests and hashes 8, in
-// little-endian order. All other numbers are varints.
+// Strings are preceded by their length. Flags, kinds, states and k have 1 byte,
+// n and the numbers of buckets 2, waited, origins and identifiers 4, and digests,
+// hashes and processes 8, in little-endian order. All other numbers are varints.
 //
-// Kinds 8 and 9 are requests and responses, which package cluster handles.
+// Kinds 1 to 7 are in older.go. Package cluster uses 8, 9, and those from 32 on.
 const (
-	kindEntries   = 1 // entries that are broadcast
-	kindRequested = 2 // entries that the receiver has requested, or lacks according to a comparison
-	kindDigests   = 3 // begins a comparison, or confirms that all digests are equal
-	kindBuckets   = 4 // response to digests that differ
-	kindHashes    = 5 // response to bucket digests that differ, or to other hashes
-	kindWant      = 6 // requests entries
-	kindNotice    = 7 // announces an entry that is too large for a broadcast
+	kindBroadcast = 16 + iota // entries that are gossiped
+	kindBurst                 // entries that are relayed: see burst.go
+	kindRequested             // entries that the receiver has requested, or lacks according to a comparison
+	kindSummary               // begins a comparison of all spaces
+	kindDigests               // begins a comparison of some spaces, or answers a summary that differs
+	kindBuckets               // answers a digest that differs
+	kindHashes                // answers digests of buckets that differ, or other hashes
+	kindWant                  // requests entries
+	kindReceipt               // answers requested entries with a token: see handover.go
 )
+
+// maxMessage is the maximum size of a received message in bytes. The longest
+// message that a member sends contains maxHashes pairs of hashes.
+const maxMessage = 16*maxHashes + 1<<16
 
 // ErrInvalid is returned for messages that cannot be decoded.
 var ErrInvalid = errors.New("invalid message")
 
-// reader decodes a message. After an error, failed is true and all methods
-// return zero values.
-type reader struct {
-	b      []byte
-	failed bool
+// Receive handles a message from another member. msg does not contain Prefix.
+// Receive returns ErrInvalid if the message cannot be decoded. Entries before
+// the invalid part are stored nevertheless.
+func (m *Member) Receive(t Time, msg []byte) error {
+	m.begin(t)
+	r := &reader{b: msg}
+	switch kind := r.byte(); {
+	case len(msg) > maxMessage:
+		r.fail()
+	case m.absence.hasJustResumed(m.now):
+	case kind < kindBroadcast:
+		m.receiveOlder(kind, r)
+	case kind == kindBroadcast:
+		for space, e := range r.entries(m.now) {
+			m.receiveBroadcast(space, e)
+		}
+	case kind == kindBurst:
+		m.receiveBurst(r)
+	default:
+		m.receiveDirected(kind, r)
+	}
+	if m.missing.recheck {
+		m.advanceAll()
+	}
+	if r.failed {
+		return ErrInvalid
+	}
+	return nil
 }
 
-func (r *reader) fail() { r.failed, r.b = true, nil }
-
-func (r *reader) empty() bool { return len(r.b) == 0 }
-
-// take reads n bytes. It returns nil if there are fewer.
-func (r *reader) take(n int) []byte {
-	if n > len(r.b) {
-		r.fail()
-		return nil
+// receiveDirected handles the kinds of messages that have a head.
+func (m *Member) receiveDirected(kind byte, r *reader) {
+	var waited time.Duration
+	if kind == kindRequested {
+		waited = r.waited()
 	}
-	b := r.b[:n]
-	r.b = r.b[n:]
+	from := route{name: r.string(maxWriter)}
+	flags := flags(r.byte())
+	if from.token = r.uvarint(); r.failed || m.declineHandover(kind, from, flags) {
+		return
+	}
+	m.noteAnswer(from.name)
+	switch kind {
+	case kindRequested:
+		m.receiveEntries(from, r.entries(m.now-waited), r)
+	case kindSummary:
+		if theirs, sum := r.age(), r.uint64(); !r.failed {
+			m.receiveSummary(from, flags, theirs, sum)
+		}
+	case kindDigests:
+		if theirs, list := r.age(), r.digests(); !r.failed && m.meet(from, theirs) {
+			m.receiveDigests(from, flags, list)
+		}
+	case kindBuckets:
+		m.receiveBuckets(from, flags, r.ref(), r)
+	case kindHashes:
+		m.receiveHashes(from, flags, r.ref(), r)
+	case kindWant:
+		m.receiveWant(from, r.ref(), r)
+	case kindReceipt:
+		m.receiveReceipt(from, flags)
+	default:
+		r.fail()
+	}
+}
+
+// route says how to send a message to a member.
+type route struct {
+	name  string
+	older bool   // in the format of older.go
+	token uint64 // not 0: the message belongs to a round of a handover, and is sent over a stream
+}
+
+// routeTo returns the route to a member. Until it has announced otherwise, it
+// may be an older one.
+func (m *Member) routeTo(p *peer) route { return route{name: p.name, older: p.Older()} }
+
+// send adds a message for one member to the Output.
+func (m *Member) send(to route, msg []byte) {
+	m.out.Messages = append(m.out.Messages, Message{To: to.name, Msg: msg, Stream: to.token != 0})
+}
+
+// flags are those in the head of a message.
+type flags byte
+
+const (
+	// isComplete means that the sender lacks no entries of the space.
+	isComplete flags = 0x01
+	// isRefused in a receipt means that the sender could not store all entries.
+	isRefused flags = 0x10
+	// isPartial means that these hashes, or those that they answer, leave out some
+	// entries, because there are more than maxHashes.
+	isPartial flags = 0x20
+	// isReply means that these hashes answer other hashes. The receiver then only
+	// requests entries and sends none.
+	isReply flags = 0x40
+	// wantsReply asks for the summary, digests or hashes of the receiver, even if
+	// they are equal. The receiver leaves the next step to the sender.
+	wantsReply flags = 0x80
+)
+
+// head returns the beginning of a message. sp is the space that it is about, or
+// nil.
+func (m *Member) head(to route, kind byte, f flags, sp *Space) []byte {
+	if sp != nil && sp.catchUp.state == complete {
+		f |= isComplete
+	}
+	if to.older {
+		return m.olderHead(kind, f, sp)
+	}
+	b := append([]byte(Prefix), kind)
+	if kind == kindRequested {
+		b = binary.LittleEndian.AppendUint32(b, 0) // see Delayed
+	}
+	b = binary.AppendUvarint(append(appendString(b, m.Self), byte(f)), to.token)
+	if sp != nil {
+		b = appendRef(b, sp.ref)
+	}
 	return b
 }
 
-func (r *reader) byte() byte {
-	if b := r.take(1); b != nil {
-		return b[0]
+// Delayed returns a message that has waited before it is sent. If it contains
+// entries, the result says that they have become older.
+func Delayed(msg []byte, waited time.Duration) []byte {
+	const at = len(Prefix) + 1
+	if kind := msg[at-1]; kind != kindRequested && kind != kindBurst {
+		return msg
 	}
-	return 0
+	msg = slices.Clone(msg)
+	waited += (&reader{b: msg[at:]}).waited()
+	binary.LittleEndian.PutUint32(msg[at:], uint32(min(waited.Milliseconds(), math.MaxUint32)))
+	return msg
 }
 
-func (r *reader) uint16() uint16 {
-	if b := r.take(2); b != nil {
-		return binary.LittleEndian.Uint16(b)
+func (r *reader) waited() time.Duration { return time.Duration(r.uint32()) * time.Millisecond }
+
+// message returns a message of kindBurst with encoded entries.
+func (h burstHeader) message(entries []byte) []byte {
+	b := make([]byte, 0, 64+len(h.after)+len(h.before)+len(entries))
+	b = binary.LittleEndian.AppendUint32(append(append(b, Prefix...), kindBurst), uint32(h.waited.Milliseconds()))
+	b = binary.LittleEndian.AppendUint16(appendString(appendString(b, h.after), h.before), uint16(len(h.audience)))
+	for _, id := range h.audience {
+		b = binary.LittleEndian.AppendUint32(b, id)
 	}
-	return 0
+	return append(b, entries...)
 }
 
-func (r *reader) uint32() uint32 {
-	if b := r.take(4); b != nil {
-		return binary.LittleEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (r *reader) uint64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (r *reader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
+func (r *reader) burstHeader() (h burstHeader) {
+	h.waited, h.after, h.before = r.waited(), r.string(MaxValue), r.string(MaxValue)
+	n := r.uint16()
+	if n > maxAudience {
 		r.fail()
-		return 0
+		return h
 	}
-	r.b = r.b[n:]
-	return v
+	for range n {
+		h.audience = append(h.audience, r.uint32())
+	}
+	return h
 }
 
-// duration reads a number of milliseconds. It fails for values so large that a
-// sum of them could overflow.
-func (r *reader) duration() time.Duration {
-	v := r.uvarint()
-	if v > uint64(math.MaxInt64/4/time.Millisecond) {
+func appendRef(b []byte, space ref) []byte {
+	if b = appendString(append(b, byte(space.Kind)), space.Name); space.Name == "" {
+		b = binary.LittleEndian.AppendUint32(b, space.id)
+	}
+	return b
+}
+
+func (r *reader) ref() ref {
+	kind, name := Kind(r.byte()), r.string(MaxName)
+	if kind > Topic {
 		r.fail()
-		return 0
 	}
-	return time.Duration(v) * time.Millisecond
+	if name == "" || r.failed {
+		return ref{id: r.uint32()}
+	}
+	return newRef(kind, name)
 }
 
-// string reads a string. It fails if the string has more than limit bytes.
-func (r *reader) string(limit int) string {
-	n := r.uvarint()
-	if n > uint64(limit) {
+func appendAge(b []byte, a age) []byte {
+	b = binary.LittleEndian.AppendUint32(b, a.origin)
+	b = binary.AppendUvarint(b, uint64(max(0, a.contact)/time.Second))
+	return binary.AppendUvarint(b, uint64(max(0, a.total-a.contact)/time.Second))
+}
+
+func (r *reader) age() age {
+	a := age{origin: r.uint32(), contact: seconds(r.uvarint())}
+	a.total = a.contact + seconds(r.uvarint())
+	return a
+}
+
+// seconds returns a duration that can be added to others without overflow.
+func seconds(n uint64) time.Duration {
+	return time.Duration(min(n, uint64(MaxTTL/time.Second))) * time.Second
+}
+
+func appendDigest(b []byte, d digest) []byte {
+	b = append(appendRef(b, d.space), byte(d.state))
+	return binary.AppendUvarint(binary.LittleEndian.AppendUint64(b, d.sum), d.forgotten)
+}
+
+func (r *reader) digests() (list []digest) {
+	for !r.empty() {
+		d := digest{space: r.ref(), state: state(r.byte()), sum: r.uint64(), forgotten: r.uvarint()}
+		if d.state > absent {
+			r.fail()
+		}
+		list = append(list, d)
+	}
+	return list
+}
+
+// The flags of an encoded entry.
+const (
+	flagDeleted = 1 << iota
+	flagTTL
+	flagCovers // not on disk
+	flagSpace  // not on disk
+)
+
+// maxEntryHeader is an upper bound for the length of a broadcast with one entry,
+// without its strings.
+const maxEntryHeader = 40
+
+// entryWriter appends entries to a message.
+type entryWriter struct {
+	b     []byte
+	older bool // see route
+	space ref  // of the latest entry
+}
+
+// newBroadcast begins a broadcast.
+func newBroadcast(older bool) entryWriter {
+	if older {
+		return entryWriter{b: append([]byte(Prefix), olderBroadcast), older: true}
+	}
+	return entryWriter{b: append([]byte(Prefix), kindBroadcast)}
+}
+
+func (w *entryWriter) add(space ref, e *entry, now time.Duration) {
+	switch flags := entryFlags(e) | byte(flag(e.covers))*flagCovers; {
+	case w.older:
+		w.b = appendEntry(w.b, space.id, e, now)
+	case space == w.space:
+		w.b = appendEntryBody(append(w.b, flags), e, now)
+	default:
+		w.b, w.space = appendEntryBody(appendRef(append(w.b, flags|flagSpace), space), e, now), space
+	}
+}
+
+// entries yields the entries in the rest of a message. Their ages are valid at
+// the time now.
+func (r *reader) entries(now time.Duration) iter.Seq2[ref, *entry] {
+	return func(yield func(ref, *entry) bool) {
+		var space ref
+		for first := true; !r.empty(); first = false {
+			flags := r.byte()
+			if flags&flagSpace != 0 {
+				space = r.ref()
+			} else if first {
+				r.fail()
+			}
+			e := r.entryBody(flags&^(flagSpace|flagCovers), now)
+			if r.failed {
+				return
+			}
+			if e.covers = flags&flagCovers != 0; !yield(space, e) {
+				return
+			}
+		}
+	}
+}
+
+func entryFlags(e *entry) byte { return byte(flag(e.deleted)*flagDeleted | flag(e.ttl > 0)*flagTTL) }
+
+// appendEntryBody appends what follows the space of an entry.
+func appendEntryBody(b []byte, e *entry, now time.Duration) []byte {
+	b = binary.AppendUvarint(b, e.version)
+	if e.ttl > 0 {
+		b = binary.AppendUvarint(b, uint64(e.ttl/time.Millisecond))
+		b = binary.AppendUvarint(b, uint64(max(0, now-e.written)/time.Millisecond))
+	}
+	return appendString(appendString(appendString(b, e.writer), e.key), e.value)
+}
+
+// entryBody is the reverse of appendEntryBody. If the entry is invalid, r.failed
+// is true afterwards.
+func (r *reader) entryBody(flags byte, now time.Duration) *entry {
+	e := &entry{version: r.uvarint(), deleted: flags&flagDeleted != 0}
+	if flags&flagTTL != 0 {
+		e.ttl = min(r.duration(), MaxTTL)
+		e.written = now - r.duration()
+	}
+	if writer := r.bytes(maxWriter); string(writer) != r.writer {
+		r.writer = string(writer)
+	}
+	e.writer, e.key, e.value = r.writer, r.string(MaxKey), r.string(MaxValue)
+	badTTL := flags&flagTTL != 0 && e.ttl <= 0
+	badTombstone := e.deleted && (e.value != "" || e.ttl <= 0) // a tombstone has a lifetime, but no value
+	if flags&^(flagDeleted|flagTTL) != 0 || e.version >= maxVersion || badTTL || badTombstone {
 		r.fail()
-		return ""
 	}
-	return string(r.take(int(n)))
-}
-
-// header returns the start of a message: Prefix, kind and the name of this
-// member.
-func (s *Store) header(kind byte) []byte {
-	return appendString(append([]byte(Prefix), kind), s.Self)
-}
-
-// syncHeader returns the start of a message that belongs to a comparison:
-// header, and a byte with the state of this member and flags. sp is the space that
-// is compared, or nil for all.
-func (s *Store) syncHeader(kind byte, sp *Space, flags state) []byte {
-	return append(s.header(kind), byte(s.state(sp)|flags))
+	return e
 }

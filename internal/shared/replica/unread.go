@@ -1,30 +1,50 @@
 package replica
 
 import (
-	"encoding/binary"
+	"slices"
 	"time"
 )
+
+// minUnreadKeys is the number of unread keys up to which a Watcher keeps all.
+const minUnreadKeys = 1024
 
 // Watcher holds the changed keys that an application has not read yet. If a key
 // has changed several times, Watcher holds it once. The zero value is ready for
 // use.
 type Watcher struct {
-	unread []string            // in the order of their first change
-	set    map[string]struct{} // the same keys as in unread
+	unread []string        // in the order of their first change
+	had    map[string]bool // for the same keys: whether they had a value before that change
+	kept   int             // number of keys after the latest call of shorten
 }
 
 // Add records that a key has changed. It returns false if the key is already
 // waiting to be read.
-func (w *Watcher) Add(key string) bool {
-	if _, waiting := w.set[key]; waiting {
+func (w *Watcher) Add(c Change) bool {
+	if _, waiting := w.had[c.Key]; waiting {
 		return false
 	}
-	if w.set == nil {
-		w.set = make(map[string]struct{})
+	if w.had == nil {
+		w.had = make(map[string]bool)
 	}
-	w.set[key] = struct{}{}
-	w.unread = append(w.unread, key)
+	if len(w.unread) >= 2*w.kept+minUnreadKeys {
+		w.shorten(c.Space)
+	}
+	w.had[c.Key] = c.Had
+	w.unread = append(w.unread, c.Key)
 	return true
+}
+
+// shorten removes the keys that were created and deleted again before the
+// application has read them. Otherwise their number would have no limit.
+func (w *Watcher) shorten(sp *Space) {
+	w.unread = slices.DeleteFunc(w.unread, func(key string) bool {
+		needless := !w.had[key] && !sp.visible(key).isValue()
+		if needless {
+			delete(w.had, key)
+		}
+		return needless
+	})
+	w.kept = len(w.unread)
 }
 
 // Next returns the next changed key with its current value. deleted is true if
@@ -36,17 +56,21 @@ func (w *Watcher) Next(sp *Space) (key string, v Value, deleted, ok bool) {
 	}
 	key = w.unread[0]
 	w.unread = w.unread[1:]
-	delete(w.set, key)
+	delete(w.had, key)
 	v, deleted = sp.Lookup(key)
 	return key, v, deleted, true
 }
 
+// The limits for the unread messages of a subscriber. Above them, the oldest
+// messages are dropped.
 const (
-	// MaxUnread is the maximum number of unread messages of a subscriber, and
-	// maxUnreadBytes is their maximum total size. Above these limits, the
-	// oldest messages are dropped.
-	MaxUnread      = 1024
-	maxUnreadBytes = 16 << 20
+	// MaxUnread messages may wait for any time. Further ones wait for up to
+	// maxUnreadAge, because thousands can arrive at once.
+	MaxUnread    = 1024
+	maxUnreadAge = 10 * time.Second
+	// maxUnreadBytes is the size of all messages, each with unreadOverhead.
+	maxUnreadBytes = 16<<20 + MaxUnread*unreadOverhead
+	unreadOverhead = 64
 )
 
 // Subscriber holds the messages of a topic that an application has not read
@@ -57,7 +81,7 @@ type Subscriber struct {
 	Since time.Duration
 
 	unread []Unread
-	size   int // total size of the unread messages in bytes
+	size   int // of the unread messages in bytes
 	missed int // messages dropped since the last call of Next
 }
 
@@ -66,43 +90,43 @@ type Unread struct {
 	From, Data string
 	Seq        uint64 // sequence number of the sender
 	Missed     int    // number of messages dropped before this one
+
+	arrived time.Duration
 }
 
-// MessageKey returns the key of a topic message: 8 bytes that identify the
-// sender, and 8 bytes with the sequence number.
-func MessageKey(member string, seq uint64) string {
-	key := binary.BigEndian.AppendUint64(nil, Hash(member))
-	return string(binary.BigEndian.AppendUint64(key, seq))
-}
-
-// Add adds a message that is new in the topic. key is its MessageKey. If too
-// many messages are unread, Add drops the oldest ones. It reports whether the
-// message was added.
-func (s *Subscriber) Add(topic *Space, key string) bool {
-	v, deleted := topic.Lookup(key)
-	if deleted || len(key) != 16 || v.Written < s.Since { // a MessageKey has 16 bytes
+// Add adds the message of a change in a topic. It returns false if there is no
+// new message.
+func (s *Subscriber) Add(now time.Duration, c Change) bool {
+	e := c.Space.table.find(c.Key)
+	if c.Had || e == nil || e.written < s.Since {
 		return false
 	}
-	s.unread = append(s.unread, Unread{From: v.Writer, Data: v.Data, Seq: binary.BigEndian.Uint64([]byte(key[8:]))})
-	s.size += len(v.Data)
-	for len(s.unread) > MaxUnread || s.size > maxUnreadBytes {
+	_, seq := splitKey(e.key)
+	s.unread = append(s.unread, Unread{From: e.writer, Data: e.value, Seq: seq, arrived: now})
+	s.size += unreadOverhead + len(e.value)
+	s.shorten(now)
+	return true
+}
+
+// shorten drops the messages that exceed the limits.
+func (s *Subscriber) shorten(now time.Duration) {
+	for s.size > maxUnreadBytes || len(s.unread) > MaxUnread && now-s.unread[0].arrived > maxUnreadAge {
 		s.remove()
 		s.missed++
 	}
-	return true
 }
 
 // remove removes and returns the oldest message.
 func (s *Subscriber) remove() (m Unread) {
 	m, s.unread[0] = s.unread[0], Unread{}
 	s.unread = s.unread[1:]
-	s.size -= len(m.Data)
+	s.size -= unreadOverhead + len(m.Data)
 	return m
 }
 
 // Next removes and returns the oldest message. ok is false if there is none.
-func (s *Subscriber) Next() (m Unread, ok bool) {
-	if len(s.unread) == 0 {
+func (s *Subscriber) Next(now time.Duration) (m Unread, ok bool) {
+	if s.shorten(now); len(s.unread) == 0 {
 		s.unread = nil
 		return m, false
 	}

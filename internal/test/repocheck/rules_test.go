@@ -76,7 +76,7 @@ var allowedImports = map[string][]string{
 	"swim":           {"gossip", "vivaldi", "wire", "zone"},
 	"sockets":        {"logging", "telemetry"},
 	"shared/shards":  {"shared/owners"},
-	"shared/replica": {"wire"},
+	"shared/replica": {"gossip", "wire"},
 	"join":           {"task", "text"},
 	"certs":          {"text"},
 	"memnet":         {"text"},

@@ -12,47 +12,63 @@ import (
 
 // sentEntry is an entry in a message about shared data; see package replica.
 type sentEntry struct {
-	deleted, hasTTL  bool
-	space            uint32 // identifies the map or topic
+	deleted          bool
 	version          uint64
 	ttl, age         uint64 // in ms
 	writer, key, val string
 }
 
+// The kinds of messages that the bugs change; see package replica. Without the
+// hashes of single entries, a comparison cannot find those that differ.
+const (
+	kindBroadcast = 16
+	kindBurst     = 17
+	kindRequested = 18
+	kindHashes    = 22
+)
+
 // rewriteEntries calls change for each entry in a message about shared data,
 // and returns the message with the changed entries. If change returns false,
 // the entry is removed. msg is the message without replica.Prefix.
 func rewriteEntries(msg string, change func(e *sentEntry) (keep bool)) string {
-	if msg[0] > 2 { // only kinds 1 and 2 contain entries
-		return msg
+	const flagDeleted, flagTTL, flagSpace = 1, 2, 8
+	b := []byte(msg[1:])
+	take := func(n int) (taken []byte) {
+		taken, b = b[:n], b[n:]
+		return taken
 	}
-	out, b := []byte(msg[:1]), []byte(msg[1:])
-	readNumber := func() uint64 {
+	number := func() uint64 {
 		v, n := binary.Uvarint(b)
-		b = b[n:]
+		take(n)
 		return v
 	}
-	readText := func() string {
-		n := readNumber()
-		s := string(b[:n])
-		b = b[n:]
-		return s
+	text := func() string { return string(take(int(number()))) }
+	switch msg[0] {
+	case kindBroadcast:
+	case kindBurst:
+		_, _, _ = take(4), text(), text()
+		take(4 * int(binary.LittleEndian.Uint16(take(2))))
+	case kindRequested:
+		_, _, _, _ = take(4), text(), take(1), number()
+	default:
+		return msg
 	}
+	out, space := []byte(msg[:len(msg)-len(b)]), []byte(nil)
 	for len(b) > 0 {
-		e := sentEntry{deleted: b[0]&1 != 0, hasTTL: b[0]&2 != 0, space: binary.LittleEndian.Uint32(b[1:])}
-		flags := b[0]
-		b = b[5:]
-		e.version = readNumber()
-		if e.hasTTL {
-			e.ttl, e.age = readNumber(), readNumber()
+		flags := take(1)[0]
+		if rest := b; flags&flagSpace != 0 {
+			_, _ = take(1), text()
+			space = rest[:len(rest)-len(b)]
 		}
-		e.writer, e.key, e.val = readText(), readText(), readText()
-		if !change(&e) {
+		e := sentEntry{deleted: flags&flagDeleted != 0, version: number()}
+		if flags&flagTTL != 0 {
+			e.ttl, e.age = number(), number()
+		}
+		if e.writer, e.key, e.val = text(), text(), text(); !change(&e) {
 			continue
 		}
-		out = binary.LittleEndian.AppendUint32(append(out, flags), e.space)
-		out = binary.AppendUvarint(out, e.version)
-		if e.hasTTL {
+		out = binary.AppendUvarint(append(append(out, flags|flagSpace), space...), e.version)
+		if flags&flagTTL != 0 {
 			out = binary.AppendUvarint(binary.AppendUvarint(out, e.ttl), e.age)
 		}
 		for _, s := range []string{e.writer, e.key, e.val} {
@@ -69,11 +85,6 @@ func rewriteReceived(modify func(n *Node, e *sentEntry) (keep bool)) *hooks {
 		return rewriteEntries(msg, func(e *sentEntry) bool { return modify(n, e) })
 	}}
 }
-
-// kindHashes is the kind of the messages that contain hashes of single entries.
-// Without them a comparison cannot find the entries that differ. See package
-// replica.
-const kindHashes = 5
 
 // kindOf returns the kind of a message that begins with replica.Prefix.
 func kindOf(msg []byte) byte { return msg[len(replica.Prefix)] }
@@ -104,8 +115,8 @@ var sharedBugs = []struct {
 	}), invSharedLifetime},
 	{"digests differ", &hooks{data: func(_ *Node, out *replica.Output) {
 		for _, m := range out.Messages {
-			if kindOf(m.Msg) == kindDigests {
-				m.Msg[len(m.Msg)-1]++
+			if kindOf(m.Msg) == kindSummary || kindOf(m.Msg) == kindDigests && len(m.Msg) > 40 {
+				m.Msg[len(m.Msg)-2]++ // in the last digest
 			}
 		}
 	}}, invSharedQuiet},
@@ -128,7 +139,7 @@ var sharedBugs = []struct {
 	}}, invSharedStored},
 	{"stores have no limit", &hooks{replica: func(o *replica.Options) { o.MaxBytes *= 100 }}, invSharedBounds},
 	{"digests are sent ten times", &hooks{data: func(_ *Node, out *replica.Output) {
-		if len(out.Messages) == 1 && kindOf(out.Messages[0].Msg) == kindDigests {
+		if len(out.Messages) == 1 && kindOf(out.Messages[0].Msg) == kindSummary {
 			out.Messages = slices.Repeat(out.Messages, 10)
 		}
 	}}, invSharedBounds},

@@ -61,7 +61,8 @@ func (d *shared) read() {
 			d.readChange(kind, key, keyVersion{v, deleted})
 		}
 	}
-	for m, ok := d.messages.Next(); ok; m, ok = d.messages.Next() {
+	now := d.time().Now
+	for m, ok := d.messages.Next(now); ok; m, ok = d.messages.Next(now) {
 		d.readMessage(receivedMessage{m.From, m.Seq})
 	}
 }
@@ -229,7 +230,8 @@ func (w *sharedRunner) checkMessages() {
 // The limits of the traffic without changes, on average over all members.
 const (
 	maxIdleBytes = 20 // per member and second; random runs have few members, and thus large deviations
-	kindDigests  = 3  // the kind of messages with digests of the data; see package replica
+	kindSummary  = 19 // the kinds of messages with digests of the data; see package replica
+	kindDigests  = 20
 )
 
 // checkIdle checks the messages about shared data that were sent in the latest
@@ -238,12 +240,12 @@ func (w *sharedRunner) checkIdle(period time.Duration) {
 	total, running := 0, w.Running()
 	for _, n := range running {
 		for kind, count := range n.shared.sent {
-			if kind != kindDigests && count > 0 {
+			if kind != kindSummary && kind != kindDigests && count > 0 {
 				w.violate(n, "", invSharedQuiet, "sends %d messages of kind %d without changes", count, kind)
 			}
 		}
-		if queued := n.messages.queue.Len(); queued > 0 {
-			w.violate(n, "", invSharedQuiet, "broadcasts %d messages without changes", queued)
+		if n.shared.waiting() {
+			w.violate(n, "", invSharedQuiet, "broadcasts messages without changes")
 		}
 		total += n.shared.bytes
 	}
@@ -261,10 +263,8 @@ func (w *sharedRunner) checkEmpty() {
 				w.violate(n, v.Writer, invSharedLifetime, "still stores %s", key)
 			}
 		}
-		for _, m := range w.history.messages {
-			if v := n.shared.lookup(replica.Topic, replica.MessageKey(m.from, m.seq)); v.Version > 0 {
-				w.violate(n, m.from, invSharedLifetime, "still stores message %d", m.seq)
-			}
+		if count := n.shared.spaces[replica.Topic].Len(); count > 0 {
+			w.violate(n, "", invSharedLifetime, "still stores %d messages", count)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (d *shared) save() {
 	k.writes++
 	k.stored = make(map[string]keyVersion)
 	d.step(func(m *replica.Member, t replica.Time) {
-		records := m.Unsaved(t)
+		records := m.Unsaved(t).Records
 		if k.records = append(k.records, records...); k.writes%rewriteEvery == 0 {
 			k.records = slices.Collect(m.All(t))
 		}
@@ -77,7 +77,7 @@ func (d *shared) restore() {
 			n.sim.violate(n, "", invSharedStored, "cannot read its disk: %v", err)
 		}
 	}
-	d.step(func(m *replica.Member, t replica.Time) { m.Restore(t, &r) })
+	d.step(func(m *replica.Member, t replica.Time) { _ = m.Restore(t, &r) })
 	d.restored = previous.stored
 	for key, want := range d.restored {
 		if got := d.lookup(replica.Map, key); want.isLost(got) {

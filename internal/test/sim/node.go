@@ -291,11 +291,14 @@ type messages struct {
 func (m *messages) add(x gossip.Message[struct{}]) { m.queue.Add(x, nil) }
 
 // Waiting implements gossip.Source.
-func (m *messages) Waiting() bool { return m.queue.Len() > 0 }
+func (m *messages) Waiting() bool { return m.queue.Len() > 0 || m.node.shared.waiting() }
 
 // Take implements gossip.Source.
 func (m *messages) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	limit := gossip.TransmitLimit(m.node.sim.opt.Settings.RetransmitMult, m.node.machine.Len())
 	dst, _ = m.queue.Take(dst, nil, room, limit)
+	if d := m.node.shared; d.waiting() {
+		dst = d.member.Broadcasts(d.time(), dst, room)
+	}
 	return dst
 }

@@ -146,14 +146,15 @@ func (w *sharedRunner) write(n *Node) {
 			n.shared.reader.own = value // for checkMemberMap
 		}
 	case 2:
-		err = n.Publish(uint64(w.writes), value)
+		_, err = n.Publish(value)
 	default:
 		ttl := time.Duration(0)
 		if w.withProbability(0.2) {
 			ttl = w.randomBetween(time.Second, time.Minute)
 		}
 		previous := n.shared.lookup(replica.Map, key)
-		if err = n.Put(key, value, ttl); err == nil && previous.newerThan(n.shared.lookup(replica.Map, key)) {
+		err = n.Put(key, value, ttl)
+		if current := n.shared.lookup(replica.Map, key); err == nil && current.Version > 0 && previous.newerThan(current) { // 0: a draft
 			w.violate(n, "", invSharedOverride, "writes %s without overriding the version that it has", key)
 		}
 	}
@@ -186,10 +187,10 @@ func (w *sharedRunner) publishAll() error {
 	w.Network().Loss, w.Network().Duplicate, w.Network().Reorder = 0.1, 0.1, 0.1
 	for _, n := range w.Running() {
 		for range 3 {
-			w.writes++
-			m := receivedMessage{n.Name, uint64(w.writes)}
-			w.history.messages = append(w.history.messages, m)
-			w.After(w.randomBetween(0, time.Second), func() { _ = n.Publish(m.seq, "message") })
+			w.After(w.randomBetween(0, time.Second), func() {
+				seq, _ := n.Publish("message")
+				w.history.messages = append(w.history.messages, receivedMessage{n.Name, seq})
+			})
 		}
 	}
 	// A member that has missed a message receives it in a later comparison,
@@ -213,7 +214,7 @@ func (w *sharedRunner) idle() error {
 		return err
 	}
 	for _, n := range w.Running() {
-		n.shared.sent, n.shared.bytes = [10]int{}, 0
+		n.shared.sent, n.shared.bytes = [32]int{}, 0
 	}
 	const period = 30 * time.Second
 	if err := w.RunUntil(w.now + period); err != nil {
@@ -252,9 +253,8 @@ func (w *sharedRunner) skipTo(end time.Duration) {
 	running := w.Running()
 	for w.now < end {
 		w.now = min(end, w.now+45*time.Second)
-		for i, n := range running {
+		for _, n := range running {
 			n.shared.member.Tick(n.shared.time())
-			n.shared.member.Sync(n.shared.time(), running[(i+1)%len(running)].Name)
 		}
 		for range 6 { // six rounds of messages are enough for a comparison
 			for _, n := range running {

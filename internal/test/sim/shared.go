@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -39,7 +38,7 @@ type shared struct {
 	reader   reader
 	nextTick time.Duration         // time of the next call of Tick
 	tickSet  bool                  // nextTick is valid
-	sent     [10]int               // number of messages sent to single members, by kind
+	sent     [32]int               // number of messages sent to single members, by kind
 	bytes    int                   // total size of these messages
 	disk     *disk                 // nil without SharedData.Disks
 	restored map[string]keyVersion // the entries that were restored from the disk
@@ -58,8 +57,9 @@ func (n *Node) startShared() {
 	}
 	o := replica.Options{
 		Self: n.Name, MaxBytes: set.MaxBytes, TombstoneTTL: set.TombstoneTTL,
-		MaxBroadcast: n.sim.opt.Settings.PacketSize * 2 / 3, // as in package cluster
-		Rand:         rand.New(rand.NewPCG(n.sim.opt.Seed, 3<<32+uint64(n.index))),
+		MaxBroadcast:   n.sim.opt.Settings.PacketSize * 2 / 3, // as in package cluster
+		RetransmitMult: n.sim.opt.Settings.RetransmitMult,
+		Rand:           rand.New(rand.NewPCG(n.sim.opt.Seed, 3<<32+uint64(n.index))),
 	}
 	o.Persistent = set.Disks
 	if h := n.sim.hooks; h != nil && h.replica != nil {
@@ -70,46 +70,24 @@ func (n *Node) startShared() {
 		if set.OnlyMap && replica.Kind(kind) != replica.Map {
 			break
 		}
-		d.spaces[kind], _ = d.member.Open(replica.Kind(kind), "test")
+		d.spaces[kind], _ = d.member.Open(d.time(), replica.Kind(kind), "test")
 	}
 	n.shared = d
 	if set.Disks {
 		d.restore()
 	}
-	d.step(func(m *replica.Member, t replica.Time) {
-		m.Joined(t, n.Name)
-		m.Start(t)
+	d.step((*replica.Member).Start)
+	n.sim.After(bootstrapTimeout, func() {
+		if !n.gone {
+			d.member.Settle(d.time()) // its output is taken in the next step
+			d.schedule()
+		}
 	})
-	n.sim.After(catchUpInterval, d.catchUp)
 }
 
-// Every catchUpInterval a new node requests the data that it lacks. If it finds
-// no other member, it stops after bootstrapTimeout. Both values are those of
-// package cluster.
-const (
-	catchUpInterval  = 250 * time.Millisecond
-	bootstrapTimeout = 10 * time.Second
-)
-
-// catchUp requests data from the other members until the node has everything.
-func (d *shared) catchUp() {
-	n := d.node
-	if n.gone {
-		return
-	}
-	foundMember, done := d.member.Found()
-	if done {
-		return
-	}
-	if !foundMember && n.sim.now-d.start > bootstrapTimeout {
-		d.step((*replica.Member).Settle)
-		return
-	}
-	if !n.stalls.paused {
-		d.step((*replica.Member).RequestMissing)
-	}
-	n.sim.After(catchUpInterval, d.catchUp)
-}
+// bootstrapTimeout is how long a new node looks for other members, as in package
+// cluster.
+const bootstrapTimeout = 10 * time.Second
 
 // time returns the monotonic and the wall clock of the node. Both also advance
 // while the node is paused.
@@ -122,9 +100,6 @@ func (d *shared) time() replica.Time {
 // store's output in the same order as package cluster.
 func (d *shared) step(f func(m *replica.Member, t replica.Time)) {
 	n, t := d.node, d.time()
-	if d.member.Suspended(t) { // the node was paused, so the queued broadcasts state wrong ages of values
-		n.messages.queue.Reset(nil)
-	}
 	f(d.member, t)
 	out := d.member.Take()
 	if h := n.sim.hooks; h != nil && h.data != nil {
@@ -133,15 +108,12 @@ func (d *shared) step(f func(m *replica.Member, t replica.Time)) {
 	for _, c := range out.Changes {
 		d.changed(c)
 	}
-	for _, b := range out.Broadcasts {
-		n.messages.add(gossip.Message[struct{}]{Name: b.Name, Body: b.Msg})
-	}
-	if len(out.Broadcasts) > 0 {
+	if out.Broadcast {
 		n.machine.UserBroadcasts(n.sim.time())
 		n.wakeup.set()
 	}
 	for _, m := range out.Messages {
-		d.send(m.To, m.Msg)
+		d.send(m)
 	}
 	d.checkSize()
 	d.schedule()
@@ -151,11 +123,11 @@ func (d *shared) step(f func(m *replica.Member, t replica.Time)) {
 func (d *shared) changed(c replica.Change) {
 	switch c.Space {
 	case d.spaces[replica.Map]:
-		d.watchers[replica.Map].Add(c.Key)
+		d.watchers[replica.Map].Add(c)
 	case d.spaces[replica.MemberMap]:
-		d.watchers[replica.MemberMap].Add(c.Key)
+		d.watchers[replica.MemberMap].Add(c)
 	case d.spaces[replica.Topic]:
-		d.messages.Add(c.Space, c.Key)
+		d.messages.Add(d.time().Now, c)
 	}
 }
 
@@ -189,20 +161,29 @@ const maxPacket = 1200
 
 // send sends a message to one member: as a packet if it is short, else over a
 // stream.
-func (d *shared) send(to string, msg []byte) {
-	n := d.node
+func (d *shared) send(m replica.Message) {
+	n, to, msg := d.node, m.To, m.Msg
 	row, ok := n.machine.Lookup(to)
 	if !ok || !aliveOrSuspect(row.State) {
 		return
 	}
 	d.sent[msg[len(replica.Prefix)]]++ // the prefix is followed by the kind of the message
 	d.bytes += len(msg)
-	if len(msg) <= min(maxPacket, n.budget(false)-1) { // 1 byte for wire.TypeUser
+	if !m.Stream && len(msg) <= min(maxPacket, n.budget(false)-1) { // 1 byte for wire.TypeUser
 		target := swim.Target{Peer: swim.Peer{Name: to, Addr: row.Addr}}
 		n.put(&target, [][]byte{append([]byte{byte(wire.TypeUser)}, msg...)})
 		return
 	}
-	n.open(&stream{purpose: toSend, hostNum: n.sim.hostAt(row.Addr), state: msg, deadline: n.sim.now + n.sim.opt.Settings.StreamTimeout})
+	sentAt := n.sim.now
+	n.open(&stream{
+		purpose: toSend, hostNum: n.sim.hostAt(row.Addr), state: msg, deadline: sentAt + n.sim.opt.Settings.StreamTimeout,
+		done: func(_ int, err error) {
+			if err != nil && m.Stream {
+				m.Msg = replica.Delayed(msg, n.sim.now-sentAt)
+				d.step(func(r *replica.Member, t replica.Time) { r.Undelivered(t, m) })
+			}
+		},
+	})
 }
 
 // sharedMessage is a received message about shared data. The store processes it
@@ -247,9 +228,20 @@ func (d *shared) noteMember(e *swim.Event) {
 	switch e.Kind {
 	case swim.Joined:
 		d.member.Joined(d.time(), e.Member.Name)
-		d.schedule()
+		if e.Member.Name != d.node.Name {
+			d.node.sim.After(0, d.searched) // after the other members of the same table
+		}
 	case swim.Departed:
-		d.member.Left(e.Member.Name)
+		d.member.Left(d.time(), e.Member.Name)
+		d.schedule()
+	}
+}
+
+// searched tells the store that the node has joined the others.
+func (d *shared) searched() {
+	if !d.node.gone {
+		d.member.Searched(d.time()) // its output is taken in the next step
+		d.schedule()
 	}
 }
 
@@ -278,7 +270,7 @@ func (n *Node) Get(key string) (value string, ok bool) {
 
 // Delete removes a key of the shared map.
 func (n *Node) Delete(key string) {
-	n.shared.step(func(m *replica.Member, t replica.Time) { m.Delete(t, n.shared.spaces[replica.Map], key) })
+	n.shared.step(func(m *replica.Member, t replica.Time) { _ = m.Delete(t, n.shared.spaces[replica.Map], key) })
 }
 
 // Set sets the node's own value in the member map.
@@ -290,10 +282,13 @@ func (n *Node) Set(value string) (err error) {
 }
 
 // Publish sends a message to the subscribers of the topic, which are all nodes.
-// seq must be higher than that of the node's previous message.
-func (n *Node) Publish(seq uint64, value string) (err error) {
+// It returns the number of the message.
+func (n *Node) Publish(value string) (seq uint64, err error) {
 	n.shared.step(func(m *replica.Member, t replica.Time) {
-		err = m.Put(t, n.shared.spaces[replica.Topic], replica.MessageKey(n.Name, seq), value, 0)
+		seq, err = m.Publish(t, n.shared.spaces[replica.Topic], value)
 	})
-	return err
+	return seq, err
 }
+
+// waiting reports whether the store has broadcasts. d may be nil.
+func (d *shared) waiting() bool { return d != nil && d.member.HasBroadcasts() }

@@ -1,0 +1,169 @@
+package cluster
+
+// This file connects the state machine of package replica to the lock, the
+// clock and the network of a node.
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/shared/replica"
+)
+
+// watcher is notified of changed keys. It is called with Node.mu held.
+type watcher interface {
+	changed(now time.Duration, c replica.Change)
+	end()
+}
+
+// waiter is a goroutine that waits for a state of the store.
+type waiter struct {
+	reached func() bool // called with Node.mu held
+	done    chan struct{}
+}
+
+// updateStore calls f, which changes the store or passes it a message or the
+// time. Then updateStore carries out what that has caused.
+func (n *Node) updateStore(f func(store *replica.Member, t replica.Time)) {
+	out := n.stepStore(f)
+	if out.Broadcast {
+		n.host.Load().wake()
+	}
+	for _, m := range out.Messages {
+		n.sendMessage(m)
+	}
+	for _, reason := range out.Dropped {
+		n.drop("shared data", reason)
+		n.log.Warn(reason, "shared data was dropped", slog.String("reason", reason))
+	}
+	if out.MaybeDeleted > 0 {
+		n.log.Warn("restored", "values returned that may have been deleted: members were apart for longer than TombstoneTTL",
+			slog.Int("keys", out.MaybeDeleted))
+	}
+}
+
+// stepStore is the part of updateStore that needs the lock.
+func (n *Node) stepStore(f func(store *replica.Member, t replica.Time)) replica.Output {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t := n.clock.now()
+	f(n.store, t)
+	n.waiters = slices.DeleteFunc(n.waiters, func(w *waiter) bool {
+		reached := w.reached()
+		if reached {
+			close(w.done)
+		}
+		return reached
+	})
+	out := n.store.Take()
+	for _, name := range out.Announced {
+		n.noteMember(name)
+	}
+	for _, c := range out.Changes {
+		for _, w := range n.watchers[c.Space] {
+			w.changed(t.Now, c)
+		}
+	}
+	if n.store.HasUnsaved() {
+		signal(n.unsaved)
+	}
+	if at, ok := n.store.Next(); ok && at < n.tickAt {
+		n.tickAt = at
+		signal(n.timerChanged)
+	}
+	signal(n.syncProgress)
+	return out
+}
+
+// await waits until reached returns true, which is called after each change of
+// the store with n.mu held. It returns ErrShutdown if over is done before.
+func (n *Node) await(ctx, over context.Context, reached func() bool) error {
+	w := &waiter{reached, make(chan struct{})}
+	n.updateStore(func(*replica.Member, replica.Time) { n.waiters = append(n.waiters, w) })
+	select {
+	case <-w.done:
+		return nil
+	case <-ctx.Done():
+	case <-over.Done():
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.waiters = slices.DeleteFunc(n.waiters, func(other *waiter) bool { return other == w })
+	switch {
+	case isClosed(w.done):
+		return nil
+	case over.Err() != nil:
+		return memberlist.ErrShutdown
+	}
+	return ctx.Err()
+}
+
+// signal puts a token into a channel that has room for one token. If the
+// channel is full, signal does nothing.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// broadcasts returns queued changes for a packet; see
+// memberlist.Delegate.GetBroadcasts.
+func (n *Node) broadcasts(overhead, limit int) [][]byte {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.store.HasBroadcasts() {
+		return nil
+	}
+	room := gossip.ListRoom(overhead, limit)
+	return n.store.Broadcasts(n.clock.now(), nil, &room)
+}
+
+// receive handles a message of this package.
+func (n *Node) receive(msg []byte) {
+	switch {
+	case len(msg) > 0 && (msg[0] == kindRequest || msg[0] == kindResponse):
+		n.rpc.receive(msg)
+	case len(msg) > 0 && msg[0] == kindShards:
+		n.serving.receive(msg[1:])
+	default:
+		n.updateStore(func(store *replica.Member, t replica.Time) {
+			if err := store.Receive(t, msg); err != nil {
+				n.drop("shared data", err.Error())
+			}
+		})
+	}
+}
+
+// runTimers calls replica.Member.Tick whenever a timer of the store is due,
+// until the node stops.
+func (n *Node) runTimers() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+			n.updateStore((*replica.Member).Tick)
+		case <-n.timerChanged:
+		case <-n.stopping.Done():
+			return
+		}
+		timer.Reset(n.untilTick())
+	}
+}
+
+// untilTick returns the time until the next call of Tick.
+func (n *Node) untilTick() time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tickAt, _ = n.store.Next()
+	return max(time.Millisecond, n.tickAt-n.clock.now().Now)
+}
+
+// drop counts something that was discarded. Stats of the Memberlist, the status
+// page and the metrics show the number for each queue and reason.
+func (n *Node) drop(queue, reason string) { n.host.Load().metrics.Drop(queue, reason) }

@@ -1,0 +1,41 @@
+package memberlist
+
+import (
+	"bytes"
+
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// clusterDelegate is the Delegate of package cluster. It is the only connection
+// between the two packages besides the exported API.
+type clusterDelegate interface {
+	// Attach is called before the node starts. The delegate counts what it drops
+	// in metrics, and calls wake when it has new broadcasts.
+	Attach(metrics *telemetry.Recorder, wake func())
+	// ReportedProblems returns problems that the node shows with its own.
+	ReportedProblems() []diagnose.Problem
+	// ExplainStatus returns sentences about the status of a member, or "".
+	ExplainStatus(member string) string
+}
+
+// hideSharedData returns a Delegate that does not receive the messages of package
+// cluster, unless d belongs to that package. Other nodes receive such messages
+// during an upgrade, if another member already uses the package.
+func hideSharedData(d Delegate) Delegate {
+	if _, ok := d.(clusterDelegate); ok {
+		return d
+	}
+	return withoutSharedData{d}
+}
+
+// withoutSharedData is a result of hideSharedData.
+type withoutSharedData struct{ Delegate }
+
+// NotifyMsg drops the messages of package cluster.
+func (d withoutSharedData) NotifyMsg(msg []byte) {
+	if !bytes.HasPrefix(msg, []byte(wire.SharedDataPrefix)) {
+		d.Delegate.NotifyMsg(msg)
+	}
+}

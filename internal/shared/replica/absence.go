@@ -1,0 +1,223 @@
+package replica
+
+// This file has the rule for long absences. Members forget deletions after
+// TombstoneTTL, so the entries of a member that was stopped or cut off for longer
+// may have been deleted.
+//
+// The invariant: a member whose data is older than that of its own cluster by more
+// than TombstoneTTL passes on no entry that a forgotten deletion could have
+// replaced, unless it has written this entry itself after its last contact.
+//
+// To notice such an absence, members store the age of their data, and send it with
+// each summary and digests. The outdated member then discards these entries, and
+// receives those that still exist. Its folder keeps a copy: see Unsaved.
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	// A member answers a summary only if its data differs. If this member has
+	// heard nothing for contactInterval, it asks for an answer in any case.
+	contactInterval = 30 * time.Second
+	// maxPause is the maximum time between two inputs of a running process.
+	// After a longer pause, a member assumes that its process was suspended.
+	maxPause = time.Minute
+	// staleTime is how long after a suspension received messages are ignored.
+	// They may have waited in the buffers of the operating system. The ages of
+	// the entries in them would then be too low.
+	staleTime = time.Second
+)
+
+// age says how current the data of a member is.
+type age struct {
+	// origin is a random number that identifies the cluster from which the data
+	// comes. Clusters that never met cannot have deleted each other's entries. It
+	// is 0 in a new member, which adopts that of the first other one.
+	origin  uint32
+	contact time.Duration // how long the cluster had been running when the member was last in contact with another one
+	total   time.Duration // how long members have been running with the data, even if each of them was alone
+}
+
+// isOutdated reports whether a member with the age other may have forgotten
+// deletions that a member with the age a does not know. If both were alone, that
+// is the one that was stopped meanwhile.
+func (a age) isOutdated(other age, ttl time.Duration) bool {
+	ahead := other.contact - a.contact
+	return a.isRelated(other) && (ahead > ttl || ahead > -time.Minute && other.total-a.total > ttl)
+}
+
+// isRelated reports whether the data may come from the same cluster.
+func (a age) isRelated(other age) bool {
+	return a.origin == other.origin || a.origin == 0 || other.origin == 0
+}
+
+// absence is what a member knows about its contacts with others.
+type absence struct {
+	ttl        time.Duration // Options.TombstoneTTL
+	atStart    age           // its total does not include the time since the Member was created
+	comparedAt time.Duration // when data was last compared with another member
+	knownUntil time.Duration // others knew what this member had written until then, before its latest absence
+	suspended  bool          // the process was suspended, and data was not compared since
+	resumedAt  time.Duration // end of the latest suspension; 0: none
+}
+
+// history is what the rule needs to know about one space.
+type history struct {
+	shared    bool   // another member has once had the space, so it may have deleted entries
+	forgotten uint64 // the highest version of a deletion that this or another member has forgotten
+}
+
+// age returns the age of this member's data.
+func (a *absence) age(now time.Duration) age {
+	own := a.atStart
+	own.total += now
+	return own
+}
+
+// isCutOff reports whether this member has compared no data for TombstoneTTL.
+func (a *absence) isCutOff(now time.Duration) bool { return now-a.comparedAt > a.ttl }
+
+// needsContact reports whether this member does not know if its data is current.
+func (a *absence) needsContact(now time.Duration) bool {
+	return a.suspended || now-a.comparedAt > contactInterval
+}
+
+// notePause is called with the times of two inputs that follow each other.
+func (a *absence) notePause(before, now time.Duration) {
+	if now-before > maxPause && a.comparedAt > 0 {
+		a.suspended, a.resumedAt = true, now
+	}
+}
+
+// hasJustResumed reports whether a message may have waited during a suspension.
+func (a *absence) hasJustResumed(now time.Duration) bool {
+	return a.resumedAt > 0 && now-a.resumedAt < staleTime
+}
+
+// createOrigin is called when this member has had time to learn the origin of
+// others.
+func (a *absence) createOrigin(random *rand.Rand) {
+	if a.atStart.origin == 0 {
+		a.atStart.origin = random.Uint32() | 1
+	}
+}
+
+// meet records a contact with a member that is not outdated. Both continue with
+// the older origin and the higher age.
+func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
+	own := a.age(now)
+	older := theirs.total - own.total
+	if own.isRelated(theirs) && !own.isOutdated(theirs, a.ttl) && older.Abs() > a.ttl {
+		// The one was alone for a long time, and the other one in contact with
+		// further members, and then stopped. Both keep everything, and so do
+		// those members when they return.
+		own.origin = random.Uint32() | 1
+	}
+	if own.origin == 0 || theirs.origin != 0 && (older > time.Minute || older > -time.Minute && theirs.origin > own.origin) { // less than a minute may be due to delays
+		own.origin = theirs.origin
+	}
+	if a.isCutOff(now) {
+		a.knownUntil = a.comparedAt
+	} else { // no deletion was forgotten in the meantime
+		own.contact += now - a.comparedAt
+	}
+	a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}
+	a.comparedAt, a.suspended = now, false
+}
+
+// meet is called with the age of another member's data. It returns false if that
+// member is outdated. It must discard entries before the data is compared, so it
+// receives the age of this member's data.
+func (m *Member) meet(from route, theirs age) (compare bool) {
+	own := m.absence.age(m.now)
+	if theirs.isOutdated(own, m.TombstoneTTL) {
+		m.sendDigests(route{name: from.name, older: from.older}, 0, nil)
+		return false
+	}
+	if own.isOutdated(theirs, m.TombstoneTTL) {
+		m.setOutdated()
+	}
+	m.absence.meet(m.now, theirs, m.Rand)
+	return true
+}
+
+// setOutdated records that other members may have deleted entries of this one.
+// The entries of topics expire, and those of member maps are removed with their
+// writers.
+func (m *Member) setOutdated() {
+	m.advanceAll() // removes the complete spaces from m.missing
+	for _, sp := range m.opened {
+		switch {
+		case sp.Kind != Map:
+		case sp.catchUp.state == outdated || sp.history.shared && sp.table.count > 0:
+			m.restartCatchUp(sp, outdated)
+			m.noteUnsavedSpace(sp)
+		default:
+			m.restartCatchUp(sp, fetching)
+		}
+	}
+	m.missing.requestAt, m.missing.checkAt = m.now, m.now
+}
+
+// discard removes the entries of an outdated map that may have been deleted. A
+// deletion has a higher version than the entry that it deletes. The comparison
+// that follows brings the current entries.
+func (m *Member) discard(sp *Space) {
+	sp.catchUp.state = fetching
+	m.noteUnsavedSpace(sp)
+	var doubtful []*entry
+	for e := range sp.table.all {
+		if e.version <= sp.history.forgotten && (e.writer != m.Self || e.written <= m.absence.knownUntil) {
+			doubtful = append(doubtful, e)
+		}
+	}
+	if len(doubtful) > 0 {
+		m.drop("stored data older than TombstoneTTL")
+		m.noteDiscarded(sp, doubtful)
+	}
+	for _, e := range doubtful {
+		m.remove(sp, e)
+	}
+}
+
+// maySend reports whether an entry may be sent to another member. After a
+// suspension, this member does not know yet whether it is outdated.
+func (m *Member) maySend(e *entry) bool { return !m.absence.suspended || e.writer == m.Self }
+
+// noteHolder is called when the directory may show that another member has a
+// space, which may be nil. If this member has been absent, the other one may have
+// opened it only meanwhile.
+func (m *Member) noteHolder(sp *Space) {
+	if sp != nil && sp.catchUp.state == complete && m.roster.holders[sp.id] > 0 && !m.absence.isCutOff(m.now) {
+		m.noteShared(sp)
+	}
+}
+
+// noteShared records that another member has a space.
+func (m *Member) noteShared(sp *Space) {
+	if !sp.history.shared {
+		sp.history.shared = true
+		m.noteUnsavedSpace(sp)
+	}
+}
+
+// noteForgotten records that a member has forgotten a deletion.
+func (m *Member) noteForgotten(sp *Space, version uint64) {
+	if version > sp.history.forgotten {
+		sp.history.forgotten = version
+		m.noteUnsavedSpace(sp)
+	}
+}
+
+// countMaybeDeleted counts a received value that is older than TombstoneTTL and
+// missing here, although this member has the data. Probably both sides of a long
+// partition have kept running, and this side has deleted it.
+func (m *Member) countMaybeDeleted(sp *Space, e *entry) {
+	age := m.wall - min(m.wall, e.version) // in microseconds, because the version is usually the time of writing
+	isOld := !e.isWeak() && age > uint64(m.TombstoneTTL.Microseconds())
+	if isOld && sp.catchUp.state == complete && sp.Kind == Map && !e.deleted && sp.table.find(e.key) == nil {
+		m.out.MaybeDeleted++
+	}
+}

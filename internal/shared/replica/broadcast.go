@@ -1,0 +1,232 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/gossip"
+)
+
+// A broadcast is only a hint. What it does not reach arrives in a comparison. So
+// the queue drops what exceeds its limits.
+const (
+	maxQueuedBytes = 256 << 10
+	maxQueuedAge   = 10 * time.Second
+	// busyQueuedBytes is the size of the queue above which this member sends
+	// its own changes as a burst.
+	busyQueuedBytes = 32 << 10
+	// directPeers is the number of members to which a change is sent
+	// immediately. The others receive it as a broadcast, which waits a few
+	// milliseconds for further broadcasts. A change that follows another one
+	// within directInterval is only broadcast.
+	directPeers    = 4
+	directInterval = 25 * time.Millisecond
+)
+
+// broadcasts are the entries that this member gossips. They are encoded when
+// they are sent, so that their ages are right.
+type broadcasts struct {
+	bySent    [][]queued // by number of transmissions, oldest first
+	size      int        // of all of them in bytes
+	directAt  time.Duration
+	forwarded recentSet // entries of spaces that this member does not have
+}
+
+// queued is a broadcast.
+type queued struct {
+	space ref
+	entry *entry
+	since time.Duration
+}
+
+// size returns an upper bound for the length of a message with the entry.
+func (q queued) size() int {
+	return maxEntryHeader + len(q.space.Name) + len(q.entry.writer) + len(q.entry.key) + len(q.entry.value)
+}
+
+// push appends a broadcast that was sent so many times.
+func (b *broadcasts) push(sent int, q queued) {
+	for len(b.bySent) <= sent {
+		b.bySent = append(b.bySent, nil)
+	}
+	b.bySent[sent] = append(b.bySent[sent], q)
+	b.size += q.size()
+}
+
+// pop removes the oldest broadcast that was sent so many times.
+func (b *broadcasts) pop(sent int) {
+	list := b.bySent[sent]
+	b.size -= list[0].size()
+	list[0] = queued{}
+	b.bySent[sent] = list[1:]
+}
+
+// add queues a broadcast. If the queue is full, it drops those that were sent
+// most often. It returns false if one of them was never sent.
+func (b *broadcasts) add(q queued) (ok bool) {
+	b.push(0, q)
+	ok = true
+	for sent := len(b.bySent) - 1; b.size > maxQueuedBytes; {
+		if len(b.bySent[sent]) == 0 {
+			sent--
+			continue
+		}
+		ok = ok && (sent > 0 || b.bySent[0][0].entry.replaced)
+		b.pop(sent)
+	}
+	return ok
+}
+
+// take offers broadcasts to send, those with the fewest transmissions first. It
+// returns false if it has no room. Each broadcast is sent limit times.
+func (b *broadcasts) take(now time.Duration, limit int, send func(queued) bool) {
+	var again []queued // sent in this call, and not to be offered in it again
+	for sent := 0; sent < len(b.bySent); sent++ {
+		var taken []queued
+		for len(b.bySent[sent]) > 0 {
+			q := b.bySent[sent][0]
+			if !q.entry.replaced && now-q.since <= maxQueuedAge {
+				if !send(q) {
+					break
+				}
+				if sent+1 < limit {
+					taken = append(taken, q)
+				}
+			}
+			b.pop(sent)
+		}
+		for _, q := range again {
+			b.push(sent, q)
+		}
+		if again = taken; len(again) > 0 && sent+1 == len(b.bySent) {
+			b.bySent = append(b.bySent, nil)
+		}
+	}
+}
+
+// HasBroadcasts reports whether Broadcasts may return messages.
+func (m *Member) HasBroadcasts() bool { return m.broadcasts.size > 0 }
+
+// Broadcasts appends messages for the next packet to dst, as far as they fit into
+// room.
+func (m *Member) Broadcasts(t Time, dst [][]byte, room *gossip.Room) [][]byte {
+	var w entryWriter
+	flush := func() {
+		if w.b != nil {
+			room.Add(len(w.b))
+			dst = append(dst, w.b)
+		}
+		w = entryWriter{}
+	}
+	limit := gossip.TransmitLimit(max(1, m.RetransmitMult), 1+len(m.roster.alive))
+	m.broadcasts.take(t.Now, limit, func(q queued) bool {
+		older := m.broadcastsInOlderFormat(q.space)
+		if w.older != older {
+			flush()
+		}
+		if len(w.b)+q.size() > room.Longest() {
+			return false
+		}
+		if w.b == nil {
+			w = newBroadcast(older)
+		}
+		w.add(q.space, q.entry, t.Now)
+		return true
+	})
+	flush()
+	return dst
+}
+
+// hasAudience reports whether there is a member to send an entry of a space to.
+// Those that are found later receive it in a comparison.
+func (m *Member) hasAudience(sp *Space) bool {
+	return len(m.roster.sharing) > 0 || sp.isDirectory && len(m.roster.alive) > 0
+}
+
+// spread sends a change of this member to the others: as a broadcast, or in a
+// burst if it is large or one of many.
+func (m *Member) spread(sp *Space, e *entry) {
+	q := queued{sp.ref, e, m.now}
+	switch size := q.size(); {
+	case !m.hasAudience(sp):
+	case size > m.MaxBroadcast:
+		m.addToBurst(sp, e)
+	case !sp.isDirectory && (m.broadcasts.size > busyQueuedBytes || !m.burst.allowance.take(m.now, size)):
+		m.addToBurst(sp, e)
+	default:
+		m.enqueue(q)
+		m.sendDirectly(q)
+	}
+}
+
+// forward broadcasts an entry that other members may lack, unless it is large.
+func (m *Member) forward(sp *Space, e *entry) {
+	if q := (queued{sp.ref, e, m.now}); q.size() <= m.MaxBroadcast && m.hasAudience(sp) && m.maySend(e) {
+		m.enqueue(q)
+	}
+}
+
+// forwardUnknown broadcasts an entry of a space that this member does not have,
+// because other members may have it. Further copies of the entry are ignored.
+func (m *Member) forwardUnknown(r ref, e *entry) {
+	q := queued{r, e, m.now}
+	if e.end() > m.now && q.size() <= m.MaxBroadcast && m.broadcasts.forwarded.add(e.computeHash()+uint64(r.id)) {
+		m.enqueue(q)
+	}
+}
+
+func (m *Member) enqueue(q queued) {
+	if !m.broadcasts.add(q) {
+		m.drop("too many broadcasts")
+	}
+	m.out.Broadcast = true
+}
+
+// sendDirectly sends a change to a few members immediately: see directPeers.
+func (m *Member) sendDirectly(q queued) {
+	if q.space == directoryRef || q.space == olderDirectoryRef {
+		return // an announcement is often followed by a change, which is more urgent
+	}
+	due := m.now >= m.broadcasts.directAt
+	if m.broadcasts.directAt = m.now + directInterval; !due {
+		return
+	}
+	w := newBroadcast(m.broadcastsInOlderFormat(q.space))
+	w.add(q.space, q.entry, m.now)
+	var chosen []*peer
+	for range min(directPeers, len(m.roster.sharing)) {
+		p := m.roster.choose(m.Rand, func(p *peer) bool { return !slices.Contains(chosen, p) })
+		chosen = append(chosen, p)
+		m.send(route{name: p.name}, w.b)
+	}
+}
+
+// recentSize is the maximum number of hashes in a recentSet.
+const recentSize = 4096
+
+// recentSet is a set of hashes. When it is full, a new hash replaces the oldest
+// one.
+type recentSet struct {
+	hashes map[uint64]struct{}
+	order  []uint64 // ring buffer of the hashes
+	oldest int      // index of the oldest hash, if order is full
+}
+
+// add adds a hash. It returns false if the set already contains it.
+func (r *recentSet) add(hash uint64) bool {
+	if _, known := r.hashes[hash]; known {
+		return false
+	}
+	if r.hashes == nil {
+		r.hashes = make(map[uint64]struct{})
+	}
+	if len(r.order) < recentSize {
+		r.order = append(r.order, hash)
+	} else {
+		delete(r.hashes, r.order[r.oldest])
+		r.order[r.oldest] = hash
+		r.oldest = (r.oldest + 1) % recentSize
+	}
+	r.hashes[hash] = struct{}{}
+	return true
+}

@@ -1,0 +1,296 @@
+package replica
+
+// This file decides when a member has the data of a space, and asks for it until
+// then. It has the data when it has received the entries of a member that has
+// it. If there is none, because all members are new, it needs the entries of all.
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// minRequestPause and maxRequestPause are the first and the longest pause
+	// between two requests for missing data.
+	minRequestPause = 250 * time.Millisecond
+	maxRequestPause = 4 * time.Second
+	// minAsked is the number of members that are asked first. If they lack
+	// entries, too, more are asked.
+	minAsked = 16
+	// answerTimeout is how long a member waits for another one that is alive, but
+	// does not answer. That member may share no data.
+	answerTimeout = 10 * time.Second
+)
+
+// state says whether a member has the data of a space.
+type state uint8
+
+const (
+	complete state = iota // it has once received everything that the others had
+	fetching              // it may lack entries
+	outdated              // it may also have entries that were deleted: see absence.go
+	absent                // only in digests: it does not have the space
+)
+
+// catchUp is the state of one space.
+type catchUp struct {
+	state state
+	since time.Duration       // when it was last complete, or was opened
+	heard map[string]struct{} // the members of which it has all entries, while it is not complete
+}
+
+// missing holds the spaces that are not complete, and the timer for requests.
+type missing struct {
+	spaces  []*Space // may contain some that are complete by now
+	recheck bool     // members have changed, so advanceAll must be called before the next change
+
+	checkAt   time.Duration // when tickCatchUp is due
+	requestAt time.Duration // when it may ask again
+	pause     time.Duration // after that request
+	asked     int           // number of members that it has asked last
+}
+
+// hurry makes the next request happen at once, or soon if there has just been
+// one.
+func (s *missing) hurry(now time.Duration) {
+	s.requestAt, s.pause = min(s.requestAt, now+minRequestPause), 0
+	s.noteMembers(now)
+}
+
+// noteMembers is called when the members or their announcements have changed.
+func (s *missing) noteMembers(now time.Duration) {
+	if len(s.spaces) > 0 {
+		s.recheck, s.checkAt = true, min(s.checkAt, now)
+	}
+}
+
+// restartCatchUp records that a space lacks data.
+func (m *Member) restartCatchUp(sp *Space, s state) {
+	if sp.catchUp.state == complete {
+		m.missing.spaces = append(m.missing.spaces, sp)
+	}
+	sp.catchUp = catchUp{state: s, since: m.now}
+	m.missing.pause, m.missing.checkAt = 0, min(m.missing.checkAt, m.now+minRequestPause)
+}
+
+// noteAnswer records that a member has sent a message of a comparison.
+func (m *Member) noteAnswer(name string) {
+	if p := m.roster.alive[name]; p != nil {
+		p.answeredAt = m.now
+	}
+}
+
+// noteHeard records that this member has all entries of another one. If that one
+// is complete, so is this one.
+func (m *Member) noteHeard(sp *Space, from string, isComplete bool) {
+	c := &sp.catchUp
+	switch {
+	case c.state == complete:
+	case isComplete:
+		m.setComplete(sp)
+	default:
+		if c.heard == nil {
+			c.heard = make(map[string]struct{})
+		}
+		c.heard[from] = struct{}{}
+		m.advance(sp)
+	}
+}
+
+func (m *Member) setComplete(sp *Space) {
+	if sp.catchUp.state == outdated { // no member that answers has newer entries
+		m.noteUnsavedSpace(sp)
+	}
+	sp.catchUp, sp.writes = catchUp{state: complete}, writeOrdinary
+	m.noteHolder(sp)
+	m.publishDrafts(sp, false)
+	m.retryHandover(sp)
+	if sp.isDirectory {
+		m.missing.noteMembers(m.now)
+	}
+	if own := sp.table.find(m.Self); sp == m.directory.Space && own != nil && len(own.value) > m.MaxBroadcast/2 {
+		m.spread(sp, own) // it may be too large for gossip, and a burst needs the directory
+	}
+}
+
+// stopWaitingFor is called when a member has left. If this member still needed
+// its entries, it asks all others again, because some may have received them.
+func (m *Member) stopWaitingFor(p *peer) {
+	for _, sp := range m.missing.spaces {
+		if sp.catchUp.state != complete && m.awaits(sp, p) {
+			sp.catchUp.heard = nil
+		}
+		if sp.pull.from == p.name {
+			sp.pull = pull{}
+		}
+	}
+	m.missing.hurry(m.now)
+}
+
+// hasDirectory reports whether this member knows which others share data.
+func (m *Member) hasDirectory() bool {
+	return m.directory.catchUp.state == complete && m.older.directory.catchUp.state == complete
+}
+
+// awaits reports whether a member may have entries of a space that this member
+// has not received.
+func (m *Member) awaits(sp *Space, p *peer) bool {
+	if _, heard := sp.catchUp.heard[p.name]; heard {
+		return false
+	}
+	if !p.shares() {
+		return m.awaitsStranger(p, m.hasDirectory() || sp == m.directory.Space && m.hasOlderDirectory())
+	}
+	answers := p.answeredAt >= sp.catchUp.since
+	return !sp.isDirectory && p.mayHave(sp.id) && (answers || m.now-max(p.joinedAt, sp.catchUp.since) < answerTimeout)
+}
+
+// awaitsStranger reports whether a member may be about to announce itself. If
+// hasDirectory is true, it had not done so before it joined.
+func (m *Member) awaitsStranger(p *peer, hasDirectory bool) bool {
+	hasReturned := m.directory.table.find(p.name) != nil || m.older.directory.table.find(p.name) != nil
+	if !hasReturned && (hasDirectory || m.closing) {
+		return m.now-p.joinedAt < JoinDelay
+	}
+	return m.now-p.joinedAt < answerTimeout
+}
+
+// awaited yields the members that may have entries of a space that this member
+// has not received.
+func (m *Member) awaited(sp *Space) iter.Seq[*peer] {
+	return func(yield func(*peer) bool) {
+		if sp.catchUp.state == complete {
+			return
+		}
+		for _, p := range m.roster.strangers {
+			if m.awaits(sp, p) && !yield(p) {
+				return
+			}
+		}
+		if sp.isDirectory || !m.roster.anyMayHave(sp) {
+			return
+		}
+		for _, p := range m.roster.sharing {
+			if m.awaits(sp, p) && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// HasData reports whether this member has the entries of a space that the other
+// members have, except those that do not answer. Its drafts are then published.
+func (m *Member) HasData(sp *Space) bool {
+	return sp.catchUp.state == complete || m.phase == settled && !m.advance(sp)
+}
+
+// Found reports whether this member knows another one that shares data, and
+// whether it has all data of the others.
+func (m *Member) Found() (other, all bool) {
+	other = len(m.roster.sharing) > 0
+	return other, other && !slices.ContainsFunc(m.missing.spaces, func(sp *Space) bool { return sp.catchUp.state != complete })
+}
+
+// advance draws the conclusion if a space lacks data, but no member is awaited.
+// It reports whether one is.
+func (m *Member) advance(sp *Space) (waiting bool) {
+	if m.phase < searched || sp.catchUp.state == complete {
+		return false
+	}
+	for range m.awaited(sp) {
+		if sp.writes == writeWeak {
+			sp.writes = writeDrafts
+		}
+		return true
+	}
+	switch {
+	case m.hasDirectory() || sp.isDirectory && len(m.roster.sharing) > 0:
+		m.setComplete(sp)
+	case m.phase == settled && sp.writes == writeDrafts: // this member is alone
+		if sp.writes = writeWeak; m.journal.restored {
+			sp.writes = writeOrdinary
+		}
+		m.publishDrafts(sp, true)
+		m.retryHandover(sp)
+	}
+	return false
+}
+
+// advanceAll calls advance for all spaces that lack data. It reports whether a
+// member is awaited.
+func (m *Member) advanceAll() (waiting bool) {
+	for _, sp := range m.missing.spaces { // the directories come first
+		waiting = m.advance(sp) || waiting
+	}
+	m.missing.recheck = false
+	m.missing.spaces = slices.DeleteFunc(m.missing.spaces, func(sp *Space) bool { return sp.catchUp.state == complete })
+	return waiting
+}
+
+// tickCatchUp asks for the data that this member lacks. It does not while
+// requested entries arrive, and the requests become less frequent.
+func (m *Member) tickCatchUp() {
+	s := &m.missing
+	if m.now < s.checkAt {
+		return
+	}
+	if waiting := m.advanceAll(); !waiting {
+		s.checkAt, s.asked = never, 0
+		return
+	}
+	s.checkAt = m.now + minRequestPause
+	if slices.ContainsFunc(s.spaces, func(sp *Space) bool { return sp.pull.isRunning(m.now) }) {
+		s.pause, s.asked = 0, 0
+	} else if m.now >= s.requestAt {
+		s.pause = min(max(2*s.pause, minRequestPause), maxRequestPause)
+		s.requestAt, s.asked = m.now+s.pause, max(minAsked, min(8*s.asked, len(m.roster.alive)))
+		m.request(s.spaces, s.asked)
+	}
+}
+
+// request asks up to n awaited members for the digests of spaces.
+func (m *Member) request(spaces []*Space, n int) {
+	if m.phase < searched {
+		return
+	}
+	salt, ranks := m.Rand.Uint64(), make(map[*peer]uint64)
+	for _, sp := range spaces {
+		for p := range m.awaited(sp) {
+			ranks[p] = mix(fnv64(p.name) + salt) // random, but independent of the order of a Go map
+		}
+	}
+	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peer) int { return cmp.Compare(ranks[a], ranks[b]) })
+	for _, p := range chosen[:min(n, len(chosen))] {
+		if p.Older() {
+			m.introduce(p)
+			continue
+		}
+		var list []digest
+		for _, sp := range spaces {
+			if sp.isDirectory || p.mayHave(sp.id) {
+				list = append(list, sp.digest())
+			}
+		}
+		m.sendDigests(m.routeTo(p), wantsReply, list)
+	}
+}
+
+// introduce asks a member for its digests that may not know this one, and whose
+// version may be unknown.
+func (m *Member) introduce(p *peer) {
+	to := route{name: p.name, older: true}
+	m.sendAnnouncement(to)
+	m.sendOlderDigests(to, wantsReply)
+}
+
+// sendAnnouncement sends this member's entry in the directory.
+func (m *Member) sendAnnouncement(to route) {
+	if own := m.directory.table.find(m.Self); own != nil {
+		w := newBroadcast(m.broadcastsInOlderFormat(directoryRef))
+		w.add(directoryRef, own, m.now)
+		m.send(to, w.b)
+	}
+}

@@ -1,0 +1,214 @@
+package replica
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Two new members have equal, empty maps. Neither may conclude that the map of
+// the cluster is empty, not even when the member with the data leaves after it has
+// served only the other one.
+func TestNewMembersWaitForData(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.put(0, "key", "value")
+	g.run(time.Minute)
+	g.create(1)
+	g.create(2)
+	silent := map[int]bool{1: true, 2: true}
+	g.lose = func(from, to int, _ []byte) bool { return from == 0 && silent[to] }
+	g.join(1, nil)
+	g.join(2, nil)
+	g.run(2 * time.Second)
+	for i := 1; i <= 2; i++ {
+		if _, all := g.members[i].Found(); all {
+			t.Fatalf("m%d has finished without the data", i)
+		}
+	}
+	g.lose = func(_, to int, _ []byte) bool { return to == 2 }
+	g.settle(1)
+	g.stop(0)
+	g.lose = nil
+	g.settle(2)
+	g.want("key", "value")
+}
+
+// slowLink delays the long messages for member 1. They arrive one after the other.
+func (g *group) slowLink(perMessage time.Duration) {
+	var link [][]byte
+	delay := func(_, to int, msg []byte) bool {
+		if len(msg) > 1200 && to == 1 {
+			link = append(link, msg)
+		}
+		return len(msg) > 1200 && to == 1
+	}
+	for begun := g.now; g.spaces[1].catchUp.state != complete && g.now-begun < 10*time.Minute; {
+		g.lose = delay
+		g.run(perMessage)
+		if g.lose = nil; len(link) > 0 {
+			g.send(0, 1, link[0])
+			link = link[1:]
+		}
+	}
+}
+
+// A new member must not request again what is still on its way.
+func TestSlowLink(t *testing.T) {
+	for _, test := range []struct {
+		keys, size int
+		delay      time.Duration
+		limit      int // bytes of hashes and entries
+	}{
+		{2000, 5, 400 * time.Millisecond, 2000 * 64},
+		{20, 2 * maxBatch, 3 * time.Second, 3 * 20 * 2 * maxBatch * 11 / 10},
+	} {
+		g := newGroup(t, 2, Map)
+		g.stop(1)
+		g.fill(0, test.keys, strings.Repeat("x", test.size))
+		g.create(1)
+		g.join(1, nil)
+		g.slowLink(test.delay)
+		if g.wantEqual(); g.bytes[kindHashes]+g.bytes[kindRequested] > test.limit {
+			t.Errorf("for %d keys of %d bytes, these bytes were sent: %v", test.keys, test.size, g.bytes)
+		}
+	}
+}
+
+func TestSenderLeaves(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.put(0, "key", "value")
+	g.run(time.Second)
+	g.create(2)
+	g.lose = func(_, _ int, msg []byte) bool { return msg[len(Prefix)] == kindWant }
+	g.join(2, nil)
+	g.run(10 * time.Millisecond)
+	g.lose, g.spaces[2].pull.until = nil, maxPullTimeout
+	g.stop(int(g.spaces[2].pull.from[1] - '0'))
+	g.run(time.Second)
+	g.want("key", "value")
+}
+
+// With many maps, the directory does not say who has which.
+func TestOpenAmongManyMaps(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	open := func(i int, name string) {
+		g.spaces[i], _ = g.members[i].Open(g.time(i), Map, name)
+		g.run(10 * time.Millisecond)
+		if !g.members[i].HasData(g.spaces[i]) {
+			t.Fatalf("m%d does not get the data of %s", i, name)
+		}
+	}
+	for i := range g.members {
+		for k := range maxListed + 1 {
+			open(i, fmt.Sprint("map ", k, " of ", i))
+		}
+	}
+	g.put(2, "k", "v")
+	ticket := g.members[2].Confirm(g.time(2))
+	if g.run(time.Second); ticket.Waiting() != nil {
+		t.Error("a handover waits although nobody else has the map")
+	}
+	open(0, g.spaces[2].Name)
+	if g.get(0, "k") != "v" {
+		t.Error("the value is missing")
+	}
+}
+
+// finish runs until a ticket is done, and reports whether that has happened
+// within 5 seconds.
+func (g *group) finish(ticket *Ticket) bool {
+	for begun := g.now; ticket.Waiting() != nil && g.now-begun < 5*time.Second; {
+		g.run(time.Millisecond)
+	}
+	return ticket.Waiting() == nil
+}
+
+// onlyHandovers loses everything except the messages of handovers and announcements.
+func onlyHandovers(_, _ int, msg []byte) bool {
+	r := &reader{b: msg[len(Prefix):]}
+	switch kind := r.byte(); {
+	case kind == olderBroadcast:
+		return false
+	case kind < kindRequested:
+		return true
+	case kind == kindRequested:
+		r.waited()
+	}
+	_, _ = r.string(maxWriter), r.byte()
+	return r.uvarint() == 0
+}
+
+func TestHandover(t *testing.T) {
+	g := newGroup(t, 2, Map, withMaxBytes(8<<20))
+	g.lose = onlyHandovers
+	g.fill(0, 5000, strings.Repeat("x", 1000)) // more than one answer
+	g.put(1, "key1", "newer")
+	if !g.finish(g.members[0].Confirm(g.time(0))) || g.spaces[1].Len() != 5000 {
+		t.Fatalf("the other member has %d keys", g.spaces[1].Len())
+	}
+	clear(g.bytes)
+	g.put(0, "key2", "changed")
+	ticket := g.members[0].Confirm(g.time(0))
+	if !g.finish(ticket) || g.get(1, "key2") != "changed" || total(g.bytes) > 10_000 {
+		t.Errorf("one more change needs these bytes: %v", g.bytes)
+	}
+}
+
+func TestHandoverNeedsEvidence(t *testing.T) {
+	for name, fault := range map[string]func(*group){
+		"no answer":  func(g *group) { g.lose = func(int, int, []byte) bool { return true } },
+		"no receipt": func(g *group) { g.lose = func(_, _ int, msg []byte) bool { return msg[len(Prefix)] <= kindRequested } },
+		"no room":    func(g *group) { g.members[1].MaxBytes = 0 },
+	} {
+		g := newGroup(t, 2, Map)
+		fault(g)
+		g.put(0, "k", "v")
+		ticket := g.members[0].Confirm(g.time(0))
+		if g.finish(ticket) {
+			t.Errorf("%s: the change is confirmed", name)
+		}
+		if g.stop(1); !g.finish(ticket) {
+			t.Errorf("%s: the handover waits for a member that has failed", name)
+		}
+	}
+}
+
+// Members close at the same time, and one after the other. The changes of all
+// must be at the last one. If all close, nobody waits.
+func TestClosingMembers(t *testing.T) {
+	for seed := range uint64(20) {
+		g := newGroup(t, 5, Map, withSeed(seed))
+		g.lose = onlyHandovers
+		for _, together := range [][]int{{0, 1}, {2, 3}} {
+			var tickets []*Ticket
+			for _, i := range together {
+				g.put(i, name(i), "v")
+				own, all := g.members[i].Close(g.time(i))
+				tickets = append(tickets, own, all)
+			}
+			for _, ticket := range tickets {
+				if !g.finish(ticket) {
+					t.Fatalf("seed %d: the handover does not end", seed)
+				}
+			}
+			g.stop(together[0])
+			g.stop(together[1])
+		}
+		if n := g.spaces[4].Len(); n != 4 {
+			t.Errorf("seed %d: the last member has %d of 4 keys", seed, n)
+		}
+	}
+	g := newGroup(t, 3, Map)
+	var tickets []*Ticket
+	for i, m := range g.members {
+		g.put(i, name(i), "v")
+		own, _ := m.Close(g.time(i))
+		tickets = append(tickets, own)
+	}
+	for _, ticket := range tickets {
+		if !g.finish(ticket) {
+			t.Error("members that all close wait for each other")
+		}
+	}
+}

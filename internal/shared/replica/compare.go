@@ -1,0 +1,456 @@
+package replica
+
+// This file finds the entries in which two members differ. Each step is taken
+// only if the one before has found a difference:
+//
+//	summary  one digest of all spaces that both have
+//	digests  one for each space
+//	buckets  one digest for each bucket of keys
+//	hashes   of each entry in the buckets that differ
+//
+// Then each member sends or requests the entries: see pull.go.
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math/bits"
+	"slices"
+	"time"
+)
+
+const (
+	// SyncInterval is the average time between the summaries that a member sends.
+	SyncInterval = 10 * time.Second
+	// changedInterval is the average time after which a space is compared that has
+	// changed, or in which a difference was found: messages may have been lost.
+	changedInterval = 2 * time.Second
+	// visitors is about how many members compare their data with one that has
+	// joined.
+	visitors = 3
+	// maxBucketBits limits the number of buckets in a message.
+	maxBucketBits = 12
+	// maxHashes is the maximum number of entries whose hashes are sent in one
+	// message.
+	maxHashes = 1 << 19
+	// maxWork is the number of entries and buckets that comparisons may visit in
+	// a second, which limits the load that misbehaving members can cause.
+	maxWork = 4 << 20
+)
+
+// schedule says when this member begins comparisons.
+type schedule struct {
+	summaryAt time.Duration
+	visit     string // a member that has joined, and receives the next summary
+
+	changedAt time.Duration
+	changed   []*Space
+
+	workLeft    int // see maxWork
+	workResetAt time.Duration
+}
+
+// digest describes one space of a member.
+type digest struct {
+	space     ref
+	state     state
+	sum       uint64 // 0 if there are no entries
+	forgotten uint64 // see history
+}
+
+func (sp *Space) digest() digest {
+	return digest{sp.ref, sp.catchUp.state, sp.table.digest, sp.history.forgotten}
+}
+
+// noteChanged makes this member compare a space soon.
+func (m *Member) noteChanged(sp *Space) {
+	if s := &m.schedule; !sp.changed && m.roster.anyMayHave(sp) {
+		sp.changed, s.changed = true, append(s.changed, sp)
+		if s.changedAt == never {
+			s.changedAt = m.now + changedInterval/2 + m.random(changedInterval)
+		}
+	}
+}
+
+// planVisit is called when a member has joined. It may return from a partition
+// with other data, or have missed the announcements.
+func (m *Member) planVisit(name string) {
+	if s := &m.schedule; m.phase >= started && m.Rand.IntN(len(m.roster.alive)) < visitors {
+		s.visit, s.summaryAt = name, min(s.summaryAt, m.now+JoinDelay)
+	}
+}
+
+// tickComparisons begins the comparisons that are due.
+func (m *Member) tickComparisons() {
+	s := &m.schedule
+	if m.now >= s.summaryAt {
+		s.summaryAt = m.now + SyncInterval/2 + m.random(SyncInterval)
+		m.compareAll()
+	}
+	if m.now >= s.changedAt {
+		changed := s.changed
+		s.changed, s.changedAt = nil, never
+		m.compareChanged(changed)
+	}
+}
+
+// compareAll begins a comparison of all spaces. The other member is one that has
+// joined, or a random one that has a random space.
+func (m *Member) compareAll() {
+	p := m.roster.alive[m.schedule.visit]
+	if p != nil && !p.shares() && m.now-p.joinedAt < GoneTimeout { // later, it probably shares no data
+		m.introduce(p)
+	} else {
+		m.schedule.visit = ""
+	}
+	if !p.shares() && len(m.opened) > 0 {
+		p = m.chooseHolder(m.opened[m.Rand.IntN(len(m.opened))])
+	}
+	if !p.shares() {
+		p = m.chooseHolder(m.directory.Space)
+	}
+	if p == nil {
+		return
+	}
+	var f flags
+	if m.absence.needsContact(m.now) {
+		f = wantsReply
+	}
+	m.sendSummary(m.routeTo(p), f)
+}
+
+// chooseHolder returns a random member that may have a space, or nil. It is in
+// the zone of this member, except about once among all members of that zone.
+func (m *Member) chooseHolder(sp *Space) *peer {
+	if !m.roster.anyMayHave(sp) {
+		return nil
+	}
+	holds := func(p *peer) bool { return sp.isDirectory || p.mayHave(sp.id) }
+	if near := m.roster.inZone[m.Zone]; m.Rand.IntN(near+1) > 0 {
+		if p := m.roster.choose(m.Rand, func(p *peer) bool { return p.Zone == m.Zone && holds(p) }); p != nil {
+			return p
+		}
+	}
+	return m.roster.choose(m.Rand, holds)
+}
+
+// compareChanged begins a comparison of changed spaces with one member. Those
+// that it does not have are compared next time.
+func (m *Member) compareChanged(changed []*Space) {
+	p := m.chooseHolder(changed[m.Rand.IntN(len(changed))])
+	var list []digest
+	for _, sp := range changed {
+		sp.changed = false
+		if p != nil && (sp.isDirectory || p.mayHave(sp.id)) && !sp.burst.delaysComparison(m.now) {
+			list = append(list, sp.digest())
+		} else {
+			m.noteChanged(sp)
+		}
+	}
+	if len(list) > 0 {
+		m.sendDigests(m.routeTo(p), 0, list)
+	}
+}
+
+// sharedWith returns the spaces that another member may have as well.
+func (m *Member) sharedWith(name string) []*Space {
+	spaces := []*Space{m.directory.Space, m.older.directory}
+	a, _ := m.Announcement(name)
+	if a.hasMany {
+		return append(spaces, m.opened...)
+	}
+	for id := range a.spaceIDs {
+		if sp := m.spaces[id]; sp != nil && !sp.isDirectory {
+			spaces = append(spaces, sp)
+		}
+	}
+	return spaces
+}
+
+// summarize returns one digest for several spaces. Empty ones do not count, and
+// those that lack entries make it differ from that of other members.
+func (m *Member) summarize(spaces []*Space) (sum uint64) {
+	for _, sp := range spaces {
+		if sp.catchUp.state != complete {
+			sum += m.Process
+		}
+		sum += mix(sp.table.digest) * (mix(uint64(sp.id)) | 1)
+	}
+	return sum
+}
+
+// sendSummary sends the summary of the spaces that another member may have.
+func (m *Member) sendSummary(to route, f flags) {
+	if to.older {
+		m.sendOlderDigests(to, f)
+		return
+	}
+	msg := appendAge(m.head(to, kindSummary, f, nil), m.absence.age(m.now))
+	m.send(to, binary.LittleEndian.AppendUint64(msg, m.summarize(m.sharedWith(to.name))))
+}
+
+func (m *Member) receiveSummary(from route, f flags, theirs age, sum uint64) {
+	if !m.meet(from, theirs) {
+		return
+	}
+	spaces := m.sharedWith(from.name)
+	if m.summarize(spaces) != sum {
+		m.sendDigests(from, 0, digestsOf(spaces))
+		return
+	}
+	for _, sp := range spaces {
+		if sp.table.count > 0 { // otherwise the summary does not show that the sender has it
+			m.noteShared(sp)
+			m.noteEqual(sp, from.name)
+		}
+	}
+	if f&wantsReply != 0 {
+		m.sendDigests(from, 0, nil)
+	}
+}
+
+func digestsOf(spaces []*Space) (list []digest) {
+	for _, sp := range spaces {
+		list = append(list, sp.digest())
+	}
+	return list
+}
+
+func (m *Member) sendDigests(to route, f flags, list []digest) {
+	if to.older {
+		m.sendOlderDigests(to, f)
+		return
+	}
+	msg := appendAge(m.head(to, kindDigests, f, nil), m.absence.age(m.now))
+	for _, d := range list {
+		msg = appendDigest(msg, d)
+	}
+	m.send(to, msg)
+}
+
+// receiveDigests compares the digests of another member with those of this one.
+func (m *Member) receiveDigests(from route, f flags, list []digest) {
+	for i, theirs := range list {
+		sp := m.resolve(theirs.space)
+		if sp == nil {
+			list[i] = digest{space: theirs.space, state: absent}
+			continue
+		}
+		switch differs := m.compareDigest(sp, from.name, theirs); {
+		case f&wantsReply != 0:
+		case m.continueHandover(sp, from, theirs):
+		case differs && m.mayCompare(sp, from.name, theirs.state == complete):
+			sp.pull.expect(m.now, from.name, theirs.state == complete)
+			m.sendBuckets(route{name: from.name, older: from.older}, sp)
+		}
+		list[i] = sp.digest()
+	}
+	if f&wantsReply != 0 {
+		m.sendDigests(from, 0, list)
+	}
+}
+
+// compareDigest learns from the digest of another member, and reports whether
+// their entries should be compared.
+func (m *Member) compareDigest(sp *Space, from string, theirs digest) (differs bool) {
+	if theirs.state == absent || theirs.state == outdated {
+		m.noteHeard(sp, from, false)
+		return false
+	}
+	m.noteShared(sp)
+	m.noteForgotten(sp, theirs.forgotten)
+	if sp.catchUp.state == outdated {
+		if theirs.state != complete { // it may lack the current entries
+			return false
+		}
+		m.discard(sp)
+	}
+	if sp.table.digest != theirs.sum {
+		m.noteChanged(sp)
+		return true
+	}
+	m.noteEqual(sp, from)
+	m.noteHeard(sp, from, theirs.state == complete)
+	return false
+}
+
+// mayCompare reports whether a comparison of a space with a member is useful
+// now. It is not while the entries that it would find are arriving.
+func (m *Member) mayCompare(sp *Space, with string, isComplete bool) bool {
+	lacksData := sp.catchUp.state != complete
+	if !lacksData && isComplete && sp.burst.delaysComparison(m.now) {
+		return false
+	}
+	return !sp.pull.isWaiting(m.now, with, isComplete, lacksData)
+}
+
+// mayWork reports whether a comparison may continue. See maxWork.
+func (m *Member) mayWork() bool {
+	s := &m.schedule
+	if m.now-s.workResetAt >= time.Second {
+		s.workLeft, s.workResetAt = maxWork, m.now
+	}
+	if s.workLeft <= 0 {
+		m.drop("too many comparisons")
+	}
+	return s.workLeft > 0
+}
+
+func (m *Member) sendBuckets(to route, sp *Space) {
+	if !m.mayWork() {
+		return
+	}
+	k := min(bits.Len(uint(sp.table.count/bucketSize)), maxBucketBits)
+	m.schedule.workLeft -= len(sp.table.buckets) + bucketSize
+	msg := slices.Grow(append(m.head(to, kindBuckets, 0, sp), byte(k)), 8<<k)
+	for _, d := range sp.table.digests(k) {
+		msg = binary.LittleEndian.AppendUint64(msg, d)
+	}
+	m.send(to, msg)
+}
+
+// selection is a set of the 2^k buckets of a space.
+type selection struct {
+	k       int
+	buckets []bool
+}
+
+// receiveBuckets answers with the hashes of the entries in the buckets that
+// differ.
+func (m *Member) receiveBuckets(from route, f flags, space ref, r *reader) {
+	k := int(r.byte())
+	if r.failed || k > maxBucketBits || len(r.b) != 8<<k {
+		r.fail()
+		return
+	}
+	sp := m.resolve(space)
+	if sp == nil || sp.catchUp.state == outdated || !m.mayWork() {
+		return
+	}
+	differ := selection{k, make([]bool, 1<<k)}
+	for i, digest := range sp.table.digests(k) {
+		differ.buckets[i] = digest != r.uint64()
+	}
+	m.schedule.workLeft -= len(sp.table.buckets) + len(differ.buckets)
+	lacksData, senderIsComplete := sp.catchUp.state != complete, f&isComplete != 0
+	switch {
+	case from.token != 0:
+		m.sendHashes(from, 0, sp, differ)
+	case !slices.Contains(differ.buckets, true) && senderIsComplete:
+	case !lacksData && senderIsComplete && sp.burst.delaysComparison(m.now):
+	case lacksData && sp.pull.isWaiting(m.now, from.name, senderIsComplete, true): // the sender need not offer what this member lacks
+		m.sendHashes(from, isReply, sp, differ)
+	case lacksData && senderIsComplete:
+		m.sendHashes(from, wantsReply, sp, differ)
+	default:
+		m.sendHashes(from, 0, sp, differ)
+	}
+	if slices.Contains(differ.buckets, true) {
+		m.noteChanged(sp)
+	}
+}
+
+// hashes identify an entry in a comparison.
+type hashes struct {
+	key   uint64 // hash of the key
+	entry uint64 // entry.hash
+}
+
+func (h hashes) compare(other hashes) int {
+	if h.key != other.key { // nearly always
+		return cmp.Compare(h.key, other.key)
+	}
+	return cmp.Compare(h.entry, other.entry)
+}
+
+// sendHashes sends the hashes of the entries in the selected buckets. If they
+// are more than maxHashes, it leaves out the last ones. If that cuts a bucket,
+// the other member may send entries that this one has.
+func (m *Member) sendHashes(to route, f flags, sp *Space, differ selection) {
+	var list []byte
+	for s := range sp.table.selection(differ.k, differ.buckets) {
+		if len(list) == 16*maxHashes {
+			f |= isPartial
+			differ.buckets = slices.Clone(differ.buckets)
+			clear(differ.buckets[bucketOf(s.key, differ.k)+1:])
+			break
+		}
+		list = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(list, s.key), s.entry.hash)
+	}
+	m.schedule.workLeft -= len(list) / 16
+	var numbers []byte
+	for i, selected := range differ.buckets {
+		if selected {
+			numbers = binary.LittleEndian.AppendUint16(numbers, uint16(i))
+		}
+	}
+	head := binary.LittleEndian.AppendUint16(append(m.head(to, kindHashes, f, sp), byte(differ.k)), uint16(len(numbers)/2))
+	m.send(to, slices.Concat(head, numbers, list))
+}
+
+// hashes reads the rest of a message of kindHashes. The result is sorted.
+func (r *reader) hashes() (differ selection, list []hashes) {
+	k, n := int(r.byte()), int(r.uint16())
+	if r.failed || k > maxBucketBits || n > 1<<k || len(r.b) < 2*n || (len(r.b)-2*n)%16 != 0 {
+		r.fail()
+		return differ, nil
+	}
+	differ = selection{k, make([]bool, 1<<k)}
+	for range n {
+		if i := int(r.uint16()); i < len(differ.buckets) {
+			differ.buckets[i] = true
+		}
+	}
+	list = make([]hashes, len(r.b)/16)
+	for i := range list {
+		list[i] = hashes{key: r.uint64(), entry: r.uint64()}
+	}
+	slices.SortFunc(list, hashes.compare) // normally, they are sorted already
+	return differ, list
+}
+
+// receiveHashes requests the entries that this member lacks or has in another
+// version, and sends those that the other member lacks or has in another version.
+// If these are many, it sends only their hashes, and the other member requests
+// them. If two versions of an entry cross, the older one is ignored on arrival.
+func (m *Member) receiveHashes(from route, f flags, space ref, r *reader) {
+	differ, theirs := r.hashes()
+	sp := m.resolve(space)
+	if r.failed || sp == nil || sp.catchUp.state == outdated || !m.mayWork() {
+		return
+	}
+	lacking := m.lacking(sp, differ, theirs)
+	if from.token != 0 {
+		m.handOver(sp, from, lacking, f&isPartial == 0)
+		return
+	}
+	if from.older && differ.k == 0 && differ.buckets[0] && f&isPartial == 0 {
+		m.confirmByOlder(sp, from.name, lacking)
+	}
+	switch {
+	case f&isReply != 0: // the other member has requested what it lacks already
+	case f&wantsReply != 0 || len(lacking) > largePull:
+		m.sendHashes(from, isReply|f&isPartial, sp, differ)
+	default:
+		m.sendEntries(from, sp, slices.Values(lacking))
+	}
+	m.want(sp, from, f, slices.DeleteFunc(theirs, sp.has))
+}
+
+// lacking returns the entries in the selected buckets that are not among the
+// sorted hashes of another member.
+func (m *Member) lacking(sp *Space, differ selection, theirs []hashes) (entries []*entry) {
+	m.schedule.workLeft -= len(theirs) + len(sp.table.buckets)
+	for s := range sp.table.selection(differ.k, differ.buckets) {
+		m.schedule.workLeft--
+		if _, found := slices.BinarySearchFunc(theirs, hashes{s.key, s.entry.hash}, hashes.compare); !found {
+			entries = append(entries, s.entry)
+		}
+	}
+	return entries
+}
+
+// has reports whether the space contains an entry with these hashes that has not
+// expired.
+func (sp *Space) has(h hashes) bool {
+	return slices.ContainsFunc(sp.table.withHash(h.key), func(s slot) bool { return s.entry.hash == h.entry && !s.entry.expired })
+}

@@ -1,0 +1,274 @@
+package replica
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+)
+
+const (
+	// JoinDelay is how long other members wait for a new member to announce
+	// itself in the directory.
+	JoinDelay = time.Second
+	// GoneTimeout is how long the values of a member that is gone remain in
+	// member maps.
+	GoneTimeout = time.Minute
+	// maxListed is the highest number of spaces that an announcement lists. A
+	// member that has more is asked about each space, so that the cost of opening
+	// one does not grow with their number.
+	maxListed = 128
+)
+
+// directoryRef identifies the directory.
+var directoryRef = newRef(MemberMap, "\x00members")
+
+// directory is a member map that all members have. It contains their
+// announcements.
+type directory struct {
+	*Space
+	profile string                  // of this member
+	gone    map[owned]time.Duration // values of processes that are gone, and since when
+	cleanAt time.Duration           // when removeGone is due
+}
+
+// owned identifies the value of a member in a member map.
+type owned struct {
+	space *Space
+	owner string
+}
+
+// Announcement is what a member says about itself. It is encoded as
+//
+//	process, flags, olderVersion, zone, profile, spaces
+//
+// See message.go for the notation. Later versions may append fields.
+type Announcement struct {
+	Process uint64 // see Member.Process; 0 for an older member
+	Zone    string
+	Profile string // see SetProfile
+	Closing bool   // it is about to leave
+
+	stores       bool   // it has a folder
+	hasMany      bool   // it has more than maxListed spaces
+	spaces       string // otherwise their identifiers, 4 bytes each
+	olderVersion uint64 // see Member.announceToOlder
+}
+
+// The flags of an announcement.
+const (
+	flagClosing = 1 << iota
+	flagStores
+	flagMany
+)
+
+// Older reports whether the member runs a version that is described in older.go.
+func (a *Announcement) Older() bool { return a.Process == 0 }
+
+// spaceIDs yields the identifiers of the listed spaces.
+func (a *Announcement) spaceIDs(yield func(uint32) bool) {
+	for ids := a.spaces; len(ids) >= 4 && yield(binary.LittleEndian.Uint32([]byte(ids[:4]))); ids = ids[4:] {
+	}
+}
+
+func (a *Announcement) encode() string {
+	b := binary.LittleEndian.AppendUint64(nil, a.Process)
+	b = append(b, byte(flag(a.Closing)*flagClosing|flag(a.stores)*flagStores|flag(a.hasMany)*flagMany))
+	b = binary.AppendUvarint(b, a.olderVersion)
+	return string(appendString(appendString(appendString(b, a.Zone), a.Profile), a.spaces))
+}
+
+// decodeAnnouncement returns the announcement in an entry, which may be nil.
+func decodeAnnouncement(e *entry) (a Announcement, ok bool) {
+	if !e.isValue() {
+		return a, false
+	}
+	r := &reader{b: []byte(e.value)}
+	a.Process = r.uint64()
+	flags := r.byte()
+	a.Closing, a.stores, a.hasMany = flags&flagClosing != 0, flags&flagStores != 0, flags&flagMany != 0
+	a.olderVersion = r.uvarint()
+	a.Zone, a.Profile, a.spaces = r.string(MaxValue), r.string(MaxValue), r.string(4*maxListed)
+	if r.failed || a.Process == 0 {
+		return Announcement{}, false
+	}
+	return a, true
+}
+
+// spaceIDs returns the identifiers of spaces, 4 bytes each.
+func spaceIDs(spaces []*Space) string {
+	ids := make([]byte, 0, 4*len(spaces))
+	for _, sp := range spaces {
+		ids = binary.LittleEndian.AppendUint32(ids, sp.id)
+	}
+	return string(ids)
+}
+
+// SetProfile sets a part of this member's announcement that only package cluster
+// interprets.
+func (m *Member) SetProfile(t Time, profile string) {
+	m.begin(t)
+	m.directory.profile = profile
+	m.announce()
+}
+
+// announce brings this member's entry in the directory up to date. It has no
+// effect before Start.
+func (m *Member) announce() {
+	if m.phase < started {
+		return
+	}
+	a := Announcement{
+		Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
+		stores: m.Persistent, hasMany: len(m.opened) > maxListed, olderVersion: m.announceToOlder(),
+	}
+	if !a.hasMany {
+		a.spaces = spaceIDs(m.opened)
+	}
+	m.setOwn(m.directory.Space, a.encode())
+}
+
+// setOwn sets this member's value in a directory, unless it has this value.
+func (m *Member) setOwn(sp *Space, value string) {
+	if old := sp.table.find(m.Self); !old.isValue() || old.value != value {
+		m.publish(sp, &entry{key: m.Self, value: value, writer: m.Self, version: ordinaryVersion(m.wall, m.Self, old), written: m.now})
+	}
+}
+
+// Announcement returns what a member has announced, even if it is not alive. ok
+// is false if it is not known to share data.
+func (m *Member) Announcement(name string) (a Announcement, ok bool) {
+	a, ok = decodeAnnouncement(m.directory.table.find(name))
+	if older, isOlder := m.olderAnnouncement(name, a.olderVersion); isOlder && name != m.Self {
+		return older, true
+	}
+	return a, ok
+}
+
+// noteAnnouncement is called when a member has joined, or its entry in a
+// directory has changed.
+func (m *Member) noteAnnouncement(name string) {
+	m.out.Announced = append(m.out.Announced, name)
+	p := m.roster.alive[name]
+	if p == nil {
+		return
+	}
+	a, ok := m.Announcement(name)
+	m.older.add(p, -1)
+	m.roster.update(p, a, ok)
+	m.older.add(p, 1)
+	m.missing.noteMembers(m.now)
+	for id := range a.spaceIDs {
+		m.noteHolder(m.spaces[id])
+	}
+	if a.Closing {
+		m.retryHandovers(name, 0)
+	}
+	if ok && a.Older() && m.older.count == 1 {
+		m.announce()
+	}
+}
+
+// Joined records that a member of the cluster is alive.
+func (m *Member) Joined(t Time, name string) {
+	if name == m.Self || m.roster.alive[name] != nil {
+		return
+	}
+	m.begin(t)
+	m.roster.join(name, m.now)
+	m.noteAnnouncement(name)
+	m.missing.hurry(m.now)
+	m.planVisit(name)
+}
+
+// Left records that a member of the cluster has left or failed.
+func (m *Member) Left(t Time, name string) {
+	p := m.roster.alive[name]
+	if p == nil {
+		return
+	}
+	m.begin(t)
+	m.stopWaitingFor(p)
+	m.older.add(p, -1)
+	m.roster.leave(p)
+	m.retryHandovers(name, 0)
+}
+
+// Peer returns the announcement of another living member. ok is false if it is
+// not known to share data.
+func (m *Member) Peer(name string) (a Announcement, ok bool) {
+	if p := m.roster.alive[name]; p.shares() {
+		return p.Announcement, true
+	}
+	return a, false
+}
+
+// Peers returns the sorted names of the other living members that share data.
+func (m *Member) Peers() (names []string) {
+	for _, p := range m.roster.sharing {
+		names = append(names, p.name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// isAnyoneAbsent reports whether a member may return with changes that this one
+// does not know. The directory remembers such members for TombstoneTTL: see
+// removeGone. It is not stored, so after a restart it may lack some.
+func (m *Member) isAnyoneAbsent() bool {
+	present := 1 + len(m.roster.sharing)
+	return m.directory.table.count > present || m.older.directory.table.count > 0 || m.journal.restored && m.now < m.TombstoneTTL
+}
+
+// removeGone removes values from the member maps if the processes that wrote
+// them have been gone for GoneTimeout. The tombstone has the version of the value,
+// so it is equal on all members. If the owner returns, it overrides the tombstone.
+func (m *Member) removeGone() {
+	gone := make(map[owned]time.Duration)
+	for _, sp := range slices.Concat(m.opened, []*Space{m.directory.Space, m.older.directory}) {
+		if sp.Kind != MemberMap {
+			continue
+		}
+		var due []*entry
+		for e := range sp.table.all {
+			if !e.isValue() || m.maintains(e.key, sp) {
+				continue
+			}
+			since, known := m.directory.gone[owned{sp, e.key}]
+			if !known {
+				since = m.now
+			}
+			if gone[owned{sp, e.key}] = since; m.now-since >= GoneTimeout {
+				due = append(due, e)
+			}
+		}
+		for _, e := range due {
+			m.set(sp, e.tombstone(m.now, m.goneTTL(sp, e)))
+		}
+	}
+	m.directory.gone = gone
+}
+
+// goneTTL returns how long the removal of a value from a member map is
+// remembered. A member that has closed and has no folder returns with nothing.
+func (m *Member) goneTTL(sp *Space, e *entry) time.Duration {
+	if sp == m.directory.Space {
+		if a, _ := decodeAnnouncement(e); a.Closing && !a.stores {
+			return shortTTL
+		}
+	}
+	return m.TombstoneTTL
+}
+
+// maintains reports whether a member is alive and has a member map open. If it
+// was restarted and does not open the map again, its value there is that of the
+// previous process.
+func (m *Member) maintains(name string, sp *Space) bool {
+	switch p := m.roster.alive[name]; {
+	case name == m.Self:
+		return true
+	case sp == m.directory.Space:
+		return p.shares() && !p.Older()
+	default:
+		return p.mayHave(sp.id) || sp.isDirectory && p != nil
+	}
+}

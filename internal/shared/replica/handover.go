@@ -1,0 +1,382 @@
+package replica
+
+// This file makes sure that another member has the changes of this one. They are
+// confirmed whenever a member turns out to have the same digest. If somebody
+// waits for that, this member runs rounds of a comparison over a stream:
+//
+//	this member                     the other member
+//	digests, with a token      →
+//	                           ←    its digests; if they are equal, the round ends
+//	buckets                    →
+//	                           ←    the hashes in those that differ
+//	the entries that it lacks  →
+//	                           ←    a receipt for each message
+//
+// A member that is closing confirms nothing, because its data is about to be
+// lost, too.
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// minRoundTimeout is how long a round waits for an answer. It doubles with
+	// each attempt, because the link may be slow.
+	minRoundTimeout = 500 * time.Millisecond
+	maxRoundTimeout = 16 * time.Second
+	// handoverPause is the time after which a round that has failed is repeated.
+	handoverPause = 100 * time.Millisecond
+)
+
+// handover is the state of one space. Changes are numbered from 1.
+type handover struct {
+	changes   uint64 // the latest change
+	confirmed uint64 // the latest one that another member has had
+	excused   uint64 // the latest one for which there was no other member
+	listed    bool   // the space is in handovers.unconfirmed
+	round     *round // not nil while the space is in handovers.active
+}
+
+// round is an attempt to hand a space over.
+type round struct {
+	to       route
+	until    time.Duration // when the next attempt begins
+	timeout  time.Duration
+	changes  uint64   // what it confirms
+	receipts int      // number of those that are missing
+	all      bool     // all lacking entries were sent
+	without  []string // the members that have turned out not to have the space
+}
+
+// handovers holds the spaces whose changes are not confirmed.
+type handovers struct {
+	unconfirmed []*Space          // may contain some that are confirmed by now
+	active      []*Space          // those for which a ticket waits
+	sending     map[uint64]*Space // those that wait for receipts, by token
+	tickets     int
+	token       uint64 // the latest one
+	checkAt     time.Duration
+	answeredAt  time.Duration // when a round has last made a step
+	progress    uint64        // see Progress
+}
+
+// A Ticket stands for changes that another member shall have.
+type Ticket struct{ marks []mark }
+
+type mark struct {
+	space   *Space
+	changes uint64
+}
+
+// noteUnconfirmed is called for each change that this member makes.
+func (m *Member) noteUnconfirmed(sp *Space) {
+	h := &sp.handover
+	if h.changes++; !h.listed && !sp.isDirectory {
+		h.listed, m.handovers.unconfirmed = true, append(m.handovers.unconfirmed, sp)
+	}
+}
+
+// Confirm begins to hand over the changes that this member has made so far. The
+// caller must Release the ticket.
+func (m *Member) Confirm(t Time) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.newTicket(func(*Space) bool { return true })
+}
+
+// Close announces that this member is about to leave, and begins two handovers:
+// own for its changes in maps and topics, and all also for everything else in its
+// maps, of which it may have the only copy.
+func (m *Member) Close(t Time) (own, all *Ticket) {
+	m.begin(t)
+	m.closing = true
+	m.announce()
+	m.advanceAll()
+	defer m.tickHandovers()
+	own = m.newTicket(func(sp *Space) bool { return sp.Kind != MemberMap })
+	for _, sp := range m.opened {
+		if sp.Kind == Map && sp.table.count > 0 && sp.catchUp.state == complete {
+			m.noteUnconfirmed(sp)
+		}
+	}
+	return own, m.newTicket(func(*Space) bool { return true })
+}
+
+// newTicket returns a ticket for the unconfirmed changes of the selected spaces.
+func (m *Member) newTicket(selected func(*Space) bool) *Ticket {
+	s, ticket := &m.handovers, new(Ticket)
+	s.tickets++
+	s.unconfirmed = slices.DeleteFunc(s.unconfirmed, func(sp *Space) bool {
+		sp.handover.listed = sp.handover.confirmed < sp.handover.changes
+		return !sp.handover.listed
+	})
+	for _, sp := range s.unconfirmed {
+		if h := &sp.handover; selected(sp) {
+			ticket.marks, h.excused = append(ticket.marks, mark{sp, h.changes}), 0
+			if h.round == nil {
+				h.round, s.active = new(round), append(s.active, sp)
+				s.checkAt = m.now
+			}
+		}
+	}
+	return ticket
+}
+
+// Waiting returns a space in which changes of the ticket are not confirmed
+// although there is another member for them, or nil.
+func (t *Ticket) Waiting() *Space {
+	for ; len(t.marks) > 0; t.marks = t.marks[1:] {
+		if first := t.marks[0]; max(first.space.handover.confirmed, first.space.handover.excused) < first.changes {
+			return first.space
+		}
+	}
+	return nil
+}
+
+// Release is called when nobody waits for a ticket any more.
+func (m *Member) Release(*Ticket) {
+	s := &m.handovers
+	if s.tickets--; s.tickets == 0 {
+		for _, sp := range s.active {
+			sp.handover.round = nil
+		}
+		s.active, s.sending, s.checkAt = nil, nil, never
+	}
+}
+
+// Progress returns a number that grows whenever a handover comes closer to its
+// end.
+func (m *Member) Progress() uint64 { return m.handovers.progress }
+
+// tickHandovers begins the rounds that are due. It asks the same member about as
+// many spaces as possible.
+func (m *Member) tickHandovers() {
+	s := &m.handovers
+	if m.now < s.checkAt {
+		return
+	}
+	s.checkAt = never
+	var asked []*peer
+	lists, token := make(map[*peer][]digest), m.newToken()
+	for _, sp := range s.active {
+		r := sp.handover.round
+		if r.to.token != 0 { // its messages may wait behind those of other rounds
+			r.until = max(r.until, s.answeredAt+r.timeout)
+		}
+		if m.now >= r.until && !sp.handover.isDone() {
+			if p := m.beginRound(sp, asked, token); p != nil {
+				if lists[p] == nil {
+					asked = append(asked, p)
+				}
+				lists[p] = append(lists[p], sp.digest())
+			}
+		}
+	}
+	s.active = slices.DeleteFunc(s.active, func(sp *Space) bool {
+		if h := &sp.handover; h.isDone() {
+			delete(s.sending, h.round.to.token)
+			h.round = nil
+			return true
+		}
+		s.checkAt = min(s.checkAt, sp.handover.round.until)
+		return false
+	})
+	for _, p := range asked {
+		m.sendDigests(route{p.name, p.Older(), token}, wantsReply, lists[p])
+	}
+}
+
+func (h *handover) isDone() bool { return max(h.confirmed, h.excused) == h.changes }
+
+func (m *Member) newToken() uint64 {
+	if m.handovers.token == 0 { // answers to a previous process may arrive
+		m.handovers.token = m.Process >> 32
+	}
+	m.handovers.token++
+	return m.handovers.token
+}
+
+// beginRound selects the member that shall confirm a space. It returns nil if
+// there is none, or if the space must wait.
+func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
+	r := sp.handover.round
+	delete(m.handovers.sending, r.to.token)
+	previous := r.to.name
+	*r = round{until: m.now + handoverPause, timeout: r.timeout, without: r.without}
+	if len(sp.drafts) > 0 {
+		return nil
+	}
+	p := m.chooseWitness(sp, preferred, previous)
+	switch {
+	case p != nil:
+		r.timeout = max(r.timeout, minRoundTimeout)
+		if previous != "" {
+			r.timeout = min(2*r.timeout, maxRoundTimeout)
+		}
+		r.to, r.until = route{p.name, p.Older(), token}, m.now+r.timeout
+	case !m.awaitsAnyStranger():
+		sp.handover.excused = sp.handover.changes
+	}
+	return p
+}
+
+// chooseWitness returns a member that can confirm a space, or nil. previous has
+// not answered in time, so it is the last choice.
+func (m *Member) chooseWitness(sp *Space, preferred []*peer, previous string) *peer {
+	if !m.roster.anyMayHave(sp) {
+		return nil
+	}
+	suitable := func(p *peer) bool {
+		return p.mayHave(sp.id) && !p.Closing && !slices.Contains(sp.handover.round.without, p.name)
+	}
+	other := func(p *peer) bool { return suitable(p) && p.name != previous }
+	if i := slices.IndexFunc(preferred, other); i >= 0 {
+		return preferred[i]
+	}
+	if p := m.roster.choose(m.Rand, other); p != nil {
+		return p
+	}
+	return m.roster.choose(m.Rand, suitable)
+}
+
+// awaitsAnyStranger reports whether a member may be about to announce itself.
+func (m *Member) awaitsAnyStranger() bool {
+	for _, p := range m.roster.strangers {
+		if m.awaitsStranger(p, m.hasDirectory()) {
+			return true
+		}
+	}
+	return false
+}
+
+// retryHandovers ends the rounds with a member. The next ones begin after pause.
+func (m *Member) retryHandovers(with string, pause time.Duration) {
+	for _, sp := range m.handovers.active {
+		if r := sp.handover.round; r.to.name == with {
+			m.endRound(r, pause)
+			r.to.name, r.timeout = with, 0
+		}
+	}
+}
+
+// retryHandover is called when the drafts of a space have been published.
+func (m *Member) retryHandover(sp *Space) {
+	if r := sp.handover.round; r != nil && r.to.name == "" {
+		m.endRound(r, 0)
+	}
+}
+
+// endRound makes the next round begin after pause, if one is necessary.
+func (m *Member) endRound(r *round, pause time.Duration) {
+	delete(m.handovers.sending, r.to.token)
+	r.to, r.until = route{}, m.now+pause
+	m.handovers.checkAt = min(m.handovers.checkAt, r.until)
+}
+
+// confirm records that another member has the changes up to this one.
+func (m *Member) confirm(sp *Space, changes uint64) {
+	h := &sp.handover
+	if changes > h.confirmed {
+		h.confirmed = changes
+		m.handovers.progress++
+	}
+	if h.round != nil {
+		m.endRound(h.round, 0)
+	}
+}
+
+// noteEqual is called when another member has the same entries in a space.
+func (m *Member) noteEqual(sp *Space, name string) {
+	if p := m.roster.alive[name]; len(sp.drafts) == 0 && p.shares() && !p.Closing {
+		m.confirm(sp, sp.handover.changes)
+	}
+}
+
+// step returns the round that a message about a space belongs to, or nil.
+func (m *Member) step(sp *Space, from route) *round {
+	r := sp.handover.round
+	if r == nil || r.to.name != from.name || r.to.older != from.older || !from.older && r.to.token != from.token {
+		return nil
+	}
+	if !from.older {
+		m.handovers.answeredAt = m.now
+	}
+	return r
+}
+
+// continueHandover handles the digest of another member. It returns false if that
+// does not belong to a round.
+func (m *Member) continueHandover(sp *Space, from route, theirs digest) bool {
+	r := m.step(sp, from)
+	switch {
+	case r == nil:
+		return false
+	case theirs.state == absent && (from.older || m.roster.alive[from.name].hasMany):
+		r.without = append(r.without, from.name)
+		m.endRound(r, 0)
+	case theirs.state == absent || theirs.state == outdated || sp.catchUp.state == outdated || len(sp.drafts) > 0:
+		m.endRound(r, handoverPause)
+	case from.older:
+		m.handOverToOlder(sp, r)
+	default:
+		r.changes, r.to.token = sp.handover.changes, m.newToken()
+		m.sendBuckets(r.to, sp)
+	}
+	return true
+}
+
+// handOver sends the entries that the other member of a round lacks. all is false
+// if there may be further ones.
+func (m *Member) handOver(sp *Space, from route, lacking []*entry, all bool) {
+	r := m.step(sp, from)
+	if r == nil || r.receipts > 0 {
+		return
+	}
+	r.receipts, r.all = m.sendEntries(from, sp, slices.Values(lacking))
+	if r.all = r.all && all; r.receipts == 0 {
+		m.finishRound(sp, r)
+		return
+	}
+	if m.handovers.sending == nil {
+		m.handovers.sending = make(map[uint64]*Space)
+	}
+	m.handovers.sending[from.token] = sp
+}
+
+func (m *Member) receiveReceipt(from route, f flags) {
+	sp := m.handovers.sending[from.token]
+	if sp == nil || m.step(sp, from) == nil {
+		return
+	}
+	r := sp.handover.round
+	if f&isRefused != 0 {
+		m.endRound(r, minRoundTimeout)
+		r.to.name = from.name
+		return
+	}
+	m.handovers.progress++
+	if r.receipts--; r.receipts == 0 {
+		m.finishRound(sp, r)
+	}
+}
+
+// finishRound is called when the other member has all entries that were sent.
+func (m *Member) finishRound(sp *Space, r *round) {
+	if r.all {
+		m.confirm(sp, r.changes)
+	} else {
+		m.endRound(r, handoverPause)
+	}
+}
+
+// declineHandover reports whether a message asks this member to confirm something
+// although it is closing. It then sends its announcement, which says so.
+func (m *Member) declineHandover(kind byte, from route, f flags) bool {
+	asks := kind == kindBuckets || kind == kindRequested || kind == kindDigests && f&wantsReply != 0
+	if !m.closing || from.token == 0 || !asks {
+		return false
+	}
+	m.sendAnnouncement(from)
+	return true
+}

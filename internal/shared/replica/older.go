@@ -1,0 +1,371 @@
+package replica
+
+// This file has everything that exists only for older members: those of commit
+// 499da43 and before. They differ in these points:
+//
+//   - Their messages identify a space by a hash of its name, not by the name.
+//   - They have their own directory, with a list of all spaces.
+//   - They know no summaries, bursts and handovers. For a large value, they
+//     broadcast a notice.
+//   - They drop the messages of a sender above a limit.
+//   - They keep the tombstone of every expired value for TombstoneTTL.
+//
+// The first message to a member has their format, because its version is not
+// known yet.
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The kinds of their messages. space is an identifier, and entry is that of
+// disk.go. See message.go for the rest.
+//
+//	broadcast, requested  entry…
+//	digests               from, state, (space, digest)…
+//	buckets               from, state, space, k, 2^k digests
+//	hashes                from, state, space, k, n, n numbers of buckets, (key hash, entry hash)…
+//	want                  from, space, key hash…
+//	notice                from, space, key hash, entry hash, version, size of the value
+const (
+	olderBroadcast = 1 + iota
+	olderRequested
+	olderDigests
+	olderBuckets
+	olderHashes
+	olderWant
+	olderNotice
+)
+
+// The state byte has the flags of a head, and in its lowest bits one of these.
+const (
+	olderLacksData = iota
+	olderComplete
+	olderCutOff
+	olderStateBits = 0x1f
+)
+
+// In digests, these identifiers stand in the place of those of spaces, with other
+// numbers in the place of digests. originID is also used on disk.
+var (
+	originID     = fnv32("\x00origin")     // age.origin in the upper half, and age.contact in seconds in the lower one
+	aloneID      = fnv32("\x00alone")      // age.total − age.contact in seconds, unless it is small
+	incompleteID = fnv32("\x00incomplete") // 0; precedes the spaces that are not complete
+	forgottenID  = fnv32("\x00forgotten")  // history.forgotten; precedes a map, unless it is 0
+)
+
+// isOlderField reports whether older members do not take id for that of a space.
+func isOlderField(id uint32) bool {
+	return id == originID || id == aloneID || id == incompleteID || id == forgottenID
+}
+
+// olderDirectoryRef identifies their directory. A value consists of identifiers
+// of spaces, and then possibly zoneMark and a zone.
+var (
+	olderDirectoryRef = newRef(MemberMap, "\x00spaces")
+	zoneMark          = string(binary.LittleEndian.AppendUint32(nil, fnv32("\x00zone")))
+)
+
+// olderMembers describes the living older members.
+type olderMembers struct {
+	directory *Space
+	count     int
+	holders   map[uint32]int // by space: how many of them have it
+	noticed   recentSet      // entries that were requested after a notice
+}
+
+// add adds a member if n is 1, or subtracts it if n is -1. It ignores members that
+// are not older ones.
+func (o *olderMembers) add(p *peer, n int) {
+	if p.shares() && p.Older() {
+		if o.holders == nil {
+			o.holders = make(map[uint32]int)
+		}
+		o.count += n
+		countSpaces(o.holders, p, n)
+	}
+}
+
+// olderAnnouncement returns the entry of a member in the older directory, if an
+// older process has written it. own is the olderVersion in its other announcement.
+func (m *Member) olderAnnouncement(name string, own uint64) (a Announcement, ok bool) {
+	e := m.older.directory.table.find(name)
+	if !e.isValue() || e.version <= own {
+		return a, false
+	}
+	for i := 0; i+4 <= len(e.value); i += 4 {
+		if zone, found := strings.CutPrefix(e.value[i:], zoneMark); found {
+			return Announcement{spaces: e.value[:i], Zone: zone}, true
+		}
+	}
+	return Announcement{spaces: e.value}, true
+}
+
+// announceToOlder writes this member's entry in the older directory while there
+// are older members. It returns the version of the entry, or 0. By this version,
+// others know that the entry does not come from an older process.
+func (m *Member) announceToOlder() (version uint64) {
+	if m.older.count > 0 {
+		value := spaceIDs(m.opened)
+		if m.Zone != "" {
+			value += zoneMark + m.Zone
+		}
+		m.setOwn(m.older.directory, value)
+	}
+	if e := m.older.directory.table.find(m.Self); e.isValue() {
+		return e.version
+	}
+	return 0
+}
+
+// withdrawFromOlder deletes this member's entry in the older directory when no
+// older member is left.
+func (m *Member) withdrawFromOlder() {
+	if e := m.older.directory.table.find(m.Self); e.isValue() && m.older.count == 0 {
+		m.publish(m.older.directory, e.tombstone(m.now, m.TombstoneTTL))
+	}
+}
+
+// hasOlderDirectory reports whether the older directory shows all members that
+// share data.
+func (m *Member) hasOlderDirectory() bool {
+	return m.older.count > 0 && m.older.directory.catchUp.state == complete
+}
+
+// broadcastsInOlderFormat reports whether older members must be able to forward
+// the entries of a space.
+func (m *Member) broadcastsInOlderFormat(space ref) bool {
+	return m.older.count > 0 || space.id == directoryRef.id || space.id == olderDirectoryRef.id
+}
+
+// The limits of older members for the messages of one sender in a topic.
+const (
+	olderTopicMessages = 1024
+	olderTopicBytes    = 4 << 20
+)
+
+// exceedsOlderTopicLimit reports whether an older member would drop a message of
+// this size.
+func (m *Member) exceedsOlderTopicLimit(sp *Space, size int) bool {
+	own := &sp.topic
+	return m.older.holders[sp.id] > 0 && (own.ownMessages >= olderTopicMessages || own.ownBytes+size > olderTopicBytes)
+}
+
+// sendBurstToOlder sends changes to each older member directly.
+func (m *Member) sendBurstToOlder(batch []change) {
+	if m.older.count == 0 {
+		return
+	}
+	for _, p := range m.roster.sharing {
+		if !p.Older() {
+			continue
+		}
+		head := m.olderHead(kindRequested, 0, nil)
+		w := entryWriter{b: head, older: true}
+		for _, c := range batch {
+			if c.space == m.older.directory || p.mayHave(c.space.id) {
+				w.add(c.space.ref, c.entry, m.now)
+			}
+		}
+		if len(w.b) > len(head) {
+			m.send(m.routeTo(p), w.b)
+		}
+	}
+}
+
+// handOverToOlder sends the hashes of all entries. The older member requests what
+// it lacks, and answers with all its hashes: see confirmByOlder.
+func (m *Member) handOverToOlder(sp *Space, r *round) {
+	m.sendHashes(r.to, wantsReply, sp, selection{0, []bool{true}})
+	m.endRound(r, minRoundTimeout/2)
+}
+
+// confirmByOlder is called with all entries that an older member lacks.
+func (m *Member) confirmByOlder(sp *Space, name string, lacking []*entry) {
+	if !slices.ContainsFunc(lacking, func(e *entry) bool { return e.writer == m.Self && e.end() > m.now+maxSkew }) {
+		m.noteEqual(sp, name)
+	}
+}
+
+// olderHead is head for older members.
+func (m *Member) olderHead(kind byte, f flags, sp *Space) []byte {
+	b := []byte(Prefix)
+	if m.absence.isCutOff(m.now) {
+		f = f&^olderStateBits | olderCutOff
+	}
+	switch kind {
+	case kindRequested:
+		return append(b, olderRequested)
+	case kindDigests:
+		return append(appendString(append(b, olderDigests), m.Self), byte(f))
+	case kindBuckets:
+		b = append(appendString(append(b, olderBuckets), m.Self), byte(f))
+	case kindHashes:
+		b = append(appendString(append(b, olderHashes), m.Self), byte(f))
+	case kindWant:
+		b = appendString(append(b, olderWant), m.Self)
+	}
+	return binary.LittleEndian.AppendUint32(b, sp.id)
+}
+
+// sendOlderDigests sends the digests of all spaces. It leaves out outdated ones,
+// whose entries nobody should receive.
+func (m *Member) sendOlderDigests(to route, f flags) {
+	if m.hasDirectory() {
+		f |= olderComplete
+	}
+	msg := m.olderHead(kindDigests, f, nil)
+	add := func(id uint32, number uint64) {
+		msg = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(msg, id), number)
+	}
+	own := m.absence.age(m.now)
+	add(originID, uint64(own.origin)<<32|uint64(max(0, own.contact)/time.Second))
+	if alone := own.total - own.contact; alone > contactInterval {
+		add(aloneID, uint64(alone/time.Second))
+	}
+	spaces := slices.Concat([]*Space{m.directory.Space, m.older.directory}, m.opened)
+	for _, s := range []state{complete, fetching} {
+		if s == fetching {
+			add(incompleteID, 0)
+		}
+		for _, sp := range spaces {
+			if sp.catchUp.state != s {
+				continue
+			}
+			if sp.Kind == Map && sp.history.forgotten > 0 {
+				add(forgottenID, sp.history.forgotten)
+			}
+			add(sp.id, sp.table.digest)
+		}
+	}
+	m.send(to, msg)
+}
+
+// receiveOlder handles a message in the format of older members.
+func (m *Member) receiveOlder(kind byte, r *reader) {
+	switch kind {
+	case olderBroadcast:
+		for space, e := range r.olderEntries(m.now) {
+			if m.broadcastsInOlderFormat(space) { // otherwise the identifier may be that of another name
+				m.receiveBroadcast(space, e)
+			}
+		}
+		return
+	case olderRequested:
+		m.receiveEntries(route{}, r.olderEntries(m.now), r)
+		return
+	}
+	from, f := route{name: r.string(maxWriter), older: true}, flags(0)
+	if kind >= olderDigests && kind <= olderHashes {
+		f = flags(r.byte())
+	}
+	state := f & olderStateBits
+	if f &^= olderStateBits; state != olderLacksData {
+		f |= isComplete
+	}
+	m.noteAnswer(from.name)
+	switch kind {
+	case olderDigests:
+		m.receiveOlderDigests(from, f, state == olderComplete, r)
+	case olderBuckets:
+		m.receiveBuckets(from, f, ref{id: r.uint32()}, r)
+	case olderHashes:
+		m.receiveHashes(from, f, ref{id: r.uint32()}, r)
+	case olderWant:
+		m.receiveWant(from, ref{id: r.uint32()}, r)
+	case olderNotice:
+		m.receiveNotice(from, r)
+	default:
+		r.fail()
+	}
+}
+
+// olderEntries is entries for the messages of older members.
+func (r *reader) olderEntries(now time.Duration) iter.Seq2[ref, *entry] {
+	return func(yield func(ref, *entry) bool) {
+		for !r.empty() {
+			if id, e := r.entry(now); r.failed || !yield(ref{id: id}, e) {
+				return
+			}
+		}
+	}
+}
+
+// receiveOlderDigests handles digests without names. Unless the sender is an
+// older member, only the directories are compared. Then the two know each other.
+func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *reader) {
+	theirs, hasAge, byID := r.olderDigests(f)
+	if r.failed {
+		return
+	}
+	if !hasAge { // a version before 499da43
+		if theirs = m.absence.age(m.now); isSettled && m.absence.isCutOff(m.now) {
+			m.setOutdated()
+		}
+	}
+	if !m.meet(from, theirs) {
+		return
+	}
+	a, isKnown := m.Announcement(from.name)
+	spaces := []*Space{m.directory.Space, m.older.directory}
+	if isKnown && a.Older() {
+		spaces = append(spaces, m.opened...)
+	}
+	var list []digest
+	for _, sp := range spaces {
+		d, listed := byID[sp.id]
+		if !listed {
+			d.state = absent
+		} else if !hasAge && d.sum != 0 && sp.catchUp.state == outdated {
+			d.forgotten = m.wall // it does not say which deletions it has forgotten
+		}
+		d.space = sp.ref
+		list = append(list, d)
+	}
+	m.receiveDigests(from, f, list)
+	if f&wantsReply != 0 && isKnown && !a.Older() {
+		m.sendDigests(route{name: from.name}, 0, digestsOf(m.sharedWith(from.name)[2:]))
+	}
+}
+
+// olderDigests reads the rest of a message of the kind olderDigests.
+func (r *reader) olderDigests(f flags) (a age, hasAge bool, byID map[uint32]digest) {
+	byID = make(map[uint32]digest)
+	next := digest{state: fetching}
+	if f&isComplete != 0 { // counts only without an age
+		next.state = complete
+	}
+	for !r.empty() {
+		switch id, number := r.uint32(), r.uint64(); id {
+		case originID:
+			contact := seconds(uint64(uint32(number)))
+			a, hasAge, next.state = age{uint32(number >> 32), contact, contact}, true, complete
+		case aloneID:
+			a.total = a.contact + seconds(uint64(uint32(number)))
+		case incompleteID:
+			next.state = fetching
+		case forgottenID:
+			next.forgotten = number
+		default:
+			next.sum = number
+			byID[id], next.forgotten = next, 0
+		}
+	}
+	return a, hasAge, byID
+}
+
+// receiveNotice requests a large value, unless this member has it or a newer one,
+// or has requested it before. If it does not arrive, a comparison brings it.
+func (m *Member) receiveNotice(from route, r *reader) {
+	sp, key, hash, version := m.spaces[r.uint32()], r.uint64(), r.uint64(), r.uvarint()
+	if r.uvarint(); r.failed || sp == nil {
+		return
+	}
+	isKnown := func(s slot) bool { return s.entry.hash == hash || s.entry.version > version }
+	if !slices.ContainsFunc(sp.table.withHash(key), isKnown) && m.older.noticed.add(hash+uint64(m.now/SyncInterval)) {
+		m.send(from, binary.LittleEndian.AppendUint64(m.olderHead(kindWant, 0, sp), key))
+	}
+}

@@ -1,0 +1,190 @@
+package replica
+
+import (
+	"iter"
+	"slices"
+)
+
+// bucketSize is the average number of entries above which a table doubles its
+// number of buckets.
+const bucketSize = 16
+
+// table holds the entries of a space, ordered by the hashes of their keys. It
+// keeps a digest of each bucket up to date, so that a comparison visits only the
+// entries in buckets that differ. The zero value is an empty table.
+type table struct {
+	buckets []bucket // 2^bits, by the first bits of the hash of the key
+	bits    int
+	stored  int    // number of entries
+	count   int    // number of entries that have not expired
+	digest  uint64 // sum of their hashes
+}
+
+type bucket struct {
+	slots  []slot // sorted by key
+	digest uint64
+}
+
+type slot struct {
+	key   uint64 // hash of the key
+	entry *entry
+}
+
+// bucketOf returns the number of the bucket of a key among 2^k buckets.
+func bucketOf(keyHash uint64, k int) int { return int(keyHash >> (64 - k)) }
+
+// share returns what an entry adds to a digest.
+func (e *entry) share() uint64 {
+	if e.expired {
+		return 0
+	}
+	return e.hash
+}
+
+// search returns the position of the first slot whose key is at least keyHash.
+func (b *bucket) search(keyHash uint64) int {
+	low, high := 0, len(b.slots)
+	for low < high {
+		if middle := int(uint(low+high) / 2); b.slots[middle].key < keyHash {
+			low = middle + 1
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
+// position returns where a key is stored, or must be inserted.
+func (b *bucket) position(keyHash uint64, key string) (i int, found bool) {
+	for i = b.search(keyHash); i < len(b.slots) && b.slots[i].key == keyHash; i++ {
+		if b.slots[i].entry.key == key {
+			return i, true
+		}
+	}
+	return i, false
+}
+
+// find returns the entry of a key, or nil.
+func (t *table) find(key string) *entry {
+	if t.stored == 0 {
+		return nil
+	}
+	h := Hash(key)
+	b := &t.buckets[bucketOf(h, t.bits)]
+	if i, found := b.position(h, key); found {
+		return b.slots[i].entry
+	}
+	return nil
+}
+
+// withHash returns the slots of the keys that have this hash: rarely more than
+// one.
+func (t *table) withHash(keyHash uint64) []slot {
+	if t.stored == 0 {
+		return nil
+	}
+	b := &t.buckets[bucketOf(keyHash, t.bits)]
+	first := b.search(keyHash)
+	last := first
+	for last < len(b.slots) && b.slots[last].key == keyHash {
+		last++
+	}
+	return b.slots[first:last]
+}
+
+// put stores an entry in the place of that with the same key. keyHash is the
+// Hash of the key.
+func (t *table) put(keyHash uint64, e *entry) {
+	if t.buckets == nil {
+		t.buckets = make([]bucket, 1)
+	}
+	b := &t.buckets[bucketOf(keyHash, t.bits)]
+	if i, found := b.position(keyHash, e.key); found {
+		t.add(b, b.slots[i].entry, -1)
+		b.slots[i].entry = e
+	} else {
+		b.slots = slices.Insert(b.slots, i, slot{keyHash, e})
+	}
+	if t.add(b, e, 1); t.stored > bucketSize*len(t.buckets) {
+		t.resize(t.bits + 1)
+	}
+}
+
+// remove removes the entry of a key, which must exist.
+func (t *table) remove(keyHash uint64, key string) {
+	b := &t.buckets[bucketOf(keyHash, t.bits)]
+	i, _ := b.position(keyHash, key)
+	t.add(b, b.slots[i].entry, -1)
+	b.slots = slices.Delete(b.slots, i, i+1)
+	if t.bits > 0 && t.stored < bucketSize/4*len(t.buckets) {
+		t.resize(t.bits - 1)
+	}
+}
+
+// add adds an entry to the totals if n is 1, or subtracts it if n is -1.
+func (t *table) add(b *bucket, e *entry, n int) {
+	t.stored += n
+	t.count += n * int(flag(!e.expired))
+	t.digest += uint64(n) * e.share()
+	b.digest += uint64(n) * e.share()
+}
+
+// resize moves the entries into 2^bits buckets.
+func (t *table) resize(bits int) {
+	buckets := make([]bucket, 1<<bits)
+	for _, old := range t.buckets {
+		for _, s := range old.slots {
+			b := &buckets[bucketOf(s.key, bits)]
+			if b.slots == nil {
+				b.slots = make([]slot, 0, bucketSize)
+			}
+			b.slots = append(b.slots, s)
+			b.digest += s.entry.share()
+		}
+	}
+	t.buckets, t.bits = buckets, bits
+}
+
+// all yields all entries, including those that have expired. The table must not
+// change meanwhile.
+func (t *table) all(yield func(*entry) bool) {
+	for _, b := range t.buckets {
+		for _, s := range b.slots {
+			if !yield(s.entry) {
+				return
+			}
+		}
+	}
+}
+
+// digests returns the digests of 2^k buckets.
+func (t *table) digests(k int) []uint64 {
+	digests := make([]uint64, 1<<k)
+	for i, b := range t.buckets {
+		if k <= t.bits {
+			digests[i>>(t.bits-k)] += b.digest
+			continue
+		}
+		for _, s := range b.slots {
+			digests[bucketOf(s.key, k)] += s.entry.share()
+		}
+	}
+	return digests
+}
+
+// selection yields the entries in the selected ones of 2^k buckets, in the order
+// of the hashes of their keys. It leaves out those that have expired.
+func (t *table) selection(k int, selected []bool) iter.Seq[slot] {
+	return func(yield func(slot) bool) {
+		for i, b := range t.buckets {
+			if k <= t.bits && !selected[i>>(t.bits-k)] {
+				continue
+			}
+			for _, s := range b.slots {
+				if selected[bucketOf(s.key, k)] && !s.entry.expired && !yield(s) {
+					return
+				}
+			}
+		}
+	}
+}

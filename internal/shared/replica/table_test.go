@@ -1,0 +1,61 @@
+package replica
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// TestTable compares a table that grows and shrinks with a Go map. Every three
+// keys have the same hash.
+func TestTable(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	var got table
+	want := make(map[int]*entry)
+	hash := func(i int) uint64 { return mix(uint64(i / 3)) }
+	for step := range 20_000 {
+		i := random.IntN(3000)
+		if step < 5000 || random.IntN(50) == 0 {
+			want[i] = &entry{key: fmt.Sprint(i), hash: random.Uint64(), expired: random.IntN(5) == 0}
+			got.put(hash(i), want[i])
+		} else if e := want[i]; e != nil {
+			got.remove(hash(i), e.key)
+			delete(want, i)
+		}
+		if step%500 != 0 {
+			continue
+		}
+		k := random.IntN(maxBucketBits + 1)
+		digests := make([]uint64, 1<<k)
+		for i, e := range want {
+			digests[bucketOf(hash(i), k)] += e.share()
+			if !slices.Contains(got.withHash(hash(i)), slot{hash(i), e}) {
+				t.Fatalf("step %d: key %d is missing", step, i)
+			}
+		}
+		selected := slices.Collect(got.selection(k, slices.Repeat([]bool{true}, 1<<k)))
+		if !slices.Equal(got.digests(k), digests) || got.stored != len(want) || got.count != len(selected) {
+			t.Fatalf("step %d: wrong digests, or %d entries instead of %d", step, got.stored, len(want))
+		}
+	}
+}
+
+func TestFirstKeys(t *testing.T) {
+	g := newGroup(t, 1, Map)
+	want := make(map[string]bool)
+	for step := range 5000 {
+		if key := fmt.Sprint(g.rand.IntN(100)); g.rand.IntN(1000) < step%1000 {
+			g.delete(0, key)
+			delete(want, key)
+		} else {
+			g.put(0, key, "v")
+			want[key] = true
+		}
+		n := g.rand.IntN(12)
+		if got := g.spaces[0].FirstKeys(n); !slices.Equal(got, slices.Sorted(maps.Keys(want))[:min(n, len(want))]) {
+			t.Fatalf("step %d: the first %d keys are %q", step, n, got)
+		}
+	}
+}
