@@ -447,7 +447,7 @@ func TestDisableTcpPings(t *testing.T) {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
 			log := &LogRecorder{}
 			nodes := env.Cluster(2, func(c *Config) {
-				c.PushPullInterval = 0
+				c.PushPullInterval, c.ReconcileTimeout = 0, 0 // otherwise b joins its seed again
 				if c.Name == "a" {
 					log.Install(c)
 				}

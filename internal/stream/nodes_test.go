@@ -348,8 +348,10 @@ func TestInvalidVersionsInState(t *testing.T) {
 		m, s := env.Create("m", NoTimers), env.FakeNode("s")
 		row := s.Row(1)
 		row.Vsn = row.Vsn[:2] // instead of six bytes
-		const join = false
-		err := Streams(m).Validate(t.Context(), &wire.State{Rows: []wire.Row{row}}, netip.AddrPort{}, join)
+		var err error
+		Engine(m).Step(func(c *swim.Machine, now time.Time) {
+			err = c.Receive(now, &wire.State{Rows: []wire.Row{row}}, netip.AddrPort{})
+		})
 		var version *swim.VersionError
 		if !errors.As(err, &version) || version.Name != "s" || version.Err == nil || !errors.Is(err, version.Err) {
 			t.Fatalf("got %#v", err)
