@@ -70,8 +70,8 @@ func (p *plan) checkScenario(e *settingErrors) {
 // checkNetwork checks the settings of the network.
 func (p *plan) checkNetwork(e *settingErrors) {
 	l := &p.network.Latency
-	e.addIf(!isFraction(p.network.Loss), "-loss is %v: must be between 0 and 1", p.network.Loss)
-	e.addIf(!isFraction(l.Tail), "-tail is %v: must be between 0 and 1", l.Tail)
+	e.checkFraction("-loss", p.network.Loss)
+	e.checkFraction("-tail", l.Tail)
 	e.addIf(l.Base < 0 || l.Jitter < 0 || l.Long < 0, "-latency, -jitter and -long cannot be negative")
 	e.addIf((l.Tail > 0) != (l.Long > 0), "-tail and -long must be used together")
 }
@@ -80,7 +80,7 @@ func (p *plan) checkNetwork(e *settingErrors) {
 func (p *plan) checkSettings(e *settingErrors) {
 	set := &p.settings
 	// Classic is the fraction of nodes that use only SWIM and Lifeguard.
-	e.addIf(!isFraction(set.Classic), "-classic is %v: must be between 0 and 1", set.Classic)
+	e.checkFraction("-classic", set.Classic)
 	e.addIf(set.ProbeInterval < minInterval || set.GossipInterval < minInterval, "-probe-interval and -gossip-interval must be at least %v", minInterval)
 	e.addIf(set.ProbeTimeout <= 0, "-probe-timeout is %v: must be positive", set.ProbeTimeout)
 	e.addIf(set.ProbeTimeout > set.ProbeInterval, "-probe-timeout %v exceeds -probe-interval %v", set.ProbeTimeout, set.ProbeInterval)
@@ -99,5 +99,7 @@ const (
 	maxPacket = 65507 // maximum payload of a UDP datagram over IPv4
 )
 
-// isFraction reports whether x is between 0 and 1. It is false for NaN.
-func isFraction(x float64) bool { return x >= 0 && x <= 1 }
+// checkFraction adds an error if the value of a flag is not between 0 and 1.
+func (e *settingErrors) checkFraction(name string, x float64) {
+	e.addIf(!(x >= 0 && x <= 1), "%s is %v: must be between 0 and 1, or between 0%% and 100%%", name, x) // also for NaN
+}

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -23,24 +22,24 @@ func (p *plan) declareFlags(fs *flag.FlagSet) *pendingFlags {
 	f := new(pendingFlags)
 	fs.StringVar(&f.scenario, "scenario", "", "`name` of the scenario: "+strings.Join(scenarioNames(), ", "))
 	fs.StringVar(&p.profile, "profile", "lan", "default settings of the library and matching latencies: lan, wan or local")
-	fs.IntVar(&p.nodes, "n", 100, "`number` of nodes")
-	fs.IntVar(&p.seeds, "seeds", 1, "`number` of runs, each with its own seed")
-	fs.Uint64Var(&p.seed, "seed", 1, "first `seed`")
-	fs.IntVar(&p.parallel, "parallel", defaultParallel(), "`number` of concurrent runs")
+	fs.Var(valueOf(&p.nodes, 100, parseInt), "n", "`number` of nodes")
+	fs.Var(valueOf(&p.seeds, 1, parseInt), "seeds", "`number` of runs, each with its own seed")
+	fs.Var(valueOf(&p.seed, 1, parseSeed), "seed", "first `seed`")
+	fs.Var(valueOf(&p.parallel, defaultParallel(), parseInt), "parallel", "`number` of concurrent runs")
 	f.duration(fs, "for", "`duration` of the scenario in simulated time", func(p *plan) *time.Duration { return &p.duration })
-	fs.DurationVar(&p.settle, "settle", 10*time.Second, "`time` between the start of the cluster and the scenario")
-	fs.DurationVar(&p.startPeriod, "over", time.Second, "`time` in which all nodes start")
+	fs.Var(valueOf(&p.settle, 10*time.Second, parseDuration), "settle", "`time` between the start of the cluster and the scenario")
+	fs.Var(valueOf(&p.startPeriod, time.Second, parseDuration), "over", "`time` in which all nodes start")
 
 	fs.StringVar(&f.victims, "victims", "", "affected members: a `number` or a percentage such as 1%")
 	f.duration(fs, "down", "`duration` of a crash, partition or link fault", func(p *plan) *time.Duration { return &p.down })
-	fs.DurationVar(&p.rejoin, "rejoin", 0, "`time` after a partition until one node joins the other side; 0 disables it")
-	f.float(fs, "rate", "`number` of crashes or updates per second", func(p *plan) *float64 { return &p.rate })
-	fs.IntVar(&p.metaSize, "bytes", 32, "`size` of the metadata in updates")
+	fs.Var(valueOf(&p.rejoin, 0, parseDuration), "rejoin", "`time` after a partition until one node joins the other side; 0 disables it")
+	f.float(fs, "rate", "`number` of crashes or updates per second", parseNumber, func(p *plan) *float64 { return &p.rate })
+	fs.Var(valueOf(&p.metaSize, 32, parseInt), "bytes", "`size` of the metadata in updates")
 	fs.StringVar(&f.anomaly, "anomaly", "16s", "lifeguard: `duration` of each pause")
 	fs.StringVar(&f.interval, "interval", "64ms", "lifeguard: `time` between pauses; 0 for a single pause")
 	fs.StringVar(&f.anomaly, "ill", f.anomaly, "the former name of -anomaly (`duration`)")
 	fs.StringVar(&f.interval, "well", f.interval, "the former name of -interval (`time`)")
-	fs.BoolVar(&p.frozen, "frozen", false, "lifeguard: pause the whole process, not only its messages")
+	f.boolean(fs, "frozen", "lifeguard: pause the whole process, not only its messages", func(p *plan) *bool { return &p.frozen })
 	fs.StringVar(&f.parts, "parts", "lifeguard", "`components` of Lifeguard in use: swim, probe, suspicion, buddy, lifeguard, or all for one after the other")
 
 	fs.Func("without", "comma-separated `rules` to disable: "+strings.Join(ruleNames, ",")+"; or all, for plain SWIM and Lifeguard", func(text string) error {
@@ -48,7 +47,7 @@ func (p *plan) declareFlags(fs *flag.FlagSet) *pendingFlags {
 		f.changes = append(f.changes, func(p *plan) { p.settings.Without |= rules })
 		return err
 	})
-	f.float(fs, "classic", "`fraction` of nodes that use plain SWIM and Lifeguard", func(p *plan) *float64 { return &p.settings.Classic })
+	f.float(fs, "classic", "`fraction` of nodes that use plain SWIM and Lifeguard, such as 0.1 or 10%", parseFraction, func(p *plan) *float64 { return &p.settings.Classic })
 
 	fs.StringVar(&p.html, "html", "", "write an HTML page with plots to this `file`")
 	fs.StringVar(&p.plots, "plots", "", "write the plots as SVG files to this `folder`")
@@ -62,8 +61,8 @@ func (f *pendingFlags) declareNetwork(fs *flag.FlagSet) {
 	f.duration(fs, "latency", "minimum `latency`", func(p *plan) *time.Duration { return &p.network.Latency.Base })
 	f.duration(fs, "jitter", "maximum additional `latency`", func(p *plan) *time.Duration { return &p.network.Latency.Jitter })
 	f.duration(fs, "long", "minimum additional `latency` of the packets that -tail selects", func(p *plan) *time.Duration { return &p.network.Latency.Long })
-	f.float(fs, "tail", "`fraction` of packets with a much higher latency", func(p *plan) *float64 { return &p.network.Latency.Tail })
-	f.float(fs, "loss", "`fraction` of packets lost during the scenario", func(p *plan) *float64 { return &p.network.Loss })
+	f.float(fs, "tail", "`fraction` of packets with a much higher latency, such as 0.1 or 10%", parseFraction, func(p *plan) *float64 { return &p.network.Latency.Tail })
+	f.float(fs, "loss", "`fraction` of packets lost during the scenario, such as 0.1 or 10%", parseFraction, func(p *plan) *float64 { return &p.network.Loss })
 }
 
 // declareProtocol declares the flags for the settings of the nodes. Most
@@ -89,44 +88,38 @@ func (f *pendingFlags) declareProtocol(fs *flag.FlagSet) {
 	f.boolean(fs, "compress", "EnableCompression; off in all profiles here, so that the reported bytes are those of the messages", func(p *plan) *bool { return &p.settings.Compress })
 }
 
-// duration declares a flag for a duration. target returns a pointer to the
-// field of the plan in which apply stores the value.
+// declare declares a flag whose value apply stores in the plan. target returns a
+// pointer to the field.
+func declare[T any](f *pendingFlags, fs *flag.FlagSet, name, description string, parse func(string) (T, error), target func(*plan) *T) {
+	fs.Func(name, description, func(text string) error {
+		x, err := parse(text)
+		f.changes = append(f.changes, func(p *plan) { *target(p) = x })
+		return err
+	})
+}
+
+// duration declares a flag for a duration.
 func (f *pendingFlags) duration(fs *flag.FlagSet, name, description string, target func(*plan) *time.Duration) {
-	fs.Func(name, withPlaceholder(description, "duration"), func(text string) error {
-		d, err := time.ParseDuration(text)
-		f.changes = append(f.changes, func(p *plan) { *target(p) = d })
-		return err
-	})
+	declare(f, fs, name, withPlaceholder(description, "duration"), parseDuration, target)
 }
 
-// number is like duration, for a number that is not negative.
+// number declares a flag for a whole number that is not negative.
 func (f *pendingFlags) number(fs *flag.FlagSet, name, description string, target func(*plan) *int) {
-	fs.Func(name, withPlaceholder(description, "number"), func(text string) error {
-		x, err := strconv.Atoi(text)
-		if err == nil && x < 0 {
-			err = fmt.Errorf("%d is negative", x)
-		}
-		f.changes = append(f.changes, func(p *plan) { *target(p) = x })
-		return err
-	})
+	declare(f, fs, name, withPlaceholder(description, "number"), parseCount, target)
 }
 
-// float is like duration, for a floating-point number.
-func (f *pendingFlags) float(fs *flag.FlagSet, name, description string, target func(*plan) *float64) {
-	fs.Func(name, withPlaceholder(description, "number"), func(text string) error {
-		x, err := strconv.ParseFloat(text, 64)
-		f.changes = append(f.changes, func(p *plan) { *target(p) = x })
-		return err
-	})
-}
-
-// boolean is like duration, for a flag without a value.
+// boolean declares a flag without a value.
 func (f *pendingFlags) boolean(fs *flag.FlagSet, name, description string, target func(*plan) *bool) {
 	fs.BoolFunc(name, description, func(text string) error {
-		x, err := strconv.ParseBool(text)
+		x, err := parseBool(text)
 		f.changes = append(f.changes, func(p *plan) { *target(p) = x })
 		return err
 	})
+}
+
+// float declares a flag for a floating-point number, which parse reads.
+func (f *pendingFlags) float(fs *flag.FlagSet, name, description string, parse func(string) (float64, error), target func(*plan) *float64) {
+	declare(f, fs, name, description, parse, target)
 }
 
 // withPlaceholder adds a name for the value of a flag to the description of the
@@ -175,10 +168,10 @@ func (f *pendingFlags) apply(p *plan) (err error) {
 	if p.victims, err = parseList(f.victims, parseVictims); err != nil {
 		return fmt.Errorf("-victims: %w", err)
 	}
-	if p.anomaly, err = parseList(f.anomaly, time.ParseDuration); err != nil {
+	if p.anomaly, err = parseList(f.anomaly, parseDuration); err != nil {
 		return fmt.Errorf("-anomaly: %w", err)
 	}
-	if p.interval, err = parseList(f.interval, time.ParseDuration); err != nil {
+	if p.interval, err = parseList(f.interval, parseDuration); err != nil {
 		return fmt.Errorf("-interval: %w", err)
 	}
 	if p.variants, err = parseVariants(f.parts); err != nil {

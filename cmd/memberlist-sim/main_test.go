@@ -136,7 +136,13 @@ func TestInvalidArguments(t *testing.T) {
 		{"-scenario idle -dead-time -1s", "-reconcile-timeout cannot be negative: -1s"},
 		{"-scenario idle -packet-size 10", "-packet-size is 10: must be between 128 and 65507"},
 		{"-scenario idle -loss 2", "-loss is 2: must be between 0 and 1"},
-		{"-scenario idle -loss much", `invalid value "much" for flag -loss`},
+		{"-scenario idle -loss much", `invalid value "much" for flag -loss: must be a fraction from 0 to 1, or a percentage`},
+		{"-scenario idle -loss 200%", "-loss is 2: must be between 0 and 1, or between 0% and 100%"},
+		{"-scenario idle -settle 5", "-settle: the unit is missing"},
+		{"-scenario idle -for 5", "-for: the unit is missing"},
+		{"-scenario lifeguard -anomaly 5", "-anomaly: the unit is missing"},
+		{"-scenario idle -n 1,000", "-n: must be a whole number"},
+		{"-scenario idle -seed -1", "-seed: must be a whole number from 0 to"},
 		{"-scenario idle -probe-timeout 2s", "-probe-timeout 2s exceeds -probe-interval 1s"},
 		{"-scenario idle -gossip-nodes -1", "-1 is negative"},
 		{"-scenario failure -n 5 -victims 6", "-victims is 6: must be between 0 and 5"},
@@ -160,6 +166,13 @@ func TestInvalidArguments(t *testing.T) {
 				t.Errorf("the help text hides the error")
 			}
 		})
+	}
+}
+
+func TestPercentages(t *testing.T) {
+	p, err := parse([]string{"-scenario", "idle", "-loss", "10%", "-classic", "50 %"}, io.Discard)
+	if err != nil || p.network.Loss != 0.1 || p.settings.Classic != 0.5 {
+		t.Errorf("%+v, %v", p, err)
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"io"
 	"math"
 	"runtime"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/test/sim"
@@ -101,30 +99,3 @@ var profiles = map[string]profile{
 
 // defaultParallel returns the default number of concurrent runs.
 func defaultParallel() int { return runtime.GOMAXPROCS(0) }
-
-// parseList parses a comma-separated list. parseOne parses one element.
-func parseList[T any](text string, parseOne func(string) (T, error)) (list []T, err error) {
-	for _, word := range strings.Split(text, ",") {
-		x, err := parseOne(strings.TrimSpace(word))
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, x)
-	}
-	return list, nil
-}
-
-// parseMembers parses a number of members, such as "5", or a percentage of all
-// members, such as "10%". The result for a percentage is at least 1. total is
-// the number of all members.
-func parseMembers(text string, total int) (int, error) {
-	percent, isPercent := strings.CutSuffix(text, "%")
-	if !isPercent {
-		return strconv.Atoi(text)
-	}
-	x, err := strconv.ParseFloat(percent, 64)
-	if err == nil && !(x > 0 && x <= 100) { // rejects NaN, too
-		err = fmt.Errorf("invalid percentage %s", text)
-	}
-	return max(1, int(math.Round(x*float64(total)/100))), err
-}
