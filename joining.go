@@ -49,7 +49,8 @@ func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (
 	if err = j.pushPull(ctx, mode, to); err == nil {
 		return false, nil
 	}
-	refused = !j.m.ready.Load() && (isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun)))
+	_, overTCP := j.m.transport.(interface{ BindAddr() netip.Addr }) // package tcptransport
+	refused = !j.m.ready.Load() && (isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun), overTCP))
 	err = fmt.Errorf("push/pull: %w", publicError(err))
 	if refused {
 		err = diagnose.WithCode(diagnose.CodeOf(err, diagnose.JoinRefused), err)

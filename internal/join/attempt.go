@@ -135,7 +135,7 @@ func (a *attempt) run(ctx context.Context, texts []string) {
 	a.lookups.Wait()
 	a.evidence.resolved(!a.lookupFailed())
 	a.joins.Wait()
-	if ctx.Err() == nil {
+	if !errors.Is(ctx.Err(), context.Canceled) { // at a deadline, the remaining addresses were silent
 		a.evidence.end(begun, func(text string) bool { return a.mode == Missing || slices.Contains(texts, text) })
 	}
 }

@@ -39,31 +39,33 @@ func (j *Joiner) remember(texts []string, reached map[string][]netip.AddrPort) {
 	for _, text := range texts {
 		j.seeds.add(text, reached[text])
 	}
-	j.following.Do(func() {
-		j.Tasks.Go(func() {
-			ctx, cancel := context.WithCancel(context.Background())
-			defer cancel()
-			background := task.Caller{Group: j.Tasks} // returns when the node shuts down
-			_ = background.Call(ctx, func() { j.followSeeds(ctx) })
-		})
-	})
+	j.following.Do(func() { j.Tasks.Go(j.followSeeds) })
 }
 
-// followSeeds retries the seeds after each departure, for as long as some are
-// due. It returns when ctx is done.
-func (j *Joiner) followSeeds(ctx context.Context) {
+// followSeeds retries the seeds after each departure, until the node shuts down.
+func (j *Joiner) followSeeds() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	background := task.Caller{Group: j.Tasks} // its calls return when the node shuts down
 	for {
 		select {
 		case <-j.departed:
-		case <-ctx.Done():
+			_ = background.Call(ctx, func() { j.retryWhileDue(ctx) })
+		case <-j.Tasks.Closed():
 			return
 		}
-		pace := backoff{members: func() (int, error) {
-			living, _, err := j.Node.Count()
-			return living, err
-		}}
-		for pace.wait(ctx, false) == nil && j.retrySeeds(ctx) {
-		}
+	}
+}
+
+// retryWhileDue retries the seeds until none is due, or this node has left.
+func (j *Joiner) retryWhileDue(ctx context.Context) {
+	pace := backoff{members: func() (int, error) {
+		living, _, err := j.Node.Count()
+		return living, err
+	}}
+	const complete = false
+	for due := true; due; {
+		due = pace.wait(ctx, complete) == nil && j.retrySeeds(ctx)
 	}
 }
 

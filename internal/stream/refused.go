@@ -24,31 +24,39 @@ const closeMargin = 250 * time.Millisecond
 //
 // A node with another label closes the stream without an answer. So does a proxy
 // whose destination does not run. Only the node waits for a request, so Refused
-// then opens another stream and sends none.
-func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time.Duration) bool {
+// then opens another connection and sends none. overTCP opens it without the
+// transport, for transports that send a handshake of their own.
+func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time.Duration, overTCP bool) bool {
 	switch {
 	case isTimeout(err), errors.Is(err, context.Canceled):
 		return false
 	case errors.As(err, new(*RemoteError)):
 		return true
 	case isClosed(err):
-		return s.awaitsRequest(ctx, by, 2*took+closeMargin)
+		return s.awaitsRequest(ctx, by, 2*took+closeMargin, overTCP)
 	}
 	invalidAnswer := errors.As(err, new(*wire.Error)) || errors.Is(err, errUnexpected)
 	return invalidAnswer || isAlert(err) || diagnose.CodeOf(err, "") != "" // package tcptransport gives codes to failed handshakes
 }
 
-// awaitsRequest reports whether the other side keeps a stream open for the given
-// time although nothing is sent.
-func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, min(wait, s.Timeout/2)) // a node closes the stream after its own Timeout
+// awaitsRequest reports whether the other side keeps a connection open for the
+// given time although nothing is sent.
+func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Duration, overTCP bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, min(wait, s.Timeout/2)) // a node closes it after its own Timeout
 	defer cancel()
-	c, end, err := s.dial(ctx, to)
-	if err != nil {
-		return isClosed(err) // during the handshake of the transport, which is a request
+	var conn net.Conn
+	var err error
+	if overTCP {
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", to.Addr.String())
+	} else {
+		conn, err = s.connect(ctx, to)
 	}
-	defer end()
-	_, err = c.conn.Read(make([]byte, 1))
+	if err != nil {
+		return isTimeout(err) // no evidence against the refusal
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.SetDeadline(longAgo) })()
+	_, err = conn.Read(make([]byte, 1))
 	return !isClosed(err)
 }
 
