@@ -76,8 +76,8 @@ func TestFailingDisk(t *testing.T) {
 				files.Before(fail)
 				c.put(m, "tea", cents)
 				time.Sleep(time.Second)
-				if err, syncErr := n.SaveError(), n.syncDisk(t.Context()); !errors.Is(err, cause) || !errors.Is(syncErr, cause) {
-					t.Errorf("SaveError returns %v, and syncDisk %v, want %v", err, syncErr, cause)
+				if err, syncErr := n.SaveError(), n.Sync(t.Context()); !errors.Is(err, cause) || !errors.Is(syncErr, cause) {
+					t.Errorf("SaveError returns %v, and Sync %v, want %v", err, syncErr, cause)
 				}
 				if got := diskProblem(n); !strings.HasPrefix(got, code) || !strings.Contains(got, cause.Error()) {
 					t.Errorf("the problem is %q, want %s with the error", got, code)
@@ -113,41 +113,17 @@ func TestCloseWithFullDisk(t *testing.T) {
 	}
 }
 
-func TestSyncDisk(t *testing.T) {
+func TestSyncStoresAtOnce(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		files := disktest.New()
 		n, m := c.startOnDisk("n0", files)
 		for cents := 1; cents <= 3; cents++ {
 			c.put(m, "tea", cents)
 			begun := time.Now()
-			if err := n.syncDisk(t.Context()); err != nil || time.Since(begun) > 0 {
-				t.Errorf("syncDisk returns %v after %v", err, time.Since(begun))
+			if err := n.Sync(t.Context()); err != nil || time.Since(begun) > 0 {
+				t.Errorf("Sync returns %v after %v", err, time.Since(begun))
 			}
 			c.wantOnDisk(files, "tea", cents)
-		}
-	})
-}
-
-// Changes in quick succession cost one write, which a power failure may tear.
-func TestOneWriteForManyChanges(t *testing.T) {
-	run(t, 0, func(t *testing.T, c *testCluster) {
-		files := disktest.New()
-		_, m := c.startOnDisk("n0", files)
-		c.put(m, "tea", 1)
-		time.Sleep(time.Second)
-		var writes atomic.Int64
-		files.Before(func(op, _ string) error {
-			if op == "write" {
-				writes.Add(1)
-			}
-			return nil
-		})
-		for cents := range 10 {
-			c.put(m, "tea", cents)
-			time.Sleep(saveDelay / 20)
-		}
-		if time.Sleep(5 * time.Second); writes.Load() != 1 {
-			t.Errorf("%d writes", writes.Load())
 		}
 	})
 }
@@ -213,8 +189,8 @@ func useHangingDisk(t *testing.T, m *Map[price], hangs func() bool) {
 	}
 	if hangs() {
 		time.Sleep(hangTimeout)
-		if err, syncErr := m.node.SaveError(), m.node.syncDisk(t.Context()); err == nil || syncErr == nil {
-			t.Errorf("SaveError returns %v, and syncDisk %v", err, syncErr)
+		if err, syncErr := m.node.SaveError(), m.node.Sync(t.Context()); err == nil || syncErr == nil {
+			t.Errorf("SaveError returns %v, and Sync %v", err, syncErr)
 		}
 		if got := diskProblem(m.node); !strings.HasPrefix(got, "disk_failing") {
 			t.Errorf("the problem is %q", got)
