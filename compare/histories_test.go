@@ -24,35 +24,42 @@ func TestHistories(t *testing.T) {
 		t.Skip("the reference has data races")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
-	worse := 0
+	var numWorse, numStrictly int
 	for i := range uint64(*histories) {
-		seed := *firstHistory + i
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			h := history.Random(seed)
+		h := history.Random(*firstHistory + i)
+		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
 			if *logOf != "" {
-				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", Log: t.Output()}))
-			} else if errors := worseThanReference(t, h, h.Play(t, history.Options{})); len(errors) > 0 {
-				worse++
-				repeat(t, h, errors)
+				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", Log: t.Output()}).Errors)
+				return
+			}
+			worse, strictly := worseThanReference(t, h, h.Play(t, history.Options{}).Errors)
+			numStrictly += min(1, len(strictly))
+			if len(worse) > 0 {
+				numWorse++
+				repeat(t, h, worse)
 			}
 		})
 	}
-	t.Logf("%d of %d histories were worse in their first run", worse, *histories)
-	if *histories >= 1000 && worse > *histories/100 { // in a smaller sample, this happens by chance
+	t.Logf("of %d histories, %d were worse in their first run; %d with the processes that the reference never saw",
+		*histories, numWorse, numStrictly)
+	if *histories >= 1000 && numWorse > *histories/100 { // in a smaller sample, this happens by chance
 		t.Error("that is more than 1 %")
 	}
 }
 
 // worseThanReference returns those errors of this library that are worse than
-// in each of three runs of the reference. The reference takes most of the time,
-// so it runs only while there are such errors.
-func worseThanReference(t *testing.T, h *history.History, ours history.Errors) history.Errors {
-	worse := ours.WorseThan(nil)
-	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
-	for i := 0; i < 3 && len(worse) > 0; i++ {
-		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Enough: noneWorse}))
+// in each of three runs of the reference; see Result.IfAllWereSeen. strictly
+// makes no such allowance. The reference takes most of the time, so it runs only
+// while there are such errors.
+func worseThanReference(t *testing.T, h *history.History, ours history.Errors) (worse, strictly history.Errors) {
+	strictly = ours.WorseThan(nil)
+	worse = strictly
+	noneWorse := func(reference history.Errors) bool { return len(strictly.WorseThan(reference)) == 0 }
+	for i := 0; i < 3 && len(strictly) > 0; i++ {
+		reference := h.Play(t, history.Options{Reference: true, Enough: noneWorse})
+		worse, strictly = worse.WorseThan(reference.IfAllWereSeen()), strictly.WorseThan(reference.Errors)
 	}
-	return worse
+	return worse, strictly
 }
 
 // repeat fails if a pair that was worse once is worse in most runs. It must be
@@ -68,9 +75,9 @@ func repeat(t *testing.T, h *history.History, worse history.Errors) {
 		leads[pair] = 1
 	}
 	for ; len(leads) > 0; runs++ {
-		ours := h.Play(t, history.Options{})
+		ours := h.Play(t, history.Options{}).Errors
 		maps.DeleteFunc(ours, func(pair history.Pair, _ time.Duration) bool { _, in := leads[pair]; return !in })
-		worse = worseThanReference(t, h, ours)
+		worse, _ = worseThanReference(t, h, ours)
 		for pair := range leads {
 			if worse[pair] == 0 {
 				leads[pair]--

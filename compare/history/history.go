@@ -2,7 +2,7 @@
 // virtual time, and measures how long the member lists are wrong.
 //
 // Random returns a History, which depends only on a seed. Play runs it with
-// the default timers of the libraries, and returns the Errors of each pair of
+// the default timers of the libraries, and measures the Errors of each pair of
 // processes.
 package history
 

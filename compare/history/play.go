@@ -37,14 +37,17 @@ type Options struct {
 }
 
 // Play runs the history in virtual time.
-func (h *History) Play(t *testing.T, o Options) Errors {
-	errors := Errors{}
+func (h *History) Play(t *testing.T, o Options) (result Result) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &run{Options: o, t: t, history: h, network: newNetwork(h), began: time.Now(), errors: errors, latest: map[listing]*Process{}}
+		r := &run{
+			Options: o, t: t, history: h, network: newNetwork(h), began: time.Now(),
+			errors: Errors{}, seen: map[Pair]bool{}, latest: map[listing]*Process{},
+		}
 		defer r.close()
 		r.play(h.events())
+		result = Result{r.errors, r.unseen()}
 	})
-	return errors
+	return result
 }
 
 // A run is a history that is being played.
@@ -55,6 +58,7 @@ type run struct {
 	network *network
 	began   time.Time
 	errors  Errors
+	seen    map[Pair]bool        // the observer has listed the subject
 	nodes   []*node              // the latest one of each host
 	latest  map[listing]*Process // the latest process with each name and address
 }
@@ -190,6 +194,7 @@ func (r *run) mistakes(n *node) (wrong []*Process) {
 		if p == nil {
 			r.t.Fatalf("%v lists %s at %s, where it has never run", n.Process, m.Name, m.Addr)
 		}
+		r.seen[Pair{n.Process, p}] = true
 		if listed = append(listed, p); !p.runs(r.now()) {
 			wrong = append(wrong, p)
 		}
@@ -200,6 +205,18 @@ func (r *run) mistakes(n *node) (wrong []*Process) {
 		}
 	}
 	return wrong
+}
+
+// unseen returns the pairs for Result.Unseen.
+func (r *run) unseen() (pairs []Pair) {
+	for _, observer := range r.history.Processes {
+		for _, subject := range r.history.Processes {
+			if pair := (Pair{observer, subject}); subject.End < observer.End && !r.seen[pair] {
+				pairs = append(pairs, pair)
+			}
+		}
+	}
+	return pairs
 }
 
 // close ends all processes, and waits until their goroutines have ended.
