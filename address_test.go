@@ -12,7 +12,6 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/engine"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 	"github.com/memberlist/memberlist/tcptransport"
@@ -43,7 +42,7 @@ func TestConfiguredAddressStays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Part[*engine.Monitor](m, "address") != nil; got != test.monitored {
+		if got := MonitorsAddress(m); got != test.monitored {
 			t.Errorf("%s: the address may change: %v", desc, got)
 		}
 		m.Shutdown()

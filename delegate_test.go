@@ -16,7 +16,6 @@ import (
 
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/memnet"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/task"
@@ -292,7 +291,7 @@ func nodeFaults() (all []fault) {
 			c.Logger, c.LogOutput = nil, blockedWriter{w.stuck}
 		}, begin: func(*faultyCluster) {}},
 		fault{desc: "DNS never answers", begin: func(w *faultyCluster) {
-			Part[*join.Resolver](w.nodes[0], "resolver").System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			ResolverOf(w.nodes[0]).System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}

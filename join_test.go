@@ -16,7 +16,6 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
@@ -144,7 +143,7 @@ func TestJoinAddressForms(t *testing.T) {
 				dialed.add(to.String())
 				return nil, true, errors.New("connection refused")
 			}}))
-			Part[*join.Resolver](m, "resolver").System = fakeResolver("some", "10.0.0.8", "10.0.0.9")
+			ResolverOf(m).System = fakeResolver("some", "10.0.0.8", "10.0.0.9")
 			if n, err := m.Join([]string{text}); n != 0 || err == nil || len(err.Error()) > 1000 {
 				t.Errorf("%.40q: %d, %.1000v", text, n, err)
 			}
@@ -430,7 +429,7 @@ func replacedSeed(t *testing.T, env *Env, seed string) (m *Memberlist) {
 		conn, err := dialer.DialTimeout(next.LocalNode().Address(), limit)
 		return conn, true, err
 	}}))
-	Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+	ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 		if replaced.Load() {
 			return fakeResolver("some", append(failed, "10.0.0.2")...)(ctx, "", host)
 		}
@@ -478,7 +477,7 @@ func TestHealthyClusterRetriesNoSeeds(t *testing.T) {
 		nodes := env.Cluster(3)
 		for _, m := range nodes {
 			var lookups atomic.Int64
-			Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+			ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 				lookups.Add(1)
 				return fakeResolver("some", "127.0.0.1")(ctx, "", host)
 			}
@@ -515,7 +514,7 @@ func TestRecreatedSeedIsFound(t *testing.T) {
 			var others []*Memberlist
 			for _, name := range []string{"a", "b"} {
 				m := create(name, name)
-				Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+				ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 					lookups.Add(1)
 					return fakeResolver("some", "127.0.0.1")(ctx, "", host)
 				}
@@ -553,7 +552,7 @@ func TestJoinMissing(t *testing.T) {
 			dialed.Add(1)
 			return nil, false, nil
 		}}))
-		Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+		ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 			lookups.Add(1)
 			return fakeResolver("some", "127.0.0.1")(ctx, "", host)
 		}
@@ -598,7 +597,7 @@ func TestJoinMissingWithSlowLookup(t *testing.T) {
 		hosts := strings.Fields(strings.Repeat("slow:1 ", 30))
 		for name, seed := range map[string]string{"joins": other.LocalNode().Address(), "alone": "127.0.0.1:9999"} {
 			m := env.Create(name)
-			Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			ResolverOf(m).System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
@@ -629,7 +628,7 @@ func TestNotReadyDuringJoin(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		for _, addrs := range [][]string{{"slow:1"}, {"unknown:1", env.SilentAddr("silent")}} {
 			m := env.Create(addrs[0], func(c *Config) { c.TCPTimeout = time.Minute })
-			Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+			ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 				if host == "slow" {
 					<-ctx.Done()
 				}
@@ -660,7 +659,7 @@ func TestProblemsOfFirstNode(t *testing.T) {
 		} {
 			m := env.Create(name)
 			seed := fmt.Sprintf("peers:%d", Self(m).Addr.Port())
-			setHost := func(host string) { Part[*join.Resolver](m, "resolver").System = fakeResolver(host, "127.0.0.1") }
+			setHost := func(host string) { ResolverOf(m).System = fakeResolver(host, "127.0.0.1") }
 			setHost("other")
 			if err, problems := joinWith(m, seed), fmt.Sprint(m.Problems()); err == nil || !strings.Contains(problems, "could not join "+seed) {
 				t.Errorf("%s: an unknown host: %v, %s", name, err, problems)
@@ -681,7 +680,7 @@ func TestJoinMissingAfterLeave(t *testing.T) {
 		m := nodes[0]
 		// JoinMissing checks first that the node has not left, and then resolves
 		// the addresses. Leave may be called in between.
-		Part[*join.Resolver](m, "resolver").System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+		ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 			if err := m.Leave(time.Minute); err != nil {
 				t.Error(err)
 			}

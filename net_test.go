@@ -539,7 +539,7 @@ func TestPeersWithoutIPAddress(t *testing.T) {
 		near.Write(ping.Append(nil))
 		near.Close()
 	}()
-	if err := Part[NodeAwareTransport](m, "transport").(*NetTransport).IngestPacket(far, far.RemoteAddr(), time.Now(), true); err != nil {
+	if err := NetTransportOf(m).IngestPacket(far, far.RemoteAddr(), time.Now(), true); err != nil {
 		t.Error(err)
 	}
 	if _, err := m.Ping("a", net.UDPAddrFromAddrPort(Self(m).Addr)); err != nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/packet"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -135,7 +134,7 @@ func TestKeyringChanges(t *testing.T) {
 func keysInUse(t *testing.T, k *Keyring) (keys []*wire.Key) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		m := env.Create("a", func(c *Config) { c.Keyring, c.Logger, c.LogOutput = k, nil, io.Discard })
-		keys = Part[*packet.Endpoint](m, "packets").Keys()
+		keys = KeysInUse(m)
 	})
 	return keys
 }

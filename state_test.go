@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"reflect"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -18,7 +17,6 @@ import (
 
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -139,7 +137,7 @@ func TestAllMembers(t *testing.T) {
 			break
 		}
 		// While an iteration is in progress, a change of a member copies the list.
-		if n := reflect.ValueOf(m).Elem().FieldByName("list").FieldByName("readers").Elem().Int(); n != 0 {
+		if n := NumIterations(m); n != 0 {
 			t.Errorf("%d iterations are counted after all have ended", n)
 		}
 		for range (*Memberlist)(nil).AllMembers() {
@@ -222,7 +220,7 @@ func TestFailedWriteCausesSuspicion(t *testing.T) {
 func TestStreamAnsweredProbeEnds(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		nodes := env.Cluster(3, breakPathToC("", ErrLost))
-		goroutines := Part[*task.Group](nodes[0], "loops").Active
+		goroutines := func() int { return NumGoroutines(nodes[0]) }
 		time.Sleep(10 * time.Second)
 		before := goroutines()
 		time.Sleep(3 * time.Minute)

@@ -163,7 +163,7 @@ func TestLargeBroadcastsReachAllOnce(t *testing.T) {
 			}
 		}
 		for i, m := range nodes {
-			if messages, size := Part[*packet.Broadcaster](m, "bulk").Pending(); messages != 0 || size != 0 {
+			if messages, size := Parts(m).Bulk.Pending(); messages != 0 || size != 0 {
 				t.Errorf("node %d still holds %d messages, %d bytes", i, messages, size)
 			}
 		}

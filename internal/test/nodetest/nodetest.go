@@ -1,10 +1,5 @@
 // Package nodetest runs nodes in virtual time, for the tests of the root package
 // and of the packages that a node consists of.
-//
-// The tests in this folder are about other internal packages. Beside these, they
-// would take longer: go test links a program for each folder with tests. If a
-// folder has internal tests and others that use a node, go test also compiles the
-// root package and its imports again for them.
 package nodetest
 
 import (
@@ -17,7 +12,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +23,7 @@ import (
 	"github.com/hashicorp/go-metrics"
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/inspect"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/telemetry"
@@ -741,29 +736,26 @@ func HandleAlive(m *memberlist.Memberlist, a wire.Alive) {
 	Engine(m).Step(func(c *swim.Machine, now time.Time) { c.Alive(now, &a) })
 }
 
-// Part returns an unexported field of a node. Some reactions cannot be seen from
-// outside, for example broadcasts that no member is there to receive.
-func Part[T any](m *memberlist.Memberlist, field string) T {
-	f := reflect.ValueOf(m).Elem().FieldByName(field)
-	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem().Interface().(T)
-}
+// Parts returns the parts of a node. Some reactions cannot be seen from outside,
+// for example broadcasts that no member is there to receive.
+func Parts(m *memberlist.Memberlist) inspect.Parts[memberlist.Config] { return inspect.Node(m) }
 
 // Engine returns the engine of a node.
-func Engine(m *memberlist.Memberlist) *engine.Engine { return Part[*engine.Engine](m, "engine") }
+func Engine(m *memberlist.Memberlist) *engine.Engine { return Parts(m).Engine }
 
 // Streams returns the server for the streams of a node.
-func Streams(m *memberlist.Memberlist) *stream.Server { return Part[*stream.Server](m, "streams") }
+func Streams(m *memberlist.Memberlist) *stream.Server { return Parts(m).Streams }
 
 // Metrics returns what a node uses to record metrics.
 func Metrics(m *memberlist.Memberlist) *telemetry.Recorder {
-	return Part[*telemetry.Recorder](m, "metrics")
+	return Parts(m).Metrics
 }
 
 // Log returns the logger of a node.
-func Log(m *memberlist.Memberlist) *slog.Logger { return Part[*slog.Logger](m, "log") }
+func Log(m *memberlist.Memberlist) *slog.Logger { return Parts(m).Log }
 
 // Conf returns the configuration of a node, with defaults.
-func Conf(m *memberlist.Memberlist) *memberlist.Config { return Part[*memberlist.Config](m, "conf") }
+func Conf(m *memberlist.Memberlist) *memberlist.Config { return Parts(m).Config }
 
 // Self returns the identity that a node announces.
 func Self(m *memberlist.Memberlist) (self swim.Member) {

@@ -72,6 +72,7 @@ var allowedImports = map[string][]string{
 	"engine":         {"logging", "sockets", "swim", "task", "wire"},
 	"packet":         {"engine", "gossip", "logging", "swim", "task", "telemetry", "wire"},
 	"stream":         {"diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
+	"inspect":        {"engine", "packet", "stream", "telemetry"},
 	"diagnose":       {"logging", "swim", "telemetry", "wire"},
 	"swim":           {"gossip", "vivaldi", "wire", "zone"},
 	"sockets":        {"logging", "telemetry"},
