@@ -16,6 +16,11 @@
 //
 //	memberlist-sim agreement
 //
+// To measure the start, the idle traffic, a change and failures in one large
+// cluster:
+//
+//	memberlist-sim scale -n 5000
+//
 // Each run starts a cluster, waits for the duration -settle, and then simulates
 // the scenario for the duration -for. Runs with different seeds are executed
 // concurrently. The same flags give the same results on every machine.
@@ -48,6 +53,9 @@ func main() {
 func run(args []string, stdout, stderr io.Writer) error {
 	if len(args) == 1 && args[0] == "agreement" {
 		return writeAgreement(stdout)
+	}
+	if len(args) > 0 && args[0] == "scale" {
+		return runScale(args[1:], stdout, stderr)
 	}
 	p, err := parse(args, stderr)
 	if err != nil {

@@ -1,0 +1,206 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/test/sim"
+)
+
+// The command scale measures a large cluster. Its start takes most of the time,
+// so all events happen to the same cluster, one after the other.
+
+const (
+	// scaleLimit is the time after which an event counts as failed.
+	scaleLimit = 5 * time.Minute
+	// scaleStep is the resolution of the measured times.
+	scaleStep = 10 * time.Millisecond
+	// idleTime is how long the traffic of the idle cluster is measured.
+	idleTime = 10 * time.Second
+	// smallCluster is the size that the large cluster is compared with.
+	smallCluster = 100
+)
+
+// scaleRows are the rows of the table, in the order of the events.
+var scaleRows = []struct {
+	text, format string
+	measure      func(*scaleRun) (float64, error)
+}{
+	{"all start within a second, and agree", "%.1f s", (*scaleRun).start},
+	{"the gossip about the start has ended", "%.1f s", (*scaleRun).calmDown},
+	{"bytes that an idle member sends per second, in packets", "%.0f", (*scaleRun).idle},
+	{"a change reaches all", "%.2f s", (*scaleRun).change},
+	{"one process is killed, all know", "%.1f s", (*scaleRun).killOne},
+	{"a quarter of the hosts fail, all know of all", "%.1f s", (*scaleRun).failQuarter},
+	{"healthy members declared dead in all of this", "%.0f", (*scaleRun).finish},
+}
+
+// scaleRun is a cluster with the default settings.
+type scaleRun struct {
+	*sim.Sim
+	size           int
+	ended          map[string]bool // names of the processes that were ended
+	updated        int             // number of nodes that know the change
+	falsePositives int
+}
+
+// runScale executes the command.
+func runScale(args []string, stdout, stderr io.Writer) error {
+	fs := flag.NewFlagSet("memberlist-sim scale", flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	size := fs.Int("n", 5000, "`number` of members")
+	page := fs.String("page", "", "Markdown `file` in which the table replaces the earlier one")
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	if *size < 4 || fs.NArg() > 0 {
+		return errors.New("scale takes no arguments, and -n must be at least 4")
+	}
+	if *page != "" { // before the run, which takes long
+		if err := replaceTable(*page, ""); err != nil {
+			return err
+		}
+	}
+	table, err := scaleTable([]int{smallCluster, *size}, stderr)
+	if err != nil {
+		return err
+	}
+	if _, err := io.WriteString(stdout, table); err != nil || *page == "" {
+		return err
+	}
+	return replaceTable(*page, table)
+}
+
+// scaleTable returns a Markdown table with a column for each size.
+func scaleTable(sizes []int, progress io.Writer) (string, error) {
+	lines := []string{"| one cluster |", "|---|"}
+	for _, row := range scaleRows {
+		lines = append(lines, "| "+row.text+" |")
+	}
+	network := sim.Network{Latency: sim.Uniform(100*time.Microsecond, time.Millisecond)}
+	for _, size := range sizes {
+		lines[0] += fmt.Sprintf(" %d members |", size)
+		lines[1] += "--:|"
+		r := &scaleRun{size: size, ended: make(map[string]bool)}
+		r.Sim = sim.New(sim.Options{Seed: 1, Settings: sim.LAN(), Network: network, OnEvent: r.handleEvent})
+		for i, row := range scaleRows {
+			value, err := row.measure(r)
+			if err != nil {
+				return "", fmt.Errorf("%d members: %s: %w", size, row.text, err)
+			}
+			lines[2+i] += fmt.Sprintf(" "+row.format+" |", value)
+			fmt.Fprintf(progress, "%d members: %s: "+row.format+"\n", size, row.text, value)
+		}
+	}
+	return strings.Join(lines, "\n") + "\n", nil
+}
+
+// earlierTable matches a result of scaleTable.
+var earlierTable = regexp.MustCompile(`(?m)^\| one cluster \|.*\n(\|.*\n)*`)
+
+// replaceTable replaces the table in a file. If table is "", it only checks that
+// the file has one.
+func replaceTable(file, table string) error {
+	text, err := os.ReadFile(file)
+	switch {
+	case err != nil:
+		return err
+	case !earlierTable.Match(text):
+		return fmt.Errorf(`%s has no table that begins with "| one cluster |"`, file)
+	case table == "":
+		return nil
+	}
+	return os.WriteFile(file, earlierTable.ReplaceAllLiteral(text, []byte(table)), 0o644)
+}
+
+func (r *scaleRun) handleEvent(_ *sim.Node, e *swim.Event) {
+	switch {
+	case e.Kind == swim.Updated:
+		r.updated++
+	case e.Kind == swim.Departed && !r.ended[e.Member.Name]:
+		r.falsePositives++
+	}
+}
+
+// until runs the simulation until done returns true, and returns how many
+// seconds that took.
+func (r *scaleRun) until(done func() bool) (float64, error) {
+	began := r.Now()
+	for !done() {
+		if r.Now()-began > scaleLimit {
+			return 0, fmt.Errorf("not after %v", scaleLimit)
+		}
+		if err := r.RunUntil(r.Now() + scaleStep); err != nil {
+			return 0, err
+		}
+	}
+	return (r.Now() - began).Seconds(), nil
+}
+
+// all reports whether f returns true for all running nodes.
+func (r *scaleRun) all(f func(*sim.Node) bool) bool {
+	return !slices.ContainsFunc(r.Nodes(), func(n *sim.Node) bool { return !n.Ended() && !f(n) })
+}
+
+// agree reports whether each node lists as many members as there are. finish
+// compares the tables.
+func (r *scaleRun) agree() bool {
+	return len(r.Nodes()) == r.size && r.all(func(n *sim.Node) bool { return n.Machine().NumAlive() == r.size-len(r.ended) })
+}
+
+func (r *scaleRun) start() (float64, error) {
+	r.Bootstrap(r.size, time.Second)
+	return r.until(r.agree)
+}
+
+// calmDown returns the time from the start until no broadcasts are queued.
+func (r *scaleRun) calmDown() (float64, error) {
+	_, err := r.until(func() bool { return r.all(func(n *sim.Node) bool { return n.Machine().Queued() == 0 }) })
+	return r.Now().Seconds(), err
+}
+
+func (r *scaleRun) idle() (float64, error) {
+	sent := func() (bytes int) {
+		for _, n := range r.Nodes() {
+			bytes += n.Traffic().BytesOut
+		}
+		return bytes
+	}
+	before := sent()
+	err := r.RunUntil(r.Now() + idleTime)
+	return float64(sent()-before) / float64(r.size) / idleTime.Seconds(), err
+}
+
+func (r *scaleRun) change() (float64, error) {
+	r.Nodes()[r.size/2].Update([]byte("changed"))
+	return r.until(func() bool { return r.updated == r.size })
+}
+
+func (r *scaleRun) killOne() (float64, error) {
+	n := r.Nodes()[1]
+	n.Kill()
+	r.ended[n.Name] = true
+	return r.until(r.agree)
+}
+
+func (r *scaleRun) failQuarter() (float64, error) {
+	for _, n := range r.Nodes()[r.size-r.size/4:] {
+		n.Crash()
+		r.ended[n.Name] = true
+	}
+	return r.until(r.agree)
+}
+
+// finish checks that all tables are right, and returns the false positives.
+func (r *scaleRun) finish() (float64, error) {
+	_, err := r.Await(scaleLimit, 5*time.Second)
+	return float64(r.falsePositives), err
+}
