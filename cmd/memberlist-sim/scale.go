@@ -25,6 +25,8 @@ const (
 	scaleStep = 10 * time.Millisecond
 	// idleTime is how long the traffic of the idle cluster is measured.
 	idleTime = 10 * time.Second
+	// scaleSeeds is the number of seeds. Each member joins one of them.
+	scaleSeeds = 5
 	// smallCluster is the size that the large cluster is compared with.
 	smallCluster = 100
 )
@@ -157,8 +159,27 @@ func (r *scaleRun) agree() bool {
 }
 
 func (r *scaleRun) start() (float64, error) {
-	r.Bootstrap(r.size, time.Second)
+	for i := range r.size {
+		r.After(time.Second*time.Duration(i)/time.Duration(r.size), func() {
+			n := r.Start(fmt.Sprint("node-", i), nil)
+			switch {
+			case i >= scaleSeeds:
+				r.join(n, r.Nodes()[i%scaleSeeds])
+			case i > 0:
+				r.join(n, r.Nodes()[0])
+			}
+		})
+	}
 	return r.until(r.agree)
+}
+
+// join makes a node join a seed, and repeats that until it succeeds.
+func (r *scaleRun) join(n, seed *sim.Node) {
+	n.Join(seed, func(ok bool) {
+		if !ok {
+			r.After(rejoinPause, func() { r.join(n, seed) })
+		}
+	})
 }
 
 // calmDown returns the time from the start until no broadcasts are queued.

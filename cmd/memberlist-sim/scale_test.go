@@ -1,0 +1,35 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestScaleReplacesItsTable(t *testing.T) {
+	const before, after = "| another table |\n|---|\n\n", "\ntext\n"
+	page := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(page, []byte(before+"| one cluster | old |\n|---|---|\n"+after), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var table strings.Builder
+	if err := run([]string{"scale", "-n", "12", "-page", page}, &table, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(table.String(), "| healthy members declared dead in all of this | 0 | 0 |") {
+		t.Errorf("the table is\n%s", &table)
+	}
+	if got, _ := os.ReadFile(page); string(got) != before+table.String()+after {
+		t.Errorf("the page is\n%s", got)
+	}
+}
+
+// The run takes minutes, so a wrong page must be reported before it.
+func TestScaleChecksPageFirst(t *testing.T) {
+	var progress strings.Builder
+	if err := run([]string{"scale", "-n", "12", "-page", "main.go"}, io.Discard, &progress); err == nil || progress.Len() > 0 {
+		t.Errorf("error %v after %q", err, &progress)
+	}
+}
