@@ -224,13 +224,10 @@ func packetFor(t *testing.T, kind string, msgs ...[]byte) []byte {
 func reflectedPackets(t *testing.T, kind string, packet []byte) (sent []datagram) {
 	n := newUDPNode(t, openNodes[kind])
 	n.alive(wire.Alive{Incarnation: 1, Node: "member", Addr: []byte{10, 0, 0, 2}, Port: 7946, Vsn: defaultVsn})
-	for i := range 3 { // these members die and are removed; the node keeps tombstones of them
-		removed := wire.Alive{Incarnation: 5, Node: fmt.Sprintf("removed-%d", i), Addr: []byte{10, 0, 0, 3}, Port: 7946, Vsn: defaultVsn}
-		n.alive(removed)
-		n.engine.Step(func(m *swim.Machine, now time.Time) {
-			m.Dead(now, &wire.Dead{Incarnation: 5, Node: removed.Node, From: "member"})
-		})
-	}
+	n.alive(wire.Alive{Incarnation: 5, Node: "removed", Addr: []byte{10, 0, 0, 3}, Port: 7946, Vsn: defaultVsn})
+	n.engine.Step(func(m *swim.Machine, now time.Time) {
+		m.Dead(now, &wire.Dead{Incarnation: 5, Node: "removed", From: "member"})
+	})
 	time.Sleep(31 * time.Second) // longer than GossipToTheDeadTime
 	synctest.Wait()
 	n.take()
@@ -291,20 +288,6 @@ func allMessages() map[string][][]byte {
 			add("suspicion and ping", &wire.Suspect{Incarnation: 1, Node: "alpha", From: "member"}, ping)
 		}
 	}
-	var removed [][]byte
-	for i := range 3 {
-		a := wire.Alive{Incarnation: 1, Node: fmt.Sprintf("removed-%d", i), Addr: victim, Port: 7946, Vsn: defaultVsn}
-		removed = append(removed, a.Append(nil))
-		all[fmt.Sprint("alive of a removed member ", i)] = [][]byte{removed[i]}
-	}
-	all["alive of several removed members"] = removed
-	// aliveArray returns an alive message as an array: incarnation, name,
-	// address, port, metadata (none) and versions.
-	aliveArray := func(port string) []byte {
-		return []byte("\x04\x96" + "\x01" + "\xa9removed-0" + "\xa4\xcb\x00\x71\x09" + port + "\xc0" + "\xa6\x01\x05\x02\x00\x00\x00")
-	}
-	all["alive of a removed member as array, long port"] = [][]byte{aliveArray("\xcc\x80")} // 128 in two bytes
-	all["alive of a removed member as array"] = [][]byte{aliveArray("\x50")}                // 80 in one byte
 	return all
 }
 
@@ -329,6 +312,19 @@ func TestNoAmplification(t *testing.T) {
 	}
 	if replies < 100 {
 		t.Errorf("only %d replies went to peers that are not members: does the test still cause any?", replies)
+	}
+}
+
+// An outdated alive message about a removed member causes a ping to the address
+// in it, as that of a new member causes probes. Repeating it causes no more.
+func TestRemovedMemberIsPingedOnce(t *testing.T) {
+	alive := (&wire.Alive{Incarnation: 1, Node: "removed", Addr: []byte{203, 0, 113, 9}, Port: 7946, Vsn: defaultVsn}).Append(nil)
+	for kind := range openNodes {
+		synctest.Test(t, func(t *testing.T) {
+			if sent := reflectedPackets(t, kind, packetFor(t, kind, alive, alive, alive)); len(sent) != 1 {
+				t.Errorf("%s: the node sent %d packets, want 1: %q", kind, len(sent), sent)
+			}
+		})
 	}
 }
 
