@@ -319,8 +319,8 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 
 // Start joins the cluster through the seeds. It returns nil when the node has
 // the data of the other members, or when no other member that uses this package
-// was found within Options.BootstrapTimeout. The node remains a member until
-// Close.
+// was found within Options.BootstrapTimeout. With Options.Check, it also waits for
+// the first result. The node remains a member until Close.
 //
 // Start first restores the data in Options.Dir. Before Start, maps are empty on
 // this node. Values that are put into them fill only keys that have no value in
@@ -415,7 +415,8 @@ func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 
 // Close leaves the cluster and shuts the node down. All subscriptions end, and
 // changes return memberlist.ErrShutdown from now on. Close does not wait for
-// query handlers.
+// query handlers. It ends the shards that Drain has not moved, and returns an error
+// if their functions do not return within Options.LeaveTimeout.
 //
 // Before the node leaves, Close makes its changes safe like Sync. If no member
 // confirms them, and the transfer makes no progress for Options.LeaveTimeout,

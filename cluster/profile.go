@@ -9,7 +9,7 @@ import (
 // It is sent as JSON, so later versions can add fields. Its maps are replaced,
 // never modified.
 type profile struct {
-	Status     uint8             `json:"s"`
+	Status     uint8             `json:"s"` // a Status, as a number
 	CheckError string            `json:"e,omitempty"`
 	Tags       map[string]string `json:"t,omitempty"`
 	Shards     map[string]offer  `json:"h,omitempty"` // by name

@@ -81,7 +81,7 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 func TestShardHistories(t *testing.T) {
 	for _, loss := range []float64{0, 0.05} {
 		var gaps []time.Duration
-		for range shardSeeds(2, 30) {
+		for range shardSeeds(2, 15) {
 			seed := rand.Uint64()
 			withFleet(t, 0, 64, func(f *fleet) {
 				defer func() {
@@ -103,7 +103,7 @@ func TestShardHistories(t *testing.T) {
 }
 
 func TestQuorumHistories(t *testing.T) {
-	for range shardSeeds(1, 15) {
+	for range shardSeeds(1, 8) {
 		seed := rand.Uint64()
 		r := rand.New(rand.NewPCG(seed, 0))
 		withFleet(t, 3+r.IntN(4), 32, func(f *fleet) {

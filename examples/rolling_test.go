@@ -117,6 +117,7 @@ func serviceIsUpdated(t *testing.T, dir programDir) {
 	}
 	instances[2].databaseDown.Store(true)
 	instances[2].awaitReady(t, http.StatusServiceUnavailable)
+	instances[2].route("") // a load balancer follows the readiness probe
 	restart(0)
 	restart(1)
 	instances[2].databaseDown.Store(false)

@@ -312,10 +312,13 @@ func TestCountChangesInRollingUpdate(t *testing.T) {
 	}
 }
 
-// TestTraffic measures the table in docs/shards.md.
+// TestTraffic measures the table in docs/shards.md, all of it with -histories.
 func TestTraffic(t *testing.T) {
 	sizes := [][2]int{{12, 256}, {50, 1024}, {200, 4096}}
-	for _, size := range sizes[:longtest.Pick(1, 3)] {
+	if *histories == 0 {
+		sizes = sizes[:1]
+	}
+	for _, size := range sizes {
 		members, count := size[0], size[1]
 		w := newWorld(1, count)
 		w.startAll(members)

@@ -26,6 +26,7 @@ type world struct {
 
 	members []*member
 	byName  map[string]*member
+	left    map[string]entry   // whoever lists such a process learns that it is gone
 	cut     map[[2]string]bool // links that lose all messages
 
 	running  []int           // for each shard, on how many members it runs
@@ -88,7 +89,7 @@ func (e *events) Pop() any {
 
 func newWorld(seed uint64, count int) *world {
 	return &world{
-		rand: rand.New(rand.NewPCG(seed, 0)), count: count, byName: make(map[string]*member), cut: make(map[[2]string]bool),
+		rand: rand.New(rand.NewPCG(seed, 0)), count: count, byName: make(map[string]*member), left: make(map[string]entry), cut: make(map[[2]string]bool),
 		running: make([]int, count), endedAt: make([]time.Duration, count), epochs: make([]uint64, count),
 	}
 }
@@ -149,9 +150,11 @@ func (w *world) announce(m *member, willingness Willingness) {
 	w.serial++
 	m.Willingness = willingness
 	m.entry = entry{m.Participant, w.serial, m.gone}
-	w.learn(m, m.entry)
+	if w.learn(m, m.entry); m.gone {
+		w.left[m.Name] = m.entry
+	}
 	for _, other := range w.members {
-		if other != m && other.group == m.group {
+		if other != m && (other.group == m.group || m.gone) {
 			w.tell(other, m.entry, w.gossipDelay())
 		}
 	}
@@ -164,6 +167,9 @@ func (w *world) tell(m *member, e entry, delay time.Duration) {
 func (w *world) learn(m *member, e entry) {
 	if e.version > m.known[e.Name].version {
 		m.known[e.Name] = e
+		if last := w.left[e.Name]; last.version > e.version {
+			w.tell(m, last, w.gossipDelay())
+		}
 		i, found := slices.BinarySearchFunc(m.alive, e.Name, func(p Participant, name string) int { return strings.Compare(p.Name, name) })
 		if found {
 			m.alive = slices.Delete(m.alive, i, i+1)
