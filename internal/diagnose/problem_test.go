@@ -47,7 +47,7 @@ func TestRefusalCodes(t *testing.T) {
 		{errWrongKey, "warning wrong_key", "a wrong encryption key"},
 		{wire.ErrNotSealed, "warning sender_has_no_key", "This node requires encryption"},
 		{wire.ErrNoKeys, "warning node_has_no_key", "this node has no encryption key"},
-		{wire.ForeignLabel("test\n"), "warning wrong_label", `has the label "test\n"`},
+		{wire.ForeignLabel("test\n"), "warning wrong_label", `have the label "test\n"`},
 		{wire.ForeignLabel(""), "warning wrong_label", "a health check"},
 		{&swim.VersionError{Name: "c", Version: 9}, "warning wrong_version", "protocol version 9"},
 		{WithCode(CertificateExpired, errors.New("late")), "warning certificate_expired", "an expired certificate. Error: read: late."},
@@ -77,11 +77,12 @@ func TestRefusalsAreGrouped(t *testing.T) {
 			l.RecordRefusedPacket(hostNumber(i), errWrongKey)
 			l.RecordRefusedStream(hostNumber(i), errWrongKey)
 			l.RecordRefusedStream(hostNumber(0), wire.ForeignLabel("x"))
+			l.RecordRefusedStream(hostNumber(i%2), wire.ForeignLabel([]string{"", "y"}[i%2]))
 		}
 		text := fmt.Sprint(l.Problems(lonely()))
 		for _, want := range []string{
 			"18 messages from 10.0.0.0, 10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4 and 4 more. Probable cause: a wrong encryption key",
-			"9 messages from 10.0.0.0. Probable cause: a wrong label",
+			`18 messages from 10.0.0.0 and 10.0.0.1. Probable cause: a wrong label. The messages belong to another cluster: they have the label "x" and "y".`,
 		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("%q is missing: %s", want, text)

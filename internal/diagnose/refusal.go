@@ -3,10 +3,13 @@ package diagnose
 // This file records the messages and connections that were refused.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,7 +25,7 @@ type refusal struct {
 	time   time.Time      // of the latest message
 	count  int            // of messages
 	packet netip.AddrPort // source of the latest packet; invalid if only streams were refused
-	detail string         // of the latest message: its label for WrongLabel, otherwise the error
+	detail string         // of the latest message: the error, or for WrongLabel the quoted label, if any
 }
 
 // RecordRefusedPacket records why a packet was refused.
@@ -41,10 +44,10 @@ func (l *History) recordRefusal(host netip.Addr, packet netip.AddrPort, err erro
 		return
 	}
 	latest := refusal{code: refusalCode(err), time: time.Now(), count: 1, packet: packet}
-	if label := wire.ForeignLabel(""); errors.As(err, &label) {
-		latest.detail = string(label)
-	} else {
+	if label := wire.ForeignLabel(""); !errors.As(err, &label) {
 		latest.detail = errorText(err)
+	} else if label != "" {
+		latest.detail = strconv.Quote(string(label))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,6 +66,7 @@ func errorText(err error) string { return logging.Truncate(err.Error(), maxErr) 
 func addRefusal(list []refusal, latest refusal) []refusal {
 	if i := slices.IndexFunc(list, func(r refusal) bool { return r.code == latest.code }); i >= 0 {
 		latest.count += list[i].count
+		latest.detail = cmp.Or(latest.detail, list[i].detail) // a health check must not hide a label
 		if !latest.packet.IsValid() {
 			latest.packet = list[i].packet
 		}
@@ -85,6 +89,7 @@ func (l *History) refusalProblems() (all []Problem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	latest, counts, hosts := make(map[Code]refusal), make(map[Code]int), make(map[Code][]string)
+	labels := make(map[string]bool)
 	for host, list := range l.refused.all {
 		for _, r := range *list {
 			if time.Since(r.time) >= recently {
@@ -93,12 +98,17 @@ func (l *History) refusalProblems() (all []Problem) {
 			if r.time.After(latest[r.code].time) {
 				latest[r.code] = r
 			}
+			if r.code == WrongLabel && r.detail != "" {
+				labels[r.detail] = true
+			}
 			counts[r.code] += r.count
 			hosts[r.code] = append(hosts[r.code], host.String())
 		}
 	}
 	for code, r := range latest {
-		r.count = counts[code]
+		if r.count = counts[code]; code == WrongLabel {
+			r.detail = enumerate(slices.Collect(maps.Keys(labels)))
+		}
 		all = append(all, newProblem(code, r.time, "%s. %v", r.from(enumerate(hosts[code])), r.cause()))
 	}
 	return all
@@ -118,7 +128,7 @@ func (r *refusal) cause() Cause {
 		if r.detail == "" {
 			return Cause{r.code, "a wrong label", "The sender has no label, or is no node: for example, a health check."}
 		}
-		return Cause{r.code, "a wrong label", fmt.Sprintf("The sender has the label %q, so it belongs to another cluster.", r.detail)}
+		return Cause{r.code, "a wrong label", "The messages belong to another cluster: they have the label " + r.detail + "."}
 	case WrongVersion:
 		return because("a version that does not fit")
 	case WrongTransport:

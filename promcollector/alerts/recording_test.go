@@ -34,6 +34,9 @@ type job struct {
 // record runs a scenario in virtual time.
 func record(t *testing.T, scenario func(*job)) *job {
 	longtest.RequireProgram(t, "promtool")
+	if longtest.Race() {
+		t.Skip("other packages test these nodes for races, in a tenth of the time")
+	}
 	j := &job{lists: make(map[string]*memberlist.Memberlist), handlers: make(map[*memberlist.Memberlist]http.Handler)}
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // until all dials have returned
