@@ -152,11 +152,13 @@ func clusterMetrics(node *cluster.Node) []Metric {
 	return []Metric{members, keys, size, gauge("memberlist_cluster_serves", "1 if this node takes work.").plus(oneIf(node.Self().Serves))}
 }
 
+// shardMetrics have the name of the shards in the label "shards". Programs may use
+// "name" to distinguish their nodes.
 func shardMetrics(node *cluster.Node) []Metric {
-	configured := gauge("memberlist_shards_configured", "Number of shards in the cluster.", "name")
-	here := gauge("memberlist_shards", "Number of shards on this node by state.", "name", "state")
-	starts := counter("memberlist_shard_starts_total", "Number of shards that have started on this node.", "name")
-	returns := counter("memberlist_shard_early_returns_total", "Number of functions of shards that returned before their context ended.", "name")
+	configured := gauge("memberlist_shards_configured", "Number of shards in the cluster.", "shards")
+	here := gauge("memberlist_shards", "Number of shards on this node by state.", "shards", "state")
+	starts := counter("memberlist_shard_starts_total", "Number of shards that have started on this node.", "shards")
+	returns := counter("memberlist_shard_early_returns_total", "Number of functions of shards that returned before their context ended.", "shards")
 	for _, s := range node.InspectShards() {
 		configured = configured.plus(float64(s.Count), s.Name)
 		here = here.plus(float64(len(s.Running)), s.Name, "running").

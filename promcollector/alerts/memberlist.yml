@@ -104,13 +104,13 @@ groups:
 
       - alert: MemberlistShardsNotRunning
         expr: >-
-          max by (job, name) (memberlist_shards_configured)
-          - sum by (job, name) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
+          max by (job, shards) (memberlist_shards_configured)
+          - sum by (job, shards) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
         for: 3m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} shards of {{ $labels.name }} in {{ $labels.job }} run nowhere"
+          summary: "{{ $value }} shards of {{ $labels.shards }} in {{ $labels.job }} run nowhere"
           description: >-
             No member serves and calls Shards.Run, there is no quorum, or a
             function does not return. The status page shows owners and problems.
