@@ -111,10 +111,11 @@ func (m *Memberlist) subject(name string) diagnose.Subject {
 	s.Ping = func(addr netip.AddrPort) { m.streamPingNow(swim.Peer{Name: name, Addr: addr}) }
 	m.engine.View(func(c *swim.Machine) {
 		row, ok := c.Lookup(name)
-		for failed := range c.Failed {
-			if !ok && failed.Name == name {
-				row, ok = failed, true
-			}
+		if !ok {
+			c.Failed(func(failed swim.Member) bool {
+				row, ok = failed, failed.Name == name
+				return !ok
+			})
 		}
 		if ok {
 			s.Known, s.State, s.Addr, s.Since = true, row.State, row.Addr, row.Since

@@ -60,8 +60,11 @@ func (t *memberTable) read() (all []member) {
 	for _, row := range t.list.MemberTable() {
 		m := newMember(&row, node)
 		m.Self = m.Name == self
-		if known := t.labels[m.Name]; row.Node.State > memberlist.StateSuspect && m.Status == 0 {
-			m.labels = labels{known.Tags, cmp.Or(m.Zone, known.Zone)}
+		if m.Status == 0 { // also if it has failed after the table was read
+			m.Tags = t.labels[m.Name].Tags
+		}
+		if row.Node.State > memberlist.StateSuspect {
+			m.Zone = cmp.Or(m.Zone, t.labels[m.Name].Zone)
 		}
 		if m.Zone != "" || m.Tags != nil {
 			current[m.Name] = m.labels

@@ -292,9 +292,7 @@ func TestPageOfLargeCluster(t *testing.T) {
 	h := status.Handler(startWeb(t)[0])
 	b := open(t, "about:blank")
 	openInvented(t, b, h, 60)
-	if got := b.eval("document.querySelector('#summary').textContent"); got != "56 of 60 members are alive. 4 members have failed. web-8 is unhealthy." {
-		t.Errorf("the summary is %q", got)
-	}
+	b.awaitText("#summary", "56 of 60 members are alive. 4 members have failed. web-8 is unhealthy.")
 	if got := b.eval("document.querySelector('#problems').textContent"); !strings.Contains(got, "All members with rack=r3 are affected. They share zone=a") {
 		t.Errorf("the page does not say what the failed members have in common: %s", got)
 	}
