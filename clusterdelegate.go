@@ -20,6 +20,18 @@ type clusterDelegate interface {
 	ExplainStatus(member string) string
 }
 
+// Delegate returns the Config.Delegate that this node uses, or nil.
+func (m *Memberlist) Delegate() Delegate {
+	if !m.created() {
+		return nil
+	}
+	d := m.delegates.Load().app
+	if hidden, ok := d.(withoutSharedData); ok {
+		return hidden.Delegate
+	}
+	return d
+}
+
 // hideSharedData returns a Delegate that does not receive the messages of package
 // cluster, unless d belongs to that package. Other nodes receive such messages
 // during an upgrade, if another member already uses the package.

@@ -45,14 +45,6 @@ func (m *Memberlist) Problems() (all []Problem) {
 
 func (m *Memberlist) problems() []diagnose.Problem { return m.notifier.history.Problems(m.condition()) }
 
-// Delegate returns the Delegate that this node uses, or nil.
-func (m *Memberlist) Delegate() Delegate {
-	if !m.created() {
-		return nil
-	}
-	return m.delegates.Load().app
-}
-
 // condition returns the facts from which package diagnose finds problems.
 func (m *Memberlist) condition() *diagnose.Node {
 	alive := sync.OnceValue(m.aliveAddrs) // usually not needed
