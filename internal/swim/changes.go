@@ -165,12 +165,7 @@ func (m *Machine) confirm(x *member, s *wire.Suspect) {
 // scheduleDeath sets the time at which a suspect is declared dead. It counts from
 // the beginning of the suspicion.
 func (m *Machine) scheduleDeath(x *member) {
-	s := x.suspicion
-	timeout := s.timeout(m.self.Name)
-	if s.declaredBy != "" {
-		timeout = min(timeout, m.params.intervals(resumeGrace))
-	}
-	m.timers.set(&s.timer, x, s.began.after(timeout))
+	m.timers.set(&x.suspicion.timer, x, x.suspicion.began.after(x.suspicion.timeout(m.self.Name)))
 }
 
 // receiveDead handles a claim that a member has failed or left.
@@ -193,7 +188,8 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 			m.leaveEchoed()
 		}
 	case x != m.self && m.mayBeOutdated(x, d):
-		m.doubtDeath(x, d)
+		m.receiveSuspect((*wire.Suspect)(d))
+		m.confirmDeath(x, d.From)
 	case x != m.self:
 		m.markDead(x, d, 0)
 	case !m.holdsDown(d.Incarnation, d.From, false):
@@ -212,14 +208,6 @@ func (m *Machine) mayBeOutdated(x *member, d *wire.Dead) bool {
 	}
 	accuser, r := m.table.find(d.From), m.records.find(d.From)
 	return accuser != nil && accuser.state == Suspect || r != nil && (r.failed || r.back > m.clock.now)
-}
-
-// doubtDeath treats such a message as a suspicion that lasts only long enough for
-// a refutation.
-func (m *Machine) doubtDeath(x *member, d *wire.Dead) {
-	m.receiveSuspect((*wire.Suspect)(d))
-	x.suspicion.declaredBy = m.nameOf(d.From)
-	m.scheduleDeath(x)
 }
 
 // passOnLeave forgets a member that has left or was removed by force. If it had
@@ -375,9 +363,12 @@ func (m *Machine) receiveRow(r *wire.Row) {
 		}
 		fallthrough
 	case Suspect:
-		if x := m.table.find(r.Name); x != nil && x.state == Suspect && r.Incarnation <= x.incarnation {
-			return // the row does not show who else has asked the member
+		x := m.table.find(r.Name)
+		if x == nil || x.state != Suspect || r.Incarnation > x.incarnation { // the row does not show who else has asked a suspect
+			m.receiveSuspect(&wire.Suspect{Incarnation: r.Incarnation, Node: r.Name, From: m.self.Name})
 		}
-		m.receiveSuspect(&wire.Suspect{Incarnation: r.Incarnation, Node: r.Name, From: m.self.Name})
+		if State(r.State) == Dead && m.link.probes.deaf() && x != nil && x.state == Suspect && r.Incarnation == x.incarnation { // no dead message will arrive
+			m.confirmDeath(x, m.self.Name)
+		}
 	}
 }

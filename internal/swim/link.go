@@ -21,6 +21,7 @@ type link struct {
 	resumed  instant  // end of the latest silence
 	idle     int      // number of probe intervals since the latest answer, without pauses of this process
 	recent   [2]heard // the members that have sent the latest messages, the latest first
+	byStream *member  // the member that has answered the latest stream ping, or nil
 	probes   outcomes
 }
 
@@ -75,3 +76,6 @@ func (o *outcomes) next(missed bool) {
 func (o *outcomes) streamOnly() bool {
 	return o.missed == math.MaxUint8 && o.packets == 0 && o.streamed != 0
 }
+
+// deaf is like streamOnly, but two probes without a packet suffice.
+func (o *outcomes) deaf() bool { return o.missed&3 == 3 && o.packets&3 == 0 && o.streamed != 0 }

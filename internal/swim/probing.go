@@ -19,6 +19,7 @@ func (m *Machine) probe() {
 		m.link.idle = 0
 	}
 	m.testLink()
+	m.pullIfDeaf()
 	if m.isolated() {
 		m.loseContact()
 	}
@@ -123,6 +124,28 @@ func (m *Machine) askSuspect(a *ask) {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(a.seq, x.Name), Extra: m.encodeState(x)})
 	}
 	m.asks.widen(a)
+}
+
+// confirmDeath asks a suspect that another node has declared dead. That node may
+// have been on the other side of a partition. If the suspect does not answer this
+// node either, it is dead.
+func (m *Machine) confirmDeath(x *member, declaredBy string) {
+	if x.suspicion.declaredBy == "" && m.params.enabled(Verification) && m.asks.count(toConfirm) < maxConfirms {
+		x.suspicion.declaredBy = m.nameOf(declaredBy)
+		m.asks.check(toConfirm, x, x.Identity, nil, m.params.ProbeTimeout)
+	}
+}
+
+// deathAsked handles the end of such an ask, unless the suspect has refuted.
+func (m *Machine) deathAsked(a *ask, answered bool) {
+	x := a.target
+	if x.state != Suspect || x.incarnation != a.incarnation || x.suspicion.declaredBy == "" {
+		return
+	}
+	from := x.suspicion.declaredBy
+	if x.suspicion.declaredBy = ""; !answered {
+		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: from}, 0)
+	}
 }
 
 // scheduleSweep sets the time of the next sweep, unless it is set.

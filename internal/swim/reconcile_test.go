@@ -112,7 +112,7 @@ func TestReconnectOrder(t *testing.T) {
 	m.advance(time.Hour)
 	m.addMembers("l")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "l", From: "x"})
-	if got := m.countPings(time.Minute); got["l"] < 4 {
+	if got := m.countPings(time.Minute); got["l"] < 12 {
 		t.Errorf("the member that failed last was pinged %d times in a minute", got["l"])
 	}
 	if got := m.countPings(5 * time.Minute); len(got) < 270 {
@@ -151,8 +151,12 @@ func TestReconnectRateAfterShrinking(t *testing.T) {
 		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: fmt.Sprint("n", i), From: "x"})
 	}
 	m.takeOutput()
-	if got := m.countPings(8 * time.Second); len(got) < 3 {
-		t.Errorf("pinged %v in 8 s, want one every 2 s", got)
+	pings := 0
+	for _, n := range m.countPings(9 * time.Second) {
+		pings += n
+	}
+	if pings < 3 {
+		t.Errorf("%d pings in 9 s, want one every 2 s", pings)
 	}
 }
 
@@ -317,7 +321,7 @@ func TestReconnectIsRepeated(t *testing.T) {
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "x"})
 	m.PushPullDone(m.now, m.awaitReconnect(), 0, nil)
 	var with []string
-	for _, x := range m.pushPullsWithin(time.Minute) {
+	for _, x := range m.pushPullsWithin(2 * time.Minute) {
 		with = append(with, x.Name)
 		if x.Purpose != AntiEntropy {
 			t.Errorf("the push/pull has purpose %d, want %d", x.Purpose, AntiEntropy)

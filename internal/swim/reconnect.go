@@ -116,6 +116,17 @@ func (rs *records) chooseFailed(now instant, random *rand.Rand) (found *record) 
 	return found
 }
 
+// latestFailed returns the member that failed last and may be pinged, or nil. It is
+// pinged in every second interval, because its process may be restarting.
+func (rs *records) latestFailed(now instant) (found *record) {
+	for _, r := range rs.list {
+		if r.mayPing(now) && (found == nil || r.failedAt > found.failedAt) {
+			found = r
+		}
+	}
+	return found
+}
+
 // mayPing reports whether a member has failed and may be pinged now. A member that
 // must pass a test is pinged by this test.
 func (r *record) mayPing(now instant) bool {

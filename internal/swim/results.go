@@ -70,8 +70,6 @@ func (m *Machine) suspicionDue(x *member) {
 		m.timers.set(&x.suspicion.timer, x, m.clock.now.after(m.params.unit()))
 	case m.link.resumed > 0 && grace > m.clock.now:
 		m.timers.set(&x.suspicion.timer, x, grace)
-	case x.suspicion.declaredBy != "":
-		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: x.suspicion.declaredBy}, 0)
 	default:
 		missing := max(0, x.suspicion.need-x.suspicion.confirmations())
 		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name}, missing)
@@ -108,6 +106,8 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	switch a.why {
 	case toProbe:
 		m.probeAnswered(a, at, payload)
+	case toConfirm:
+		m.deathAsked(a, true)
 	case toKeepName:
 		m.keepName(a.target)
 	case toTakeName:
@@ -142,6 +142,8 @@ func (m *Machine) unanswered(a *ask) {
 			m.sweep.accused++
 			m.accuse(a)
 		}
+	case toConfirm:
+		m.deathAsked(a, false)
 	case toKeepName:
 		m.askRival(a.target)
 	case toTakeName:
@@ -172,6 +174,9 @@ func (m *Machine) endWait(a *ask) {
 // streamPinged handles the outcome of a stream ping. If a probe has also sent
 // packets, it does not end yet: an ack may still show that packets get through.
 func (m *Machine) streamPinged(a *ask, how Outcome) {
+	if how == Answered && a.target != nil {
+		m.link.byStream = a.target
+	}
 	switch {
 	case how == Answered && (a.why != toProbe || m.params.ProbeByStream):
 		m.answered(a, m.clock.now, nil)

@@ -150,7 +150,11 @@ func (m *Machine) scheduleReconnects() {
 func (m *Machine) pingFailed() {
 	m.records.dropExpired(m.clock.now)
 	for n := m.records.pingsPerInterval(); n > 0 && m.reconnects.connecting == ""; n-- {
-		switch r := m.records.chooseFailed(m.clock.now, m.rand); {
+		r := m.records.chooseFailed(m.clock.now, m.rand)
+		if n == 1 && m.rand.IntN(2) == 0 {
+			r = m.records.latestFailed(m.clock.now)
+		}
+		switch {
 		case r == nil:
 		case slices.ContainsFunc(m.table.order, func(x *member) bool { return isAlive(x) && sameAddress(x.Addr, r.Addr) }):
 			m.records.setFailed(r, false, 0)

@@ -23,7 +23,7 @@ type suspicion struct {
 	quorum  int           // number of accusers that this requires, including this node; 0: checked is never set
 
 	refused    bool   // the host of the suspect has refused a connection: its process has ended
-	declaredBy string // a member that has declared it dead already, see Machine.doubtDeath
+	declaredBy string // who has declared it dead, while this node asks it (see Machine.confirmDeath)
 }
 
 // timeout returns the total time of the suspicion for the current accusers. self

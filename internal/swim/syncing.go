@@ -25,6 +25,15 @@ func (m *Machine) nextPushPull() {
 	}
 }
 
+// pullIfDeaf is called in every probe interval. If only streams reach this node,
+// push/pulls are its only source of changes, so it does more of them.
+func (m *Machine) pullIfDeaf() {
+	x := m.link.byStream
+	if m.link.probes.deaf() && x != nil && isAlive(x) && m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
+		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: Routine, MembersOnly: true})
+	}
+}
+
 // startRound starts a round of anti-entropy after a random delay in the given
 // range. with is as for antiEntropy.start.
 func (m *Machine) startRound(least, most time.Duration, with Peer) {

@@ -20,6 +20,8 @@ const (
 	// maxChecks is the maximum number of suspects that this node asks at the
 	// same time. Further ones are not asked, to save packets.
 	maxChecks = 8
+	// maxConfirms is the same for members that another node has declared dead.
+	maxConfirms = 256
 	// quorum is the number of accusers, including this node, that a shorter
 	// suspicion requires. In a cluster with fewer possible accusers, all of
 	// them are required.

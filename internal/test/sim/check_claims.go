@@ -41,6 +41,9 @@ func (n *Node) noteRow(r *wire.Row) {
 		n.noteAlive(r.Name, r.Incarnation, r.Addr, r.Port)
 	case swim.Dead:
 		n.noteClaim(swim.Suspect, r.Name, r.Incarnation)
+		if row := n.checked.rows[r.Name]; row != nil {
+			row.doubted = max(row.doubted, r.Incarnation)
+		}
 	default:
 		n.noteClaim(state, r.Name, r.Incarnation)
 	}
@@ -77,7 +80,7 @@ func (c *checker) checkClaims(n *Node) {
 			doubted := claim.state == swim.Dead && now.State == swim.Suspect && n.without&swim.Verification == 0
 			ignored = now.Incarnation < claim.incarnation || aliveOrSuspect(now.State) && now.Incarnation == claim.incarnation && !doubted || leftAsDead
 			if doubted {
-				was.doubted = claim.incarnation
+				was.doubted = max(was.doubted, claim.incarnation)
 			}
 		}
 		if ignored {

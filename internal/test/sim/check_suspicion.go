@@ -17,8 +17,8 @@ func (c *checker) minSuspicion(n *Node, row *rowState) time.Duration {
 	if n.without&swim.Verification != 0 {
 		return shortest
 	}
-	if row.doubted == row.Incarnation { // another node has declared it dead
-		shortest = min(shortest, 2*p.ProbeInterval)
+	if row.doubted >= row.Incarnation { // another node has declared it dead
+		return 0
 	}
 	if p.SuspicionFloor > 0 {
 		shortest = min(shortest, p.SuspicionFloor)

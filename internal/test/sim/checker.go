@@ -68,7 +68,7 @@ type rowState struct {
 	wasRefused      bool          // refusedAt is valid
 	leftIncarnation uint32        // highest incarnation of a leave message
 	leftAt          time.Duration // time of the latest leave message
-	doubted         uint32        // incarnation of the latest dead message that only made the member suspect
+	doubted         uint32        // highest incarnation of a dead message or row that only made the member suspect
 	failures        failures
 }
 
