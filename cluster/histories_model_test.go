@@ -34,9 +34,10 @@ const (
 type change struct {
 	id       int // its place in the order of all calls
 	key      string
-	value    string    // unique; empty for a deletion
-	end      time.Time // of its lifetime; zero if it has none
-	removes  bool      // it is a deletion of a value that Get has returned
+	value    string        // unique; empty for a deletion
+	end      time.Time     // of its lifetime; zero if it has none
+	delay    time.Duration // how long partitions may have held up a message with it
+	removes  bool          // it is a deletion of a value that Get has returned
 	rank     rank
 	clock    time.Time // of its member at the call
 	low      time.Time // if it is ordinary, its version is not below this time
@@ -67,7 +68,7 @@ func (c *change) mayShow(value string, now time.Time) bool {
 	if value == "" {
 		return c.value == "" || !c.end.IsZero() && now.After(c.end.Add(-lifetimeError))
 	}
-	return value == c.value && (c.end.IsZero() || now.Before(c.end.Add(lifetimeError)))
+	return value == c.value && (c.end.IsZero() || now.Before(c.end.Add(lifetimeError+c.delay)))
 }
 
 // mayBeForgotten reports whether a member that has the data may have no entry for
@@ -120,6 +121,18 @@ func (m *model) record(c *change, has knowledge, shown string) {
 	}
 	m.changes[c.key] = append(m.changes[c.key], c)
 	has.add(c, time.Now().Add(saveTime))
+}
+
+// holdUp records that messages may have been in transit from a time until now.
+// A lifetime ends so much later on their receivers.
+func (m *model) holdUp(since time.Time) {
+	for _, changes := range m.changes {
+		for _, c := range changes {
+			if c.mayShow(c.value, since) {
+				c.delay += time.Since(since)
+			}
+		}
+	}
 }
 
 func latest(a, b time.Time) time.Time {

@@ -63,6 +63,7 @@ type history struct {
 	begun time.Time
 	log   []string
 
+	splitAt   time.Time      // when the current partition began; zero if there is none
 	calmSince int            // changes from this one on were made in a healthy cluster; -1 if it is not healthy
 	killed    sync.WaitGroup // closes the nodes of killed processes
 }
@@ -366,6 +367,9 @@ func (h *history) outage() {
 
 // partition divides the hosts at random.
 func (h *history) partition(sides int) {
+	if !h.splitAt.IsZero() {
+		h.model.holdUp(h.splitAt)
+	}
 	groups := make([][]string, sides)
 	for _, x := range h.hosts {
 		x.side = h.r.IntN(sides)
@@ -373,8 +377,8 @@ func (h *history) partition(sides int) {
 	}
 	h.logf("the sides are %v", groups)
 	h.net.Partition(groups...)
-	if sides > 1 {
-		h.calmSince = -1
+	if h.splitAt = (time.Time{}); sides > 1 {
+		h.splitAt, h.calmSince = time.Now(), -1
 	}
 	h.noteContacts()
 }
