@@ -9,7 +9,8 @@ import (
 )
 
 // clusterDelegate is the Delegate of package cluster. It is the only connection
-// between the two packages besides the exported API.
+// between the two packages besides the exported API. Unlike other delegates, it
+// keeps the messages that NotifyMsg receives, so their memory must not be reused.
 type clusterDelegate interface {
 	// Attach is called before the node starts. The delegate counts what it drops
 	// in metrics, and calls wake when it has new broadcasts.

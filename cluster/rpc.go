@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -189,11 +188,19 @@ func (p otherProcess) encode() []byte {
 func (r *rpc) callProcess(ctx context.Context, member string, process uint64, query string, data []byte) ([]byte, error) {
 	id, c := r.begin(member)
 	defer r.forget(id)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	msg := binary.LittleEndian.AppendUint64(appendBytes(appendString(r.header(kindRequest, id), query), data), process)
-	go r.sendRepeatedly(ctx, member, msg)
-	return r.wait(ctx, member, c.done)
+	msg := withValue(appendString(r.header(kindRequest, id), query), data, binary.LittleEndian.AppendUint64(nil, process))
+	ended := make(chan struct{})
+	defer close(ended)
+	sending, abort := context.WithCancel(r.node.closing)
+	go func() {
+		defer abort()
+		r.sendRepeatedly(sending, ended, member, msg)
+	}()
+	response, err := r.wait(ctx, member, c.done)
+	if err != nil { // a response often overtakes the acknowledgement of its request, and abort would close the connection
+		abort()
+	}
+	return response, err
 }
 
 // wait waits for the response of a member.
@@ -211,12 +218,12 @@ func (r *rpc) wait(ctx context.Context, member string, done <-chan result) ([]by
 	}
 }
 
-// sendRepeatedly sends a request again and again until ctx is done, but at most
-// for repeatFor. A short request is sent in packets first, and then over
+// sendRepeatedly sends a request again and again until the call has ended, but at
+// most for repeatFor. A short request is sent in packets first, and then over
 // streams.
-func (r *rpc) sendRepeatedly(ctx context.Context, member string, msg []byte) {
+func (r *rpc) sendRepeatedly(ctx context.Context, ended <-chan struct{}, member string, msg []byte) {
 	begun := time.Now()
-	for try := 0; ctx.Err() == nil && time.Since(begun) < repeatFor; try++ {
+	for try := 0; !isClosed(ended) && time.Since(begun) < repeatFor; try++ {
 		to, pause := r.node.memberNode(member), packetRetry
 		switch {
 		case to == nil:
@@ -229,7 +236,7 @@ func (r *rpc) sendRepeatedly(ctx context.Context, member string, msg []byte) {
 		}
 		select {
 		case <-time.After(pause):
-		case <-ctx.Done():
+		case <-ended:
 		}
 	}
 }
@@ -339,7 +346,7 @@ func (r *rpc) run(ctx context.Context, h *handler, from string, data []byte) (ou
 	return out, err
 }
 
-// receive handles a request or a response.
+// receive handles a request or a response. It keeps parts of msg.
 func (r *rpc) receive(msg []byte) {
 	kind, b := msg[0], msg[1:]
 	from, b, ok := cutString(b)
@@ -360,9 +367,9 @@ func (r *rpc) receive(msg []byte) {
 	case !ok:
 	case len(process) >= 8 && binary.LittleEndian.Uint64(process) != own:
 		self := otherProcess{own, time.Since(r.node.host.Load().since)}
-		r.reply(from, appendBytes(append(r.header(kindResponse, id), statusRestarted), self.encode()))
+		r.reply(from, withValue(append(r.header(kindResponse, id), statusRestarted), self.encode(), nil))
 	default:
-		r.receiveRequest(requestKey{from, id}, query, bytes.Clone(data))
+		r.receiveRequest(requestKey{from, id}, query, data)
 	}
 }
 
@@ -379,7 +386,7 @@ func (r *rpc) receiveResponse(from string, id uint64, body []byte) {
 	var res result
 	switch status := body[0]; {
 	case status == statusOK:
-		res.data = bytes.Clone(data)
+		res.data = data
 	case status == statusRestarted && len(data) >= 16:
 		res.err = otherProcess{binary.LittleEndian.Uint64(data), time.Duration(binary.LittleEndian.Uint64(data[8:]))}
 	case status == statusNoHandler:
@@ -473,7 +480,7 @@ func (r *rpc) serve(key requestKey, req *request, h *handler, data []byte) {
 		text := err.Error()
 		msg = appendString(append(msg, statusError), strings.ToValidUTF8(text[:min(len(text), maxErrorText)], ""))
 	} else {
-		msg = appendBytes(append(msg, statusOK), out)
+		msg = withValue(append(msg, statusOK), out, nil)
 	}
 	r.keepResponse(req, msg)
 	r.node.send(key.from, msg)
@@ -520,10 +527,10 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// appendBytes is like appendString. It leaves room for a process.
-func appendBytes(b, data []byte) []byte {
-	b = slices.Grow(binary.AppendUvarint(b, uint64(len(data))), len(data)+8)
-	return append(b, data...)
+// withValue returns a message that consists of head, a value with its length, and
+// tail. The value is copied only once.
+func withValue(head, value, tail []byte) []byte {
+	return bytes.Join([][]byte{binary.AppendUvarint(head, uint64(len(value))), value, tail}, nil)
 }
 
 // cutBytes reads a string that is preceded by its length, without copying it.
@@ -532,7 +539,8 @@ func cutBytes(b []byte) (data, rest []byte, ok bool) {
 	if size <= 0 || n > uint64(len(b)-size) {
 		return nil, nil, false
 	}
-	return b[size : size+int(n)], b[size+int(n):], true
+	end := size + int(n)
+	return b[size:end:end], b[end:], true
 }
 
 func cutString(b []byte) (s string, rest []byte, ok bool) {
