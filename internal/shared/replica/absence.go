@@ -158,7 +158,7 @@ func (m *Member) setOutdated() {
 			m.restartCatchUp(sp, fetching)
 		}
 	}
-	m.missing.requestAt, m.missing.checkAt = m.now, m.now
+	m.missing.requestAt, m.missing.checkAt, m.missing.pause = m.now, m.now, 0
 }
 
 // discard removes the entries of an outdated map that may have been deleted. A

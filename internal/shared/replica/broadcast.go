@@ -151,7 +151,8 @@ func (m *Member) spread(sp *Space, e *entry) {
 	case !m.hasAudience(sp):
 	case size > m.MaxBroadcast:
 		m.addToBurst(sp, e)
-	case !sp.isDirectory && (m.broadcasts.size > busyQueuedBytes || !m.burst.allowance.take(m.now, size)):
+	case !sp.isDirectory && (m.now < m.burst.manyUntil || m.broadcasts.size > busyQueuedBytes || !m.burst.allowance.take(m.now, size)):
+		m.noteMany()
 		m.addToBurst(sp, e)
 	default:
 		m.enqueue(q)

@@ -36,6 +36,7 @@ type burst struct {
 	pending   []pendingKey // oldest first
 	sendAt    time.Duration
 	sentAt    time.Duration
+	manyUntil time.Duration // until then, further changes belong to the burst
 	allowance allowance
 }
 
@@ -70,6 +71,20 @@ func (p *period) extend(now time.Duration) {
 // delaysComparison reports whether a comparison should wait.
 func (p *period) delaysComparison(now time.Duration) bool {
 	return now < p.until && now-p.since < maxBurstWait
+}
+
+// noteMany is called for a change that is one of too many for gossip. The first
+// ones are still in the queue of broadcasts. They join the burst, because so many
+// broadcasts at once often miss a member.
+func (m *Member) noteMany() {
+	if m.now >= m.burst.manyUntil {
+		for _, q := range slices.Concat(m.broadcasts.bySent...) {
+			if sp := m.resolve(q.space); sp != nil && !sp.isDirectory && sp.table.find(q.entry.key) == q.entry && q.entry.writer == m.Self {
+				m.addToBurst(sp, q.entry)
+			}
+		}
+	}
+	m.burst.manyUntil = m.now + 2*burstInterval
 }
 
 // addToBurst sends a change of this member soon.

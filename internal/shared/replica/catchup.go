@@ -57,7 +57,6 @@ type missing struct {
 // one.
 func (s *missing) hurry(now time.Duration) {
 	s.requestAt, s.pause = min(s.requestAt, now+minRequestPause), 0
-	s.noteMembers(now)
 }
 
 // noteMembers is called when the members or their announcements have changed.
@@ -73,7 +72,15 @@ func (m *Member) restartCatchUp(sp *Space, s state) {
 		m.missing.spaces = append(m.missing.spaces, sp)
 	}
 	sp.catchUp = catchUp{state: s, since: m.now}
-	m.missing.pause, m.missing.checkAt = 0, min(m.missing.checkAt, m.now+minRequestPause)
+}
+
+// fetch asks for the data of a space that was just opened, if a member may have it.
+func (m *Member) fetch(sp *Space) {
+	if m.advance(sp) {
+		m.request([]*Space{sp}, minAsked)
+		m.missing.hurry(m.now)
+		m.missing.checkAt = min(m.missing.checkAt, m.now+minRequestPause)
+	}
 }
 
 // noteAnswer records that a member has sent a message of a comparison.
@@ -128,6 +135,7 @@ func (m *Member) stopWaitingFor(p *peer) {
 		}
 	}
 	m.missing.hurry(m.now)
+	m.missing.noteMembers(m.now)
 }
 
 // hasDirectory reports whether this member knows which others share data.
@@ -253,9 +261,6 @@ func (m *Member) tickCatchUp() {
 
 // request asks up to n awaited members for the digests of spaces.
 func (m *Member) request(spaces []*Space, n int) {
-	if m.phase < searched {
-		return
-	}
 	salt, ranks := m.Rand.Uint64(), make(map[*peer]uint64)
 	for _, sp := range spaces {
 		for p := range m.awaited(sp) {

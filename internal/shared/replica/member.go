@@ -136,7 +136,7 @@ func (m *Member) Searched(t Time) {
 	m.begin(t)
 	if m.phase < searched {
 		m.phase = searched
-		m.missing.hurry(m.now)
+		m.missing.noteMembers(m.now)
 		m.tickCatchUp()
 	}
 }
@@ -184,7 +184,7 @@ func (m *Member) Tick(t Time) {
 }
 
 // maxReusedChanges is the capacity above which Output.Changes is not reused.
-const maxReusedChanges = 4096
+const maxReusedChanges = 256
 
 // Take returns what inputs have caused since the last call.
 func (m *Member) Take() Output {

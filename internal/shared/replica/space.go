@@ -93,8 +93,7 @@ func (m *Member) Open(t Time, kind Kind, name string) (*Space, error) {
 	sp = m.add(r)
 	m.noteName(sp)
 	m.announce()
-	m.advance(sp)
-	m.request([]*Space{sp}, minAsked)
+	m.fetch(sp)
 	return sp, nil
 }
 
