@@ -179,15 +179,16 @@ func TestOtherHosts(t *testing.T) {
 		for name, key := range map[string][]byte{"without a key": nil, "with another key": newKey} {
 			n := c.newWith(name, func(conf *memberlist.Config) { conf.SecretKey = key })
 			other := openMaps([]*Node{n})
-			if err := n.Start(t.Context()); err != nil {
-				t.Fatal(err)
+			c.put(other[0], "coffee", 1)
+			if err := n.Start(t.Context()); !errors.Is(err, memberlist.ErrRefused) {
+				t.Errorf("a host %s starts: %v", name, err)
 			}
 			if members := c.nodes[0].Memberlist().NumMembers(); members != 1 {
 				t.Errorf("a host %s is a member", name)
 			}
-			c.put(other[0], "tea", 1)
 			time.Sleep(time.Minute)
-			c.waitForValue(0, other, "tea", 1)
+			c.waitForValue(0, other, "tea", 0)
+			c.waitForValue(0, maps, "coffee", 0)
 			c.waitForValue(0, maps, "tea", 250)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -110,6 +111,69 @@ func TestSockets(t *testing.T) {
 	t.Run("memory", c.measureMemory)
 	t.Run("join", c.measureJoin)
 	t.Run("idle", c.measureIdle)
+}
+
+// TestSocketBursts measures many changes at once on 30 nodes with real sockets.
+func TestSocketBursts(t *testing.T) {
+	longtest.Require(t)
+	c := &socketCluster{t: t}
+	for range socketNodes {
+		c.start()
+	}
+	t.Run("topic", c.measureTopic)
+	t.Run("keys", c.measureBurst)
+}
+
+// measureTopic publishes 1,000 messages in each second of a minute.
+func (c *socketCluster) measureTopic(t *testing.T) {
+	const messages = 60_000
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	var subscribers sync.WaitGroup
+	for _, n := range c.nodes[1:] {
+		subscription := OpenTopic[string](n, "invalidate").Subscribe(ctx)
+		subscribers.Go(func() {
+			received := 0
+			for range subscription {
+				if received++; received == messages {
+					return
+				}
+			}
+			t.Errorf("%s has received %d of %d messages", n.conf.Name, received, messages)
+		})
+	}
+	topic, begun := OpenTopic[string](c.nodes[0], "invalidate"), time.Now()
+	for i := range messages {
+		time.Sleep(time.Until(begun.Add(time.Duration(i) * time.Millisecond)))
+		if err := topic.Publish(fmt.Sprint("user:", i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	last := time.Now()
+	subscribers.Wait()
+	t.Logf("all members have %d messages %v after the last one", messages, time.Since(last))
+}
+
+// measureBurst puts 100,000 keys, and measures the traffic 10 seconds after they
+// have arrived.
+func (c *socketCluster) measureBurst(t *testing.T) {
+	time.Sleep(replica.TopicTTL) // until the topic is empty
+	begun := time.Now()
+	for i := range 100_000 {
+		if err := c.maps[0].Put(fmt.Sprintf("%016d", i), "12345678"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.waitUntilEqual(time.Minute)
+	t.Logf("100,000 keys are at all members after %v", time.Since(begun))
+	time.Sleep(10 * time.Second)
+	before := c.sent()
+	time.Sleep(10 * time.Second)
+	perSecond := float64(c.sent()-before) / 10 / float64(len(c.nodes))
+	t.Logf("10 seconds later, they send %.1f bytes per member and second", perSecond)
+	if perSecond > 20 || slices.ContainsFunc(c.nodes, (*Node).sending) {
+		t.Error("they are not idle")
+	}
 }
 
 // measureLatency measures how long it takes until the other members have a new

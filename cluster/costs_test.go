@@ -1,0 +1,150 @@
+//go:build unix
+
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+)
+
+// The benchmarks in this file report the ratio of two CPU times. The figures are
+// in docs/cluster.md.
+
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+// reportRatio calls both functions in turns, each n times in a row.
+func reportRatio(b *testing.B, unit string, n int, ours, other func(i int)) {
+	var took [2]time.Duration
+	for b.Loop() {
+		for k, f := range []func(int){ours, other} {
+			begun := cpuTime()
+			for i := range n {
+				f(i)
+			}
+			took[k] += cpuTime() - begun
+		}
+	}
+	b.ReportMetric(float64(took[0])/float64(b.N*n), "ns/op")
+	b.ReportMetric(float64(took[0])/float64(took[1]), unit)
+}
+
+// startOnLoopback starts a node with real sockets.
+func startOnLoopback(b *testing.B, name string, opts Options) *Node {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort, conf.LogOutput = name, "127.0.0.1", 0, 0, io.Discard
+	n := New(conf, opts)
+	if err := n.Start(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = n.Close() })
+	return n
+}
+
+// filledMap returns a map on a new node, and its keys.
+func filledMap(b *testing.B, size int) (m *Map[price], keys []string) {
+	m = OpenMap[price](startOnLoopback(b, "a", Options{}), "prices")
+	for i := range size {
+		keys = append(keys, fmt.Sprint("article-", i))
+		if err := m.Put(keys[i], price{i}); err != nil {
+			b.Fatal(err)
+		}
+	}
+	return m, keys
+}
+
+func BenchmarkCostOfGet(b *testing.B) {
+	for _, size := range []int{10, 100_000} {
+		b.Run(fmt.Sprint(size, " keys"), func(b *testing.B) {
+			m, keys := filledMap(b, size)
+			var mu sync.RWMutex
+			plain, sum := make(map[string]price), 0
+			for _, key := range keys {
+				plain[key], _ = m.Get(key)
+			}
+			reportRatio(b, "×map", 100_000, func(i int) {
+				v, _ := m.Get(keys[i%size])
+				sum += v.Cents
+			}, func(i int) {
+				mu.RLock()
+				sum += plain[keys[i%size]].Cents
+				mu.RUnlock()
+			})
+		})
+	}
+}
+
+func BenchmarkCostOfInspect(b *testing.B) {
+	large, _ := filledMap(b, 100_000)
+	small, _ := filledMap(b, 100)
+	large.node.Inspect(100)
+	reportRatio(b, "×100keys", 1000, func(int) { large.node.Inspect(100) }, func(int) { small.node.Inspect(100) })
+}
+
+// BenchmarkCostOfOtherMaps opens a map and puts a value with a lifetime, on a node
+// that has 10,000 other maps and on one that has 200.
+func BenchmarkCostOfOtherMaps(b *testing.B) {
+	opener := func(maps int) func(int) {
+		n, opened := startOnLoopback(b, "a", Options{Dir: b.TempDir()}), 0
+		open := func(int) {
+			opened++
+			_ = OpenMap[price](n, fmt.Sprint("map", opened)).PutTTL("k", price{}, time.Hour)
+		}
+		for i := range maps {
+			open(i)
+		}
+		if err := n.Sync(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+		return open
+	}
+	reportRatio(b, "×200maps", 100, opener(10_000), opener(200))
+}
+
+func BenchmarkCostOfQuery(b *testing.B) {
+	caller := startOnLoopback(b, "a", Options{})
+	called := startOnLoopback(b, "b", Options{Seeds: fixedSeeds(caller.Memberlist().LocalNode().Address())})
+	echo := Query[[]byte, []byte]{Name: "echo"}
+	_ = echo.Handle(called, func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		_, _ = w.Write(body)
+	}))
+	defer server.Close()
+	for _, test := range []struct {
+		name         string
+		size, period int
+	}{{"100 B", 100, 100}, {"100 kB", 100_000, 100_000}, {"100 kB, compressible", 100_000, 1000}} {
+		body := make([]byte, test.period)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+		body = bytes.Repeat(body, test.size/test.period)
+		b.Run(test.name, func(b *testing.B) {
+			reportRatio(b, "×HTTP", 200, func(int) {
+				if _, err := echo.Call(b.Context(), caller, "b", body); err != nil {
+					b.Fatal(err)
+				}
+			}, func(int) {
+				response, err := http.Post(server.URL, "", bytes.NewReader(body))
+				if err != nil {
+					b.Fatal(err)
+				}
+				_, _ = io.ReadAll(response.Body)
+				_ = response.Body.Close()
+			})
+		})
+	}
+}

@@ -1,0 +1,228 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// wantKeys checks the number of keys in a map.
+func wantKeys[T any](t *testing.T, m *Map[T], want int) {
+	t.Helper()
+	if got := len(maps.Collect(m.All())); got != want {
+		t.Errorf("%s has %d keys, want %d", m.node.conf.Name, got, want)
+	}
+}
+
+// Hardly any packet arrives, and the node is killed as soon as Sync has returned.
+func TestSync(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		prices := openMaps(c.nodes)
+		received := collect(c, OpenTopic[int](c.nodes[0], "t"))
+		topic := OpenTopic[int](c.nodes[1], "t")
+		time.Sleep(time.Second)
+		c.net.SetAll(memberlisttest.Conditions{Latency: 5 * time.Millisecond, Loss: 0.95})
+		for i := range 3 {
+			c.put(prices[1], "tea", i+1)
+			if err := errors.Join(topic.Publish(i), c.nodes[1].Sync(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			c.waitForValue(0, prices, "tea", i+1)
+		}
+		c.kill("n1")
+		c.eventually(time.Second, "the messages are delivered", func() bool { return len(received()) == 3 })
+	})
+}
+
+func TestSyncErrors(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		prices, n := openMaps(c.nodes), c.nodes[1]
+		syncWithin := func(n *Node, d time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			defer cancel()
+			return n.Sync(ctx)
+		}
+		time.Sleep(time.Second)
+		c.net.Partition([]string{"n1"})
+		c.put(prices[1], "tea", 250)
+		if err := syncWithin(n, time.Second); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("while the other member does not answer: %v", err)
+		}
+		if err := syncWithin(n, time.Minute); err != nil {
+			t.Errorf("when the other member has failed: %v", err)
+		}
+		c.net.Heal()
+		c.eventually(time.Minute, "the members meet", func() bool { return n.Memberlist().NumMembers() == 2 })
+		if err := syncWithin(n, time.Minute); err != nil {
+			t.Errorf("when it is back: %v", err)
+		}
+		c.waitForValue(0, prices, "tea", 250)
+		if err := syncWithin(c.new("n2"), time.Second); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("before Start: %v", err)
+		}
+		if err := errors.Join(n.Close(), n.Sync(t.Context())); !errors.Is(err, memberlist.ErrShutdown) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+// A job opens a map, puts keys until Close refuses them, and leaves. Each Put that
+// has returned nil must arrive.
+func TestPutDuringClose(t *testing.T) {
+	run(t, 3, func(t *testing.T, c *testCluster) {
+		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.05})
+		others := openMaps(c.nodes[:2])
+		time.Sleep(time.Second)
+		job := openMaps(c.nodes[2:])[0]
+		var acknowledged atomic.Int64
+		var writers sync.WaitGroup
+		enough := make(chan struct{})
+		for w := range 3 {
+			writers.Go(func() {
+				for i := 0; job.Put(fmt.Sprint(w, " ", i), price{i}) == nil; i++ {
+					if acknowledged.Add(1) == 3000 {
+						close(enough)
+					}
+					if i > 3000 {
+						time.Sleep(time.Millisecond)
+					}
+				}
+			})
+		}
+		<-enough
+		if err := c.nodes[2].Close(); err != nil {
+			t.Fatal(err)
+		}
+		writers.Wait()
+		c.eventually(time.Minute, "the others agree", func() bool { return sameData(others) })
+		wantKeys(t, others[0], int(acknowledged.Load()))
+	})
+}
+
+func TestCloseWithoutConfirmation(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		prices := openMaps(c.nodes)
+		time.Sleep(time.Second)
+		c.nodes[1].opts.LeaveTimeout = time.Second // less than it takes to notice the failure
+		c.net.Partition([]string{"n1"})
+		c.put(prices[1], "tea", 250)
+		if err := c.nodes[1].Close(); !errors.Is(err, ErrNotConfirmed) || !strings.Contains(err.Error(), `"prices"`) {
+			t.Errorf("Close returns %v", err)
+		}
+	})
+}
+
+func TestAllCloseAtOnce(t *testing.T) {
+	for _, pause := range []time.Duration{0, 3 * time.Millisecond, 40 * time.Millisecond} {
+		run(t, 6, func(t *testing.T, c *testCluster) {
+			c.net.SetAll(memberlisttest.Conditions{Latency: 2 * time.Millisecond})
+			prices := openMaps(c.nodes)
+			time.Sleep(time.Second)
+			var closing sync.WaitGroup
+			for i, n := range c.nodes {
+				c.put(prices[i], n.conf.Name, 1)
+				closing.Go(func() {
+					if err := n.Close(); err != nil {
+						t.Errorf("with pauses of %v: %v", pause, err)
+					}
+				})
+				time.Sleep(pause)
+			}
+			closing.Wait()
+		})
+	}
+}
+
+// Thousands of messages arrive in one step. A subscriber that keeps reading must
+// miss none.
+func TestBurstOfMessages(t *testing.T) {
+	run(t, 3, func(t *testing.T, c *testCluster) {
+		received := collect(c, OpenTopic[int](c.nodes[2], "t"))
+		topic := OpenTopic[int](c.nodes[0], "t")
+		for i := range 5000 {
+			if err := topic.Publish(i); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		if n := len(received()); n != 5000 {
+			t.Errorf("%d of 5,000 messages have arrived", n)
+		}
+	})
+}
+
+func TestUpdateOfUndecodableValue(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		newer, older := OpenMap[string](c.nodes[0], "prices"), openMaps(c.nodes[1:])[0]
+		if err := newer.Put("tea", "2.50"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		err := older.Update("tea", func(price, bool) (price, error) { return price{1}, nil })
+		time.Sleep(time.Second)
+		if v, _ := newer.Get("tea"); !errors.Is(err, ErrUndecodable) || v != "2.50" {
+			t.Errorf("Update returns %v, and the value is %q", err, v)
+		}
+	})
+}
+
+// The called process is killed while its handler runs, and is restarted before
+// the request is repeated.
+func TestQueryOfRestartedMember(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		pay, runs := Query[int, int]{Name: "pay"}, make(chan struct{}, 10)
+		handle := func(n *Node) {
+			_ = pay.Handle(n, func(context.Context, string, int) (int, error) {
+				runs <- struct{}{}
+				time.Sleep(time.Millisecond)
+				return 0, nil
+			})
+		}
+		handle(c.nodes[1])
+		result := make(chan error)
+		go func() { _, err := pay.Call(t.Context(), c.nodes[0], "n1", 1); result <- err }()
+		<-runs
+		_ = c.nodes[1].conf.Transport.Shutdown()
+		restarted := c.new("n1")
+		handle(restarted)
+		if err := restarted.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-result; !errors.Is(err, ErrMemberGone) || len(runs) > 0 {
+			t.Errorf("the handler has run %d more times, and Call returns %v", len(runs), err)
+		}
+		if _, err := pay.Call(t.Context(), c.nodes[0], "n1", 1); err != nil {
+			t.Errorf("a new call: %v", err)
+		}
+	})
+}
+
+// Get keeps decoded values. A reader must not be able to change them for others,
+// and must see each change.
+func TestDecodedValuesAreNotShared(t *testing.T) {
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		type order struct{ Items [1][]int }
+		orders, prices := OpenMap[order](c.nodes[0], "orders"), openMaps(c.nodes)
+		if err := orders.Put("k", order{[1][]int{{1}}}); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 2 {
+			v, _ := orders.Get("k")
+			if v.Items[0][0]++; v.Items[0][0] != 2 {
+				t.Error("a reader sees the change of another one")
+			}
+			c.put(prices[0], "tea", i+1)
+			c.waitForValue(0, prices, "tea", i+1)
+			c.waitForValue(0, prices, "tea", i+1)
+		}
+	})
+}
