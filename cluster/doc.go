@@ -7,19 +7,51 @@
 //   - A [Query] is a request from one member to another.
 //   - A [Quorum] reports whether a majority of a given list of members is
 //     present.
+//   - [Node.Members] and [Node.WatchMembers] return members with their [Status]
+//     and tags.
 //   - [Node.Owners] selects the members that are responsible for a key.
+//   - [Shards] run each part of some work on one member, and [Node.Drain] hands
+//     them over.
 //   - [Node.RotateKey] replaces the encryption key of all members.
 //
 // # Guarantees
 //
-// Map: All members agree shortly after the last change, even if messages were
-// lost. A write always wins over a value that its writer has seen, even if the
-// clock of the writer is behind. A write that a member makes before it has the
-// data of the others never replaces a value of theirs that it has not seen: see
-// [Map.Wait]. Of two other concurrent writes to a key, the one with the later
-// clock wins, and the other is lost. Deleted values stay deleted, unless members
-// could not reach each other for longer than [Options].TombstoneTTL. There are no
+// Map: Each Put and Delete gets a version once: the time on the clock of its
+// member, or a little more than the version that this member has of the key. All
+// members end with the change that has the highest version, whatever was lost,
+// separated or restarted in between. A lifetime ends at one moment, and then acts
+// as a Delete with the version of the value. So the later of two changes wins,
+// unless the clocks differ by more than the time between them, and even then a
+// member replaces every value that Get returns on it. Against a value that has
+// expired or that it has not received, only the clocks decide. There are no
 // transactions and no locks.
+//
+// A change is safe when [Node.Sync] or [Node.Close] has returned nil: it is then on
+// the disk of its member, if [Options].Dir is set, and at another member, if there
+// is one. Without them, it reaches other members within milliseconds on a healthy
+// network, and the disk within a second. The data of a map exists as long as one
+// member has it in its memory or folder.
+//
+// There are three exceptions:
+//
+//   - Without the data, a member replaces only what it has seen. A change before
+//     Start, or while the member waits for the data of the others, is a draft that
+//     only this member sees. The wait for a member that was killed ends when its
+//     failure is noticed. When the data has arrived, the draft is published with
+//     the time of its call, unless the key has a value that the member had not seen,
+//     or a later deletion: see [Map.Wait]. If nobody can be asked, a draft becomes
+//     weak: it loses to every other change that its member had not seen, even to an
+//     earlier deletion, and of two weak values the older one wins. That happens if
+//     Start meets nobody, or the process ends first. A member without a stored
+//     folder also puts weak values until it has met another one.
+//   - Deletions are remembered for [Options].TombstoneTTL. A member that returns
+//     after a longer time discards what may have been deleted. If both sides of a
+//     partition keep running for that long, deleted keys return. Keys that have
+//     expired, or were absent when they were deleted, are remembered for that long
+//     only while an older value may exist, and while there is room.
+//   - Members measure lifetimes themselves. One ends later by the time that its
+//     message was in transit. While a member is stopped, its system clock counts: if
+//     that is set meanwhile, the end moves until another member corrects it.
 //
 // MemberMap: Each member changes only its own value. The value of a member that
 // has left or failed is removed, and so is the value of a previous process of a
@@ -31,19 +63,16 @@
 // arrive in any order. Message.Seq shows the order of the messages of one
 // sender. New subscribers receive no earlier messages.
 //
-// Query: The handler runs at most once for each request. It may have run even
-// if the caller receives no response.
+// Query: The handler runs at most once for each request, even if its process
+// restarts. It may have run even if the caller receives no response.
+//
+// Shards: A shard runs twice only if a member that still runs it is declared
+// dead, or if members do not find each other; [WithQuorum] prevents both. See
+// docs/shards.md.
 //
 // Quorum: Once both sides of a partition have noticed it, at most one of them
 // has quorum. Do not use a Quorum as a leader election or a lock: both need
 // consensus.
-//
-// Restarts: The data is in the memory of the members. When all of them stop at the
-// same time, it is lost, unless [Options].Dir is set. Then each member also stores
-// the entries of its maps on disk, and has them after a restart. A process that is
-// killed loses at most the changes of the last second. An old copy of the folder
-// brings nothing back that was changed or deleted in the meantime, with one rare
-// exception: see docs/cluster.md.
 //
 // Members trust each other: any member can change any data. Set SecretKey
 // in the memberlist.Config, so that no other host can become a member.
@@ -66,8 +95,8 @@
 // package json uses for it: a number in a Map[any] becomes a float64.
 //
 // If this program cannot decode a value, for example one that a newer version of
-// the program has written, it treats the key as absent. The value remains stored
-// for other members.
+// the program has written, it treats the key as absent, and Update returns an error.
+// The value remains stored for other members.
 //
 // The Delegate and Events that you set in the configuration still receive all
 // their calls.
