@@ -7,8 +7,11 @@ import (
 
 // List is the part of memberlist.Memberlist that a Keeper uses.
 type List interface {
+	// JoinMissing joins the addresses that belong to no member.
 	JoinMissing(ctx context.Context, addrs []string) (missing int, err error)
+	// NumMembers returns the number of living members, including this node.
 	NumMembers() int
+	// Logger returns the logger of the node.
 	Logger() *slog.Logger
 }
 
