@@ -3,34 +3,18 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"iter"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/journal"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
-const (
-	// saveDelay is how long a change may wait for further changes before it is
-	// written to the disk.
-	saveDelay = 250 * time.Millisecond
-	// saveRetry is the time until the next attempt after an error.
-	saveRetry = time.Second
-	// maxSavePause is the longest time between two writes while no data changes.
-	// They record how long the cluster has been running; see package replica.
-	maxSavePause = time.Minute
-	// hangTimeout is how long a write may take before it counts as failed.
-	hangTimeout = 10 * time.Second
-)
-
 // disk stores the entries of all maps in Options.Dir. One goroutine makes all
-// writes. It may block for ever, so nothing waits for it after hangTimeout.
+// writes: see disk_writer.go. It may block for ever, so nothing waits for it
+// after hangTimeout.
 type disk struct {
 	node *Node
 	fs   journal.FS
@@ -85,12 +69,6 @@ func (n *Node) openDisk(ctx context.Context) error {
 	return nil
 }
 
-// unsavedChanges returns the changes since its last call.
-func (n *Node) unsavedChanges() (c journal.Changes) {
-	n.updateStore(func(store *replica.Member, t replica.Time) { c = journal.Changes(store.Unsaved(t)) })
-	return c
-}
-
 // open opens the folder. It does not wait for a disk that hangs when ctx is done
 // or the node is closed.
 func (d *disk) open(ctx context.Context, read func(record []byte) error) (*journal.Folder, error) {
@@ -126,183 +104,6 @@ func (d *disk) tombstoneTTL() time.Duration { return max(d.node.opts.TombstoneTT
 
 func (d *disk) logCopy(path string) {
 	d.node.log.Event(slog.LevelWarn, "stored data is removed, and a copy is kept", slog.String("file", path))
-}
-
-// HasUnsaved implements journal.Source. Its call shows that a write continues.
-func (d *disk) HasUnsaved() bool {
-	d.mu.Lock()
-	if d.watchdog != nil {
-		d.watchdog.Reset(hangTimeout)
-	}
-	d.mu.Unlock()
-	d.node.mu.Lock()
-	defer d.node.mu.Unlock()
-	return d.node.store.HasUnsaved()
-}
-
-// Unsaved implements journal.Source.
-func (d *disk) Unsaved() journal.Changes { return d.node.unsavedChanges() }
-
-// All implements journal.Source.
-func (d *disk) All() (all iter.Seq[[]byte]) {
-	d.node.updateStore(func(store *replica.Member, t replica.Time) { all = store.All(t) })
-	return all
-}
-
-// run stores changes until closeDisk is called.
-func (d *disk) run(folder *journal.Folder) {
-	defer close(d.closed)
-	for err := error(nil); d.wait(err, folder.CompactAt()); {
-		d.writeFiles(folder)
-		if err = d.save(folder.Save); err == nil {
-			err = d.compact(folder)
-		}
-	}
-	d.writeFiles(folder)
-	_ = d.save(folder.Close)
-}
-
-// replace sets the content of a small file in the folder. It does not wait.
-func (d *disk) replace(name, content string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.files[name] = content
-	signal(d.urgent)
-}
-
-// writeFiles writes the files of replace. After an error, the next call tries
-// again.
-func (d *disk) writeFiles(folder *journal.Folder) {
-	d.mu.Lock()
-	files := maps.Clone(d.files)
-	d.mu.Unlock()
-	for name, content := range files {
-		if err := d.watch(func() error { return folder.WriteFile(name, []byte(content)) }); err != nil {
-			d.node.log.Warn("file", "a file could not be stored", logging.Error(err))
-			continue
-		}
-		d.mu.Lock()
-		if d.files[name] == content {
-			delete(d.files, name)
-		}
-		d.mu.Unlock()
-	}
-}
-
-// wait waits until the next write is due. err is the error of the previous one.
-// It returns false after closeDisk.
-func (d *disk) wait(err error, compactAt time.Time) bool {
-	changed, pause := d.node.unsaved, min(maxSavePause, d.tombstoneTTL()/16, time.Until(compactAt))
-	if err != nil {
-		changed, pause = nil, saveRetry
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	for {
-		select {
-		case <-changed:
-			changed = nil
-			timer.Reset(saveDelay)
-		case <-timer.C:
-			return true
-		case <-d.urgent:
-			return true
-		case <-d.closing:
-			return false
-		}
-	}
-}
-
-// save calls write, which stores all changes, and reports its result.
-func (d *disk) save(write func() error) error {
-	d.mu.Lock()
-	s := d.next
-	d.next = &save{done: make(chan struct{})}
-	drain(d.node.unsaved)
-	d.mu.Unlock()
-	s.err = d.watch(write)
-	d.mu.Lock()
-	d.report(s.err)
-	d.mu.Unlock()
-	close(s.done)
-	if s.err != nil {
-		d.node.drop("disk", "data not stored")
-		d.node.log.Warn("disk", "shared data could not be stored", logging.Error(s.err))
-	}
-	return s.err
-}
-
-// compact shortens the file if that is due. It returns an error only if changes
-// cannot be stored.
-func (d *disk) compact(folder *journal.Folder) error {
-	err := d.watch(folder.Compact)
-	if err != nil {
-		d.node.log.Warn("compact", "the file of the shared data keeps growing: it could not be rewritten", logging.Error(err))
-	}
-	if err != nil || d.node.SaveError() != nil { // Compact has taken changes, or it has hung
-		return d.save(folder.Save)
-	}
-	return nil
-}
-
-// watch calls write, and reports an error if it hangs.
-func (d *disk) watch(write func() error) error {
-	d.mu.Lock()
-	var watchdog *time.Timer
-	watchdog = time.AfterFunc(hangTimeout, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		if d.watchdog == watchdog && !isClosed(d.hung) {
-			d.report(d.hangError())
-			close(d.hung)
-		}
-	})
-	d.watchdog = watchdog
-	d.mu.Unlock()
-
-	err := write()
-
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	watchdog.Stop()
-	if d.watchdog = nil; isClosed(d.hung) {
-		d.hung = make(chan struct{})
-	}
-	return err
-}
-
-func (d *disk) hangError() error {
-	return fmt.Errorf("%s: the disk has not completed a write within %v", d.node.opts.Dir, hangTimeout)
-}
-
-// drain removes the token of signal from a channel, if it has one.
-func drain(c <-chan struct{}) {
-	select {
-	case <-c:
-	default:
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-// report sets the result of SaveError, and the problem of the node. d.mu is held.
-func (d *disk) report(err error) {
-	d.err = err
-	full := journal.IsFull(err)
-	for code, present := range map[diagnose.Code]bool{diagnose.DiskFull: full, diagnose.DiskFailing: err != nil && !full} {
-		if present {
-			d.node.problems.Set(code, "", fmt.Sprintf("Changes of shared data are not stored: %v.", err))
-		} else {
-			d.node.problems.Clear(code, "")
-		}
-	}
 }
 
 // SaveError returns the error of the latest attempt to store data in

@@ -16,6 +16,7 @@
 //	discarded-HASH     see Changes.Discarded
 //	data.removed-HASH  bytes that were in data, but belong to no complete write
 //	                   of this folder; likewise for names
+//	others             see Folder.WriteFile
 //	*.new              a file that is not complete yet
 //
 // See format.go for the format of the first two, and of discarded records.

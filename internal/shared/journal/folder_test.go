@@ -271,6 +271,16 @@ func TestChangeDuringRewrite(t *testing.T) {
 	})
 }
 
+// If the source has lost track of its changes, all data is written again.
+func TestIncompleteChanges(t *testing.T) {
+	files := disktest.New()
+	tb := open(t, files, dir)
+	check(t, tb.put("key", "1"))
+	tb.values["untracked"], tb.next.Incomplete = "1", true
+	check(t, tb.put("key", "2"))
+	wantStored(t, files, tb)
+}
+
 // TestFileIsChanged changes the files of an open folder as an operator may. The
 // next process must find all data, and the operator a copy of the other file.
 func TestFileIsChanged(t *testing.T) {
