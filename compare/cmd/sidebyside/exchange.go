@@ -36,11 +36,16 @@ func pushPullBenchmarks() (all []benchmark) {
 			},
 		})
 	}
+	for _, members := range []int{100, 1000, 10000} {
+		all = append(all, benchmark{
+			name:       fmt.Sprintf("push/pull of %d members, compressed, between nodes of the same library", members),
+			quantities: []quantity{{name: ": CPU", unit: "ms CPU"}, {name: ": size of the reply", unit: "KB"}},
+			run: func(library harness.Kind) ([]float64, error) {
+				return measurePushPulls(library, members, libraryDefault)
+			},
+		})
+	}
 	return append(all, benchmark{
-		name:       "push/pull of 10000 members, compressed, between nodes of the same library",
-		quantities: []quantity{{name: ": CPU", unit: "ms CPU"}, {name: ": size of the reply", unit: "KB"}},
-		run:        func(library harness.Kind) ([]float64, error) { return measurePushPulls(library, 10000, libraryDefault) },
-	}, benchmark{
 		name: "Members() of 10000", quantities: []quantity{{unit: "µs CPU"}}, run: listMembers,
 	}, benchmark{
 		name: "Members() of 10000 after each change", quantities: []quantity{{name: ", with the change", unit: "µs CPU"}}, run: changeAndListMembers,
