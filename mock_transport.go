@@ -69,6 +69,7 @@ type likeUDP = memnet.LikeUDP
 var (
 	_ NodeAwareTransport      = (*MockTransport)(nil)
 	_ IngestionAwareTransport = (*MockTransport)(nil)
+	_ memnet.UDPSubstitute    = (*MockTransport)(nil)
 )
 
 // enqueue puts a received packet into PacketCh. It returns false if the channel

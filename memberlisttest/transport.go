@@ -36,6 +36,7 @@ type likeUDP = memnet.LikeUDP
 var (
 	_ memberlist.NodeAwareTransport      = (*Transport)(nil)
 	_ memberlist.IngestionAwareTransport = (*Transport)(nil)
+	_ memnet.UDPSubstitute               = (*Transport)(nil)
 )
 
 // nodeAddr is the net.Addr of a node. Its value has the form "ip:port".

@@ -1,14 +1,11 @@
 package memnet
 
-// LikeUDP marks the transports that embed it as substitutes for UDP. A node
+// UDPSubstitute is implemented by the transports that embed LikeUDP. A node
 // trusts the source addresses of other custom transports. With these it is as
 // careful as with its default transport, so tests run what programs run.
+type UDPSubstitute interface{ isLikeUDP() }
+
+// LikeUDP implements UDPSubstitute. It adds no exported name to a transport.
 type LikeUDP struct{}
 
 func (LikeUDP) isLikeUDP() {}
-
-// IsLikeUDP reports whether transport embeds LikeUDP, also indirectly.
-func IsLikeUDP(transport any) bool {
-	_, ok := transport.(interface{ isLikeUDP() })
-	return ok
-}
