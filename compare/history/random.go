@@ -150,6 +150,9 @@ func (g *generator) replaceAll(processes []*Process) time.Duration {
 // replace ends p at the given time, and returns its successor, which starts
 // after down. A seed that keeps its name and address usually joins nobody.
 func (g *generator) replace(p *Process, at time.Duration, ending Ending, down time.Duration, id identity) *Process {
+	if ending == Leaves { // a supervisor waits for the exit, and Leave of the reference takes several gossip rounds
+		down = max(down, time.Second)
+	}
 	p.End, p.Ending = at, ending
 	next := g.start(p.Name, p.Host, at+down)
 	if id.newName {
