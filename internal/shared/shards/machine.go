@@ -39,9 +39,9 @@ const (
 	Moved      Reason = iota // another member takes them
 	Unassigned               // no member can take them, or most have another number of shards
 	Superseded               // another member has run them with a higher epoch
-	LeaseEnded
-	Paused
-	Closed
+	LeaseEnded               // see lease.go
+	Paused                   // see pauseIntervals
+	Closed                   // Close was called
 )
 
 // Output is what the caller of a Machine must do, in this order.

@@ -11,9 +11,9 @@ import (
 type Willingness uint8
 
 const (
-	Unwilling  Willingness = iota
-	LastResort             // only if no participant is Willing
-	Willing
+	Unwilling  Willingness = iota // it does not serve, or does not call Run
+	LastResort                    // only if no participant is Willing
+	Willing                       // it serves
 )
 
 // Participant is a member that has opened the shards.
