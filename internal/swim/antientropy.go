@@ -79,6 +79,9 @@ func (a *antiEntropy) next() (with Peer, first bool) {
 // done handles a successful push/pull, which has brought so many new members. It
 // reports whether the round is over.
 func (a *antiEntropy) done(learned int) (over bool) {
+	if learned >= backlog { // more than gossip can carry, so the next delay does not grow
+		a.pause = a.pause * 2 / 3
+	}
 	if a.idle++; learned > 0 {
 		a.idle = 0
 	}

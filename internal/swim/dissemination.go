@@ -58,6 +58,16 @@ const (
 // members that have missed it.
 const extraPiggybacks = 3
 
+// When hundreds of members start or fail together, each node would send tens of
+// thousands of messages, for longer than the push/pulls take that such churn
+// causes (see antiEntropy). So from backlog queued broadcasts on, further joins
+// are left to the push/pulls, and the transmit limit is halved, down to
+// backlogLimit. A member then misses one in e^8 = 3,000 broadcasts.
+const (
+	backlog      = 256
+	backlogLimit = 8
+)
+
 // dissemination is the queue of broadcasts, and decides when and to whom they
 // are sent.
 type dissemination struct {
@@ -80,7 +90,11 @@ type forward struct {
 }
 
 // announce broadcasts an alive message with the identity of a member.
+// During a backlog it leaves out the joins of unknown members.
 func (d *dissemination) announce(x *member, done chan struct{}) {
+	if d.hasBacklog() && x != d.self && !x.state.present() && d.records.find(x.Name) == nil {
+		return
+	}
 	d.broadcast(x, d.appendAlive(newBody(), x), done)
 }
 
@@ -181,7 +195,17 @@ func (d *dissemination) limit() int {
 	if !d.params.enabled(Forward) {
 		return gossip.TransmitLimit(d.params.RetransmitMult, len(d.table.order))
 	}
-	return gossip.MembershipLimit(d.params.RetransmitMult, len(d.table.order))
+	limit := gossip.MembershipLimit(d.params.RetransmitMult, len(d.table.order))
+	if d.hasBacklog() {
+		return min(limit, max(limit/2, backlogLimit))
+	}
+	return limit
+}
+
+// hasBacklog reports whether there are more broadcasts than gossip can send in a
+// few seconds.
+func (d *dissemination) hasBacklog() bool {
+	return d.queue.Len() >= backlog && d.params.enabled(JoinExchanges)
 }
 
 // fill adds to a packet as many broadcasts as fit.
