@@ -251,7 +251,8 @@ func (m *Machine) markDead(x *member, d *wire.Dead, missing int) {
 // other parts, whatever the reason of the change.
 func (m *Machine) change(x *member, to State) {
 	was, since := x.state, x.since
-	ended := was == Suspect && x.suspicion.refused                      // its process has ended
+	ended := was == Suspect && x.suspicion.refused // its process has ended
+
 	if was == Alive && m.clock.since(since) >= m.params.intervals(10) { // a forged member would be suspected by then
 		x.proven = true
 	}

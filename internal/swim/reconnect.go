@@ -36,9 +36,9 @@ const (
 	doubtParts = 4
 )
 
-// reconnects is the schedule of the pings to failed members. Another node may use the address of a failed
-// member now. So a push/pull follows only if the node that answers has the
-// expected name.
+// reconnects is the schedule of the pings to failed members. Another node may use
+// the address of a failed member now. So a push/pull follows only if the node that
+// answers has the expected name.
 type reconnects struct {
 	timer
 	from       instant // when the current interval began
