@@ -1,0 +1,109 @@
+package stream
+
+// This file answers the push/pulls that other nodes begin.
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// answerPushPull answers a push/pull of another node.
+func (c *conn) answerPushPull() error {
+	s := c.server
+	if !s.PushPullSlots.Enter(c.progress) {
+		c.refusePushPull()
+		return ErrBusy
+	}
+	theirs, err := c.mergePushPull()
+	s.PushPullSlots.Leave(c.progress) // the application may be slow
+	if err != nil || len(theirs.User) == 0 {
+		return err
+	}
+	size := len(theirs.User) + goroutineCost
+	if !s.Backlog.Take(size, false) {
+		return ErrBacklog // the next push/pull brings a newer state
+	}
+	defer s.Backlog.Release(size) // detach reserves the memory again
+	join := theirs.Join
+	c.deliver = c.detach(theirs.User, func(state []byte) { s.mergeUser(context.Background(), state, join) })
+	return nil
+}
+
+// mergePushPull reads the state of the other node, answers with this node's
+// state and merges the members. It ends at the deadline of the stream.
+func (c *conn) mergePushPull() (*wire.State, error) {
+	ctx, cancel := context.WithDeadline(context.Background(), c.deadline)
+	defer cancel()
+	theirs, err := c.answerState(ctx)
+	if err == nil {
+		const joining = false
+		_, err = c.server.mergeMembers(ctx, theirs, joining)
+		c.server.pool.putState(theirs)
+	}
+	return theirs, err
+}
+
+// answerState reads the state of the other node and answers with this node's
+// state. It returns the state that it has read.
+func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
+	s := c.server
+	theirs, err := c.readState()
+	if err != nil {
+		return nil, err
+	}
+	c.snappy = theirs.Features&wire.FeatureSnappy != 0
+	s.Address.Connected(c.conn, false) // false: this node's state is encoded below
+	c.progress.Complete()
+	from := netip.AddrPortFrom(addrPort(c.conn.RemoteAddr()).Addr(), 0) // it does not listen at this port
+	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
+	if err != nil {
+		c.sendError(err)
+		return nil, err
+	}
+	s.logRestart(theirs)
+	features := ownFeatures | theirs.Features&wire.FeatureMembersOnly
+	if theirs.Features == 0 { // the other node ignores features, like hashicorp/memberlist
+		features = 0
+	}
+	ours, err := s.State(ctx, theirs.Join, features)
+	if err == nil {
+		err = s.approve(ctx, theirs, theirs.Join)
+	}
+	if err != nil {
+		c.sendError(err)
+		return nil, err
+	}
+	defer s.pool.putBytes(ours.Members)
+	s.Metrics.SizeLocal(ours.size())
+	c.conn.SetWriteDeadline(time.Now().Add(s.Timeout)) // reading the state may have taken long
+	c.answered = true
+	const first = false // the other node has sent the first message
+	return theirs, s.writeParts(c.conn, c.label, ours.Members, ours.User, first, c.snappy)
+}
+
+// maxJoining is the time for which a member may still join through further
+// nodes, after it has joined through the first one.
+const maxJoining = 5 * time.Second
+
+// logRestart logs that a member has restarted before its failure was detected. A
+// new process knows only itself when it joins, and begins with a low
+// incarnation. At another address, it may be another node with the same name.
+func (s *Server) logRestart(theirs *wire.State) {
+	if !theirs.Join || len(theirs.Rows) != 1 {
+		return
+	}
+	var known swim.Member
+	row := &theirs.Rows[0]
+	s.Engine.View(func(m *swim.Machine) { known, _ = m.Lookup(row.Name) })
+	isMember := known.Identity != nil && known.State <= swim.Suspect && !known.Local && time.Since(known.Since) > maxJoining
+	ip, _ := netip.AddrFromSlice(row.Addr)
+	if isMember && known.Incarnation >= row.Incarnation && known.Addr == netip.AddrPortFrom(ip, row.Port) {
+		s.Limiter.Event(slog.LevelInfo, "member restarted", slog.String("member", logging.Name(known.Name)), slog.String("address", logging.Addr(known.Addr)))
+	}
+}
