@@ -8,6 +8,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -29,7 +30,11 @@ func (h *handler) serveReady(w http.ResponseWriter) {
 // readiness reports whether a node should get requests. reason may be empty.
 func readiness(list *memberlist.Memberlist) (ready bool, reason string) {
 	err := checkReady(list)
-	if err != nil && !errors.Is(err, context.Canceled) {
+	var refusal *join.RefusedError
+	switch {
+	case errors.As(err, &refusal): // err also wraps context.Canceled
+		return false, refusal.Error()
+	case err != nil && !errors.Is(err, context.Canceled):
 		return false, err.Error()
 	}
 	node := cluster.NodeOf(list)

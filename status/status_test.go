@@ -243,6 +243,32 @@ func TestEndedNode(t *testing.T) {
 	}
 }
 
+func TestReadyNamesRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		start := func(name, label string) *memberlist.Memberlist {
+			conf := network.Config(name)
+			conf.Label = label
+			m, err := memberlist.Create(conf)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { m.Shutdown() })
+			return m
+		}
+		start("seed", "production")
+		m := start("new", "staging")
+		if _, err := m.Join([]string{network.Addr("seed")}); err == nil {
+			t.Fatal("Join has succeeded")
+		}
+		time.Sleep(2 * time.Minute)
+		w, want := get(status.Handler(m), "/ready", ""), "not ready: the seeds have refused this node: "+network.Addr("seed")
+		if text := w.Body.String(); w.Code != http.StatusServiceUnavailable || !strings.HasPrefix(text, want) || strings.Contains(text, "canceled") {
+			t.Errorf("got %d %q, want 503 %q and the cause", w.Code, text, want)
+		}
+	})
+}
+
 // A node that receives nothing from other nodes for 10 seconds is the first one
 // of its cluster. It is then ready.
 func TestReadyEndpoint(t *testing.T) {
