@@ -50,8 +50,9 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 // notePing notes that another node has pinged this one. Only a member uses the
 // advertised address: any other sender may have got another one from its user.
 func (m *Memberlist) notePing(sender string, from netip.AddrPort) {
-	if m.reach.AwaitsPing() && m.isOtherMember(sender, from) {
+	if m.isOtherMember(sender, from) {
 		m.reach.Pinged()
+		m.notifier.history.RecordReached()
 	}
 	m.notifier.history.RecordPing(sender, from)
 }
@@ -60,14 +61,12 @@ func (m *Memberlist) notePing(sender string, from netip.AddrPort) {
 // is optional in a ping. Without it, the source address decides.
 func (m *Memberlist) isOtherMember(name string, from netip.AddrPort) (ok bool) {
 	m.engine.View(func(c *swim.Machine) {
-		if name != "" {
-			x, known := c.Lookup(name)
-			ok = known && x.State <= swim.Suspect && !x.Local
+		if name == "" {
+			ok = c.HasOtherAt(from)
 			return
 		}
-		c.Present(func(_ int, id *swim.Identity, _ swim.State) {
-			ok = ok || unmap(id.Addr) == unmap(from) && id.Name != m.conf.Name
-		})
+		x, known := c.Lookup(name)
+		ok = known && x.State <= swim.Suspect && !x.Local
 	})
 	return ok
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,6 +116,9 @@ func TestOnlyPingOfMemberMakesReady(t *testing.T) {
 			}
 			if err := waitReady(m, time.Minute); (err == nil) != (from == member) {
 				t.Errorf("after a ping of %s: %v", from.LocalNode(), err)
+			}
+			if text := m.Explain("m"); strings.Contains(text, "last reached it") != (from == member) {
+				t.Errorf("after a ping of %s: %s", from.LocalNode(), text)
 			}
 		}
 	})

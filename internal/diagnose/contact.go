@@ -213,8 +213,8 @@ func (l *History) LatestStreamPing(member string) StreamPing {
 	return NoStream
 }
 
-// RecordPing records that the local node has received a ping from a member. It
-// does not keep the string, which may refer to a packet.
+// RecordPing records the ping of a node with that name, which may be listed as
+// failed. It does not keep the string, which may refer to a packet.
 func (l *History) RecordPing(member string, from netip.AddrPort) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,7 +223,6 @@ func (l *History) RecordPing(member string, from netip.AddrPort) {
 	}
 	c := l.contacts.use(member)
 	c.pingedAt = time.Now()
-	l.lastPing = c.pingedAt
 	// The first packet comes from the port at which the member listens, but later
 	// ones may come from another port, and a stream from another address of its
 	// host.
@@ -233,8 +232,16 @@ func (l *History) RecordPing(member string, from netip.AddrPort) {
 	}
 }
 
-// LastPing returns when the local node received the latest ping from any member,
-// or the zero Time if there was none.
+// RecordReached records that a member has pinged the local node, so that its
+// advertised address works.
+func (l *History) RecordReached() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lastPing = time.Now()
+}
+
+// LastPing returns the time of the latest RecordReached, or the zero Time if there
+// was none.
 func (l *History) LastPing() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()

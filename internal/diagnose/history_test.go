@@ -64,7 +64,7 @@ func TestRestartIsNoRival(t *testing.T) {
 		for _, pinged := range []bool{false, true} {
 			time.Sleep(time.Second)
 			if pinged {
-				l.RecordPing("b", testAddr)
+				l.RecordReached()
 			}
 			problems := l.Problems(lonely())
 			if l.HasRival() == pinged || len(problems) > 0 == pinged {

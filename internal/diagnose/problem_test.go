@@ -181,13 +181,13 @@ func TestLinkProblems(t *testing.T) {
 		{2, 0, 0, never, "critical not_reached"},
 		{2, 0, 0, time.Minute, "critical not_reached"},
 		{1, time.Minute, time.Minute, time.Minute, ""}, // the other member may have failed
-		{0, 0, never, never, ""},                       // a tool has pinged the first node
+		{0, 0, never, never, ""},                       // a tool has sent packets to the first node
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l, n := NewHistory("a"), lonely()
 			time.Sleep(never - tc.pinged)
 			if tc.pinged != never {
-				l.RecordPing("b", testAddr)
+				l.RecordReached()
 			}
 			time.Sleep(tc.pinged)
 			n.Others, n.Received, n.Answered = tc.others, time.Now().Add(-tc.received), time.Now().Add(-tc.answered)

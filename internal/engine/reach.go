@@ -3,7 +3,6 @@ package engine
 import (
 	"log/slog"
 	"sync"
-	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/logging"
 )
@@ -31,11 +30,11 @@ const (
 // least by stream, the address is right and UDP is probably blocked.
 type Reach struct {
 	limiter *logging.Limiter
-	pinged  atomic.Bool // a ping was received since the last probe that was answered only by stream
 
 	mu       sync.Mutex     // guards the following fields; no other lock is acquired while it is held
 	byMember map[string]int // consecutive probes answered only by stream, by member
 	inRow    int            // consecutive probes answered only by stream, of all members
+	pinged   bool           // a ping was received since the last probe that was answered only by stream
 	unpinged int            // probes answered only by stream since the last received ping
 	addrOK   bool           // the advertised address is right, because the node was pinged
 
@@ -48,15 +47,11 @@ func NewReach(limiter *logging.Limiter) *Reach {
 	return &Reach{limiter: limiter, firstPing: make(chan struct{})}
 }
 
-// AwaitsPing reports whether a call of Pinged would change anything. It takes no
-// lock.
-func (r *Reach) AwaitsPing() bool { return !r.pinged.Load() }
-
 // Pinged notes that a member has pinged this node.
 func (r *Reach) Pinged() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.pinged.Store(true)
+	r.pinged = true
 	if !r.reached {
 		r.reached = true
 		close(r.firstPing)
@@ -78,7 +73,7 @@ func (r *Reach) Reached() (ok bool, pinged <-chan struct{}) {
 func (r *Reach) Restart() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.pinged.Store(false)
+	r.pinged = false
 	if r.reached {
 		r.reached, r.firstPing = false, make(chan struct{})
 	}
@@ -112,8 +107,8 @@ func (r *Reach) StreamOnly(name, advertised string) {
 func (r *Reach) count(name string) (inRow int, addrWrong, addrOK bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.pinged.Swap(false) {
-		r.unpinged, r.addrOK = 0, true
+	if r.pinged {
+		r.pinged, r.unpinged, r.addrOK = false, 0, true
 	} else if r.unpinged++; r.unpinged >= unpingedInRow {
 		r.addrOK = false
 	}

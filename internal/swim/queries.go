@@ -25,6 +25,9 @@ func (n *node) Lookup(name string) (Member, bool) {
 	return n.clock.snapshot(x), true
 }
 
+// HasOtherAt reports whether another member, in any state, has that address.
+func (n *node) HasOtherAt(addr netip.AddrPort) bool { return n.table.hasAddress(addr, n.self) }
+
 // All iterates over the table, including this node, in random order: for x :=
 // range m.All. The loop must not call methods that change the machine.
 func (n *node) All(yield func(Member) bool) {
