@@ -100,7 +100,7 @@ type readiness struct {
 	joins    join.Evidence
 	pinged   bool          // by a member
 	others   int           // number of other living members
-	departed bool          // if there are none: the node knows members that have failed or left
+	departed bool          // it knows members that have failed or left; valid only if others is 0
 	silence  time.Duration // since it has received anything
 	age      time.Duration // since it has started, or joined again after Leave
 }

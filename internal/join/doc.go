@@ -9,4 +9,11 @@
 //	Memberlist.JoinMissing    those of no member          no
 //	discover.Run, cluster     JoinMissing of a source     Keeper.Run
 //	the node itself           seeds of an earlier Join    while a seed is lost
+//
+// The push/pull with one address is the job of a Node. The files are:
+//
+//	target, resolve, resolvconf    from a text to its IP addresses
+//	joiner, attempt                one attempt
+//	retry, keeper, report, seeds   repeated attempts
+//	evidence                       what attempts show about readiness
 package join
