@@ -61,21 +61,19 @@ func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (
 // pushPull does the push/pull of a mode.
 func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) error {
 	streams := j.m.streams
-	if mode == join.All {
+	switch mode {
+	case join.All:
 		return streams.Join(ctx, to)
+	case join.Missing:
+		return streams.Discover(ctx, to)
 	}
-	if mode != join.Missing {
-		if err := j.checkSeed(ctx, to); err != nil {
-			return err
-		}
-	}
-	if mode == join.Reconnect {
-		return streams.Reconnect(to)
-	}
-	if err := streams.Preview(ctx, to); err != nil { // asks the Merge delegate before the other node gets any members
+	if err := j.checkSeed(ctx, to); err != nil {
 		return err
 	}
-	return streams.PushPull(ctx, to, swim.Discovery) // unlike swim.Join, it fails if this node has left
+	if mode == join.Follow {
+		return streams.Discover(ctx, to)
+	}
+	return streams.Reconnect(to)
 }
 
 // errNothingNew is the error for a seed that would bring no new member.

@@ -64,7 +64,7 @@ func (s *Server) pushPull(x swim.PushPull, release func()) {
 	release()
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, r.joined, err) })
 	if err == nil {
-		err = s.mergeState(r.user, x.Purpose.Joins())
+		err = s.mergeUserOrDrop(r.user, x.Purpose.Joins())
 	}
 	s.logPushPull(x, r, err)
 }
@@ -75,7 +75,7 @@ func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
 	if x.Purpose.Joins() {
-		if err := s.Preview(ctx, x.Peer); err != nil {
+		if err := s.preview(ctx, x.Peer); err != nil {
 			return result{}, err
 		}
 	}

@@ -132,9 +132,9 @@ func (s *Server) admit(ctx context.Context, rows []wire.Row) ([]wire.Row, error)
 	return admitted, nil
 }
 
-// mergeState passes the state of another node to the application. If the
+// mergeUserOrDrop is mergeUser for a push/pull for which no user waits. If the
 // backlog is full, the state is dropped: the next push/pull brings a newer one.
-func (s *Server) mergeState(user []byte, join bool) error {
+func (s *Server) mergeUserOrDrop(user []byte, join bool) error {
 	if len(user) == 0 {
 		return nil
 	}
