@@ -154,6 +154,13 @@ func (d *shared) lookup(kind replica.Kind, key string) keyVersion {
 	return keyVersion{v, deleted}
 }
 
+// haveSameMap reports whether all members have the same entries in the map.
+func (w *sharedRunner) haveSameMap() bool {
+	running := w.Running()
+	digest := func(n *Node) uint64 { return n.shared.spaces[replica.Map].Digest() }
+	return !slices.ContainsFunc(running, func(n *Node) bool { return digest(n) != digest(running[0]) })
+}
+
 // checkMap checks that all members have the latest entries of the map.
 func (w *sharedRunner) checkMap() {
 	running := w.Running()
@@ -164,7 +171,8 @@ func (w *sharedRunner) checkMap() {
 			if want.deleted {
 				inv = invSharedDeleted
 			}
-			if want.isLost(got) {
+			isForgotten := want.deleted && got.Version == 0 // the deletion of an absent key is remembered only briefly
+			if want.isLost(got) && !isForgotten {
 				w.violate(n, want.Writer, inv, "has version %d of %s (deleted: %v), not %d (deleted: %v)",
 					got.Version, key, got.deleted, want.Version, want.deleted)
 			}

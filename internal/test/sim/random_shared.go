@@ -176,6 +176,12 @@ func (w *sharedRunner) converge() error {
 	if err := w.RunUntil(w.now + 6*replica.SyncInterval); err != nil || w.small {
 		return err
 	}
+	// The end of a lifetime is a change, too, and the last one may just have happened.
+	for end := w.now + 2*replica.SyncInterval; !w.haveSameMap() && w.now < end; {
+		if err := w.RunUntil(w.now + time.Second); err != nil {
+			return err
+		}
+	}
 	w.checkMap()
 	return w.violation()
 }
