@@ -302,7 +302,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		MaxBroadcast:   packetSize * 2 / 3, // leaves room for other messages in the packet
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		Persistent:     opts.Dir != "",
-		RetransmitMult: conf.RetransmitMult, Congested: n.outbox.isCongested,
+		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load,
 	})
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
 	_ = failedQuery.Handle(n, n.failedMembers)

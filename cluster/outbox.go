@@ -85,9 +85,6 @@ func (o *outbox) init(n *Node) {
 	o.limit = max(minOutbox, 2*min(int64(n.opts.MaxBytes), 1<<40))
 }
 
-// isCongested reports whether a burst should pause.
-func (o *outbox) isCongested() bool { return o.size.Load() > minOutbox/4 }
-
 // add queues a message, and starts the goroutine that sends it if none is
 // running.
 func (o *outbox) add(msg replica.Message) {

@@ -120,14 +120,14 @@ func TestSocketBursts(t *testing.T) {
 	for range socketNodes {
 		c.start()
 	}
-	t.Run("topic", c.measureTopic)
 	t.Run("keys", c.measureBurst)
+	t.Run("topic", c.measureTopic)
 }
 
 // measureTopic publishes 1,000 messages in each second of a minute.
 func (c *socketCluster) measureTopic(t *testing.T) {
 	const messages = 60_000
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	var subscribers sync.WaitGroup
 	for _, n := range c.nodes[1:] {
@@ -157,15 +157,14 @@ func (c *socketCluster) measureTopic(t *testing.T) {
 // measureBurst puts 100,000 keys, and measures the traffic 10 seconds after they
 // have arrived.
 func (c *socketCluster) measureBurst(t *testing.T) {
-	time.Sleep(replica.TopicTTL) // until the topic is empty
-	begun := time.Now()
+	begun, bytes := time.Now(), c.sent()
 	for i := range 100_000 {
 		if err := c.maps[0].Put(fmt.Sprintf("%016d", i), "12345678"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c.waitUntilEqual(time.Minute)
-	t.Logf("100,000 keys are at all members after %v", time.Since(begun))
+	t.Logf("100,000 keys are at all members after %v, with %d bytes for each key and member", time.Since(begun), (c.sent()-bytes)/100_000/(socketNodes-1))
 	time.Sleep(10 * time.Second)
 	before := c.sent()
 	time.Sleep(10 * time.Second)

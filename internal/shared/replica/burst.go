@@ -25,10 +25,17 @@ const (
 	// maxAudience is the highest number of spaces that a message lists to select
 	// its receivers. A message with more is for all members.
 	maxAudience = 8
+	// While earlier messages wait to be sent, a member sends a portion only every
+	// slowBurstInterval, because fewer and longer messages are cheaper. Above
+	// maxBacklog bytes, it sends none.
+	slowBurstInterval = 250 * time.Millisecond
+	maxBacklog        = 8 << 20
 	// A comparison would find the changes that are on their way, and send them
-	// again. So it waits for burstPause after a burst, but for at most maxBurstWait.
-	burstPause   = time.Second
-	maxBurstWait = 10 * time.Second
+	// again. So it waits until nothing has arrived for burstPause, and longer after
+	// a long burst. After maxBurstWait, summaries are answered nevertheless.
+	burstPause    = time.Second
+	maxBurstPause = 5 * time.Second
+	maxBurstWait  = 20 * time.Second
 )
 
 // burst holds the changes of this member that wait to be sent over streams.
@@ -65,12 +72,15 @@ func (p *period) extend(now time.Duration) {
 	if now >= p.until {
 		p.since = now
 	}
-	p.until = now + burstPause
+	p.until = now + min(burstPause+(now-p.since)/2, maxBurstPause)
 }
 
-// delaysComparison reports whether a comparison should wait.
+// lasts reports whether further changes may be on their way.
+func (p *period) lasts(now time.Duration) bool { return now < p.until }
+
+// delaysComparison reports whether a comparison that a summary has begun should wait.
 func (p *period) delaysComparison(now time.Duration) bool {
-	return now < p.until && now-p.since < maxBurstWait
+	return p.lasts(now) && now-p.since < maxBurstWait
 }
 
 // noteMany is called for a change that is one of too many for gossip. The first
@@ -110,7 +120,13 @@ func (m *Member) tickBurst() {
 	if m.now < b.sendAt {
 		return
 	}
-	for sent := 0; len(b.pending) > 0 && sent < burstPortion && (m.Congested == nil || !m.Congested()); {
+	if m.Backlog != nil {
+		if waiting := m.Backlog(); waiting > maxBacklog || waiting > 0 && m.now-b.sentAt < slowBurstInterval {
+			b.sendAt = m.now + burstInterval
+			return
+		}
+	}
+	for sent := 0; len(b.pending) > 0 && sent < burstPortion; {
 		sent += m.sendBurst(m.nextBatch())
 	}
 	if b.sentAt, b.sendAt = m.now, m.now+burstInterval; len(b.pending) == 0 {

@@ -174,6 +174,22 @@ func TestHandoverNeedsEvidence(t *testing.T) {
 	}
 }
 
+// A late message of a member that has left must not continue its round.
+func TestLateAnswerInHandover(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.lose = func(int, int, []byte) bool { return true }
+	g.put(0, "k", "v")
+	m := g.members[0]
+	m.Confirm(g.time(0))
+	witness := int(g.spaces[0].handover.round.to.name[1] - '0')
+	g.members[witness].sendDigests(route{name: "m0"}, 0, []digest{{space: g.spaces[0].ref, state: absent}})
+	m.Left(g.time(0), name(witness))
+	g.must(m.Receive(g.time(0), g.members[witness].Take().Messages[0].Msg[len(Prefix):]))
+	if g.spaces[0].handover.round.to.token != 0 {
+		t.Error("the round continues")
+	}
+}
+
 // Members close at the same time, and one after the other. The changes of all
 // must be at the last one. If all close, nobody waits.
 func TestClosingMembers(t *testing.T) {

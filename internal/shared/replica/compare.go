@@ -140,7 +140,7 @@ func (m *Member) compareChanged(changed []*Space) {
 	var list []digest
 	for _, sp := range changed {
 		sp.changed = false
-		if p != nil && (sp.isDirectory || p.mayHave(sp.id)) && !sp.burst.delaysComparison(m.now) {
+		if p != nil && (sp.isDirectory || p.mayHave(sp.id)) && !sp.burst.lasts(m.now) {
 			list = append(list, sp.digest())
 		} else {
 			m.noteChanged(sp)

@@ -46,11 +46,12 @@ var ErrRecord = errors.New("invalid record")
 
 // journal holds what must be stored on disk.
 type journal struct {
-	restored bool          // a previous process has left records
-	uptime   time.Duration // how long previous processes have run, without the time before now
-	spaces   []*Space      // with changes
-	keys     int           // number of changed keys
-	next     Unsaved       // without the Records
+	restored  bool          // a previous process has left records
+	restoring bool          // the entries that are being set are on the disk already
+	uptime    time.Duration // how long previous processes have run, without the time before now
+	spaces    []*Space      // with changes
+	keys      int           // number of changed keys
+	next      Unsaved       // without the Records
 }
 
 // Unsaved is what has changed since the last call of Member.Unsaved.
@@ -96,7 +97,7 @@ func (m *Member) noteUnsavedSpace(sp *Space) bool {
 // and has none now.
 func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 	j := &m.journal
-	if !m.noteUnsavedSpace(sp) {
+	if j.restoring || !m.noteUnsavedSpace(sp) {
 		return
 	}
 	j.next.Erased = j.next.Erased || erased

@@ -40,7 +40,7 @@ type handover struct {
 
 // round is an attempt to hand a space over.
 type round struct {
-	to       route
+	to       route         // without a token: the round has ended, and this member has failed it
 	until    time.Duration // when the next attempt begins
 	timeout  time.Duration
 	changes  uint64   // what it confirms
@@ -296,7 +296,7 @@ func (m *Member) noteEqual(sp *Space, name string) {
 // step returns the round that a message about a space belongs to, or nil.
 func (m *Member) step(sp *Space, from route) *round {
 	r := sp.handover.round
-	if r == nil || r.to.name != from.name || r.to.older != from.older || !from.older && r.to.token != from.token {
+	if r == nil || r.to.token == 0 || r.to.name != from.name || r.to.older != from.older || !from.older && r.to.token != from.token {
 		return nil
 	}
 	if !from.older {

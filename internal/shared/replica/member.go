@@ -29,9 +29,9 @@ type Options struct {
 	RetransmitMult int           // see gossip.TransmitLimit
 	Rand           *rand.Rand
 	Persistent     bool // the member stores the data on disk: see Unsaved
-	// Congested, unless nil, reports whether so many messages wait to be sent
-	// that a burst should pause.
-	Congested func() bool
+	// Backlog, unless nil, returns the size of the messages that wait to be sent
+	// over streams.
+	Backlog func() int64
 }
 
 // phase says how far a member has started.

@@ -45,7 +45,7 @@ func (m *Member) receiveRequested(r ref, e *entry, size int) outcome {
 	}
 	m.countMaybeDeleted(sp, e)
 	result := m.merge(sp, e)
-	if result == stored && size <= maxForward && sp.catchUp.state == complete { // otherwise the others have it
+	if result == stored && size <= maxForward && sp.catchUp.state == complete && !sp.burst.lasts(m.now) { // otherwise others have it, or get it soon
 		m.forward(sp, e)
 	}
 	m.noteArrived(sp, e.key)

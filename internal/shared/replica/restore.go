@@ -140,8 +140,7 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 		sp.catchUp.state = outdated
 	}
 	var estimated []string
-	persistent := m.Persistent
-	m.Persistent = false // the entries are on the disk already
+	m.journal.restoring = true
 	for _, key := range slices.Sorted(maps.Keys(from.entries)) {
 		e := from.entries[key]
 		if e.restoreLifetime(m.now-r.running, m.now, stopped); e.estimated {
@@ -149,7 +148,7 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 		}
 		m.set(sp, e)
 	}
-	m.Persistent = persistent
+	m.journal.restoring = false
 	for _, key := range estimated { // the next process cannot see this stop in the records
 		m.noteUnsaved(sp, key, false)
 	}
