@@ -13,6 +13,7 @@ package replica
 import (
 	"cmp"
 	"encoding/binary"
+	"math"
 	"math/bits"
 	"slices"
 	"time"
@@ -418,32 +419,41 @@ func (m *Member) receiveHashes(from route, f flags, space ref, r *reader) {
 	if r.failed || sp == nil || sp.catchUp.state == outdated || !m.mayWork() {
 		return
 	}
-	lacking := m.lacking(sp, differ, theirs)
 	if from.token != 0 {
-		m.handOver(sp, from, lacking, f&isPartial == 0)
+		m.handOver(sp, from, m.lacking(sp, differ, theirs, math.MaxInt), f&isPartial == 0)
 		return
 	}
 	if from.older && differ.k == 0 && differ.buckets[0] && f&isPartial == 0 {
-		m.confirmByOlder(sp, from.name, lacking)
+		m.confirmByOlder(sp, from.name, m.lacking(sp, differ, theirs, math.MaxInt))
 	}
-	switch {
-	case f&isReply != 0: // the other member has requested what it lacks already
-	case f&wantsReply != 0 || len(lacking) > largePull:
-		m.sendHashes(from, isReply|f&isPartial, sp, differ)
-	default:
-		m.sendEntries(from, sp, slices.Values(lacking))
+	if f&isReply == 0 { // otherwise the other member has requested what it lacks already
+		if lacking := m.lacking(sp, differ, theirs, largePull+1); f&wantsReply != 0 || len(lacking) > largePull {
+			m.sendHashes(from, isReply|f&isPartial, sp, differ)
+		} else {
+			m.sendEntries(from, sp, slices.Values(lacking))
+		}
 	}
+	m.schedule.workLeft -= len(theirs)
 	m.want(sp, from, f, slices.DeleteFunc(theirs, sp.has))
 }
 
-// lacking returns the entries in the selected buckets that are not among the
-// sorted hashes of another member.
-func (m *Member) lacking(sp *Space, differ selection, theirs []hashes) (entries []*entry) {
-	m.schedule.workLeft -= len(theirs) + len(sp.table.buckets)
+// lacking returns up to limit entries in the selected buckets that are not among
+// the sorted hashes of another member.
+func (m *Member) lacking(sp *Space, differ selection, theirs []hashes, limit int) (entries []*entry) {
+	m.schedule.workLeft -= len(sp.table.buckets)
 	for s := range sp.table.selection(differ.k, differ.buckets) {
 		m.schedule.workLeft--
-		if _, found := slices.BinarySearchFunc(theirs, hashes{s.key, s.entry.hash}, hashes.compare); !found {
-			entries = append(entries, s.entry)
+		for len(theirs) > 0 && theirs[0].key < s.key {
+			theirs = theirs[1:]
+		}
+		i := 0
+		for i < len(theirs) && theirs[i].key == s.key && theirs[i].entry != s.entry.hash {
+			i++
+		}
+		if i == len(theirs) || theirs[i].key != s.key {
+			if entries = append(entries, s.entry); len(entries) == limit {
+				break
+			}
 		}
 	}
 	return entries
