@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"encoding/binary"
 	"fmt"
 	"testing"
 
@@ -22,5 +23,31 @@ func TestBacklogLeavesOutOnlyJoins(t *testing.T) {
 	m.Update(m.now, []byte("new"), nil)
 	if got := m.Queued() - backlog; got != 3 {
 		t.Errorf("%d of a death and two updates are queued", got)
+	}
+}
+
+// BenchmarkLearn10000ByGossip shows what the search for the address in the field
+// Via costs.
+func BenchmarkLearn10000ByGossip(b *testing.B) {
+	for _, withVia := range []bool{false, true} {
+		claims := make([]*wire.Alive, 10_000)
+		for i := range claims {
+			claims[i] = aliveOf(fmt.Sprint("node-", i), i+2, 1)
+			if withVia && i > 0 {
+				claims[i].Via = binary.BigEndian.AppendUint16(addrOf(i/2+2).Addr().AsSlice(), 7946)
+			}
+		}
+		b.Run(fmt.Sprint("via=", withVia), func(b *testing.B) {
+			for b.Loop() {
+				m := newTestMachine(b)
+				for _, a := range claims {
+					m.Alive(m.now, a)
+					m.takeOutput()
+				}
+				if m.NumAlive() != 1+len(claims) {
+					b.Fatalf("%d members", m.NumAlive())
+				}
+			}
+		})
 	}
 }
