@@ -52,7 +52,7 @@ type worker struct {
 }
 
 // withFleet calls f in a synctest bubble, with a fleet of n running workers.
-func withFleet(t *testing.T, n, count int, f func(*fleet), options ...cluster.ShardOption) {
+func withFleet(t *testing.T, n, count int, f func(*testing.T, *fleet), options ...cluster.ShardOption) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		fl := &fleet{
@@ -73,7 +73,7 @@ func withFleet(t *testing.T, n, count int, f func(*fleet), options ...cluster.Sh
 		if n > 0 {
 			time.Sleep(12 * time.Second)
 		}
-		f(fl)
+		f(t, fl)
 	})
 }
 

@@ -38,7 +38,7 @@ func (f *fleet) wantOwners(want ...string) {
 }
 
 func TestStatusFollowsCheck(t *testing.T) {
-	withFleet(t, 3, 0, func(f *fleet) {
+	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		failFor := func(w *worker, d time.Duration) {
 			f.setCheck(w, errors.New("no database"))
 			time.Sleep(d)
@@ -74,7 +74,7 @@ func TestStatusFollowsCheck(t *testing.T) {
 }
 
 func TestBadChecksFail(t *testing.T) {
-	withFleet(t, 1, 0, func(f *fleet) {
+	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
 		release := make(chan struct{})
 		var calls atomic.Int32
 		checks := map[string]func(context.Context) error{
@@ -103,7 +103,7 @@ func TestBadChecksFail(t *testing.T) {
 }
 
 func TestOnlyServingMembersOwnKeys(t *testing.T) {
-	withFleet(t, 3, 0, func(f *fleet) {
+	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		f.start("visitor", cluster.Options{Visitor: true})
 		slow := f.create("slow", cluster.Options{CheckTimeout: time.Minute, Check: func(ctx context.Context) error { <-ctx.Done(); return nil }})
 		if self := slow.Self(); self.Status != cluster.Starting || self.Name != "slow" {
@@ -121,7 +121,7 @@ func TestOnlyServingMembersOwnKeys(t *testing.T) {
 }
 
 func TestTagsAndWatchMembers(t *testing.T) {
-	withFleet(t, 2, 0, func(f *fleet) {
+	withFleet(t, 2, 0, func(t *testing.T, f *fleet) {
 		n0, n1 := f.get("n0"), f.get("n1")
 		role := map[string]string{"role": "worker"}
 		setTags := func(w *worker, tags map[string]string) {
@@ -151,7 +151,7 @@ func TestTagsAndWatchMembers(t *testing.T) {
 			name.Handle(w.Node, func(context.Context, string, string) (string, error) { return w.name, nil })
 		}
 		var called []string
-		for r := range name.CallMatching(f.t.Context(), n0.Node, cluster.Filter{Tags: role}, "") {
+		for r := range name.CallMatching(t.Context(), n0.Node, cluster.Filter{Tags: role}, "") {
 			called = append(called, r.Value)
 		}
 		if slices.Sort(called); !slices.Equal(called, []string{"n0", "n2"}) {
@@ -176,7 +176,7 @@ func TestTagsAndWatchMembers(t *testing.T) {
 }
 
 func TestInvalidServingOptions(t *testing.T) {
-	withFleet(t, 0, 0, func(f *fleet) {
+	withFleet(t, 0, 0, func(t *testing.T, f *fleet) {
 		for text, opts := range map[string]cluster.Options{
 			"the maximum is 512": {Tags: map[string]string{"a": strings.Repeat("x", 512)}},
 			"key is empty":       {Tags: map[string]string{"": "x"}},
@@ -185,7 +185,7 @@ func TestInvalidServingOptions(t *testing.T) {
 			"CheckTimeout":       {CheckTimeout: -time.Second},
 			"Rejoin needs a Dir": {Rejoin: true},
 		} {
-			if err := f.create(text, opts).Start(f.t.Context()); err == nil || !strings.Contains(err.Error(), text) {
+			if err := f.create(text, opts).Start(t.Context()); err == nil || !strings.Contains(err.Error(), text) {
 				t.Errorf("Start returns %v, want %q", err, text)
 			}
 		}
@@ -194,7 +194,7 @@ func TestInvalidServingOptions(t *testing.T) {
 
 func TestRejoin(t *testing.T) {
 	dir := t.TempDir()
-	withFleet(t, 3, 0, func(f *fleet) {
+	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		members := func(opts cluster.Options) int {
 			opts.Dir = dir
 			w := f.start("n3", opts)
@@ -219,6 +219,18 @@ func TestRejoin(t *testing.T) {
 		}
 		if n := members(cluster.Options{Seeds: seeds}); n != 1 {
 			t.Errorf("without Rejoin: %d members", n)
+		}
+	})
+}
+
+// Gossip alone would miss a member now and then, and Drain would wait for seconds.
+func TestChangesReachAllMembersAtOnce(t *testing.T) {
+	withFleet(t, 8, 0, func(t *testing.T, f *fleet) {
+		for _, w := range f.all() {
+			begun := time.Now()
+			if f.drain(w); time.Since(begun) > 4*time.Millisecond {
+				t.Errorf("Drain of %s takes %v, which is more than two round trips", w.name, time.Since(begun))
+			}
 		}
 	})
 }

@@ -83,10 +83,10 @@ func TestShardHistories(t *testing.T) {
 		var gaps []time.Duration
 		for range shardSeeds(2, 15) {
 			seed := rand.Uint64()
-			withFleet(t, 0, 64, func(f *fleet) {
+			withFleet(t, 0, 64, func(t *testing.T, f *fleet) {
 				defer func() {
-					if f.t.Failed() {
-						f.t.Logf("seed %d, loss %v", seed, loss)
+					if t.Failed() {
+						t.Logf("seed %d, loss %v", seed, loss)
 					}
 				}()
 				r := rand.New(rand.NewPCG(seed, 0))
@@ -106,10 +106,10 @@ func TestQuorumHistories(t *testing.T) {
 	for range shardSeeds(1, 8) {
 		seed := rand.Uint64()
 		r := rand.New(rand.NewPCG(seed, 0))
-		withFleet(t, 3+r.IntN(4), 32, func(f *fleet) {
+		withFleet(t, 3+r.IntN(4), 32, func(t *testing.T, f *fleet) {
 			defer func() {
-				if f.t.Failed() {
-					f.t.Logf("seed %d", seed)
+				if t.Failed() {
+					t.Logf("seed %d", seed)
 				}
 			}()
 			f.setLoss(0.05)
@@ -135,7 +135,7 @@ func TestLargeFleet(t *testing.T) {
 	if !*largeFleet {
 		t.Skip("needs -large-fleet")
 	}
-	withFleet(t, 200, 4096, func(f *fleet) {
+	withFleet(t, 200, 4096, func(t *testing.T, f *fleet) {
 		sent := func() (bytes uint64) {
 			for _, w := range f.all() {
 				stats := w.Memberlist().Stats()

@@ -18,7 +18,7 @@ import (
 )
 
 func TestShardsFollowMembers(t *testing.T) {
-	withFleet(t, 4, 64, func(f *fleet) {
+	withFleet(t, 4, 64, func(t *testing.T, f *fleet) {
 		want := func(w *worker, runs bool) {
 			t.Helper()
 			if f.wantOnce(); (f.shardsOn(w) > 0) != runs {
@@ -78,7 +78,7 @@ func TestShardsFollowMembers(t *testing.T) {
 // If nobody else can take the shards, an unhealthy member keeps them, and one that
 // drains ends them.
 func TestLastWorker(t *testing.T) {
-	withFleet(t, 1, 4, func(f *fleet) {
+	withFleet(t, 1, 4, func(t *testing.T, f *fleet) {
 		n0 := f.get("n0")
 		f.start("web", cluster.Options{}, func(w *worker) { w.work = nil })
 		f.setCheck(n0, errors.New("no database"))
@@ -90,9 +90,9 @@ func TestLastWorker(t *testing.T) {
 }
 
 func TestShardsMoveAfterKill(t *testing.T) {
-	withFleet(t, 5, 64, func(f *fleet) {
+	withFleet(t, 5, 64, func(t *testing.T, f *fleet) {
 		go f.kill(f.get("n3"))
-		for c := range f.get("n0").WatchMembers(f.t.Context(), cluster.Filter{}) {
+		for c := range f.get("n0").WatchMembers(t.Context(), cluster.Filter{}) {
 			if c.Gone {
 				break
 			}
@@ -106,7 +106,7 @@ func TestShardsMoveAfterKill(t *testing.T) {
 func TestSeedRestarts(t *testing.T) {
 	for _, killed := range []bool{false, true} {
 		for _, downtime := range []time.Duration{0, 3 * time.Second, 3 * time.Minute} {
-			withFleet(t, 4, 16, func(f *fleet) {
+			withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
 				if n0 := f.get("n0"); killed {
 					f.kill(n0)
 				} else {
@@ -128,12 +128,12 @@ func TestSeedRestarts(t *testing.T) {
 // A second process with the name of a member is refused, and must not take its
 // shards or make the others take them.
 func TestNamesakeRunsNoShards(t *testing.T) {
-	withFleet(t, 3, 32, func(f *fleet) {
+	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 		conf := memberlist.DefaultLANConfig()
 		conf.Name, conf.Transport, conf.LogOutput = "n1", f.net.Transport("namesake"), io.Discard
 		namesake := cluster.New(conf, cluster.Options{Seeds: discover.Static(f.net.Addr("n0"))})
-		go cluster.OpenShards(namesake, "jobs", 32).Run(f.t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
-		if err := namesake.Start(f.t.Context()); !errors.Is(err, cluster.ErrNameInUse) {
+		go cluster.OpenShards(namesake, "jobs", 32).Run(t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
+		if err := namesake.Start(t.Context()); !errors.Is(err, cluster.ErrNameInUse) {
 			t.Errorf("Start returns %v", err)
 		}
 		time.Sleep(20 * time.Second)
@@ -146,7 +146,7 @@ func TestNamesakeRunsNoShards(t *testing.T) {
 func TestShardsInPartition(t *testing.T) {
 	majority, minority := []string{"n0", "n1", "n3"}, []string{"n2", "n4"}
 	t.Run("without quorum", func(t *testing.T) {
-		withFleet(t, 5, 32, func(f *fleet) {
+		withFleet(t, 5, 32, func(t *testing.T, f *fleet) {
 			f.net.Partition(majority, minority)
 			time.Sleep(time.Minute)
 			f.wantRunning(2)
@@ -163,7 +163,7 @@ func TestShardsInPartition(t *testing.T) {
 		})
 	})
 	t.Run("with quorum", func(t *testing.T) {
-		withFleet(t, 5, 32, func(f *fleet) {
+		withFleet(t, 5, 32, func(t *testing.T, f *fleet) {
 			n2 := f.get("n2")
 			f.net.Partition(majority, minority)
 			time.Sleep(time.Minute)
@@ -180,7 +180,7 @@ func TestShardsInPartition(t *testing.T) {
 }
 
 func TestFunctionReturnsEarly(t *testing.T) {
-	withFleet(t, 0, 1, func(f *fleet) {
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		var calls atomic.Int32
 		w := f.start("n0", cluster.Options{}, func(w *worker) {
 			work := w.work
@@ -208,7 +208,7 @@ func TestFunctionReturnsEarly(t *testing.T) {
 }
 
 func TestFunctionNeverReturns(t *testing.T) {
-	withFleet(t, 0, 8, func(f *fleet) {
+	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 		release := make(chan struct{})
 		defer close(release)
 		n0 := f.start("n0", cluster.Options{}, func(w *worker) {
@@ -223,7 +223,7 @@ func TestFunctionNeverReturns(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		n1 := f.start("n1", cluster.Options{})
-		ctx, cancel := context.WithTimeout(f.t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if err := n0.Drain(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "1 have not returned") || f.shardsOn(n1) != 7 {
 			t.Errorf("Drain returns %v, and n1 runs %d shards", err, f.shardsOn(n1))
@@ -239,7 +239,7 @@ func TestFunctionNeverReturns(t *testing.T) {
 }
 
 func TestShardCountsDiffer(t *testing.T) {
-	withFleet(t, 2, 16, func(f *fleet) {
+	withFleet(t, 2, 16, func(t *testing.T, f *fleet) {
 		odd := f.start("odd", cluster.Options{}, func(w *worker) { w.jobs = cluster.OpenShards(w.Node, "jobs", 32) })
 		time.Sleep(10 * time.Second)
 		f.wantOnce()
@@ -253,7 +253,7 @@ func TestShardCountsDiffer(t *testing.T) {
 }
 
 func TestRestartAbove(t *testing.T) {
-	withFleet(t, 2, 1, func(f *fleet) {
+	withFleet(t, 2, 1, func(t *testing.T, f *fleet) {
 		running := func() cluster.Shard {
 			return slices.Concat(f.get("n0").InspectShards()[0].Running, f.get("n1").InspectShards()[0].Running)[0]
 		}
@@ -278,7 +278,7 @@ func TestRestartAbove(t *testing.T) {
 }
 
 func TestInvalidShards(t *testing.T) {
-	withFleet(t, 1, 4, func(f *fleet) {
+	withFleet(t, 1, 4, func(t *testing.T, f *fleet) {
 		work := func(context.Context, cluster.Shard) {}
 		for text, open := range map[string]func(*cluster.Node) *cluster.Shards{
 			"1 to 64 bytes": func(n *cluster.Node) *cluster.Shards { return cluster.OpenShards(n, "", 1) },
@@ -304,18 +304,18 @@ func TestInvalidShards(t *testing.T) {
 			w := f.create(text, cluster.Options{})
 			jobs := open(w.Node)
 			_, ok := jobs.Owner("key")
-			for _, err := range []error{jobs.Run(f.t.Context(), work), w.Start(f.t.Context())} {
+			for _, err := range []error{jobs.Run(t.Context(), work), w.Start(f.t.Context())} {
 				if ok || err == nil || !strings.Contains(err.Error(), text) {
 					t.Errorf("%v, want %q", err, text)
 				}
 			}
 		}
 		n0 := f.get("n0")
-		if cluster.OpenShards(n0.Node, "jobs", 4) != n0.jobs || n0.jobs.Run(f.t.Context(), work) == nil || n0.jobs.Run(f.t.Context(), nil) == nil {
+		if cluster.OpenShards(n0.Node, "jobs", 4) != n0.jobs || n0.jobs.Run(t.Context(), work) == nil || n0.jobs.Run(f.t.Context(), nil) == nil {
 			t.Error("a second OpenShards returns other shards, or an invalid Run returns nil")
 		}
 		f.remove(n0)
-		if err := errors.Join(cluster.OpenShards(nil, "a", 1).Run(f.t.Context(), work), n0.jobs.Run(f.t.Context(), work)); !errors.Is(err, memberlist.ErrShutdown) {
+		if err := errors.Join(cluster.OpenShards(nil, "a", 1).Run(t.Context(), work), n0.jobs.Run(f.t.Context(), work)); !errors.Is(err, memberlist.ErrShutdown) {
 			t.Errorf("Run after Close: %v", err)
 		}
 	})
@@ -323,7 +323,7 @@ func TestInvalidShards(t *testing.T) {
 
 // A node can open its maximum of shards, with the longest names, after Start.
 func TestManySingletons(t *testing.T) {
-	withFleet(t, 3, 0, func(f *fleet) {
+	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		for _, w := range f.all() {
 			for i := range 32 {
 				go cluster.OpenShards(w.Node, fmt.Sprintf("%064d", i), 1).Run(w.ctx, func(ctx context.Context, s cluster.Shard) {
