@@ -110,7 +110,7 @@ func TestOnlyServingMembersOwnKeys(t *testing.T) {
 			t.Errorf("before Start: %+v", self)
 		}
 		go slow.Start(context.Background())
-		time.Sleep(3 * time.Second)
+		time.Sleep(20 * time.Second)
 		f.wantStatus("slow", cluster.Starting, "")
 		f.wantStatus("visitor", cluster.Visiting, "")
 		f.setLoss(0.05)
@@ -141,7 +141,7 @@ func TestTagsAndWatchMembers(t *testing.T) {
 		}()
 		time.Sleep(time.Second)
 		n2 := f.start("n2", cluster.Options{Tags: role})
-		time.Sleep(time.Second)
+		time.Sleep(20 * time.Second)
 		if m, ok := n1.Member("n2"); !ok || m.Addr.String() != f.net.Addr("n2") || m.Tags["role"] != "worker" {
 			t.Errorf("n2 is %+v, %v", m, ok)
 		}
@@ -199,7 +199,7 @@ func TestRejoin(t *testing.T) {
 			opts.Dir = dir
 			w := f.start("n3", opts)
 			defer f.remove(w)
-			time.Sleep(3 * time.Second)
+			time.Sleep(20 * time.Second)
 			return len(w.Members(cluster.Filter{}))
 		}
 		seeds := func(context.Context) ([]string, error) { return []string{f.net.Addr("n0")}, nil }

@@ -87,6 +87,8 @@ func (s *serving) profile() *profile {
 }
 
 // announce changes the profile of this node, and sends it to the other members.
+// Work waits for all of them to have it, so each gets a message of its own, except
+// for the end of a start without shards.
 func (s *serving) announce(change func(*profile)) {
 	s.announcing.Lock()
 	defer s.announcing.Unlock()
@@ -95,7 +97,12 @@ func (s *serving) announce(change func(*profile)) {
 	change(&after)
 	if encoded := after.encode(); encoded != before.encode() {
 		s.own.Store(&after)
-		s.node.updateStore(func(store *replica.Member, t replica.Time) { store.SetProfile(t, encoded) })
+		s.node.updateStore(func(store *replica.Member, t replica.Time) {
+			store.SetProfile(t, encoded)
+			if before.status() != Starting || len(after.Shards) > 0 {
+				store.TellAll()
+			}
+		})
 	}
 }
 

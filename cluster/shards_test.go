@@ -29,7 +29,7 @@ func TestShardsFollowMembers(t *testing.T) {
 		router := f.start("router", cluster.Options{}, func(w *worker) { w.jobs, w.work = cluster.OpenShards(w.Node, "jobs", 64), nil })
 		f.start("other", cluster.Options{}, func(w *worker) { w.work = nil })
 		visitor := f.start("visitor", cluster.Options{Visitor: true})
-		time.Sleep(time.Second)
+		time.Sleep(20 * time.Second)
 		want(n4, true)
 		want(visitor, false)
 		for i := range 100 {

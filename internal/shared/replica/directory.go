@@ -111,6 +111,16 @@ func (m *Member) SetProfile(t Time, profile string) {
 	m.announce()
 }
 
+// TellAll sends this member's announcement to each other member at once. Its
+// broadcast may miss one, which then lacks it until a comparison.
+func (m *Member) TellAll() {
+	for _, p := range m.roster.sharing {
+		if !p.Older() {
+			m.sendAnnouncement(m.routeTo(p))
+		}
+	}
+}
+
 // announce brings this member's entry in the directory up to date. It has no
 // effect before Start.
 func (m *Member) announce() {
