@@ -3,7 +3,7 @@ package cluster
 // Owners returns the names of the members that are responsible for a key, for
 // example to cache it. There are count names, or fewer if fewer members serve:
 // see Member.Serves. The first one is the main owner, and the others can replace
-// it. Owners does not wait for a lock.
+// it. Owners does not wait for the lock of the shared data.
 //
 // All members that know the same members return the same names. When a member
 // joins, leaves or fails, only keys change their owner that it owns then or has

@@ -58,7 +58,8 @@ func main() {
 }
 
 // schedule runs the jobs of a shard until it moves. A run that is due during the
-// move is left out. To catch it up, store the time of the last run with the result.
+// move is left out, and one is repeated if the clock of the next owner is behind. To
+// prevent both, store the time of the last run with the result.
 func schedule(ctx context.Context, shard cluster.Shard) {
 	for {
 		due := time.Now().Truncate(*every).Add(*every)

@@ -77,7 +77,7 @@ func (c Coordinate) from(other Coordinate) (v [dimensions]float64, length float6
 // In the paper, the weight of a sample depends on the error that the other node
 // states. Here an outlier has less weight, and an absurd sample none. So whatever
 // one node states, it moves c by at most moveGain × outlier × the error of c ×
-// rtt.
+// rtt, unless it is the only one in maxAbsurd samples in a row.
 func (c *Coordinate) Observe(other Coordinate, rtt time.Duration, seed uint64) {
 	measured := max(rtt.Seconds(), minRTT)
 	miss := measured - c.RTT(other).Seconds()
