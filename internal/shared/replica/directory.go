@@ -167,6 +167,7 @@ func (m *Member) noteAnnouncement(name string) {
 	m.roster.update(p, a, ok)
 	m.older.add(p, 1)
 	m.missing.noteMembers(m.now)
+	m.handovers.recheck = true
 	for id := range a.spaceIDs {
 		m.noteHolder(m.spaces[id])
 	}

@@ -51,7 +51,8 @@ type round struct {
 
 // handovers holds the spaces whose changes are not confirmed.
 type handovers struct {
-	unconfirmed []*Space          // may contain some that are confirmed by now
+	unconfirmed []*Space          // see updateUnconfirmed
+	recheck     bool              // members have changed since updateUnconfirmed
 	active      []*Space          // those for which a ticket waits
 	sending     map[uint64]*Space // those that wait for receipts, by token
 	tickets     int
@@ -71,10 +72,34 @@ type mark struct {
 
 // noteUnconfirmed is called for each change that this member makes.
 func (m *Member) noteUnconfirmed(sp *Space) {
-	h := &sp.handover
-	if h.changes++; !h.listed && !sp.isDirectory {
-		h.listed, m.handovers.unconfirmed = true, append(m.handovers.unconfirmed, sp)
+	sp.handover.changes++
+	m.handovers.list(sp)
+}
+
+// list adds a space to the unconfirmed ones, unless it is among them.
+func (s *handovers) list(sp *Space) {
+	if !sp.handover.listed && !sp.isDirectory {
+		sp.handover.listed, s.unconfirmed = true, append(s.unconfirmed, sp)
 	}
+}
+
+// updateUnconfirmed removes the spaces that need no handover from the list: those
+// that are confirmed, and, until the members change, those that nobody else has.
+// So the cost of a ticket does not grow with their number.
+func (m *Member) updateUnconfirmed() {
+	s := &m.handovers
+	if s.recheck {
+		s.recheck = false
+		for _, sp := range m.opened {
+			sp.handover.excused = 0
+			s.list(sp)
+		}
+	}
+	s.unconfirmed = slices.DeleteFunc(s.unconfirmed, func(sp *Space) bool {
+		h := &sp.handover
+		h.listed = h.confirmed < h.changes && (h.excused < h.changes || m.roster.anyMayHave(sp))
+		return !h.listed
+	})
 }
 
 // Confirm begins to hand over the changes that this member has made so far. The
@@ -107,10 +132,7 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 func (m *Member) newTicket(selected func(*Space) bool) *Ticket {
 	s, ticket := &m.handovers, new(Ticket)
 	s.tickets++
-	s.unconfirmed = slices.DeleteFunc(s.unconfirmed, func(sp *Space) bool {
-		sp.handover.listed = sp.handover.confirmed < sp.handover.changes
-		return !sp.handover.listed
-	})
+	m.updateUnconfirmed()
 	for _, sp := range s.unconfirmed {
 		if h := &sp.handover; selected(sp) {
 			ticket.marks, h.excused = append(ticket.marks, mark{sp, h.changes}), 0
@@ -312,10 +334,10 @@ func (m *Member) continueHandover(sp *Space, from route, theirs digest) bool {
 	switch {
 	case r == nil:
 		return false
-	case theirs.state == absent && (from.older || m.roster.alive[from.name].hasMany):
+	case theirs.state == absent: // it lists no spaces, has restarted, or has another name with the same hash
 		r.without = append(r.without, from.name)
 		m.endRound(r, 0)
-	case theirs.state == absent || theirs.state == outdated || sp.catchUp.state == outdated || len(sp.drafts) > 0:
+	case theirs.state == outdated || sp.catchUp.state == outdated || len(sp.drafts) > 0:
 		m.endRound(r, handoverPause)
 	case from.older:
 		m.handOverToOlder(sp, r)

@@ -1,0 +1,50 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// The directory lists only hashes, so the other member seems to have the map.
+func TestHandoverBesideNameWithSameHash(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	for i, name := range collidingNames() {
+		var err error
+		g.spaces[i], err = g.members[i].Open(g.time(i), Map, name)
+		g.must(err)
+	}
+	g.run(5 * time.Second)
+	g.put(0, "k", "v")
+	if !g.finish(g.members[0].Confirm(g.time(0))) {
+		t.Error("the handover waits for a member that does not have the map")
+	}
+}
+
+func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	m := g.members[0]
+	confirm := func() (spaces int) {
+		ticket := m.Confirm(g.time(0))
+		defer m.Release(ticket)
+		spaces = len(ticket.marks)
+		if !g.finish(ticket) {
+			t.Fatal("the handover does not end")
+		}
+		return spaces
+	}
+	g.lose = onlyHandovers
+	g.partition(0, 1)
+	g.put(0, "k", "written alone")
+	for i := range 10 {
+		sp, err := m.Open(g.time(0), Map, fmt.Sprint("own", i))
+		g.must(err)
+		g.must(m.Put(g.time(0), sp, "k", "v", 0))
+	}
+	if first, second := confirm(), confirm(); first != 11 || second != 0 {
+		t.Errorf("two handovers concern %d and %d maps, want 11 and 0", first, second)
+	}
+	g.partition()
+	confirm()
+	g.want("k", "written alone")
+}
