@@ -27,10 +27,10 @@
 // transactions and no locks.
 //
 // A change is safe when [Node.Sync] or [Node.Close] has returned nil: it is then on
-// the disk of its member, if [Options].Dir is set, and at another member, if there
-// is one. Without them, it reaches other members within milliseconds on a healthy
-// network, and the disk within a second. The data of a map exists as long as one
-// member has it in its memory or folder.
+// the disk of its member, if [Options].Dir is set, and at another member, if one
+// has the map open. Without them, it reaches other members within milliseconds on
+// a healthy network, and the disk within a second. The data of a map exists as long
+// as one member has it in its memory or folder.
 //
 // There are three exceptions:
 //
@@ -43,12 +43,15 @@
 //     weak: it loses to every other change that its member had not seen, even to an
 //     earlier deletion, and of two weak values the older one wins. That happens if
 //     Start meets nobody, or the process ends first. A member without a stored
-//     folder also puts weak values until it has met another one.
+//     folder also puts weak values until it has met another one. Its deletions
+//     after Start are not weak, and neither are its later changes of those keys.
 //   - Deletions are remembered for [Options].TombstoneTTL. A member that returns
 //     after a longer time discards what may have been deleted. If both sides of a
 //     partition keep running for that long, deleted keys return. Keys that have
 //     expired, or were absent when they were deleted, are remembered for that long
-//     only while an older value may exist, and while there is room.
+//     only while there is room, and if an older value is known to have existed or
+//     a member has failed or left that may return with one. Otherwise they are
+//     forgotten after one or two minutes.
 //   - Members measure lifetimes themselves. One ends later by the time that its
 //     message was in transit. While a member is stopped, its system clock counts: if
 //     that is set meanwhile, the end moves until another member corrects it.

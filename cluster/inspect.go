@@ -27,7 +27,8 @@ type EntryInfo struct {
 
 // Inspect describes all maps, member maps and topics that are open on this
 // node. It returns the maxEntries lowest keys of each map. Its cost depends on
-// maxEntries, not on the number of keys, except in the first call. The status page
+// maxEntries, not on the number of keys, except in the first call, after many of
+// the lowest keys were deleted, and if maxEntries exceeds 2,048. The status page
 // uses Inspect.
 func (n *Node) Inspect(maxEntries int) (spaces []SpaceInfo) {
 	n.mu.Lock()
