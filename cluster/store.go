@@ -1,7 +1,14 @@
 package cluster
 
 // This file connects the state machine of package replica to the lock, the
-// clock and the network of a node.
+// clock and the network of a node. A Put, like every other input, passes through
+// updateStore. Package replica describes its way from there. It leaves the node
+//
+//   - in a message to one member, by sendMessage in outbox.go,
+//   - in a broadcast, which the Memberlist fetches from Node.broadcasts, and
+//   - in a record, which the goroutine in disk_writer.go fetches.
+//
+// On other members it arrives at Node.receive.
 
 import (
 	"context"

@@ -151,13 +151,19 @@ func (m *Member) spread(sp *Space, e *entry) {
 	case !m.hasAudience(sp):
 	case size > m.MaxBroadcast:
 		m.addToBurst(sp, e)
-	case !sp.isDirectory && (m.now < m.burst.manyUntil || m.broadcasts.size > busyQueuedBytes || !m.burst.allowance.take(m.now, size)):
+	case !sp.isDirectory && !m.mayGossip(size):
 		m.noteMany()
 		m.addToBurst(sp, e)
 	default:
 		m.enqueue(q)
 		m.sendDirectly(q)
 	}
+}
+
+// mayGossip reports whether a change of this size may be broadcast, and then counts
+// it. It may not during a burst, while the queue is long, or above gossipRate.
+func (m *Member) mayGossip(size int) bool {
+	return m.now >= m.burst.manyUntil && m.broadcasts.size <= busyQueuedBytes && m.burst.allowance.take(m.now, size)
 }
 
 // forward broadcasts an entry that other members may lack, unless it is large.
@@ -189,7 +195,8 @@ func (m *Member) sendDirectly(q queued) {
 		return // an announcement is often followed by a change, which is more urgent
 	}
 	due := m.now >= m.broadcasts.directAt
-	if m.broadcasts.directAt = m.now + directInterval; !due {
+	m.broadcasts.directAt = m.now + directInterval
+	if !due {
 		return
 	}
 	w := newBroadcast(m.broadcastsInOlderFormat(q.space))

@@ -218,7 +218,8 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 	case m.hasDirectory() || sp.isDirectory && len(m.roster.sharing) > 0:
 		m.setComplete(sp)
 	case m.phase == settled && sp.writes == writeDrafts: // this member is alone
-		if sp.writes = writeWeak; m.journal.restored {
+		sp.writes = writeWeak
+		if m.journal.restored {
 			sp.writes = writeOrdinary
 		}
 		m.publishDrafts(sp, true)

@@ -19,9 +19,9 @@ var (
 type writeMode uint8
 
 const (
-	writeOrdinary writeMode = iota
-	writeDrafts             // the data of the others is awaited: see draft.go
-	writeWeak               // the member has never had data, and there is nobody to ask
+	writeOrdinary writeMode = iota // the member has the data, or is alone with what it has stored
+	writeDrafts                    // the data of the others is awaited: see draft.go
+	writeWeak                      // the member has never had data, and there is nobody to ask
 )
 
 // Put sets the value of a key. The value expires after ttl, unless ttl is 0.
@@ -51,7 +51,7 @@ func (m *Member) Delete(t Time, sp *Space, key string) error {
 // write gives a change of the application its version, and stores it unless the
 // memory of all entries would exceed limit.
 func (m *Member) write(sp *Space, e *entry, limit int) error {
-	if m.missing.recheck {
+	if m.missing.recheck { // sp.writes may be out of date
 		m.advanceAll()
 	}
 	seen := sp.visible(e.key)
@@ -59,6 +59,8 @@ func (m *Member) write(sp *Space, e *entry, limit int) error {
 		return ErrFull
 	}
 	e.writer, e.written = m.Self, m.now
+	// A weak deletion would remove nothing that others have written, and a weak
+	// value could not replace an ordinary entry.
 	if sp.writes == writeWeak && !e.deleted && (seen == nil || seen.isWeak()) {
 		e.version = weakVersion(m.wall, seen)
 	} else {
@@ -124,7 +126,8 @@ func (m *Member) retain(sp *Space, e *entry) {
 func (m *Member) release(sp *Space, e *entry) {
 	m.memory.add(sp, e, -1)
 	sp.countMessage(e, m.Self, -1)
-	if e.replaced = true; e.expired {
+	e.replaced = true
+	if e.expired {
 		m.quiet.remove(e)
 	} else {
 		m.ends.remove(e)
