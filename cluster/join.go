@@ -28,7 +28,7 @@ func (n *Node) noteAttempt(r join.Round) {
 		isFirst: r.Err() == nil && r.Alone, useless: len(r.Valid) == 0 && unusable != nil,
 		unusable: unusable, err: r.Err(),
 	}) == nil
-	signal(n.syncProgress)
+	signal(n.recheckStart)
 	if first && r.Alone && r.Err() != nil { // at once, because Start may end before the Keeper logs it
 		n.log.Warn("seeds", "no other member found", logging.Error(r.Err()))
 	}

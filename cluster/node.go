@@ -227,7 +227,7 @@ type Node struct {
 	closed    bool       // guarded by lifecycle
 
 	timerChanged chan struct{} // holds a token when runTimers must set its timer again
-	syncProgress chan struct{} // holds a token when waitSynced must check again
+	recheckStart chan struct{} // holds a token when waitForData must check again
 
 	unsaved chan struct{} // holds a token while changes must be stored on disk
 	disk    disk
@@ -282,7 +282,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		conf: *conf, opts: opts, clock: newClock(),
 		log:          logging.NewLimiter(logging.New(logging.Options{Slog: conf.Slog, Logger: conf.Logger, Output: conf.LogOutput})),
 		timerChanged: make(chan struct{}, 1),
-		syncProgress: make(chan struct{}, 1),
+		recheckStart: make(chan struct{}, 1),
 		unsaved:      make(chan struct{}, 1),
 		types:        make(map[*replica.Space]reflect.Type),
 		watchers:     make(map[*replica.Space][]watcher),
@@ -349,7 +349,7 @@ func (n *Node) Start(ctx context.Context) error {
 		n.finishStart(ctx)
 		return nil
 	}
-	if err := n.waitSynced(ctx); err != nil {
+	if err := n.waitForData(ctx); err != nil {
 		if errors.Is(err, ErrNameInUse) || n.nameInUse(context.Background()) { // ctx may be done
 			_ = list.Shutdown() // Leave would remove the other member
 		}

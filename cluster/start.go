@@ -13,11 +13,11 @@ import (
 // retryInterval is how often Start checks conditions that depend on the time.
 const retryInterval = 250 * time.Millisecond
 
-// waitSynced waits until the node has the data of the other members, or until it
+// waitForData waits until the node has the data of the other members, or until it
 // is clear that it is the first node. After Options.BootstrapTimeout, it returns
 // an error if another member has the name of this node, because the other
 // members do not answer this node then.
-func (n *Node) waitSynced(ctx context.Context) error {
+func (n *Node) waitForData(ctx context.Context) error {
 	begun, bootstrap := time.Now(), time.NewTimer(n.opts.BootstrapTimeout)
 	defer bootstrap.Stop()
 	retry := time.NewTicker(retryInterval)
@@ -27,11 +27,11 @@ func (n *Node) waitSynced(ctx context.Context) error {
 			searched = true
 			n.updateStore((*replica.Member).Searched)
 		}
-		if done, err := n.checkSynced(time.Since(begun), timedOut); done || err != nil {
+		if done, err := n.mayStart(time.Since(begun), timedOut); done || err != nil {
 			return err
 		}
 		select {
-		case <-n.syncProgress:
+		case <-n.recheckStart:
 		case <-retry.C:
 		case <-bootstrap.C:
 			if n.patient && n.unresolved() && time.Since(begun) < unresolvedTimeout {
@@ -50,9 +50,9 @@ func (n *Node) waitSynced(ctx context.Context) error {
 	}
 }
 
-// checkSynced reports whether Start can return after it has waited for some
+// mayStart reports whether Start can return after it has waited for some
 // time. timedOut is true after Options.BootstrapTimeout.
-func (n *Node) checkSynced(waited time.Duration, timedOut bool) (done bool, err error) {
+func (n *Node) mayStart(waited time.Duration, timedOut bool) (done bool, err error) {
 	if accepted, err := n.checkAccepted(waited, timedOut); !accepted {
 		return false, err
 	}

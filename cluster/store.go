@@ -82,7 +82,7 @@ func (n *Node) stepStore(f func(store *replica.Member, t replica.Time)) replica.
 		n.tickAt = at
 		signal(n.timerChanged)
 	}
-	signal(n.syncProgress)
+	signal(n.recheckStart)
 	return out
 }
 
