@@ -66,9 +66,17 @@ func (a *allowance) take(now time.Duration, bytes int) bool {
 }
 
 // period is the time in which changes of a space arrive in a burst.
-type period struct{ since, until time.Duration }
+type period struct {
+	since, until time.Duration
+	// delayedSince is like since, but a short pause does not reset it. Otherwise a
+	// large value in each second would prevent all comparisons.
+	delayedSince time.Duration
+}
 
 func (p *period) extend(now time.Duration) {
+	if p.until == 0 || now >= p.until+burstPause {
+		p.delayedSince = now
+	}
 	if now >= p.until {
 		p.since = now
 	}
@@ -80,7 +88,7 @@ func (p *period) lasts(now time.Duration) bool { return now < p.until }
 
 // delaysComparison reports whether a comparison that a summary has begun should wait.
 func (p *period) delaysComparison(now time.Duration) bool {
-	return p.lasts(now) && now-p.since < maxBurstWait
+	return p.lasts(now) && now-p.delayedSince < maxBurstWait
 }
 
 // noteMany is called for a change that is one of too many for gossip. The first

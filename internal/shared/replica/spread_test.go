@@ -38,6 +38,20 @@ func TestBurstAvoidsUnreachableMembers(t *testing.T) {
 	}
 }
 
+// Each large value is a burst, for which comparisons wait.
+func TestBurstsDoNotPreventComparisons(t *testing.T) {
+	for _, pause := range []time.Duration{burstPause / 2, burstPause, burstPause + 10*time.Millisecond, 3 * burstPause} {
+		g := newGroup(t, 2, Map)
+		g.unnoticed(0, func() { g.put(0, "lost", "v") })
+		for begun := g.now; g.now-begun < 2*maxBurstWait; g.run(pause) {
+			g.put(0, "large", strings.Repeat("x", 1000))
+		}
+		if g.get(1, "lost") != "v" {
+			t.Errorf("with a burst every %v, a lost change is not repaired", pause)
+		}
+	}
+}
+
 func TestBurstEntersEachZoneOnce(t *testing.T) {
 	g := newGroup(t, 24, Map)
 	zone := func(i int) string { return fmt.Sprint("zone", i%7%3) }
