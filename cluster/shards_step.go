@@ -16,8 +16,9 @@ const kindShards = 32
 
 // shardPacket is an encoded message and its receiver.
 type shardPacket struct {
-	to  string
-	msg []byte
+	to      string
+	msg     []byte
+	insists bool // see shards.Message
 }
 
 // encodeShards returns a message about the shards with this name.
@@ -108,6 +109,9 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.mu.Unlock()
 	for _, p := range outbox {
 		s.node.send(p.to, p.msg)
+		if p.insists && len(p.msg) <= maxPacket {
+			s.node.sendMessage(replica.Message{To: p.to, Msg: p.msg, Stream: true})
+		}
 	}
 }
 
@@ -160,7 +164,7 @@ func (s *Shards) apply(out *shards.Output) {
 	}
 	for i := range out.Messages {
 		e := &out.Messages[i]
-		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message)})
+		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message), e.Message.Insists})
 	}
 }
 

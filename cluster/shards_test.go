@@ -15,6 +15,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 func TestShardsFollowMembers(t *testing.T) {
@@ -141,6 +142,20 @@ func TestNamesakeRunsNoShards(t *testing.T) {
 		f.drain(f.get("n2"))
 		f.wantOnce()
 	})
+}
+
+// Two members stay alive if no packet passes between them, so that must not stop
+// moves or leases.
+func TestShardsWithoutPackets(t *testing.T) {
+	withFleet(t, 4, 32, func(t *testing.T, f *fleet) {
+		f.net.Link("n0", "n1").Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.999999})
+		time.Sleep(20 * time.Second)
+		f.wantOnce()
+		f.drain(f.get("n2"))
+		if f.wantOnce(); f.shardsOn(f.get("n1")) == 0 {
+			t.Error("n1 has lost its lease")
+		}
+	}, cluster.WithQuorum([]string{"n0", "n1"}, 0))
 }
 
 func TestShardsInPartition(t *testing.T) {

@@ -18,3 +18,7 @@ func (b *backoff) fire(now, probeInterval time.Duration) bool {
 	b.at = now + b.pause
 	return true
 }
+
+// insists reports whether the pauses have reached their maximum; see
+// Message.Insists.
+func (b *backoff) insists(probeInterval time.Duration) bool { return b.pause >= probeInterval/4 }

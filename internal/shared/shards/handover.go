@@ -51,7 +51,8 @@ func (m *Machine) pursueHandovers() {
 	m.start(free)
 	if len(m.awaited) > 0 && m.takeTimer.fire(m.now, m.opts.ProbeInterval) {
 		for _, name := range sortedNames(m.awaited) {
-			m.send(name, Message{Kind: Ask, Ref: m.awaited[name].ref, Shards: m.awaited[name].shards})
+			h := m.awaited[name]
+			m.send(name, Message{Kind: Ask, Ref: h.ref, Shards: h.shards, Insists: m.takeTimer.insists(m.opts.ProbeInterval)})
 		}
 	}
 }
@@ -80,7 +81,9 @@ func (m *Machine) receiveAsk(msg *Message) {
 		m.takers[msg.From] = handover{taken, msg.Ref}
 		m.end(taken, Moved)
 	}
-	m.send(msg.From, m.report(msg.Ref))
+	report := m.report(msg.Ref)
+	report.Insists = msg.Insists
+	m.send(msg.From, report)
 }
 
 // tellTakers reports to the participants that wait for shards which have ended.
@@ -104,7 +107,7 @@ func (m *Machine) sendNotices() {
 	for shard := range m.runs.minus(m.own).minus(m.ending).All {
 		owner := m.assignment.Owner(shard)
 		msg := notices[owner]
-		msg.Kind, msg.Ref = Notice, max(msg.Ref, m.epochs[shard])
+		msg.Kind, msg.Ref, msg.Insists = Notice, max(msg.Ref, m.epochs[shard]), true
 		msg.Shards.add(shard)
 		notices[owner] = msg
 	}
@@ -130,6 +133,6 @@ func (m *Machine) receiveNotice(msg *Message) {
 	}
 	m.end(lower, Superseded)
 	if !higher.Empty() {
-		m.send(msg.From, Message{Kind: Ask, Shards: higher})
+		m.send(msg.From, Message{Kind: Ask, Shards: higher, Insists: true})
 	}
 }

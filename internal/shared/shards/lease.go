@@ -93,7 +93,8 @@ func (m *Machine) renewLease() {
 		if voter == m.opts.Self {
 			l.confirm(voter, m.now) // its own views always have it, so it needs no grant
 		} else if m.view.find(voter) != nil {
-			m.send(voter, Message{Kind: Renew, Ref: m.opts.Process + uint64(m.now), Span: l.memory()})
+			missed := l.ends[voter]-m.now < l.duration/2 // two renewals
+			m.send(voter, Message{Kind: Renew, Ref: m.opts.Process + uint64(m.now), Span: l.memory(), Insists: missed})
 		}
 	}
 }
@@ -102,7 +103,7 @@ func (m *Machine) renewLease() {
 func (m *Machine) receiveRenew(msg *Message) {
 	sender := process{msg.From, msg.Process}
 	m.grants[sender] = max(m.grants[sender], m.now+msg.Span)
-	m.send(msg.From, Message{Kind: Confirm, Ref: msg.Ref})
+	m.send(msg.From, Message{Kind: Confirm, Ref: msg.Ref, Insists: msg.Insists})
 }
 
 // receiveConfirm extends the lease. A Ref of an earlier process is no valid time.

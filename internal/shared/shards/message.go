@@ -34,6 +34,10 @@ type Message struct {
 	Vouches bool // see grants.allListed
 	Shards  Set
 	Claims  Set
+
+	// Insists means that packets seem to be lost: the message and its answer are
+	// sent over a stream as well. Two members may be connected only by TCP.
+	Insists bool
 }
 
 // ErrInvalid is returned for a message that cannot be decoded.
@@ -43,6 +47,7 @@ var ErrInvalid = errors.New("invalid message")
 const (
 	flagSettled = 1 << iota
 	flagVouches
+	flagInsists
 )
 
 // Append appends the encoded message to b:
@@ -59,6 +64,9 @@ func (m *Message) Append(b []byte) []byte {
 	}
 	if m.Vouches {
 		flags |= flagVouches
+	}
+	if m.Insists {
+		flags |= flagInsists
 	}
 	b = append(b, byte(m.Kind), flags)
 	for _, n := range [...]uint64{m.Process, m.Clock, m.Ref, m.View} {
@@ -102,7 +110,7 @@ func Decode(b []byte) (m Message, err error) {
 	if len(b) < fixed {
 		return m, ErrInvalid
 	}
-	m.Kind, m.Settled, m.Vouches = Kind(b[0]), b[1]&flagSettled != 0, b[1]&flagVouches != 0
+	m.Kind, m.Settled, m.Vouches, m.Insists = Kind(b[0]), b[1]&flagSettled != 0, b[1]&flagVouches != 0, b[1]&flagInsists != 0
 	for i, n := range [...]*uint64{&m.Process, &m.Clock, &m.Ref, &m.View} {
 		*n = binary.LittleEndian.Uint64(b[2+8*i:])
 	}

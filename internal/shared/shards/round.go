@@ -52,7 +52,7 @@ func (m *Machine) pursueClaims() {
 		m.round = &round{ref: m.newRef(), shards: m.unasked(), began: m.now, offset: m.clock.offset, runs: make(map[string]Set)}
 	}
 	for name := range m.late {
-		m.send(name, Message{Kind: Ask, Ref: m.round.ref})
+		m.send(name, Message{Kind: Ask, Ref: m.round.ref, Insists: m.askTimer.insists(m.opts.ProbeInterval)})
 	}
 	m.concludeRound() // this member may be the only one
 }
