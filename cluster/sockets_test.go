@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"log"
@@ -113,9 +114,14 @@ func TestSockets(t *testing.T) {
 	t.Run("idle", c.measureIdle)
 }
 
+var socketBursts = flag.Bool("bursts", false, "run TestSocketBursts, which needs two idle cores for two minutes")
+
 // TestSocketBursts measures many changes at once on 30 nodes with real sockets.
+// If they get too little CPU time, messages expire before they arrive.
 func TestSocketBursts(t *testing.T) {
-	longtest.Require(t)
+	if !*socketBursts {
+		t.Skip("needs two idle cores; use -bursts")
+	}
 	c := &socketCluster{t: t}
 	for range socketNodes {
 		c.start()
@@ -151,7 +157,7 @@ func (c *socketCluster) measureTopic(t *testing.T) {
 	}
 	last := time.Now()
 	subscribers.Wait()
-	t.Logf("all members have %d messages %v after the last one", messages, time.Since(last))
+	t.Logf("the subscribers have ended %v after the last message", time.Since(last))
 }
 
 // measureBurst puts 100,000 keys, and measures the traffic 10 seconds after they

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -156,6 +157,33 @@ func TestBurstOfMessages(t *testing.T) {
 		time.Sleep(time.Second)
 		if n := len(received()); n != 5000 {
 			t.Errorf("%d of 5,000 messages have arrived", n)
+		}
+	})
+}
+
+// One member publishes 1,000 messages per second while packets are lost. In the
+// long test, the first ones expire meanwhile.
+func TestRateOfMessages(t *testing.T) {
+	run(t, 6, func(t *testing.T, c *testCluster) {
+		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.02})
+		var subscribers []func() []Message[int]
+		for _, n := range c.nodes[1:] {
+			subscribers = append(subscribers, collect(c, OpenTopic[int](n, "t")))
+		}
+		topic, messages := OpenTopic[int](c.nodes[0], "t"), longtest.Pick(2000, 65_000)
+		for i := range messages {
+			if err := topic.Publish(i); err != nil {
+				t.Fatal(err)
+			}
+			if i%10 == 0 {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		time.Sleep(time.Minute)
+		for i, received := range subscribers {
+			if n := len(received()); n != messages {
+				t.Errorf("n%d has received %d of %d messages", i+1, n, messages)
+			}
 		}
 	})
 }
