@@ -504,7 +504,9 @@ func (h *history) receive(x *host, shared knowledge, ignored []string) {
 		byKey[c.key] = append(byKey[c.key], c)
 	}
 	for c := range shared {
-		x.has.add(c, time.Now().Add(saveTime))
+		if !c.mayBeForgotten(time.Now()) {
+			x.has.add(c, time.Now().Add(saveTime))
+		}
 	}
 	for key, drafts := range byKey {
 		h.check(x, h.model.resolve(drafts, slices.Contains(ignored, key), x.has))
@@ -544,7 +546,7 @@ func (h *history) settle() {
 func (h *history) disagreement(hosts []*host, all knowledge) (*host, error) {
 	for _, x := range hosts {
 		if n := len(x.node.Members(cluster.Filter{Status: cluster.Serving})); n != len(hosts) || x.node.Memberlist().NumMembers() != n {
-			return x, fmt.Errorf("it lists %d of %d members", n, len(hosts))
+			return x, fmt.Errorf("it lists %v, and has the status of %v", x.node.Memberlist().Members(), x.node.Members(cluster.Filter{}))
 		}
 		for _, key := range historyKeys {
 			if value, _ := x.values.Get(key); len(h.model.explain(key, value, all)) == 0 {
