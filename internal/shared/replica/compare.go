@@ -103,6 +103,7 @@ func (m *Member) compareAll() {
 	} else {
 		m.schedule.visit = ""
 	}
+	m.greetStrangers()
 	if !p.shares() && len(m.opened) > 0 {
 		p = m.chooseHolder(m.opened[m.Rand.IntN(len(m.opened))])
 	}
@@ -117,6 +118,26 @@ func (m *Member) compareAll() {
 		f = wantsReply
 	}
 	m.sendSummary(m.routeTo(p), f)
+}
+
+// greetStrangers introduces this member to some that have joined recently, and
+// have not announced themselves. It does so only if it knows few that share data.
+// Then the planned visits may all have gone to members that have failed since.
+func (m *Member) greetStrangers() {
+	if len(m.roster.sharing) >= visitors {
+		return
+	}
+	var recent []*peer
+	for _, p := range m.roster.strangers {
+		if p.name != m.schedule.visit && m.now-p.joinedAt < GoneTimeout {
+			recent = append(recent, p)
+		}
+	}
+	rank := func(p *peer) uint64 { return mix(fnv64(p.name) + uint64(m.now)) }
+	slices.SortFunc(recent, func(a, b *peer) int { return cmp.Compare(rank(a), rank(b)) })
+	for _, p := range recent[:min(len(recent), visitors)] {
+		m.introduce(p)
+	}
 }
 
 // chooseHolder returns a random member that may have a space, or nil. It is in
