@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 )
@@ -35,23 +36,42 @@ func explain(ctx context.Context, r *request) error {
 }
 
 // explanation returns the text of the route "explain", or a substitute if the
-// first argument is the address of a node. It tries HTTP first, because an HTTP
-// server would wait for the rest of any other request.
+// first argument is the address of a node. HOST and HOST:PORT may also mean a page
+// at the root of a server. A node must not get a request for that page: it would
+// report a sender with a wrong label or key.
 func (r *request) explanation(ctx context.Context, member string) (string, error) {
-	isPage := r.page != nil
-	if !isPage {
-		if err := r.openPage(); err != nil {
-			return r.examineMember(ctx, member)
+	if r.page != nil {
+		return r.explainOnPage(ctx, member)
+	}
+	if _, _, noPort := net.SplitHostPort(r.args[0]); noPort != nil { // a node and HTTP have different default ports
+		if text, err := r.explainOnPage(ctx, member); err == nil {
+			return text, nil
+		}
+		return r.examineMember(ctx, member)
+	}
+	text, err := r.examineMember(ctx, member)
+	switch {
+	case errors.Is(err, errHTTP):
+		return r.explainOnPage(ctx, member)
+	case isUnreachable(err): // except through a proxy, perhaps
+		if text, err := r.explainOnPage(ctx, member); err == nil {
+			return text, nil
 		}
 	}
-	_, err := r.page.look(ctx)
-	switch {
-	case err == nil:
-		return r.page.explain(ctx, member)
-	case isPage || errors.Is(err, errNoPage):
+	return text, err
+}
+
+// explainOnPage treats the first argument as the URL of a status page.
+func (r *request) explainOnPage(ctx context.Context, member string) (string, error) {
+	if r.page == nil {
+		if err := r.openPage(); err != nil {
+			return "", err
+		}
+	}
+	if _, err := r.page.look(ctx); err != nil {
 		return "", err
 	}
-	return r.examineMember(ctx, member)
+	return r.page.explain(ctx, member)
 }
 
 // examineMember explains the state of a member from the port of a node.

@@ -185,6 +185,19 @@ func statusPage(t *testing.T, node *memberlist.Memberlist) string {
 	return strings.TrimPrefix(server.URL, "http://") + "/debug/members"
 }
 
+// Asking a node must not give it a problem, which would fire an alert.
+func TestExplainAtPortCausesNoProblem(t *testing.T) {
+	node, _, flags := startCluster(t)
+	if text := output(t, append([]string{"explain", node.LocalNode().Address(), "b"}, flags...)...); !strings.HasPrefix(text, "b is ") {
+		t.Errorf("got %s", text)
+	}
+	for _, p := range node.Problems() {
+		if p.Code == "wrong_label" {
+			t.Errorf("the node reports: %s", p.Text)
+		}
+	}
+}
+
 // TestExplain checks the command explain with and without a slash at the end of
 // the URL, and without http://.
 func TestExplain(t *testing.T) {
@@ -304,7 +317,7 @@ func TestHints(t *testing.T) {
 		{[]string{"members", "-tls-ca", others.ca, "-tls-cert", files.cert, "-tls-key", files.key, secure}, "not from an authority"},
 		{[]string{"members", "-tls-ca", files.ca, "-tls-cert", others.cert, "-tls-key", others.key, secure}, "refuses the certificate"},
 		{append([]string{"problems", addr}, flags...), "URL of a status page"},
-		{[]string{"explain", httpAddr, "b"}, "/debug/members/"},
+		{[]string{"explain", "-timeout", "2s", httpAddr, "b"}, "/debug/members/"},
 		{[]string{"members", "http://" + httpAddr}, "404"},
 	} {
 		err := run(t.Context(), tc.args, io.Discard, io.Discard)

@@ -68,7 +68,7 @@ func TestURLsOfPage(t *testing.T) {
 		if text := output(t, "members", "-timeout", "2s", url); !strings.Contains(text, "\na  ") {
 			t.Errorf("members %s: %s", url, text)
 		}
-		if text := output(t, "explain", url, "a"); !strings.HasPrefix(text, "a is this node") {
+		if text := output(t, "explain", "-timeout", "2s", url, "a"); !strings.HasPrefix(text, "a is this node") {
 			t.Errorf("explain %s: %s", url, text)
 		}
 	}
