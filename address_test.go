@@ -219,3 +219,30 @@ func TestTransportWithoutNames(t *testing.T) {
 		}
 	})
 }
+
+// An error repeats only the beginning of a long argument.
+func TestErrorsStayShort(t *testing.T) {
+	long := strings.Repeat("a", 1<<20)
+	create := func(bind, advertise string) (*Memberlist, error) {
+		conf := DefaultLocalConfig()
+		conf.BindAddr, conf.AdvertiseAddr, conf.BindPort, conf.AdvertisePort, conf.LogOutput = bind, advertise, 0, 0, io.Discard
+		return Create(conf)
+	}
+	m, err := create("127.0.0.1", "127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Shutdown()
+	_, bind := create(long, "127.0.0.1")
+	_, advertise := create("127.0.0.1", long)
+	_, networks := ParseCIDRs([]string{long})
+	for name, err := range map[string]error{
+		"BindAddr": bind, "AdvertiseAddr": advertise, "ParseCIDRs": networks,
+		"SendToAddress": m.SendToAddress(Address{Addr: long + ":7946"}, []byte("x")),
+		"ForceRemove":   m.ForceRemove(long),
+	} {
+		if err == nil || len(err.Error()) > 500 {
+			t.Errorf("%s: %.600v", name, err)
+		}
+	}
+}

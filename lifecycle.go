@@ -279,7 +279,7 @@ func (m *Memberlist) ForceRemove(name string) error {
 		return ErrShutdown
 	}
 	if !found {
-		return fmt.Errorf("force remove: no other member is named %q", name)
+		return fmt.Errorf("force remove: no other member is named %.200q", name)
 	}
 	return nil
 }

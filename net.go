@@ -167,7 +167,7 @@ func (m *Memberlist) SendReliableContext(ctx context.Context, to *Node, msg []by
 		return err
 	}
 	if len(msg) > maxUserMessage {
-		return fmt.Errorf("send %d bytes to %s: %w: the maximum is %d", len(msg), to.Name, ErrMessageTooLarge, maxUserMessage)
+		return fmt.Errorf("send %d bytes to %.200s: %w: the maximum is %d", len(msg), to.Name, ErrMessageTooLarge, maxUserMessage)
 	}
 	err := publicError(m.streams.Send(ctx, peerAt(to.FullAddress()), msg))
 	if err == nil {
@@ -176,7 +176,7 @@ func (m *Memberlist) SendReliableContext(ctx context.Context, to *Node, msg []by
 	if m.isShutdown() { // that has probably caused err
 		err = ErrShutdown
 	}
-	return fmt.Errorf("send to %s: %w", to.Name, err)
+	return fmt.Errorf("send to %.200s: %w", to.Name, err)
 }
 
 // sendPacket sends a message in one packet. checksum is true if the receiver
@@ -192,20 +192,26 @@ func (m *Memberlist) sendPacket(to Address, checksum bool, msg []byte) error {
 	case m.isShutdown():
 		return ErrShutdown
 	case errors.Is(err, packet.ErrTooLarge):
-		return fmt.Errorf("send %d bytes to %s: %w: %w", len(msg), to.String(), ErrMessageTooLarge, err)
+		return fmt.Errorf("send %d bytes to %.200s: %w: %w", len(msg), to.String(), ErrMessageTooLarge, err)
 	default:
-		return fmt.Errorf("send to %s: %w", to.String(), err)
+		return fmt.Errorf("send to %.200s: %w", to.String(), err)
 	}
 }
 
-// checkTarget returns an error if the node is shut down, or if target has no
-// name although Config.RequireNodeNames is set.
+// maxAddrLen is the maximum length of an address, four times that of a host name.
+// Transports repeat the address in their errors.
+const maxAddrLen = 1024
+
+// checkTarget returns an error if the node is shut down, or if target is too long
+// or has no name although Config.RequireNodeNames is set.
 func (m *Memberlist) checkTarget(target Address) error {
 	switch {
 	case m.isShutdown():
 		return ErrShutdown
+	case len(target.Addr) > maxAddrLen:
+		return fmt.Errorf("send to %.200s: the address has %d bytes, the limit is %d", target.Addr, len(target.Addr), maxAddrLen)
 	case m.conf.RequireNodeNames && target.Name == "":
-		return fmt.Errorf("send to %s: %w", target.Addr, ErrNameRequired)
+		return fmt.Errorf("send to %.200s: %w", target.Addr, ErrNameRequired)
 	default:
 		return nil
 	}
@@ -242,7 +248,7 @@ func (m *Memberlist) PingContext(ctx context.Context, node string, addr net.Addr
 		}
 		return a.RTT, nil
 	case <-ctx.Done():
-		return 0, fmt.Errorf("ping %s: %w", node, ctx.Err())
+		return 0, fmt.Errorf("ping %.200s: %w", node, ctx.Err())
 	case <-m.calls.Closed():
 		return 0, ErrShutdown
 	}

@@ -209,7 +209,7 @@ func ParseCIDRs(v []string) ([]net.IPNet, error) {
 		for _, text := range texts {
 			network, err := parseCIDR(strings.TrimSpace(text))
 			if err != nil {
-				errs = append(errs, fmt.Errorf("parse network %q: %w", text, err))
+				errs = append(errs, fmt.Errorf("parse network %.100q: %w", text, err))
 				continue
 			}
 			nets = append(nets, *network)
@@ -221,6 +221,10 @@ func ParseCIDRs(v []string) ([]net.IPNet, error) {
 // parseCIDR is net.ParseCIDR with clearer errors for an address without a prefix
 // length, and with a mask instead of it.
 func parseCIDR(text string) (*net.IPNet, error) {
+	const maxLen = 100 // twice that of the longest IPv6 network
+	if len(text) > maxLen {
+		return nil, fmt.Errorf("it has %d bytes, the limit is %d", len(text), maxLen)
+	}
 	if addr, err := netip.ParseAddr(text); err == nil {
 		return nil, fmt.Errorf("the length of the prefix is missing: write %s/%d for this address alone", text, addr.BitLen())
 	}

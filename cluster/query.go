@@ -40,7 +40,7 @@ const maxCalls = 64
 // handler.
 func (q Query[Req, Resp]) Handle(n *Node, f func(ctx context.Context, from string, req Req) (Resp, error)) error {
 	if q.Name == "" || len(q.Name) > replica.MaxName {
-		return fmt.Errorf("%w: %q", ErrInvalidName, q.Name)
+		return fmt.Errorf("%w: query %.70q: it has %d bytes, but must have 1 to %d", ErrInvalidName, q.Name, len(q.Name), replica.MaxName)
 	}
 	switch {
 	case !n.isCreated():

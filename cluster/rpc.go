@@ -263,7 +263,7 @@ func (n *Node) checkCallable(name string) (process uint64, err error) {
 	case n.closing.Err() != nil:
 		return 0, memberlist.ErrShutdown
 	case n.members[name] == nil:
-		return 0, fmt.Errorf("%w: %s", ErrMemberGone, name)
+		return 0, fmt.Errorf("%w: %.200s", ErrMemberGone, name)
 	case !announced: // the member does not use this package, or has not announced it yet
 		return 0, fmt.Errorf("%w: %s", ErrNoHandler, name)
 	default:
@@ -341,7 +341,7 @@ func (r *rpc) run(ctx context.Context, h *handler, from string, data []byte) (ou
 		}
 	}()
 	if out, err = h.f(ctx, from, data); err == nil && len(out) > replica.MaxValue {
-		return nil, errors.New("the response is too large")
+		return nil, fmt.Errorf("the response is too large: it has %d bytes, and the maximum is %d", len(out), replica.MaxValue)
 	}
 	return out, err
 }

@@ -135,7 +135,7 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 // packets are dropped without an error.
 func (t *Transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	if len(b) > maxPacket {
-		return time.Time{}, fmt.Errorf("write %d bytes to %s: %w", len(b), &to, memberlist.ErrMessageTooLarge)
+		return time.Time{}, fmt.Errorf("write %d bytes to %s: %w: the maximum is %d", len(b), &to, memberlist.ErrMessageTooLarge, maxPacket)
 	}
 	if len(b) == 0 {
 		return time.Now(), nil

@@ -189,7 +189,7 @@ func (t *Transport) advertiseAddr(ip string) (netip.Addr, error) {
 	if ip != "" {
 		addr, err := netip.ParseAddr(ip)
 		if err != nil {
-			return addr, fmt.Errorf("%q is not an IP address", ip)
+			return addr, fmt.Errorf("%.100q is not an IP address", ip)
 		}
 		return addr.Unmap(), nil
 	}

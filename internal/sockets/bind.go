@@ -76,10 +76,16 @@ func (s *bound) close() {
 	}
 }
 
+// maxHostLen is the maximum length of a host name (RFC 1035, section 2.3.4).
+const maxHostLen = 255
+
 // BindHost returns the IP address or host name to listen on, without spaces and
 // without the brackets around an IPv6 address. It does not resolve host names,
 // but returns an error if the text cannot be one.
 func BindHost(text string) (string, error) {
+	if len(text) > maxHostLen {
+		return "", fmt.Errorf("the host name has %d bytes, the limit is %d", len(text), maxHostLen)
+	}
 	host := strings.TrimSpace(text)
 	if inner, ok := strings.CutPrefix(host, "["); ok && strings.HasSuffix(inner, "]") {
 		host = strings.TrimSuffix(inner, "]")

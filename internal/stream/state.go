@@ -50,7 +50,7 @@ func (s *Server) State(ctx context.Context, join bool, features wire.Features) (
 		}
 	}
 	if len(user) > maxUserState {
-		return ours, fmt.Errorf("local state of %d bytes: %w", len(user), ErrTooLarge)
+		return ours, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
 	}
 	members := s.pool.getBytes(int(s.stateSize.Load()) + stateSlack)
 	head := wire.PushPullHeader{UserStateLen: len(user), Join: join, Features: features}
