@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"bytes"
 	"math"
 	"time"
 
@@ -95,14 +96,14 @@ func (d *dissemination) announce(x *member, done chan struct{}) {
 	if d.hasBacklog() && x != d.self && !x.state.present() && d.records.find(x.Name) == nil {
 		return
 	}
-	d.broadcast(x, d.appendAlive(newBody(), x), done)
+	d.broadcast(x, bytes.Clone(d.appendAlive(newBody(), x)), done)
 }
 
 // announceDead broadcasts a dead message about a member. If accuser is the name
 // of the member itself, the message means that the member has left.
 func (d *dissemination) announceDead(x *member, accuser string, done chan struct{}) (body []byte) {
 	m := wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: accuser}
-	body = m.Append(newBody())
+	body = bytes.Clone(m.Append(newBody()))
 	d.broadcast(x, body, done)
 	return body
 }
@@ -110,10 +111,11 @@ func (d *dissemination) announceDead(x *member, accuser string, done chan struct
 // announceSuspect broadcasts a suspect message. The message still names the
 // original accuser, because other members count the accusers.
 func (d *dissemination) announceSuspect(x *member, s *wire.Suspect) {
-	d.broadcast(x, s.Append(newBody()), nil)
+	d.broadcast(x, bytes.Clone(s.Append(newBody())), nil)
 }
 
-// newBody returns an empty buffer that is large enough for most broadcasts.
+// newBody returns an empty buffer that is large enough for most broadcasts. The
+// queue gets a copy without the unused capacity.
 func newBody() []byte { return make([]byte, 0, 192) }
 
 // broadcast queues a message about a member. It replaces a queued message about

@@ -60,9 +60,10 @@ func learnByGossip(library harness.Kind) ([]float64, error) {
 
 // measureLearning returns the CPU time and the memory per member of a node that
 // learns members in teach, reports them to an EventDelegate, and lists them
-// once. The memory includes the queued broadcast about each member.
+// once. The memory includes the queued broadcasts about them.
 func measureLearning(library harness.Kind, hook harness.Hook, teach func(n harness.ManualNode, joined *harness.Counter) error) ([]float64, error) {
 	joined, s := harness.NewCounter(), idleSettings()
+	s.PushPullInterval = harness.LANTimers().PushPullInterval // without push/pulls, the queue of broadcasts has no limit
 	hook.Joined, s.Hook = joined.Count, &hook
 	n, _, err := newManualNode(library, s)
 	if err != nil {
