@@ -75,8 +75,8 @@ func measureLearning(library harness.Kind, hook harness.Hook, teach func(n harne
 		defer n.Listed()
 		return teach(n, joined)
 	})
-	memory := liveBytes() - before
-	runtime.KeepAlive(teach) // its input is part of both measurements
+	memory := min(liveBytes(), liveBytes(), liveBytes()) - before // a push/pull in between keeps its buffers in the pools
+	runtime.KeepAlive(teach)                                      // its input is part of both measurements
 	return []float64{microseconds(cpu) / learnedMembers, float64(memory) / learnedMembers}, err
 }
 
