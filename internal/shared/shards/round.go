@@ -10,10 +10,11 @@ type round struct {
 	ref     uint64 // of its Asks
 	shards  Set    // claimed before it began, and ever since
 	began   time.Duration
-	offset  uint64         // of the epochClock when it began
-	runs    map[string]Set // the shards that run on each participant that has reported
-	refused Set            // shards that other participants claim
-	vouched []string       // see lease.counts
+	offset  uint64          // of the epochClock when it began
+	runs    map[string]Set  // the shards that run on each participant that has reported
+	refused Set             // shards that other participants claim
+	vouched []string        // see lease.counts
+	silent  map[string]bool // participants that have not answered their latest Ask
 }
 
 // add records a report. count is the own number of shards.
@@ -49,10 +50,15 @@ func (m *Machine) pursueClaims() {
 		return
 	}
 	if m.round == nil {
-		m.round = &round{ref: m.newRef(), shards: m.unasked(), began: m.now, offset: m.clock.offset, runs: make(map[string]Set)}
+		m.round = &round{
+			ref: m.newRef(), shards: m.unasked(), began: m.now, offset: m.clock.offset,
+			runs: make(map[string]Set), silent: make(map[string]bool),
+		}
 	}
-	for name := range m.late {
-		m.send(name, Message{Kind: Ask, Ref: m.round.ref, Insists: m.askTimer.insists(m.opts.ProbeInterval)})
+	insists := m.askTimer.insists(m.opts.ProbeInterval)
+	for name := range m.late { // all are late while views differ, which no stream repairs
+		m.send(name, Message{Kind: Ask, Ref: m.round.ref, Insists: insists && m.round.silent[name]})
+		m.round.silent[name] = true
 	}
 	m.concludeRound() // this member may be the only one
 }
@@ -110,6 +116,9 @@ func (m *Machine) report(ref uint64) Message {
 // receiveReport handles the report of another participant.
 func (m *Machine) receiveReport(msg *Message) {
 	m.noteEnded(msg)
+	if m.round != nil {
+		delete(m.round.silent, msg.From)
+	}
 	if msg.View != m.viewHash {
 		return // it is asked again
 	}

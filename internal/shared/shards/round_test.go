@@ -1,0 +1,26 @@
+package shards
+
+import (
+	"testing"
+	"time"
+)
+
+// After a mass failure, views differ for seconds. Streams between all members
+// would then add to the overload.
+func TestOnlySilentMembersGetStreams(t *testing.T) {
+	m := New(Time{}, Options{Name: "jobs", Self: "a", Process: 1, Count: 1, ProbeInterval: time.Second})
+	m.Start(Time{})
+	m.SetParticipants(Time{}, []Participant{{"a", 1, 1, Willing}, {"differs", 2, 1, Unwilling}, {"silent", 3, 1, Unwilling}})
+	streams := make(map[string]int)
+	for now := time.Duration(0); now < 10*time.Second; now += 10 * time.Millisecond {
+		for _, e := range m.Tick(Time{Now: now}).Messages {
+			if e.Message.Insists {
+				streams[e.To]++
+			}
+		}
+		m.Receive(Time{Now: now}, &Message{Kind: Report, From: "differs", Process: 2, Count: 1})
+	}
+	if streams["differs"] > 0 || streams["silent"] == 0 {
+		t.Errorf("asks over streams: %v, want some only for the silent member", streams)
+	}
+}
