@@ -44,6 +44,18 @@ func (p *propagations) begin(now time.Duration, id string, audience []*sim.Node)
 // end stops recording the latest event with the identifier id.
 func (p *propagations) end(id string) { delete(p.latest, id) }
 
+// endCrash is end for the crash of a member. A node that has never listed the
+// member, because it was still joining, had nothing to learn.
+func (p *propagations) endCrash(member string) {
+	if x := p.latest[member]; x != nil {
+		maps.DeleteFunc(x.audience, func(n *sim.Node, _ struct{}) bool {
+			_, informed := x.informedAt[n]
+			return !informed && !n.Ended() && !slices.Contains(n.Members(), member)
+		})
+	}
+	p.end(member)
+}
+
 // suspected records the time of the first suspicion of a crashed member.
 func (p *propagations) suspected(now time.Duration, id string) {
 	if x := p.latest[id]; x != nil && x.suspected == 0 {

@@ -179,7 +179,7 @@ func (t *trial) crashAndRestart(n *sim.Node, meta string) {
 	n.Kill()
 	t.deaths.begin(t.sim.Now(), n.Name, t.healthy())
 	t.sim.After(t.down, func() {
-		t.deaths.end(n.Name)
+		t.deaths.endCrash(n.Name)
 		others := t.healthy()
 		if len(others) == 0 {
 			return // there is no node that the new process could join
