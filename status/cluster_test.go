@@ -128,6 +128,31 @@ func TestStatusIsShown(t *testing.T) {
 	})
 }
 
+// An unhealthy node is not ready while it knows the status of no other member.
+// Here the other member never tells one.
+func TestUnhealthyAmongUnknownMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		node := cluster.New(network.Config("a"), cluster.Options{Check: func(context.Context) error { return errors.New("no database") }})
+		defer node.Close()
+		other, err := memberlist.Create(network.Config("b"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Shutdown()
+		if err := node.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := other.Join([]string{network.Addr("a")}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		if w := get(status.Handler(node.Memberlist()), "/ready", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "no database") {
+			t.Errorf("got %d %s", w.Code, w.Body)
+		}
+	})
+}
+
 // A member fails while nobody looks at the page. Its zone and its tags are shown
 // long after the node has forgotten them.
 func TestLabelsOfFailedMember(t *testing.T) {

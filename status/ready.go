@@ -48,7 +48,10 @@ func readiness(list *memberlist.Memberlist) (ready bool, reason string) {
 	if self.CheckError != "" {
 		reason += ": " + self.CheckError
 	}
-	return err == nil && self.Serves, reason
+	// A seed that has restarted lists the others a moment before it has their
+	// statuses. Until then, it does not know that none of them is healthy.
+	unsure := self.Status == cluster.Unhealthy && len(node.Members(cluster.Filter{})) == 1 && list.NumMembers() > 1
+	return err == nil && self.Serves && !unsure, reason
 }
 
 // checkReady returns what WaitReady returns without waiting.
