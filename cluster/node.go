@@ -59,7 +59,8 @@ type Options struct {
 	Created func(list *memberlist.Memberlist)
 
 	// Zone is the name of the availability zone, rack or host of this node.
-	// Owners returns members in different zones if possible.
+	// Owners returns members in different zones if possible. It also sets
+	// Config.Zone, which keeps most traffic inside of a zone.
 	Zone string
 
 	// Check, unless nil, reports whether this node can do its work, for example

@@ -12,7 +12,7 @@ import (
 type filter struct {
 	states string // separated by commas
 	name   string // a pattern for matchName
-	meta   string // part of the metadata
+	meta   string // part of the metadata or the tags
 }
 
 // validate returns an error if a state does not exist, or the pattern is
@@ -44,7 +44,7 @@ func (f filter) apply(rows []row) []row {
 func (f filter) matches(m *row) bool {
 	states := f.list()
 	hasName, _ := matchName(f.name, m.Name) // validate has checked the pattern
-	hasMeta := bytes.Contains(m.Meta, []byte(f.meta)) || strings.Contains(m.MetaText, f.meta)
+	hasMeta := bytes.Contains(m.Meta, []byte(f.meta)) || strings.Contains(m.MetaText, f.meta) || strings.Contains(tagsText(m.Tags), f.meta)
 	return (f.name == "" || hasName) && hasMeta && (len(states) == 0 || slices.Contains(states, m.State))
 }
 

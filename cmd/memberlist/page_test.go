@@ -184,4 +184,7 @@ b     10.0.0.2:7946  alive (unhealthy: no database)  250µs  -     -            
 	if got := output(t, "members", url); got != want {
 		t.Errorf("got\n%s", got)
 	}
+	if got := output(t, "members", "-meta", "role=web", url); !strings.Contains(got, "\na ") || strings.Contains(got, "\nb ") {
+		t.Errorf("selected by a tag:\n%s", got)
+	}
 }

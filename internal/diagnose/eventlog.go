@@ -42,7 +42,7 @@ func (r *Recorder) record(e *swim.Event) {
 		r.Metrics.Suspicion()
 		r.Log.Event(slog.LevelInfo, "member suspected", name, from)
 	case swim.Suppressed:
-		r.Log.Event(slog.LevelWarn, "member suppressed: it has failed before, and must answer several pings in a row to return", name)
+		r.Log.Event(slog.LevelWarn, "member suppressed: it has failed before, and must answer several pings to return", name)
 	case swim.Swept:
 		r.Log.Event(slog.LevelInfo, "probes fail: asking several members at once")
 	case swim.Refuted:

@@ -162,7 +162,7 @@ func (x *explanation) alive(end int) {
 // adds no sentence.
 func (x *explanation) suppressed(end int) {
 	if i := x.lastIndex(len(x.entries), Suppressed); i > end {
-		x.say("It has returned, but has failed before. So it must answer several pings in a row to be a member again.")
+		x.say("It has returned, but has failed before. So it must answer several pings to be a member again.")
 	}
 }
 
@@ -239,7 +239,7 @@ func (e *Entry) Detail() string {
 			return "suspected for " + span(e.For)
 		}
 	case Suppressed:
-		return "must answer several pings in a row"
+		return "must answer several pings"
 	}
 	return ""
 }
