@@ -37,6 +37,7 @@ type change struct {
 	value    string        // unique; empty for a deletion
 	end      time.Time     // of its lifetime; zero if it has none
 	delay    time.Duration // how long partitions may have held up a message with it
+	wasDraft bool          // until it is stored again, its folder may have it as a weak change
 	removes  bool          // it is a deletion of a value that Get has returned
 	rank     rank
 	clock    time.Time // of its member at the call
@@ -209,7 +210,7 @@ func (m *model) resolve(drafts []*change, ignored bool, has knowledge) error {
 		return fmt.Errorf("the draft %v is ignored: %v, and the key has one of %v", draft, ignored, m.winners(draft.key, has))
 	}
 	if !ignored {
-		draft.rank, draft.low = ordinary, draft.clock
+		draft.rank, draft.low, draft.wasDraft = ordinary, draft.clock, true
 		has.add(draft, now.Add(saveTime))
 	}
 	return nil

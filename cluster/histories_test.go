@@ -305,6 +305,11 @@ func (h *history) confirm(x *host, err error) {
 func (p *process) snapshot() folder {
 	synctest.Wait()
 	has := p.has.stored()
+	for _, c := range p.own {
+		if _, stored := has[c]; c.wasDraft && !stored {
+			c.rank = uncertain
+		}
+	}
 	written := slices.ContainsFunc(p.own, func(c *change) bool { _, ok := has[c]; return ok && c.rank == ordinary })
 	return folder{files: p.files.AfterKill(), has: has, ordinary: written}
 }
