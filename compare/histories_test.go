@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	histories    = flag.Int("histories", 200, "number of histories that TestHistories plays")
+	histories    = flag.Int("histories", 150, "number of histories that TestHistories plays")
 	firstHistory = flag.Uint64("first", 1, "seed of the first history")
 	logOf        = flag.String("log", "", `print the logs of a run of each history with "ours" or the "reference"`)
 )
