@@ -159,11 +159,15 @@ func (m *Member) awaits(sp *Space, p *peer) bool {
 // awaitsStranger reports whether a member may be about to announce itself. If
 // hasDirectory is true, it had not done so before it joined.
 func (m *Member) awaitsStranger(p *peer, hasDirectory bool) bool {
-	hasReturned := m.directory.table.find(p.name) != nil || m.older.directory.table.find(p.name) != nil
-	if !hasReturned && (hasDirectory || m.closing) {
+	if !m.hasShared(p) && (hasDirectory || m.closing) {
 		return m.now-p.joinedAt < JoinDelay
 	}
 	return m.now-p.joinedAt < answerTimeout
+}
+
+// hasShared reports whether a directory remembers a member, also as gone.
+func (m *Member) hasShared(p *peer) bool {
+	return m.directory.table.find(p.name) != nil || m.older.directory.table.find(p.name) != nil
 }
 
 // awaited yields the members that may have entries of a space that this member

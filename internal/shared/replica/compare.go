@@ -98,7 +98,7 @@ func (m *Member) tickComparisons() {
 // joined, or a random one that has a random space.
 func (m *Member) compareAll() {
 	p := m.roster.alive[m.schedule.visit]
-	if p != nil && !p.shares() && m.now-p.joinedAt < GoneTimeout { // later, it probably shares no data
+	if p != nil && !p.shares() && m.now-p.joinedAt < GoneTimeout { // later, greetStrangers does that
 		m.introduce(p)
 	} else {
 		m.schedule.visit = ""
@@ -120,22 +120,26 @@ func (m *Member) compareAll() {
 	m.sendSummary(m.routeTo(p), f)
 }
 
-// greetStrangers introduces this member to some that have joined recently, and
-// have not announced themselves. It does so only if it knows few that share data.
-// Then the planned visits may all have gone to members that have failed since.
+// greetStrangers introduces this member to some that have not announced
+// themselves. All planned visits may have failed, and then nothing else connects
+// two sides of a partition. About as many members do this as visit a new one.
+//
+// Silence does not show that a member shares no data, so the greetings never end.
+// They become rarer with the time since its join, unless it has shared data before.
 func (m *Member) greetStrangers() {
-	if len(m.roster.sharing) >= visitors {
+	if len(m.roster.strangers) == 0 || m.Rand.IntN(len(m.roster.sharing)+1) >= visitors {
 		return
 	}
-	var recent []*peer
+	rank := func(p *peer) uint64 { return mix(fnv64(p.name) + uint64(m.now)) } // random, whatever the order of the map
+	var due []*peer
 	for _, p := range m.roster.strangers {
-		if p.name != m.schedule.visit && m.now-p.joinedAt < GoneTimeout {
-			recent = append(recent, p)
+		isTurn := time.Duration(rank(p)%uint64(m.now-p.joinedAt+1)) < GoneTimeout
+		if p.name != m.schedule.visit && (isTurn || m.hasShared(p)) {
+			due = append(due, p)
 		}
 	}
-	rank := func(p *peer) uint64 { return mix(fnv64(p.name) + uint64(m.now)) }
-	slices.SortFunc(recent, func(a, b *peer) int { return cmp.Compare(rank(a), rank(b)) })
-	for _, p := range recent[:min(len(recent), visitors)] {
+	slices.SortFunc(due, func(a, b *peer) int { return cmp.Compare(rank(a), rank(b)) })
+	for _, p := range due[:min(len(due), visitors)] {
 		m.introduce(p)
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Two members join, and the later one fails at once. The other one must still be
-// asked whether it shares data, but not for ever.
+// asked whether it shares data, later less and less often.
 func TestStrangerIsGreeted(t *testing.T) {
 	m := NewMember(Options{Self: "self", MaxBytes: 1 << 20, MaxBroadcast: 900, Rand: rand.New(rand.NewPCG(1, 2))})
 	m.Start(Time{})
@@ -15,16 +15,18 @@ func TestStrangerIsGreeted(t *testing.T) {
 	m.Joined(Time{}, "stays")
 	m.Joined(Time{}, "fails")
 	m.Left(Time{}, "fails")
-	var last time.Duration
-	for now := time.Duration(0); now < 2*GoneTimeout; now += time.Second {
+	var early, late int // messages in the first minute, and in the last of four hours
+	for now := time.Duration(0); now < 4*time.Hour; now += time.Second {
 		m.Tick(Time{Now: now})
 		for _, msg := range m.Take().Messages {
-			if msg.To == "stays" {
-				last = now
+			if msg.To == "stays" && now < time.Minute {
+				early++
+			} else if msg.To == "stays" && now > 3*time.Hour {
+				late++
 			}
 		}
 	}
-	if last < GoneTimeout/2 || last > GoneTimeout {
-		t.Errorf("the last message is sent after %v", last)
+	if early < 4 || late > early {
+		t.Errorf("%d messages in the first minute, and %d in the fourth hour", early, late)
 	}
 }

@@ -72,6 +72,18 @@ func playHistory(g *group) {
 	}
 }
 
+// Two sides of a partition list each other again, but all their messages are lost
+// for some more minutes.
+func TestSidesMeetAfterLostGreetings(t *testing.T) {
+	g := newGroup(t, 8, Map)
+	g.partition(0, 0, 0, 0, 1, 1, 1, 1)
+	g.put(0, "k", "v")
+	g.run(3 * GoneTimeout)
+	g.unnoticed(3*GoneTimeout, func() { g.partition() })
+	g.run(time.Minute)
+	g.want("k", "v")
+}
+
 func TestWrongClocks(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	g.skew = []time.Duration{3 * time.Hour, 0, -3 * time.Hour}
