@@ -55,6 +55,7 @@ func (a *MockAddress) String() string { return a.addr }
 // NodeAwareTransport and IngestionAwareTransport. MockNetwork.NewTransport
 // creates it. It is safe for concurrent use.
 type MockTransport struct {
+	//lint:ignore U1000 its method marks the type
 	likeUDP
 	net     *MockNetwork
 	node    *memnet.Node   // the connection to the network
@@ -64,6 +65,8 @@ type MockTransport struct {
 }
 
 // likeUDP is embedded under this name, so that the field is not exported.
+//
+//lint:ignore U1000 it is embedded
 type likeUDP = memnet.LikeUDP
 
 var (

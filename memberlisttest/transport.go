@@ -22,6 +22,7 @@ const largestDatagram = 65507
 // A node treats it like UDP: without encryption, it does not trust the source
 // addresses of packets. That also applies to a type that embeds a *Transport.
 type Transport struct {
+	//lint:ignore U1000 its method marks the type
 	likeUDP
 	network  *Network
 	name     string
@@ -31,6 +32,8 @@ type Transport struct {
 }
 
 // likeUDP is embedded under this name, so that the field is not exported.
+//
+//lint:ignore U1000 it is embedded
 type likeUDP = memnet.LikeUDP
 
 var (
