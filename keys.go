@@ -136,7 +136,7 @@ func decodeKeys(text string) (keys [][]byte, err error) {
 					"or 24, 32 or 44 characters in base64", number, len(word))
 			}
 			if keys = append(keys, key); len(keys) > maxParsedKeys {
-				return nil, fmt.Errorf("line %d: there are more keys than the maximum of %d", number, maxParsedKeys)
+				return nil, fmt.Errorf("line %d: there are too many keys: the maximum is %d", number, maxParsedKeys)
 			}
 		}
 	}

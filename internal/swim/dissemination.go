@@ -188,8 +188,8 @@ func (d *dissemination) limit() int {
 		return gossip.TransmitLimit(d.params.RetransmitMult, len(d.table.order))
 	}
 	limit := gossip.MembershipLimit(d.params.RetransmitMult, len(d.table.order))
-	if d.hasBacklog() {
-		return min(limit, max(limit/2, backlogLimit))
+	if d.hasBacklog() && limit/2 >= backlogLimit {
+		return limit / 2
 	}
 	return limit
 }

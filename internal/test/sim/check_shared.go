@@ -118,8 +118,9 @@ func (d *shared) checkSize() {
 // sharedHistory is what the members have written.
 type sharedHistory struct {
 	keys     map[string]struct{}
-	messages []receivedMessage     // the messages that all members must receive
-	latest   map[string]keyVersion // the latest version of each key when the faults ended
+	ends     map[string]time.Duration // when each value with a lifetime expires
+	messages []receivedMessage        // the messages that all members must receive
+	latest   map[string]keyVersion    // the latest version of each key when the faults ended
 }
 
 // keys returns all keys that were ever written, sorted.
@@ -141,7 +142,9 @@ func (w *sharedRunner) noteLatest() {
 			}
 		}
 		for key, v := range n.shared.restored {
-			if v.isLost(w.history.latest[key]) {
+			end, expires := w.history.ends[v.Data]
+			isForgotten := expires && w.now >= end && w.history.latest[key].Version == 0
+			if v.isLost(w.history.latest[key]) && !isForgotten {
 				w.violate(n, v.Writer, invSharedStored, "no member has version %d of %s, which was restored", v.Version, key)
 			}
 		}

@@ -58,7 +58,7 @@ func startSharedRun(seed uint64, bug *hooks, watch func(string) bool, trace func
 	w.Sim = New(Options{Seed: seed, Settings: w.settings(), Network: w.network(), Shared: data, Watch: watch, Trace: trace})
 	w.Sim.hooks = bug
 	w.out = Outcome{Seed: seed, Nodes: w.nodes}
-	w.history = sharedHistory{keys: make(map[string]struct{})}
+	w.history = sharedHistory{keys: make(map[string]struct{}), ends: make(map[string]time.Duration)}
 	w.chooseFaults()
 	w.actions = slices.DeleteFunc(w.actions, func(a action) bool { return a.name == "many joins" }) // a large cluster takes too long
 	w.actions = append(w.actions, action{"set clock", (*runner).setClock}, action{"suspend", (*runner).suspend})
@@ -151,6 +151,7 @@ func (w *sharedRunner) write(n *Node) {
 		ttl := time.Duration(0)
 		if w.withProbability(0.2) {
 			ttl = w.randomBetween(time.Second, time.Minute)
+			w.history.ends[value] = w.now + ttl
 		}
 		previous := n.shared.lookup(replica.Map, key)
 		err = n.Put(key, value, ttl)
