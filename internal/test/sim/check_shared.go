@@ -144,7 +144,9 @@ func (w *sharedRunner) noteLatest() {
 		for key, v := range n.shared.restored {
 			end, expires := w.history.ends[v.Data]
 			isForgotten := expires && w.now >= end && w.history.latest[key].Version == 0
-			if v.isLost(w.history.latest[key]) && !isForgotten {
+			shown := n.shared.lookup(replica.Map, key)
+			isHidden := shown.Version == 0 && shown.Writer != "" // by a draft
+			if v.isLost(w.history.latest[key]) && !isForgotten && !isHidden {
 				w.violate(n, v.Writer, invSharedStored, "no member has version %d of %s, which was restored", v.Version, key)
 			}
 		}
