@@ -90,7 +90,7 @@ func TestCommandWithReference(t *testing.T) {
 		want += fmt.Sprintf(`%s +%s +alive +\d\S*s *\n`, m.LocalNode().Name, regexp.QuoteMeta(m.LocalNode().Address()))
 	}
 	for _, m := range nodes {
-		out, err := exec.Command(command, "members", "-label", "fetch", "-key-file", keyFile, m.LocalNode().Address()).CombinedOutput()
+		out, err := exec.Command(command, "members", "-label", "fetch", "-key-file", keyFile, m.LocalNode().Address()).Output()
 		if err != nil || !regexp.MustCompile(want+"$").Match(out) {
 			t.Errorf("memberlist members at %s: %v\n%s", m.LocalNode().Name, err, out)
 		}
