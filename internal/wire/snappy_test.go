@@ -3,6 +3,7 @@ package wire
 import (
 	"bytes"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"testing"
 )
@@ -81,8 +82,8 @@ func TestSnappyLimits(t *testing.T) {
 		want   error
 	}{
 		{"no data", nil, 100, nil, errSnappyBad},
-		{"4 GiB in 6 bytes", []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0}, 1 << 40, nil, errSnappyBad},
-		{"1 MiB in 5 bytes", []byte{0x80, 0x80, 0x40, 0, 'a'}, 1 << 40, nil, errSnappyBad},
+		{"4 GiB in 6 bytes", []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0}, math.MaxInt, nil, errSnappyBad},
+		{"1 MiB in 5 bytes", []byte{0x80, 0x80, 0x40, 0, 'a'}, math.MaxInt, nil, errSnappyBad},
 		{"over the limit", zeros.Buf, 999, nil, errInflateTooMuch},
 		{"over the budget", zeros.Buf, 1000, refused, refused},
 		{"truncated", tenTimesA[:4], 100, nil, errSnappyBad},
