@@ -287,8 +287,9 @@ func (m *Memberlist) gauges() func(now time.Time) {
 		m.metrics.QueuedEvents(m.engine.Inbox.Len())
 		var counts [4]int  // number of members in each state
 		var suppressed int // number of members suppressed by flap damping
+		var health int
 		m.engine.View(func(c *swim.Machine) {
-			suppressed = c.Suppressed()
+			suppressed, health = c.Suppressed(), c.Health()
 			for member := range c.All {
 				counts[member.State]++
 			}
@@ -297,6 +298,7 @@ func (m *Memberlist) gauges() func(now time.Time) {
 			m.metrics.Members(NodeStateType(state).String(), n)
 		}
 		m.metrics.Suppressed(suppressed)
+		m.metrics.Health(health) // also if it has not changed: the sink may be new
 	}
 }
 

@@ -140,6 +140,7 @@ func TestBesideGoMetrics(t *testing.T) {
 		{ServiceName: "shop", EnableServiceLabel: true},
 	} {
 		withNodes(t, func(t *testing.T, a, _ *memberlist.Memberlist) {
+			synctest.Wait() // the nodes have started without a sink
 			r := prometheus.NewRegistry()
 			r.MustRegister(promcollector.New(a))
 			sink, err := promsink.NewPrometheusSinkFrom(promsink.PrometheusOpts{Registerer: r})
