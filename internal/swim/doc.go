@@ -68,16 +68,16 @@
 //   - What the senders of messages share: node. Its methods are also in
 //     precedence (which claim wins), merging (who belongs to the cluster), tell
 //     (a member its state), compatible, selection, zones and distance.
-//   - Messages: ask (all pings), relay (indirect pings for others), reply (acks),
-//     dissemination, userbroadcasts.
+//   - Messages: ask (all pings), dissemination, userbroadcasts.
 //   - The machine: machine (inputs), queries, rows, exchange (the steps of a
 //     push/pull), changes (what follows from a claim), results (what follows
 //     from a timer, an answer or silence).
 //
 // The rules are plain values. They get facts as arguments, and know neither the
-// machine nor each other. Five files carry out what they decide:
+// machine nor each other. These files carry out what they decide:
 //
 //	probing    verification
+//	answering  reply
 //	silence    holddown
 //	returning  returntest, takeover, reconnect
 //	syncing    pushpull, antientropy, inquiry

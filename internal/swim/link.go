@@ -2,6 +2,7 @@ package swim
 
 import (
 	"math"
+	"net/netip"
 	"time"
 )
 
@@ -23,6 +24,7 @@ type link struct {
 	recent   [2]heard // the members that have sent the latest messages, the latest first
 	byStream *member  // the member that has answered the latest stream ping, or nil
 	probes   outcomes
+	pingedBy netip.Addr // see Machine.PingedBy
 }
 
 // heard is a member and the time of its latest message.

@@ -18,7 +18,7 @@ type Source struct {
 	// Authenticated is true if replies may go to any address that the packet
 	// states as its source. This is so if the packet was encrypted with our key
 	// or came through a custom transport, or if node names are required. For
-	// other packets see replies.replyTo.
+	// other packets see Source.requester.
 	Authenticated bool
 	// MaxReply is the maximum total length of replies to the packet if its
 	// sender is unauthenticated; 0 means any length. Each reply after the first

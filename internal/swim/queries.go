@@ -94,7 +94,7 @@ func (m *Machine) Suppressed() int { return m.tests }
 // PingedBy returns the address of a member on another host that has pinged this
 // node since our address was set, or the zero Addr. Such a ping shows that
 // other hosts can reach the address.
-func (m *Machine) PingedBy() netip.Addr { return m.replies.pingedBy }
+func (m *Machine) PingedBy() netip.Addr { return m.link.pingedBy }
 
 // Queued returns the number of queued broadcasts.
 func (m *Machine) Queued() int { return m.dissemination.queue.Len() }

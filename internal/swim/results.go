@@ -82,7 +82,7 @@ func (m *Machine) askDue(a *ask) {
 	case a.phase == delayed:
 		m.askSuspect(a)
 	case a.why == toRelay:
-		if !m.replies.relaySilent(a) {
+		if !m.relaySilent(a) {
 			m.asks.end(a)
 		}
 	case a.streamed:
@@ -123,7 +123,7 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	case toLeave:
 		m.leaveAcked(a.target)
 	case toRelay:
-		m.replies.sendAck(a.relay.reply, a.relay.untrusted, a.relay.room, wire.Ack{SeqNo: a.relay.seq})
+		m.sendAck(&a.relay.to, wire.Ack{SeqNo: a.relay.seq})
 	case forUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user, OK: true, RTT: m.clock.between(a.began, at)})
 	}

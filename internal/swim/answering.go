@@ -1,0 +1,157 @@
+package swim
+
+import (
+	"bytes"
+	"net/netip"
+
+	"github.com/memberlist/memberlist/internal/vivaldi"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// This file answers pings and requests for indirect pings. reply.go decides
+// where the answers go, and how long they may be.
+
+// ack answers a ping, and returns the node that gets the answer.
+func (m *Machine) ack(from *Source, p *wire.Ping, payload []byte) Peer {
+	to := m.noteRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
+	var space [vivaldi.Size]byte
+	m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: m.appendCoordinate(space[:0])})
+	return to.Peer
+}
+
+// noteRequester returns the requester of a ping that states this source. If it
+// is another member, the link records that it has sent a message.
+func (m *Machine) noteRequester(from *Source, addr []byte, port uint16, name string) requester {
+	known := m.named(name)
+	ip, _ := netip.AddrFromSlice(addr) // the zero Addr if none is stated
+	to := from.requester(netip.AddrPortFrom(ip, port), known)
+	if from.Authenticated && to.Name == "" { // some transports require a name, even that of a node that is not a member yet
+		to.Name = m.nameOf(name)
+	}
+	if to.isMember && known != m.self {
+		m.link.note(known, m.clock.now)
+		if host := known.Addr.Addr().Unmap(); host != m.self.Addr.Addr().Unmap() {
+			m.link.pingedBy = host
+		}
+	}
+	return to
+}
+
+// sendAck sends an ack. If it is too long, it is sent without the coordinate,
+// and then without the payload. If it is still too long, it is not sent.
+func (m *Machine) sendAck(to *requester, a wire.Ack) {
+	body := m.out.keep(a.Append(m.out.arena))
+	if !to.limit.fits(body) {
+		a.Coordinate = nil
+		body = m.out.keep(a.Append(m.out.arena))
+	}
+	if !to.limit.fits(body) {
+		a.Payload = nil
+		body = m.out.keep(a.Append(m.out.arena))
+	}
+	if !to.limit.fits(body) {
+		m.ignore("", ReasonAmplification, nil)
+		return
+	}
+	p := Packet{To: to.Target, Body: body, NoPiggyback: true}
+	if !to.untrusted {
+		x := m.memberAt(to.Peer)
+		p.NoPiggyback = !m.reservePiggyback(x)
+		p.Extra = m.accusation(x) // if x is suspect or dead in our table, so that x can refute it
+	}
+	m.out.Packets = append(m.out.Packets, p)
+}
+
+// sendNack sends a nack, if it is short enough.
+func (m *Machine) sendNack(to *requester, seq uint32) {
+	n := wire.Nack{SeqNo: seq}
+	body := m.out.keep(n.Append(m.out.arena))
+	if !to.limit.fits(body) {
+		m.ignore("", ReasonAmplification, nil)
+		return
+	}
+	to.limit.spend(body) // a late ack may use the remaining bytes
+	m.out.Packets = append(m.out.Packets, Packet{To: to.Target, Body: body, NoPiggyback: to.untrusted || !m.reservePiggyback(m.memberAt(to.Peer))})
+}
+
+// memberAt returns the member with the name and the address of a peer, or nil.
+func (m *Machine) memberAt(p Peer) *member {
+	if x := m.named(p.Name); x != nil && sameAddress(x.Addr, p.Addr) {
+		return x
+	}
+	return nil
+}
+
+// answerIndirectPing handles a request for an indirect ping.
+func (m *Machine) answerIndirectPing(from *Source, p *wire.IndirectPing) {
+	addr := m.params.address(p.Target, p.Port)
+	if !addr.Addr().IsValid() {
+		m.ignore(p.Node, ReasonInvalid, nil)
+		return
+	}
+	to := m.noteRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
+	switch ours := sameAddress(addr, m.self.Addr); {
+	case ours && (p.Node == "" || p.Node == m.self.Name): // the requester does not know that it has asked the target itself
+		m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo})
+	case ours: // the target had our address before, and is gone
+		if p.Nack {
+			m.sendNack(&to, p.SeqNo)
+		}
+	case !to.mayRelay(m.asks.relays()):
+		m.ignore(p.Node, ReasonRelaysFull, nil)
+	default:
+		m.relayPing(from, Peer{Name: m.nameOf(p.Node), Addr: addr}, &relay{to: to, seq: p.SeqNo, nack: p.Nack})
+	}
+}
+
+// relayPing sends an indirect ping. An attacker may request one to make this node
+// send packets to a victim. So the packets that may go to a victim are together
+// not longer than the request.
+func (m *Machine) relayPing(from *Source, target Peer, r *relay) {
+	a := m.asks.add(toRelay, nil, &Identity{Name: target.Name, Addr: target.Addr}, 0)
+	x := m.memberAt(target)
+	ping := Packet{To: Target{Peer: target}, NoPiggyback: !m.reservePiggyback(x)}
+	if x != nil {
+		ping.To = x.target()
+	}
+	if x != nil || from.Authenticated {
+		ping.Body = m.encodePing(a.seq, target.Name)
+	} else { // the target may be a victim
+		short := wire.Ping{SeqNo: a.seq, Node: target.Name} // the receiver sends its ack to the source address of the packet
+		ping.Body = m.out.keep(short.Append(m.out.arena))
+		if !from.replyLimit().fits(ping.Body) {
+			m.ignore("", ReasonAmplification, nil)
+			m.asks.end(a)
+			return
+		}
+		r.to.limit.spend(ping.Body)
+	}
+	m.out.Packets = append(m.out.Packets, ping)
+	a.phase, a.relay = direct, r
+	r.until = m.clock.now.after(m.params.ProbeTimeout).after(m.extraWait(x))
+	first := r.until
+	if r.nack {
+		first = m.clock.now.after(multiply(m.params.ProbeTimeout, 4, 5)) // so that the nack arrives before the probe of the requester ends
+	}
+	m.timers.set(&a.timer, a, first)
+}
+
+// relaySilent sends the nack, if one was requested. It returns true if a late
+// ack is still expected, which is relayed, too.
+func (m *Machine) relaySilent(a *ask) (more bool) {
+	r := a.relay
+	if more = m.clock.now < r.until; more {
+		m.timers.set(&a.timer, a, r.until)
+	}
+	if r.nack {
+		r.nack = false
+		m.sendNack(&r.to, r.seq)
+	}
+	return more
+}
+
+// selfBytes returns the IP address of this node as it is encoded in pings.
+func selfBytes(addr netip.AddrPort) []byte {
+	var ip [16]byte
+	return bytes.Clone(ipBytes(addr.Addr(), &ip))
+}
