@@ -28,7 +28,7 @@ func TestHotPathAllocations(t *testing.T) {
 		"a tick with nothing due":           func() { m.Tick(m.now) },
 		"a push/pull without a change":      func() { m.Merge(m.now, rows) },
 		"a version check":                   func() { _, _, _ = m.Check(rows, addrOf(50)) },
-		"a round of gossip":                 func() { m.dissemination.round(); m.takeOutput() },
+		"a round of gossip":                 func() { m.gossip(); m.takeOutput() },
 		"a lookup of a member":              func() { m.Lookup("node-00050") },
 	} {
 		do()

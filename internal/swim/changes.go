@@ -97,7 +97,7 @@ func (m *Machine) markAlive(x *member, c *claim) {
 	m.table.setZone(x, c.zone)
 	known := m.inReply && !was.present()
 	if !known {
-		m.dissemination.announce(x, nil) // before the change, because the number of transmissions depends on the previous state
+		m.announce(x, nil) // before the change, because the number of transmissions depends on the previous state
 	}
 	m.change(x, Alive)
 	if was == Suspect {
@@ -140,7 +140,7 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x)}
 	x.suspicion.min, x.suspicion.max, x.suspicion.need = m.params.suspicionBounds(len(m.table.order))
 	m.scheduleDeath(x)
-	m.dissemination.announceSuspect(x, s)
+	m.announceSuspect(x, s)
 	m.emitFor(x, Event{Kind: Suspected, From: from})
 	m.verify(x)
 }
@@ -158,7 +158,7 @@ func (m *Machine) confirm(x *member, s *wire.Suspect) {
 	if sus.need < 1 && from != m.self.Name {
 		return // in a small cluster the accuser has sent its message to all members itself
 	}
-	m.dissemination.announceSuspect(x, s)
+	m.announceSuspect(x, s)
 	m.emitFor(x, Event{Kind: Confirmed, From: from, Confirmations: sus.confirmations()})
 }
 
@@ -215,7 +215,7 @@ func (m *Machine) mayBeOutdated(x *member, d *wire.Dead) bool {
 func (m *Machine) passOnLeave(r *record, incarnation uint32) {
 	if r.failed {
 		x := &member{Identity: r.Identity, incarnation: incarnation, state: Left}
-		m.dissemination.announceDead(x, x.Name, nil)
+		m.announceDead(x, x.Name, nil)
 	}
 	m.forget(r)
 }
@@ -239,7 +239,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead, missing int) {
 	}
 	x.incarnation = d.Incarnation
 	m.change(x, to)
-	m.dissemination.announceDead(x, d.From, nil)
+	m.announceDead(x, d.From, nil)
 	m.tellLost(x)
 	if was.present() {
 		m.emitFor(x, Event{Kind: Departed, From: m.nameOf(d.From), Confirmations: sus.confirmations(),
@@ -330,7 +330,7 @@ func (m *Machine) removeMember(x *member) {
 // that is often accused may be faulty.
 func (m *Machine) refute(accused uint32, from string) {
 	m.self.incarnation = next(max(m.self.incarnation, accused))
-	m.dissemination.announce(m.self, nil)
+	m.announce(m.self, nil)
 	m.emit(Event{Kind: Refuted, From: m.nameOf(from)})
 	m.addHealth(1)
 }

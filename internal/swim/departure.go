@@ -77,13 +77,13 @@ func (m *Machine) move(addr netip.AddrPort) {
 	m.self.incarnation = next(old)
 	m.emit(Event{Kind: Updated})
 	if len(m.table.order) == 1 && m.records.failed == 0 {
-		m.dissemination.announce(m.self, nil)
+		m.announce(m.self, nil)
 		return
 	}
 	m.relocation.incarnation = m.self.incarnation
 	leave := wire.Dead{Incarnation: old, Node: m.self.Name, From: m.self.Name}
 	body := leave.Append(newBody())
-	m.dissemination.broadcast(m.self, body, nil)
+	m.broadcast(m.self, body, nil)
 	m.sendDirectly(body)
 	m.timers.set(&m.relocation.timer, &m.relocation, m.clock.now.after(spreadTime(m.params.GossipInterval, m.Len())))
 }
@@ -95,7 +95,7 @@ func (m *Machine) arrive() {
 		return
 	}
 	if m.self.incarnation == m.relocation.incarnation {
-		m.dissemination.announce(m.self, nil)
+		m.announce(m.self, nil)
 	}
 	m.sendDirectly(m.appendAlive(newBody(), m.self))
 }

@@ -68,7 +68,7 @@
 //   - What the senders of messages share: node. Its methods are also in
 //     precedence (which claim wins), merging (who belongs to the cluster), tell
 //     (a member its state), compatible, selection, zones and distance.
-//   - Messages: ask (all pings), dissemination, userbroadcasts.
+//   - All pings of this node: ask.
 //   - The machine: machine (inputs), queries, rows, exchange (the steps of a
 //     push/pull), changes (what follows from a claim), results (what follows
 //     from a timer, an answer or silence).
@@ -78,6 +78,7 @@
 //
 //	probing    verification
 //	answering  reply
+//	gossiping  dissemination, userbroadcasts
 //	silence    holddown
 //	returning  returntest, takeover, reconnect
 //	syncing    pushpull, antientropy, inquiry

@@ -101,7 +101,7 @@ func (m *Machine) Queued() int { return m.dissemination.queue.Len() }
 
 // TakeBroadcasts returns queued broadcasts that fit into room, for a packet that
 // the caller sends itself.
-func (m *Machine) TakeBroadcasts(room *gossip.Room) [][]byte { return m.dissemination.take(nil, room) }
+func (m *Machine) TakeBroadcasts(room *gossip.Room) [][]byte { return m.takeBroadcasts(nil, room) }
 
 // DropBroadcasts removes all queued broadcasts. It returns the channels that were
 // passed to Update and Leave, and are not in Output.Done yet.

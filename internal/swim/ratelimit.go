@@ -29,3 +29,29 @@ func (r rateLimiter) allow(name string, now instant) bool {
 	r[clone(name)] = now
 	return true
 }
+
+// GossipInterval/forwardDelayParts is how long a node collects broadcasts
+// before it forwards them together: 5 of 200 ms.
+const forwardDelayParts = 40
+
+// extraBytesPerSecond is the number of bytes per second that a node may
+// send in addition to the regular gossip rounds, which are one per
+// GossipInterval. The limit applies to forwards and additional rounds.
+// Broadcasts beyond it wait for regular rounds.
+const extraBytesPerSecond = 192 << 10
+
+// allowance limits the additional bytes to extraBytesPerSecond, like a token
+// bucket. paid is the time from which this node may send again. It moves
+// forward with each sent byte.
+type allowance struct{ paid instant }
+
+// available reports whether this node may send now. The number of bytes is not
+// limited: the more are sent, the longer the next send must wait.
+func (a allowance) available(now instant) bool { return a.paid <= now }
+
+// spend records sent bytes. Unused bytes of the last half second can be used
+// later.
+func (a *allowance) spend(now instant, bytes int) {
+	const saved = time.Second / 2
+	a.paid = max(a.paid, now-instant(saved)).after(multiply(time.Second, bytes, extraBytesPerSecond))
+}

@@ -20,9 +20,9 @@ func (m *Machine) due(owner any) {
 			m.removeMember(t)
 		}
 	case *forward:
-		m.dissemination.forwardNew()
+		m.forwardNew()
 	case *userSends:
-		m.dissemination.sendUser()
+		m.sendUser()
 	case *sweep:
 		m.runSweep()
 	case *returnTest:
@@ -54,7 +54,7 @@ func (m *Machine) tick(t *ticker) {
 	case &m.probing:
 		m.probe()
 	case &m.dissemination.rounds:
-		m.dissemination.round()
+		m.gossip()
 	case &m.pushPulls.ticker:
 		m.beginPushPulls()
 	}

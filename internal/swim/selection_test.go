@@ -122,7 +122,7 @@ func TestPreferredMemberIsTakenFirst(t *testing.T) {
 	m.Select(m.now, Selection{Members: []string{"b", "c", "d", "e"}, Preferred: "d"})
 	m.PollUser(true) // so that there are packets without broadcasts
 	for range 50 {
-		m.dissemination.round()
+		m.gossip()
 		var names []string
 		for _, to := range m.takeOutput().Gossip {
 			names = append(names, to.To.Name)
@@ -133,7 +133,7 @@ func TestPreferredMemberIsTakenFirst(t *testing.T) {
 	}
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "d", From: "d"}) // it has left
 	m.takeOutput()
-	m.dissemination.round()
+	m.gossip()
 	for _, to := range m.takeOutput().Gossip {
 		if to.To.Name == "d" {
 			t.Error("gossip to a preferred member that has left")

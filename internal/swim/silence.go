@@ -10,7 +10,7 @@ import "slices"
 func (m *Machine) received() {
 	if m.clock.since(m.link.received) > m.params.intervals(silenceLimit) {
 		if !m.HasLeft() && m.holdDown.silenceEnds(m.link.received, m.clock.now, m.params.ProbeTimeout, m.params.unit()) {
-			m.dissemination.announce(m.self, nil)
+			m.announce(m.self, nil)
 		}
 		if m.params.enabled(Corroboration) {
 			m.link.resumed = m.clock.now
@@ -53,7 +53,7 @@ func (m *Machine) testLink() {
 	}
 	if !m.HasLeft() && m.holdDown.announces(m.link.received, m.clock.now) {
 		m.self.incarnation = next(m.self.incarnation)
-		m.dissemination.announce(m.self, nil)
+		m.announce(m.self, nil)
 	}
 	to := m.sample(1, nil, hasAnswered)
 	for _, last := range m.link.recent { // if few members are left, they keep in touch by this

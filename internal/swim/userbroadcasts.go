@@ -26,6 +26,7 @@ const (
 // userSends schedules the sending of user broadcasts.
 type userSends struct {
 	timer
+	period  time.Duration // GossipInterval
 	polled  bool          // gossip rounds are needed, because the application may have broadcasts
 	next    instant       // earliest time of the next send
 	gap     time.Duration // time until the next send if no new broadcasts are queued; it doubles with each send
@@ -34,68 +35,64 @@ type userSends struct {
 	allowed allowance     // limits the bytes per second
 }
 
-// userQueued schedules a send of new user broadcasts.
-func (d *dissemination) userQueued() {
-	u, period := &d.user, d.rounds.period
-	u.gap = period / userGapParts
-	delay := period / forwardDelayParts // to collect further broadcasts
-	d.scheduleUser(max(d.clock.now.after(delay), u.next))
+// queued schedules a send of new user broadcasts.
+func (u *userSends) queued(ts *timers, now instant) {
+	u.gap = u.period / userGapParts
+	delay := u.period / forwardDelayParts // to collect further broadcasts
+	u.schedule(ts, max(now.after(delay), u.next))
 }
 
-// userSent is called after a send. bytes is the total size of its packets. more
-// is true if user broadcasts may still be queued: new ones, or ones that must be
-// sent again.
-func (d *dissemination) userSent(bytes int, more bool) {
-	u := &d.user
-	u.allowed.spend(d.clock.now, bytes/userRate)
-	if bytes > u.count*d.params.PacketSize/2 { // the packets were more than half full
-		u.count = min(2*u.count, maxUserTargets)
-	} else {
-		u.count = 0 // sendUser replaces it by the usual number
-	}
-	if more {
-		d.scheduleUser(max(d.clock.now.after(u.gap), u.next))
-		u.gap = min(2*u.gap, d.rounds.period)
+// schedule sets the time of the next send, unless it is earlier already.
+func (u *userSends) schedule(ts *timers, at instant) {
+	if !u.isSet() || at < u.at {
+		ts.set(&u.timer, u, at)
 	}
 }
 
-// scheduleUser sets the time of the next send, unless it is earlier already.
-func (d *dissemination) scheduleUser(at instant) {
-	if u := &d.user; !u.isSet() || at < u.at {
-		d.timers.set(&u.timer, u, at)
+// begin reports whether a send to count members takes place now. It is postponed
+// if too many bytes were sent recently.
+func (u *userSends) begin(ts *timers, now instant, gossipNodes int) bool {
+	if !u.allowed.available(now) {
+		u.schedule(ts, u.allowed.paid)
+		return false
 	}
+	u.next = now.after(u.period / userGapParts)
+	u.count = max(u.count, gossipNodes+userMore)
+	return true
 }
 
-// sendUser selects the members that receive user broadcasts now. It prefers
-// members that were not selected recently, so that few members receive the same
-// broadcast twice.
-func (d *dissemination) sendUser() {
-	u, now := &d.user, d.clock.now
-	if !u.allowed.available(now) { // too many bytes were sent recently
-		d.scheduleUser(u.allowed.paid)
-		return
-	}
-	u.next = now.after(d.rounds.period / userGapParts)
-	u.count = max(u.count, d.params.GossipNodes+userMore)
-	if d.usesZones() {
-		to, spare := d.sampleUserZones(u.count)
-		for _, x := range to {
-			d.out.User = append(d.out.User, x.target())
-		}
-		d.out.UserSpare = spare
-		return
-	}
-	to := d.sampleGossip(u.count, true, func(x *member) bool { return x.state.present() && !slices.Contains(u.recent, x) })
+// isFresh reports whether a member is present, and has had no recent send.
+func (u *userSends) isFresh(x *member) bool {
+	return x.state.present() && !slices.Contains(u.recent, x)
+}
+
+// complete returns the receivers of a send, and records them: the fresh members,
+// and if these are too few, the selected ones whose last send is longest ago.
+func (u *userSends) complete(fresh []*member, selected func(*member) bool) []*member {
+	to := fresh
 	for _, x := range u.recent {
-		if x.state.present() && d.isSelected(x) && len(to) < u.count {
+		if x.state.present() && selected(x) && len(to) < u.count {
 			to = append(to, x)
 		}
 	}
-	for _, x := range to {
-		d.out.User = append(d.out.User, x.target())
-	}
-	// Move the selected members to the end of recent.
 	u.recent = slices.DeleteFunc(u.recent, func(x *member) bool { return slices.Contains(to, x) })
 	u.recent = append(u.recent, to...)
 	u.recent = slices.Delete(u.recent, 0, max(0, len(u.recent)-maxUserTargets))
+	return to
+}
+
+// sent is called after a send. bytes is the total size of its packets. more is
+// true if user broadcasts may still be queued: new ones, or ones that must be
+// sent again.
+func (u *userSends) sent(ts *timers, now instant, bytes, packetSize int, more bool) {
+	u.allowed.spend(now, bytes/userRate)
+	if bytes > u.count*packetSize/2 { // the packets were more than half full
+		u.count = min(2*u.count, maxUserTargets)
+	} else {
+		u.count = 0 // begin replaces it by the usual number
+	}
+	if more {
+		u.schedule(ts, max(now.after(u.gap), u.next))
+		u.gap = min(2*u.gap, u.period)
+	}
 }

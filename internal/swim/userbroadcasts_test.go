@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -47,6 +48,17 @@ func TestUserBroadcastTargets(t *testing.T) {
 			t.Error("user broadcasts are sent although there are none")
 		}
 	})
+}
+
+// In a small cluster all members have had a recent send. They then take turns.
+func TestUserSendsTakeTurns(t *testing.T) {
+	a, b, c, gone := &member{state: Alive}, &member{state: Alive}, &member{state: Alive}, &member{state: Dead}
+	u := userSends{count: 2, recent: []*member{gone, a, b, c}}
+	for i, want := range [][]*member{{a, b}, {c, a}, {b, c}} {
+		if got := u.complete(nil, func(*member) bool { return true }); !slices.Equal(got, want) {
+			t.Errorf("send %d goes to %v, want %v", i, got, want)
+		}
+	}
 }
 
 // The application queues user broadcasts all the time. They may use up to

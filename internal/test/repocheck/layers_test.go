@@ -16,11 +16,11 @@ var layers = []string{
 	"table place record link",
 	rules,
 	"node selection compatible precedence merging tell zones distance",
-	"ask dissemination userbroadcasts",
-	"machine queries rows changes results exchange probing answering silence returning syncing departure",
+	"ask",
+	"machine queries rows changes results exchange probing answering gossiping silence returning syncing departure",
 }
 
-const rules = "verification reply returntest takeover reconnect holddown leave move antientropy pushpull inquiry"
+const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry"
 
 func TestLayers(t *testing.T) {
 	layerOf := map[string]int{"doc": 0}

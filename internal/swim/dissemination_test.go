@@ -6,6 +6,41 @@ import (
 	"time"
 )
 
+// After a pause, the rounds of different nodes must not fall together.
+func TestRoundsKeepTheirRhythm(t *testing.T) {
+	const ms = instant(time.Millisecond)
+	var ts timers
+	d := dissemination{rounds: ticker{timer{at: 30 * ms}, 200 * time.Millisecond}}
+	for _, test := range []struct{ now, want instant }{{10, 30}, {30, 230}, {1000, 1030}} {
+		d.scheduleRounds(&ts, test.now*ms, true)
+		if at, _ := ts.next(); at != test.want*ms {
+			t.Errorf("at %d ms: the next round is at %d ms, want %d", test.now, at/ms, test.want)
+		}
+		if d.scheduleRounds(&ts, test.now*ms, false); d.rounds.isSet() {
+			t.Error("there are rounds without broadcasts")
+		}
+	}
+}
+
+func TestEagerTransmissions(t *testing.T) {
+	for name, test := range map[string]struct {
+		priority            uint8
+		state               State
+		rows, present, want int
+	}{
+		"update":                        {0, Alive, 100, 100, 0},
+		"refutation":                    {0, Suspect, 100, 100, 5},
+		"update in a small cluster":     {0, Alive, 4, 4, 6},
+		"the same with a failed member": {0, Alive, 4, 3, 0},
+		"return of that member":         {0, Dead, 4, 3, 6},
+		"death in a small cluster":      {priorityDead, Suspect, 4, 4, 0},
+	} {
+		if got := eagerTransmissions(test.priority, &member{state: test.state}, 3, test.rows, test.present); got != test.want {
+			t.Errorf("%s: %d, want %d", name, got, test.want)
+		}
+	}
+}
+
 // newQuietMachine returns a machine without probes and push/pulls. It knows
 // seven other members, and has already forwarded their joins.
 func newQuietMachine(t *testing.T, change ...func(*Params)) *testMachine {
