@@ -2,6 +2,7 @@ package memberlist
 
 import (
 	"bytes"
+	"context"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/telemetry"
@@ -13,8 +14,9 @@ import (
 // keeps the messages that NotifyMsg receives, so their memory must not be reused.
 type clusterDelegate interface {
 	// Attach is called before the node starts. The delegate counts what it drops
-	// in metrics, and calls wake when it has new broadcasts.
-	Attach(metrics *telemetry.Recorder, wake func())
+	// in metrics, and calls wake when it has new broadcasts. send is
+	// SendReliableContext with a choice of the compression.
+	Attach(metrics *telemetry.Recorder, wake func(), send func(context.Context, *Node, []byte, wire.Compression) error)
 	// ReportedProblems returns problems that the node shows with its own.
 	ReportedProblems() []diagnose.Problem
 	// ExplainStatus returns sentences about the status of a member, or "".

@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // delegate receives the messages of this package and passes everything else to
@@ -24,13 +26,17 @@ var prefix = []byte(replica.Prefix)
 // host is what the Memberlist offers to this package besides its API.
 type host struct {
 	metrics *telemetry.Recorder
-	wake    func()    // makes the Memberlist call GetBroadcasts soon
+	wake    func() // makes the Memberlist call GetBroadcasts soon
+	send    sendFunc
 	since   time.Time // when it began to receive
 }
 
+// sendFunc sends a message over a stream, like Memberlist.SendReliableContext.
+type sendFunc = func(context.Context, *memberlist.Node, []byte, wire.Compression) error
+
 // Attach is called by package memberlist before it starts.
-func (d *delegate) Attach(metrics *telemetry.Recorder, wake func()) {
-	d.node.host.Store(&host{metrics, wake, time.Now()})
+func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFunc) {
+	d.node.host.Store(&host{metrics, wake, send, time.Now()})
 }
 
 // NodeMeta implements memberlist.Delegate.

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -238,5 +240,29 @@ func TestUpdateTTL(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.waitForValue(10*time.Second, maps, "tea", 0)
+	})
+}
+
+func TestQueriesAreCompressedOnlyBetweenZones(t *testing.T) {
+	const size = 100_000
+	echo := Query[string, string]{Name: "echo"}
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		_ = echo.Handle(c.nodes[0], func(_ context.Context, _, request string) (string, error) { return request, nil })
+		for _, zone := range []string{"", "far"} {
+			c.opts.Zone = zone
+			n := c.start("caller" + zone)
+			var before, after memberlist.TrafficStats
+			for range 2 { // the first message is for any library
+				before = n.Memberlist().Stats().Streams
+				if _, err := echo.Call(t.Context(), n, "n0", strings.Repeat("x", size)); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Second)
+				after = n.Memberlist().Stats().Streams
+			}
+			if sent := after.OutBytes - before.OutBytes; sent < size != (zone == "far") {
+				t.Errorf("from the zone %q, a request of %d bytes takes %d", zone, size, sent)
+			}
+		}
 	})
 }

@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 const (
@@ -34,6 +36,24 @@ func (n *Node) sendMessage(m replica.Message) {
 	} else if member := n.memberNode(m.To); member != nil {
 		_ = n.list.Load().SendBestEffort(member, m.Msg)
 	}
+}
+
+// sendOverStream sends a message and waits for its acknowledgement. Queries within
+// a zone are not compressed: that would take more CPU time than the whole call.
+func (n *Node) sendOverStream(ctx context.Context, to *memberlist.Node, msg []byte) error {
+	how := wire.WithSnappy
+	if isQuery(msg[len(prefix):]) && n.isInZone(to.Name) {
+		how = wire.Uncompressed
+	}
+	return n.host.Load().send(ctx, to, msg, how)
+}
+
+// isInZone reports whether a member has the zone of this node.
+func (n *Node) isInZone(name string) bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	peer, _ := n.store.Peer(name)
+	return peer.Zone == n.opts.Zone
 }
 
 // memberNode returns the living member with this name, or nil if there is none.
@@ -115,7 +135,7 @@ func (o *outbox) drain(to string, b *backlog) {
 			return
 		}
 		member := o.node.memberNode(to)
-		if member != nil && o.node.list.Load().SendReliableContext(o.node.stopping, member, msgs[0].delayed().Msg) == nil {
+		if member != nil && o.node.sendOverStream(o.node.stopping, member, msgs[0].delayed().Msg) == nil {
 			o.remove(b, 1)
 			continue
 		}

@@ -63,7 +63,9 @@ func (q Query[Req, Resp]) Handle(n *Node, f func(ctx context.Context, from strin
 
 // Call sends a request to a member and waits for the response. The handler runs
 // at most once, even if its process restarts. It may have run if Call returns
-// ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to 10 seconds.
+// ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to 10
+// seconds. Long requests and responses are compressed only if the member has
+// another Options.Zone.
 //
 // Call returns ErrNoResponse, ErrMemberGone, ErrNoHandler,
 // memberlist.ErrMessageTooLarge for a request over 1 MiB,

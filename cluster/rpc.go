@@ -62,6 +62,11 @@ const (
 	kindResponse = 9
 )
 
+// isQuery reports whether a message without its prefix is a request or a response.
+func isQuery(msg []byte) bool {
+	return len(msg) > 0 && (msg[0] == kindRequest || msg[0] == kindResponse)
+}
+
 // The status of a response.
 const (
 	statusOK        = 0
@@ -231,7 +236,7 @@ func (r *rpc) sendRepeatedly(ctx context.Context, ended <-chan struct{}, member 
 		case len(msg) <= maxPacket && try < packetTries:
 			_ = r.node.list.Load().SendBestEffort(to, msg)
 		default:
-			_ = r.node.list.Load().SendReliableContext(ctx, to, msg)
+			_ = r.node.sendOverStream(ctx, to, msg)
 			pause = streamRetry
 		}
 		select {

@@ -133,7 +133,7 @@ func (n *Node) broadcasts(overhead, limit int) [][]byte {
 // receive handles a message of this package.
 func (n *Node) receive(msg []byte) {
 	switch {
-	case len(msg) > 0 && (msg[0] == kindRequest || msg[0] == kindResponse):
+	case isQuery(msg):
 		n.rpc.receive(msg)
 	case len(msg) > 0 && msg[0] == kindShards:
 		n.serving.receive(msg[1:])

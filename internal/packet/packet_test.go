@@ -205,7 +205,7 @@ func TestNoncesDiffer(t *testing.T) {
 	const rounds = 100
 	for range rounds {
 		packet, packetErr := e.encode(b, &frame, [][]byte{msg})
-		stream, _, streamErr := e.AppendStream(nil, "", msg, nil, true, false)
+		stream, _, streamErr := e.AppendStream(nil, "", msg, nil, true, wire.AsConfigured)
 		if err := errors.Join(packetErr, streamErr); err != nil {
 			t.Fatal(err)
 		}

@@ -206,13 +206,16 @@ func (e *Endpoint) maxSize() int {
 
 // AppendStream encodes a message for a stream. It implements stream.Framer,
 // which describes the arguments and results.
-func (e *Endpoint) AppendStream(dst []byte, label string, head, body []byte, first, snappy bool) (_, rest []byte, err error) {
+func (e *Endpoint) AppendStream(dst []byte, label string, head, body []byte, first bool, how wire.Compression) (_, rest []byte, err error) {
 	b := e.buffer()
 	defer e.buffers.Put(b)
 	frame := e.frame(b, !withChecksum)
 	frame.Label = label
-	if snappy {
+	switch how {
+	case wire.WithSnappy:
 		b.compress.Algorithm = wire.Snappy
+	case wire.Uncompressed:
+		frame.Compress = nil
 	}
 	if first {
 		if dst, err = wire.AppendLabel(dst, label); err != nil {

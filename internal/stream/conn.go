@@ -38,13 +38,13 @@ const (
 
 // conn is a connection and the state of the stream on it.
 type conn struct {
-	server *Server
-	conn   net.Conn
-	in     *wire.StreamReader
-	label  string      // of the cluster; the encryption authenticates it
-	snappy bool        // the other side can decompress Snappy: see wire.FeatureSnappy
-	quota  *task.Quota // ServedBytes or DialedBytes of the server
-	held   int         // bytes reserved in quota
+	server      *Server
+	conn        net.Conn
+	in          *wire.StreamReader
+	label       string           // of the cluster; the encryption authenticates it
+	compression wire.Compression // of the messages that this side writes
+	quota       *task.Quota      // ServedBytes or DialedBytes of the server
+	held        int              // bytes reserved in quota
 
 	deadline  time.Time // for the current request; zero while the stream waits for another one
 	closeConn func()    // closes conn, and removes it from Server.open
@@ -292,7 +292,7 @@ func (c *conn) sendError(err error) {
 func (c *conn) write(msg []byte) error {
 	c.answered = true
 	const first = false // the other side has sent the first message
-	return c.server.write(c.conn, c.label, msg, first, c.snappy)
+	return c.server.write(c.conn, c.label, msg, first, c.compression)
 }
 
 // receiveUser reads a user message and passes it to the application. If the

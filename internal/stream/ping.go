@@ -101,8 +101,8 @@ func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connect
 		self := m.Self()
 		ping.SourceNode, ping.SourceAddr, ping.SourcePort = self.Name, self.Addr.Addr().AsSlice(), self.Addr.Port()
 	})
-	const first, snappy = true, false
-	if err := s.write(c.conn, c.label, ping.Append(nil), first, snappy); err != nil {
+	const first = true
+	if err := s.write(c.conn, c.label, ping.Append(nil), first, wire.AsConfigured); err != nil {
 		return err
 	}
 	kind, err := c.next()

@@ -57,7 +57,7 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.snappy = theirs.Features&wire.FeatureSnappy != 0
+	c.compression = wire.CompressionFor(theirs.Features)
 	s.Address.Connected(c.conn, false) // false: this node's state is encoded below
 	c.progress.Complete()
 	from := netip.AddrPortFrom(addrPort(c.conn.RemoteAddr()).Addr(), 0) // it does not listen at this port
@@ -84,7 +84,7 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 	c.conn.SetWriteDeadline(time.Now().Add(s.Timeout)) // reading the state may have taken long
 	c.answered = true
 	const first = false // the other node has sent the first message
-	return theirs, s.writeParts(c.conn, c.label, ours.Members, ours.User, first, c.snappy)
+	return theirs, s.writeParts(c.conn, c.label, ours.Members, ours.User, first, c.compression)
 }
 
 // maxJoining is the time for which a member may still join through further

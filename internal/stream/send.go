@@ -25,8 +25,8 @@ func userHead(kind wire.Type, id uint64, body []byte) []byte {
 
 // Frame encodes a user message for SendFramed.
 func (s *Server) Frame(body []byte) ([]byte, error) {
-	const first, snappy = true, false
-	b, rest, err := s.Framer.AppendStream(nil, s.Label, userHead(wire.TypeUser, 0, body), body, first, snappy)
+	const first = true
+	b, rest, err := s.Framer.AppendStream(nil, s.Label, userHead(wire.TypeUser, 0, body), body, first, wire.AsConfigured)
 	return append(b, rest...), err
 }
 
@@ -38,7 +38,10 @@ func (s *Server) Frame(body []byte) ([]byte, error) {
 //
 // If a connection was kept and does not work any more, the message is sent
 // again on a new one. The other node recognizes a repeated message by its ID.
-func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte) error {
+//
+// how applies to nodes that are known to have wire.FeatureAck. Each of them also
+// has wire.FeatureSnappy.
+func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.Compression) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -46,7 +49,7 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte) error {
 	if c := s.idle.take(to); c != nil {
 		// Release the memory of earlier acknowledgements.
 		c.nextReader()
-		err := s.sendAcked(ctx, c, to, id, body, false) // not the first message on c
+		err := s.sendAcked(ctx, c, to, id, body, false, how) // not the first message on c
 		if !shouldRetry(ctx, err) {
 			return contextError(ctx, err)
 		}
@@ -58,7 +61,7 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte) error {
 		return err
 	}
 	if features&wire.FeatureAck != 0 {
-		err := s.sendAcked(ctx, c, to, id, body, true)
+		err := s.sendAcked(ctx, c, to, id, body, true, how)
 		if !shouldRetry(ctx, err) || IsBusy(err) {
 			return contextError(ctx, err)
 		}
@@ -90,10 +93,9 @@ func shouldRetry(ctx context.Context, err error) bool {
 // sendAcked sends a message to a node with wire.FeatureAck and waits for the
 // acknowledgement. The parameter first is true if nothing was sent on the
 // connection yet.
-func (s *Server) sendAcked(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte, first bool) error {
-	const snappy = true // each node with wire.FeatureAck also has wire.FeatureSnappy
+func (s *Server) sendAcked(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte, first bool, how wire.Compression) error {
 	stop := c.applyContext(ctx)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(wire.TypeAckedUser, id, body), body, first, snappy))
+	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(wire.TypeAckedUser, id, body), body, first, how))
 	if err == nil {
 		err = c.readAck(id)
 	}
@@ -130,9 +132,9 @@ func (c *conn) readAck(id uint64) error {
 // not know whether the other node has wire.FeatureAck. The answer shows this.
 // It is also used if the other node does not have this feature. Then id is 0.
 func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte) error {
-	const first, snappy = true, false
+	const first = true
 	stop := c.applyContext(ctx)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(wire.TypeUser, id, body), body, first, snappy))
+	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(wire.TypeUser, id, body), body, first, wire.AsConfigured))
 	if !errors.Is(err, ErrTooLarge) {
 		err = c.refusal(err, id)
 	}

@@ -50,9 +50,9 @@ type Framer interface {
 	// AppendStream appends an encoded message to dst and returns it as b. The
 	// message consists of head and body. first must be true for the first
 	// message of the side that opened the stream: the label is put before this
-	// message. snappy means that the receiver has wire.FeatureSnappy. If rest
-	// is not nil, it is a part of body that the caller must write after b.
-	AppendStream(dst []byte, label string, head, body []byte, first, snappy bool) (b, rest []byte, err error)
+	// message. If rest is not nil, it is a part of body that the caller must write
+	// after b.
+	AppendStream(dst []byte, label string, head, body []byte, first bool, how wire.Compression) (b, rest []byte, err error)
 }
 
 // App is the application. Its methods may block, and are called concurrently.
@@ -398,21 +398,21 @@ func (s *Server) connect(ctx context.Context, to swim.Peer) (net.Conn, error) {
 	return conn, dialErr
 }
 
-// write encodes and writes a message. The parameters label, first and snappy
+// write encodes and writes a message. The parameters label, first and how
 // are those of Framer.AppendStream.
-func (s *Server) write(conn net.Conn, label string, msg []byte, first, snappy bool) error {
-	return s.writeParts(conn, label, msg, nil, first, snappy)
+func (s *Server) write(conn net.Conn, label string, msg []byte, first bool, how wire.Compression) error {
+	return s.writeParts(conn, label, msg, nil, first, how)
 }
 
 // writeParts is write for a message that consists of head and body. It does not
 // copy a long body that is sent neither compressed nor encrypted.
-func (s *Server) writeParts(conn net.Conn, label string, head, body []byte, first, snappy bool) error {
+func (s *Server) writeParts(conn net.Conn, label string, head, body []byte, first bool, how wire.Compression) error {
 	b, ok := s.buffers.Get().(*[]byte)
 	if !ok {
 		b = new([]byte)
 	}
 	defer s.buffers.Put(b)
-	buf, rest, err := s.Framer.AppendStream((*b)[:0], label, head, body, first, snappy)
+	buf, rest, err := s.Framer.AppendStream((*b)[:0], label, head, body, first, how)
 	if err != nil {
 		return err
 	}

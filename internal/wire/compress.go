@@ -18,6 +18,24 @@ const (
 	Snappy Algorithm = 1 // block format
 )
 
+// Compression says how a node that compresses encodes one message on a stream.
+type Compression uint8
+
+// The values of Compression.
+const (
+	AsConfigured Compression = iota
+	WithSnappy               // the receiver has FeatureSnappy
+	Uncompressed             // CPU time matters more than bytes
+)
+
+// CompressionFor returns the Compression for a receiver with these features.
+func CompressionFor(f Features) Compression {
+	if f&FeatureSnappy != 0 {
+		return WithSnappy
+	}
+	return AsConfigured
+}
+
 const (
 	// litWidth is the number of bits of an LZW literal.
 	litWidth = 8
