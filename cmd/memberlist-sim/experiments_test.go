@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/memberlist/memberlist/internal/test/cputime"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
@@ -113,16 +114,7 @@ func moreFlags(heading, firstCell string) string {
 func measure(t *testing.T, args, cell string) string {
 	t.Helper()
 	row, column, _ := strings.Cut(strings.TrimSpace(cell), ", ")
-	p, err := parse(strings.Fields(args), io.Discard)
-	if err != nil {
-		t.Fatalf("%s: %v", args, err)
-	}
-	results, err := p.runAll(io.Discard)
-	if err != nil {
-		t.Fatalf("%s: %v", args, err)
-	}
-	r := newReport(p, results)
-	for _, table := range r.tables {
+	for _, table := range tablesOf(t, args) {
 		i := slices.IndexFunc(table.rows, func(cells []string) bool { return strings.TrimSpace(cells[0]) == row })
 		j := slices.Index(table.head, column)
 		if i >= 0 && j >= 0 {
@@ -131,6 +123,31 @@ func measure(t *testing.T, args, cell string) string {
 	}
 	t.Fatalf("%s: the output has no value %q", args, cell)
 	return ""
+}
+
+// simulated has the results of tablesOf. Several rows share a run.
+var simulated = map[string][]table{}
+
+// tablesOf runs a simulation and returns its output.
+func tablesOf(t *testing.T, args string) []table {
+	t.Helper()
+	fields := strings.Fields(args)
+	args = strings.Join(fields, " ")
+	if tables, ok := simulated[args]; ok {
+		return tables
+	}
+	p, err := parse(fields, io.Discard)
+	if err != nil {
+		t.Fatalf("%s: %v", args, err)
+	}
+	before := cputime.Used()
+	results, err := p.runAll(io.Discard)
+	if err != nil {
+		t.Fatalf("%s: %v", args, err)
+	}
+	t.Logf("%.1f s of CPU time: %s", (cputime.Used() - before).Seconds(), args)
+	simulated[args] = newReport(p, results).tables
+	return simulated[args]
 }
 
 // shown returns a value of a table. If some of the expected events did not

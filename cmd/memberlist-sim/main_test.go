@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -17,6 +18,13 @@ import (
 )
 
 var updateGolden = flag.Bool("update", false, "update the golden files")
+
+// TestMain makes garbage collections rare. Simulations allocate much and keep
+// little.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400)
+	os.Exit(m.Run())
+}
 
 // output runs the command with the given arguments and returns its output.
 func output(t *testing.T, args ...string) string {

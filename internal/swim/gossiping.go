@@ -77,6 +77,9 @@ func (m *Machine) finishBroadcasts(done []chan struct{}) {
 
 // fill adds to a packet as many broadcasts as fit.
 func (m *Machine) fill(p *Packet) {
+	if m.Queued() == 0 {
+		return
+	}
 	room := gossip.PacketRoom(m.params.room(p.To.Checksum))
 	for _, body := range [][]byte{p.Body, p.Extra} {
 		if body != nil {
@@ -168,7 +171,8 @@ func (m *Machine) transmitLimit() int { return m.dissemination.limit(&m.params, 
 
 // needsGossip reports whether something is queued for gossip rounds.
 func (m *Machine) needsGossip() bool {
-	return m.dissemination.queue.NeedsPacket(m.transmitLimit()) || m.userSends.polled && m.Len() > 1 // the table includes this node
+	return m.Queued() > 0 && m.dissemination.queue.NeedsPacket(m.transmitLimit()) ||
+		m.userSends.polled && m.Len() > 1 // the table includes this node
 }
 
 // sendUser selects the members that receive user broadcasts now. It prefers

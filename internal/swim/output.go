@@ -100,30 +100,40 @@ type Output struct {
 // usual inputs. The response to a join needs much more, because it causes an
 // event for every member.
 const (
-	maxKeptArena   = 64 << 10
-	maxKeptEntries = 64
+	maxKeptArena      = 64 << 10
+	maxKeptEntries    = 64
+	maxKeptBroadcasts = 1024 // a forward or a gossip round in a backlog
 )
 
 // Reset empties the output. It keeps memory for the next use, but no
 // references.
 func (o *Output) Reset() {
-	*o = Output{
-		Packets: empty(o.Packets), Gossip: empty(o.Gossip), User: empty(o.User), PushPulls: empty(o.PushPulls),
-		StreamPings: empty(o.StreamPings), Events: empty(o.Events), Answers: empty(o.Answers), Done: empty(o.Done),
-		Queued: empty(o.Queued), broadcasts: empty(o.broadcasts), arena: o.arena[:0],
-	}
-	if cap(o.arena) > maxKeptArena {
+	empty(&o.Packets, maxKeptEntries)
+	empty(&o.Gossip, maxKeptEntries)
+	empty(&o.User, maxKeptEntries)
+	empty(&o.PushPulls, maxKeptEntries)
+	empty(&o.StreamPings, maxKeptEntries)
+	empty(&o.Events, maxKeptEntries)
+	empty(&o.Answers, maxKeptEntries)
+	empty(&o.Done, maxKeptEntries)
+	empty(&o.Queued, maxKeptEntries)
+	empty(&o.broadcasts, maxKeptBroadcasts)
+	if o.arena = o.arena[:0]; cap(o.arena) > maxKeptArena {
 		o.arena = nil
 	}
+	o.UserSpare, o.Dropped = 0, 0
 }
 
-// empty returns s with length 0. A slice with a large capacity is dropped.
-func empty[T any](s []T) []T {
-	if cap(s) > maxKeptEntries {
-		return nil
+// empty removes the elements of a slice. It drops a slice with more than that
+// capacity.
+func empty[T any](s *[]T, capacity int) {
+	switch {
+	case cap(*s) > capacity:
+		*s = nil
+	case len(*s) > 0:
+		clear(*s)
+		*s = (*s)[:0]
 	}
-	clear(s)
-	return s[:0]
 }
 
 // keep stores the arena after a message was appended to it. It returns the

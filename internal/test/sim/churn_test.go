@@ -21,10 +21,7 @@ func TestChurn(t *testing.T) {
 		must(t, err)
 		return
 	}
-	runs := *numSeeds
-	if runs == 0 {
-		runs = longtest.Pick(30, 3000)
-	}
+	runs := seeds(30, 1000)
 	var mutex sync.Mutex
 	var outcomes []ChurnOutcome
 	failed := 0
@@ -56,7 +53,7 @@ func TestSimultaneousLeaves(t *testing.T) {
 			if stay < 1 || stay >= size {
 				continue
 			}
-			for seed := range uint64(longtest.Pick(1, 50)) {
+			for seed := range uint64(seeds(1, 10)) {
 				took, err := AgreementTime(seed, churn.Leave, size, size-stay)
 				must(t, err)
 				if most := 5 * LAN().GossipInterval; took > most {

@@ -205,7 +205,7 @@ func (n *Node) send(p *swim.Packet) {
 	g := &n.sim.scratch
 	msgs := p.AppendMessages(g.must[:0])
 	g.must = msgs
-	if !p.NoPiggyback {
+	if !p.NoPiggyback && n.messages.Waiting() {
 		msgs = g.packer.Pack(n.budget(p.To.Checksum), msgs, &n.messages)
 	}
 	if len(msgs) == 0 {

@@ -97,8 +97,8 @@ func (x *stream) serve(s *Sim) {
 	}
 	n.serving++
 	x.stage = serving
-	rows := x.read(s).Rows
-	duration := set.PushPullTime + time.Duration(n.machine.Len()+len(rows))*set.RowTime
+	h, _, _ := x.header() // read reports an error
+	duration := set.PushPullTime + time.Duration(n.machine.Len()+h.Nodes)*set.RowTime
 	n.idle = max(s.now, n.idle) + duration // n.idle was the end of the previous request
 	s.events.add(n.idle, x)
 }

@@ -17,10 +17,7 @@ func TestSwarm(t *testing.T) {
 		must(t, err)
 		return
 	}
-	runs := *numSeeds
-	if runs == 0 {
-		runs = longtest.Pick(4, 500)
-	}
+	runs := seeds(4, 500)
 	if longtest.Race() { // the race detector makes runs slow, and finds nothing in them
 		runs = min(runs, 8)
 	}

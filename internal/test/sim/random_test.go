@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"runtime"
 	"sync"
@@ -17,6 +18,10 @@ var (
 	firstSeed = flag.Uint64("first", 3, "first seed") // TestRandomRuns takes longer for seed 2 than for the next 20
 )
 
+// seeds returns the number of random runs of a test: the value of -seeds, or else
+// its default for brief or for long tests.
+func seeds(brief, long int) int { return cmp.Or(*numSeeds, longtest.Pick(brief, long)) }
+
 // TestRandomRuns runs random clusters with faults, and checks the invariants.
 // See RandomRun.
 func TestRandomRuns(t *testing.T) {
@@ -26,10 +31,7 @@ func TestRandomRuns(t *testing.T) {
 		must(t, err)
 		return
 	}
-	runs := *numSeeds
-	if runs == 0 {
-		runs = longtest.Pick(5, 200)
-	}
+	runs := seeds(5, 200)
 	if longtest.Race() { // the race detector makes runs slow, and finds nothing in them
 		runs = min(runs, 16)
 	}
@@ -80,13 +82,13 @@ func TestSameSeedInParallel(t *testing.T) {
 	alone := make([]Outcome, longtest.Pick(1, 8))
 	previous := runtime.GOMAXPROCS(1)
 	for i := range alone {
-		alone[i], _ = RandomRun(uint64(i) + 1)
+		alone[i], _ = RandomRun(*firstSeed + uint64(i))
 	}
 	runtime.GOMAXPROCS(8)
 	defer runtime.GOMAXPROCS(previous)
-	forEachSeed(1, len(alone), func(seed uint64) {
-		if out, _ := RandomRun(seed); out != alone[seed-1] {
-			t.Errorf("seed %d gave %+v, and before %+v", seed, out, alone[seed-1])
+	forEachSeed(*firstSeed, len(alone), func(seed uint64) {
+		if out, _ := RandomRun(seed); out != alone[seed-*firstSeed] {
+			t.Errorf("seed %d gave %+v, and before %+v", seed, out, alone[seed-*firstSeed])
 		}
 	})
 }

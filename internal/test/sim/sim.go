@@ -2,7 +2,7 @@ package sim
 
 import (
 	"bytes"
-	"encoding/binary"
+	"hash/crc32"
 	"math/rand/v2"
 	"net/netip"
 	"time"
@@ -12,8 +12,8 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// epoch is the start time of every simulation.
-var epoch = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
+// epoch is the start time of every simulation, in nanoseconds since 1970.
+var epoch = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).UnixNano()
 
 // Options are the parameters of a simulation.
 type Options struct {
@@ -66,8 +66,7 @@ type scratch struct {
 	compressor wire.Compressor
 	opener     wire.Opener
 	must       [][]byte   // the messages that the next packet must contain
-	rows       []wire.Row // rows of the table that is being read or sent
-	answer     []wire.Row // rows of the table that is sent as a response
+	rows       []wire.Row // rows of the table that is being read
 	packets    []*packet  // for reuse
 	bytes      [][]byte   // buffers of streams for reuse
 	nonces     uint64
@@ -129,11 +128,15 @@ func (s *Sim) Running() []*Node {
 }
 
 // time returns the time of the nodes' clocks.
-func (s *Sim) time() time.Time { return epoch.Add(s.now) }
+func (s *Sim) time() time.Time { return clockAt(s.now) }
+
+// clockAt converts a time since the start of the simulation to that of the nodes'
+// clocks.
+func clockAt(d time.Duration) time.Time { return time.Unix(0, epoch+int64(d)).UTC() }
 
 // since converts a time of the nodes' clocks to the time since the start of the
 // simulation.
-func since(t time.Time) time.Duration { return t.Sub(epoch) }
+func since(t time.Time) time.Duration { return time.Duration(t.UnixNano() - epoch) }
 
 // RunUntil processes events until the given time since the start. If an
 // invariant is violated, it stops and returns a *Violation. Later calls return
@@ -173,14 +176,11 @@ func (s *Sim) hashNumber(x uint64) {
 
 // hashBytes includes b in the result of Hash.
 func (s *Sim) hashBytes(b []byte) {
-	s.hashNumber(uint64(len(b)))
-	for ; len(b) >= 8; b = b[8:] {
-		s.hashNumber(binary.LittleEndian.Uint64(b))
-	}
-	for _, c := range b {
-		s.hashNumber(uint64(c))
-	}
+	s.hashNumber(uint64(len(b))<<32 | uint64(crc32.Checksum(b, castagnoli)))
 }
+
+// castagnoli selects the checksum that processors compute fastest.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // host is a host in the network, and the process that uses it, if any.
 type host struct {

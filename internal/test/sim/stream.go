@@ -54,14 +54,13 @@ func (n *Node) streamPing(k *swim.StreamPing) {
 
 // encodeTable encodes a request or a response of a push/pull.
 func (n *Node) encodeTable(r swim.Request) []byte {
-	g := &n.sim.scratch
-	if g.rows = g.rows[:0]; !r.Empty {
-		g.rows = n.machine.Rows(g.rows)
+	h := wire.PushPullHeader{Join: r.Join, Features: r.Features | n.features()}
+	if !r.Empty {
+		h.Nodes = n.machine.NumRows()
 	}
-	h := wire.PushPullHeader{Nodes: len(g.rows), Join: r.Join, Features: r.Features | n.features()}
 	b := h.Append(n.sim.newBytes())
-	for i := range g.rows {
-		b = g.rows[i].Append(b)
+	if !r.Empty {
+		b = n.machine.AppendRows(b)
 	}
 	n.traffic.StreamBytes += len(b)
 	return b
@@ -257,30 +256,24 @@ func (x *stream) served(s *Sim) {
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
 		return
 	}
-	x.state = n.respond(theirs.Join)
+	x.state = n.encodeTable(swim.Request{Join: theirs.Join})
 	n.trace("merges what %v knows", x.dialer)
 	n.sendOrHold(x)
 	n.merge(theirs.Rows, false)
 	s.recycleBytes(request)
 }
 
-// respond returns the response to a push/pull. scratch.rows contains the rows of
-// the request, and still does so afterwards.
-func (n *Node) respond(join bool) (response []byte) {
-	g := &n.sim.scratch
-	requestRows := g.rows
-	g.rows = g.answer
-	response = n.encodeTable(swim.Request{Join: join})
-	g.answer, g.rows = g.rows, requestRows
-	return response
+// header decodes the header of the received table, and returns what follows it.
+func (x *stream) header() (h wire.PushPullHeader, rows []byte, err error) {
+	rows, err = h.DecodeNext(x.state[1:]) // without the message type
+	return h, rows, err
 }
 
 // read decodes the received table.
 func (x *stream) read(s *Sim) wire.State {
 	g := &s.scratch
 	s.hashBytes(x.state)
-	var h wire.PushPullHeader
-	b, err := h.DecodeNext(x.state[1:]) // without the message type
+	h, b, err := x.header()
 	rows := g.rows[:0]
 	for range h.Nodes {
 		if err != nil {
