@@ -270,14 +270,11 @@ type streamInbox struct {
 	packets *packet.Endpoint
 }
 
-// Register registers a user message that has arrived on a stream. finish must
-// be called when the application has handled the message.
-func (b streamInbox) Register() (finish func()) {
-	place := b.Reserve()
-	return func() {
-		b.Finish(place)
-		b.packets.MessageHandled()
-	}
+// Finish is called when the application has handled a user message from a
+// stream.
+func (b streamInbox) Finish(place *engine.Messages) {
+	b.Inbox.Finish(place)
+	b.packets.MessageHandled()
 }
 
 // DelayMessages delays the user messages in packets until release is called.

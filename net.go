@@ -168,17 +168,18 @@ func (m *Memberlist) sendReliable(ctx context.Context, to *Node, msg []byte, how
 	if to == nil {
 		return errNoNode
 	}
-	if err := m.checkTarget(to.FullAddress()); err != nil {
+	peer := to.peer()
+	if err := m.checkTarget(Address{Addr: peer.Opaque, Name: peer.Name}); err != nil {
 		return err
 	}
 	if len(msg) > maxUserMessage {
 		return fmt.Errorf("send %d bytes to %.200s: %w: the maximum is %d", len(msg), to.Name, ErrMessageTooLarge, maxUserMessage)
 	}
-	err := publicError(m.streams.Send(ctx, peerAt(to.FullAddress()), msg, how))
+	err := m.streams.Send(ctx, peer, msg, how)
 	if err == nil {
 		return nil
 	}
-	if m.isShutdown() { // that has probably caused err
+	if err = publicError(err); m.isShutdown() { // that has probably caused err
 		err = ErrShutdown
 	}
 	return fmt.Errorf("send to %.200s: %w", to.Name, err)

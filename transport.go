@@ -175,6 +175,14 @@ func peerAt(a Address) swim.Peer {
 	return swim.Peer{Name: a.Name, Opaque: a.Addr}
 }
 
+// peer returns peerAt(n.FullAddress()), usually without the detour through text.
+func (n *Node) peer() swim.Peer {
+	if ip, ok := netip.AddrFromSlice(n.Addr); ok {
+		return swim.Peer{Name: n.Name, Addr: netip.AddrPortFrom(ip.Unmap(), n.Port)}
+	}
+	return peerAt(n.FullAddress())
+}
+
 // LabelMaxSize is the largest number of bytes that a label may have.
 const LabelMaxSize = 255
 

@@ -45,14 +45,17 @@ type conn struct {
 	compression wire.Compression // of the messages that this side writes
 	quota       *task.Quota      // ServedBytes or DialedBytes of the server
 	held        int              // bytes reserved in quota
+	scratch     [48]byte         // for the header of a user message, or its acknowledgement
 
-	deadline  time.Time // for the current request; zero while the stream waits for another one
-	closeConn func()    // closes conn, and removes it from Server.open
+	deadline        time.Time // for the current request; zero while the stream waits for another one
+	readBy, writeBy deadline  // of conn
+	closeConn       func()    // closes conn, and removes it from Server.open
 
 	// Of a stream that this node opened:
 	connectTime  time.Duration
-	acked        bool // the other side has acknowledged a message
-	closedByPeer bool // the other side has closed the stream without an answer
+	ack          wire.Ack // the latest acknowledgement
+	acked        bool     // the other side has acknowledged a message
+	closedByPeer bool     // the other side has closed the stream without an answer
 
 	// Of a stream that another node opened:
 	progress    *Progress
@@ -93,7 +96,7 @@ func (c *conn) newReader() *wire.StreamReader {
 // without pauses.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.received > c.preface { // a part of the message has arrived
-		c.conn.SetReadDeadline(earlier(c.deadline, time.Now().Add(max(c.server.Timeout/idleShare, minIdle))))
+		c.setReadDeadline(earlier(c.deadline, time.Now().Add(max(c.server.Timeout/idleShare, minIdle))))
 	}
 	if c.progress != nil && c.progress.isEvicted() {
 		return 0, errEvicted
@@ -101,21 +104,25 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.conn.Read(b)
 	c.server.Metrics.TCPReceived(n)
 	c.received += n
-	if c.progress != nil {
-		if c.received == n {
-			c.progress.begin()
-		}
-		c.progress.received.Add(int64(n))
+	if c.progress == nil {
+		return n, err
 	}
-	if c.received == n && n > 0 { // these are the first bytes
-		if c.deadline.IsZero() { // a further message begins: see serveNext
-			c.deadline = time.Now().Add(c.server.Timeout)
-		}
-		if c.overLimit { // Serve has set a shorter deadline for the first byte
-			c.conn.SetReadDeadline(c.deadline)
-		}
+	if c.received == n && n > 0 {
+		c.beginMessage(time.Now())
 	}
+	c.progress.received.Add(int64(n))
 	return n, err
+}
+
+// beginMessage is called when the first bytes of a request have arrived.
+func (c *conn) beginMessage(now time.Time) {
+	c.progress.begin(now)
+	if c.deadline.IsZero() { // it is a further one: see serveNext
+		c.deadline = now.Add(c.server.Timeout)
+	}
+	if c.overLimit { // Serve has set a shorter deadline for the first byte
+		c.setReadDeadline(c.deadline)
+	}
 }
 
 // reserve reserves n bytes of memory before they are allocated. It returns an
@@ -179,36 +186,44 @@ func (c *conn) awaitTurn() error {
 		return ErrClosed
 	}
 	c.deadline = c.deadline.Add(time.Since(begun)) // the wait does not count toward the timeout
-	c.conn.SetDeadline(c.deadline)
+	c.setDeadline(c.deadline)
 	return nil
 }
 
 // detach separates data from the stream, because the application may keep it
-// and may take long to handle it. The returned function calls f with the data.
-// Until f returns, the memory of the data is reserved in the backlog.
+// and may take long to handle it. Its memory is reserved in the backlog until it
+// is released.
 //
 // The application gets a copy of data in two cases:
 //   - data is short. Then the next message can reuse the buffer: see
 //     nextReader.
 //   - The buffer is much longer than data. Then the buffer can be freed.
-func (c *conn) detach(data []byte, f func(data []byte)) (deliver func()) {
+func (c *conn) detach(data []byte) detached {
 	size := c.held
 	short, wasteful := len(data) <= maxCopied, size > len(data)+len(data)/4+AlwaysAllowed
 	if c.copied = short || wasteful; c.copied {
 		data = bytes.Clone(data)
 		size = len(data)
 	}
-	size += goroutineCost
-	s, exceeds := c.server, c.exceeds
-	s.Backlog.Take(size, true)
+	d := detached{data: data, size: size + goroutineCost, exceeds: c.exceeds}
+	c.server.Backlog.Take(d.size, true)
 	c.exceeds = false
 	c.releaseMemory()
-	return func() {
-		f(data)
-		s.Backlog.Release(size)
-		if exceeds {
-			<-s.exceeding
-		}
+	return d
+}
+
+// detached is data for the application.
+type detached struct {
+	data    []byte
+	size    int  // bytes reserved in Server.Backlog
+	exceeds bool // it has the element of Server.exceeding
+}
+
+// release is called when the application has handled the data.
+func (s *Server) release(d detached) {
+	s.Backlog.Release(d.size)
+	if d.exceeds {
+		<-s.exceeding
 	}
 }
 
@@ -320,22 +335,29 @@ func (c *conn) receiveUser() error {
 		c.acknowledge(head.ID)
 		return nil
 	}
-	finish := s.Inbox.Register() // later events wait for this message
-	c.deliver = c.detach(body, func(body []byte) {
-		defer finish()
-		deliver := true
-		if s.ReceiveLarge != nil {
-			body, deliver = s.ReceiveLarge(body)
-		}
-		if deliver && app != nil {
-			s.Calls.Do(func() { app.NotifyMsg(body) })
-		}
-	})
+	place := s.Inbox.Reserve() // later events wait for this message
+	msg := c.detach(body)
+	c.deliver = func() {
+		defer s.release(msg)
+		defer s.Inbox.Finish(place)
+		s.notify(app, msg.data)
+	}
 	if head.ID != 0 {
 		c.lastID = head.ID
 		c.acknowledge(head.ID)
 	}
 	return nil
+}
+
+// notify passes a user message to the application, which may be nil.
+func (s *Server) notify(app App, body []byte) {
+	deliver := true
+	if s.ReceiveLarge != nil {
+		body, deliver = s.ReceiveLarge(body)
+	}
+	if deliver && app != nil {
+		s.Calls.Do(func() { app.NotifyMsg(body) })
+	}
 }
 
 // answerPing acks a ping for this node. A ping for a node with another name
@@ -379,7 +401,7 @@ func (c *conn) refusePushPull() {
 // refuse answers "busy" on a stream that this node is too busy to serve.
 func (c *conn) refuse() {
 	limit := time.Now().Add(BusyTimeout)
-	c.conn.SetDeadline(limit)
+	c.setDeadline(limit)
 	if c.server.SkipLabelCheck && c.received == 0 && c.readLabel() != nil {
 		return // the answer would be encrypted for another label
 	}
@@ -399,7 +421,7 @@ func (s *Server) BusyReads() int { return len(s.busyReads) }
 // discard reads and ignores the data that the other side still sends. If a
 // connection is closed with unread data, the answer can be lost.
 func (c *conn) discard(until time.Time) {
-	c.conn.SetReadDeadline(until)
+	c.setReadDeadline(until)
 	_, _ = io.CopyN(io.Discard, c.conn, maxDiscard)
 }
 
@@ -437,14 +459,13 @@ func (c *conn) refusal(writeErr error, id uint64) error {
 	if errors.Is(writeErr, os.ErrDeadlineExceeded) {
 		return writeErr
 	}
-	c.conn.SetReadDeadline(earlier(c.deadline, time.Now().Add(wait)))
+	c.setReadDeadline(earlier(c.deadline, time.Now().Add(wait)))
 	kind, err := c.next()
 	switch {
 	case err == nil && kind == wire.TypeError:
 		return c.readError()
 	case err == nil && kind == wire.TypeAck && writeErr == nil:
-		var ack wire.Ack
-		c.acked = c.in.Ack(&ack) == nil && id != 0 && ack.SeqNo == uint32(id)
+		c.acked = c.in.Ack(&c.ack) == nil && id != 0 && c.ack.SeqNo == uint32(id)
 		return nil
 	case writeErr != nil || c.received > 0: // the answer gives no reason
 		return writeErr

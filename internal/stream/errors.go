@@ -115,7 +115,7 @@ func contextError(ctx context.Context, err error) error {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()
-	case limited && errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(deadline):
+	case limited && errors.Is(err, os.ErrDeadlineExceeded) && time.Until(deadline) < deadlineSlack:
 		// The connection has the same deadline as ctx, and has timed out a
 		// moment before ctx.
 		return context.DeadlineExceeded

@@ -30,9 +30,9 @@ const ackTimeout = 100 * time.Millisecond
 func (c *conn) acknowledge(id uint64) {
 	c.progress.Complete()
 	c.leaveSource() // before the sender can open another stream
-	c.conn.SetWriteDeadline(time.Now().Add(ackTimeout))
+	c.setWriteDeadline(time.Now().Add(ackTimeout))
 	ack := wire.Ack{SeqNo: uint32(id)}
-	c.kept = c.write(ack.Append(nil)) == nil
+	c.kept = c.write(ack.Append(c.scratch[:0])) == nil
 }
 
 // run serves a stream after its first request. err is the result of the first
@@ -118,9 +118,10 @@ func (c *conn) serveNext() error {
 	c.kept = false
 	c.nextReader()
 	c.received, c.preface, c.answered = 0, 0, false
-	c.progress.begin()
+	now := time.Now()
+	c.progress.begin(now)
 	c.deadline = time.Time{} // set when the message begins
-	c.conn.SetReadDeadline(time.Now().Add(IdleTimeout + idleGrace))
+	c.setReadDeadline(now.Add(IdleTimeout + idleGrace))
 	kind, err := c.next()
 	switch {
 	case c.received == 0: // no further message has arrived

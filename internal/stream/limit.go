@@ -70,8 +70,8 @@ func NewProgress(conn net.Conn) *Progress {
 }
 
 // begin records that a message begins, or that the stream waits for one.
-func (p *Progress) begin() {
-	p.began.Store(int64(time.Since(p.opened)))
+func (p *Progress) begin(now time.Time) {
+	p.began.Store(int64(now.Sub(p.opened)))
 	p.received.Store(0)
 	p.complete.Store(false)
 }

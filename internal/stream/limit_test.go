@@ -29,7 +29,7 @@ func TestSlowestStreamIsEvicted(t *testing.T) {
 		time.Sleep(time.Second)
 		silent := open(0)
 		time.Sleep(time.Second)
-		kept.begin() // its message was answered, and it waits for another one
+		kept.begin(time.Now()) // its message was answered, and it waits for another one
 		time.Sleep(time.Second)
 		slow.received.Add(100)
 		for _, c := range []struct {

@@ -31,7 +31,11 @@ func (c *conn) answerPushPull() error {
 	}
 	defer s.Backlog.Release(size) // detach reserves the memory again
 	join := theirs.Join
-	c.deliver = c.detach(theirs.User, func(state []byte) { s.mergeUser(context.Background(), state, join) })
+	state := c.detach(theirs.User)
+	c.deliver = func() {
+		defer s.release(state)
+		s.mergeUser(context.Background(), state.data, join)
+	}
 	return nil
 }
 
@@ -81,7 +85,7 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 	}
 	defer s.pool.putBytes(ours.Members)
 	s.Metrics.SizeLocal(ours.size())
-	c.conn.SetWriteDeadline(time.Now().Add(s.Timeout)) // reading the state may have taken long
+	c.setWriteDeadline(time.Now().Add(s.Timeout)) // reading the state may have taken long
 	c.answered = true
 	const first = false // the other node has sent the first message
 	return theirs, s.writeParts(c.conn, c.label, ours.Members, ours.User, first, c.compression)

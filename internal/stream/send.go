@@ -15,10 +15,15 @@ import (
 // errNotAcked is the error of a message that may not have been received.
 var errNotAcked = errors.New("the message was not acknowledged")
 
-// userHead returns the encoded header of a user message. kind is wire.TypeUser
-// or wire.TypeAckedUser.
-func userHead(kind wire.Type, id uint64, body []byte) []byte {
-	head := (&wire.UserHeader{UserMsgLen: len(body), ID: id}).Append(nil)
+// minCompressed is the length from which a message on a kept connection is
+// compressed. A shorter one would lose fewer bytes than the headers of TCP and IP
+// take.
+const minCompressed = 256
+
+// userHead returns the encoded header of a user message, in the memory of scratch
+// if it fits. kind is wire.TypeUser or wire.TypeAckedUser.
+func userHead(scratch []byte, kind wire.Type, id uint64, body []byte) []byte {
+	head := (&wire.UserHeader{UserMsgLen: len(body), ID: id}).Append(scratch[:0])
 	head[0] = byte(kind)
 	return head
 }
@@ -26,7 +31,7 @@ func userHead(kind wire.Type, id uint64, body []byte) []byte {
 // Frame encodes a user message for SendFramed.
 func (s *Server) Frame(body []byte) ([]byte, error) {
 	const first = true
-	b, rest, err := s.Framer.AppendStream(nil, s.Label, userHead(wire.TypeUser, 0, body), body, first, wire.AsConfigured)
+	b, rest, err := s.Framer.AppendStream(nil, s.Label, userHead(nil, wire.TypeUser, 0, body), body, first, wire.AsConfigured)
 	return append(b, rest...), err
 }
 
@@ -94,8 +99,11 @@ func shouldRetry(ctx context.Context, err error) bool {
 // acknowledgement. The parameter first is true if nothing was sent on the
 // connection yet.
 func (s *Server) sendAcked(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte, first bool, how wire.Compression) error {
+	if len(body) < minCompressed {
+		how = wire.Uncompressed
+	}
 	stop := c.applyContext(ctx)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(wire.TypeAckedUser, id, body), body, first, how))
+	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeAckedUser, id, body), body, first, how))
 	if err == nil {
 		err = c.readAck(id)
 	}
@@ -117,11 +125,10 @@ func (c *conn) readAck(id uint64) error {
 	case wire.TypeError:
 		return c.readError()
 	case wire.TypeAck:
-		var ack wire.Ack
-		if err := c.in.Ack(&ack); err != nil {
+		if err := c.in.Ack(&c.ack); err != nil {
 			return err
 		}
-		if ack.SeqNo == uint32(id) {
+		if c.ack.SeqNo == uint32(id) {
 			return nil
 		}
 	}
@@ -134,7 +141,7 @@ func (c *conn) readAck(id uint64) error {
 func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte) error {
 	const first = true
 	stop := c.applyContext(ctx)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(wire.TypeUser, id, body), body, first, wire.AsConfigured))
+	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeUser, id, body), body, first, wire.AsConfigured))
 	if !errors.Is(err, ErrTooLarge) {
 		err = c.refusal(err, id)
 	}
@@ -173,6 +180,9 @@ func (s *Server) checkReceiver(ctx context.Context, c *conn, to swim.Peer, id ui
 // Encoding fails only if the encrypted message is longer than the other side
 // accepts.
 func wrapTooLarge(err error) error {
+	if err == nil {
+		return nil
+	}
 	var invalid *wire.Error
 	if errors.As(err, &invalid) {
 		return &tooLargeError{err}

@@ -68,9 +68,10 @@ type App interface {
 // Inbox keeps user messages and membership events in the order in which they
 // were received.
 type Inbox interface {
-	// Register registers a message that has arrived. Later events wait until
-	// finish is called.
-	Register() (finish func())
+	// Reserve registers a message that has arrived. Later events wait until
+	// Finish is called.
+	Reserve() *engine.Messages
+	Finish(*engine.Messages)
 	// DelayMessages delays the messages in packets until release is called.
 	DelayMessages() (release func())
 	// JoinSucceeded records that a join has succeeded.
@@ -220,10 +221,10 @@ func (s *Server) Serve(conn net.Conn, p *Progress, release func()) {
 	c := newConn(s, conn, &s.ServedBytes)
 	c.closeConn = s.track(conn)
 	c.progress, c.releaseSlot, c.deadline = p, release, time.Now().Add(s.Timeout)
-	conn.SetDeadline(c.deadline)
+	c.setDeadline(c.deadline)
 	c.overLimit, c.leaveSource = s.sources.enter(conn.RemoteAddr())
 	if c.overLimit {
-		conn.SetReadDeadline(time.Now().Add(BusyTimeout)) // for the first byte: see conn.Read
+		c.setReadDeadline(time.Now().Add(BusyTimeout)) // for the first byte: see conn.Read
 	}
 	c.run(c.serve())
 }
@@ -344,7 +345,7 @@ func (s *Server) dialConn(ctx context.Context, to swim.Peer) (*conn, error) {
 // the stream must not be used any more.
 func (c *conn) applyContext(ctx context.Context) (stop func() bool) {
 	c.deadline = c.server.deadline(ctx)
-	c.conn.SetDeadline(c.deadline)
+	c.setDeadline(c.deadline)
 	if ctx.Done() == nil {
 		return func() bool { return true }
 	}

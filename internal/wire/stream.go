@@ -50,6 +50,7 @@ type StreamReader struct {
 	inflater  inflater
 	pool      Pool
 	rowReader rowReader
+	header    UserHeader // the latest one; a local variable would be allocated
 }
 
 // Pool provides memory for push/pull messages, so that a StreamReader does not
@@ -283,10 +284,11 @@ func (s *StreamReader) UserLength() (int, error) {
 }
 
 // UserHeader is like UserLength but returns the whole header.
-func (s *StreamReader) UserHeader() (h UserHeader, err error) {
-	if err := s.readValue(&h, maxValue); err != nil {
+func (s *StreamReader) UserHeader() (UserHeader, error) {
+	if err := s.readValue(&s.header, maxValue); err != nil {
 		return UserHeader{}, err
 	}
+	h := s.header
 	if h.UserMsgLen < 0 || h.UserMsgLen > MaxStreamBytes {
 		return UserHeader{}, errUserLength
 	}
