@@ -50,13 +50,9 @@ func TestExamples(t *testing.T) {
 		t.Skip("ends programs by signals")
 	}
 	dir := programDir(t.TempDir())
-	for _, name := range []string{"cluster", "node", "state", "chat", "send", "discover", "service", "scheduler"} {
-		// Unlike go build, go run stores the linked program in the build cache.
-		// With -exec it copies the program instead of running it.
-		build := exec.Command("go", "run", "-buildvcs=false", "-ldflags=-s -w", "-exec=cp", "./"+name, string(dir))
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", build, err, out)
-		}
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", string(dir), "./...")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v\n%s", build, err, out)
 	}
 	tests := map[string]func(*testing.T, programDir){
 		"an invalid script is rejected":                                         clusterRejectsScript,

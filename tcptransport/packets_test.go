@@ -11,20 +11,33 @@ import (
 )
 
 // sendPacket sends packets from sender to receiver until one arrives. addr is
-// the address of receiver. situation is part of the failure message.
+// the address of receiver. situation is their content.
 func sendPacket(t *testing.T, sender, receiver *Transport, addr, situation string) {
 	t.Helper()
-	for range 100 { // like UDP, the transport may lose packets while connections change
-		if _, err := sender.WriteTo([]byte("hello"), addr); err != nil {
+	for begun := time.Now(); time.Since(begun) < patience; { // like UDP, the transport may lose packets while connections change
+		if _, err := sender.WriteTo([]byte(situation), addr); err != nil {
 			t.Fatalf("%s: %v", situation, err)
 		}
-		select {
-		case <-receiver.PacketCh():
+		if awaitPacket(receiver, situation, 100*time.Millisecond) {
 			return
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	t.Fatalf("%s: no packet arrives", situation)
+}
+
+// awaitPacket reports whether a packet with a text arrives in time. It skips
+// others, which sendPacket may have repeated.
+func awaitPacket(receiver *Transport, text string, within time.Duration) bool {
+	for limit := time.After(within); ; {
+		select {
+		case p := <-receiver.PacketCh():
+			if string(p.Buf) == text {
+				return true
+			}
+		case <-limit:
+			return false
+		}
+	}
 }
 
 func TestPacketsShareOneConnection(t *testing.T) {
@@ -122,7 +135,7 @@ func TestBurst(t *testing.T) {
 	for i := range packets {
 		select {
 		case <-b.PacketCh():
-		case <-time.After(10 * time.Second):
+		case <-time.After(patience):
 			t.Fatalf("only %d of %d packets arrive", i, packets)
 		}
 	}

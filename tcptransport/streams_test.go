@@ -83,29 +83,29 @@ func TestForgedToken(t *testing.T) {
 	b.mu.Lock()
 	b.requests[token{1}] = opened // as if transport b had requested a stream from transport a
 	b.mu.Unlock()
-	// open opens a stream from transport a to transport b. The stream starts
-	// with the token id. open returns io.EOF if b closes the stream, and a
-	// timeout if b accepts it.
-	open := func(id token) error {
+	// open opens a stream from transport a to transport b, with a token.
+	open := func(id token) net.Conn {
 		conn, err := a.dial(t.Context(), memberlist.Address{Addr: bAddr}, append([]byte(preambleRequested), id[:]...))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-		_, err = conn.Read(make([]byte, 1))
-		return err
+		conn.SetReadDeadline(time.Now().Add(patience))
+		return conn
 	}
-	if err := open(token{2}); !errors.Is(err, io.EOF) {
+	if _, err := open(token{2}).Read(make([]byte, 1)); !errors.Is(err, io.EOF) || len(opened) > 0 {
 		t.Errorf("with another token: got %v, want the end of the stream", err)
 	}
-	if err := open(token{1}); errors.Is(err, io.EOF) || len(opened) != 1 {
-		t.Errorf("with the token: got %v and %d streams, want 1", err, len(opened))
+	open(token{1})
+	select {
+	case conn := <-opened:
+		defer conn.Close()
+	case <-time.After(patience):
+		t.Fatal("the stream with the token does not arrive")
 	}
-	if err := open(token{1}); !errors.Is(err, io.EOF) {
+	if _, err := open(token{1}).Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("with a used token: got %v, want the end of the stream", err)
 	}
-	(<-opened).Close()
 }
 
 // Transport b must verify the name of the member to which it needs a stream.
@@ -115,7 +115,7 @@ func TestRequestedStreamVerifiesName(t *testing.T) {
 	if err := openStream(b, a, memberlist.Address{Addr: aAddr, Name: "other"}); !errors.Is(err, errWrongName) {
 		t.Errorf("got %v, want %v", err, errWrongName)
 	}
-	conn, err := b.DialAddressTimeout(memberlist.Address{Addr: aAddr, Name: "a"}, time.Second)
+	conn, err := b.DialAddressTimeout(memberlist.Address{Addr: aAddr, Name: "a"}, patience)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestEndedPeer(t *testing.T) {
 		}
 		ended.Shutdown()
 		begun := time.Now()
-		if _, err := remaining.DialTimeout(endedAddr, 10*time.Second); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := remaining.DialTimeout(endedAddr, patience); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dialed %v: got %v, want %v", dialed, err, syscall.ECONNREFUSED)
 		}
 		if took := time.Since(begun); took > requestTimeout {
@@ -160,7 +160,7 @@ func TestRejectedByPeer(t *testing.T) {
 	cert, key := newAuthority(t).issue(t, "client", time.Hour) // an authority that the server does not trust
 	certFiles{conf.CertFile, conf.KeyFile, conf.CAFile}.write(t, cert, key, ca.pem())
 	client, _ := listen(t, conf)
-	_, err := client.DialTimeout(addr, 5*time.Second)
+	_, err := client.DialTimeout(addr, patience)
 	var remote *net.OpError
 	if !errors.As(err, &remote) || remote.Op != "remote error" && !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got %v, want the error of the peer", err)

@@ -98,7 +98,7 @@ func TestLostAddress(t *testing.T) {
 	if open {
 		t.Fatal("the packet was written to the connection from the lost address")
 	}
-	if p := <-b.PacketCh(); string(p.Buf) != "after the loss" {
-		t.Errorf("received %q", p.Buf)
+	if !awaitPacket(b, "after the loss", patience) {
+		t.Error("the packet does not arrive")
 	}
 }

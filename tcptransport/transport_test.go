@@ -24,6 +24,10 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// patience only ends tests that would never end: a busy computer may need many
+// seconds.
+const patience = time.Minute
+
 // config returns a configuration with a new certificate for the node name.
 func (a *authority) config(t testing.TB, name string) Config {
 	t.Helper()
@@ -89,12 +93,12 @@ func TestConformance(t *testing.T) {
 // check that server has accepted the stream, openStream sends a byte and waits
 // until the byte comes back.
 func openStream(client, server *Transport, addr memberlist.Address) error {
-	conn, err := client.DialAddressTimeout(addr, 5*time.Second)
+	conn, err := client.DialAddressTimeout(addr, patience)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(5 * time.Second))
+	conn.SetDeadline(time.Now().Add(patience))
 	serverDone, rejected := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(serverDone)
@@ -147,7 +151,7 @@ func TestPortCheckIsNotLogged(t *testing.T) {
 		defer mu.Unlock()
 		return strings.Count(out.String(), "\n")
 	}
-	for end := time.Now().Add(5 * time.Second); warnings() == 0 && time.Now().Before(end); {
+	for end := time.Now().Add(patience); warnings() == 0 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond) // the connection is closed before the warning is logged
 	}
 	tr.Shutdown()
@@ -188,7 +192,7 @@ func TestInvalidConfig(t *testing.T) {
 func TestAddressForms(t *testing.T) {
 	for _, bind := range []string{"127.0.0.1", " 127.0.0.1\n", "localhost"} {
 		tr, addr := listen(t, Config{BindAddr: bind})
-		conn, err := tr.DialTimeout(" "+addr+"\n", 5*time.Second)
+		conn, err := tr.DialTimeout(" "+addr+"\n", patience)
 		if err != nil {
 			t.Errorf("%q: %v", bind, err)
 			continue

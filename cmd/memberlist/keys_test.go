@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 )
@@ -19,9 +18,8 @@ func TestKeys(t *testing.T) {
 	t.Parallel()
 	var seed string
 	for _, name := range []string{"a", "b"} {
-		conf := memberlist.DefaultLocalConfig()
-		conf.Name, conf.BindAddr, conf.AdvertiseAddr, conf.BindPort, conf.AdvertisePort = name, "127.0.0.1", "127.0.0.1", 0, 0
-		conf.SecretKey, conf.LogOutput = secretKey, io.Discard
+		conf := localConfig(name)
+		conf.SecretKey = secretKey
 		node := cluster.New(conf, cluster.Options{Seeds: discover.Static(seed)})
 		if err := node.Start(t.Context()); err != nil {
 			t.Fatal(err)

@@ -39,6 +39,14 @@ func TestMain(m *testing.M) {
 // secretKey is the encryption key of the nodes.
 var secretKey = []byte("0123456789abcdef")
 
+// localConfig returns the configuration of a node on loopback. Its timeouts are
+// those of a LAN, because the computer may be busy.
+func localConfig(name string) *memberlist.Config {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.BindAddr, conf.BindPort, conf.LogOutput = name, "127.0.0.1", 0, io.Discard
+	return conf
+}
+
 // startCluster starts a cluster of two nodes, a and b, with encryption and a
 // label. It also returns the flags that the program needs for this cluster.
 func startCluster(t *testing.T, tweaks ...func(*memberlist.Config)) (a, b *memberlist.Memberlist, flags []string) {
@@ -48,7 +56,7 @@ func startCluster(t *testing.T, tweaks ...func(*memberlist.Config)) (a, b *membe
 		t.Fatal(err)
 	}
 	// Join may return before a has added b.
-	for limit := time.Now().Add(10 * time.Second); a.NumMembers() < 2; {
+	for limit := time.Now().Add(time.Minute); a.NumMembers() < 2; {
 		if time.Now().After(limit) {
 			t.Fatal("the first node does not know the second")
 		}
@@ -65,9 +73,8 @@ func startCluster(t *testing.T, tweaks ...func(*memberlist.Config)) (a, b *membe
 // a control sequence that clears a terminal.
 func startNode(t *testing.T, name string, tweaks ...func(*memberlist.Config)) *memberlist.Memberlist {
 	t.Helper()
-	conf := memberlist.DefaultLocalConfig()
-	conf.Name, conf.BindAddr, conf.AdvertiseAddr, conf.BindPort, conf.AdvertisePort = name, "127.0.0.1", "127.0.0.1", 0, 0
-	conf.SecretKey, conf.Label, conf.Meta, conf.LogOutput = secretKey, "test", []byte("role=web\x1b[2J"), io.Discard
+	conf := localConfig(name)
+	conf.SecretKey, conf.Label, conf.Meta = secretKey, "test", []byte("role=web\x1b[2J")
 	for _, tweak := range tweaks {
 		tweak(conf)
 	}
@@ -131,10 +138,7 @@ func TestPing(t *testing.T) {
 // TestPingWithoutEncryption pings a node that does not encrypt its messages. It
 // must answer although the pings are not from a member.
 func TestPingWithoutEncryption(t *testing.T) {
-	conf := memberlist.DefaultLocalConfig()
-	conf.Name, conf.BindAddr, conf.AdvertiseAddr, conf.BindPort, conf.AdvertisePort = "a", "127.0.0.1", "127.0.0.1", 0, 0
-	conf.LogOutput = io.Discard
-	m, err := memberlist.Create(conf)
+	m, err := memberlist.Create(localConfig("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +168,7 @@ func TestWatch(t *testing.T) {
 			t.Fatalf("instead of %q: %q", want, lines.Text())
 		}
 		if want == " b is alive at " {
-			if err := b.Leave(time.Second); err != nil {
+			if err := b.Leave(time.Minute); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -365,8 +369,8 @@ func startSecure(t *testing.T, files tlsFiles) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf := memberlist.DefaultLocalConfig()
-	conf.Name, conf.Transport, conf.LogOutput = "a", transport, io.Discard
+	conf := localConfig("a")
+	conf.Transport = transport
 	m, err := memberlist.Create(conf)
 	if err != nil {
 		t.Fatal(err)

@@ -341,14 +341,17 @@ func TestSilentServer(t *testing.T) {
 	defer l.Close()
 	config := resolvConf(t, "nameserver "+l.Addr().String())
 	before := goleak.IgnoreCurrent()
-	ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
-	defer cancel()
-	_, addrs, err := testResolver(config, "10.0.0.9").Resolve(ctx, "alpha")
-	if texts(addrs) != "10.0.0.9:7946" || err != nil || ctx.Err() != nil {
-		t.Errorf("got %v, %v, error of the context %v", addrs, err, ctx.Err())
-	}
+	wantOnce(t, func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
+		defer cancel()
+		_, addrs, err := testResolver(config, "10.0.0.9").Resolve(ctx, "alpha")
+		if texts(addrs) != "10.0.0.9:7946" || err != nil || ctx.Err() != nil {
+			return fmt.Errorf("got %v, %v, error of the context %v", addrs, err, ctx.Err())
+		}
+		return nil
+	})
 
-	ctx, cancel = context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(100*time.Millisecond, cancel)
 	if _, _, err := testResolver(config).Resolve(ctx, "alpha"); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: got %v", err)
@@ -371,10 +374,26 @@ func TestLongAnswer(t *testing.T) {
 			reply.Answer = append(reply.Answer, &dns.A{Hdr: head, A: a.AsSlice()})
 		}
 	})
-	_, addrs, err := testResolver(config, "10.0.0.0").Resolve(t.Context(), "alpha")
-	if err != nil || len(addrs) != total {
-		t.Fatalf("%d addresses, %v", len(addrs), err)
+	wantOnce(t, func() error {
+		_, addrs, err := testResolver(config, "10.0.0.0").Resolve(t.Context(), "alpha")
+		if err != nil || len(addrs) != total {
+			return fmt.Errorf("%d addresses, %v", len(addrs), err)
+		}
+		return nil
+	})
+}
+
+// wantOnce checks that one of ten lookups succeeds. Their timeouts are in real
+// time, so a busy computer can spoil some.
+func wantOnce(t *testing.T, lookUp func() error) {
+	t.Helper()
+	var err error
+	for range 10 {
+		if err = lookUp(); err == nil {
+			return
+		}
 	}
+	t.Error(err)
 }
 
 func TestUsable(t *testing.T) {

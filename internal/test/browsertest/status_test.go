@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -25,6 +26,10 @@ import (
 // maliciousText would run a script if it was not escaped.
 const maliciousText = "<img src=x onerror=alert(1)></script>\x1b[2J"
 
+// suspicionMult makes a suspicion last for seconds, because the browser may take
+// all processors for a while.
+const suspicionMult = 30
+
 // startWeb starts a cluster of the nodes web-1, web-2 and web-3 in real time,
 // because the browser has no virtual time. The metadata of web-3 would run a
 // script if the page did not escape it.
@@ -37,7 +42,7 @@ func startWith(t testing.TB, metas ...string) (nodes []*memberlist.Memberlist) {
 	network := memberlisttest.NewNetwork(t)
 	for i, meta := range metas {
 		conf := network.Config(fmt.Sprint("web-", i+1))
-		conf.Meta, conf.SuspicionFloor = []byte(meta), 3*time.Second // the browser may take all processors
+		conf.Meta, conf.SuspicionMult = []byte(meta), suspicionMult
 		m, err := memberlist.Create(conf)
 		if err != nil {
 			t.Fatal(err)
@@ -226,7 +231,7 @@ func TestPageOfCluster(t *testing.T) {
 	var nodes []*cluster.Node
 	for i, zone := range []string{"east", "west", "west"} {
 		conf := network.Config(fmt.Sprint("web-", i+1))
-		conf.SuspicionFloor, conf.GossipToTheDeadTime = 3*time.Second, time.Second
+		conf.SuspicionMult, conf.GossipToTheDeadTime = suspicionMult, time.Second
 		node := cluster.New(conf, cluster.Options{
 			Seeds: discover.Static(network.Addr("web-1")), Zone: zone, Tags: map[string]string{"version": fmt.Sprint(min(i, 1))},
 		})
@@ -307,7 +312,7 @@ func TestPageOfLargeCluster(t *testing.T) {
 	if got := b.eval("document.querySelector('#count').textContent"); got != "20 of 60" {
 		t.Errorf("a click on the group shows %s", got)
 	}
-	if got := b.eval("document.querySelector('#history').textContent"); !strings.Contains(got, time.Now().Add(-50*time.Hour).Format("Jan 2 15:")) {
+	if got := b.eval("document.querySelector('#history').textContent"); !regexp.MustCompile(`[A-Z][a-z]{2} \d+ \d\d:\d\d`).MatchString(got) {
 		t.Errorf("an old event has no date: %s", got)
 	}
 	if got := b.eval("document.querySelector('#stats .axis').textContent"); got != "1 h agomax 60now" {

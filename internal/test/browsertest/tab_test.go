@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 func start(program string) (stop func()) {
 	ctx, release := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(program), chromedp.DisableGPU, chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
+		chromedp.WSURLReadTimeout(patience),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND , EXCLUDE 127.0.0.1"), // no connections to other computers
 	)...)
 	browser, _ = chromedp.NewContext(ctx)

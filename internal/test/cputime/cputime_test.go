@@ -1,6 +1,7 @@
 package cputime_test
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
@@ -9,9 +10,11 @@ import (
 
 func TestCPUTimeUsed(t *testing.T) {
 	begun, before := time.Now(), cputime.Used()
-	for time.Since(begun) < 50*time.Millisecond {
+	used := time.Duration(0)
+	for used < 50*time.Millisecond && time.Since(begun) < time.Minute {
+		used = cputime.Used() - before
 	}
-	if used := cputime.Used() - before; used <= 0 || used > 10*time.Second {
-		t.Errorf("a loop of 50 ms has used %v", used)
+	if took := time.Since(begun); used < 50*time.Millisecond || used > 2*took*time.Duration(runtime.NumCPU()) {
+		t.Errorf("a loop of %v has used %v", took, used)
 	}
 }

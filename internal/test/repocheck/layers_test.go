@@ -3,14 +3,15 @@ package repocheck
 import (
 	"go/ast"
 	"go/types"
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
 )
 
 // layers are the files of package swim. A file may use only files of its own
-// layer and of those above it in this list. The rules are above node, so they
-// cannot reach what it holds, and they must not use each other.
+// layer and of earlier ones. The rules come before node and the machine, so they
+// get their facts as arguments. They must not use each other.
 var layers = []string{
 	"clock timers ratelimit params rule versions member event output claim suspicion",
 	"table place record link",
@@ -30,11 +31,16 @@ func TestLayers(t *testing.T) {
 		}
 	}
 	var trees []*ast.File
+	missing := maps.Clone(layerOf)
 	for _, f := range sourcesIn(t, "internal/swim") {
 		if _, ok := layerOf[layerName(f.path)]; !ok {
 			t.Errorf("%s has no layer", f.path)
 		}
+		delete(missing, layerName(f.path))
 		trees = append(trees, f.tree)
+	}
+	for name := range missing {
+		t.Errorf("there is no file %s.go", name)
 	}
 	// Other packages are not loaded. This causes errors, but names of this
 	// package are found nevertheless.
