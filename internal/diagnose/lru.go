@@ -3,7 +3,9 @@ package diagnose
 import "container/list"
 
 // lru is a map of limited size. When it is full, a new key replaces the one that
-// was used longest ago.
+// was used longest ago. Package list has the order. hashicorp/golang-lru can
+// iterate only over a copy of its keys, and a node looks at the contacts of all
+// members every few seconds.
 type lru[K comparable, V any] struct {
 	limit int
 	byKey map[K]*list.Element

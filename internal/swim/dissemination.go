@@ -15,8 +15,7 @@ import (
 // New broadcasts do not wait for the next gossip round. A node forwards them a
 // few milliseconds later, to a few more members than in a gossip round. These
 // members forward them, too, so nearly all members receive a broadcast within
-// one GossipInterval. Each node still sends a broadcast the same number of times
-// as without forwarding.
+// one GossipInterval. Forwards count toward the limit of transmissions.
 const (
 	// GossipInterval/forwardGapParts is the minimum time between two forwards
 	// of a node: 50 of 200 ms. In a busy cluster it saves packets.
