@@ -49,8 +49,8 @@ type member struct {
 
 func name(member int) string { return fmt.Sprintf("node-%02d", member) }
 
-// start starts a cluster, and waits until all members know each other.
-func start(t *testing.T, s setup) *cluster {
+// newCluster returns a cluster without members, and their transports.
+func newCluster(s setup) (*cluster, []counting) {
 	if s.region == nil {
 		s.region = func(int) int { return 0 }
 	}
@@ -61,6 +61,12 @@ func start(t *testing.T, s setup) *cluster {
 		c.regionAt[c.network.Addr(name(i))] = s.region(i)
 	}
 	c.eachLink(func(a, b int, link *memberlisttest.Conditions) {})
+	return c, transports
+}
+
+// start starts a cluster, and waits until all members know each other.
+func start(t *testing.T, s setup) *cluster {
+	c, transports := newCluster(s)
 	for i, transport := range transports {
 		c.members = append(c.members, c.join(t, i, transport))
 	}
@@ -144,8 +150,15 @@ func (c *cluster) load(t *testing.T, count, size int) (r result) {
 		r.missing += len(living) - len(c.arrivals[id])
 		times = append(times, slices.MaxFunc(c.arrivals[id], time.Time.Compare).Sub(at))
 	}
-	slices.Sort(times)
 	r.bytes, r.crossing = c.bytes.Load()/int64(count*len(living)), float64(c.crossing.Load())/float64(c.bytes.Load())
+	return r.withTimes(t, times)
+}
+
+// withTimes adds the times until all members had each message, and logs the
+// result.
+func (r result) withTimes(t *testing.T, times []time.Duration) result {
+	slices.Sort(times)
+	count := len(times)
 	r.p90, r.p99 = times[count*90/100], times[count*99/100]
 	t.Logf("%d bytes for each broadcast and member, of which %.1f %% cross; all have it after %v, p99 %v; %d missing",
 		r.bytes, 100*r.crossing, times[count/2].Round(time.Millisecond), r.p99.Round(time.Millisecond), r.missing)

@@ -1,0 +1,126 @@
+package regions_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	shared "github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// sharing is a cluster whose members share a map.
+type sharing struct {
+	*cluster
+	maps    map[*member]*shared.Map[string]
+	arrived sync.Map // of *arrival, by key
+}
+
+// arrival is how many members have a value, and when the last one got it.
+type arrival struct {
+	written, last time.Time
+	members       int
+}
+
+// startSharing starts 60 members in three regions, with Options.Zone.
+func startSharing(t *testing.T) *sharing {
+	c, transports := newCluster(threeRegions(60, byRegion))
+	s := &sharing{cluster: c, maps: map[*member]*shared.Map[string]{}}
+	for i, transport := range transports {
+		conf := memberlist.DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = name(i), transport, io.Discard
+		conf.EnableCompression = false // it takes most of the time
+		n := shared.New(conf, shared.Options{Zone: byRegion(i), BootstrapTimeout: 2 * time.Second, Seeds: discover.Static(c.network.Addr(name(0)))})
+		values := shared.OpenMap[string](n, "values")
+		changes := values.Watch(t.Context())
+		go func() {
+			for change := range changes {
+				s.note(change.Key)
+			}
+		}()
+		if err := n.Start(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+		m := &member{Memberlist: n.Memberlist()}
+		c.members, s.maps[m] = append(c.members, m), values
+	}
+	time.Sleep(time.Minute)
+	return s
+}
+
+func (s *sharing) note(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, _ := s.arrived.Load(key)
+	a.(*arrival).members++
+	a.(*arrival).last = time.Now()
+}
+
+// load makes random members write 600 values of 96 bytes, 20 per second.
+func (s *sharing) load(t *testing.T) result {
+	living := s.living()
+	var values []*arrival
+	s.bytes.Store(0)
+	s.crossing.Store(0)
+	for range 600 {
+		key, a := fmt.Sprintf("%08x", rand.Uint64()), &arrival{written: time.Now()}
+		s.arrived.Store(key, a)
+		values = append(values, a)
+		if err := s.maps[living[rand.IntN(len(living))]].Put(key, fmt.Sprintf("%96s", key)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	time.Sleep(5 * time.Second)
+	bytes, crossing := s.bytes.Load(), s.crossing.Load()
+	time.Sleep(30 * time.Second) // for comparisons
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := result{bytes: bytes / int64(len(values)*len(living)), crossing: float64(crossing) / float64(bytes)}
+	var times []time.Duration
+	for _, a := range values {
+		r.missing += len(living) - a.members
+		times = append(times, a.last.Sub(a.written))
+	}
+	return r.withTimes(t, times)
+}
+
+var withSharedData = flag.Bool("shared", false, "run TestSharedDataInThreeRegions, which takes a minute")
+
+// docs/regions.md has the figures that this test logs.
+func TestSharedDataInThreeRegions(t *testing.T) {
+	if !*withSharedData {
+		t.Skip("takes a minute; set -shared to run it")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := startSharing(t)
+		const duringFault, calm = true, false
+		check := func(when string, fault bool) {
+			t.Log(when)
+			if r := s.load(t); r.missing > 0 || !fault && (r.crossing > 0.1 || r.p99 > 2*longestDelay) {
+				t.Errorf("%s %+v", when, r)
+			}
+			s.wantNoSuspicion(t)
+		}
+		check("with zones:", calm)
+		for _, m := range s.members[:21] {
+			m.Shutdown()
+			m.killed = true
+		}
+		check("from the moment at which a third of each zone is killed:", duringFault)
+		check("a minute later:", calm)
+		s.eachLink(cutOuterRegions)
+		check("while two regions are cut off from each other:", duringFault)
+		s.eachLink(func(int, int, *memberlisttest.Conditions) {})
+		check("after that cut:", calm)
+	})
+}
