@@ -9,7 +9,7 @@ import (
 // global random source and no goroutines. A run must depend only on its seed.
 func TestSimulatorIsDeterministic(t *testing.T) {
 	allowed := map[string]bool{
-		"time.Duration": true, "time.Time": true, "time.Date": true, "time.UTC": true, "time.January": true, "time.Microsecond": true,
+		"time.Duration": true, "time.Time": true, "time.Date": true, "time.Unix": true, "time.UTC": true, "time.January": true, "time.Microsecond": true,
 		"time.Millisecond": true, "time.Second": true, "time.Minute": true, "time.Hour": true,
 		"rand.Rand": true, "rand.New": true, "rand.NewPCG": true,
 	}
