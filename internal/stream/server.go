@@ -71,6 +71,7 @@ type Inbox interface {
 	// Reserve registers a message that has arrived. Later events wait until
 	// Finish is called.
 	Reserve() *engine.Messages
+	// Finish ends a reservation.
 	Finish(*engine.Messages)
 	// DelayMessages delays the messages in packets until release is called.
 	DelayMessages() (release func())
