@@ -207,9 +207,11 @@ func (m *Member) Found() (other, all bool) {
 }
 
 // advance draws the conclusion if a space lacks data, but no member is awaited.
-// It reports whether one is.
+// It reports whether one is. During the search, further members may be found, so
+// there is no conclusion. The known ones are asked nevertheless, because their time
+// to answer is running.
 func (m *Member) advance(sp *Space) (waiting bool) {
-	if m.phase < searched || sp.catchUp.state == complete {
+	if m.phase < started || sp.catchUp.state == complete {
 		return false
 	}
 	for range m.awaited(sp) {
@@ -219,6 +221,7 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 		return true
 	}
 	switch {
+	case m.phase < searched:
 	case m.hasDirectory() || sp.isDirectory && len(m.roster.sharing) > 0:
 		m.setComplete(sp)
 	case m.phase == settled && sp.writes == writeDrafts: // this member is alone

@@ -228,3 +228,23 @@ func TestClosingMembers(t *testing.T) {
 		}
 	}
 }
+
+// A silent seed delays the end of the search by more than answerTimeout. Members
+// that were never asked in that time must not count as silent.
+func TestSlowSearch(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	g.put(0, "k", "v")
+	m, asked := g.create(1), false
+	g.lose = func(from, _ int, msg []byte) bool { // m0 only answers
+		asked = asked || from == 1 && msg[len(Prefix)] == olderDigests
+		return !asked
+	}
+	m.Start(g.time(1))
+	g.updateMembers()
+	m.schedule.summaryAt = never
+	g.run(answerTimeout + time.Second)
+	m.Settle(g.time(1))
+	if m.HasData(g.spaces[1]) != (g.get(1, "k") == "v") {
+		t.Errorf("the member has the value %q, but HasData is %v", g.get(1, "k"), m.HasData(g.spaces[1]))
+	}
+}

@@ -127,15 +127,16 @@ func (m *Member) Start(t Time) {
 	m.phase = max(m.phase, started)
 	m.schedule.summaryAt = m.now + m.random(SyncInterval)
 	m.directory.cleanAt = m.now + SyncInterval
+	m.missing.requestAt = m.now + minRequestPause // the search usually ends before
 	m.announce()
 }
 
 // Searched is called after an attempt to join the other members. From now on,
-// the member requests the data that it lacks from those that it knows.
+// the member has the data when none of those that it knows is awaited.
 func (m *Member) Searched(t Time) {
 	m.begin(t)
 	if m.phase < searched {
-		m.phase = searched
+		m.phase, m.missing.requestAt = searched, m.now
 		m.missing.noteMembers(m.now)
 		m.tickCatchUp()
 	}
