@@ -177,7 +177,7 @@ func (m *Member) forward(sp *Space, e *entry) {
 // because other members may have it. Further copies of the entry are ignored.
 func (m *Member) forwardUnknown(r ref, e *entry) {
 	q := queued{r, e, m.now}
-	if e.end() > m.now && q.size() <= m.MaxBroadcast && m.broadcasts.forwarded.add(e.computeHash()+uint64(r.id)) {
+	if e.end() > m.now && q.size() <= m.MaxBroadcast && m.broadcasts.forwarded.add(e.computeHash(Hash(e.key))+uint64(r.id)) {
 		m.enqueue(q)
 	}
 }

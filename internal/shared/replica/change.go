@@ -92,13 +92,15 @@ func (m *Member) publish(sp *Space, e *entry) {
 
 // set stores an entry in the place of that with the same key.
 func (m *Member) set(sp *Space, e *entry) {
-	old := sp.table.find(e.key)
-	e.hash = e.computeHash()
+	keyHash := Hash(e.key)
+	if !e.expired {
+		e.hash = e.computeHash(keyHash)
+	}
+	old := sp.table.put(keyHash, e)
 	if old != nil {
 		e.covers, e.inBurst = e.covers || old.outlives(e), old.inBurst
 		m.release(sp, old)
 	}
-	sp.table.put(Hash(e.key), e)
 	m.retain(sp, e)
 	m.noteStored(sp, e.key, old, e)
 }

@@ -445,6 +445,7 @@ func (m *Member) receiveHashes(from route, f flags, space ref, r *reader) {
 		return
 	}
 	if from.token != 0 {
+		m.revive(sp, theirs)
 		m.handOver(sp, from, m.lacking(sp, differ, theirs, math.MaxInt), f&isPartial == 0)
 		return
 	}

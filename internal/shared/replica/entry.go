@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"time"
+	"unsafe"
 )
 
 // The limits of one entry.
@@ -48,7 +49,7 @@ const (
 type entry struct {
 	key, value, writer string
 	version            uint64
-	hash               uint64        // see computeHash
+	hash               uint64        // see computeHash; it stays when the entry expires
 	ttl                time.Duration // its lifetime; 0: does not expire
 	written            time.Duration // when it was written, as Time.Now; 0 if it was received without its age
 	deleted            bool          // it is a tombstone
@@ -169,8 +170,9 @@ func Hash(key string) uint64 { return mix(fnv64(key)) }
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // computeHash returns the hash by which members detect whether they have the
-// same entry.
-func (e *entry) computeHash() uint64 {
-	sum := uint64(crc32.Checksum([]byte(e.value), castagnoli))
-	return mix(Hash(e.key) + mix(e.version) + mix(fnv64(e.writer)) + mix(sum) + flag(e.deleted))
+// same entry. keyHash is the Hash of its key.
+func (e *entry) computeHash(keyHash uint64) uint64 {
+	value := unsafe.Slice(unsafe.StringData(e.value), len(e.value)) // a conversion would copy it
+	sum := uint64(crc32.Checksum(value, castagnoli))
+	return mix(keyHash + mix(e.version) + mix(fnv64(e.writer)) + mix(sum) + flag(e.deleted))
 }

@@ -12,7 +12,7 @@ package replica
 // A key is remembered in one of two forms. A tombstone is compared and sent like
 // a value, so new members learn of it. An expired entry is known only to its
 // member, so it can be removed when memory is scarce. If it meets an older value,
-// it becomes a tombstone again: see Member.defend.
+// it becomes a tombstone again: see Member.defend and Member.revive.
 
 import (
 	"container/heap"
@@ -122,11 +122,23 @@ func (m *Member) setExpired(sp *Space, e *entry) *entry {
 		m.noteForgotten(sp, e.version)
 	}
 	expired := &entry{
-		key: e.key, writer: e.writer, version: e.version, ttl: e.ttl, written: e.written,
+		key: e.key, writer: e.writer, version: e.version, hash: e.hash, ttl: e.ttl, written: e.written,
 		deleted: e.deleted, estimated: e.estimated, expired: true,
 	}
 	m.set(sp, expired)
 	return expired
+}
+
+// revive turns the expired changes of this member into tombstones if another member
+// has other entries for their keys. Otherwise a handover would leave them out.
+func (m *Member) revive(sp *Space, theirs []hashes) {
+	for _, h := range theirs {
+		for _, s := range sp.table.withHash(h.key) {
+			if e := s.entry; e.expired && e.writer == m.Self && e.hash != h.entry {
+				m.set(sp, e.tombstone(m.now, m.TombstoneTTL))
+			}
+		}
+	}
 }
 
 // forget removes an expired entry.

@@ -48,3 +48,18 @@ func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
 	confirm()
 	g.want("k", "written alone")
 }
+
+// The store is too full for tombstones, and no message with the short-lived value
+// has arrived. It must replace the previous value nevertheless.
+func TestHandoverOfExpiredValue(t *testing.T) {
+	g := newGroup(t, 2, Map, withMaxBytes(64<<10))
+	g.fill(0, 200, "v")
+	g.run(time.Minute)
+	g.lose = onlyHandovers
+	g.putTTL(0, "key1", "short", time.Millisecond)
+	g.run(time.Second)
+	if own, _ := g.members[0].Close(g.time(0)); !g.finish(own) {
+		t.Fatal("the handover does not end")
+	}
+	g.want("key1", "")
+}

@@ -63,7 +63,7 @@ func FuzzReceive(f *testing.F) {
 		for _, sp := range m.spaces {
 			var digest uint64
 			for e := range sp.table.all {
-				size, digest = size+e.size(), digest+flag(!e.expired)*e.computeHash()
+				size, digest = size+e.size(), digest+flag(!e.expired)*e.computeHash(Hash(e.key))
 			}
 			if digest != sp.Digest() {
 				t.Errorf("the digest of %q does not match its entries", sp.Name)

@@ -184,8 +184,9 @@ func (m *Member) Tick(t Time) {
 	}
 }
 
-// maxReusedChanges is the capacity above which Output.Changes is not reused.
-const maxReusedChanges = 256
+// maxReusedChanges is the capacity above which Output.Changes is not reused. It
+// is enough for a message of a burst.
+const maxReusedChanges = 4096
 
 // Take returns what inputs have caused since the last call.
 func (m *Member) Take() Output {

@@ -92,22 +92,23 @@ func (t *table) withHash(keyHash uint64) []slot {
 	return b.slots[first:last]
 }
 
-// put stores an entry in the place of that with the same key. keyHash is the
-// Hash of the key.
-func (t *table) put(keyHash uint64, e *entry) {
+// put stores an entry in the place of that with the same key, which it returns.
+// keyHash is the Hash of the key.
+func (t *table) put(keyHash uint64, e *entry) (old *entry) {
 	if t.buckets == nil {
 		t.buckets = make([]bucket, 1)
 	}
 	b := &t.buckets[bucketOf(keyHash, t.bits)]
 	if i, found := b.position(keyHash, e.key); found {
-		t.add(b, b.slots[i].entry, -1)
-		b.slots[i].entry = e
+		old, b.slots[i].entry = b.slots[i].entry, e
+		t.add(b, old, -1)
 	} else {
 		b.slots = slices.Insert(b.slots, i, slot{keyHash, e})
 	}
 	if t.add(b, e, 1); t.stored > bucketSize*len(t.buckets) {
 		t.resize(t.bits + 1)
 	}
+	return old
 }
 
 // remove removes the entry of a key, which must exist.
