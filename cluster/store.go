@@ -87,15 +87,17 @@ func (n *Node) stepStore(f func(store *replica.Member, t replica.Time)) replica.
 }
 
 // await waits until reached returns true, which is called after each change of
-// the store with n.mu held. It returns ErrShutdown if over is done before.
+// the store with n.mu held. It returns ErrShutdown if over is done before, or the
+// Memberlist is shut down. Start must have created it.
 func (n *Node) await(ctx, over context.Context, reached func() bool) error {
-	w := &waiter{reached, make(chan struct{})}
+	w, shutDown := &waiter{reached, make(chan struct{})}, n.Memberlist().Done()
 	n.updateStore(func(*replica.Member, replica.Time) { n.waiters = append(n.waiters, w) })
 	select {
 	case <-w.done:
 		return nil
 	case <-ctx.Done():
 	case <-over.Done():
+	case <-shutDown:
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -103,7 +105,7 @@ func (n *Node) await(ctx, over context.Context, reached func() bool) error {
 	switch {
 	case isClosed(w.done):
 		return nil
-	case over.Err() != nil:
+	case over.Err() != nil || isClosed(shutDown):
 		return memberlist.ErrShutdown
 	}
 	return ctx.Err()

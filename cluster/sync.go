@@ -22,8 +22,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // On a healthy network, Sync takes one to three round trips and one write to the
 // disk. Before Start has returned, it also waits for Start.
 //
-// Errors: ctx.Err(), memberlist.ErrShutdown, and that of SaveError. The changes
-// remain in effect after an error.
+// Errors: ctx.Err(), memberlist.ErrShutdown, memberlist.ErrLeft after Leave of the
+// Memberlist, and that of SaveError. The changes remain in effect after an error.
 func (n *Node) Sync(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
@@ -34,11 +34,23 @@ func (n *Node) Sync(ctx context.Context) error {
 	var ticket *replica.Ticket
 	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Confirm(t) })
 	defer n.release(ticket)
-	if err := n.await(ctx, n.stopping, func() bool { return ticket.Waiting() == nil }); err != nil {
+	confirmed := false
+	err := n.await(ctx, n.stopping, func() bool {
+		confirmed = ticket.Waiting() == nil
+		return confirmed || n.hasLeft()
+	})
+	switch {
+	case err != nil:
 		return err
+	case !confirmed:
+		return memberlist.ErrLeft
 	}
 	return n.syncDisk(ctx) // last, because drafts have their final form only now
 }
+
+// hasLeft reports whether this node is no member, so that nobody answers it. n.mu
+// is held.
+func (n *Node) hasLeft() bool { return n.members[n.conf.Name] == nil }
 
 // awaitStart waits until Start has returned nil. It returns an error if the node
 // is closed or ctx is done.
@@ -68,10 +80,10 @@ const flushTimeout = time.Second
 // error if changes of this node are not confirmed.
 func (n *Node) handOver(list *memberlist.Memberlist) error {
 	var own, all *replica.Ticket
-	isMember := false // otherwise nobody answers
+	isMember := false
 	n.updateStore(func(store *replica.Member, t replica.Time) {
 		own, all = store.Close(t)
-		isMember = n.members[n.conf.Name] != nil && !isClosed(list.Done())
+		isMember = !n.hasLeft() && !isClosed(list.Done())
 	})
 	defer n.release(own)
 	defer n.release(all)

@@ -76,6 +76,28 @@ func TestSyncErrors(t *testing.T) {
 	})
 }
 
+// No member answers a node that has left or is shut down.
+func TestSyncWithoutMembership(t *testing.T) {
+	for want, end := range map[error]func(*memberlist.Memberlist) error{
+		memberlist.ErrShutdown: (*memberlist.Memberlist).Shutdown,
+		memberlist.ErrLeft:     func(list *memberlist.Memberlist) error { return list.Leave(time.Second) },
+	} {
+		run(t, 2, func(t *testing.T, c *testCluster) {
+			prices, n := openMaps(c.nodes), c.nodes[1]
+			time.Sleep(time.Second)
+			_ = end(n.Memberlist())
+			time.Sleep(time.Second)
+			c.net.Partition([]string{"n1"})
+			c.put(prices[1], "tea", 250)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := n.Sync(ctx); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		})
+	}
+}
+
 // A job opens a map, puts keys until Close refuses them, and leaves. Each Put that
 // has returned nil must arrive.
 func TestPutDuringClose(t *testing.T) {
