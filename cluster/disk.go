@@ -82,6 +82,9 @@ func (d *disk) open(ctx context.Context, read func(record []byte) error) (*journ
 		folder, err := journal.Open(journal.Options{
 			FS: d.fs, Dir: d.node.opts.Dir, Source: d, MaxAge: d.tombstoneTTL() / 2, Kept: d.logCopy,
 		}, read)
+		if err == nil && d.node.opts.Rejoin {
+			d.node.serving.seeds.load(folder)
+		}
 		select {
 		case results <- result{folder, err}:
 		case <-abandoned:

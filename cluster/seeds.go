@@ -5,14 +5,13 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/shared/journal"
 )
 
 const (
@@ -30,6 +29,7 @@ type seeds struct {
 	node   *Node
 	source func(context.Context) ([]string, error) // the application's; may be nil
 	latest atomic.Pointer[[]string]                // the latest result of source
+	stored []string                                // in membersFile at the start
 	found  atomic.Bool                             // the node has known another member
 }
 
@@ -50,39 +50,33 @@ func (s *seeds) get(ctx context.Context) (addresses []string, err error) {
 			s.latest.Store(&latest)
 		}
 	}
-	if !s.node.opts.Rejoin || s.found.Load() || s.node.Memberlist().NumMembers() > 1 {
-		return addresses, err
-	}
-	stored := s.stored()
-	if len(stored) == 0 {
+	if len(s.stored) == 0 || s.found.Load() || s.node.Memberlist().NumMembers() > 1 {
 		return addresses, err
 	}
 	if err != nil {
 		s.node.log.Warn("source of seeds", "no seeds: the node tries the stored members", logging.Error(err))
 	}
-	return slices.Concat(addresses, stored), nil
+	return slices.Concat(addresses, s.stored), nil
 }
 
-func (s *seeds) path() string { return filepath.Join(s.node.opts.Dir, membersFile) }
-
-// stored returns the valid addresses in membersFile.
-func (s *seeds) stored() []string {
-	content, err := os.ReadFile(s.path())
+// load reads the valid addresses in membersFile. It is called before get.
+func (s *seeds) load(folder *journal.Folder) {
+	content, err := folder.ReadFile(membersFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return
 	}
 	addresses, invalid := checkAddresses(strings.Split(string(content), "\n"))
 	if err := errors.Join(err, invalid); err != nil {
 		s.node.log.Warn("stored members", "stored members cannot be read", logging.Error(err))
 	}
-	return addresses[:min(len(addresses), maxStoredMembers)]
+	s.stored = addresses[:min(len(addresses), maxStoredMembers)]
 }
 
 // keepStored writes membersFile when members change, until the node is closed.
 // Members that are gone stay in it while there is room: if all stop one by one,
 // any of them may start first.
 func (s *seeds) keepStored() {
-	n, stored := s.node, s.stored()
+	n, stored := s.node, s.stored
 	for v := range n.views(n.closing) {
 		current := s.addressesOf(v)
 		if len(current) > 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -182,6 +183,16 @@ func (f *Folder) WriteFile(name string, content []byte) error {
 		return err
 	}
 	return f.dir.fs.SyncDir(f.dir.path)
+}
+
+// ReadFile returns the content of a file of WriteFile.
+func (f *Folder) ReadFile(name string) ([]byte, error) {
+	file, err := f.dir.fs.Open(f.dir.join(name), os.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return readFrom(file, 0)
 }
 
 // CompactAt returns when Compact should be called at the latest.
