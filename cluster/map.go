@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"reflect"
 	"strings"
 	"time"
@@ -117,6 +118,9 @@ func (h *handle) change(f func(store *replica.Member, t replica.Time) error) err
 				err = f(store, t)
 			}
 		})
+	}
+	if errors.Is(err, replica.ErrFull) { // programs compare ErrFull with ==, so it cannot have the details
+		h.node.log.Warn("full", "no room for more shared data", slog.String("name", h.space.Name), slog.Int("MaxBytes", h.node.opts.MaxBytes))
 	}
 	return publicError(err)
 }

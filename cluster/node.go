@@ -158,8 +158,9 @@ func (o *Options) setDefaults() {
 }
 
 var (
-	// ErrFull is returned when a value does not fit into Options.MaxBytes.
-	ErrFull = errors.New("cluster: no room for more data within Options.MaxBytes")
+	// ErrFull is returned when a value does not fit into Options.MaxBytes. The
+	// node also logs a warning with the limit and the name of the map.
+	ErrFull = errors.New("cluster: no room for more data within Options.MaxBytes (64 MiB unless set)")
 	// ErrTopicLimit is returned when a topic has no room for a message until
 	// earlier ones have expired: see Topic.Publish. Try again later. errors.Is also
 	// reports it as ErrFull.
