@@ -88,7 +88,8 @@ type handler struct {
 
 // rpc sends requests to other members, and handles requests of other members.
 type rpc struct {
-	node *Node
+	node    *Node
+	buffers sync.Pool // of *[]byte, for requests
 
 	mu            sync.Mutex
 	lastID        uint64 // of a call
@@ -128,7 +129,7 @@ type request struct {
 }
 
 func (r *rpc) init(n *Node) {
-	r.node = n
+	r.node, r.buffers.New = n, func() any { return new([]byte) }
 	r.lastID = rand.Uint64() // random, because other members may remember requests from before a restart
 	r.calls, r.handlers, r.requests = make(map[uint64]*call), make(map[string]*handler), make(map[requestKey]*request)
 }
@@ -193,13 +194,16 @@ func (p otherProcess) encode() []byte {
 func (r *rpc) callProcess(ctx context.Context, member string, process uint64, query string, data []byte) ([]byte, error) {
 	id, c := r.begin(member)
 	defer r.forget(id)
-	msg := withValue(appendString(r.header(kindRequest, id), query), data, binary.LittleEndian.AppendUint64(nil, process))
+	msg := r.buffers.Get().(*[]byte)
+	*msg = appendString(append((*msg)[:0], r.header(kindRequest, id)...), query)
+	*msg = binary.LittleEndian.AppendUint64(appendString(*msg, data), process)
 	ended := make(chan struct{})
 	defer close(ended)
 	sending, abort := context.WithCancel(r.node.closing)
 	go func() {
 		defer abort()
-		r.sendRepeatedly(sending, ended, member, msg)
+		defer r.buffers.Put(msg)
+		r.sendRepeatedly(sending, ended, member, *msg)
 	}()
 	response, err := r.wait(ctx, member, c.done)
 	if err != nil { // a response often overtakes the acknowledgement of its request, and abort would close the connection
@@ -372,7 +376,7 @@ func (r *rpc) receive(msg []byte) {
 	case !ok:
 	case len(process) >= 8 && binary.LittleEndian.Uint64(process) != own:
 		self := otherProcess{own, time.Since(r.node.host.Load().since)}
-		r.reply(from, withValue(append(r.header(kindResponse, id), statusRestarted), self.encode(), nil))
+		r.reply(from, appendString(append(r.header(kindResponse, id), statusRestarted), self.encode()))
 	default:
 		r.receiveRequest(requestKey{from, id}, query, data)
 	}
@@ -485,7 +489,7 @@ func (r *rpc) serve(key requestKey, req *request, h *handler, data []byte) {
 		text := err.Error()
 		msg = appendString(append(msg, statusError), strings.ToValidUTF8(text[:min(len(text), maxErrorText)], ""))
 	} else {
-		msg = withValue(append(msg, statusOK), out, nil)
+		msg = appendString(append(msg, statusOK), out)
 	}
 	r.keepResponse(req, msg)
 	r.node.send(key.from, msg)
@@ -528,14 +532,8 @@ func (r *rpc) header(kind byte, id uint64) []byte {
 }
 
 // appendString appends a string, preceded by its length.
-func appendString(b []byte, s string) []byte {
+func appendString[S string | []byte](b []byte, s S) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-// withValue returns a message that consists of head, a value with its length, and
-// tail. The value is copied only once.
-func withValue(head, value, tail []byte) []byte {
-	return bytes.Join([][]byte{binary.AppendUvarint(head, uint64(len(value))), value, tail}, nil)
 }
 
 // cutBytes reads a string that is preceded by its length, without copying it.
