@@ -40,16 +40,44 @@ const (
 
 // burst holds the changes of this member that wait to be sent over streams.
 type burst struct {
-	pending   []pendingKey // oldest first
+	pending   []change // oldest first
+	size      int      // of the pending entries in bytes
+	kept      int      // the lowest size since replaced entries were removed
 	sendAt    time.Duration
 	sentAt    time.Duration
 	manyUntil time.Duration // until then, further changes belong to the burst
 	allowance allowance
 }
 
-type pendingKey struct {
+// change is an entry with its space.
+type change struct {
 	space *Space
-	key   string
+	entry *entry
+}
+
+// add appends a change. Entries that were replaced while they waited are removed
+// whenever the size has grown by a quarter.
+func (b *burst) add(c change) {
+	if b.size > b.kept+b.kept/4+maxBatch {
+		b.pending = slices.DeleteFunc(b.pending, func(c change) bool {
+			b.size -= int(flag(c.entry.replaced)) * c.entry.size()
+			return c.entry.replaced
+		})
+		b.kept = b.size
+	}
+	b.pending, b.size = append(b.pending, c), b.size+c.entry.size()
+}
+
+// nextBatch removes about maxBatch bytes of changes from the pending ones.
+func (b *burst) nextBatch() (batch []change) {
+	for size := 0; len(b.pending) > 0 && size < maxBatch; b.pending = b.pending[1:] {
+		c := b.pending[0]
+		if b.pending[0], b.size = (change{}), b.size-c.entry.size(); !c.entry.replaced {
+			batch, size = append(batch, c), size+queued{entry: c.entry}.size()
+		}
+	}
+	b.kept = min(b.kept, b.size)
+	return batch
 }
 
 // allowance is a token bucket for gossipRate.
@@ -97,7 +125,7 @@ func (p *period) delaysComparison(now time.Duration) bool {
 func (m *Member) noteMany() {
 	if m.now >= m.burst.manyUntil {
 		for _, q := range slices.Concat(m.broadcasts.bySent...) {
-			if sp := m.resolve(q.space); sp != nil && !sp.isDirectory && sp.table.find(q.entry.key) == q.entry && q.entry.writer == m.Self {
+			if sp := m.resolve(q.space); sp != nil && !sp.isDirectory && q.entry.writer == m.Self {
 				m.addToBurst(sp, q.entry)
 			}
 		}
@@ -109,13 +137,7 @@ func (m *Member) noteMany() {
 func (m *Member) addToBurst(sp *Space, e *entry) {
 	b := &m.burst
 	sp.burst.extend(m.now)
-	if e.inBurst {
-		return
-	}
-	if len(b.pending) > 2*m.memory.all/entryOverhead+bucketSize { // most keys were removed while they waited
-		b.pending = slices.DeleteFunc(b.pending, func(p pendingKey) bool { return p.space.table.find(p.key) == nil })
-	}
-	e.inBurst, b.pending = true, append(b.pending, pendingKey{sp, e.key})
+	b.add(change{sp, e})
 	b.sendAt = min(b.sendAt, max(m.now, b.sentAt+burstInterval))
 }
 
@@ -135,31 +157,11 @@ func (m *Member) tickBurst() {
 		}
 	}
 	for sent := 0; len(b.pending) > 0 && sent < burstPortion; {
-		sent += m.sendBurst(m.nextBatch())
+		sent += m.sendBurst(b.nextBatch())
 	}
 	if b.sentAt, b.sendAt = m.now, m.now+burstInterval; len(b.pending) == 0 {
 		b.pending, b.sendAt = nil, never
 	}
-}
-
-// change is an entry with its space.
-type change struct {
-	space *Space
-	entry *entry
-}
-
-// nextBatch removes about maxBatch bytes of changes from the pending ones.
-func (m *Member) nextBatch() (batch []change) {
-	b := &m.burst
-	for size := 0; len(b.pending) > 0 && size < maxBatch; b.pending = b.pending[1:] {
-		sp := b.pending[0].space
-		if e := sp.table.find(b.pending[0].key); e != nil && e.inBurst {
-			if e.inBurst = false; !e.expired {
-				batch, size = append(batch, change{sp, e}), size+queued{entry: e}.size()
-			}
-		}
-	}
-	return batch
 }
 
 // sendBurst sends changes to all members, and returns their size.

@@ -98,7 +98,7 @@ func (m *Member) set(sp *Space, e *entry) {
 	}
 	old := sp.table.put(keyHash, e)
 	if old != nil {
-		e.covers, e.inBurst = e.covers || old.outlives(e), old.inBurst
+		e.covers = e.covers || old.outlives(e)
 		m.release(sp, old)
 	}
 	m.retain(sp, e)

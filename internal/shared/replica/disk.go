@@ -50,7 +50,7 @@ type journal struct {
 	restoring bool          // the entries that are being set are on the disk already
 	uptime    time.Duration // how long previous processes have run, without the time before now
 	spaces    []*Space      // with changes
-	keys      int           // number of changed keys
+	size      int           // of the changed keys in bytes, each with entryOverhead
 	next      Unsaved       // without the Records
 }
 
@@ -104,11 +104,11 @@ func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 	if _, known := sp.unsaved[key]; known {
 		return
 	}
-	if j.keys > 4*m.MaxBytes/entryOverhead+maxRecord/entryOverhead { // most of them were removed, and the disk hangs
+	if j.size > 2*m.MaxBytes+maxRecord { // most of them were removed, and the disk hangs
 		j.next.Incomplete = true
 		return
 	}
-	sp.unsaved[key], j.keys = struct{}{}, j.keys+1
+	sp.unsaved[key], j.size = struct{}{}, j.size+entryOverhead+len(key)
 }
 
 // noteDiscarded records entries that are removed after a long absence.
@@ -144,7 +144,7 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	if u.Discarded != nil {
 		u.Discarded = append(u.Discarded, m.originRecord(absence{atStart: age{total: -m.now}, comparedAt: m.now}, nil))
 	}
-	j.spaces, j.keys, j.next = nil, 0, Unsaved{}
+	j.spaces, j.size, j.next = nil, 0, Unsaved{}
 	return u
 }
 

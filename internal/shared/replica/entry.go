@@ -59,7 +59,6 @@ type entry struct {
 	covers   bool  // an older value of the key may outlive it: see expire.go
 	isDraft  bool  // see draft.go
 	replaced bool  // it is not stored any more
-	inBurst  bool  // its key is in burst.pending
 	deadline int32 // 1 + its position in a deadlines heap, or 0
 	memoSize int32
 	memo     any // see Member.SetMemo
