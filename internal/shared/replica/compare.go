@@ -98,12 +98,11 @@ func (m *Member) tickComparisons() {
 // joined, or a random one that has a random space.
 func (m *Member) compareAll() {
 	p := m.roster.alive[m.schedule.visit]
-	if p != nil && !p.shares() && m.now-p.joinedAt < GoneTimeout { // later, greetStrangers does that
+	if m.schedule.visit = ""; p != nil && !p.shares() {
 		m.introduce(p)
 	} else {
-		m.schedule.visit = ""
+		m.greetStrangers()
 	}
-	m.greetStrangers()
 	if !p.shares() && len(m.opened) > 0 {
 		p = m.chooseHolder(m.opened[m.Rand.IntN(len(m.opened))])
 	}
@@ -134,7 +133,7 @@ func (m *Member) greetStrangers() {
 	var due []*peer
 	for _, p := range m.roster.strangers {
 		isTurn := time.Duration(rank(p)%uint64(m.now-p.joinedAt+1)) < GoneTimeout
-		if p.name != m.schedule.visit && (isTurn || m.hasShared(p)) {
+		if isTurn || m.hasShared(p) {
 			due = append(due, p)
 		}
 	}
