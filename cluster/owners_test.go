@@ -160,7 +160,7 @@ func TestOwnersWithOlderMember(t *testing.T) {
 func FuzzProfile(f *testing.F) {
 	f.Add("a", `{"s":2,"t":{"k":"v"},"h":{"jobs":{"n":4,"r":true}},"p":1,"later":[]}`)
 	f.Add("a", `{"s":200,"h":{"jobs":{"n":-1,"r":true}}}`)
-	f.Add(oldVisitorPrefix+"ABCD", "")
+	f.Add(olderVisitorPrefix+"ABCD", "")
 	f.Fuzz(func(t *testing.T, name, encoded string) {
 		conf := memberlist.DefaultLANConfig()
 		conf.Name = "self"
@@ -175,7 +175,7 @@ func FuzzProfile(f *testing.F) {
 		if !listed || m.Status.String() == "" || hasOwner && owner.Name != name {
 			t.Errorf("the member is %+v, %v, and the owner %+v", m, listed, owner)
 		}
-		if encoded == "" && strings.HasPrefix(name, oldVisitorPrefix) && n.Owners("key", 1) != nil {
+		if encoded == "" && strings.HasPrefix(name, olderVisitorPrefix) && n.Owners("key", 1) != nil {
 			t.Error("a visitor owns a key")
 		}
 	})

@@ -1,9 +1,6 @@
 package cluster
 
-import (
-	"encoding/json"
-	"strings"
-)
+import "encoding/json"
 
 // profile is what a member announces about itself, in its entry of the directory.
 // It is sent as JSON, so later versions can add fields. Its maps are replaced,
@@ -16,7 +13,7 @@ type profile struct {
 	Process    uint64            `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
 	First      bool              `json:"f,omitempty"` // it has found no other member in Start; see lookout
 
-	isOld bool // the member runs 499da43, which announces no profile
+	isOld bool // see olderProfile
 }
 
 // offer is what a member announces about Shards that it has opened.
@@ -24,9 +21,6 @@ type offer struct {
 	Count int  `json:"n"`
 	Runs  bool `json:"r,omitempty"` // Shards.Run is in progress
 }
-
-// oldVisitorPrefix begins the name of the command "memberlist keys" of 499da43.
-const oldVisitorPrefix = "memberlist-keys-"
 
 // encode returns the form in which a profile is sent.
 func (p *profile) encode() string {
@@ -38,10 +32,8 @@ func (p *profile) encode() string {
 // no status, and so does not serve.
 func decodeProfile(name, encoded string) *profile {
 	switch p := new(profile); {
-	case encoded == "" && strings.HasPrefix(name, oldVisitorPrefix):
-		return &profile{Status: uint8(Visiting)}
 	case encoded == "":
-		return &profile{Status: uint8(Serving), isOld: true}
+		return olderProfile(name)
 	case json.Unmarshal([]byte(encoded), p) == nil:
 		return p
 	}

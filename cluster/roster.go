@@ -148,7 +148,7 @@ func (r *roster) list() []listed {
 
 // ownersAmong returns the table of the members that own keys; see Node.Owners.
 func ownersAmong(members []listed) *owners.Table {
-	ignoreStatus := slices.ContainsFunc(members, func(m listed) bool { return m.profile.isOld })
+	ignoreStatus := hasOlder(members)
 	var candidates []owners.Member
 	for _, m := range members {
 		if m.Serves || ignoreStatus && m.Status != Visiting {

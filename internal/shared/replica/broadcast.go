@@ -156,7 +156,7 @@ func (m *Member) spread(sp *Space, e *entry) {
 		m.addToBurst(sp, e)
 	default:
 		m.enqueue(q)
-		m.sendDirectly(q)
+		m.sendDirectly(sp, e)
 	}
 }
 
@@ -190,8 +190,8 @@ func (m *Member) enqueue(q queued) {
 }
 
 // sendDirectly sends a change to a few members immediately: see directPeers.
-func (m *Member) sendDirectly(q queued) {
-	if q.space == directoryRef || q.space == olderDirectoryRef {
+func (m *Member) sendDirectly(sp *Space, e *entry) {
+	if sp.isDirectory {
 		return // an announcement is often followed by a change, which is more urgent
 	}
 	due := m.now >= m.broadcasts.directAt
@@ -199,14 +199,20 @@ func (m *Member) sendDirectly(q queued) {
 	if !due {
 		return
 	}
-	w := newBroadcast(m.broadcastsInOlderFormat(q.space))
-	w.add(q.space, q.entry, m.now)
+	msg := m.encodeBroadcast(sp.ref, e)
 	var chosen []*peer
 	for range min(directPeers, len(m.roster.sharing)) {
 		p := m.roster.choose(m.Rand, func(p *peer) bool { return !slices.Contains(chosen, p) })
 		chosen = append(chosen, p)
-		m.send(route{name: p.name}, w.b)
+		m.send(route{name: p.name}, msg)
 	}
+}
+
+// encodeBroadcast returns a broadcast with one entry.
+func (m *Member) encodeBroadcast(space ref, e *entry) []byte {
+	w := newBroadcast(m.broadcastsInOlderFormat(space))
+	w.add(space, e, m.now)
+	return w.b
 }
 
 // recentSize is the maximum number of hashes in a recentSet.

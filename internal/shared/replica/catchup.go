@@ -42,6 +42,8 @@ type catchUp struct {
 	heard map[string]struct{} // the members of which it has all entries, while it is not complete
 }
 
+func (sp *Space) lacksData() bool { return sp.catchUp.state != complete }
+
 // missing holds the spaces that are not complete, and the timer for requests.
 type missing struct {
 	spaces  []*Space // may contain some that are complete by now
@@ -140,7 +142,7 @@ func (m *Member) stopWaitingFor(p *peer) {
 
 // hasDirectory reports whether this member knows which others share data.
 func (m *Member) hasDirectory() bool {
-	return m.directory.catchUp.state == complete && m.older.directory.catchUp.state == complete
+	return !slices.ContainsFunc(m.directory.all, (*Space).lacksData)
 }
 
 // awaits reports whether a member may have entries of a space that this member
@@ -150,7 +152,7 @@ func (m *Member) awaits(sp *Space, p *peer) bool {
 		return false
 	}
 	if !p.shares() {
-		return m.awaitsStranger(p, m.hasDirectory() || sp == m.directory.Space && m.hasOlderDirectory())
+		return m.awaitsStranger(p, m.hasDirectory() || m.olderDirectoryReplaces(sp))
 	}
 	answers := p.answeredAt >= sp.catchUp.since
 	return !sp.isDirectory && p.mayHave(sp.id) && (answers || m.now-max(p.joinedAt, sp.catchUp.since) < answerTimeout)
@@ -167,7 +169,7 @@ func (m *Member) awaitsStranger(p *peer, hasDirectory bool) bool {
 
 // hasShared reports whether a directory remembers a member, also as gone.
 func (m *Member) hasShared(p *peer) bool {
-	return m.directory.table.find(p.name) != nil || m.older.directory.table.find(p.name) != nil
+	return slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return sp.table.find(p.name) != nil })
 }
 
 // awaited yields the members that may have entries of a space that this member
@@ -203,7 +205,7 @@ func (m *Member) HasData(sp *Space) bool {
 // whether it has all data of the others.
 func (m *Member) Found() (other, all bool) {
 	other = len(m.roster.sharing) > 0
-	return other, other && !slices.ContainsFunc(m.missing.spaces, func(sp *Space) bool { return sp.catchUp.state != complete })
+	return other, other && !slices.ContainsFunc(m.missing.spaces, (*Space).lacksData)
 }
 
 // advance draws the conclusion if a space lacks data, but no member is awaited.
@@ -291,19 +293,9 @@ func (m *Member) request(spaces []*Space, n int) {
 	}
 }
 
-// introduce asks a member for its digests that may not know this one, and whose
-// version may be unknown.
-func (m *Member) introduce(p *peer) {
-	to := route{name: p.name, older: true}
-	m.sendAnnouncement(to)
-	m.sendOlderDigests(to, wantsReply)
-}
-
 // sendAnnouncement sends this member's entry in the directory.
 func (m *Member) sendAnnouncement(to route) {
 	if own := m.directory.table.find(m.Self); own != nil {
-		w := newBroadcast(m.broadcastsInOlderFormat(directoryRef))
-		w.add(directoryRef, own, m.now)
-		m.send(to, w.b)
+		m.send(to, m.encodeBroadcast(directoryRef, own))
 	}
 }

@@ -115,7 +115,7 @@ func (m *Member) remove(sp *Space, e *entry) {
 // retain counts the memory of a new entry, and sets its timer.
 func (m *Member) retain(sp *Space, e *entry) {
 	m.memory.add(sp, e, 1)
-	sp.countMessage(e, m.Self, 1)
+	m.countForOlder(sp, e, 1)
 	switch {
 	case e.expired:
 		m.quiet.add(e.end()+retention(e), sp, e)
@@ -127,7 +127,7 @@ func (m *Member) retain(sp *Space, e *entry) {
 // release is the reverse of retain.
 func (m *Member) release(sp *Space, e *entry) {
 	m.memory.add(sp, e, -1)
-	sp.countMessage(e, m.Self, -1)
+	m.countForOlder(sp, e, -1)
 	e.replaced = true
 	if e.expired {
 		m.quiet.remove(e)

@@ -178,7 +178,7 @@ func (m *Member) compareChanged(changed []*Space) {
 
 // sharedWith returns the spaces that another member may have as well.
 func (m *Member) sharedWith(name string) []*Space {
-	spaces := []*Space{m.directory.Space, m.older.directory}
+	spaces := slices.Clone(m.directory.all)
 	a, _ := m.Announcement(name)
 	if a.hasMany {
 		return append(spaces, m.opened...)
@@ -447,9 +447,6 @@ func (m *Member) receiveHashes(from route, f flags, space ref, r *reader) {
 		m.revive(sp, theirs)
 		m.handOver(sp, from, m.lacking(sp, differ, theirs, math.MaxInt), f&isPartial == 0)
 		return
-	}
-	if from.older && differ.k == 0 && differ.buckets[0] && f&isPartial == 0 {
-		m.confirmByOlder(sp, from.name, m.lacking(sp, differ, theirs, math.MaxInt))
 	}
 	if f&isReply == 0 { // otherwise the other member has requested what it lacks already
 		if lacking := m.lacking(sp, differ, theirs, largePull+1); f&wantsReply != 0 || len(lacking) > largePull {

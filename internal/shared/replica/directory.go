@@ -26,6 +26,7 @@ var directoryRef = newRef(MemberMap, "\x00members")
 // announcements.
 type directory struct {
 	*Space
+	all     []*Space                // this one, and that of older.go
 	profile string                  // of this member
 	gone    map[owned]time.Duration // values of processes that are gone, and since when
 	cleanAt time.Duration           // when removeGone is due
@@ -60,9 +61,6 @@ const (
 	flagStores
 	flagMany
 )
-
-// Older reports whether the member runs a version that is described in older.go.
-func (a *Announcement) Older() bool { return a.Process == 0 }
 
 // spaceIDs yields the identifiers of the listed spaces.
 func (a *Announcement) spaceIDs(yield func(uint32) bool) {
@@ -148,7 +146,7 @@ func (m *Member) setOwn(sp *Space, value string) {
 // is false if it is not known to share data.
 func (m *Member) Announcement(name string) (a Announcement, ok bool) {
 	a, ok = decodeAnnouncement(m.directory.table.find(name))
-	if older, isOlder := m.olderAnnouncement(name, a.olderVersion); isOlder && name != m.Self {
+	if older, isOlder := m.olderAnnouncement(name, a); isOlder {
 		return older, true
 	}
 	return a, ok
@@ -163,9 +161,7 @@ func (m *Member) noteAnnouncement(name string) {
 		return
 	}
 	a, ok := m.Announcement(name)
-	m.older.add(p, -1)
 	m.roster.update(p, a, ok)
-	m.older.add(p, 1)
 	m.missing.noteMembers(m.now)
 	m.handovers.recheck = true
 	for id := range a.spaceIDs {
@@ -174,9 +170,7 @@ func (m *Member) noteAnnouncement(name string) {
 	if a.Closing {
 		m.retryHandovers(name, 0)
 	}
-	if ok && a.Older() && m.older.count == 1 {
-		m.announce()
-	}
+	m.welcomeOlder(p)
 }
 
 // Joined records that a member of the cluster is alive.
@@ -199,7 +193,6 @@ func (m *Member) Left(t Time, name string) {
 	}
 	m.begin(t)
 	m.stopWaitingFor(p)
-	m.older.add(p, -1)
 	m.roster.leave(p)
 	m.retryHandovers(name, 0)
 }
@@ -227,7 +220,7 @@ func (m *Member) Peers() (names []string) {
 // removeGone. It is not stored, so after a restart it may lack some.
 func (m *Member) isAnyoneAbsent() bool {
 	present := 1 + len(m.roster.sharing)
-	return m.directory.table.count > present || m.older.directory.table.count > 0 || m.journal.restored && m.now < m.TombstoneTTL
+	return m.directory.table.count > present || m.hadOlder() || m.journal.restored && m.now < m.TombstoneTTL
 }
 
 // removeGone removes values from the member maps if the processes that wrote
@@ -235,7 +228,7 @@ func (m *Member) isAnyoneAbsent() bool {
 // so it is equal on all members. If the owner returns, it overrides the tombstone.
 func (m *Member) removeGone() {
 	gone := make(map[owned]time.Duration)
-	for _, sp := range slices.Concat(m.opened, []*Space{m.directory.Space, m.older.directory}) {
+	for _, sp := range slices.Concat(m.opened, m.directory.all) {
 		if sp.Kind != MemberMap {
 			continue
 		}
@@ -277,9 +270,9 @@ func (m *Member) maintains(name string, sp *Space) bool {
 	switch p := m.roster.alive[name]; {
 	case name == m.Self:
 		return true
-	case sp == m.directory.Space:
-		return p.shares() && !p.Older()
+	case sp.isDirectory:
+		return m.writesDirectory(p, sp)
 	default:
-		return p.mayHave(sp.id) || sp.isDirectory && p != nil
+		return p.mayHave(sp.id)
 	}
 }

@@ -41,6 +41,9 @@ const (
 	neverShared = MaxTTL
 )
 
+// originID is the identifier of a space that only records have.
+var originID = fnv32("\x00origin")
+
 // ErrRecord is returned for records that cannot be decoded.
 var ErrRecord = errors.New("invalid record")
 

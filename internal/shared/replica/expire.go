@@ -51,7 +51,7 @@ func retention(e *entry) time.Duration {
 // tombstoneTTL returns the lifetime of a tombstone that replaces old, which may
 // be nil.
 func (m *Member) tombstoneTTL(old *entry) time.Duration {
-	if old.isValue() || old != nil && !old.expired && old.ttl > shortTTL || m.older.count > 0 {
+	if old.isValue() || old != nil && !old.expired && old.ttl > shortTTL || m.hasOlder() {
 		return m.TombstoneTTL
 	}
 	return shortTTL // at its end, expire looks again
@@ -91,7 +91,7 @@ func (m *Member) mustRemember(sp *Space, e *entry) bool {
 // be removed early, so it makes one only if there is much room, or if older
 // members do the same.
 func (m *Member) remember(sp *Space, e *entry) {
-	if m.memory.all < m.MaxBytes/4 || m.older.count > 0 {
+	if m.memory.all < m.MaxBytes/4 || m.hasOlder() {
 		m.set(sp, e.tombstone(e.absentSince(), m.TombstoneTTL))
 		return
 	}

@@ -318,12 +318,15 @@ func (m *Member) noteEqual(sp *Space, name string) {
 // step returns the round that a message about a space belongs to, or nil.
 func (m *Member) step(sp *Space, from route) *round {
 	r := sp.handover.round
-	if r == nil || r.to.token == 0 || r.to.name != from.name || r.to.older != from.older || !from.older && r.to.token != from.token {
+	switch {
+	case r == nil || r.to.token == 0:
+		return nil
+	case from.older:
+		return r.ifWithOlder(from.name)
+	case from != r.to:
 		return nil
 	}
-	if !from.older {
-		m.handovers.answeredAt = m.now
-	}
+	m.handovers.answeredAt = m.now
 	return r
 }
 

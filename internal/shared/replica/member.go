@@ -67,7 +67,7 @@ type Member struct {
 
 	directory directory
 	roster    roster
-	older     olderMembers
+	older     olderState
 
 	broadcasts broadcasts
 	burst      burst
@@ -116,7 +116,8 @@ func NewMember(o Options) *Member {
 		missing:   missing{checkAt: never},
 		handovers: handovers{checkAt: never},
 	}
-	m.directory.Space, m.older.directory = m.add(directoryRef), m.add(olderDirectoryRef)
+	m.directory.Space = m.addDirectory(directoryRef)
+	m.initOlder()
 	return m
 }
 

@@ -132,7 +132,5 @@ func (m *Member) reassert(sp *Space, own, received *entry) {
 		e.deleted, e.ttl = true, m.TombstoneTTL
 	}
 	m.publish(sp, e)
-	if sp == m.older.directory {
-		m.announce() // the announcement contains the new version
-	}
+	m.noteReasserted(sp)
 }

@@ -294,7 +294,7 @@ type entryWriter struct {
 // newBroadcast begins a broadcast.
 func newBroadcast(older bool) entryWriter {
 	if older {
-		return entryWriter{b: append([]byte(Prefix), olderBroadcast), older: true}
+		return newOlderBroadcast()
 	}
 	return entryWriter{b: append([]byte(Prefix), kindBroadcast)}
 }

@@ -12,10 +12,14 @@ package replica
 //
 // The first message to a member has their format, because its version is not
 // known yet.
+//
+// The other files only call this one, and choose the format by route.older. The
+// state is in the fields named older, and in Announcement.olderVersion.
 
 import (
 	"encoding/binary"
 	"iter"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -49,9 +53,9 @@ const (
 )
 
 // In digests, these identifiers stand in the place of those of spaces, with other
-// numbers in the place of digests. originID is also used on disk.
+// numbers in the place of digests. So does originID, with age.origin in the upper
+// half, and age.contact in seconds in the lower one.
 var (
-	originID     = fnv32("\x00origin")     // age.origin in the upper half, and age.contact in seconds in the lower one
 	aloneID      = fnv32("\x00alone")      // age.total − age.contact in seconds, unless it is small
 	incompleteID = fnv32("\x00incomplete") // 0; precedes the spaces that are not complete
 	forgottenID  = fnv32("\x00forgotten")  // history.forgotten; precedes a map, unless it is 0
@@ -69,17 +73,24 @@ var (
 	zoneMark          = string(binary.LittleEndian.AppendUint32(nil, fnv32("\x00zone")))
 )
 
-// olderMembers describes the living older members.
-type olderMembers struct {
+// olderState is the part of a Member for older members.
+type olderState struct {
 	directory *Space
-	count     int
-	holders   map[uint32]int // by space: how many of them have it
-	noticed   recentSet      // entries that were requested after a notice
+	noticed   recentSet // entries that were requested after a notice
+}
+
+// initOlder is called by NewMember.
+func (m *Member) initOlder() { m.older.directory = m.addDirectory(olderDirectoryRef) }
+
+// olderCounts is the part of a roster for older members.
+type olderCounts struct {
+	count   int
+	holders map[uint32]int // by space: how many of them have it
 }
 
 // add adds a member if n is 1, or subtracts it if n is -1. It ignores members that
 // are not older ones.
-func (o *olderMembers) add(p *peer, n int) {
+func (o *olderCounts) add(p *peer, n int) {
 	if p.shares() && p.Older() {
 		if o.holders == nil {
 			o.holders = make(map[uint32]int)
@@ -89,11 +100,45 @@ func (o *olderMembers) add(p *peer, n int) {
 	}
 }
 
+// Older reports whether the member runs a version that is described in this file.
+func (a *Announcement) Older() bool { return a.Process == 0 }
+
+// hasOlder reports whether an older member is alive.
+func (m *Member) hasOlder() bool { return m.roster.older.count > 0 }
+
+// hadOlder reports whether an older member was alive within TombstoneTTL.
+func (m *Member) hadOlder() bool { return m.older.directory.table.count > 0 }
+
+// welcomeOlder is called when the announcement of a member has changed. The first
+// older one makes this member write the older directory.
+func (m *Member) welcomeOlder(p *peer) {
+	if p.shares() && p.Older() && m.roster.older.count == 1 {
+		m.announce()
+	}
+}
+
+// writesDirectory reports whether a member is alive and keeps its entry in a
+// directory up to date. p may be nil.
+func (m *Member) writesDirectory(p *peer, sp *Space) bool {
+	if sp == m.older.directory {
+		return p != nil
+	}
+	return p.shares() && !p.Older()
+}
+
+// noteReasserted is called when this member has written its entry in a space
+// again. Its announcement contains the version of that in the older directory.
+func (m *Member) noteReasserted(sp *Space) {
+	if sp == m.older.directory {
+		m.announce()
+	}
+}
+
 // olderAnnouncement returns the entry of a member in the older directory, if an
-// older process has written it. own is the olderVersion in its other announcement.
-func (m *Member) olderAnnouncement(name string, own uint64) (a Announcement, ok bool) {
+// older process has written it. current is its other announcement, if any.
+func (m *Member) olderAnnouncement(name string, current Announcement) (a Announcement, ok bool) {
 	e := m.older.directory.table.find(name)
-	if !e.isValue() || e.version <= own {
+	if !e.isValue() || e.version <= current.olderVersion || name == m.Self {
 		return a, false
 	}
 	for i := 0; i+4 <= len(e.value); i += 4 {
@@ -108,7 +153,7 @@ func (m *Member) olderAnnouncement(name string, own uint64) (a Announcement, ok 
 // are older members. It returns the version of the entry, or 0. By this version,
 // others know that the entry does not come from an older process.
 func (m *Member) announceToOlder() (version uint64) {
-	if m.older.count > 0 {
+	if m.hasOlder() {
 		value := spaceIDs(m.opened)
 		if m.Zone != "" {
 			value += zoneMark + m.Zone
@@ -124,21 +169,25 @@ func (m *Member) announceToOlder() (version uint64) {
 // withdrawFromOlder deletes this member's entry in the older directory when no
 // older member is left.
 func (m *Member) withdrawFromOlder() {
-	if e := m.older.directory.table.find(m.Self); e.isValue() && m.older.count == 0 {
+	if e := m.older.directory.table.find(m.Self); e.isValue() && !m.hasOlder() {
 		m.publish(m.older.directory, e.tombstone(m.now, m.TombstoneTTL))
 	}
 }
 
-// hasOlderDirectory reports whether the older directory shows all members that
-// share data.
-func (m *Member) hasOlderDirectory() bool {
-	return m.older.count > 0 && m.older.directory.catchUp.state == complete
+// olderDirectoryReplaces reports whether a space is the directory, and the older
+// one shows all members that share data.
+func (m *Member) olderDirectoryReplaces(sp *Space) bool {
+	return sp == m.directory.Space && m.hasOlder() && m.older.directory.catchUp.state == complete
 }
 
 // broadcastsInOlderFormat reports whether older members must be able to forward
 // the entries of a space.
 func (m *Member) broadcastsInOlderFormat(space ref) bool {
-	return m.older.count > 0 || space.id == directoryRef.id || space.id == olderDirectoryRef.id
+	return m.hasOlder() || space.id == directoryRef.id || space.id == olderDirectoryRef.id
+}
+
+func newOlderBroadcast() entryWriter {
+	return entryWriter{b: append([]byte(Prefix), olderBroadcast), older: true}
 }
 
 // The limits of older members for the messages of one sender in a topic.
@@ -147,16 +196,28 @@ const (
 	olderTopicBytes    = 4 << 20
 )
 
+// olderTopic counts the messages that this member has published in a topic.
+type olderTopic struct{ messages, bytes int }
+
+// countForOlder adds an entry to the messages of this member if n is 1, or
+// subtracts it if n is -1.
+func (m *Member) countForOlder(sp *Space, e *entry, n int) {
+	if sp.Kind == Topic && e.writer == m.Self {
+		sp.older.messages += n
+		sp.older.bytes += n * len(e.value)
+	}
+}
+
 // exceedsOlderTopicLimit reports whether an older member would drop a message of
 // this size.
 func (m *Member) exceedsOlderTopicLimit(sp *Space, size int) bool {
-	own := &sp.topic
-	return m.older.holders[sp.id] > 0 && (own.ownMessages >= olderTopicMessages || own.ownBytes+size > olderTopicBytes)
+	own := sp.older
+	return m.roster.older.holders[sp.id] > 0 && (own.messages >= olderTopicMessages || own.bytes+size > olderTopicBytes)
 }
 
 // sendBurstToOlder sends changes to each older member directly.
 func (m *Member) sendBurstToOlder(batch []change) {
-	if m.older.count == 0 {
+	if !m.hasOlder() {
 		return
 	}
 	for _, p := range m.roster.sharing {
@@ -176,6 +237,15 @@ func (m *Member) sendBurstToOlder(batch []change) {
 	}
 }
 
+// ifWithOlder returns r if it is a round with this older member, or else nil. Its
+// messages have no token.
+func (r *round) ifWithOlder(name string) *round {
+	if r.to.older && r.to.name == name {
+		return r
+	}
+	return nil
+}
+
 // handOverToOlder sends the hashes of all entries. The older member requests what
 // it lacks, and answers with all its hashes: see confirmByOlder.
 func (m *Member) handOverToOlder(sp *Space, r *round) {
@@ -183,9 +253,15 @@ func (m *Member) handOverToOlder(sp *Space, r *round) {
 	m.endRound(r, minRoundTimeout/2)
 }
 
-// confirmByOlder is called with all entries that an older member lacks.
-func (m *Member) confirmByOlder(sp *Space, name string, lacking []*entry) {
-	if !slices.ContainsFunc(lacking, func(e *entry) bool { return e.writer == m.Self && e.end() > m.now+maxSkew }) {
+// confirmByOlder reads a copy of the hashes of an older member. If they are all
+// that it has, they show whether it lacks a change of this member.
+func (m *Member) confirmByOlder(name string, f flags, space ref, r reader) {
+	sp := m.resolve(space)
+	differ, theirs := r.hashes()
+	if r.failed || sp == nil || sp.catchUp.state == outdated || differ.k > 0 || !differ.buckets[0] || f&isPartial != 0 || !m.mayWork() {
+		return
+	}
+	if !slices.ContainsFunc(m.lacking(sp, differ, theirs, math.MaxInt), func(e *entry) bool { return e.writer == m.Self && e.end() > m.now+maxSkew }) {
 		m.noteEqual(sp, name)
 	}
 }
@@ -211,6 +287,14 @@ func (m *Member) olderHead(kind byte, f flags, sp *Space) []byte {
 	return binary.LittleEndian.AppendUint32(b, sp.id)
 }
 
+// introduce asks a member for its digests that may not know this one, and whose
+// version may be unknown.
+func (m *Member) introduce(p *peer) {
+	to := route{name: p.name, older: true}
+	m.sendAnnouncement(to)
+	m.sendOlderDigests(to, wantsReply)
+}
+
 // sendOlderDigests sends the digests of all spaces. It leaves out outdated ones,
 // whose entries nobody should receive.
 func (m *Member) sendOlderDigests(to route, f flags) {
@@ -226,7 +310,7 @@ func (m *Member) sendOlderDigests(to route, f flags) {
 	if alone := own.total - own.contact; alone > contactInterval {
 		add(aloneID, uint64(alone/time.Second))
 	}
-	spaces := slices.Concat([]*Space{m.directory.Space, m.older.directory}, m.opened)
+	spaces := slices.Concat(m.directory.all, m.opened)
 	for _, s := range []state{complete, fetching} {
 		if s == fetching {
 			add(incompleteID, 0)
@@ -273,7 +357,9 @@ func (m *Member) receiveOlder(kind byte, r *reader) {
 	case olderBuckets:
 		m.receiveBuckets(from, f, ref{id: r.uint32()}, r)
 	case olderHashes:
-		m.receiveHashes(from, f, ref{id: r.uint32()}, r)
+		space := ref{id: r.uint32()}
+		m.confirmByOlder(from.name, f, space, *r)
+		m.receiveHashes(from, f, space, r)
 	case olderWant:
 		m.receiveWant(from, ref{id: r.uint32()}, r)
 	case olderNotice:
@@ -310,7 +396,7 @@ func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *rea
 		return
 	}
 	a, isKnown := m.Announcement(from.name)
-	spaces := []*Space{m.directory.Space, m.older.directory}
+	spaces := slices.Clone(m.directory.all)
 	if isKnown && a.Older() {
 		spaces = append(spaces, m.opened...)
 	}
@@ -327,7 +413,7 @@ func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *rea
 	}
 	m.receiveDigests(from, f, list)
 	if f&wantsReply != 0 && isKnown && !a.Older() {
-		m.sendDigests(route{name: from.name}, 0, digestsOf(m.sharedWith(from.name)[2:]))
+		m.sendDigests(route{name: from.name}, 0, digestsOf(m.sharedWith(from.name)[len(m.directory.all):]))
 	}
 }
 

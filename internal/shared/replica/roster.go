@@ -43,7 +43,8 @@ type roster struct {
 	holders   map[uint32]int // by space: how many of them list it
 	withMany  int            // how many of them list no spaces because they have too many
 	inZone    map[string]int // how many of them are in each zone
-	relays    []relay        // the result of sortedRelays; nil after a change
+	older     olderCounts
+	relays    []relay // the result of sortedRelays; nil after a change
 }
 
 func newRoster() roster {
@@ -69,8 +70,8 @@ func (r *roster) leave(p *peer) {
 // update sets the announcement of a member. ok is false if it has none.
 func (r *roster) update(p *peer, a Announcement, ok bool) {
 	r.count(p, -1)
+	defer r.count(p, 1)
 	p.Announcement, r.relays = a, nil
-	r.count(p, 1)
 	switch {
 	case ok && !p.shares():
 		p.index, r.sharing = len(r.sharing), append(r.sharing, p)
@@ -88,6 +89,7 @@ func (r *roster) update(p *peer, a Announcement, ok bool) {
 func (r *roster) count(p *peer, n int) {
 	r.withMany += n * int(flag(p.hasMany))
 	countSpaces(r.holders, p, n)
+	r.older.add(p, n)
 	if p.Zone != "" {
 		if r.inZone[p.Zone] += n; r.inZone[p.Zone] == 0 {
 			delete(r.inZone, p.Zone)

@@ -58,6 +58,7 @@ type Space struct {
 	handover handover
 	history  history
 	topic    topicState
+	older    olderTopic
 	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in journal.spaces
 }
 
@@ -105,17 +106,22 @@ func sameHashError(name, other string) error {
 
 // add adds an empty space.
 func (m *Member) add(r ref) *Space {
-	sp := &Space{ref: r, openedAt: m.now, isDirectory: r == directoryRef || r == olderDirectoryRef}
-	m.spaces[r.id] = sp
-	if !sp.isDirectory {
-		m.opened = append(m.opened, sp)
-	}
+	sp := &Space{ref: r, openedAt: m.now}
+	m.spaces[r.id], m.opened = sp, append(m.opened, sp)
 	if r.Kind == Map {
 		sp.writes = writeDrafts
 	}
 	if r.Kind != Topic { // subscribers need no earlier messages
 		m.restartCatchUp(sp, fetching)
 	}
+	return sp
+}
+
+// addDirectory adds an empty directory.
+func (m *Member) addDirectory(r ref) *Space {
+	sp := &Space{ref: r, isDirectory: true}
+	m.spaces[r.id], m.directory.all = sp, append(m.directory.all, sp)
+	m.restartCatchUp(sp, fetching)
 	return sp
 }
 

@@ -23,7 +23,6 @@ var ErrTopicLimit = errors.New("too many messages")
 
 // topicState is what a space needs only if it is a topic.
 type topicState struct {
-	ownMessages, ownBytes int // of the messages that this member has published
 	// expired has the latest expired message of each sender. A copy of it or of
 	// an earlier one may still arrive, and must not be delivered again.
 	expired map[uint64]expiredMessage
@@ -53,15 +52,6 @@ func (m *Member) Publish(t Time, sp *Space, value string) (seq uint64, err error
 	binary.BigEndian.PutUint64(key[:], m.Process)
 	binary.BigEndian.PutUint64(key[8:], m.seq)
 	return m.seq, m.Put(t, sp, string(key[:]), value, TopicTTL)
-}
-
-// countMessage adds an entry to the messages of this member if n is 1, or
-// subtracts it if n is -1.
-func (sp *Space) countMessage(e *entry, self string, n int) {
-	if sp.Kind == Topic && e.writer == self {
-		sp.topic.ownMessages += n
-		sp.topic.ownBytes += n * len(e.value)
-	}
 }
 
 // isNewMessage reports whether a received entry is a message that this member
