@@ -215,7 +215,7 @@ func (f *Folder) rewrite() error {
 	size := fileSize(f.source.All())
 	err := f.names.check()
 	if err == nil {
-		err = f.data.rewrite(size, f.allRecords, f.laterRecords)
+		err = f.data.rewrite(size, f.allRecords, f.laterRecords(max(size/2, minLater)))
 	}
 	if err == nil {
 		f.pending.Records = nil
@@ -239,23 +239,34 @@ func (f *Folder) allRecords(yield func([]byte) bool) {
 	f.source.All()(yield)
 }
 
-// laterRecords returns the changes that were made while a new file is written.
-// It appends them to the previous file as well, so that they need not wait.
-func (f *Folder) laterRecords() (records [][]byte, err error) {
-	if f.source.HasUnsaved() {
+// minLater is the least limit for laterRecords in bytes.
+const minLater = 16 << 20
+
+// laterRecords returns a function that takes the changes that are made while a
+// new file is written. They stay in memory until its end, so after limit bytes the
+// disk counts as too slow, and further changes wait in the source.
+func (f *Folder) laterRecords(limit int64) func() ([][]byte, error) {
+	return func() ([][]byte, error) {
+		if !f.source.HasUnsaved() || limit <= 0 {
+			return nil, f.saveMeanwhile()
+		}
 		c := f.take()
 		if c.Incomplete {
 			return nil, errIncomplete
 		}
-		records = c.Records
+		limit -= framesSize(slices.Values(c.Records))
+		return c.Records, f.saveMeanwhile()
 	}
-	if err := f.saveOtherFiles(); err != nil {
-		return nil, err
-	}
-	if len(f.pending.Records) > 0 {
+}
+
+// saveMeanwhile appends f.pending to the previous file, so that changes need not
+// wait for the new one.
+func (f *Folder) saveMeanwhile() error {
+	err := f.saveOtherFiles()
+	if err == nil && len(f.pending.Records) > 0 {
 		_ = f.appendPending() // the new file will have them
 	}
-	return records, nil
+	return err
 }
 
 // Close calls Save and returns its error. It removes erased data from the file

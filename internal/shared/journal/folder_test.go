@@ -271,6 +271,34 @@ func TestChangeDuringRewrite(t *testing.T) {
 	})
 }
 
+// The changes during a rewrite stay in memory until its end, and then follow the
+// other records. On a disk that cannot keep up, their size must have a limit.
+func TestManyChangesDuringRewrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := disktest.New()
+		tb := open(t, files, dir)
+		for i := range 5 {
+			tb.set(fmt.Sprint("key", i), strings.Repeat("x", mib))
+		}
+		check(t, tb.Save())
+		changes := 0
+		files.Before(func(op, name string) error {
+			if op == "sync" && strings.HasSuffix(name, ".new") {
+				changes++
+				tb.set("hot", fmt.Sprint(changes, strings.Repeat("x", 8*mib)))
+			}
+			return nil
+		})
+		time.Sleep(maxAge)
+		check(t, tb.Compact())
+		if size := len(files.Files()["data"]); changes < 5 || size > (5+16+1)*mib {
+			t.Errorf("after %d changes, the new file has %d bytes", changes, size)
+		}
+		check(t, tb.Save())
+		wantStored(t, files, tb)
+	})
+}
+
 // If the source has lost track of its changes, all data is written again.
 func TestIncompleteChanges(t *testing.T) {
 	files := disktest.New()

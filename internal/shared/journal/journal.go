@@ -14,7 +14,7 @@ import (
 const (
 	// endSize is the number of bytes by which a journal recognizes its file.
 	endSize = 256
-	// partSize is the size of the parts in which rewrite writes a file.
+	// partSize is the size of the parts in which records are written.
 	partSize = 1 << 20
 )
 
@@ -68,25 +68,39 @@ func (j *journal) advance(written []byte) {
 // append stores records. If it returns nil, they survive a power failure. After
 // an error other than errIncomplete, it can be called again.
 func (j *journal) append(records [][]byte) error {
-	frames := appendFrames(j.base.mark(j.size), records...)
 	file, err := j.open()
 	if err != nil {
 		return err
 	}
 	defer file.Close() // Sync reports the errors
 	if j.failed {
-		if err := j.dir.checkRoom(int64(len(frames))); err != nil {
+		if err := j.dir.checkRoom(markSize + framesSize(slices.Values(records))); err != nil {
 			return err
 		}
 	}
-	if _, err = file.WriteAt(frames, j.size); err == nil {
+	next := *j
+	if err = next.write(file, j.base.mark(j.size), records); err == nil {
 		err = file.Sync()
 	}
 	if j.failed = err != nil; j.failed {
 		_ = file.Truncate(j.size) // otherwise open does it
 		return err
 	}
-	j.advance(frames)
+	j.size, j.end = next.size, next.end
+	return nil
+}
+
+// write writes head and the frames of records to the end of a file. It copies only
+// one part of them at a time.
+func (j *journal) write(file File, head []byte, records [][]byte) error {
+	for part := range parts(slices.Values(records)) {
+		frames := appendFrames(head, part...)
+		if _, err := file.WriteAt(frames, j.size); err != nil {
+			return err
+		}
+		j.advance(frames)
+		head = frames[:0]
+	}
 	return nil
 }
 
@@ -176,8 +190,12 @@ func (j *journal) keepOther() error {
 
 // fileSize returns the size of a file that rewrite creates for these records.
 func fileSize(all iter.Seq[[]byte]) int64 {
-	size := int64(len(header()) + emptyFrame)
-	for record := range all {
+	return int64(len(header())+emptyFrame) + framesSize(all)
+}
+
+// framesSize returns the size of the frames of records.
+func framesSize(records iter.Seq[[]byte]) (size int64) {
+	for record := range records {
 		size += int64(emptyFrame + len(record))
 	}
 	return size
@@ -205,18 +223,12 @@ func (j *journal) rewrite(size int64, all iter.Seq[[]byte], changes func() ([][]
 
 // writeBase writes the content of a new file; see rewrite.
 func (j *journal) writeBase(file File, all iter.Seq[[]byte], changes func() ([][]byte, error)) error {
-	write := func(b []byte) error {
-		_, err := file.WriteAt(b, j.size)
-		j.advance(b)
-		j.base.size = j.size
-		return err
-	}
-	frames, later := header(), [][]byte(nil)
+	head, later := header(), [][]byte(nil)
 	for records := range parts(all) {
 		j.base.add(records...)
-		frames = appendFrames(frames, records...)
-		err := write(frames)
-		if err == nil && len(frames) >= partSize { // so that the last Sync does not hold up changes for long
+		before := j.size
+		err := j.write(file, head, records)
+		if err == nil && j.size-before >= partSize { // so that the last Sync does not hold up changes for long
 			err = file.Sync()
 		}
 		if err == nil {
@@ -225,10 +237,12 @@ func (j *journal) writeBase(file File, all iter.Seq[[]byte], changes func() ([][
 		if err != nil {
 			return err
 		}
-		frames, later = frames[:0], append(later, records...)
+		head, later = nil, append(later, records...)
 	}
 	j.base.add(later...)
-	return write(appendFrames(appendFrames(frames, later...), nil))
+	err := j.write(file, nil, append(later, nil))
+	j.base.size = j.size
+	return err
 }
 
 // parts divides records into at least one part. All but the last have partSize.
@@ -236,12 +250,13 @@ func parts(all iter.Seq[[]byte]) iter.Seq[[][]byte] {
 	return func(yield func([][]byte) bool) {
 		part, size := [][]byte(nil), 0
 		for record := range all {
-			if part, size = append(part, record), size+len(record); size >= partSize {
+			if size >= partSize {
 				if !yield(part) {
 					return
 				}
 				part, size = nil, 0
 			}
+			part, size = append(part, record), size+len(record)
 		}
 		yield(part)
 	}
