@@ -72,6 +72,7 @@ type Inbox interface {
 	// Finish is called.
 	Reserve() *engine.Messages
 	// Finish ends a reservation.
+	// Finish is called when the application has handled the message.
 	Finish(*engine.Messages)
 	// DelayMessages delays the messages in packets until release is called.
 	DelayMessages() (release func())

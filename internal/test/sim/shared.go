@@ -93,7 +93,7 @@ const bootstrapTimeout = 10 * time.Second
 // while the node is paused.
 func (d *shared) time() replica.Time {
 	s := d.node.sim
-	return replica.Time{Now: s.now - d.start, Wall: uint64(clockAt(s.now + d.skew).UnixMicro())}
+	return replica.Time{Now: s.now - d.start, Wall: uint64(epoch.Add(s.now + d.skew).UnixMicro())}
 }
 
 // step calls f, which passes an input to the store. Then it processes the

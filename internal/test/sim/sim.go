@@ -12,8 +12,8 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// epoch is the start time of every simulation, in nanoseconds since 1970.
-var epoch = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).UnixNano()
+// epoch is the start time of every simulation.
+var epoch = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 // Options are the parameters of a simulation.
 type Options struct {
@@ -128,15 +128,11 @@ func (s *Sim) Running() []*Node {
 }
 
 // time returns the time of the nodes' clocks.
-func (s *Sim) time() time.Time { return clockAt(s.now) }
-
-// clockAt converts a time since the start of the simulation to that of the nodes'
-// clocks.
-func clockAt(d time.Duration) time.Time { return time.Unix(0, epoch+int64(d)).UTC() }
+func (s *Sim) time() time.Time { return epoch.Add(s.now) }
 
 // since converts a time of the nodes' clocks to the time since the start of the
 // simulation.
-func since(t time.Time) time.Duration { return time.Duration(t.UnixNano() - epoch) }
+func since(t time.Time) time.Duration { return t.Sub(epoch) }
 
 // RunUntil processes events until the given time since the start. If an
 // invariant is violated, it stops and returns a *Violation. Later calls return
