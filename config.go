@@ -415,8 +415,8 @@ type Config struct {
 // CompressionAlgorithm is the name of a compression algorithm.
 type CompressionAlgorithm string
 
-// The compression algorithms. Snappy takes less than half of LZW's CPU time,
-// and its messages are 50 % longer.
+// The compression algorithms. Snappy takes less CPU time than LZW, but its
+// messages are often longer.
 const (
 	CompressionAlgorithmLZW    CompressionAlgorithm = "lzw"
 	CompressionAlgorithmSnappy CompressionAlgorithm = "snappy"
