@@ -2,7 +2,6 @@ package history
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -30,28 +29,6 @@ func (e Errors) WorseThan(other Errors) Errors {
 		}
 	}
 	return worse
-}
-
-// Result is the result of a run.
-type Result struct {
-	Errors
-	Unseen []Pair // the subject has ended, and the observer has never listed it
-}
-
-// lonelyDetection is how long a node of either library lists a failed member if
-// nobody confirms its suspicion: a few probes, and the longest suspicion.
-const lonelyDetection = 30 * time.Second
-
-// IfAllWereSeen returns the errors that the run would have had if its observers
-// had heard of each process. A node that misses a short job for all its life
-// does not list it afterwards. That does not make it better than a node that
-// knew the job, and then took the usual time to detect its failure.
-func (r Result) IfAllWereSeen() Errors {
-	errors := maps.Clone(r.Errors)
-	for _, pair := range r.Unseen {
-		errors[pair] += lonelyDetection
-	}
-	return errors
 }
 
 // String returns one line for each pair.

@@ -37,17 +37,17 @@ type Options struct {
 }
 
 // Play runs the history in virtual time.
-func (h *History) Play(t *testing.T, o Options) (result Result) {
+func (h *History) Play(t *testing.T, o Options) (errors Errors) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &run{
 			Options: o, t: t, history: h, network: newNetwork(h), began: time.Now(),
-			errors: Errors{}, seen: map[Pair]bool{}, latest: map[listing]*Process{},
+			errors: Errors{}, latest: map[listing]*Process{},
 		}
 		defer r.close()
 		r.play(h.events())
-		result = Result{r.errors, r.unseen()}
+		errors = r.errors
 	})
-	return result
+	return errors
 }
 
 // A run is a history that is being played.
@@ -58,7 +58,6 @@ type run struct {
 	network *network
 	began   time.Time
 	errors  Errors
-	seen    map[Pair]bool        // the observer has listed the subject
 	nodes   []*node              // the latest one of each host
 	latest  map[listing]*Process // the latest process with each name and address
 }
@@ -194,7 +193,6 @@ func (r *run) mistakes(n *node) (wrong []*Process) {
 		if p == nil {
 			r.t.Fatalf("%v lists %s at %s, where it has never run", n.Process, m.Name, m.Addr)
 		}
-		r.seen[Pair{n.Process, p}] = true
 		if listed = append(listed, p); !p.runs(r.now()) {
 			wrong = append(wrong, p)
 		}
@@ -205,18 +203,6 @@ func (r *run) mistakes(n *node) (wrong []*Process) {
 		}
 	}
 	return wrong
-}
-
-// unseen returns the pairs for Result.Unseen.
-func (r *run) unseen() (pairs []Pair) {
-	for _, observer := range r.history.Processes {
-		for _, subject := range r.history.Processes {
-			if pair := (Pair{observer, subject}); subject.End < observer.End && !r.seen[pair] {
-				pairs = append(pairs, pair)
-			}
-		}
-	}
-	return pairs
 }
 
 // close ends all processes, and waits until their goroutines have ended.
