@@ -31,8 +31,8 @@ func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
 func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 	return join.NewJoiner(join.Options{
 		Node: joining{m}, Resolver: m.resolver, Tasks: m.loops,
-		Slow:        func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
-		LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
+		Slow:    func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
+		Labeled: m.conf.Label != "", LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
 	})
 }
 
@@ -92,18 +92,31 @@ func (j joining) checkSeed(ctx context.Context, seed swim.Peer) error {
 	if err != nil {
 		return err
 	}
-	known := make(map[string]netip.AddrPort)
+	return j.findNew(rowNodes(rows, j.m.conf))
+}
+
+// findNew returns errNothingNew unless one of the nodes is a living member that
+// this node does not know. With that error, it pings a living one that has failed
+// in our table.
+func (j joining) findNew(nodes []*Node) error {
+	known := make(map[string]swim.Member)
 	add := func(x swim.Member) bool {
-		if x.State != swim.Left {
-			known[x.Name] = unmap(x.Addr)
-		}
+		known[x.Name] = x
 		return true
 	}
 	j.m.engine.View(func(c *swim.Machine) { c.All(add); c.Failed(add) })
-	for _, n := range rowNodes(rows, j.m.conf) {
-		if n.State <= StateSuspect && n.Name != j.m.conf.Name && known[n.Name].String() != n.Address() {
+	var failed []string
+	for _, n := range nodes {
+		switch x, ok := known[n.Name]; {
+		case n.State > StateSuspect || n.Name == j.m.conf.Name:
+		case !ok || x.State == swim.Left || unmap(x.Addr).String() != n.Address():
 			return nil
+		case x.State == swim.Dead:
+			failed = append(failed, n.Name)
 		}
+	}
+	if len(failed) > 0 {
+		j.m.engine.Step(func(c *swim.Machine, now time.Time) { c.PingFailed(now, failed[rand.IntN(len(failed))]) })
 	}
 	return errNothingNew
 }

@@ -1,6 +1,7 @@
 package memberlist_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -328,4 +329,31 @@ func TestRestartedSeedIsJoined(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The seed leaves, restarts a minute later and joins nobody. With a label, its IP
+// address cannot lead to another cluster, so the members try it again.
+func TestLeftSeedIsFoundWithLabel(t *testing.T) {
+	for label, want := range map[string]int{"shop": 4, "": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newVirtualCluster(t)
+			labeled := func(c *memberlist.Config) { lan(c); c.Label = label }
+			seed := s.start("a", labeled)
+			for _, name := range []string{"b", "c", "d"} {
+				if _, err := s.create(name, labeled).Join([]string{s.Addr("a")}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(20 * time.Second)
+			if err := errors.Join(seed.Leave(time.Second), seed.Shutdown()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+			seed = s.create("a", labeled)
+			time.Sleep(time.Minute)
+			if seed.NumMembers() != want {
+				t.Errorf("label %q: the seed lists %v, want %d members", label, listed(seed), want)
+			}
+		})
+	}
 }

@@ -32,6 +32,7 @@ type Options struct {
 	Tasks    *task.Group                // runs all goroutines; closed when the node shuts down
 	Slow     func(message, addr string) // logs an address for which Join has been waiting for slowJoin
 
+	Labeled     bool          // the node has a label, so no node of another cluster answers it
 	LostTimeout time.Duration // for how long a lost seed is retried; 0: not at all
 	JoinTimeout time.Duration // how long the push/pull with a seed may take
 }
@@ -57,7 +58,7 @@ func NewJoiner(o Options) *Joiner {
 // Departed notes that the member at addr has failed or left.
 func (j *Joiner) Departed(addr netip.AddrPort, left bool) {
 	j.forgetForwarders() // one of them may have led to this member
-	j.seeds.markLost(addr, left, time.Now())
+	j.seeds.markLost(addr, left, j.Labeled, time.Now())
 	select {
 	case j.departed <- struct{}{}:
 	default:

@@ -161,13 +161,13 @@ func (l *seeds) find(text string) *seed {
 }
 
 // markLost marks the seeds at the address of a member that has failed or left.
-// An IP address alone is never lost, because it may go to any other host. A
-// seed with a node name is not lost if that node has left.
-func (l *seeds) markLost(addr netip.AddrPort, left bool, now time.Time) {
+// Without a label, an IP address alone is never lost, because it may go to any
+// other host. A seed with a node name is not lost if that node has left.
+func (l *seeds) markLost(addr netip.AddrPort, left, labeled bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.list {
-		if !s.onlyIP && !(left && s.named) && slices.Contains(s.addrs, addr) {
+		if (labeled || !s.onlyIP) && !(left && s.named) && slices.Contains(s.addrs, addr) {
 			s.lost = now
 		}
 	}

@@ -30,7 +30,8 @@ const (
 	// of a former member, and the node may be the first one of a new cluster.
 	settleTime = 10 * time.Second
 	// strangerPause is the mean time between two attempts to reconnect to a
-	// member whose address belongs to another cluster.
+	// member whose address belongs to another cluster. It is shorter while the
+	// failure is more recent than that: the other members there may not stay.
 	strangerPause = 5 * time.Minute
 )
 

@@ -3,6 +3,7 @@ package swim
 import (
 	"errors"
 	"slices"
+	"time"
 )
 
 // How a member comes back: the machine's side of returntest.go, takeover.go and
@@ -159,11 +160,24 @@ func (m *Machine) pingFailed() {
 		case slices.ContainsFunc(m.table.order, func(x *member) bool { return isAlive(x) && sameAddress(x.Addr, r.Addr) }):
 			m.records.setFailed(r, false, 0)
 		default:
-			r.pinged = m.clock.now
-			m.asks.check(toReconnect, nil, r.Identity, nil, m.params.ProbeTimeout)
+			m.askFailed(r)
 		}
 	}
 	m.scheduleReconnects()
+}
+
+// PingFailed pings a failed member out of turn, because the caller has heard that
+// it is alive. It has no effect on any other name.
+func (m *Machine) PingFailed(now time.Time, name string) {
+	if r := m.records.find(name); m.observe(now) && r != nil && r.mayPing(m.clock.now) && m.params.enabled(Reconcile) {
+		m.askFailed(r)
+	}
+}
+
+// askFailed pings a failed member.
+func (m *Machine) askFailed(r *record) {
+	r.pinged = m.clock.now
+	m.asks.check(toReconnect, nil, r.Identity, nil, m.params.ProbeTimeout)
 }
 
 // reconnect starts a push/pull with a failed member that has answered, unless it
@@ -179,7 +193,7 @@ func (m *Machine) reconnect(id *Identity) {
 func (m *Machine) reconnected(with Peer, err error) {
 	m.reconnects.connecting = ""
 	if r := m.records.find(with.Name); r != nil && errors.Is(err, ErrOtherCluster) {
-		r.pause(m.clock.now, strangerPause, m.rand)
+		r.pause(m.clock.now, max(backoffUnit, min(m.clock.since(r.failedAt), strangerPause)), m.rand)
 	}
 	if err != nil {
 		return
