@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -373,6 +374,10 @@ func (c *conn) answerPing() error {
 	}
 	host := addrPort(c.conn.RemoteAddr()).Addr()
 	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
+	if ping.Node != "" && ping.SourcePort != 0 {                  // as in the probes of members
+		from := swim.Peer{Name: ping.SourceNode, Addr: netip.AddrPortFrom(host, ping.SourcePort)}
+		c.server.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPinged(now, from) })
+	}
 	ack := wire.Ack{SeqNo: ping.SeqNo}
 	return c.write(ack.Append(nil))
 }

@@ -137,7 +137,7 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 	from := m.nameOf(s.From)
 	x.incarnation = s.Incarnation
 	m.change(x, Suspect)
-	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x)}
+	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x), asksAgain: m.params.enabled(Verification)}
 	x.suspicion.min, x.suspicion.max, x.suspicion.need = m.params.suspicionBounds(len(m.table.order))
 	m.scheduleDeath(x)
 	m.announceSuspect(x, s)
@@ -162,10 +162,9 @@ func (m *Machine) confirm(x *member, s *wire.Suspect) {
 	m.emitFor(x, Event{Kind: Confirmed, From: from, Confirmations: sus.confirmations()})
 }
 
-// scheduleDeath sets the time at which a suspect is declared dead. It counts from
-// the beginning of the suspicion.
+// scheduleDeath sets the time at which a suspect is asked again or declared dead.
 func (m *Machine) scheduleDeath(x *member) {
-	m.timers.set(&x.suspicion.timer, x, x.suspicion.began.after(x.suspicion.timeout(m.self.Name)))
+	m.timers.set(&x.suspicion.timer, x, x.suspicion.due(m.clock.now, m.self.Name))
 }
 
 // receiveDead handles a claim that a member has failed or left.
@@ -367,9 +366,6 @@ func (m *Machine) receiveRow(r *wire.Row) {
 		x := m.table.find(r.Name)
 		if x == nil || x.state != Suspect || r.Incarnation > x.incarnation { // the row does not show who else has asked a suspect
 			m.receiveSuspect(&wire.Suspect{Incarnation: r.Incarnation, Node: r.Name, From: m.self.Name})
-		}
-		if State(r.State) == Dead && m.link.probes.deaf() && x != nil && x.state == Suspect && r.Incarnation == x.incarnation { // no dead message will arrive
-			m.confirmDeath(x, m.self.Name)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package swim
 
 import (
-	"math"
 	"net/netip"
 	"time"
 )
@@ -22,7 +21,6 @@ type link struct {
 	resumed  instant  // end of the latest silence
 	idle     int      // number of probe intervals since the latest answer, without pauses of this process
 	recent   [2]heard // the members that have sent the latest messages, the latest first
-	byStream *member  // the member that has answered the latest stream ping, or nil
 	probes   outcomes
 	pingedBy netip.Addr // see Machine.PingedBy
 }
@@ -62,7 +60,7 @@ func (l *link) lastActive(t *table, excluded *member, now instant, within time.D
 type outcomes struct {
 	missed   uint8 // there was no direct ack in time
 	packets  uint8 // another packet arrived: a late ack, an ack through a helper, or a nack
-	streamed uint8 // the target answered the stream ping
+	streamed uint8 // the target answered the stream ping, or a member sent one to this node
 }
 
 // next begins the record of a new probe.
@@ -73,11 +71,6 @@ func (o *outcomes) next(missed bool) {
 	}
 }
 
-// streamOnly reports whether packets seem to be blocked, but streams work: at
-// least one of the probes was answered by stream, and none by packets.
-func (o *outcomes) streamOnly() bool {
-	return o.missed == math.MaxUint8 && o.packets == 0 && o.streamed != 0
-}
-
-// deaf is like streamOnly, but two probes without a packet suffice.
-func (o *outcomes) deaf() bool { return o.missed&3 == 3 && o.packets&3 == 0 && o.streamed != 0 }
+// deaf reports whether packets seem to be blocked, but streams work: the last two
+// probes brought no packet, and one of the last four a stream ping.
+func (o *outcomes) deaf() bool { return o.missed&3 == 3 && o.packets&3 == 0 && o.streamed&15 != 0 }

@@ -19,7 +19,6 @@ func (m *Machine) probe() {
 		m.link.idle = 0
 	}
 	m.testLink()
-	m.pullIfDeaf()
 	if m.isolated() {
 		m.loseContact()
 	}
@@ -86,6 +85,7 @@ func (m *Machine) accuse(a *ask) {
 	if s := x.suspicion; s != nil && x.incarnation == a.incarnation {
 		s.refused = s.refused || a.refused
 		s.shorten(&m.params, a.refused)
+		s.noteUnanswered(a.began)
 		m.scheduleDeath(x)
 	}
 }
@@ -124,6 +124,13 @@ func (m *Machine) askSuspect(a *ask) {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(a.seq, x.Name), Extra: m.encodeState(x)})
 	}
 	m.asks.widen(a)
+}
+
+// askAgain asks a suspect that too few members have accused.
+func (m *Machine) askAgain(x *member) {
+	if !m.HasLeft() && !m.silent() && m.asks.count(toVerify) < maxConfirms {
+		m.asks.check(toVerify, x, x.Identity, nil, m.params.ProbeTimeout)
+	}
 }
 
 // confirmDeath asks a suspect that another node has declared dead. That node may

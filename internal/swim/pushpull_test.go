@@ -1,8 +1,11 @@
 package swim
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // The factors are those of hashicorp/memberlist.
@@ -15,26 +18,56 @@ func TestPushPullInterval(t *testing.T) {
 	}
 }
 
-// No packet reaches this node, but b answers its stream pings. When b lists c as
-// dead, and c does not answer either, c must not wait for the longest suspicion.
+// No packet reaches this node, but its stream pings are answered. More push/pulls
+// replace gossip only if members reach it by streams. Otherwise they would refute
+// each suspicion of a node that nobody can reach.
 func TestDeafNodeLearnsByPushPulls(t *testing.T) {
-	m := newTestMachine(t)
-	m.addMembers("b", "c", "d", "e")
-	pulls, cRuns := 0, true
-	answer := func(out *Output) {
-		pulls += len(out.PushPulls)
-		for _, p := range out.StreamPings {
-			if p.Name != "c" || cRuns {
+	for _, reached := range []bool{true, false} {
+		m := newTestMachine(t, func(p *Params) { p.PushPullInterval = 30 * time.Second })
+		m.addMembers("b", "c", "d", "e")
+		var pulls []string
+		answer := func(out *Output) {
+			for _, p := range out.PushPulls {
+				pulls = append(pulls, p.Name)
+			}
+			for _, p := range out.StreamPings {
 				m.StreamPingDone(m.now, p.Seq, Answered)
 			}
 		}
+		for range 20 {
+			if m.run(time.Second, answer); reached {
+				m.StreamPinged(m.now, Peer{Name: "d"})
+			}
+		}
+		want := ""
+		if reached {
+			want = "d d d d d" // every 4 s, with the member that has pinged
+		}
+		if got := strings.Join(pulls, " "); got != want {
+			t.Errorf("reached by streams: %v: push/pulls with %q, want %q", reached, got, want)
+		}
 	}
-	if m.run(20*time.Second, answer); pulls < 3 || pulls > 6 {
-		t.Errorf("%d push/pulls in 20 s, want one every 4 s", pulls)
+}
+
+// A restarted seed without UDP is still probed by its cluster, over streams.
+func TestStreamPingOfUnknownNode(t *testing.T) {
+	m := newTestMachine(t)
+	from := Peer{Name: "b", Addr: addrOf(2)}
+	m.StreamPinged(m.now, from)
+	if got := m.takeOutput().PushPulls; len(got) != 1 || got[0] != (PushPull{Peer: from, Purpose: Inquiry}) {
+		t.Errorf("push/pulls %+v, want an inquiry at b", got)
 	}
-	cRuns = false
-	m.Merge(m.now, tableOf("b c+ d+").Rows)
-	if m.run(2*time.Second, answer); m.state("c") != "dead" || m.state("d") == "dead" {
-		t.Errorf("c is %s, and d, which answers, is %s", m.state("c"), m.state("d"))
+}
+
+func TestPingFailedOutOfTurn(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c")
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "c"})
+	m.takeOutput()
+	for name, want := range map[string]int{"b": 1, "c": 0, "unknown": 0} {
+		m.PingFailed(m.now, name)
+		if got := m.takeOutput().Packets; len(got) != want || want > 0 && got[0].To.Name != name {
+			t.Errorf("%s: packets %+v, want %d", name, got, want)
+		}
 	}
 }

@@ -66,6 +66,9 @@ func (m *Machine) tick(t *ticker) {
 func (m *Machine) suspicionDue(x *member) {
 	grace := m.link.resumed.after(m.params.intervals(resumeGrace))
 	switch {
+	case !x.suspicion.expired(m.clock.now, m.self.Name):
+		m.askAgain(x)
+		m.scheduleDeath(x)
 	case m.silent() && m.table.present > 2: // in a cluster of two, only the suspect could send messages
 		m.timers.set(&x.suspicion.timer, x, m.clock.now.after(m.params.unit()))
 	case m.link.resumed > 0 && grace > m.clock.now:
@@ -174,9 +177,6 @@ func (m *Machine) endWait(a *ask) {
 // streamPinged handles the outcome of a stream ping. If a probe has also sent
 // packets, it does not end yet: an ack may still show that packets get through.
 func (m *Machine) streamPinged(a *ask, how Outcome) {
-	if how == Answered && a.target != nil {
-		m.link.byStream = a.target
-	}
 	switch {
 	case how == Answered && (a.why != toProbe || m.params.ProbeByStream):
 		m.answered(a, m.clock.now, nil)

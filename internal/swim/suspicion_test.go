@@ -121,6 +121,37 @@ func TestElapsedTimeOfSuspicion(t *testing.T) {
 	}
 }
 
+// Nobody confirms the suspicion of b, so it would last 24 s. After 4 s this node
+// asks b again. Only silence together with a nack shows that b has failed.
+func TestUnconfirmedSuspectIsAskedAgain(t *testing.T) {
+	for reply, want := range map[string]string{"nack": "dead", "ack": "suspect", "none": "suspect"} {
+		m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.PushPullInterval = time.Second, 0 })
+		m.addMembers("b", "c", "d", "e", "f")
+		m.timers.clear(&m.probing.timer)
+		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "a"})
+		answer := func(out *Output) {
+			m.endSilence()
+			for _, p := range out.StreamPings {
+				switch reply {
+				case "nack":
+					m.Nack(m.now, &wire.Nack{SeqNo: p.Seq})
+				case "ack":
+					m.Ack(m.now, &wire.Ack{SeqNo: p.Seq})
+				}
+			}
+		}
+		for range 4 {
+			m.run(time.Second, answer)
+		}
+		if got := m.state("b"); got != "suspect" {
+			t.Errorf("%s: b is %s after the shortest timeout", reply, got)
+		}
+		if m.run(2*time.Second, answer); m.state("b") != want {
+			t.Errorf("%s: b is %s after 6 s, want %s", reply, m.state("b"), want)
+		}
+	}
+}
+
 // When a suspicion ends, its timer must be cleared. In the reference
 // (hashicorp/memberlist) the timer still fires.
 func TestEndedSuspicionHasNoTimer(t *testing.T) {

@@ -25,11 +25,22 @@ func (m *Machine) nextPushPull() {
 	}
 }
 
-// pullIfDeaf is called in every probe interval. If only streams reach this node,
-// push/pulls are its only source of changes, so it does more of them.
-func (m *Machine) pullIfDeaf() {
-	x := m.link.byStream
-	if m.link.probes.deaf() && x != nil && isAlive(x) && m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
+// StreamPinged handles a ping that the caller has answered over a stream. If
+// only streams reach this node, push/pulls are its only source of changes. So it
+// does more of them, with the members that show by such pings that they are alive
+// and can reach it.
+func (m *Machine) StreamPinged(now time.Time, from Peer) {
+	if !m.observe(now) || from.Name == "" {
+		return
+	}
+	x := m.table.find(from.Name)
+	if x == nil {
+		m.inquire(from)
+		return
+	}
+	m.received()
+	m.link.probes.streamed |= 1 // the lowest bit is that of the latest probe
+	if isPresent(x) && m.link.probes.deaf() && m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
 		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: Routine, MembersOnly: true})
 	}
 }

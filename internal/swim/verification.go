@@ -9,6 +9,11 @@ import "time"
 // stream ping, the suspect's process has ended. Then the suspicion is shorter if
 // there are at least three accusers.
 //
+// Further accusers may never come: the others have failed, too, or never knew the
+// suspect, or their gossip does not reach this node. So a node asks the suspect
+// again whenever the shortest timeout has passed. If there is no answer although
+// its own network works, the suspect is dead.
+//
 // Sweep. When a rack fails, random probes find its members one after another.
 // So a node asks several members at once in three cases: it learns of many
 // suspicions within a short time, two probes in a row had no answer, or a probe
@@ -20,7 +25,7 @@ const (
 	// maxChecks is the maximum number of suspects that this node asks at the
 	// same time. Further ones are not asked, to save packets.
 	maxChecks = 8
-	// maxConfirms is the same for members that another node has declared dead.
+	// maxConfirms is the same for suspects that are about to be declared dead.
 	maxConfirms = 256
 	// quorum is the number of accusers, including this node, that a shorter
 	// suspicion requires. In a cluster with fewer possible accusers, all of

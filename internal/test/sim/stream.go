@@ -231,6 +231,11 @@ func (x *stream) asked(s *Sim) {
 		return
 	}
 	n.trace("answers the stream ping of %v", x.dialer)
+	if _, known := n.machine.Lookup(x.dialer.Name); known {
+		n.noteReceived()
+	}
+	n.machine.StreamPinged(s.time(), swim.Peer{Name: x.dialer.Name, Addr: s.hosts[x.dialer.host].addr})
+	n.act()
 	n.sendOrHold(x)
 }
 
