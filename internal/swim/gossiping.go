@@ -9,7 +9,7 @@ import (
 )
 
 // This file encodes broadcasts, and puts them into packets. dissemination.go and
-// userbroadcasts.go decide when and how often.
+// userbroadcasts.go have the queue, the schedule and the limits.
 
 // announce broadcasts an alive message with the identity of a member.
 // During a backlog it leaves out the joins of unknown members.

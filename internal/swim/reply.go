@@ -69,9 +69,9 @@ type relay struct {
 	until instant // the ack is expected until then
 }
 
-// Limits of the pending indirect pings for other nodes. Each is pending for at
-// most ProbeTimeout, so usually there are only a few, even in a large cluster.
-// Many are probably an attack.
+// Limits of the pending indirect pings for other nodes. Each is pending for
+// ProbeTimeout, or longer for a distant member. So usually there are only a few,
+// even in a large cluster. Many are probably an attack.
 const (
 	maxRelays = 512
 	// maxUnauthRelays is the maximum number for unauthenticated senders. The
