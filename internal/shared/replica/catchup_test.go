@@ -248,3 +248,34 @@ func TestSlowSearch(t *testing.T) {
 		t.Errorf("the member has the value %q, but HasData is %v", g.get(1, "k"), m.HasData(g.spaces[1]))
 	}
 }
+
+// Hashes cover only the buckets that differed in the process that asked for them.
+// They can reach the next one, because a stream is tried again after a reset.
+func TestHashesForPreviousProcess(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	g.fill(0, 1000, "value")
+	g.run(time.Minute)
+	g.unnoticed(0, func() { g.put(0, "lost", "v") })
+	var late []byte
+	g.lose = func(from, _ int, msg []byte) bool {
+		if from == 0 && msg[len(Prefix)] == kindHashes {
+			late = msg
+		}
+		return late != nil
+	}
+	g.members[1].sendBuckets(route{name: "m0"}, g.spaces[1])
+	g.run(0)
+	g.lose = func(_, _ int, msg []byte) bool {
+		return msg[len(Prefix)] != kindWant && msg[len(Prefix)] != kindRequested
+	}
+	m := g.create(1)
+	g.join(1, nil)
+	g.must(m.Receive(g.time(1), late[len(Prefix):]))
+	g.run(0)
+	if m.HasData(g.spaces[1]) {
+		t.Errorf("the member counts as complete with %d of 1001 keys", g.spaces[1].Len())
+	}
+	g.lose = nil
+	g.settle(1)
+	g.wantEqual()
+}

@@ -205,7 +205,7 @@ func (m *Member) tickHandovers() {
 		return false
 	})
 	for _, p := range asked {
-		m.sendDigests(route{p.name, p.Older(), token}, wantsReply, lists[p])
+		m.sendDigests(route{name: p.name, older: p.Older(), token: token}, wantsReply, lists[p])
 	}
 }
 
@@ -236,7 +236,7 @@ func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
 		if previous != "" {
 			r.timeout = min(2*r.timeout, maxRoundTimeout)
 		}
-		r.to, r.until = route{p.name, p.Older(), token}, m.now+r.timeout
+		r.to, r.until = route{name: p.name, older: p.Older(), token: token}, m.now+r.timeout
 	case !m.awaitsAnyStranger():
 		sp.handover.excused = sp.handover.changes
 	}
@@ -323,7 +323,7 @@ func (m *Member) step(sp *Space, from route) *round {
 		return nil
 	case from.older:
 		return r.ifWithOlder(from.name)
-	case from != r.to:
+	case r.to.older || from.name != r.to.name || from.token != r.to.token:
 		return nil
 	}
 	m.handovers.answeredAt = m.now

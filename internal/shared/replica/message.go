@@ -22,12 +22,13 @@ const Prefix = wire.SharedDataPrefix
 //	requested  waited, head, entry…
 //	summary    head, age, digest
 //	digests    head, age, (space, state, digest, forgotten)…
-//	buckets    head, space, k, 2^k digests
-//	hashes     head, space, k, n, n numbers of buckets, (key hash, entry hash)…
+//	buckets    head, processes, space, k, 2^k digests
+//	hashes     head, processes, space, k, n, n numbers of buckets, (key hash, entry hash)…
 //	want       head, space, key hash…
 //	receipt    head
 //
 //	head       name of the sender, flags, token
+//	processes  that of the sender, that of the receiver or 0
 //	age        origin, contact in seconds, total − contact in seconds
 //	space      kind, name, [identifier, if the name is empty]
 //	entry      flags, [space], version, [ttl, age], writer, key, value
@@ -99,7 +100,14 @@ func (m *Member) receiveDirected(kind byte, r *reader) {
 	}
 	from := route{name: r.string(maxWriter)}
 	flags := flags(r.byte())
-	if from.token = r.uvarint(); r.failed || m.declineHandover(kind, from, flags) {
+	from.token = r.uvarint()
+	if namesProcesses(kind) {
+		from.process = r.uint64()
+		if receiver := r.uint64(); receiver != 0 && receiver != m.Process {
+			return
+		}
+	}
+	if r.failed || m.declineHandover(kind, from, flags) {
 		return
 	}
 	m.noteAnswer(from.name)
@@ -127,11 +135,17 @@ func (m *Member) receiveDirected(kind byte, r *reader) {
 	}
 }
 
+// namesProcesses reports whether messages of a kind say which processes compare
+// their data. Hashes cover only the buckets in which these two differ. A restarted
+// process would take them for all that it lacks.
+func namesProcesses(kind byte) bool { return kind == kindBuckets || kind == kindHashes }
+
 // route says how to send a message to a member.
 type route struct {
-	name  string
-	older bool   // in the format of older.go
-	token uint64 // not 0: the message belongs to a round of a handover, and is sent over a stream
+	name    string
+	older   bool   // in the format of older.go
+	token   uint64 // not 0: the message belongs to a round of a handover, and is sent over a stream
+	process uint64 // not 0: the message answers this process; see namesProcesses
 }
 
 // routeTo returns the route to a member. Until it has announced otherwise, it
@@ -176,6 +190,9 @@ func (m *Member) head(to route, kind byte, f flags, sp *Space) []byte {
 		b = binary.LittleEndian.AppendUint32(b, 0) // see Delayed
 	}
 	b = binary.AppendUvarint(append(appendString(b, m.Self), byte(f)), to.token)
+	if namesProcesses(kind) {
+		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, m.Process), to.process)
+	}
 	if sp != nil {
 		b = appendRef(b, sp.ref)
 	}
