@@ -98,7 +98,7 @@ type Options struct {
 	// 160 bytes more than its content, and a deleted key counts until it is
 	// forgotten (see TombstoneTTL). Put returns ErrFull above the limit. Data from
 	// other members is stored up to twice the limit. With queues and decoded
-	// values, shared data takes at most 6 × MaxBytes + 64 MiB, besides what waits
+	// values, shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits
 	// for slow subscribers. 0 means 64 MiB. MaxBytes should be equal on all members.
 	MaxBytes int
 
