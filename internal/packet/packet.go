@@ -205,9 +205,11 @@ func (e *Endpoint) PollBroadcasts() {
 }
 
 // NotifyBroadcasts is what a TransmitLimitedQueue does for a new broadcast. Unlike
-// PollBroadcasts, it does not end the calls of GetBroadcasts in gossip rounds.
+// PollBroadcasts, it does not end the calls of GetBroadcasts in gossip rounds. It
+// is for package cluster, which encodes its broadcasts anew in each call.
 func (e *Endpoint) NotifyBroadcasts() {
 	if u := e.queues.Load().app; u != nil {
+		u.reencodes.Store(true)
 		u.sender.hasQueue.Store(true)
 		engine.Wake(u.sender.newMessages)
 	}

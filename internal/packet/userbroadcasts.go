@@ -34,6 +34,7 @@ type userBroadcasts struct {
 	*Endpoint
 	app         App
 	appNotifies atomic.Bool        // the application has called PollBroadcasts
+	reencodes   atomic.Bool        // see NotifyBroadcasts
 	sender      *sender            // for the queues that GetBroadcasts uses
 	sends       chan userSend      // requests to send new messages
 	rounds      chan []swim.Packet // each value has the packets of a gossip round
@@ -97,9 +98,7 @@ func (u *userBroadcasts) round(packets []swim.Packet) {
 		u.gossip(&packets[i], u)
 		u.sendUnsent(packets[i].To)
 	}
-	if u.gotAny && !u.drained { // there may be more messages
-		u.prefetch(packets[0].To)
-	}
+	u.prefetchRest(packets[0].To)
 	u.finish(packets[0].To)
 }
 
@@ -127,9 +126,7 @@ func (u *userBroadcasts) send(targets []swim.Target, spare int) {
 		}
 	}
 	u.leaveOut(sentToAll, spare, targets[0])
-	if u.gotAny && !u.drained { // there may be more messages
-		u.prefetch(targets[0])
-	}
+	u.prefetchRest(targets[0])
 	// An application that does not notify the node might return messages in
 	// every call.
 	more := !u.finish(targets[0]) && (u.appNotifies.Load() || u.sender.hasQueue.Load())
@@ -149,6 +146,15 @@ func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 		u.engine.StopUserBroadcasts()
 	}
 	return drained
+}
+
+// prefetchRest calls prefetch after a send or a round if there may be more
+// messages. Messages that are encoded anew in each call are left for the next send:
+// Take would not recognize the prefetched copy, and give both to the same member.
+func (u *userBroadcasts) prefetchRest(to swim.Target) {
+	if u.gotAny && !u.drained && !u.reencodes.Load() {
+		u.prefetch(to)
+	}
 }
 
 // prefetch gets messages from the application for the next protocol packet,
