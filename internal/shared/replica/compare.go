@@ -25,6 +25,8 @@ const (
 	// changedInterval is the average time after which a space is compared that has
 	// changed, or in which a difference was found: messages may have been lost.
 	changedInterval = 2 * time.Second
+	// afterChange is the number of these comparisons, which may be lost as well.
+	afterChange = 2
 	// visitors is about how many members compare their data with one that has
 	// joined.
 	visitors = 3
@@ -63,12 +65,19 @@ func (sp *Space) digest() digest {
 }
 
 // noteChanged makes this member compare a space soon.
-func (m *Member) noteChanged(sp *Space) {
-	if s := &m.schedule; !sp.changed && m.roster.anyMayHave(sp) {
-		sp.changed, s.changed = true, append(s.changed, sp)
-		if s.changedAt == never {
-			s.changedAt = m.now + changedInterval/2 + m.random(changedInterval)
-		}
+func (m *Member) noteChanged(sp *Space) { m.planComparisons(sp, afterChange) }
+
+// planComparisons makes this member compare a space at least n more times.
+func (m *Member) planComparisons(sp *Space, n uint8) {
+	s := &m.schedule
+	if n <= sp.due || !m.roster.anyMayHave(sp) {
+		return
+	}
+	if sp.due == 0 {
+		s.changed = append(s.changed, sp)
+	}
+	if sp.due = n; s.changedAt == never {
+		s.changedAt = m.now + changedInterval/2 + m.random(changedInterval)
 	}
 }
 
@@ -164,12 +173,12 @@ func (m *Member) compareChanged(changed []*Space) {
 	p := m.chooseHolder(changed[m.Rand.IntN(len(changed))])
 	var list []digest
 	for _, sp := range changed {
-		sp.changed = false
+		due := sp.due
 		if p != nil && (sp.isDirectory || p.mayHave(sp.id)) && !sp.burst.lasts(m.now) {
-			list = append(list, sp.digest())
-		} else {
-			m.noteChanged(sp)
+			list, due = append(list, sp.digest()), due-1
 		}
+		sp.due = 0
+		m.planComparisons(sp, due)
 	}
 	if len(list) > 0 {
 		m.sendDigests(m.routeTo(p), 0, list)

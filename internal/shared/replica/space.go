@@ -54,7 +54,7 @@ type Space struct {
 	catchUp  catchUp
 	pull     pull
 	burst    period // in which changes are arriving in a burst
-	changed  bool   // it is in schedule.changed
+	due      uint8  // comparisons after its latest change; not 0 while it is in schedule.changed
 	handover handover
 	history  history
 	topic    topicState

@@ -222,3 +222,16 @@ func TestWatcherForgetsKeysThatCameAndWent(t *testing.T) {
 		t.Errorf("the first of %d keys is %q", len(w.unread), key)
 	}
 }
+
+// A member misses the last change, and the comparisons that follow are lost, too.
+// It must not have to wait for a summary.
+func TestChangedSpaceIsComparedTwice(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	for _, m := range g.members {
+		m.schedule.summaryAt = never
+	}
+	g.unnoticed(0, func() { g.put(0, "k", "v") })
+	g.unnoticed(g.members[0].schedule.changedAt-g.time(0).Now, func() {})
+	g.run(3 * changedInterval / 2)
+	g.want("k", "v")
+}
