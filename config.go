@@ -127,7 +127,8 @@ type Config struct {
 	// SuspicionMaxTimeoutMult multiplies the time to refute a suspicion that no
 	// other member confirms. Each confirmation shortens the time. After
 	// SuspicionMult-2 confirmations, the time is as short as without this
-	// setting (Lifeguard, section IV-B). In clusters with fewer than
+	// setting (Lifeguard, section IV-B). It also ends then if the member ignores
+	// another ping while other nodes answer. In clusters with fewer than
 	// SuspicionMult members, SuspicionMaxTimeoutMult has no effect. 0 and 1
 	// disable it.
 	SuspicionMaxTimeoutMult int

@@ -374,12 +374,13 @@ func (c *conn) answerPing() error {
 	}
 	host := addrPort(c.conn.RemoteAddr()).Addr()
 	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
+	ack := wire.Ack{SeqNo: ping.SeqNo}
+	err := c.write(ack.Append(nil))
 	if ping.Node != "" && ping.SourcePort != 0 {                  // as in the probes of members
 		from := swim.Peer{Name: ping.SourceNode, Addr: netip.AddrPortFrom(host, ping.SourcePort)}
 		c.server.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPinged(now, from) })
 	}
-	ack := wire.Ack{SeqNo: ping.SeqNo}
-	return c.write(ack.Append(nil))
+	return err
 }
 
 // refuse answers "busy" on a new connection for which there is no slot.

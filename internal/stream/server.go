@@ -71,7 +71,6 @@ type Inbox interface {
 	// Reserve registers a message that has arrived. Later events wait until
 	// Finish is called.
 	Reserve() *engine.Messages
-	// Finish ends a reservation.
 	// Finish is called when the application has handled the message.
 	Finish(*engine.Messages)
 	// DelayMessages delays the messages in packets until release is called.

@@ -60,7 +60,7 @@ func (l *link) lastActive(t *table, excluded *member, now instant, within time.D
 type outcomes struct {
 	missed   uint8 // there was no direct ack in time
 	packets  uint8 // another packet arrived: a late ack, an ack through a helper, or a nack
-	streamed uint8 // the target answered the stream ping, or a member sent one to this node
+	streamed uint8 // a stream ping was answered meanwhile
 }
 
 // next begins the record of a new probe.
@@ -71,6 +71,9 @@ func (o *outcomes) next(missed bool) {
 	}
 }
 
-// deaf reports whether packets seem to be blocked, but streams work: the last two
-// probes brought no packet, and one of the last four a stream ping.
-func (o *outcomes) deaf() bool { return o.missed&3 == 3 && o.packets&3 == 0 && o.streamed&15 != 0 }
+// noPackets reports whether the last two probes brought no packet.
+func (o *outcomes) noPackets() bool { return o.missed&3 == 3 && o.packets&3 == 0 }
+
+// deaf reports whether packets seem to be blocked, but the stream pings of this
+// node work: one was answered during the last four probes.
+func (o *outcomes) deaf() bool { return o.noPackets() && o.streamed&15 != 0 }

@@ -43,7 +43,6 @@ func (m *Machine) probeAnswered(a *ask, at instant, payload []byte) {
 		m.link.probes.next(false)
 		m.emitFor(a.target, Event{Kind: Pinged, RTT: rtt, Payload: bytes.Clone(payload)})
 	case a.streamed:
-		m.link.probes.streamed |= 1 // the lowest bit is that of the latest probe
 		m.emitFor(a.target, Event{Kind: StreamOnly})
 	case a.phase != direct:
 		m.link.probes.packets |= 1
@@ -85,7 +84,9 @@ func (m *Machine) accuse(a *ask) {
 	if s := x.suspicion; s != nil && x.incarnation == a.incarnation {
 		s.refused = s.refused || a.refused
 		s.shorten(&m.params, a.refused)
-		s.noteUnanswered(a.began)
+		if m.link.answered >= a.began { // by a helper, the suspect's host or any other node
+			s.noteUnanswered(a.began)
+		}
 		m.scheduleDeath(x)
 	}
 }

@@ -49,6 +49,20 @@ func TestDeafNodeLearnsByPushPulls(t *testing.T) {
 	}
 }
 
+// That members reach this node over streams does not show that its own pings work.
+func TestIncomingStreamPingsAccuseNobody(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.DisableStreamPings = true })
+	m.addMembers("b", "c", "d", "e")
+	for range 15 {
+		m.StreamPinged(m.now, Peer{Name: "d"})
+		m.run(time.Second, func(out *Output) {
+			if events := eventsOf(out, Suspected); len(events) > 0 {
+				t.Fatalf("%s is suspected", events[0].Member.Name)
+			}
+		})
+	}
+}
+
 // A restarted seed without UDP is still probed by its cluster, over streams.
 func TestStreamPingOfUnknownNode(t *testing.T) {
 	m := newTestMachine(t)

@@ -177,6 +177,9 @@ func (m *Machine) endWait(a *ask) {
 // streamPinged handles the outcome of a stream ping. If a probe has also sent
 // packets, it does not end yet: an ack may still show that packets get through.
 func (m *Machine) streamPinged(a *ask, how Outcome) {
+	if how == Answered {
+		m.link.probes.streamed |= 1 // the lowest bit is that of the latest probe
+	}
 	switch {
 	case how == Answered && (a.why != toProbe || m.params.ProbeByStream):
 		m.answered(a, m.clock.now, nil)

@@ -124,8 +124,12 @@ func TestElapsedTimeOfSuspicion(t *testing.T) {
 // Nobody confirms the suspicion of b, so it would last 24 s. After 4 s this node
 // asks b again. Only silence together with a nack shows that b has failed.
 func TestUnconfirmedSuspectIsAskedAgain(t *testing.T) {
-	for reply, want := range map[string]string{"nack": "dead", "ack": "suspect", "none": "suspect"} {
-		m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.PushPullInterval = time.Second, 0 })
+	for reply, want := range map[string]string{"nack": "dead", "ack": "suspect", "none": "suspect", "no helpers": "suspect"} {
+		m := newTestMachine(t, func(p *Params) {
+			if p.ProbeInterval, p.PushPullInterval = time.Second, 0; reply == "no helpers" {
+				p.IndirectChecks = 0
+			}
+		})
 		m.addMembers("b", "c", "d", "e", "f")
 		m.timers.clear(&m.probing.timer)
 		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "a"})

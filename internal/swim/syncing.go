@@ -39,8 +39,7 @@ func (m *Machine) StreamPinged(now time.Time, from Peer) {
 		return
 	}
 	m.received()
-	m.link.probes.streamed |= 1 // the lowest bit is that of the latest probe
-	if isPresent(x) && m.link.probes.deaf() && m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
+	if isPresent(x) && m.link.probes.noPackets() && m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
 		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: Routine, MembersOnly: true})
 	}
 }
