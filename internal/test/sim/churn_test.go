@@ -21,7 +21,7 @@ func TestChurn(t *testing.T) {
 		must(t, err)
 		return
 	}
-	runs := seeds(30, 1000)
+	runs := seeds(30, 3000)
 	var mutex sync.Mutex
 	var outcomes []ChurnOutcome
 	failed := 0
@@ -53,7 +53,7 @@ func TestSimultaneousLeaves(t *testing.T) {
 			if stay < 1 || stay >= size {
 				continue
 			}
-			for seed := range uint64(seeds(1, 10)) {
+			for seed := range uint64(seeds(1, 50)) {
 				took, err := AgreementTime(seed, churn.Leave, size, size-stay)
 				must(t, err)
 				if most := 5 * LAN().GossipInterval; took > most {

@@ -120,7 +120,7 @@ func TestRejoinAfterOutages(t *testing.T) {
 // within five seconds. Then the next disconnection follows immediately.
 func TestRejoinAmongThree(t *testing.T) {
 	const limit = 5 * time.Second
-	for seed := range uint64(seeds(100, 1000)) {
+	for seed := range uint64(seeds(100, 2000)) {
 		s := New(Options{Seed: seed + 1, Settings: LAN(), Network: lan()})
 		s.Bootstrap(3, 100*time.Millisecond)
 		must(t, s.RunUntil(time.Second))
@@ -147,7 +147,7 @@ func TestSmallGroupsReconnect(t *testing.T) {
 	longtest.Require(t)
 	const apart, limit = time.Hour, 15 * time.Second
 	for _, together := range []time.Duration{3 * time.Second, time.Minute} {
-		for seed := range uint64(seeds(20, 20)) {
+		for seed := range uint64(seeds(20, 500)) {
 			s := New(Options{Seed: seed + 1, Settings: LAN(), Network: lan()})
 			s.Bootstrap(4, 100*time.Millisecond)
 			must(t, s.RunUntil(together))
