@@ -376,7 +376,7 @@ func (c *conn) answerPing() error {
 	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
 	ack := wire.Ack{SeqNo: ping.SeqNo}
 	err := c.write(ack.Append(nil))
-	if ping.Node != "" && ping.SourcePort != 0 {                  // as in the probes of members
+	if ping.Node != "" && ping.SourcePort != 0 { // as in the probes of members
 		from := swim.Peer{Name: ping.SourceNode, Addr: netip.AddrPortFrom(host, ping.SourcePort)}
 		c.server.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPinged(now, from) })
 	}
