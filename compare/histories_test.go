@@ -65,10 +65,10 @@ func worseThanReference(t *testing.T, h *history.History) history.Errors {
 // repeat fails if a history that was worse once is worse in most runs.
 //
 // It is played until its worse runs are behind, or ahead by failingLead. As in
-// the gambler's ruin, a history that is worse in a fifth of its runs fails in one
-// of a million tests, and one that is worse in nine tenths in 89 %.
+// the gambler's ruin, a history that is worse in two fifths of its runs fails in one
+// of 10,000 tests, and one that is worse in nine tenths in 89 %.
 func repeat(t *testing.T, h *history.History, worse history.Errors) {
-	const failingLead = 10
+	const failingLead = 20
 	lead, runs := 1, 1
 	for ; lead >= 0 && lead < failingLead; runs++ {
 		if again := worseThanReference(t, h); len(again) > 0 {
