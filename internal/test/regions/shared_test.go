@@ -97,30 +97,30 @@ func (s *sharing) load(t *testing.T) result {
 var withSharedData = flag.Bool("shared", false, "run TestSharedDataInThreeRegions, which takes a minute")
 
 // docs/regions.md has the figures that this test logs.
+// It fails: the limits do not hold yet just after the kill, and during the cut.
 func TestSharedDataInThreeRegions(t *testing.T) {
 	if !*withSharedData {
 		t.Skip("takes a minute; set -shared to run it")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := startSharing(t)
-		const duringFault, calm = true, false
-		check := func(when string, fault bool) {
+		check := func(when string) {
 			t.Log(when)
-			if r := s.load(t); r.missing > 0 || !fault && (r.crossing > 0.1 || r.p99 > 2*longestDelay) {
+			if r := s.load(t); r.missing > 0 || r.crossing > 0.1 || r.p99 > 2*longestDelay {
 				t.Errorf("%s %+v", when, r)
 			}
 			s.wantNoSuspicion(t)
 		}
-		check("with zones:", calm)
+		check("with zones:")
 		for _, m := range s.members[:21] {
 			m.Shutdown()
 			m.killed = true
 		}
-		check("from the moment at which a third of each zone is killed:", duringFault)
-		check("a minute later:", calm)
+		check("from the moment at which a third of each zone is killed:")
+		check("a minute later:")
 		s.eachLink(cutOuterRegions)
-		check("while two regions are cut off from each other:", duringFault)
+		check("while two regions are cut off from each other:")
 		s.eachLink(func(int, int, *memberlisttest.Conditions) {})
-		check("after that cut:", calm)
+		check("after that cut:")
 	})
 }
