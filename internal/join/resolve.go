@@ -44,7 +44,16 @@ type Resolver struct {
 	System func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
 	Log *slog.Logger
+
+	// Tests set these, so that no result depends on real time.
+	timeout time.Duration // replaces tcpTimeout
+	ask     askFunc       // replaces lookUpTCP
 }
+
+// askFunc asks one server for the addresses of a name.
+type askFunc func(ctx context.Context, server, name string) ([]netip.Addr, error)
+
+func (r *Resolver) serverTimeout() time.Duration { return cmp.Or(r.timeout, tcpTimeout) }
 
 // Resolve resolves a text of the form "[name/]host[:port]". It returns the
 // expected node name, if any, and at least one address. The error is an
@@ -111,7 +120,7 @@ func (r *Resolver) complete(ctx context.Context, host string, addrs []netip.Addr
 	if r.Config == "" {
 		return addrs
 	}
-	timeout := tcpTimeout
+	timeout := r.serverTimeout()
 	if end, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(end)/2)
 	}
@@ -130,28 +139,30 @@ func (r *Resolver) complete(ctx context.Context, host string, addrs []netip.Addr
 // overTCP looks a host up over TCP: as the system does it, or with the servers
 // and the search list in Config.
 func (r *Resolver) overTCP(ctx context.Context, host string) ([]netip.Addr, error) {
+	ask := r.ask
+	if ask == nil {
+		ask = r.lookUpTCP
+	}
 	if path.Clean(r.Config) == systemConfig {
-		return lookUpTCP(ctx, "", host)
+		return ask(ctx, "", host)
 	}
 	config, err := readConfig(r.Config)
 	if err != nil {
 		return nil, fmt.Errorf("DNS configuration: %w", err)
 	}
-	return config.lookUp(ctx, host, lookUpTCP)
+	return config.lookUp(ctx, host, r.serverTimeout(), ask)
 }
 
 // lookUp looks a host up like package net: it tries the host name with each
 // domain of the search list and without one, until a name has an address. It
 // asks the next server if one does not answer, refuses the question or has
-// failed. A server without an answer is not asked again.
-//
-// ask asks one server for the addresses of an absolute name.
-func (s nameServers) lookUp(ctx context.Context, host string, ask func(ctx context.Context, server, name string) ([]netip.Addr, error)) ([]netip.Addr, error) {
+// failed. A server without an answer within timeout is not asked again.
+func (s nameServers) lookUp(ctx context.Context, host string, timeout time.Duration, ask askFunc) ([]netip.Addr, error) {
 	var errs []error
 	servers := slices.Clone(s.addrs)
 	for _, name := range s.expand(host) {
 		for _, server := range slices.Clone(servers) {
-			one, cancel := context.WithTimeout(ctx, tcpTimeout)
+			one, cancel := context.WithTimeout(ctx, timeout)
 			addrs, err := ask(one, server, name)
 			silent := one.Err() != nil
 			cancel()
@@ -176,12 +187,12 @@ func (s nameServers) lookUp(ctx context.Context, host string, ask func(ctx conte
 // lookUpTCP returns the addresses of a host. It uses the resolver of package net,
 // but over TCP. If server, "ip:port", is not empty, it is used instead of the name
 // servers of the system, and asked over UDP if it does not accept connections.
-func lookUpTCP(ctx context.Context, server, host string) ([]netip.Addr, error) {
+func (r *Resolver) lookUpTCP(ctx context.Context, server, host string) ([]netip.Addr, error) {
 	// LookupNetIP returns when ctx is done, but its queries continue for some
 	// seconds. They end earlier if their connections are closed.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	dialer := net.Dialer{Timeout: tcpTimeout / 2}
+	dialer := net.Dialer{Timeout: r.serverTimeout() / 2}
 	resolver := net.Resolver{
 		PreferGo: true, // only the resolver of Go calls Dial (net.Resolver)
 		Dial: func(_ context.Context, network, systemServer string) (net.Conn, error) {

@@ -13,10 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	"go.uber.org/goleak"
 )
 
@@ -110,6 +110,7 @@ var notFound = &net.DNSError{Err: "no such host", IsNotFound: true}
 func testResolver(config string, system ...string) *Resolver {
 	return &Resolver{
 		Config: config, Port: 7946, Log: slog.New(slog.DiscardHandler),
+		timeout: time.Hour, // a busy computer may delay an answer
 		System: func(context.Context, string, string) ([]netip.Addr, error) {
 			if system == nil {
 				return nil, notFound
@@ -231,16 +232,10 @@ func TestOtherConfigKnowsMoreNames(t *testing.T) {
 	}
 }
 
-// TestNextServer has four name servers: one that is silent, one that is down, one
-// that refuses all questions, and one that answers.
+// TestNextServer has three name servers: one that is down, one that refuses all
+// questions, and one that answers.
 func TestNextServer(t *testing.T) {
-	longtest.Require(t)                             // waits for a second
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but no process responds
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	config := "nameserver " + silent.Addr().String() + "\nnameserver 127.0.0.1:1\n"
+	config := "nameserver 127.0.0.1:1\n"
 	for _, answer := range []func(*dns.Msg){
 		func(reply *dns.Msg) { reply.Rcode = dns.RcodeRefused },
 		zone(map[string][]string{"alpha.test.": {"alpha.test. 1 IN A 10.0.0.7"}}),
@@ -334,6 +329,46 @@ func TestResolveErrors(t *testing.T) {
 // Resolve must then return the result of the system resolver before its context
 // ends.
 func TestSilentServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := testResolver(systemConfig, "10.0.0.9")
+		r.timeout, r.ask = 0, silence
+		ctx, cancel := context.WithTimeout(t.Context(), tcpTimeout/2)
+		defer cancel()
+		_, addrs, err := r.Resolve(ctx, "alpha")
+		if texts(addrs) != "10.0.0.9:7946" || err != nil || ctx.Err() != nil {
+			t.Errorf("got %v, %v, error of the context %v", addrs, err, ctx.Err())
+		}
+	})
+}
+
+func TestSilentServerIsAskedOnce(t *testing.T) {
+	config := resolvConf(t, "nameserver 192.0.2.1\nnameserver 192.0.2.2\nsearch none.test test")
+	synctest.Test(t, func(t *testing.T) {
+		r := testResolver(config)
+		r.timeout = 0
+		r.ask = func(ctx context.Context, server, name string) ([]netip.Addr, error) {
+			switch {
+			case server == "192.0.2.1:53":
+				return silence(ctx, server, name)
+			case name != "alpha.test.":
+				return nil, notFound
+			}
+			return []netip.Addr{netip.MustParseAddr("10.0.0.7")}, nil
+		}
+		begun := time.Now()
+		if got := resolveToText(t, r, "alpha"); got != "10.0.0.7:7946" || time.Since(begun) != tcpTimeout {
+			t.Errorf("got %s after %v", got, time.Since(begun))
+		}
+	})
+}
+
+// silence is a name server that never answers.
+func silence(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestCancelEndsQueries(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but no process responds
 	if err != nil {
 		t.Fatal(err)
@@ -341,16 +376,6 @@ func TestSilentServer(t *testing.T) {
 	defer l.Close()
 	config := resolvConf(t, "nameserver "+l.Addr().String())
 	before := goleak.IgnoreCurrent()
-	wantOnce(t, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
-		defer cancel()
-		_, addrs, err := testResolver(config, "10.0.0.9").Resolve(ctx, "alpha")
-		if texts(addrs) != "10.0.0.9:7946" || err != nil || ctx.Err() != nil {
-			return fmt.Errorf("got %v, %v, error of the context %v", addrs, err, ctx.Err())
-		}
-		return nil
-	})
-
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(100*time.Millisecond, cancel)
 	if _, _, err := testResolver(config).Resolve(ctx, "alpha"); !errors.Is(err, context.Canceled) {
@@ -374,26 +399,10 @@ func TestLongAnswer(t *testing.T) {
 			reply.Answer = append(reply.Answer, &dns.A{Hdr: head, A: a.AsSlice()})
 		}
 	})
-	wantOnce(t, func() error {
-		_, addrs, err := testResolver(config, "10.0.0.0").Resolve(t.Context(), "alpha")
-		if err != nil || len(addrs) != total {
-			return fmt.Errorf("%d addresses, %v", len(addrs), err)
-		}
-		return nil
-	})
-}
-
-// wantOnce checks that one of ten lookups succeeds. Their timeouts are in real
-// time, so a busy computer can spoil some.
-func wantOnce(t *testing.T, lookUp func() error) {
-	t.Helper()
-	var err error
-	for range 10 {
-		if err = lookUp(); err == nil {
-			return
-		}
+	_, addrs, err := testResolver(config, "10.0.0.0").Resolve(t.Context(), "alpha")
+	if err != nil || len(addrs) != total {
+		t.Errorf("%d addresses, %v", len(addrs), err)
 	}
-	t.Error(err)
 }
 
 func TestUsable(t *testing.T) {

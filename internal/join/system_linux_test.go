@@ -5,6 +5,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 	"github.com/memberlist/memberlist/internal/test/netnstest"
@@ -52,7 +53,7 @@ func TestSystemResolver(t *testing.T) {
 	serve(&dns.Server{PacketConn: packets}, true)
 	serve(&dns.Server{Listener: streams}, false)
 
-	r := &Resolver{Config: systemConfig, Port: 1, System: net.DefaultResolver.LookupNetIP, Log: slog.Default()}
+	r := &Resolver{Config: systemConfig, Port: 1, System: net.DefaultResolver.LookupNetIP, Log: slog.Default(), timeout: time.Hour}
 	for host, want := range map[string]string{
 		"seed.dev":  "10.0.0.7:1 10.0.0.8:1", // the search list is used first, because the name has fewer than five dots (ndots)
 		"seed.dev.": "203.0.113.9:1",         // an absolute name
