@@ -326,10 +326,10 @@ type Config struct {
 	//
 	// For the same time, the node tries the addresses of earlier calls of Join
 	// again. While at least half of its members have failed, it joins whoever
-	// runs there. Otherwise it tries only a host name, or an address with a node
-	// name, whose member has failed or left, and does not merge with another
-	// cluster. For example, a recreated container keeps its host name, but may
-	// have another address and node name.
+	// runs there. Otherwise it tries only an address whose member has failed or
+	// left, and does not merge with another cluster. Without a Label, that
+	// address must have a host name or a node name. For example, a recreated
+	// container keeps its host name, but may have another address and node name.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a

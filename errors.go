@@ -108,9 +108,8 @@ func (e *VetoError) Error() string {
 // Unwrap returns the error of the delegate.
 func (e *VetoError) Unwrap() error { return e.Err }
 
-// NoPingResponseError is returned by Ping if no ack arrives within
-// Config.ProbeTimeout. It is a timeout, so errors.Is(err,
-// os.ErrDeadlineExceeded) is true.
+// NoPingResponseError is returned by Ping if no ack arrives in time. It is a
+// timeout, so errors.Is(err, os.ErrDeadlineExceeded) is true.
 type NoPingResponseError struct {
 	node string
 }

@@ -230,7 +230,7 @@ func (m *Memberlist) Ping(node string, addr net.Addr) (time.Duration, error) {
 
 // PingContext pings the node with the given name at addr and returns the
 // round-trip time. It sends one packet and waits for the ack for up to
-// Config.ProbeTimeout.
+// Config.ProbeTimeout, or longer for a member that is known to be distant.
 //
 // Errors: ErrShutdown, ErrNameRequired, NoPingResponseError and the error of
 // ctx.
