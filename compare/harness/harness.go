@@ -126,6 +126,9 @@ type Node interface {
 
 	// Send sends a message to a member with the given method.
 	Send(method Method, to string, msg []byte) error
+	// ReliableSender returns a function that calls SendReliable for a member.
+	// Unlike Send, it looks the member up only once.
+	ReliableSender(to string) func(msg []byte) error
 	// Broadcast adds a message to the TransmitLimitedQueue of the node.
 	Broadcast(msg []byte)
 	// Queued returns the number of messages in that queue.

@@ -126,31 +126,46 @@ func (n *node) Members() []harness.Peer {
 	return peers
 }
 
-// Send implements harness.Node. It calls the given method of the library.
-func (n *node) Send(method harness.Method, to string, msg []byte) error {
+// member returns the member with the given name, or nil.
+func (n *node) member(name string) *memberlist.Node {
 	for _, m := range n.list.Members() {
-		if m.Name != to {
-			continue
-		}
-		switch method {
-		case harness.SendBestEffort:
-			return n.list.SendBestEffort(m, msg)
-		case harness.SendToUDP:
-			//lint:ignore SA1019 programs still use it
-			return n.list.SendToUDP(m, msg)
-		case harness.SendTo:
-			//lint:ignore SA1019 programs still use it
-			return n.list.SendTo(&net.UDPAddr{IP: m.Addr, Port: int(m.Port)}, msg)
-		case harness.SendToAddress:
-			return n.list.SendToAddress(m.FullAddress(), msg)
-		case harness.SendReliable:
-			return n.list.SendReliable(m, msg)
-		case harness.SendToTCP:
-			//lint:ignore SA1019 programs still use it
-			return n.list.SendToTCP(m, msg)
+		if m.Name == name {
+			return m
 		}
 	}
+	return nil
+}
+
+// Send implements harness.Node. It calls the given method of the library.
+func (n *node) Send(method harness.Method, to string, msg []byte) error {
+	switch m := n.member(to); {
+	case m == nil:
+	case method == harness.SendBestEffort:
+		return n.list.SendBestEffort(m, msg)
+	case method == harness.SendToUDP:
+		//lint:ignore SA1019 programs still use it
+		return n.list.SendToUDP(m, msg)
+	case method == harness.SendTo:
+		//lint:ignore SA1019 programs still use it
+		return n.list.SendTo(&net.UDPAddr{IP: m.Addr, Port: int(m.Port)}, msg)
+	case method == harness.SendToAddress:
+		return n.list.SendToAddress(m.FullAddress(), msg)
+	case method == harness.SendReliable:
+		return n.list.SendReliable(m, msg)
+	case method == harness.SendToTCP:
+		//lint:ignore SA1019 programs still use it
+		return n.list.SendToTCP(m, msg)
+	}
 	return fmt.Errorf("%s cannot send to %s by %s", n.name, to, method)
+}
+
+// ReliableSender implements harness.Node.
+func (n *node) ReliableSender(to string) func(msg []byte) error {
+	m := n.member(to)
+	if m == nil {
+		return func([]byte) error { return fmt.Errorf("%s does not know %s", n.name, to) }
+	}
+	return func(msg []byte) error { return n.list.SendReliable(m, msg) }
 }
 
 // peerOf converts a member to a harness.Peer.

@@ -15,7 +15,7 @@ func reliableBenchmarks() []benchmark {
 		{name: "reliable messages of 1 KB, one after another", quantities: []quantity{
 			{name: ": time each", unit: "µs"}, {name: ": CPU each", unit: "µs CPU"},
 		}, run: func(library harness.Kind) ([]float64, error) { return sendReliable(library, 1024, 2000) }},
-		{name: "reliable messages of 100 bytes; the reference is a bare TCP connection", quantities: []quantity{
+		{name: "reliable messages of 100 bytes; the reference is a bare TCP connection", pairs: 25, quantities: []quantity{
 			{name: ": time each", unit: "µs", maxVsReference: 1.25}, {name: ": CPU each", unit: "µs CPU", maxVsReference: 1.25},
 		}, run: func(library harness.Kind) ([]float64, error) {
 			const size, messages = 100, 10000
@@ -40,8 +40,8 @@ func sendReliable(library harness.Kind, size, messages int) ([]float64, error) {
 	if err := formCluster(nodes); err != nil {
 		return nil, err
 	}
-	msg := sampleText(size)
-	return measureMessages(messages, received, func() error { return nodes[0].Send(harness.SendReliable, nodes[1].Name(), msg) })
+	msg, send := sampleText(size), nodes[0].ReliableSender(nodes[1].Name())
+	return measureMessages(messages, received, func() error { return send(msg) })
 }
 
 // sendOverBareTCP measures the least that an acknowledged message takes: it is
