@@ -272,7 +272,7 @@ type streamInbox struct {
 
 // Finish is called when the application has handled a user message from a
 // stream.
-func (b streamInbox) Finish(place *engine.Messages) {
+func (b streamInbox) Finish(place engine.Place) {
 	b.Inbox.Finish(place)
 	b.packets.MessageHandled()
 }

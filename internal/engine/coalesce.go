@@ -4,9 +4,9 @@ import "github.com/memberlist/memberlist/internal/swim"
 
 // outcome summarizes the queued events of one node.
 type outcome struct {
-	known               bool   // the node was a member before the queued events
-	present             bool   // the node is a member after the queued events
-	leave, join, update uint64 // number of the latest event of each kind
+	known               bool  // the node was a member before the queued events
+	present             bool  // the node is a member after the queued events
+	leave, join, update Place // of the latest event of each kind
 }
 
 // coalesce removes outdated events and returns the others. It reuses the memory
@@ -42,11 +42,11 @@ func coalesce(queue []Event) []Event {
 func (o *outcome) add(e *Event) {
 	switch e.Kind {
 	case swim.Departed:
-		o.leave, o.present = e.number, false
+		o.leave, o.present = e.place, false
 	case swim.Joined:
-		o.join, o.present = e.number, true
+		o.join, o.present = e.place, true
 	default:
-		o.update, o.present = e.number, true
+		o.update, o.present = e.place, true
 	}
 }
 
@@ -54,10 +54,10 @@ func (o *outcome) add(e *Event) {
 func (o *outcome) needs(e *Event) bool {
 	switch e.Kind {
 	case swim.Departed:
-		return o.known && e.number == o.leave
+		return o.known && e.place == o.leave
 	case swim.Joined:
-		return o.present && e.number == o.join
+		return o.present && e.place == o.join
 	default:
-		return o.present && e.number == o.update && e.number > o.join // a join includes earlier updates
+		return o.present && e.place == o.update && e.place > o.join // a join includes earlier updates
 	}
 }

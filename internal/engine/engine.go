@@ -94,11 +94,11 @@ var outputs = sync.Pool{New: func() any { return new(swim.Output) }}
 
 // Step calls f with the machine, and then Options.Apply with the resulting
 // Output. f must not block. After Stop, Step does nothing and returns false.
-func (e *Engine) Step(f func(m *swim.Machine, now time.Time)) bool { return e.StepBefore(nil, f) }
+func (e *Engine) Step(f func(m *swim.Machine, now time.Time)) bool { return e.StepBefore(0, f) }
 
 // StepBefore is Step for a packet that also contains user messages. The events
 // of the step are delivered before these messages.
-func (e *Engine) StepBefore(messages *Messages, f func(m *swim.Machine, now time.Time)) bool {
+func (e *Engine) StepBefore(messages Place, f func(m *swim.Machine, now time.Time)) bool {
 	out := outputs.Get().(*swim.Output)
 	ok := e.step(messages, f, out)
 	if ok {
@@ -110,7 +110,7 @@ func (e *Engine) StepBefore(messages *Messages, f func(m *swim.Machine, now time
 }
 
 // step is the part of StepBefore that holds the lock.
-func (e *Engine) step(messages *Messages, f func(m *swim.Machine, now time.Time), out *swim.Output) bool {
+func (e *Engine) step(messages Place, f func(m *swim.Machine, now time.Time), out *swim.Output) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.stopped {

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"cmp"
-	"container/list"
 	"context"
 	"slices"
 	"sync"
@@ -48,30 +47,35 @@ type Inbox struct {
 	wakeEvents, wakeMessages chan struct{}
 
 	mu     sync.Mutex // no other lock is taken while it is held
-	latest uint64     // number of the latest event or message
+	latest Place      // of the latest event or message
 
 	events     []Event
-	delivering uint64 // number of the event that is being delivered; 0 if there is none
-	conflicts  bool   // conflicts are queued
-	pings      bool   // ping results are queued
-	minor      int    // number of queued conflicts and ping results
-	coalesceAt int    // outdated events are removed when there are more events than this and maxEvents
+	delivering Place // of the event that is being delivered; 0 if there is none
+	conflicts  bool  // conflicts are queued
+	pings      bool  // ping results are queued
+	minor      int   // number of queued conflicts and ping results
+	coalesceAt int   // outdated events are removed when there are more events than this and maxEvents
 
-	messages []*Messages // from packets, not delivered yet, by number
+	messages []*messages // from packets, not delivered yet, by place
 	count    int         // number of these messages
 	bytes    int         // size of these messages and of those that the application is handling
-	awaited  *list.List  // of *Messages, by number: later events wait for them
+	awaited  []Place     // of the messages for which later events wait, in order
 
 	joins      int  // push/pulls of joins in progress: see DelayMessages
 	firstJoins int  // calls of Join in progress
 	joined     bool // a Join has succeeded
 }
 
+// A Place is the position of an event, of the user messages of one packet, or of
+// one message from a stream, in the order in which they were received. The first
+// one is 1.
+type Place uint64
+
 // Event is an event that the application is notified of: Joined, Updated,
 // Departed, Conflict or Pinged.
 type Event struct {
 	swim.Event
-	number  uint64
+	place   Place
 	flushed chan struct{} // not nil: this is no event, but a request of Flush to close the channel
 }
 
@@ -81,18 +85,16 @@ func (e *Event) isChange() bool {
 	return e.flushed == nil && e.Kind != swim.Conflict && e.Kind != swim.Pinged
 }
 
-// Messages are the user messages of one packet, or stand for one message from a
-// stream.
-type Messages struct {
-	number       uint64
+// messages are the user messages of one packet.
+type messages struct {
+	place        Place
 	bodies       [][]byte
 	delayedUntil time.Time // if a Join was in progress: when the messages no longer wait for it
-	awaited      *list.Element
 }
 
 func newInbox(depth int, drop func(queue, reason string)) *Inbox {
 	return &Inbox{
-		depth: depth, drop: drop, awaited: list.New(),
+		depth: depth, drop: drop,
 		wakeEvents: make(chan struct{}, 1), wakeMessages: make(chan struct{}, 1),
 	}
 }
@@ -105,8 +107,8 @@ func Wake(c chan struct{}) {
 	}
 }
 
-// next returns the number for a new event or message. The lock must be held.
-func (b *Inbox) next() uint64 {
+// next returns the place for a new event or message. The lock must be held.
+func (b *Inbox) next() Place {
 	b.latest++
 	return b.latest
 }
@@ -120,36 +122,36 @@ func (b *Inbox) Enable(conflicts, pings bool) {
 }
 
 // add queues events. If there are then too many, it removes outdated ones and
-// returns their number. If the events come from a packet with user messages, m
-// are these messages, and the events are delivered before them. Otherwise m is
-// nil.
-func (b *Inbox) add(events []swim.Event, m *Messages) (removed int) {
+// returns their number. If the events come from a packet with user messages,
+// before is the place of these messages, and the events are delivered before
+// them. Otherwise it is 0.
+func (b *Inbox) add(events []swim.Event, before Place) (removed int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range events {
 		switch {
 		case !b.accepts(&events[i]):
-		case m == nil:
-			b.events = append(b.events, Event{Event: events[i], number: b.next()})
+		case before == 0:
+			b.events = append(b.events, Event{Event: events[i], place: b.next()})
 		default:
-			b.insert(Event{Event: events[i], number: m.number})
+			b.insert(Event{Event: events[i], place: before})
 		}
 	}
 	Wake(b.wakeEvents)
-	before := len(b.events)
-	if before <= max(maxEvents, b.coalesceAt) {
+	queued := len(b.events)
+	if queued <= max(maxEvents, b.coalesceAt) {
 		return 0
 	}
 	b.events = coalesce(b.events)
 	b.coalesceAt = 2 * len(b.events)
-	return before - len(b.events)
+	return queued - len(b.events)
 }
 
-// insert queues an event before those with a higher number, but after all
+// insert queues an event before those with a later place, but after all
 // others about the same member.
 func (b *Inbox) insert(e Event) {
 	at := len(b.events)
-	for ; at > 0 && b.events[at-1].number > e.number; at-- {
+	for ; at > 0 && b.events[at-1].place > e.place; at-- {
 		if id := b.events[at-1].Member.Identity; id != nil && id.Name == e.Member.Name {
 			break
 		}
@@ -209,31 +211,37 @@ func (b *Inbox) flushed() <-chan struct{} {
 		close(done)
 		return done
 	}
-	b.events = append(b.events, Event{number: b.next(), flushed: done})
+	b.events = append(b.events, Event{place: b.next(), flushed: done})
 	return done
 }
 
 // Reserve returns the next place in the queue for user messages that have just
 // been received. Later events wait for them until Finish is called. If the place
 // is passed to Put, the Inbox calls Finish itself.
-func (b *Inbox) Reserve() *Messages {
+func (b *Inbox) Reserve() Place {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m := &Messages{number: b.next()}
-	m.awaited = b.awaited.PushBack(m)
-	return m
+	p := b.next()
+	b.awaited = append(b.awaited, p)
+	return p
 }
 
 // Finish records that the application has handled messages.
-func (b *Inbox) Finish(m *Messages) {
+func (b *Inbox) Finish(p Place) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.finish(m)
+	b.finish(p)
 }
 
 // finish is Finish with the lock held.
-func (b *Inbox) finish(m *Messages) {
-	b.awaited.Remove(m.awaited) // has no effect after ignoreMessages
+func (b *Inbox) finish(p Place) {
+	switch i, found := slices.BinarySearch(b.awaited, p); {
+	case !found: // after ignoreMessages
+	case i == 0 && len(b.awaited) > 1: // Delete would move a long queue for each message
+		b.awaited = b.awaited[1:]
+	default:
+		b.awaited = slices.Delete(b.awaited, i, i+1)
+	}
 	if len(b.events) > 0 {
 		Wake(b.wakeEvents)
 	}
@@ -244,14 +252,15 @@ func (b *Inbox) finish(m *Messages) {
 // first. So the application usually receives messages in the order in which the
 // sender has queued them. hashicorp/memberlist also delivers the last one
 // first. If there is no space, Put drops messages. It never blocks.
-func (b *Inbox) Put(m *Messages, bodies [][]byte) {
-	for range b.put(m, bodies) {
+func (b *Inbox) Put(p Place, bodies [][]byte) {
+	for range b.put(p, bodies) {
 		b.drop("messages", "queue full")
 	}
 }
 
 // put is Put, but returns how many messages it has dropped.
-func (b *Inbox) put(m *Messages, bodies [][]byte) (dropped int) {
+func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
+	m := &messages{place: p}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
@@ -263,16 +272,16 @@ func (b *Inbox) put(m *Messages, bodies [][]byte) (dropped int) {
 	}
 	dropped = len(bodies) - len(m.bodies)
 	if len(m.bodies) == 0 {
-		b.finish(m)
+		b.finish(p)
 		return dropped
 	}
 	if b.delays() {
 		m.delayedUntil = time.Now().Add(maxJoinDelay)
-		b.finish(m) // events do not wait for it
+		b.finish(p) // events do not wait for it
 	}
 	// Packets received later may already be queued, because this one has waited
 	// for the Alive delegate.
-	at, _ := slices.BinarySearchFunc(b.messages, m, func(x, y *Messages) int { return cmp.Compare(x.number, y.number) })
+	at, _ := slices.BinarySearchFunc(b.messages, m, func(x, y *messages) int { return cmp.Compare(x.place, y.place) })
 	b.messages = slices.Insert(b.messages, at, m)
 	Wake(b.wakeMessages)
 	return dropped
@@ -356,12 +365,12 @@ func (b *Inbox) nextEvent() (e *Event, mustWait bool) {
 		return nil, false
 	}
 	first := b.events[0]
-	if oldest := b.awaited.Front(); first.isChange() && oldest != nil && oldest.Value.(*Messages).number < first.number {
+	if first.isChange() && len(b.awaited) > 0 && b.awaited[0] < first.place {
 		return nil, true
 	}
 	b.events[0] = Event{}
 	b.events = b.events[1:]
-	b.delivering = first.number
+	b.delivering = first.place
 	if first.flushed == nil && !first.isChange() {
 		b.minor--
 	}
@@ -372,7 +381,7 @@ func (b *Inbox) nextEvent() (e *Event, mustWait bool) {
 func (b *Inbox) ignoreMessages() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.awaited = list.New()
+	b.awaited = nil
 }
 
 // DeliverMessages calls notify for each user message until closing is closed.
@@ -384,7 +393,7 @@ func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
 				notify(body)
 				b.release(len(body))
 			}
-			b.Finish(m)
+			b.Finish(m.place)
 			continue
 		}
 		var timeout <-chan time.Time
@@ -403,14 +412,14 @@ func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
 // nextMessages removes the next messages from the queue and returns them. It
 // returns nil if there are none, or if they must wait for an event or a Join.
 // wait is the longest time that they must wait for a Join.
-func (b *Inbox) nextMessages() (m *Messages, wait time.Duration) {
+func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.messages) == 0 {
 		return nil, 0
 	}
 	m = b.messages[0]
-	if b.delivering != 0 && b.delivering <= m.number || len(b.events) > 0 && b.events[0].number <= m.number {
+	if b.delivering != 0 && b.delivering <= m.place || len(b.events) > 0 && b.events[0].place <= m.place {
 		return nil, 0
 	}
 	if b.delays() && !m.delayedUntil.IsZero() {

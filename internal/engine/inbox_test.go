@@ -40,7 +40,7 @@ func format(queue []Event) string {
 func newTestInbox(events string) *Inbox {
 	b := newInbox(1000, func(string, string) {})
 	b.Enable(true, true)
-	b.add(parse(events), nil)
+	b.add(parse(events), 0)
 	return b
 }
 
@@ -115,7 +115,7 @@ func TestEventsAreBounded(t *testing.T) {
 	b := newTestInbox("Jc")
 	flap := parse("Ja Jb Da Db")
 	for range maxEvents {
-		b.add(flap, nil)
+		b.add(flap, 0)
 	}
 	if got := b.Len(); got > maxEvents+len(flap) {
 		t.Errorf("%d events are queued", got)
@@ -126,7 +126,7 @@ func TestEventsAreBounded(t *testing.T) {
 func TestConflictsAreBounded(t *testing.T) {
 	b := newTestInbox("")
 	for range 10 * maxMinor {
-		b.add(parse("Ca Ua"), nil)
+		b.add(parse("Ca Ua"), 0)
 	}
 	if got := b.Len(); got != 10*maxMinor+maxMinor {
 		t.Errorf("%d events are queued, want every update and %d conflicts", got, maxMinor)
@@ -135,7 +135,7 @@ func TestConflictsAreBounded(t *testing.T) {
 		b.nextEvent()
 	}
 	before := b.Len()
-	if b.add(parse("Ca"), nil); b.Len() != before+1 {
+	if b.add(parse("Ca"), 0); b.Len() != before+1 {
 		t.Error("a conflict is discarded although others have been delivered")
 	}
 }
@@ -190,7 +190,7 @@ func TestHandledMessagesAreForgotten(t *testing.T) {
 	for range 1000 {
 		b.Finish(b.Reserve())
 	}
-	if n := b.awaited.Len(); n != 1 {
+	if n := len(b.awaited); n != 1 {
 		t.Errorf("%d messages are stored, want 1", n)
 	}
 }
@@ -234,7 +234,7 @@ func (d *delivery) receive(text string) {
 		if word[0] >= 'a' {
 			d.Put(d.Reserve(), [][]byte{[]byte(word)})
 		} else {
-			d.add(parse(word), nil)
+			d.add(parse(word), 0)
 		}
 	}
 }
@@ -381,7 +381,7 @@ func TestFlush(t *testing.T) {
 		flushed := false
 		go func() { d.Flush(t.Context(), nil); flushed = true }()
 		synctest.Wait()
-		d.add(parse("Ja Da"), nil) // exceeds maxEvents, so that events are removed
+		d.add(parse("Ja Da"), 0) // exceeds maxEvents, so that events are removed
 		if synctest.Wait(); flushed || d.Len() != 0 {
 			t.Errorf("%d events are queued, and Flush has returned: %v", d.Len(), flushed)
 		}

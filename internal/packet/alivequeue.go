@@ -34,8 +34,8 @@ type aliveQueue struct {
 type aliveItem struct {
 	alives []wire.Alive
 	user   [][]byte
-	place  *engine.Messages // of the user messages in the Inbox; nil if there are none
-	size   int              // in bytes
+	place  engine.Place // of the user messages in the Inbox; 0 if there are none
+	size   int          // in bytes
 }
 
 func newAliveQueue(e *Endpoint) *aliveQueue {
@@ -65,7 +65,7 @@ func (q *aliveQueue) put(alives []wire.Alive, user [][]byte) bool {
 	case q.items <- item:
 		return true
 	default:
-		if item.place != nil {
+		if item.place != 0 {
 			q.engine.Inbox.Finish(item.place)
 		}
 		q.bytes.Release(size)
@@ -113,7 +113,7 @@ func (q *aliveQueue) admit(item aliveItem) {
 			q.engine.StepBefore(item.place, func(m *swim.Machine, now time.Time) { m.Alive(now, a) })
 		}
 	}
-	if item.place != nil {
+	if item.place != 0 {
 		q.engine.Inbox.Put(item.place, item.user)
 	}
 }

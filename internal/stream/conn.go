@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -19,9 +18,6 @@ import (
 )
 
 const (
-	// maxCopied is the length up to which each user message is copied for the
-	// application, so that the next message can be read into the same buffer.
-	maxCopied = 1 << 10
 	// maxDiscard is the maximum number of bytes that are read and ignored after
 	// a refusal.
 	maxDiscard = 40 << 20
@@ -69,7 +65,8 @@ type conn struct {
 	kept        bool            // the stream stays open for the next user message
 	lastID      uint64          // ID of the last user message; 0: none
 	copied      bool            // the application has no part of the buffer, but a copy of the last data
-	deliver     func()          // passes the received message or state to the application; nil: there is none
+	ackedAt     time.Time       // when that message was acknowledged
+	pending     delivery        // the received message or state, until it is passed to the application
 	delivered   <-chan struct{} // closed when the application has handled the previous message; nil: it has
 	spare       handover        // one that has not taken place
 
@@ -191,43 +188,6 @@ func (c *conn) awaitTurn() error {
 	return nil
 }
 
-// detach separates data from the stream, because the application may keep it
-// and may take long to handle it. Its memory is reserved in the backlog until it
-// is released.
-//
-// The application gets a copy of data in two cases:
-//   - data is short. Then the next message can reuse the buffer: see
-//     nextReader.
-//   - The buffer is much longer than data. Then the buffer can be freed.
-func (c *conn) detach(data []byte) detached {
-	size := c.held
-	short, wasteful := len(data) <= maxCopied, size > len(data)+len(data)/4+AlwaysAllowed
-	if c.copied = short || wasteful; c.copied {
-		data = bytes.Clone(data)
-		size = len(data)
-	}
-	d := detached{data: data, size: size + goroutineCost, exceeds: c.exceeds}
-	c.server.Backlog.Take(d.size, true)
-	c.exceeds = false
-	c.releaseMemory()
-	return d
-}
-
-// detached is data for the application.
-type detached struct {
-	data    []byte
-	size    int  // bytes reserved in Server.Backlog
-	exceeds bool // it has the element of Server.exceeding
-}
-
-// release is called when the application has handled the data.
-func (s *Server) release(d detached) {
-	s.Backlog.Release(d.size)
-	if d.exceeds {
-		<-s.exceeding
-	}
-}
-
 // serve reads the first request on the stream and answers it.
 func (c *conn) serve() error {
 	if err := c.readLabel(); err != nil {
@@ -336,29 +296,12 @@ func (c *conn) receiveUser() error {
 		c.acknowledge(head.ID)
 		return nil
 	}
-	place := s.Inbox.Reserve() // later events wait for this message
-	msg := c.detach(body)
-	c.deliver = func() {
-		defer s.release(msg)
-		defer s.Inbox.Finish(place)
-		s.notify(app, msg.data)
-	}
+	c.detach(delivery{data: body, app: app, place: s.Inbox.Reserve()}) // later events wait for this message
 	if head.ID != 0 {
 		c.lastID = head.ID
 		c.acknowledge(head.ID)
 	}
 	return nil
-}
-
-// notify passes a user message to the application, which may be nil.
-func (s *Server) notify(app App, body []byte) {
-	deliver := true
-	if s.ReceiveLarge != nil {
-		body, deliver = s.ReceiveLarge(body)
-	}
-	if deliver && app != nil {
-		s.Calls.Do(func() { app.NotifyMsg(body) })
-	}
 }
 
 // answerPing acks a ping for this node. A ping for a node with another name

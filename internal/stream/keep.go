@@ -30,7 +30,8 @@ const ackTimeout = 100 * time.Millisecond
 func (c *conn) acknowledge(id uint64) {
 	c.progress.Complete()
 	c.leaveSource() // before the sender can open another stream
-	c.setWriteDeadline(time.Now().Add(ackTimeout))
+	c.ackedAt = time.Now()
+	c.setWriteDeadline(c.ackedAt.Add(ackTimeout))
 	ack := wire.Ack{SeqNo: uint32(id)}
 	c.kept = c.write(ack.Append(c.scratch[:0])) == nil
 }
@@ -40,23 +41,23 @@ func (c *conn) acknowledge(id uint64) {
 // application.
 func (c *conn) run(err error) {
 	for err == nil && c.kept {
-		if c.deliver != nil && !c.deliverInTime() {
+		if c.pending.exists() && !c.deliverInTime() {
 			return // another goroutine serves the stream
 		}
 		err = c.serveNext()
 	}
-	deliver := c.deliver
 	c.finish(err)
-	if deliver != nil {
-		deliver()
+	if c.pending.exists() {
+		c.server.deliver(c.pending)
 	}
 }
 
-// deliverInTime calls c.deliver. If that takes longer than maxDelivery, another
-// goroutine serves the stream from then on, and deliverInTime returns false.
+// deliverInTime delivers c.pending. If that takes longer than maxDelivery,
+// another goroutine serves the stream from then on, and deliverInTime returns
+// false.
 func (c *conn) deliverInTime() bool {
-	deliver, previous := c.deliver, c.delivered
-	c.deliver, c.delivered = nil, nil
+	message, previous := c.pending, c.delivered
+	c.pending, c.delivered = delivery{}, nil
 	h := c.scheduleHandover()
 	if previous != nil {
 		select {
@@ -64,7 +65,7 @@ func (c *conn) deliverInTime() bool {
 		case <-time.After(orderWait):
 		}
 	}
-	deliver()
+	c.server.deliver(message)
 	if !h.timer.Stop() {
 		close(h.delivered)
 		return false
@@ -118,10 +119,9 @@ func (c *conn) serveNext() error {
 	c.kept = false
 	c.nextReader()
 	c.received, c.preface, c.answered = 0, 0, false
-	now := time.Now()
-	c.progress.begin(now)
+	c.progress.begin(c.ackedAt)
 	c.deadline = time.Time{} // set when the message begins
-	c.setReadDeadline(now.Add(IdleTimeout + idleGrace))
+	c.setReadDeadline(c.ackedAt.Add(IdleTimeout + idleGrace))
 	kind, err := c.next()
 	switch {
 	case c.received == 0: // no further message has arrived

@@ -30,12 +30,7 @@ func (c *conn) answerPushPull() error {
 		return ErrBacklog // the next push/pull brings a newer state
 	}
 	defer s.Backlog.Release(size) // detach reserves the memory again
-	join := theirs.Join
-	state := c.detach(theirs.User)
-	c.deliver = func() {
-		defer s.release(state)
-		s.mergeUser(context.Background(), state.data, join)
-	}
+	c.detach(delivery{data: theirs.User, isState: true, join: theirs.Join})
 	return nil
 }
 

@@ -70,9 +70,9 @@ type App interface {
 type Inbox interface {
 	// Reserve registers a message that has arrived. Later events wait until
 	// Finish is called.
-	Reserve() *engine.Messages
+	Reserve() engine.Place
 	// Finish is called when the application has handled the message.
-	Finish(*engine.Messages)
+	Finish(engine.Place)
 	// DelayMessages delays the messages in packets until release is called.
 	DelayMessages() (release func())
 	// JoinSucceeded records that a join has succeeded.
