@@ -54,7 +54,7 @@ func TestTransmissionsReachDifferentMembers(t *testing.T) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if copies < 8*changes || wasted > changes/2 { // a copy that waits for a ping may be wasted
+		if copies < 8*changes || wasted > 0 {
 			t.Errorf("%d changes are sent %d times, %d times in the packet of another copy", changes, copies, wasted)
 		}
 	})

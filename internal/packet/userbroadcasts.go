@@ -1,6 +1,7 @@
 package packet
 
 import (
+	"bytes"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -150,7 +151,7 @@ func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 
 // prefetchRest calls prefetch after a send or a round if there may be more
 // messages. Messages that are encoded anew in each call are left for the next send:
-// Take would not recognize the prefetched copy, and give both to the same member.
+// Take cannot recognize a prefetched copy, which would wait for all the others.
 func (u *userBroadcasts) prefetchRest(to swim.Target) {
 	if u.gotAny && !u.drained && !u.reencodes.Load() {
 		u.prefetch(to)
@@ -178,19 +179,19 @@ func (u *userBroadcasts) Waiting() bool { return !u.drained || u.prefetched.Wait
 
 // Take implements gossip.Source. It first calls GetBroadcasts with all the free
 // space of the packet, because the longest messages need it. Prefetched
-// messages use the space that remains.
+// messages use the space that remains, unless they may be copies of the others.
 func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	latest := u.getForPacket(room)
 	u.latest = latest
-	if u.newOnly && len(latest) == 0 {
+	dst = append(dst, latest...)
+	if len(latest) == 0 && u.newOnly || len(latest) > 0 && u.reencodes.Load() {
 		return dst
 	}
-	dst = append(dst, latest...)
 	n := len(dst)
 	all := u.prefetched.Take(dst, room)
 	dst = all[:n]
 	for _, msg := range all[n:] {
-		isSame := func(b []byte) bool { return len(b) > 0 && len(msg) > 0 && &b[0] == &msg[0] }
+		isSame := func(b []byte) bool { return bytes.Equal(b, msg) }
 		if slices.ContainsFunc(latest, isSame) { // the packet contains the message already
 			u.prefetched.put(msg)
 		} else {
