@@ -403,6 +403,22 @@ func TestBusyMember(t *testing.T) {
 	})
 }
 
+// A node that has restarted, and gets no packets, hears of its cluster only by the
+// stream pings of members that still list it.
+func TestStreamPingOfUnknownMember(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		restarted, member := env.Create("restarted"), env.Create("member", NoTimers)
+		HandleAlive(member, wire.Alive{
+			Incarnation: 1, Node: "restarted", Addr: restarted.LocalNode().Addr, Port: restarted.LocalNode().Port, Vsn: DefaultVsn,
+		})
+		ping := swim.StreamPing{Peer: swim.Peer{Name: "restarted", Addr: Self(restarted).Addr}, Seq: 1}
+		if err := Streams(member).Ping(t.Context(), ping); err != nil {
+			t.Fatal(err)
+		}
+		env.Eventually(time.Second, "the node knows who has pinged it", func() bool { return FindMember(restarted, "member") != nil })
+	})
+}
+
 // fillSlots occupies all slots with streams that cannot be evicted, until the
 // returned function is called.
 func fillSlots(s *stream.Slots) (release func()) {
