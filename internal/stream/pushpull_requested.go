@@ -5,7 +5,6 @@ package stream
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -46,21 +45,18 @@ func (s *Server) reserve(p swim.Purpose) (release func(), ok bool) {
 // InProgress reports whether a push/pull with the given purpose is in progress.
 func (s *Server) InProgress(p swim.Purpose) bool { return len(s.requested[p]) > 0 }
 
-// maxRetries is the maximum number of retries after "busy" replies.
-const maxRetries = 8
+// maxBusyWait is how long a requested push/pull waits for a busy member. It is
+// short, because a later push/pull can choose another member.
+const maxBusyWait = time.Second
 
 // pushPull does a push/pull that the swim.Machine has requested. It calls
 // release before it passes data to the application, which may block.
 func (s *Server) pushPull(x swim.PushPull, release func()) {
-	r, err := s.tryPushPull(x)
-	for tries := 0; tries < maxRetries && IsBusy(err); tries++ { // the other node can serve it as soon as another stream has ended
-		select {
-		case <-time.After(swim.BusyLeast + rand.N(swim.BusyMost-swim.BusyLeast)):
-			r, err = s.tryPushPull(x)
-		case <-s.Tasks.Closed():
-			err = ErrClosed
-		}
-	}
+	var r result
+	err := s.repeatWhileBusy(context.Background(), maxBusyWait, func() (err error) {
+		r, err = s.tryPushPull(x)
+		return err
+	})
 	release()
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, r.joined, err) })
 	if err == nil {

@@ -41,22 +41,20 @@ func (n *Node) Join(with *Node, callback func(ok bool)) {
 		n.Rejoin()
 	}
 	n.trace("joins %v", with)
-	n.joinBy(with, n.sim.now+n.sim.opt.Settings.StreamTimeout/2, swim.BusyMost, callback)
+	n.joinBy(with, n.sim.now+n.sim.opt.Settings.StreamTimeout/2, 0, callback)
 }
 
 // joinBy does the push/pull of a join. If the other process is busy, joinBy
-// tries again until the deadline. Before each retry it waits for
-// swim.BusyLeast plus a random time of up to maxPause. maxPause grows with each
-// retry.
-func (n *Node) joinBy(with *Node, deadline, maxPause time.Duration, callback func(ok bool)) {
+// tries again until the deadline.
+func (n *Node) joinBy(with *Node, deadline time.Duration, repetitions int, callback func(ok bool)) {
 	s := n.sim
 	join := swim.PushPull{Peer: swim.Peer{Addr: with.currentHost().addr}, Purpose: swim.Join}
 	n.sendRequest(n.machine.Begin(join), func(_ int, err error) {
-		pause := swim.BusyLeast + time.Duration(s.netRand.Int64N(int64(maxPause)))
+		pause := swim.BusyPause(repetitions, s.netRand.Int64N)
 		if err == errBusy && n.without&swim.JoinExchanges == 0 && s.now+pause < deadline {
 			s.After(pause, func() {
 				if !n.gone && !n.machine.HasLeft() {
-					n.joinBy(with, deadline, maxPause+maxPause/2, callback)
+					n.joinBy(with, deadline, repetitions+1, callback)
 				}
 			})
 			return
