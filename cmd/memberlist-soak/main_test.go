@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,6 +132,19 @@ func TestGrowthIsDetected(t *testing.T) {
 		s.report()
 		if got := strings.Join(s.violations.all(), "; "); !strings.HasPrefix(got, test.violations) || (test.violations == "") != (got == "") {
 			t.Errorf("%s: %q", test.name, got)
+		}
+	}
+}
+
+// The heap of 50 nodes is several MB smaller after a round with many restarts.
+// That is no growth, unless the difference lasts for many rounds.
+func TestRestartsAreNoGrowth(t *testing.T) {
+	for rounds, want := range map[int]int{1: 0, 10: 1} {
+		s := newSoak(options{nodes: 50}, new(strings.Builder))
+		s.rounds = append(slices.Repeat([]round{{heap: 18e6}}, rounds), slices.Repeat([]round{{heap: 28e6}}, rounds)...)
+		s.checkGrowth()
+		if got := s.violations.count(); got != want {
+			t.Errorf("%d rounds with 18 MB, then as many with 28 MB: %d violations, want %d", rounds, got, want)
 		}
 	}
 }

@@ -71,6 +71,11 @@ func median(rounds []round, value func(round) float64) float64 {
 	return all[len(all)/2]
 }
 
+// lateBytes is the memory that a node allocates only when it needs it, mostly
+// for compression. A node that has just restarted lacks it, so the heap after
+// one round says little. The median of many rounds does not depend on that.
+const lateBytes = 200_000
+
 // checkGrowth compares the resource usage in the first third of the rounds with
 // that in the last third. Too much growth is a violation.
 func (s *soak) checkGrowth() {
@@ -84,7 +89,7 @@ func (s *soak) checkGrowth() {
 		allowed float64 // allowed growth, in addition to 10 %
 		value   func(round) float64
 	}{
-		{"bytes of heap", 4e6, func(r round) float64 { return float64(r.heap) }},
+		{"bytes of heap", 4e6 + float64(lateBytes*s.opts.nodes/third), func(r round) float64 { return float64(r.heap) }},
 		{"goroutines", 50, func(r round) float64 { return float64(r.goroutines) }},
 		{"file descriptors", 50, func(r round) float64 { return float64(r.descriptors) }},
 	} {
