@@ -76,6 +76,7 @@ type Broadcaster struct {
 
 	transfers task.Quota // messages that are being forwarded
 	held      task.Quota // their bytes
+	receipts  receipts
 
 	mu   sync.Mutex // no other lock is taken while it is held
 	seen seen
@@ -120,12 +121,14 @@ func (b *Broadcaster) Broadcast(msg []byte) {
 	packed := pack(id, msg)
 	b.forward(id, packed, len(msg), func(t *transfer) {
 		t.spreadInZone(z)
-		t.cross(z, func() { b.Receive(pack(id.with(detour), packed[BulkHeaderSize:])) })
+		t.cross(z, packed[BulkHeaderSize:], func() { b.Receive(pack(id.with(detour), packed[BulkHeaderSize:])) })
 	})
 }
 
 // pack returns a message with the header of a large broadcast.
-func pack(id id, msg []byte) []byte { return slices.Concat([]byte(mark), id[:], msg) }
+func pack(id id, parts ...[]byte) []byte {
+	return slices.Concat(append([][]byte{[]byte(mark), id[:]}, parts...)...)
+}
 
 // Receive handles a user message from a stream, and forwards it if it is a new
 // large broadcast. body is the message for the application. deliver is false
@@ -137,6 +140,13 @@ func (b *Broadcaster) Receive(msg []byte) (body []byte, deliver bool) {
 	}
 	id := id(msg[len(mark):])
 	body = msg[BulkHeaderSize:]
+	switch id.route() {
+	case entering:
+		return b.receiveEntering(id, body)
+	case receipt:
+		b.receipts.arrive(id, string(body))
+		return nil, false
+	}
 	reserved := len(body) <= b.MaxSize && b.reserve(len(body))
 	if !b.markSeen(id) {
 		if reserved {
@@ -286,7 +296,7 @@ func (t *transfer) send(to swim.Peer) bool {
 	select {
 	case ok := <-sent:
 		return ok
-	case <-time.After(slowTransferAfter + time.Duration(len(t.framed))*time.Second/slowRate):
+	case <-time.After(t.slowAfter()):
 		t.countSlow(to.Name, 1)
 		t.start(func() {
 			select {
@@ -298,6 +308,11 @@ func (t *transfer) send(to swim.Peer) bool {
 	case <-t.Tasks.Closed():
 	}
 	return false
+}
+
+// slowAfter returns the time after which a send counts as slow.
+func (t *transfer) slowAfter() time.Duration {
+	return slowTransferAfter + time.Duration(len(t.framed))*time.Second/slowRate
 }
 
 // isSlow reports whether a member has so many slow sends that it gets no

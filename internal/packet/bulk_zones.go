@@ -3,14 +3,22 @@ package packet
 // With zones, the first sender of a large broadcast sends one copy to each other
 // zone, and the members forward it inside of their zones. The last bytes of the
 // identifier tell them so. Earlier versions see only an identifier.
+//
+// The receiver of such a copy may fail, or be too busy to forward it. So it sends
+// a receipt when another member of its zone has accepted the message. Without a
+// receipt, the zone gets a second copy.
 
 import (
+	"context"
+	"encoding/binary"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// route is the end of an identifier. Any value but these two means that members
+// route is the end of an identifier. Any value but these means that members
 // forward the message without regard to zones.
 type route [4]byte
 
@@ -20,6 +28,11 @@ var (
 	// detour means that it could not reach one of them. The message is
 	// forwarded again, without regard to zones.
 	detour = route{0xf1, 'd', 'e', 't'}
+	// entering is byZones for the first copy to a zone. The name of the first
+	// sender precedes the message, after its length as a uvarint.
+	entering = route{0xf1, 'e', 'n', 't'}
+	// receipt answers such a copy. The name of its sender replaces the message.
+	receipt = route{0xf1, 'r', 'c', 'p'}
 )
 
 // maxZones limits the copies that the first sender sends. With more zones, a
@@ -65,18 +78,112 @@ func (t *transfer) spreadInZone(z zones) {
 	}
 }
 
-// cross sends a message to one member of each other zone. failed is called for
-// each zone in which no member accepts it.
-func (t *transfer) cross(z zones, failed func()) {
-	for name, members := range z.members {
-		if name == z.own || name == "" {
+// cross sends a message to each other zone. failed is called for each zone in
+// which no member accepts it.
+func (t *transfer) cross(z zones, msg []byte, failed func()) {
+	name := append(binary.AppendUvarint(nil, uint64(len(t.Self))), t.Self...)
+	first, err := t.Frame(pack(t.id.with(entering), name, msg))
+	for zone, members := range z.members {
+		if zone == z.own || zone == "" {
 			continue
 		}
 		r := newRing(members, t.Self, t.id)
 		t.start(func() {
-			if !t.deliver(r, false, nil) {
+			accepted, confirmed := true, false
+			if err == nil && len(members) > 1 {
+				accepted, confirmed = t.enter(r, members, first)
+			}
+			if !accepted || !confirmed && !t.deliver(r, false, nil) {
 				failed()
 			}
 		})
 	}
+}
+
+// enter sends the first copy to one of the members of a zone, and waits for the
+// receipt.
+func (t *transfer) enter(r *ring, members []swim.Peer, framed []byte) (accepted, confirmed bool) {
+	e := &expected{id: t.id.with(receipt), from: members, arrived: make(chan struct{})}
+	t.receipts.add(e)
+	defer t.receipts.remove(e)
+	first := &transfer{Broadcaster: t.Broadcaster, id: t.id, framed: framed}
+	accepted = first.deliver(r, false, nil)
+	t.start(first.running.Wait)
+	if !accepted {
+		return false, false
+	}
+	select {
+	case <-e.arrived:
+		return true, true
+	case <-time.After(maxTries * t.slowAfter()):
+	case <-t.Tasks.Closed():
+	}
+	return true, false
+}
+
+// receiveEntering is Receive for the first copy to our zone.
+func (b *Broadcaster) receiveEntering(id id, rest []byte) (body []byte, deliver bool) {
+	length, n := binary.Uvarint(rest)
+	if n <= 0 || length > uint64(len(rest)-n) {
+		b.Drop("invalid")
+		return nil, false
+	}
+	sender, body := string(rest[n:][:length]), rest[n:][length:]
+	id = id.with(byZones)
+	msg := pack(id, body)
+	if len(body) <= b.MaxSize && b.reserve(len(body)) {
+		b.forward(id, msg, len(body), func(t *transfer) { t.start(func() { t.confirm(sender) }) })
+	}
+	return b.Receive(msg)
+}
+
+// confirm sends the message to another member of our zone, and then the receipt.
+func (t *transfer) confirm(sender string) {
+	if z := t.zones(); len(z.members[z.own]) > 1 && !t.deliver(newRing(z.members[z.own], t.Self, t.id), false, nil) {
+		return
+	}
+	members := t.Members()
+	at := slices.IndexFunc(members, func(p swim.Peer) bool { return p.Name == sender })
+	if framed, err := t.Frame(pack(t.id.with(receipt), []byte(t.Self))); err == nil && at >= 0 {
+		_ = t.Send(context.Background(), members[at], framed) // a lost receipt only causes a second copy
+	}
+}
+
+// receipts are the expected receipts: at most maxZones for each transfer. The zero
+// value is empty.
+type receipts struct {
+	mu   sync.Mutex // no other lock is taken while it is held
+	list []*expected
+}
+
+// expected is a receipt from any member of a zone.
+type expected struct {
+	id      id
+	from    []swim.Peer
+	arrived chan struct{}
+}
+
+func (r *receipts) add(e *expected) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = append(r.list, e)
+}
+
+func (r *receipts) remove(e *expected) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = slices.DeleteFunc(r.list, func(other *expected) bool { return other == e })
+}
+
+// arrive handles the receipt of a member.
+func (r *receipts) arrive(id id, from string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = slices.DeleteFunc(r.list, func(e *expected) bool {
+		matches := e.id == id && slices.ContainsFunc(e.from, func(p swim.Peer) bool { return p.Name == from })
+		if matches {
+			close(e.arrived)
+		}
+		return matches
+	})
 }
