@@ -154,6 +154,12 @@ func (q *Queue[T]) Len() int {
 	return q.order.Len()
 }
 
+// Has reports whether a message with that name is queued.
+func (q *Queue[T]) Has(name string) bool {
+	_, ok := q.named[name]
+	return ok
+}
+
 // Add queues a new message. If a message with the same name is queued, it is
 // replaced and its owner is appended to finished.
 func (q *Queue[T]) Add(m Message[T], finished []T) []T {

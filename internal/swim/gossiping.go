@@ -75,9 +75,10 @@ func (m *Machine) finishBroadcasts(done []chan struct{}) {
 	m.dissemination.finished = done[:0]
 }
 
-// fill adds to a packet as many broadcasts as fit.
+// fill adds to a packet as many broadcasts as fit. Few are piggybacked to other
+// zones, unless one is about this node: it may be cut off from its own zone.
 func (m *Machine) fill(p *Packet) {
-	if m.Queued() == 0 {
+	if m.Queued() == 0 || p.Body != nil && m.avoidsCrossing(p.To.Name) && !m.dissemination.queue.Has(m.self.Name) {
 		return
 	}
 	room := gossip.PacketRoom(m.params.room(p.To.Checksum))

@@ -63,7 +63,7 @@ func (m *Machine) noteChurn() {
 
 // continueRound starts the next push/pull of the round. The first one is with the
 // preferred member (see Selection) if there is one, the others are with random
-// members.
+// members. With zones, these are mostly in our own while nothing new is learned.
 func (m *Machine) continueRound() {
 	m.firstJoin = false
 	a := &m.antiEntropy
@@ -72,7 +72,7 @@ func (m *Machine) continueRound() {
 	switch x := m.named(with.Name); {
 	case x != nil && x.state != Left && sameAddress(x.Addr, with.Addr):
 		to = []*member{x}
-	case first:
+	case first, a.idle > 0 && m.usesZones():
 		to = m.samplePreferred(1, isAlive)
 	default:
 		to = m.sampleSelected(1, nil, isAlive)

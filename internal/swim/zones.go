@@ -59,7 +59,11 @@ func (n *node) transmissions() int {
 // valid until the next call of sample.
 func (n *node) sampleZones(k int, first bool, fit func(*member) bool) []*member {
 	to := n.sampleZoneless(k, fit)
-	return n.pickInZones(to, k-len(to), n.transmissions(), first, fit)
+	r := zone.Request[*member]{Count: k - len(to), Limit: n.transmissions()}
+	if first {
+		r.Neighbors = zone.SomeNeighbors
+	}
+	return n.pickInZones(to, r, fit)
 }
 
 // sampleZoneless draws k random members that fit, and returns those that have no
@@ -71,15 +75,14 @@ func (n *node) sampleZoneless(k int, fit func(*member) bool) []*member {
 	return slices.DeleteFunc(n.sample(k, nil, fit), func(x *member) bool { return x.zone() != "" })
 }
 
-// pickInZones appends up to k members that have a zone, and shuffles the result:
-// if there are more broadcasts than fit into a packet, each receiver gets others.
-// limit is zone.Request.Limit.
-func (n *node) pickInZones(to []*member, k, limit int, first bool, fit func(*member) bool) []*member {
-	to = n.table.zones.Pick(to, zone.Request[*member]{
-		From: n.self.entry(), Count: k, Limit: limit, First: first, Second: n.clock.time(n.clock.now).Unix(),
-		Fit: func(x *member) bool { return x != n.self && fit(x) }, Rand: n.rand,
-	})
-	if first && n.table.answered >= minAnswered && !slices.ContainsFunc(to, hasAnswered) {
+// pickInZones completes a request, and appends its members. It shuffles the
+// result: if there are more broadcasts than fit into a packet, each receiver gets
+// others.
+func (n *node) pickInZones(to []*member, r zone.Request[*member], fit func(*member) bool) []*member {
+	r.From, r.Second, r.Rand = n.self.entry(), n.clock.time(n.clock.now).Unix(), n.rand
+	r.Fit = func(x *member) bool { return x != n.self && fit(x) }
+	to = n.table.zones.Pick(to, r)
+	if r.Neighbors > 0 && n.table.answered >= minAnswered && !slices.ContainsFunc(to, hasAnswered) {
 		for range 2 { // all others may be forged, see sampleGossip
 			if x := n.nextAnswered(to, func(x *member) bool { return x.zone() == n.self.zone() && fit(x) }); x != nil {
 				to = append(to, x)
@@ -96,21 +99,36 @@ func (n *node) pickInZones(to []*member, k, limit int, first bool, fit func(*mem
 //
 // A broadcast passes through two zones, so it should be fast in each. If our
 // zone is large enough, all its transmissions are made at once. Fewer broadcasts
-// then share a packet. To make up for that, a quarter of the transmissions in
-// zones is left out: the neighbors on the ring are more reliable than random
-// receivers.
+// then share a packet. To make up for that, some transmissions are left out: the
+// neighbors on the ring are more reliable than random receivers. One of these
+// may go to a suspect, which is not on the ring.
 func (n *node) sampleUserZones(k int) (to []*member, spare int) {
 	limit, size := n.transmissions(), n.table.zones.Alive(n.self.zone())
 	if k >= limit || size <= limit-limit/4 {
 		return n.sampleZones(k, true, isPresent), 0
 	}
 	to = n.sampleZoneless(limit, isPresent)
-	spare = (limit - len(to)) / 4
-	k = limit - len(to) - spare
+	zoned := limit - len(to)
+	r := zone.Request[*member]{Count: zoned - (zoned-1)/4, Limit: limit, Neighbors: zone.AllNeighbors}
 	if size < 2*limit { // fewer copies leave a small zone, or they would be a tenth of all
-		limit -= spare
+		r.Fewer = zoned / 4
 	}
-	return n.pickInZones(to, k, limit, true, isPresent), spare
+	spare = zoned - r.Count
+	if x, ok := n.table.zones.OffRing(n.self.zone(), r.Count, isPresent, n.rand); ok && spare > 0 {
+		to, spare = append(to, x), spare-1
+	}
+	return n.pickInZones(to, r, isPresent), spare
+}
+
+// avoidsCrossing reports whether no broadcasts should be piggybacked on a packet
+// to a member. Like other gossip, they leave a zone about as often as a single
+// member sends them.
+func (n *node) avoidsCrossing(to string) bool {
+	if !n.usesZones() {
+		return false
+	}
+	own, other := n.self.zone(), n.Zone(to)
+	return other != "" && other != own && n.rand.IntN(n.table.zones.Alive(own)) > 0
 }
 
 // helperElsewhere returns a member for an indirect ping that is neither in our

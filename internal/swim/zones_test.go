@@ -2,6 +2,7 @@ package swim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +76,44 @@ func TestSelectionOverridesZones(t *testing.T) {
 	})
 	if sent == 0 {
 		t.Error("no gossip to the selected member")
+	}
+}
+
+func TestSuspectGetsUserBroadcasts(t *testing.T) {
+	m := newZonedMachine(t, 59)
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "m0", From: "m1"})
+	const sends = 200
+	got := 0
+	for range sends {
+		to, spare := m.sampleUserZones(4)
+		if len(to)+spare != m.transmissions() {
+			t.Fatalf("%d receivers and %d spare transmissions, want %d in all", len(to), spare, m.transmissions())
+		}
+		if slices.Contains(to, m.table.find("m0")) {
+			got++
+		}
+	}
+	if copies := 20 * got / sends; copies < 3 || copies > 8 { // if all members of the zone send alike
+		t.Errorf("the suspect gets %d copies of a broadcast", copies)
+	}
+}
+
+// A node that is cut off from its own zone must still be able to refute.
+func TestFewPiggybacksCrossButOwnOnes(t *testing.T) {
+	carried := func(to string, change func(*testMachine)) (n int) {
+		m := newZonedMachine(t, 59)
+		for range 100 {
+			change(m)
+			p := Packet{To: m.table.find(to).target(), Body: m.encodePing(1, to)}
+			m.fill(&p)
+			n += min(1, len(p.Broadcasts))
+		}
+		return n
+	}
+	other := func(m *testMachine) { m.announce(m.table.find("m2"), nil) }
+	own := func(m *testMachine) { m.Update(m.now, nil, nil) }
+	if near, far, farOwn := carried("m0", other), carried("m1", other), carried("m1", own); near != 100 || far == 0 || far > 15 || farOwn != 100 {
+		t.Errorf("of 100 pings, %d carry broadcasts in the zone, %d to another one, and %d if they are our own", near, far, farOwn)
 	}
 }
 

@@ -5,23 +5,33 @@ import (
 	"slices"
 )
 
-// neighbors are the distances on the ring of the members that always receive a
-// new broadcast. So every member has some senders, which random receivers do
-// not guarantee.
-var neighbors = [...]int{1, 3, 8}
+// distances are those on the ring between a member and its neighbors, which
+// always receive its new broadcasts. So every member has several senders, which
+// random receivers do not guarantee.
+var distances = [...]int{1, 3, 8, 21, 55, 144, 377}
+
+// The values of Request.Neighbors for new broadcasts.
+const (
+	// SomeNeighbors is for those that are repeated later.
+	SomeNeighbors = 3
+	// AllNeighbors is for those that are not. If a third of the members has
+	// just failed, one of 2,000 others has no living sender.
+	AllNeighbors = len(distances)
+)
 
 // Request asks for the receivers of gossip.
 type Request[M comparable] struct {
 	From  Entry // the sender, which is alive and in the table
 	Count int   // number of receivers
 	Limit int   // the transmit limit; at least 1
-	// First is true for the first transmissions of new broadcasts. They include
-	// the neighbors, and the duties without delay. Repetitions go to random
-	// members, and include their share of the duties.
-	First  bool
-	Second int64        // the time, in seconds since 1970
-	Fit    func(M) bool // whether a member may be a receiver; false for the sender
-	Rand   *rand.Rand
+	Fewer int   // the zone has so many duties less than Limit
+	// Neighbors is how many neighbors receive the first transmissions of new
+	// broadcasts, which include the duties without delay. It is 0 for repetitions.
+	// They go to random members, and include their share of the duties.
+	Neighbors int
+	Second    int64        // the time, in seconds since 1970
+	Fit       func(M) bool // whether a member may be a receiver; false for the sender
+	Rand      *rand.Rand
 }
 
 // Pick appends receivers that are not in dst yet. They may be fewer than
@@ -31,8 +41,8 @@ func (t *Table[M]) Pick(dst []M, r Request[M]) []M {
 	z, end := t.zones[home], len(dst)+r.Count
 	at := z.search(r.From.rank())
 	dst = t.cross(dst, &r, home, at)
-	for _, distance := range neighbors {
-		if x := z.seats[(at+distance)%z.alive].member; r.First && len(dst) < end && r.takes(dst, x) {
+	for _, distance := range distances[:r.Neighbors] {
+		if x, ok := r.next(dst, z.seats[:z.alive], at+distance); ok && len(dst) < end {
 			dst = append(dst, x)
 		}
 	}
@@ -49,27 +59,30 @@ func (t *Table[M]) Pick(dst []M, r Request[M]) []M {
 // cross appends the receivers in other zones. home is the index of the sender's
 // zone, and at is the sender's place on its ring.
 //
-// The zone has Limit duties. Each is one transmission of each broadcast. They
-// are dealt out along the ring, and to the other zones in turn.
+// The zone has up to Limit duties. Each is one transmission of each broadcast. They
+// are dealt out along the ring, and to the other zones in turn. A member keeps
+// its other zone while the duties move on. So a broadcast that spreads at that
+// moment lacks at most one copy.
 func (t *Table[M]) cross(dst []M, r *Request[M], home, at int) []M {
 	ring, others := t.zones[home].alive, len(t.zones)-1
 	if others == 0 {
 		return dst
 	}
 	turn := int(uint64(r.Second) % (1 << 20))
-	first := (at + turn%ring*r.Limit) % ring      // the sender has the duties first, first + ring, ...
-	duties := (r.Limit - first + ring - 1) / ring // that are below Limit
+	all := r.Limit - r.Fewer
+	first := (at + turn) % ring               // the sender has the duties first, first + ring, ...
+	duties := (all - first + ring - 1) / ring // that are below all
 	if duties == 0 {
 		return dst
 	}
 	rounding := r.Limit - 1
-	if !r.First {
+	if r.Neighbors == 0 {
 		rounding = r.Rand.IntN(r.Limit)
 	}
 	start := r.Rand.IntN(duties)
 	for i := range (duties*r.Count + rounding) / r.Limit {
-		to := turn + first + (start+i)%duties*ring
-		if others > r.Limit { // there is no duty for each zone
+		to := first + (start+i)%duties*ring + others - turn%others
+		if others > all { // there is no duty for each zone
 			to = r.Rand.IntN(others)
 		}
 		for j := range others { // the next zone if this one has no receiver
@@ -80,6 +93,18 @@ func (t *Table[M]) cross(dst []M, r *Request[M], home, at int) []M {
 		}
 	}
 	return dst
+}
+
+// OffRing draws n members of a zone. It returns the first one that fits and is
+// not on the ring, and so is nobody's neighbor.
+func (t *Table[M]) OffRing(name string, n int, fit func(M) bool, random *rand.Rand) (member M, ok bool) {
+	i, _ := t.find(name)
+	for z := t.zones[i]; n > 0 && z.alive < len(z.seats); n-- {
+		if at := random.IntN(len(z.seats)); at >= z.alive && fit(z.seats[at].member) {
+			return z.seats[at].member, true
+		}
+	}
+	return member, false
 }
 
 // Elsewhere returns a random member that fits and is in neither of two zones.
@@ -108,14 +133,19 @@ func (r *Request[M]) any(dst []M, seats []seat[M]) (member M, ok bool) {
 	if len(seats) == 0 {
 		return member, false
 	}
-	at := 0
-	for i := range tries + len(seats) - 1 {
-		if i < tries {
-			at = r.Rand.IntN(len(seats))
-		} else {
-			at = (at + 1) % len(seats)
+	for range tries - 1 {
+		if x := seats[r.Rand.IntN(len(seats))].member; r.takes(dst, x) {
+			return x, true
 		}
-		if x := seats[at].member; r.takes(dst, x) {
+	}
+	return r.next(dst, seats, r.Rand.IntN(len(seats)))
+}
+
+// next returns the first new receiver from a seat on. The last seat is followed
+// by the first one.
+func (r *Request[M]) next(dst []M, seats []seat[M], from int) (member M, ok bool) {
+	for i := range seats {
+		if x := seats[(from+i)%len(seats)].member; r.takes(dst, x) {
 			return x, true
 		}
 	}

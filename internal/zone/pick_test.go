@@ -33,10 +33,14 @@ func newCluster(sizes ...int) *cluster {
 }
 
 func (c *cluster) pick(from zone.Entry, count int, first bool, second int64) []zone.Entry {
-	return c.Pick(nil, zone.Request[zone.Entry]{
-		From: from, Count: count, Limit: limit, First: first, Second: second,
+	r := zone.Request[zone.Entry]{
+		From: from, Count: count, Limit: limit, Second: second,
 		Fit: func(e zone.Entry) bool { return e != from }, Rand: c.rand,
-	})
+	}
+	if first {
+		r.Neighbors = zone.AllNeighbors
+	}
+	return c.Pick(nil, r)
 }
 
 // spread returns who gets a broadcast, and the copies from zone to zone.
@@ -82,13 +86,47 @@ func TestDutiesRotate(t *testing.T) {
 	c := newCluster(20, 20)
 	for _, from := range c.members {
 		crosses := 0
-		for second := range int64(5) {
+		for second := range int64(20) {
 			if slices.ContainsFunc(c.pick(from, limit, true, second), func(e zone.Entry) bool { return e.Zone != from.Zone }) {
 				crosses++
 			}
 		}
-		if crosses != 2 {
-			t.Errorf("%v has a duty in %d of 5 seconds, want 2", from, crosses)
+		if crosses != limit {
+			t.Errorf("%v has a duty in %d of 20 seconds, want %d", from, crosses, limit)
+		}
+	}
+}
+
+// Some members send a broadcast before the duties move on, and some afterwards.
+func TestMostDutiesStayAtTheTurnOfASecond(t *testing.T) {
+	c := newCluster(20, 20, 20)
+	for second := range int64(30) {
+		kept := 0
+		for _, from := range c.members[:20] {
+			before, after := c.pick(from, limit, true, second)[0], c.pick(from, limit, true, second+1)[0]
+			if before.Zone != from.Zone && before.Zone == after.Zone {
+				kept++
+			}
+		}
+		if kept != limit-1 {
+			t.Fatalf("%d of %d duties stay after second %d", kept, limit, second)
+		}
+	}
+}
+
+// So a member gets a broadcast unless all of them have failed.
+func TestEveryMemberHasAllItsSenders(t *testing.T) {
+	for size := zone.AllNeighbors + 1; size < 60; size++ {
+		c, senders := newCluster(size), make(map[zone.Entry]int)
+		for _, from := range c.members {
+			for _, to := range c.pick(from, zone.AllNeighbors, true, 0) {
+				senders[to]++
+			}
+		}
+		for _, e := range c.members {
+			if senders[e] != zone.AllNeighbors {
+				t.Fatalf("%v has %d senders among %d members", e, senders[e], size)
+			}
 		}
 	}
 }

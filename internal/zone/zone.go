@@ -9,7 +9,7 @@
 //
 // The living members of a zone form a ring, which all of them compute alike.
 // The transmissions to other zones are the duty of a few consecutive members on
-// the ring, and pass to the next ones every second. So each other zone gets a
+// the ring, and move on by one member every second. So each other zone gets a
 // fixed number of copies, where independent random choices would sometimes
 // give none. If the clocks or the rings of members differ, the mean number of
 // copies stays the same.

@@ -202,10 +202,27 @@ func (m *Member) sendDirectly(sp *Space, e *entry) {
 	msg := m.encodeBroadcast(sp.ref, e)
 	var chosen []*peer
 	for range min(directPeers, len(m.roster.sharing)) {
-		p := m.roster.choose(m.Rand, func(p *peer) bool { return !slices.Contains(chosen, p) })
+		p := m.nextDirectPeer(chosen)
 		chosen = append(chosen, p)
 		m.send(route{name: p.name}, msg)
 	}
+}
+
+// nextDirectPeer returns a random member that is not chosen yet. If there are
+// several other zones, they take turns. Gossip may miss a zone while members
+// fail, and the way through a third one is slow.
+func (m *Member) nextDirectPeer(chosen []*peer) *peer {
+	isNew := func(p *peer) bool { return !slices.Contains(chosen, p) }
+	if m.roster.inZone[m.Zone] > 0 && len(m.roster.inZone) > 2 {
+		latest := m.Zone
+		if len(chosen) > 0 {
+			latest = chosen[len(chosen)-1].Zone
+		}
+		if p := m.roster.choose(m.Rand, func(p *peer) bool { return p.Zone != m.Zone && p.Zone != latest && isNew(p) }); p != nil {
+			return p
+		}
+	}
+	return m.roster.choose(m.Rand, isNew)
 }
 
 // encodeBroadcast returns a broadcast with one entry.

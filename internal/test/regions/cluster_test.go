@@ -122,9 +122,8 @@ func (c *cluster) living() []*member {
 type result struct {
 	bytes    int64         // for each broadcast and member
 	crossing float64       // share of the bytes that went to other regions
-	p90      time.Duration // until all members had a broadcast
-	p99      time.Duration
-	missing  int // deliveries
+	p99      time.Duration // until all members had a broadcast
+	missing  int           // deliveries
 }
 
 // load makes random members broadcast 20 messages per second.
@@ -159,10 +158,28 @@ func (c *cluster) load(t *testing.T, count, size int) (r result) {
 func (r result) withTimes(t *testing.T, times []time.Duration) result {
 	slices.Sort(times)
 	count := len(times)
-	r.p90, r.p99 = times[count*90/100], times[count*99/100]
+	r.p99 = times[count*99/100]
 	t.Logf("%d bytes for each broadcast and member, of which %.1f %% cross; all have it after %v, p99 %v; %d missing",
 		r.bytes, 100*r.crossing, times[count/2].Round(time.Millisecond), r.p99.Round(time.Millisecond), r.missing)
 	return r
+}
+
+// wantCheapAndFast checks the promise of zones. The load may cause so many bytes
+// for each broadcast and member.
+func (c *cluster) wantCheapAndFast(t *testing.T, r result, bytes int64) {
+	t.Helper()
+	if r.crossing > 0.1 || r.bytes > bytes || r.p99 > 2*longestDelay || r.missing > 0 {
+		t.Errorf("%+v, want at most 10 %% of %d bytes, a p99 of %v, and nothing missing", r, bytes, 2*longestDelay)
+	}
+	c.wantNoSuspicion(t)
+}
+
+// killThird ends 7 members in each of three regions, without a leave.
+func (c *cluster) killThird() {
+	for _, m := range c.members[:21] {
+		m.Shutdown()
+		m.killed = true
+	}
 }
 
 // wantNoSuspicion checks that no living member was ever suspected.

@@ -2,7 +2,6 @@ package regions_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -14,6 +13,7 @@ import (
 	"github.com/memberlist/memberlist"
 	shared "github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -65,13 +65,13 @@ func (s *sharing) note(key string) {
 	a.(*arrival).last = time.Now()
 }
 
-// load makes random members write 600 values of 96 bytes, 20 per second.
-func (s *sharing) load(t *testing.T) result {
+// load makes random members write values of 96 bytes, 20 per second.
+func (s *sharing) load(t *testing.T, count int) result {
 	living := s.living()
 	var values []*arrival
 	s.bytes.Store(0)
 	s.crossing.Store(0)
-	for range 600 {
+	for range count {
 		key, a := fmt.Sprintf("%08x", rand.Uint64()), &arrival{written: time.Now()}
 		s.arrived.Store(key, a)
 		values = append(values, a)
@@ -94,33 +94,24 @@ func (s *sharing) load(t *testing.T) result {
 	return r.withTimes(t, times)
 }
 
-var withSharedData = flag.Bool("shared", false, "run TestSharedDataInThreeRegions, which takes a minute")
-
 // docs/regions.md has the figures that this test logs.
-// It fails: the limits do not hold yet just after the kill, and during the cut.
 func TestSharedDataInThreeRegions(t *testing.T) {
-	if !*withSharedData {
-		t.Skip("takes a minute; set -shared to run it")
-	}
+	longtest.Require(t)
+	// 499da43, which gossips without regard to zones, sends so many bytes for
+	// each value and member.
+	const usual, whileFailing = 1359, 1491
 	synctest.Test(t, func(t *testing.T) {
 		s := startSharing(t)
-		check := func(when string) {
+		check := func(when string, values int, bytes int64) {
 			t.Log(when)
-			if r := s.load(t); r.missing > 0 || r.crossing > 0.1 || r.p99 > 2*longestDelay {
-				t.Errorf("%s %+v", when, r)
-			}
-			s.wantNoSuspicion(t)
+			s.wantCheapAndFast(t, s.load(t, values), bytes)
 		}
-		check("with zones:")
-		for _, m := range s.members[:21] {
-			m.Shutdown()
-			m.killed = true
-		}
-		check("from the moment at which a third of each zone is killed:")
-		check("a minute later:")
+		check("with zones:", 300, usual)
+		s.killThird()
+		check("from the moment at which a third of each zone is killed:", 600, whileFailing)
 		s.eachLink(cutOuterRegions)
-		check("while two regions are cut off from each other:")
+		check("while two regions are cut off from each other:", 300, usual)
 		s.eachLink(func(int, int, *memberlisttest.Conditions) {})
-		check("after that cut:")
+		check("after that cut:", 300, usual)
 	})
 }

@@ -42,25 +42,18 @@ func TestThreeRegions(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, threeRegions(60, byRegion))
-		check := func(when string) {
+		check := func(when string, count int) {
 			t.Log(when)
-			// The 99th percentile of so few broadcasts would fail by chance. So
-			// would a demand that no broadcast ever misses a zone.
-			if r := c.load(t, count, size); r.crossing > 0.1 || r.bytes > without.bytes || r.p90 > 2*longestDelay || r.missing > 2*c.size/3 {
-				t.Errorf("%s %+v", when, r)
-			}
-			c.wantNoSuspicion(t)
+			c.wantCheapAndFast(t, c.load(t, count, size), without.bytes)
 		}
-		check("with zones:")
+		check("with zones:", count)
 		c.eachLink(cutOuterRegions)
-		check("while two regions are cut off from each other:")
+		check("while two regions are cut off from each other:", 3*count) // its p99 is near the limit, and varies less with more
 		c.eachLink(func(int, int, *memberlisttest.Conditions) {})
-		for _, m := range c.members[:21] {
-			m.Shutdown()
-			m.killed = true
-		}
-		time.Sleep(time.Minute)
-		check("after a third of each zone was killed:")
+		check("after that cut:", count)
+		c.killThird()
+		time.Sleep(time.Minute) // nothing repairs what broadcasts miss until the killed members are suspected
+		check("after a third of each zone was killed:", count)
 	})
 }
 
