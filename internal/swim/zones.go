@@ -101,7 +101,7 @@ func (n *node) pickInZones(to []*member, r zone.Request[*member], fit func(*memb
 // zone is large enough, all its transmissions are made at once. Fewer broadcasts
 // then share a packet. To make up for that, some transmissions are left out: the
 // neighbors on the ring are more reliable than random receivers. One of these
-// may go to a suspect, which is not on the ring.
+// spare transmissions may go to a suspect, which is not on the ring.
 func (n *node) sampleUserZones(k int) (to []*member, spare int) {
 	limit, size := n.transmissions(), n.table.zones.Alive(n.self.zone())
 	if k >= limit || size <= limit-limit/4 {

@@ -24,7 +24,7 @@ type Request[M comparable] struct {
 	From  Entry // the sender, which is alive and in the table
 	Count int   // number of receivers
 	Limit int   // the transmit limit; at least 1
-	Fewer int   // the zone has so many duties less than Limit
+	Fewer int   // reduces the copies that leave the zone; less than Limit
 	// Neighbors is how many neighbors receive the first transmissions of new
 	// broadcasts, which include the duties without delay. It is 0 for repetitions.
 	// They go to random members, and include their share of the duties.
@@ -59,10 +59,10 @@ func (t *Table[M]) Pick(dst []M, r Request[M]) []M {
 // cross appends the receivers in other zones. home is the index of the sender's
 // zone, and at is the sender's place on its ring.
 //
-// The zone has up to Limit duties. Each is one transmission of each broadcast. They
-// are dealt out along the ring, and to the other zones in turn. A member keeps
-// its other zone while the duties move on. So a broadcast that spreads at that
-// moment lacks at most one copy.
+// The zone has Limit - Fewer duties. Each is one transmission of each broadcast.
+// They are dealt out along the ring, and to the other zones in turn. A member
+// keeps its other zone while the duties move on. So a broadcast that spreads at
+// that moment lacks at most one copy.
 func (t *Table[M]) cross(dst []M, r *Request[M], home, at int) []M {
 	ring, others := t.zones[home].alive, len(t.zones)-1
 	if others == 0 {
