@@ -137,7 +137,7 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 	from := m.nameOf(s.From)
 	x.incarnation = s.Incarnation
 	m.change(x, Suspect)
-	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x), asksAgain: m.params.enabled(Verification)}
+	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x)}
 	x.suspicion.min, x.suspicion.max, x.suspicion.need = m.params.suspicionBounds(len(m.table.order))
 	m.scheduleDeath(x)
 	m.announceSuspect(x, s)
@@ -190,7 +190,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		m.receiveSuspect((*wire.Suspect)(d))
 		m.confirmDeath(x, d.From)
 	case x != m.self:
-		m.markDead(x, d, 0)
+		m.markDead(x, d)
 	case !m.holdsDown(d.Incarnation, d.From, false):
 		m.refute(d.Incarnation, d.From)
 		m.sendAlive()
@@ -229,12 +229,14 @@ func (m *Machine) forget(r *record) {
 }
 
 // markDead marks another member as dead, or as left if it has sent the dead
-// message itself, and broadcasts this. If the reason is that our suspicion has
-// expired, missing is the number of confirmations that it still lacked.
-func (m *Machine) markDead(x *member, d *wire.Dead, missing int) {
-	was, sus, to := x.state, x.suspicion, Dead
-	if d.From == d.Node {
+// message itself, and broadcasts this.
+func (m *Machine) markDead(x *member, d *wire.Dead) {
+	was, sus, to, missing := x.state, x.suspicion, Dead, 0
+	switch {
+	case d.From == d.Node:
 		to = Left
+	case d.From == m.self.Name && sus != nil:
+		missing = max(0, sus.need-sus.confirmations())
 	}
 	x.incarnation = d.Incarnation
 	m.change(x, to)

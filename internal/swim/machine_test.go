@@ -15,6 +15,9 @@ func TestFailedMember(t *testing.T) {
 	eventsOfB := map[EventKind]int{}
 	answer := func(out *Output) {
 		for _, p := range out.Packets {
+			if p.Body == nil { // only broadcasts
+				continue
+			}
 			if wire.Type(p.Body[0]) == wire.TypeIndirectPing && m.asks.probe != nil { // c or d pings b, and gets no ack either
 				m.Nack(m.now, &wire.Nack{SeqNo: m.asks.probe.seq})
 			}

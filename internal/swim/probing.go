@@ -84,9 +84,6 @@ func (m *Machine) accuse(a *ask) {
 	if s := x.suspicion; s != nil && x.incarnation == a.incarnation {
 		s.refused = s.refused || a.refused
 		s.shorten(&m.params, a.refused)
-		if m.link.answered >= a.began { // by a helper, the suspect's host or any other node
-			s.noteUnanswered(a.began)
-		}
 		m.scheduleDeath(x)
 	}
 }
@@ -127,16 +124,9 @@ func (m *Machine) askSuspect(a *ask) {
 	m.asks.widen(a)
 }
 
-// askAgain asks a suspect that too few members have accused.
-func (m *Machine) askAgain(x *member) {
-	if !m.HasLeft() && !m.silent() && m.asks.count(toVerify) < maxConfirms {
-		m.asks.check(toVerify, x, x.Identity, nil, m.params.ProbeTimeout)
-	}
-}
-
-// confirmDeath asks a suspect that another node has declared dead. That node may
-// have been on the other side of a partition. If the suspect does not answer this
-// node either, it is dead.
+// confirmDeath asks a suspect for the last time, because declaredBy takes it for
+// dead: this node after the shortest timeout, or another one that may have been
+// on the other side of a partition.
 func (m *Machine) confirmDeath(x *member, declaredBy string) {
 	if x.suspicion.declaredBy == "" && m.params.enabled(Verification) && m.asks.count(toConfirm) < maxConfirms {
 		x.suspicion.declaredBy = m.nameOf(declaredBy)
@@ -146,13 +136,14 @@ func (m *Machine) confirmDeath(x *member, declaredBy string) {
 
 // deathAsked handles the end of such an ask, unless the suspect has refuted.
 func (m *Machine) deathAsked(a *ask, answered bool) {
-	x := a.target
-	if x.state != Suspect || x.incarnation != a.incarnation || x.suspicion.declaredBy == "" {
+	x, s := a.target, a.target.suspicion
+	if s == nil || x.incarnation != a.incarnation || s.declaredBy == "" {
 		return
 	}
-	from := x.suspicion.declaredBy
-	if x.suspicion.declaredBy = ""; !answered {
-		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: from}, 0)
+	from := s.declaredBy
+	s.declaredBy, s.refused = "", s.refused || a.refused
+	if !answered && !m.mayMissRefutations() {
+		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: from})
 	}
 }
 

@@ -60,22 +60,17 @@ func (m *Machine) tick(t *ticker) {
 	}
 }
 
-// suspicionDue declares a suspect dead. While this node receives nothing, and
-// shortly afterwards, a refutation may be late. So it waits until it receives
-// messages again, or is isolated (see loseContact).
+// suspicionDue asks a suspect for the last time, or declares it dead. A node that
+// is isolated for long does neither, see loseContact.
 func (m *Machine) suspicionDue(x *member) {
-	grace := m.link.resumed.after(m.params.intervals(resumeGrace))
 	switch {
-	case !x.suspicion.expired(m.clock.now, m.self.Name):
-		m.askAgain(x)
-		m.scheduleDeath(x)
-	case m.silent() && m.table.present > 2: // in a cluster of two, only the suspect could send messages
+	case m.mayMissRefutations():
 		m.timers.set(&x.suspicion.timer, x, m.clock.now.after(m.params.unit()))
-	case m.link.resumed > 0 && grace > m.clock.now:
-		m.timers.set(&x.suspicion.timer, x, grace)
+	case x.suspicion.expired(m.clock.now, m.self.Name):
+		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name})
 	default:
-		missing := max(0, x.suspicion.need-x.suspicion.confirmations())
-		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name}, missing)
+		m.confirmDeath(x, m.self.Name)
+		m.scheduleDeath(x)
 	}
 }
 

@@ -19,6 +19,13 @@ func (m *Machine) received() {
 	m.link.received = m.clock.now
 }
 
+// mayMissRefutations reports whether this node receives nothing, or has begun to
+// receive again so recently that refutations may be on their way.
+func (m *Machine) mayMissRefutations() bool {
+	return m.silent() && m.table.present > 2 || // in a cluster of two, only the suspect could send messages
+		m.link.resumed > 0 && m.clock.since(m.link.resumed) < m.params.intervals(resumeGrace)
+}
+
 // isolated reports whether nobody has answered this node for so long that it would
 // have declared members dead if its own network worked: the time of a silence,
 // and of the longest suspicion or the current probe. Only probe intervals in

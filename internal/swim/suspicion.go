@@ -22,10 +22,8 @@ type suspicion struct {
 	checked time.Duration // 0: this node has not asked it, or its answer is no reason for a shorter timeout
 	quorum  int           // number of accusers that this requires, including this node; 0: checked is never set
 
-	asksAgain  bool   // this node asks the suspect whenever min has passed again
-	unanswered bool   // such an ask had no answer, so the timeout is min
 	refused    bool   // the host of the suspect has refused a connection: its process has ended
-	declaredBy string // who has declared it dead, while this node asks it (see Machine.confirmDeath)
+	declaredBy string // who takes it for dead, while this node asks it (see Machine.confirmDeath)
 }
 
 // timeout returns the total time of the suspicion for the current accusers. self
@@ -33,7 +31,7 @@ type suspicion struct {
 // suspect. The formula is that of Lifeguard, section IV-B.
 func (s *suspicion) timeout(self string) time.Duration {
 	limit := s.min
-	if s.need > 0 && !s.unanswered {
+	if s.need > 0 {
 		share := math.Log(float64(min(s.confirmations(), s.need))+1) / math.Log(float64(s.need)+1)
 		limit = max(s.min, s.max-time.Duration(share*float64(s.max-s.min)))
 	}
@@ -53,22 +51,13 @@ func (s *suspicion) expired(now instant, self string) bool {
 }
 
 // due returns the end of the timeout or, if that is earlier, the next time to ask
-// the suspect again.
+// the suspect: whenever the shortest timeout has passed again.
 func (s *suspicion) due(now instant, self string) instant {
 	end := s.began.after(s.timeout(self))
-	if !s.asksAgain || s.min <= 0 {
+	if s.min <= 0 {
 		return end
 	}
 	return min(end, now.after(s.min-s.age(now)%s.min))
-}
-
-// noteUnanswered is called if the suspect has not answered an ask that began at
-// the given time, although our own network works. After the shortest timeout, that
-// replaces the missing accusers.
-func (s *suspicion) noteUnanswered(began instant) {
-	if s.asksAgain && began >= s.began.after(s.min) {
-		s.unanswered = true
-	}
 }
 
 // confirmations returns the number of accusers beyond the first, or 0 for nil.

@@ -122,36 +122,45 @@ func TestElapsedTimeOfSuspicion(t *testing.T) {
 }
 
 // Nobody confirms the suspicion of b, so it would last 24 s. After 4 s this node
-// asks b again. Only silence together with a nack shows that b has failed.
+// asks b again. Its silence counts only if this node receives other messages.
 func TestUnconfirmedSuspectIsAskedAgain(t *testing.T) {
-	for reply, want := range map[string]string{"nack": "dead", "ack": "suspect", "none": "suspect", "no helpers": "suspect"} {
-		m := newTestMachine(t, func(p *Params) {
-			if p.ProbeInterval, p.PushPullInterval = time.Second, 0; reply == "no helpers" {
-				p.IndirectChecks = 0
-			}
-		})
+	for _, c := range []struct {
+		name         string
+		acks         bool
+		from, silent time.Duration // this node receives nothing for some time
+		want         string
+	}{
+		{name: "b is silent", want: "dead"},
+		{name: "b answers", acks: true, want: "suspect"},
+		{name: "the link is down", from: 0, silent: time.Minute, want: "suspect"},
+		{name: "the link fails before the end of the ask", from: 1500 * time.Millisecond, silent: time.Minute, want: "suspect"},
+		{name: "the link has just recovered", from: 1500 * time.Millisecond, silent: 3300 * time.Millisecond, want: "suspect"},
+	} {
+		m := newTestMachine(t, func(p *Params) { p.PushPullInterval = 0 })
 		m.addMembers("b", "c", "d", "e", "f")
 		m.timers.clear(&m.probing.timer)
 		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "a"})
 		answer := func(out *Output) {
-			m.endSilence()
+			if at := m.now.Sub(noon); at <= c.from || at > c.from+c.silent {
+				m.endSilence()
+			}
 			for _, p := range out.StreamPings {
-				switch reply {
-				case "nack":
-					m.Nack(m.now, &wire.Nack{SeqNo: p.Seq})
-				case "ack":
+				if c.acks {
 					m.Ack(m.now, &wire.Ack{SeqNo: p.Seq})
 				}
 			}
 		}
-		for range 4 {
-			m.run(time.Second, answer)
+		for range 40 {
+			m.run(100*time.Millisecond, answer)
 		}
 		if got := m.state("b"); got != "suspect" {
-			t.Errorf("%s: b is %s after the shortest timeout", reply, got)
+			t.Errorf("%s: b is %s after the shortest timeout", c.name, got)
 		}
-		if m.run(2*time.Second, answer); m.state("b") != want {
-			t.Errorf("%s: b is %s after 6 s, want %s", reply, m.state("b"), want)
+		for range 20 {
+			m.run(100*time.Millisecond, answer)
+		}
+		if got := m.state("b"); got != c.want {
+			t.Errorf("%s: b is %s after 6 s, want %s", c.name, got, c.want)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import "time"
 //
 // Further accusers may never come: the others have failed, too, or never knew the
 // suspect, or their gossip does not reach this node. So a node asks the suspect
-// again whenever the shortest timeout has passed. If there is no answer although
-// its own network works, the suspect is dead.
+// again whenever the shortest timeout has passed. If there is no answer, the
+// suspect is dead.
 //
 // Sweep. When a rack fails, random probes find its members one after another.
 // So a node asks several members at once in three cases: it learns of many
