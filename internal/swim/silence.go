@@ -14,6 +14,7 @@ func (m *Machine) received() {
 		}
 		if m.params.enabled(Corroboration) {
 			m.link.resumed = m.clock.now
+			m.scheduleSweep()
 		}
 	}
 	m.link.received = m.clock.now
@@ -70,6 +71,9 @@ func (m *Machine) testLink() {
 	}
 	for _, x := range to {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(m.nextSeq(), x.Name), NoPiggyback: true})
+		if m.link.probes.noPackets() {
+			m.pingStream(x.Identity, m.nextSeq(), m.clock.now.after(m.params.unit()), false)
+		}
 		m.holdDown.noteTest(m.link.received, m.clock.now)
 	}
 }

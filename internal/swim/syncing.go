@@ -39,7 +39,11 @@ func (m *Machine) StreamPinged(now time.Time, from Peer) {
 		return
 	}
 	m.received()
-	if isPresent(x) && m.link.probes.noPackets() && m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
+	if !isPresent(x) || !m.link.probes.noPackets() {
+		return
+	}
+	m.link.note(x, m.clock.now)
+	if m.params.enabled(JoinExchanges) && m.pushPulls.mayPull(m.clock.now, m.Len()) {
 		m.out.PushPulls = append(m.out.PushPulls, PushPull{Peer: x.target().Peer, Purpose: Routine, MembersOnly: true})
 	}
 }
