@@ -280,7 +280,7 @@ func (m *Machine) change(x *member, to State) {
 		m.noteReturn(x, was == Suspect && !ended)
 	case Dead:
 		r := m.record(x)
-		r.doubtful = !x.answered && !x.proven
+		r.doubtful, r.extraWait = !x.answered && !x.proven, m.extraWait(x)
 		if ended { // the false alarms were not about the next process
 			r.alarm = 0
 		}

@@ -118,3 +118,38 @@ func TestSweepFindsHelper(t *testing.T) {
 		t.Errorf("%d members are suspected, k is %s; want 9 and alive", suspected, m.state("k"))
 	}
 }
+
+// No packet reaches this node, and the others are too busy with failed members to
+// ping it. It must ask b over a stream, or it would take itself for isolated.
+func TestLinkIsTestedByStream(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.Without = Sweep })
+	m.addMembers("b", "c", "d", "e", "f", "g", "h", "i", "j", "k")
+	m.link.probes = outcomes{missed: 3}
+	m.StreamPinged(m.now, Peer{Name: "b"})
+	for range 20 {
+		m.run(time.Second, func(out *Output) {
+			for _, p := range out.StreamPings {
+				if p.Name == "b" {
+					m.StreamPingDone(m.now, p.Seq, Answered)
+				}
+			}
+		})
+		if silence := m.now.Sub(m.LastReceived()); silence > m.params.intervals(silenceLimit+1) {
+			t.Fatalf("this node has received nothing for %v", silence)
+		}
+	}
+}
+
+// After a silence, probes are slow, and members may have failed meanwhile.
+func TestSweepAfterSilence(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d")
+	m.timers.clear(&m.probing.timer)
+	m.run(10*time.Second, nil)
+	m.endSilence()
+	sweeps := 0
+	m.run(time.Second, func(out *Output) { sweeps += len(eventsOf(out, Swept)) })
+	if sweeps != 1 {
+		t.Errorf("%d sweeps, want 1", sweeps)
+	}
+}

@@ -17,6 +17,9 @@ import (
 // members forward them, too, so nearly all members receive a broadcast within
 // one GossipInterval. Forwards count toward the limit of transmissions.
 const (
+	// GossipInterval/forwardDelayParts is how long a node collects broadcasts
+	// before it forwards them together: 5 of 200 ms.
+	forwardDelayParts = 40
 	// GossipInterval/forwardGapParts is the minimum time between two forwards
 	// of a node: 50 of 200 ms. In a busy cluster it saves packets.
 	forwardGapParts = 4

@@ -89,3 +89,23 @@ func TestCoordinateDoesNotAmplify(t *testing.T) {
 		}
 	}
 }
+
+// A stream ping takes two round trips, also when a distant member has failed and
+// is no longer in the table.
+func TestFailedMemberKeepsItsDistance(t *testing.T) {
+	const far = 600 * time.Millisecond
+	m := newZonedMachine(t, 1)
+	m.answerProbe(far, fromTarget)
+	m.timers.clear(&m.probing.timer)
+	x := m.sample(1, nil, isAlive)[0]
+	m.Dead(m.now, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: "x"})
+	var last time.Duration
+	m.run(time.Minute, func(out *Output) {
+		for _, p := range out.StreamPings {
+			last = p.Until.Sub(m.now)
+		}
+	})
+	if m.state(x.Name) != "" || last < 2*far {
+		t.Errorf("%s is %q, and its stream ping may take %v", x.Name, m.state(x.Name), last)
+	}
+}

@@ -30,10 +30,6 @@ func (r rateLimiter) allow(name string, now instant) bool {
 	return true
 }
 
-// GossipInterval/forwardDelayParts is how long a node collects broadcasts
-// before it forwards them together: 5 of 200 ms.
-const forwardDelayParts = 40
-
 // extraBytesPerSecond is the number of bytes per second that a node may
 // send in addition to the regular gossip rounds, which are one per
 // GossipInterval. The limit applies to forwards and additional rounds.

@@ -382,3 +382,16 @@ func TestLostHalf(t *testing.T) {
 		t.Error("two of the four members have failed")
 	}
 }
+
+// The address of b belongs to another cluster. The older the failure is, the less
+// likely is that to change.
+func TestPauseAfterRefusalGrows(t *testing.T) {
+	for age, want := range map[time.Duration]time.Duration{0: backoffUnit, time.Minute: time.Minute, time.Hour: strangerPause} {
+		m := newReconnectingMachine(t, "b")
+		m.advance(age)
+		m.PushPullDone(m.now, PushPull{Peer: Peer{Name: "b"}, Purpose: Reconnect}, 0, ErrOtherCluster)
+		if got := time.Duration(m.records.find("b").next - m.clock.now); got < want/2 || got > want*3/2 {
+			t.Errorf("%v after the failure, the pause is %v, want about %v", age, got, want)
+		}
+	}
+}

@@ -42,6 +42,8 @@ type record struct {
 	answers  int     // number of reconnect pings that it has answered since its failure
 	doubtful bool    // it may be forged: it has never answered, and was not alive for long
 
+	extraWait time.Duration // for its distance at the time of its failure, see node.extraWait
+
 	former     netip.AddrPort // its address before the latest move
 	formerTill instant        // until when outdated claims with that address are expected
 

@@ -15,9 +15,9 @@ import "time"
 // suspect is dead.
 //
 // Sweep. When a rack fails, random probes find its members one after another.
-// So a node asks several members at once in three cases: it learns of many
-// suspicions within a short time, two probes in a row had no answer, or a probe
-// had neither an answer nor a nack. In the last case either this node's own
+// So a node asks several members at once if a silence ends, if it learns of many
+// suspicions within a short time, if two probes in a row had no answer, or if a
+// probe had neither an answer nor a nack. In the last case either this node's own
 // network has failed, or so many members that no helper was alive. A member that
 // answers the sweep becomes a helper for those that do not. As long as most
 // members do not answer, the next sweep asks twice as many.
