@@ -378,3 +378,31 @@ func TestSeedThatHasLeft(t *testing.T) {
 		})
 	}
 }
+
+// The seed fails, and then many others, which get nearly all pings to failed
+// members. When the seed is back, the next attempt to join it must find it.
+func TestRestartedSeedAmongManyFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		seed, b := s.start("a", lan), s.create("b", lan)
+		join := func(m *memberlist.Memberlist, seed string) {
+			if _, err := m.Join([]string{s.Addr(seed)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		join(b, "a")
+		seed.Shutdown()
+		time.Sleep(5 * time.Minute)
+		for i := range 20 {
+			worker := s.create(fmt.Sprint("worker", i), lan)
+			join(worker, "b")
+			worker.Shutdown()
+		}
+		time.Sleep(time.Minute)
+		s.create("a", lan)
+		time.Sleep(50 * time.Second) // the longest pause between two attempts is 45 s
+		if got := listed(b); !slices.Equal(got, []string{"a", "b"}) {
+			t.Errorf("b lists %v", got)
+		}
+	})
+}

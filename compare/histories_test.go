@@ -12,6 +12,7 @@ import (
 var (
 	histories    = flag.Int("histories", 200, "number of histories that TestHistories plays")
 	firstHistory = flag.Uint64("first", 1, "seed of the first history")
+	control      = flag.Bool("control", false, "compare the reference with itself, to see what happens by chance")
 	logOf        = flag.String("log", "", `print the logs of a run of each history with "ours" or the "reference"`)
 )
 
@@ -40,7 +41,9 @@ func TestHistories(t *testing.T) {
 				if cause := knownWorse[h.Seed]; cause != "" {
 					t.Skipf("worse than the reference: %s\n%v", cause, worse)
 				}
-				repeat(t, h, worse)
+				if !*control {
+					repeat(t, h, worse)
+				}
 			}
 		})
 	}
@@ -54,7 +57,7 @@ func TestHistories(t *testing.T) {
 // that are worse than in each of three runs of the reference. The reference takes
 // most of the time, so it runs only while there are such errors.
 func worseThanReference(t *testing.T, h *history.History) history.Errors {
-	worse := h.Play(t, history.Options{}).WorseThan(nil)
+	worse := h.Play(t, history.Options{Reference: *control}).WorseThan(nil)
 	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
 	for i := 0; i < 3 && len(worse) > 0; i++ {
 		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Enough: noneWorse}))

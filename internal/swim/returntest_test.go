@@ -95,3 +95,26 @@ func TestScoreSeparatesLinks(t *testing.T) {
 		t.Errorf("of 1,000 tests, the good link passes %d, and the bad one %d", good, bad)
 	}
 }
+
+// b has had a false alarm. Then its process ends, which only the last ask shows.
+// The next process returns without a test.
+func TestRefusedLastAskEndsAlarm(t *testing.T) {
+	m := newTestMachine(t)
+	m.timers.clear(&m.probing.timer)
+	m.addMembers("b", "c", "d", "e")
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "c"})
+	m.Alive(m.now, aliveOf("b", 2, 2))
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 2, Node: "b", From: "c"})
+	for range 6 {
+		m.run(time.Second, func(out *Output) {
+			m.endSilence()
+			for _, p := range out.StreamPings {
+				m.StreamPingDone(m.now, p.Seq, Refused)
+			}
+		})
+	}
+	was := m.state("b")
+	if m.Alive(m.now, aliveOf("b", 2, 3)); was != "dead" || m.state("b") != "alive" {
+		t.Errorf("b was %s and is %s, want dead and alive", was, m.state("b"))
+	}
+}
