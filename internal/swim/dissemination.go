@@ -17,9 +17,6 @@ import (
 // members forward them, too, so nearly all members receive a broadcast within
 // one GossipInterval. Forwards count toward the limit of transmissions.
 const (
-	// GossipInterval/forwardDelayParts is how long a node collects broadcasts
-	// before it forwards them together: 5 of 200 ms.
-	forwardDelayParts = 40
 	// GossipInterval/forwardGapParts is the minimum time between two forwards
 	// of a node: 50 of 200 ms. In a busy cluster it saves packets.
 	forwardGapParts = 4
@@ -136,8 +133,7 @@ func (d *dissemination) hasBacklog(p *Params) bool {
 // scheduleForward sets the time of the next forward, unless it is set.
 func (d *dissemination) scheduleForward(ts *timers, now instant) {
 	if f := &d.forward; !f.isSet() {
-		delay := d.rounds.period / forwardDelayParts // to collect further broadcasts
-		ts.set(&f.timer, f, max(now.after(delay), f.next))
+		ts.set(&f.timer, f, max(now.after(forwardDelay(d.rounds.period)), f.next))
 	}
 }
 

@@ -52,7 +52,7 @@ func newQuietMachine(t *testing.T, change ...func(*Params)) *testMachine {
 }
 
 // There is a new broadcast every hundredth of a GossipInterval. The first one
-// must be forwarded after interval/forwardDelayParts. The further forwards must
+// must be forwarded after forwardDelay(interval). The further forwards must
 // be at least interval/forwardGapParts apart.
 func TestForwardInterval(t *testing.T) {
 	for _, interval := range []time.Duration{100 * time.Millisecond, 200 * time.Millisecond, time.Second} {
@@ -67,8 +67,8 @@ func TestForwardInterval(t *testing.T) {
 				}
 			})
 		}
-		if len(at) < 4 || len(at) > 5 || at[0] != interval/forwardDelayParts {
-			t.Fatalf("forwards after %v, want four or five, the first after %v", at, interval/forwardDelayParts)
+		if len(at) < 4 || len(at) > 5 || at[0] != forwardDelay(interval) {
+			t.Fatalf("forwards after %v, want four or five, the first after %v", at, forwardDelay(interval))
 		}
 		for i := range at[1:] {
 			if gap := at[i+1] - at[i]; gap < interval/forwardGapParts {

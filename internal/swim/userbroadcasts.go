@@ -38,7 +38,7 @@ type userSends struct {
 // queued schedules a send of new user broadcasts.
 func (u *userSends) queued(ts *timers, now instant) {
 	u.gap = u.period / userGapParts
-	delay := u.period / forwardDelayParts // to collect further broadcasts
+	delay := forwardDelay(u.period)
 	u.schedule(ts, max(now.after(delay), u.next))
 }
 
