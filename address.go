@@ -6,7 +6,6 @@ import (
 	"net/netip"
 
 	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -83,7 +82,7 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		}
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:
-			m.joiner.Departed(join.Peer{Name: e.Member.Name, Addr: unmap(e.Member.Addr)})
+			m.joiner.Departed(unmap(e.Member.Addr), e.Member.State == swim.Left)
 			m.streams.Departed(swim.Peer{Addr: e.Member.Addr})
 			if nt != nil {
 				nt.sockets.Departed(e.Member.Addr)

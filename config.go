@@ -322,15 +322,14 @@ type Config struct {
 	// failed member at its last address. If the member answers, a push/pull
 	// follows as in a Join. This merges the parts of a cluster after a
 	// partition. Members that have left, or were removed by ForceRemove, are
-	// contacted only as described below. 0 disables reconnects.
+	// not contacted. 0 disables reconnects.
 	//
 	// For the same time, the node tries the addresses of earlier calls of Join
 	// again. While at least half of its members have failed, it joins whoever
 	// runs there. Otherwise it tries only an address whose member has failed or
-	// left. For example, a recreated container keeps its host name, but may have
-	// another address and node name. Without a Label, the node at a plain IP
-	// address must have the name of that member. See docs/protocol.md for when
-	// this merges two clusters.
+	// left, and does not merge with another cluster. Without a Label, that
+	// address must have a host name or a node name. For example, a recreated
+	// container keeps its host name, but may have another address and node name.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a

@@ -119,16 +119,15 @@ func (w *world) members(cluster string) (found []*process) {
 }
 
 // end ends a process. Every third one leaves first.
-func (w *world) end(p *process) (left bool) {
+func (w *world) end(p *process) {
 	delete(w.running, p.host)
-	if left = w.IntN(3) == 0; left {
+	if w.IntN(3) == 0 {
 		w.note("%s leaves", p.name)
 		_ = p.Leave(5 * time.Second) // an error means that no member has acknowledged it
 	} else {
 		w.note("%s is killed", p.name)
 	}
 	p.Shutdown()
-	return left
 }
 
 func (w *world) stopAll() {
@@ -197,16 +196,13 @@ func TestRandomClustersStaySeparate(t *testing.T) {
 		w.check(0)
 		members := w.members("a")
 		victim := members[w.IntN(len(members))]
-		left := w.end(victim)
+		w.end(victim)
 		time.Sleep(w.between(time.Second, 10*time.Minute))
 		name := victim.name
 		if w.IntN(2) == 0 {
 			name = "b9"
 		} else {
 			w.check(time.Minute)
-			if left { // see TestSeedThatHasLeft
-				time.Sleep(memberlist.DefaultLANConfig().GossipToTheDeadTime)
-			}
 		}
 		w.start("b", name, victim.host)
 		if len(w.members("b")) == 1 {
@@ -335,45 +331,28 @@ func TestRestartedSeedIsJoined(t *testing.T) {
 	})
 }
 
-// The seed leaves. Then a process starts at its IP address and joins nobody. It
-// may belong to another cluster, unless its label or its name speak against that.
-func TestSeedThatHasLeft(t *testing.T) {
-	for _, c := range []struct {
-		label, name string // of the new process; the seed was "a"
-		after       time.Duration
-		joined      bool // a worker joins the new process at once
-		merges      bool
-	}{
-		{label: "shop", name: "x", after: time.Minute, joined: true, merges: true},
-		{name: "a", after: 2 * time.Second, joined: true, merges: true},
-		{name: "a", after: time.Minute, merges: true},
-		{name: "a", after: time.Minute, joined: true},
-		{name: "x", after: 2 * time.Second},
-	} {
+// The seed leaves, restarts a minute later and joins nobody. With a label, its IP
+// address cannot lead to another cluster, so the members try it again.
+func TestLeftSeedIsFoundWithLabel(t *testing.T) {
+	for label, want := range map[string]int{"shop": 4, "": 1} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newVirtualCluster(t)
-			labeled := func(conf *memberlist.Config) { lan(conf); conf.Label = c.label }
-			join := func(name string) *memberlist.Memberlist {
-				m := s.create(name, labeled)
-				if _, err := m.Join([]string{s.Addr("a")}); err != nil {
+			labeled := func(c *memberlist.Config) { lan(c); c.Label = label }
+			seed := s.start("a", labeled)
+			for _, name := range []string{"b", "c", "d"} {
+				if _, err := s.create(name, labeled).Join([]string{s.Addr("a")}); err != nil {
 					t.Fatal(err)
 				}
-				return m
 			}
-			seed, b := s.start("a", labeled), join("b")
-			join("c")
 			time.Sleep(20 * time.Second)
 			if err := errors.Join(seed.Leave(time.Second), seed.Shutdown()); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(c.after)
-			s.create("a", labeled, func(conf *memberlist.Config) { conf.Name = c.name })
-			if c.joined {
-				join("worker")
-			}
-			time.Sleep(2 * time.Minute)
-			if merged := b.NumMembers() > 2; merged != c.merges {
-				t.Errorf("%+v: b lists %v", c, listed(b))
+			time.Sleep(time.Minute)
+			seed = s.create("a", labeled)
+			time.Sleep(time.Minute)
+			if seed.NumMembers() != want {
+				t.Errorf("label %q: the seed lists %v, want %d members", label, listed(seed), want)
 			}
 		})
 	}
@@ -403,6 +382,34 @@ func TestRestartedSeedAmongManyFailures(t *testing.T) {
 		time.Sleep(50 * time.Second) // the longest pause between two attempts is 45 s
 		if got := listed(b); !slices.Equal(got, []string{"a", "b"}) {
 			t.Errorf("b lists %v", got)
+		}
+	})
+}
+
+// An operator moves the seed to another cluster: it leaves, and restarts at once
+// with the same name and address. Its former members must not follow it.
+func TestSeedMovesToOtherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		join := func(name, seed string) *memberlist.Memberlist {
+			m := s.create(name, lan)
+			if _, err := m.Join([]string{s.Addr(seed)}); err != nil {
+				t.Fatal(err)
+			}
+			return m
+		}
+		a, x := s.create("a", lan), s.create("x", lan)
+		b := join("b", "a")
+		join("c", "a")
+		time.Sleep(20 * time.Second)
+		if err := errors.Join(a.Leave(time.Second), a.Shutdown()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		join("a", "x")
+		time.Sleep(5 * time.Minute)
+		if got := fmt.Sprint(listed(b), listed(x)); got != "[b c] [a x]" {
+			t.Errorf("the clusters are %s", got)
 		}
 	})
 }

@@ -55,10 +55,10 @@ func NewJoiner(o Options) *Joiner {
 	return j
 }
 
-// Departed notes that a member has failed or left.
-func (j *Joiner) Departed(member Peer) {
+// Departed notes that the member at addr has failed or left.
+func (j *Joiner) Departed(addr netip.AddrPort, left bool) {
 	j.forgetForwarders() // one of them may have led to this member
-	j.seeds.markLost(member, j.Labeled, time.Now())
+	j.seeds.markLost(addr, left, j.Labeled, time.Now())
 	select {
 	case j.departed <- struct{}{}:
 	default:

@@ -94,9 +94,9 @@ func (n *fakeNode) Count() (living int, lostHalf bool, err error) {
 func (*fakeNode) Record(Mode, string, error) {}
 
 // lose removes the member at seedAt. No node answers afterwards.
-func (n *fakeNode) lose(j *Joiner) {
+func (n *fakeNode) lose(j *Joiner, left bool) {
 	n.set(func() { delete(n.members, seedAt); n.answer, n.joins = errNoAnswer, nil })
-	j.Departed(Peer{"gone", seedAt})
+	j.Departed(seedAt, left)
 }
 
 // joinsDuring waits, and returns the push/pulls since its previous call.
@@ -122,35 +122,31 @@ func TestMissingReadsTheMembersOnce(t *testing.T) {
 	})
 }
 
-// The member at the seed had the name "gone".
-func TestHowSeedsAreRetried(t *testing.T) {
+func TestWhichSeedsAreRetried(t *testing.T) {
+	const none = All
 	for _, test := range []struct {
-		seed              string
-		labeled, lostHalf bool
-		mode              Mode
-		name              string // that the node at the seed must have
+		seed           string
+		left, lostHalf bool
+		want           Mode
 	}{
-		{seed: "some", mode: Reconnect},
-		{seed: "some", lostHalf: true, mode: Follow},
-		{seed: "n/some", mode: Reconnect, name: "n"},
-		{seed: "n/10.0.0.7", mode: Reconnect, name: "n"},
-		{seed: "10.0.0.7", mode: Reconnect, name: "gone"},
-		{seed: "10.0.0.7", labeled: true, mode: Reconnect},
-		{seed: "10.0.0.7", lostHalf: true, mode: Follow},
+		{"some", false, false, Reconnect},
+		{"some", true, false, Reconnect},
+		{"some", false, true, Follow},
+		{"n/10.0.0.7", false, false, Reconnect},
+		{"n/some", true, false, none},
+		{"10.0.0.7", false, false, none},
+		{"10.0.0.7", false, true, Follow},
 	} {
 		withJoiner(t, func(j *Joiner, n *fakeNode) {
-			j.Labeled = test.labeled
 			j.Attempt(context.Background(), All, []string{test.seed})
 			n.set(func() { n.lostHalf = test.lostHalf })
-			n.lose(j)
-			want := pushPull{test.mode, Peer{test.name, seedAt}}
-			if joins := n.joinsDuring(2 * time.Second); len(joins) == 0 || joins[0] != want {
-				t.Errorf("%+v: the push/pulls are %v", test, joins)
+			n.lose(j, test.left)
+			got := none
+			if joins := n.joinsDuring(2 * time.Second); len(joins) > 0 {
+				got = joins[0].mode
 			}
-			n.set(func() { n.answer, n.lostHalf = nil, false })
-			time.Sleep(time.Minute)
-			if lost := j.seeds.lostSince(time.Time{}); len(lost) > 0 {
-				t.Errorf("%+v: %v is still lost after a join", test, lost)
+			if got != test.want {
+				t.Errorf("%+v: retried in mode %d", test, got)
 			}
 		})
 	}
@@ -184,7 +180,7 @@ func TestRetriesOfLostSeedEnd(t *testing.T) {
 	} {
 		withJoiner(t, func(j *Joiner, n *fakeNode) {
 			j.Attempt(context.Background(), All, []string{"some"})
-			n.lose(j)
+			n.lose(j, false)
 			if got := len(n.joinsDuring(10 * time.Minute)); got < 15 || got > 25 {
 				t.Errorf("%s: %d retries in 10 minutes", name, got)
 			}
@@ -204,7 +200,7 @@ func TestHangingSeedDelaysNoOther(t *testing.T) {
 		defer cancel()
 		j.Attempt(ctx, All, []string{"hangs", "some"})
 		n.set(func() { n.lostHalf = true })
-		n.lose(j)
+		n.lose(j, false)
 		if got := len(n.joinsDuring(10 * time.Minute)); got < 5 {
 			t.Errorf("%d retries in 10 minutes", got)
 		}

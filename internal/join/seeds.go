@@ -10,8 +10,7 @@ package join
 //   - A seed is lost: the member at one of its addresses has failed or left. A
 //     recreated container keeps its host name, but may have another address and
 //     node name, and may know no address to join. The node reconnects to it,
-//     unless it belongs to another cluster. An IP address may go to any other
-//     host, so without a label the node there must have the member's name.
+//     unless it belongs to another cluster.
 
 import (
 	"context"
@@ -104,10 +103,10 @@ type seeds struct {
 // seed is one argument of Join.
 type seed struct {
 	text   string           // [name/]host[:port]
+	named  bool             // text has a node name
 	onlyIP bool             // text has neither a node name nor a host name
 	addrs  []netip.AddrPort // where it was reached, oldest first
 	lost   time.Time        // when a member at one of addrs departed; zero if the seed is not lost
-	lostAs string           // what is retried then: text, or text with the name of that member
 }
 
 // add stores a valid text with the addresses at which it was joined. Without
@@ -125,7 +124,7 @@ func (l *seeds) add(text string, addrs []netip.AddrPort) {
 			return
 		}
 		_, notIP := netip.ParseAddr(t.Host)
-		s = &seed{text: text, onlyIP: t.Name == "" && notIP == nil}
+		s = &seed{text: text, named: t.Name != "", onlyIP: t.Name == "" && notIP == nil}
 	}
 	s.addAddrs(addrs)
 	l.list = append(slices.DeleteFunc(l.list, func(other *seed) bool { return other == s }), s)
@@ -162,16 +161,14 @@ func (l *seeds) find(text string) *seed {
 }
 
 // markLost marks the seeds at the address of a member that has failed or left.
-func (l *seeds) markLost(member Peer, labeled bool, now time.Time) {
+// Without a label, an IP address alone is never lost, because it may go to any
+// other host. A seed with a node name is not lost if that node has left.
+func (l *seeds) markLost(addr netip.AddrPort, left, labeled bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.list {
-		if !slices.Contains(s.addrs, member.Addr) {
-			continue
-		}
-		s.lost, s.lostAs = now, s.text
-		if s.onlyIP && !labeled {
-			s.lostAs = member.Name + "/" + s.text
+		if (labeled || !s.onlyIP) && !(left && s.named) && slices.Contains(s.addrs, addr) {
+			s.lost = now
 		}
 	}
 }
@@ -181,31 +178,27 @@ func (l *seeds) markLost(member Peer, labeled bool, now time.Time) {
 func (l *seeds) markFound(text string, begun time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.list {
-		if (s.text == text || s.lostAs == text) && s.lost.Before(begun) {
-			s.lost = time.Time{}
-		}
+	if s := l.find(text); s != nil && s.lost.Before(begun) {
+		s.lost = time.Time{}
 	}
 }
 
 // lostSince returns the seeds that were lost after a time and not found since.
-func (l *seeds) lostSince(t time.Time) (texts []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.list {
-		if !s.lost.IsZero() && s.lost.After(t) {
-			texts = append(texts, s.lostAs)
-		}
-	}
-	return texts
+func (l *seeds) lostSince(t time.Time) []string {
+	return l.texts(func(s *seed) bool { return !s.lost.IsZero() && s.lost.After(t) })
 }
 
 // all returns all seeds.
-func (l *seeds) all() (texts []string) {
+func (l *seeds) all() []string { return l.texts(func(*seed) bool { return true }) }
+
+// texts returns the texts of the seeds for which wanted returns true.
+func (l *seeds) texts(wanted func(*seed) bool) (texts []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.list {
-		texts = append(texts, s.text)
+		if wanted(s) {
+			texts = append(texts, s.text)
+		}
 	}
 	return texts
 }

@@ -49,7 +49,7 @@ func TestWhoBelongs(t *testing.T) {
 	}
 }
 
-// Node a has the members b and c, d has just left, and e has failed. It looks at the table of another node.
+// Node a has the members b and c, and looks at the table of another node.
 func TestLookBeforeMerging(t *testing.T) {
 	for _, c := range []struct {
 		purpose Purpose
@@ -57,13 +57,10 @@ func TestLookBeforeMerging(t *testing.T) {
 		want    error // nil: a request with our table follows
 	}{
 		{Reconnect, "b", nil}, {Reconnect, "b c x", nil}, {Reconnect, "b x", ErrOtherCluster}, {Reconnect, "x", ErrNewNode},
-		{Reconnect, "d x", nil}, {Reconnect, "d' x", ErrOtherCluster}, {Reconnect, "d+ x", ErrOtherCluster}, {Reconnect, "e x", ErrOtherCluster},
 		{Inquiry, "x a", nil}, {Inquiry, "x a+", ErrOtherCluster}, {Inquiry, "x a'", ErrOtherCluster}, {Inquiry, "x b", ErrOtherCluster},
 	} {
 		m := newTestMachine(t)
-		m.addMembers("b", "c", "d", "e")
-		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "d", From: "d"})
-		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "e", From: "b"})
+		m.addMembers("b", "c")
 		x := m.Begin(PushPull{Purpose: c.purpose})
 		if c.purpose == Reconnect && !x.Refused() || !x.Request.Empty {
 			t.Fatalf("%v: the request is %+v, want an empty one", c, x.Request)

@@ -18,8 +18,7 @@ import (
 //   - One lists the other, with its name and address, as alive or suspect. This
 //     is how hashicorp/memberlist finds a process that has restarted.
 //   - One lists or remembers a living member of the other. The member to which
-//     a node reconnects is the one in question. It counts only if it has left
-//     and is still in the table, as after the restart of a service.
+//     a node reconnects does not count: that is the one in question.
 //   - One is alone. For a reconnect, it must have run for settleTime.
 //
 // Gossip reaches a former address, too. So each alive message contains the
@@ -54,13 +53,10 @@ func (n *node) belongs(theirs *wire.State) bool {
 
 // recognizes reports whether a former member that has refused a push/pull still
 // belongs to the cluster of this node: whether this node knows all living members
-// in its table, or one besides that former member, or one that has just left.
+// in its table, or one besides that former member.
 func (n *node) recognizes(rows []wire.Row) bool {
 	known, strangers := n.countKnown(rows, 2)
-	return known > 1 || strangers == 0 || slices.ContainsFunc(rows, func(r wire.Row) bool {
-		x := n.table.find(r.Name)
-		return x != nil && x.state == Left && State(r.State).present() && n.knows(&r)
-	})
+	return known > 1 || strangers == 0
 }
 
 // countKnown counts the living members in the table of another node that this
