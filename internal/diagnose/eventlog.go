@@ -44,7 +44,7 @@ func (r *Recorder) record(e *swim.Event) {
 	case swim.Suppressed:
 		r.Log.Event(slog.LevelWarn, "member suppressed: it has failed before, and must answer several pings to return", name)
 	case swim.Swept:
-		r.Log.Event(slog.LevelInfo, "probes fail: asking several members at once")
+		r.Log.Event(slog.LevelInfo, "members may have failed: asking several members at once")
 	case swim.Refuted:
 		r.Metrics.Refutation()
 		r.refuted(e, from)

@@ -134,7 +134,8 @@ func (m *Machine) confirmDeath(x *member, declaredBy string) {
 	}
 }
 
-// deathAsked handles the end of such an ask, unless the suspect has refuted.
+// deathAsked handles the end of such an ask, unless the suspect has refuted. Its
+// silence counts only if this node has received something else meanwhile.
 func (m *Machine) deathAsked(a *ask, answered bool) {
 	x, s := a.target, a.target.suspicion
 	if s == nil || x.incarnation != a.incarnation || s.declaredBy == "" {
@@ -142,7 +143,7 @@ func (m *Machine) deathAsked(a *ask, answered bool) {
 	}
 	from := s.declaredBy
 	s.declaredBy, s.refused = "", s.refused || a.refused
-	if !answered && !m.mayMissRefutations() {
+	if !answered && m.link.received >= a.began && !m.mayMissRefutations() {
 		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: from})
 	}
 }

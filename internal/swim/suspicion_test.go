@@ -133,7 +133,7 @@ func TestUnconfirmedSuspectIsAskedAgain(t *testing.T) {
 		{name: "b is silent", want: "dead"},
 		{name: "b answers", acks: true, want: "suspect"},
 		{name: "the link is down", from: 0, silent: time.Minute, want: "suspect"},
-		{name: "the link fails before the end of the ask", from: 1500 * time.Millisecond, silent: time.Minute, want: "suspect"},
+		{name: "the link fails just before the ask", from: 3900 * time.Millisecond, silent: time.Minute, want: "suspect"},
 		{name: "the link has just recovered", from: 1500 * time.Millisecond, silent: 3300 * time.Millisecond, want: "suspect"},
 	} {
 		m := newTestMachine(t, func(p *Params) { p.PushPullInterval = 0 })
