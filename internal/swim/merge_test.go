@@ -272,3 +272,24 @@ func TestNoPushPullWithIncompatible(t *testing.T) {
 		}
 	}
 }
+
+func TestRowsAreSortedByName(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+	check := func(want string) {
+		t.Helper()
+		got := ""
+		for _, r := range m.Rows(nil) {
+			got += r.Name
+		}
+		if got != want {
+			t.Errorf("rows of %q, want %q", got, want)
+		}
+	}
+	m.addMembers("e", "b", "f", "d")
+	check("abdef")
+	m.addMembers("c")
+	check("abcdef")
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "d", From: "d"})
+	m.run(m.params.GossipToTheDeadTime, nil)
+	check("abcef")
+}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/zone"
@@ -47,7 +49,8 @@ func receivesGossip(x *member) bool { return x.state != Left }
 type table struct {
 	byName   map[string]*member
 	order    []*member
-	digests  []uint32 // of the addresses in order, see hasAddress
+	digests  []uint32  // of the addresses in order, see hasAddress
+	sorted   []*member // see sortedByName; nil after a member was added or removed
 	cursor   int
 	present  int                 // members alive or suspect
 	peak     int                 // the highest value of present
@@ -61,6 +64,15 @@ type table struct {
 
 // find returns the member with that name, or nil.
 func (t *table) find(name string) *member { return t.byName[name] }
+
+// sortedByName returns all members. The caller must not change the result.
+func (t *table) sortedByName() []*member {
+	if t.sorted == nil {
+		t.sorted = slices.Clone(t.order)
+		slices.SortFunc(t.sorted, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return t.sorted
+}
 
 // hasAddress reports whether a member other than the excluded one has an address.
 // It is called for each new member. A search through the digests is twenty times
@@ -86,7 +98,7 @@ func digest(addr netip.AddrPort) uint32 {
 // position among the members that are still to be probed in this round.
 func (t *table) add(id *Identity, now instant, r *rand.Rand) *member {
 	x := &member{Identity: id, state: Dead, since: now, slot: int32(len(t.order))}
-	t.byName[id.Name] = x
+	t.byName[id.Name], t.sorted = x, nil
 	t.order, t.digests = append(t.order, x), append(t.digests, digest(id.Addr))
 	t.swap(t.cursor+r.IntN(len(t.order)-t.cursor), len(t.order)-1)
 	t.version++
@@ -102,6 +114,7 @@ func (t *table) remove(x *member) {
 	t.setAnswered(x, false)
 	t.exitZone(x)
 	delete(t.byName, x.Name)
+	t.sorted = nil
 	hole, last := int(x.slot), len(t.order)-1
 	if hole < t.cursor { // x was probed in this round: fill the hole with another such member
 		t.cursor--
