@@ -153,3 +153,28 @@ func TestSweepAfterSilence(t *testing.T) {
 		t.Errorf("%d sweeps, want 1", sweeps)
 	}
 }
+
+// No packet reaches this node, so no nack shows that its link works when it asks
+// two suspects for the last time. One stream ping to another member does.
+func TestLastAskWithoutPackets(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.Without = Sweep })
+	m.timers.clear(&m.probing.timer)
+	m.addMembers("b", "c", "d", "e", "f")
+	m.link.probes = outcomes{missed: 3}
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "a"})
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "c", From: "a"})
+	m.run(2500*time.Millisecond, nil)
+	m.StreamPinged(m.now, Peer{Name: "d"})
+	tests := 0
+	m.run(3*time.Second, func(out *Output) {
+		for _, p := range out.StreamPings {
+			if p.Name == "d" {
+				tests++
+				m.StreamPingDone(m.now, p.Seq, Answered)
+			}
+		}
+	})
+	if m.state("b") != "dead" || m.state("c") != "dead" || tests != 1 {
+		t.Errorf("b is %s and c is %s after %d tests, want both dead after one", m.state("b"), m.state("c"), tests)
+	}
+}

@@ -22,7 +22,9 @@ type link struct {
 	idle     int      // number of probe intervals since the latest answer, without pauses of this process
 	recent   [2]heard // the members that have sent the latest messages, the latest first
 	probes   outcomes
-	pingedBy netip.Addr // see Machine.PingedBy
+
+	streamTested instant    // see Machine.testLinkByStream
+	pingedBy     netip.Addr // see Machine.PingedBy
 }
 
 // heard is a member and the time of its latest message.

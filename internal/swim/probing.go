@@ -131,6 +131,7 @@ func (m *Machine) confirmDeath(x *member, declaredBy string) {
 	if x.suspicion.declaredBy == "" && m.params.enabled(Verification) && m.asks.count(toConfirm) < maxConfirms {
 		x.suspicion.declaredBy = m.nameOf(declaredBy)
 		m.asks.check(toConfirm, x, x.Identity, nil, m.params.ProbeTimeout)
+		m.testLinkByStream(x)
 	}
 }
 

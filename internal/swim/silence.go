@@ -1,6 +1,9 @@
 package swim
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // What a node does while it receives nothing, and afterwards: the machine's side
 // of link.go and holddown.go.
@@ -71,10 +74,19 @@ func (m *Machine) testLink() {
 	}
 	for _, x := range to {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(m.nextSeq(), x.Name), NoPiggyback: true})
-		if m.link.probes.noPackets() {
-			m.pingStream(x.Identity, m.nextSeq(), m.clock.now.after(m.params.unit()), false)
-		}
 		m.holdDown.noteTest(m.link.received, m.clock.now)
+	}
+	m.testLinkByStream(nil)
+}
+
+// testLinkByStream pings the member that was heard last, other than the excluded
+// one, if no packets reach this node. The answer replaces acks and nacks as a
+// sign that its link works.
+func (m *Machine) testLinkByStream(excluded *member) {
+	x := m.link.lastActive(&m.table, excluded, m.clock.now, math.MaxInt64)
+	if x != nil && m.link.probes.noPackets() && m.link.streamTested < m.clock.now {
+		m.link.streamTested = m.clock.now
+		m.pingStream(x.Identity, m.nextSeq(), m.clock.now.after(m.params.unit()), false)
 	}
 }
 
