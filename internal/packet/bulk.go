@@ -116,7 +116,7 @@ func (b *Broadcaster) Broadcast(msg []byte) {
 		b.forward(id, pack(id, msg), len(msg), (*transfer).spreadToAll)
 		return
 	}
-	id = id.with(byZones)
+	id = id.from(b.Self).with(byZones)
 	b.markSeen(id)
 	packed := pack(id, msg)
 	b.forward(id, packed, len(msg), func(t *transfer) {
@@ -126,14 +126,12 @@ func (b *Broadcaster) Broadcast(msg []byte) {
 }
 
 // pack returns a message with the header of a large broadcast.
-func pack(id id, parts ...[]byte) []byte {
-	return slices.Concat(append([][]byte{[]byte(mark), id[:]}, parts...)...)
-}
+func pack(id id, body []byte) []byte { return slices.Concat([]byte(mark), id[:], body) }
 
 // Receive handles a user message from a stream, and forwards it if it is a new
 // large broadcast. body is the message for the application. deliver is false
-// for a large broadcast that was received before. If b is nil, large broadcasts
-// are disabled.
+// for a receipt, and for a large broadcast that was received before. If b is nil,
+// large broadcasts are disabled.
 func (b *Broadcaster) Receive(msg []byte) (body []byte, deliver bool) {
 	if b == nil || len(msg) < BulkHeaderSize || !bytes.HasPrefix(msg, []byte(mark)) {
 		return msg, true

@@ -28,8 +28,7 @@ var (
 	// detour means that it could not reach one of them. The message is
 	// forwarded again, without regard to zones.
 	detour = route{0xf1, 'd', 'e', 't'}
-	// entering is byZones for the first copy to a zone. The name of the first
-	// sender precedes the message, after its length as a uvarint.
+	// entering is byZones for the first copy to a zone, which asks for a receipt.
 	entering = route{0xf1, 'e', 'n', 't'}
 	// receipt answers such a copy. The name of its sender replaces the message.
 	receipt = route{0xf1, 'r', 'c', 'p'}
@@ -44,6 +43,28 @@ func (i id) route() route { return route(i[len(i)-len(route{}):]) }
 func (i id) with(r route) id {
 	copy(i[len(i)-len(r):], r[:])
 	return i
+}
+
+// from returns the identifier with a hash of the name of the first sender before
+// the route. The name itself would make the header longer than BulkHeaderSize.
+func (i id) from(sender string) id {
+	const kept = 8 // bytes that identify the message
+	binary.BigEndian.PutUint32(i[kept:], uint32(position(sender, id{})))
+	return i
+}
+
+// firstSender returns the member whose hash the identifier contains. ok is false
+// unless there is exactly one: a member that expects no receipt might pass it to
+// its application.
+func (i id) firstSender(members []swim.Peer) (sender swim.Peer, ok bool) {
+	found := 0
+	for _, p := range members {
+		if i.from(p.Name) == i {
+			sender = p
+			found++
+		}
+	}
+	return sender, found == 1
 }
 
 // zones are the living members by zone. Those without one have the zone "".
@@ -81,8 +102,7 @@ func (t *transfer) spreadInZone(z zones) {
 // cross sends a message to each other zone. failed is called for each zone in
 // which no member accepts it.
 func (t *transfer) cross(z zones, msg []byte, failed func()) {
-	name := append(binary.AppendUvarint(nil, uint64(len(t.Self))), t.Self...)
-	first, err := t.Frame(pack(t.id.with(entering), name, msg))
+	first, err := t.Frame(pack(t.id.with(entering), msg))
 	for zone, members := range z.members {
 		if zone == z.own || zone == "" {
 			continue
@@ -122,30 +142,23 @@ func (t *transfer) enter(r *ring, members []swim.Peer, framed []byte) (accepted,
 }
 
 // receiveEntering is Receive for the first copy to our zone.
-func (b *Broadcaster) receiveEntering(id id, rest []byte) (body []byte, deliver bool) {
-	length, n := binary.Uvarint(rest)
-	if n <= 0 || length > uint64(len(rest)-n) {
-		b.Drop("invalid")
-		return nil, false
-	}
-	sender, body := string(rest[n:][:length]), rest[n:][length:]
+func (b *Broadcaster) receiveEntering(id id, body []byte) (_ []byte, deliver bool) {
 	id = id.with(byZones)
 	msg := pack(id, body)
 	if len(body) <= b.MaxSize && b.reserve(len(body)) {
-		b.forward(id, msg, len(body), func(t *transfer) { t.start(func() { t.confirm(sender) }) })
+		b.forward(id, msg, len(body), func(t *transfer) { t.start(t.confirm) })
 	}
 	return b.Receive(msg)
 }
 
 // confirm sends the message to another member of our zone, and then the receipt.
-func (t *transfer) confirm(sender string) {
+func (t *transfer) confirm() {
 	if z := t.zones(); len(z.members[z.own]) > 1 && !t.deliver(newRing(z.members[z.own], t.Self, t.id), false, nil) {
 		return
 	}
-	members := t.Members()
-	at := slices.IndexFunc(members, func(p swim.Peer) bool { return p.Name == sender })
-	if framed, err := t.Frame(pack(t.id.with(receipt), []byte(t.Self))); err == nil && at >= 0 {
-		_ = t.Send(context.Background(), members[at], framed) // a lost receipt only causes a second copy
+	sender, ok := t.id.firstSender(t.Members())
+	if framed, err := t.Frame(pack(t.id.with(receipt), []byte(t.Self))); err == nil && ok {
+		_ = t.Send(context.Background(), sender, framed) // a lost receipt only causes a second copy
 	}
 }
 

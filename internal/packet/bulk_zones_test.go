@@ -93,19 +93,40 @@ func TestZoneGetsSecondCopyOnlyIfFirstIsLost(t *testing.T) {
 	}
 }
 
-func FuzzLargeBroadcastRoutes(f *testing.F) {
-	for _, rest := range []string{"", "\x011text", "\x05abc", "\x80", "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"} {
-		f.Add([]byte(rest))
+func TestReceiptIsNotDelivered(t *testing.T) {
+	b, countSent := newTestBroadcaster()
+	if _, deliver := b.Receive(pack(id{}.with(receipt), []byte("1"))); deliver || countSent() > 0 {
+		t.Errorf("a receipt that nobody expects is forwarded %d times; delivered: %v", countSent(), deliver)
 	}
-	f.Fuzz(func(t *testing.T, rest []byte) {
-		synctest.Test(t, func(t *testing.T) {
-			b, _ := newTestBroadcaster()
-			if _, deliver := b.Receive(pack(id{}.with(receipt), rest)); deliver {
-				t.Error("a receipt was delivered")
+}
+
+func TestOnlyFirstSenderGetsReceipt(t *testing.T) {
+	members := peers(100)
+	first := members[42]
+	message := id{1}.from(first.Name).with(entering)
+	if got, ok := message.firstSender(members); !ok || got != first {
+		t.Errorf("the first sender is %v (%v), want %v", got, ok, first)
+	}
+	for name, members := range map[string][]swim.Peer{"unknown": members[:42], "ambiguous": {first, first}} {
+		if got, ok := message.firstSender(members); ok {
+			t.Errorf("the sender is %s, but %v gets the receipt", name, got)
+		}
+	}
+}
+
+// A member on which large broadcasts are disabled passes each copy to its
+// application, which removes BulkHeaderSize bytes. Also, a longer header would
+// not leave room for a message of the maximum size.
+func TestAllCopiesHaveTheSameHeaderSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sender := newTwoZones(nil).nodes["0"]
+		sender.Send = func(_ context.Context, to swim.Peer, msg []byte) error {
+			if body := msg[BulkHeaderSize:]; string(body) != zonedText {
+				t.Errorf("member %s receives %q, want %q", to.Name, body, zonedText)
 			}
-			if body, deliver := b.Receive(pack(id{}.with(entering), rest)); deliver && (len(body) >= len(rest) || !bytes.HasSuffix(rest, body)) {
-				t.Errorf("%q was delivered as %q", rest, body)
-			}
-		})
+			return nil
+		}
+		sender.Broadcast([]byte(zonedText))
+		time.Sleep(time.Minute)
 	})
 }
