@@ -53,6 +53,7 @@ const maxExamined = 16
 // The handler works at any path, with or without a slash at the end, with
 // http.StripPrefix, and behind a proxy that changes the path. The plain table is
 // an exception: if the proxy passes on a prefix, mount the handler at the prefix.
+// At a path such as /debug/metrics, it serves that route instead of the page.
 // For the plots on the page, the handler records statistics every 10 seconds
 // until the node shuts down.
 func Handler(list *memberlist.Memberlist, sections ...Section) http.Handler {
