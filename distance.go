@@ -23,7 +23,8 @@ func (m *Memberlist) Zone(member string) (zone string) {
 //
 // This node learns the coordinate of a member when it probes the member, or in
 // Ping. It probes one member per ProbeInterval. Until then ok is false. It stays
-// false for nodes of hashicorp/memberlist, and with Config.ProbeByStream.
+// false for nodes of hashicorp/memberlist. With Config.ProbeByStream, probes carry
+// no coordinates.
 //
 // Use the result to choose near members, not for timeouts: half of the estimates
 // are wrong by a tenth or more, and members much nearer than the others cannot
