@@ -77,7 +77,8 @@ type RemoteError struct {
 func (e *RemoteError) Error() string { return "remote error: " + e.Text }
 
 // VersionError is returned if a member uses a version that not all living
-// members understand. Join wraps it in a *JoinError.
+// members understand. Join wraps it in a *JoinError. If the other node notices
+// this first, Join gets its text in a *RemoteError instead.
 type VersionError struct {
 	Name     string // the member
 	Delegate bool   // true for the delegate protocol, false for the membership protocol

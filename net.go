@@ -137,9 +137,10 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 	return m.SendReliableContext(context.Background(), to, msg)
 }
 
-// SendReliableContext sends a message of up to 20 MiB to a member by stream.
-// Delegate.NotifyMsg of the member receives the message. Connecting may take
-// Config.TCPTimeout, and sending may take the same time again.
+// SendReliableContext sends a message of up to 20 MiB, or slightly less with
+// encryption, to a member by stream. Delegate.NotifyMsg of the member receives
+// the message. Connecting may take Config.TCPTimeout, and sending may take the
+// same time again.
 //
 // A member that runs this library acknowledges each message that it has
 // received completely, even if it has no Delegate. If there is no

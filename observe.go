@@ -68,7 +68,8 @@ func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 // For example, a member may have left, its process may have ended or be paused,
 // its network may be down, or it may advertise a wrong address. The text is for
 // people and may change. If this node has not probed a failed member itself,
-// Explain opens a connection to it, which takes at most Config.ProbeTimeout.
+// Explain opens a connection to it, which takes at most twice
+// Config.ProbeTimeout.
 //
 // The argument may also be an address, "ip" or "ip:port". Explain then
 // describes why the node there is not a member, for example because it has

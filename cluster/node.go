@@ -95,7 +95,7 @@ type Options struct {
 	LeaveTimeout time.Duration
 
 	// MaxBytes limits the memory of keys, values and topic messages. Each counts
-	// 160 bytes more than its content, and a deleted key counts until it is
+	// about 160 bytes more than its content, and a deleted key counts until it is
 	// forgotten (see TombstoneTTL). Put returns ErrFull above the limit. Data from
 	// other members is stored up to twice the limit. With queues and decoded
 	// values, shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits

@@ -23,7 +23,7 @@
 //
 // Each run starts a cluster, waits for the duration -settle, and then simulates
 // the scenario for the duration -for. Runs with different seeds are executed
-// concurrently. The same flags give the same results on every machine.
+// concurrently. The same flags give the same results.
 //
 // The flag -html also writes the results to an HTML page. Its plots show the
 // number of members that each node knows, the delays, and the traffic. The flag
