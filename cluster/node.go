@@ -321,7 +321,8 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 
 // Start joins the cluster through the seeds. It returns nil when the node has
 // the data of the other members, or when no other member that uses this package
-// was found within Options.BootstrapTimeout. With Options.Check, it also waits for
+// was found within Options.BootstrapTimeout. It does not wait for the data of a
+// member that gives no answer for 10 seconds. With Options.Check, it also waits for
 // the first result. The node remains a member until Close.
 //
 // Start first restores the data in Options.Dir. Before Start, maps are empty on
