@@ -176,7 +176,10 @@ func (w *sharedRunner) checkMap() {
 			if want.deleted {
 				inv = invSharedDeleted
 			}
-			isForgotten := want.deleted && got.Version == 0 // the deletion of an absent key is remembered only briefly
+			// The deletion of an absent key is remembered only briefly, and a value
+			// may expire before it has spread.
+			end, expires := w.history.ends[want.Data]
+			isForgotten := (want.deleted || expires && w.now >= end) && got.Version == 0
 			if want.isLost(got) && !isForgotten {
 				w.violate(n, want.Writer, inv, "has version %d of %s (deleted: %v), not %d (deleted: %v)",
 					got.Version, key, got.deleted, want.Version, want.deleted)
