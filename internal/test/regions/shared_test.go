@@ -65,13 +65,13 @@ func (s *sharing) note(key string) {
 	a.(*arrival).last = time.Now()
 }
 
-// load makes random members write values of 96 bytes, 20 per second.
-func (s *sharing) load(t *testing.T, count int) result {
+// load makes random members write 600 values of 96 bytes, 20 per second.
+func (s *sharing) load(t *testing.T) result {
 	living := s.living()
 	var values []*arrival
 	s.bytes.Store(0)
 	s.crossing.Store(0)
-	for range count {
+	for range 600 {
 		key, a := fmt.Sprintf("%08x", rand.Uint64()), &arrival{written: time.Now()}
 		s.arrived.Store(key, a)
 		values = append(values, a)
@@ -102,16 +102,17 @@ func TestSharedDataInThreeRegions(t *testing.T) {
 	const usual, whileFailing = 1359, 1491
 	synctest.Test(t, func(t *testing.T) {
 		s := startSharing(t)
-		check := func(when string, values int, bytes int64) {
+		check := func(when string, bytes int64) {
 			t.Log(when)
-			s.wantCheapAndFast(t, s.load(t, values), bytes)
+			s.wantCheapAndFast(t, s.load(t), bytes)
 		}
-		check("with zones:", 300, usual)
+		check("with zones:", usual)
 		s.killThird()
-		check("from the moment at which a third of each zone is killed:", 600, whileFailing)
+		check("from the moment at which a third of each zone is killed:", whileFailing)
+		check("half a minute later:", usual)
 		s.eachLink(cutOuterRegions)
-		check("while two regions are cut off from each other:", 300, usual)
+		check("while two regions are cut off from each other:", usual)
 		s.eachLink(func(int, int, *memberlisttest.Conditions) {})
-		check("after that cut:", 300, usual)
+		check("after that cut:", usual)
 	})
 }
