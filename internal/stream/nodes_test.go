@@ -845,8 +845,13 @@ func TestConnectionsAreReused(t *testing.T) {
 		if Streams(m).Open() != 0 || Streams(z).Open() != 0 || Streams(m).StreamSlots.Len() != 0 {
 			t.Errorf("%d and %d connections are open after IdleTimeout", Streams(m).Open(), Streams(z).Open())
 		}
+		// The third message of each connection is delivered, but its acknowledgement is
+		// lost. One at a time: only the messages of one connection keep their order.
 		answers = 2
-		send(6, 3) // the third message of each connection is delivered, but its acknowledgement is lost
+		for range 3 {
+			send(1, 1)
+			send(1, 0)
+		}
 		begun := time.Now()
 		m.Shutdown()
 		z.Shutdown()
