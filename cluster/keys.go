@@ -45,15 +45,18 @@ var keyQuery = Query[keyRequest, [][]byte]{Name: "\x00keys"}
 // has started later does not know them.
 var failedQuery = Query[struct{}, map[string]time.Duration]{Name: "\x00failed"}
 
-// failureMemory is how long changeKeys remembers members that have failed. They
-// may return with their old keys.
-const failureMemory = 24 * time.Hour
+// changeKeys remembers members that have failed, because they may return with
+// their old keys. These are the limits of the time and of their number.
+const (
+	failureMemory = 24 * time.Hour
+	maxFailed     = 8192
+)
 
 // ChangeKeys makes a KeyChange on all members, including this one. key is ignored
 // for ListKeys. It returns the result of each member, sorted by name. Members that
 // have failed within the last 24 hours, and have not returned, are included with
-// ErrMemberGone. The error is nil only if all members have succeeded. ChangeKeys
-// can be repeated: a change that was made already has no effect.
+// ErrMemberGone, up to 8,192. The error is nil only if all members have succeeded.
+// ChangeKeys can be repeated: a change that was made already has no effect.
 //
 // The key is raw bytes. InstallKey refuses text in hexadecimal or base64, because
 // members that decode their keys could not be reached any more:
@@ -197,7 +200,19 @@ func (n *Node) noteFailed(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	maps.DeleteFunc(n.failed, func(_ string, at time.Time) bool { return time.Since(at) > failureMemory })
-	n.failed[name] = time.Now()
+	n.addFailed(name, time.Now())
+}
+
+// addFailed adds a member to n.failed. If that is full, the member replaces a
+// random one. The caller must hold n.mu.
+func (n *Node) addFailed(name string, at time.Time) {
+	for other := range n.failed {
+		if len(n.failed) < maxFailed {
+			break
+		}
+		delete(n.failed, other)
+	}
+	n.failed[name] = at
 }
 
 // failedMembers is the handler of failedQuery.
@@ -223,7 +238,7 @@ func (n *Node) learnFailed(ctx context.Context) {
 		for name, age := range ages {
 			_, present := n.members[name]
 			if _, known := n.failed[name]; !present && !known {
-				n.failed[name] = time.Now().Add(-age)
+				n.addFailed(name, time.Now().Add(-age))
 			}
 		}
 	})

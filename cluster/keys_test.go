@@ -183,6 +183,25 @@ func TestRotateKeyByNewMember(t *testing.T) {
 	})
 }
 
+// TestManyFailedMembers checks that the list of failed members is limited, also if
+// another member reports more.
+func TestManyFailedMembers(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		n, other := c.startEncrypted("n0"), c.startEncrypted("n1")
+		time.Sleep(2 * time.Second)
+		other.mu.Lock()
+		for i := range maxFailed + 100 {
+			other.failed[fmt.Sprint("old", i)] = time.Now()
+		}
+		other.mu.Unlock()
+		n.learnFailed(t.Context())
+		n.noteFailed("latest")
+		if names := n.keyHolders(); len(names) != 2+maxFailed || !slices.Contains(names, "latest") {
+			t.Errorf("%d members may have keys, want %d including the latest one that has failed", len(names), 2+maxFailed)
+		}
+	})
+}
+
 // TestChangeKeys checks the single changes, and that programs can store the keys.
 func TestChangeKeys(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
