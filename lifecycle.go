@@ -188,9 +188,9 @@ func (m *Memberlist) Leave(timeout time.Duration) error {
 // LeaveContext notifies the cluster that this node leaves, so that it is not
 // declared dead. It waits until some members have acknowledged the message and
 // one has applied it. If they do not, it returns nil after ten tries. With
-// Config.ProbeByStream, it only waits until the message has been sent to enough
-// members. Without other members it does not wait. NotifyLeave for this node is
-// called before LeaveContext returns.
+// Config.ProbeByStream or a Config.GossipInterval of 0, it only waits until the
+// message has been sent to enough members. Without other members it does not
+// wait. NotifyLeave for this node is called before LeaveContext returns.
 //
 // The node continues to answer other nodes until Shutdown, which should follow.
 // Further calls wait for the first one and return nil.
