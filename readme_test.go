@@ -46,7 +46,7 @@ func TestPartition(t *testing.T) {
 		c := start("c")
 
 		network.Partition([]string{"a", "b"}, []string{"c"})
-		time.Sleep(time.Minute) // virtual: it takes milliseconds
+		time.Sleep(time.Minute) // virtual time
 		if n := c.NumMembers(); n != 1 {
 			t.Errorf("alone, c sees %d members", n)
 		}
