@@ -250,6 +250,9 @@ func (t *Transport) dial(ctx context.Context, to memberlist.Address, preamble []
 	}
 	if err := t.sendPreamble(ctx, conn, preamble); err != nil {
 		conn.Close()
+		if isCertificateAlert(err) { // in TLS 1.3, the server checks the certificate after the client's handshake has ended
+			err = fmt.Errorf("TLS handshake: %w", withCode(err))
+		}
 		return nil, err
 	}
 	return conn, nil
