@@ -5,7 +5,7 @@
 // its links at any time: latency, loss, duplicates, refused and broken streams
 // (Link, SetAll). It can also partition the network (Partition, Heal) and pause
 // nodes (Pause, Resume). In a testing/synctest bubble, all delays use the fake
-// clock, so that a test of several minutes takes milliseconds.
+// clock, so that a test of several minutes does not have to wait for them.
 //
 //	func TestNotes(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {

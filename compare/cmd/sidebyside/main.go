@@ -3,7 +3,7 @@
 //
 //	go run ./cmd/sidebyside -o table.md
 //
-// It takes about half an hour. Use -only to run some of the benchmarks. No
+// It takes about 45 minutes. Use -only to run some of the benchmarks. No
 // other programs should run at the same time.
 //
 // The table shows the median of both libraries, the median of the ratios of all
