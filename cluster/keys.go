@@ -55,8 +55,8 @@ const (
 // ChangeKeys makes a KeyChange on all members, including this one. key is ignored
 // for ListKeys. It returns the result of each member, sorted by name. Members that
 // have failed within the last 24 hours, and have not returned, are included with
-// ErrMemberGone, up to 8,192. The error is nil only if all members have succeeded.
-// ChangeKeys can be repeated: a change that was made already has no effect.
+// ErrMemberGone: at most the latest 8,192. The error is nil only if all members have
+// succeeded. ChangeKeys can be repeated: a change that was made already has no effect.
 //
 // The key is raw bytes. InstallKey refuses text in hexadecimal or base64, because
 // members that decode their keys could not be reached any more:
@@ -116,7 +116,11 @@ func forEach(names []string, f func(i int, name string)) {
 // If a member does not answer or has failed, RotateKey stops and returns an error.
 // The cluster continues to work. Call RotateKey again with the same key when the
 // member is back: it continues where it has stopped. Members in gone are ignored.
-// List those that have failed and will not return with their old keys.
+// List those that have failed and will not return with their old keys. ChangeKeys
+// says how long failures are remembered.
+//
+// RotateKey does not help against somebody who has the old key, because the new key
+// is encrypted with it. After a leak, restart the whole cluster with the new key.
 //
 // Start no member during the call: if it joins when the others begin to use the
 // new key, it cannot decrypt their messages.
@@ -199,20 +203,20 @@ func (n *Node) keyHolders() []string {
 func (n *Node) noteFailed(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	maps.DeleteFunc(n.failed, func(_ string, at time.Time) bool { return time.Since(at) > failureMemory })
-	n.addFailed(name, time.Now())
+	n.failed[name] = time.Now()
+	n.trimFailed()
 }
 
-// addFailed adds a member to n.failed. If that is full, the member replaces a
-// random one. The caller must hold n.mu.
-func (n *Node) addFailed(name string, at time.Time) {
-	for other := range n.failed {
-		if len(n.failed) < maxFailed {
-			break
+// trimFailed forgets the oldest failures, as far as failureMemory and maxFailed
+// require. The caller must hold n.mu.
+func (n *Node) trimFailed() {
+	maps.DeleteFunc(n.failed, func(_ string, at time.Time) bool { return time.Since(at) > failureMemory })
+	if excess := len(n.failed) - maxFailed; excess > 0 {
+		names := slices.SortedFunc(maps.Keys(n.failed), func(a, b string) int { return n.failed[a].Compare(n.failed[b]) })
+		for _, name := range names[:excess] {
+			delete(n.failed, name)
 		}
-		delete(n.failed, other)
 	}
-	n.failed[name] = at
 }
 
 // failedMembers is the handler of failedQuery.
@@ -238,9 +242,10 @@ func (n *Node) learnFailed(ctx context.Context) {
 		for name, age := range ages {
 			_, present := n.members[name]
 			if _, known := n.failed[name]; !present && !known {
-				n.addFailed(name, time.Now().Add(-age))
+				n.failed[name] = time.Now().Add(-age)
 			}
 		}
+		n.trimFailed()
 	})
 }
 

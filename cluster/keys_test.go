@@ -183,22 +183,33 @@ func TestRotateKeyByNewMember(t *testing.T) {
 	})
 }
 
-// TestManyFailedMembers checks that the list of failed members is limited, also if
-// another member reports more.
+// TestManyFailedMembers checks that a node remembers only the latest failures, of
+// those that it has seen and those that another member reports.
 func TestManyFailedMembers(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n, other := c.startEncrypted("n0"), c.startEncrypted("n1")
 		time.Sleep(2 * time.Second)
+		n.noteFailed("own")
+		want := []string{"n0", "n1", "own"}
 		other.mu.Lock()
 		for i := range maxFailed + 100 {
-			other.failed[fmt.Sprint("old", i)] = time.Now()
+			name := fmt.Sprint("reported", i)
+			other.failed[name] = time.Now().Add(-time.Duration(i+1) * time.Second)
+			if i < maxFailed-1 {
+				want = append(want, name)
+			}
 		}
 		other.mu.Unlock()
-		n.learnFailed(t.Context())
-		n.noteFailed("latest")
-		if names := n.keyHolders(); len(names) != 2+maxFailed || !slices.Contains(names, "latest") {
-			t.Errorf("%d members may have keys, want %d including the latest one that has failed", len(names), 2+maxFailed)
+		check := func(when string) {
+			if got := n.keyHolders(); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+				t.Errorf("%s: %d members may have keys; want %d, with the latest failures", when, len(got), len(want))
+			}
 		}
+		n.learnFailed(t.Context())
+		check("after the report")
+		n.noteFailed("latest")
+		want[len(want)-1] = "latest"
+		check("after a further failure")
 	})
 }
 
