@@ -41,7 +41,7 @@ func (n *Node) Join(with *Node, callback func(ok bool)) {
 		n.Rejoin()
 	}
 	n.trace("joins %v", with)
-	n.joinBy(with, n.sim.now+n.sim.opt.Settings.StreamTimeout/2, 0, callback)
+	n.joinBy(with, n.sim.now+swim.JoinPatience(n.sim.opt.Settings.StreamTimeout), 0, callback)
 }
 
 // joinBy does the push/pull of a join. If the other process is busy, joinBy
