@@ -10,6 +10,9 @@
 //	discover.Run, cluster     JoinMissing of a source     Keeper.Run
 //	the node itself           seeds of an earlier Join    while a seed is lost
 //
+// Only the lookout of package cluster calls JoinMissing without this backoff: it
+// must find a restarted seed within seconds, before that starts all shards.
+//
 // The push/pull with one address is the job of a Node. The files are:
 //
 //	target, resolve, resolvconf    from a text to its IP addresses
