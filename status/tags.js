@@ -50,8 +50,8 @@ function addTags(m) {
 
 // matcher returns the test for the text of a filter. A member must match all its
 // parts: role=web is exactly this tag, role= any role, !role none, and a word is a
-// part of its name, address, status or metadata. Case matters only if a member has
-// a tag exactly as it was typed.
+// part of its name, address, status, zone, tags or metadata. Case matters only if a
+// member has a tag exactly as it was typed.
 function matcher(filter, members) {
   const tests = [], lower = s => s.toLowerCase();
   const words = filter.replace(pairPattern, (whole, key, value) => {
@@ -64,7 +64,7 @@ function matcher(filter, members) {
     tests.push(m => !m.pairs.has(unquote(key)));
     return " ";
   }).split(/[\s,;&]+/).filter(Boolean).map(lower);
-  const described = m => lower([m.name, m.addr, m.status, m.text, ...[...m.pairs].map(p => p.join("="))].join(" "));
+  const described = m => lower([m.name, m.addr, m.status, m.zone, m.text, ...[...m.pairs].map(p => p.join("="))].join(" "));
   return m => tests.every(test => test(m)) && words.every(word => described(m).includes(word));
 }
 

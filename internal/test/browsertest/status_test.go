@@ -254,6 +254,27 @@ func TestPageOfCluster(t *testing.T) {
 	b.wantNoErrors()
 }
 
+// A word of the filter finds the zone of a member, even if its metadata has a pair
+// with that name.
+func TestFilterFindsHiddenZone(t *testing.T) {
+	t.Parallel()
+	conf := memberlisttest.NewNetwork(t).Config("web-1")
+	conf.Zone, conf.Meta = "eu-west", []byte("zone=a")
+	m, err := memberlist.Create(conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.Shutdown() })
+	b := open(t, serve(t, status.Handler(m)))
+	b.awaitText("#count", "1")
+	for filter, want := range map[string]string{"eu-west": "web-1", "zone=a": "web-1", "eu-east": ""} {
+		if got := b.eval(fmt.Sprintf("($('filter').value = %q, $('filter').oninput(), %s)", filter, namesInTable)); got != want {
+			t.Errorf("the filter %q shows %q, want %q", filter, got, want)
+		}
+	}
+	b.wantNoErrors()
+}
+
 // A user scrolls in the tables, and selects text to copy it. Both must survive
 // the next updates of the page.
 func TestUpdatesKeepSelection(t *testing.T) {
