@@ -57,18 +57,24 @@ func newShards(n *Node, opts shards.Options) *Shards {
 
 // start is called when the shards are open and Start has joined the cluster.
 func (s *Shards) start() {
-	s.step((*shards.Machine).Start)
 	s.node.tasks.start(s.follow)
 	s.node.serving.lookout.start()
 }
 
-// follow passes changes of members to the machine and reports problems, until the
-// node is closed.
+// follow starts the machine, passes changes of members to it and reports problems,
+// until the node is closed.
 func (s *Shards) follow() {
 	ticker := time.NewTicker(s.opts.ProbeInterval)
 	defer ticker.Stop()
-	for {
+	var notBefore time.Time
+	for started := false; ; {
 		v := s.node.serving.roster.view()
+		if !started && s.node.isDeaf() {
+			notBefore = time.Now().Add(afterDeafness)
+		} else if !started && !time.Now().Before(notBefore) {
+			started = true
+			s.step((*shards.Machine).Start)
+		}
 		s.tick()
 		select {
 		case <-v.outdated:
@@ -78,6 +84,16 @@ func (s *Shards) follow() {
 			return
 		}
 	}
+}
+
+// afterDeafness is how long a node that was deaf has to learn who runs shards. A
+// comparison of its data, which tells it, is due about every 10 seconds.
+const afterDeafness = 30 * time.Second
+
+// isDeaf reports whether this node has other members, but has not received any
+// packet. It then cannot know which of them run shards.
+func (n *Node) isDeaf() bool {
+	return n.numMembers.Load() > 1 && n.host.Load().metrics.Totals().PacketsIn == 0
 }
 
 func (s *Shards) tick() { s.step((*shards.Machine).Tick) }
