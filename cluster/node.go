@@ -21,6 +21,7 @@ import (
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/zone"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -275,7 +276,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	if conf.LogOutput != nil && conf.Logger == nil { // one Logger for both packages, so that they do not write at the same time
 		conf.Logger, conf.LogOutput = log.New(conf.LogOutput, "", log.LstdFlags), nil
 	}
-	opts.Zone = cmp.Or(opts.Zone, conf.Zone)
+	opts.Zone = cmp.Or(zone.Clean(opts.Zone), zone.Clean(conf.Zone))
 	conf.Zone = opts.Zone
 	patient := opts.BootstrapTimeout == 0
 	opts.setDefaults()

@@ -119,7 +119,7 @@ func TestOwnersInZones(t *testing.T) {
 		for i := range 7 {
 			name := fmt.Sprint("n", i)
 			zones[name] = []string{"a", "b", "c"}[min(i, 2)] // most members are in zone c
-			c.opts.Zone = zones[name]
+			c.opts.Zone = zones[name] + []string{"", "\n"}[i%2] // as if read from a file
 			c.start(name)
 		}
 		time.Sleep(5 * time.Second)
