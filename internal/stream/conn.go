@@ -231,6 +231,8 @@ func (c *conn) readLabel() error {
 	switch {
 	case err != nil:
 		return err
+	case c.received == 0: // see isPortCheck: it must not count as a wrong label
+		return io.EOF
 	case c.server.SkipLabelCheck:
 		if label != "" { // the answer must be encrypted for the label of the other side
 			c.label = label

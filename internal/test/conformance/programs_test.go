@@ -503,6 +503,9 @@ func TestPortCheckIsNotLogged(t *testing.T) {
 			if strings.Contains(out.String(), "[WARN]") {
 				t.Errorf("%s: a connection that was closed at once is logged: %s", name, out.String())
 			}
+			if dropped := m.Stats().Dropped; dropped["stream: broken"] != 3 { // alerts count wrong labels and keys
+				t.Errorf("%s: port checks are counted as %v", name, dropped)
+			}
 			conn := dial()
 			if _, err := conn.Write([]byte{200}); err != nil { // only the first byte of a message: its type
 				t.Error(err)
