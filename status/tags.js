@@ -57,7 +57,7 @@ function matcher(filter, members) {
   const words = filter.replace(pairPattern, (whole, key, value) => {
     const [k, v] = [unquote(key), unquote(value)], exact = m => m.pairs.get(k) === v;
     const values = m => [...m.pairs].filter(p => lower(p[0]) === lower(k)).map(p => lower(p[1]));
-    if (!members.some(m => values(m).length)) return whole; // such as an IPv6 address
+    if (!whole.includes("=") && !members.some(m => values(m).length)) return whole; // such as an IPv6 address
     tests.push(!value ? m => values(m).length : members.some(exact) ? exact : m => values(m).includes(lower(v)));
     return " ";
   }).replace(new RegExp(String.raw`(?<=^|\s)!(${quoted}|\S+)`, "g"), (_, key) => {

@@ -210,7 +210,7 @@ func TestGroupsAndFilters(t *testing.T) {
 	}
 	for filter, want := range map[string]string{
 		"role=web, zone=a": "web-1", "zone:a": "web-1,web-2", "ROLE=WEBHOOK": "web-2", "role=we": "", "zone=": "web-1,web-2",
-		"hook": "web-2", "version=1.10 place.rack=7": "web-3", "version=1.1": "", "role=web !zone": "web-3",
+		"hook": "web-2", "ole=web": "", "version=1.10 place.rack=7": "web-3", "version=1.1": "", "role=web !zone": "web-3",
 	} {
 		if got := b.eval(fmt.Sprintf("($('filter').value = %q, $('filter').oninput(), %s)", filter, namesInTable)); got != want {
 			t.Errorf("the filter %q shows %q, want %q", filter, got, want)
