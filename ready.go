@@ -34,9 +34,8 @@ const (
 //
 // A node is not ready while its seeds refuse it, for example because of another
 // key or label: while more addresses refuse its joins than it has other members.
-// So new processes with the same mistake do not become ready by joining each
-// other. A refusal counts until the address is joined, or for a minute if later
-// joins do not repeat it.
+// A refusal counts until the address is joined, or for a minute if later joins
+// do not repeat it.
 //
 // Errors: ErrShutdown, and the error of ctx, which is wrapped together with
 // ErrRefused and its cause if the seeds refuse the node. If ctx is already done,
