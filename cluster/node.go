@@ -21,8 +21,8 @@ import (
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
-	"github.com/memberlist/memberlist/internal/zone"
 	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/zone"
 )
 
 // Options are the settings of a Node. The zero value is valid. Start returns an

@@ -118,7 +118,7 @@ func TestOwnersInZones(t *testing.T) {
 		zones := make(map[string]string)
 		for i := range 7 {
 			name := fmt.Sprint("n", i)
-			zones[name] = []string{"a", "b", "c"}[min(i, 2)] // most members are in zone c
+			zones[name] = []string{"a", "b", "c"}[min(i, 2)]    // most members are in zone c
 			c.opts.Zone = zones[name] + []string{"", "\n"}[i%2] // as if read from a file
 			c.start(name)
 		}
