@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -94,11 +95,13 @@ func (u *userBroadcasts) run() {
 // round does a gossip round: it sends one packet to each target, with
 // membership broadcasts and user messages.
 func (u *userBroadcasts) round(packets []swim.Packet) {
+	begun := time.Now()
 	u.reset()
 	for i := range packets {
 		u.gossip(&packets[i], u)
 		u.sendUnsent(packets[i].To)
 	}
+	u.Metrics.Gossip(time.Since(begun))
 	u.prefetchRest(packets[0].To)
 	u.finish(packets[0].To)
 }
