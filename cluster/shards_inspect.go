@@ -188,6 +188,8 @@ func (s *Shards) waitProblem() string {
 		return ""
 	}
 	switch running, late := s.machine.Obstacles(); {
+	case s.node.isDeaf():
+		return "none can start here, because this node has not received any packet"
 	case len(running) > 0:
 		return "some cannot start here, because they have not ended on " + someNames(running)
 	case len(late) > 0:

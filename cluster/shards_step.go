@@ -57,28 +57,26 @@ func newShards(n *Node, opts shards.Options) *Shards {
 
 // start is called when the shards are open and Start has joined the cluster.
 func (s *Shards) start() {
+	s.step((*shards.Machine).Start)
 	s.node.tasks.start(s.follow)
 	s.node.serving.lookout.start()
 }
 
-// follow starts the machine, passes changes of members to it and reports problems,
-// until the node is closed.
+// follow passes changes of members to the machine and reports problems, until the
+// node is closed.
 func (s *Shards) follow() {
 	ticker := time.NewTicker(s.opts.ProbeInterval)
 	defer ticker.Stop()
-	var notBefore time.Time
-	for started := false; ; {
+	for ticks := 0; ; {
 		v := s.node.serving.roster.view()
-		if !started && s.node.isDeaf() {
-			notBefore = time.Now().Add(afterDeafness)
-		} else if !started && !time.Now().Before(notBefore) {
-			started = true
-			s.step((*shards.Machine).Start)
+		if ticks >= shards.SettleIntervals-1 && s.node.isDeaf() { // just before the machine would settle
+			s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Postpone(t, afterDeafness) })
 		}
 		s.tick()
 		select {
 		case <-v.outdated:
 		case <-ticker.C:
+			ticks++
 			s.reportProblems()
 		case <-s.node.closing.Done():
 			return

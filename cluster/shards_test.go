@@ -158,27 +158,36 @@ func TestShardsWithoutPackets(t *testing.T) {
 	}, cluster.WithQuorum([]string{"n0", "n1"}, 0))
 }
 
-// A new member whose UDP port is blocked joins over a stream, but does not learn who
-// has shards. It must not conclude that nobody has.
+// A new member or a restarted seed whose UDP port is blocked joins over a stream, but
+// does not learn who has shards. It must not conclude that nobody has.
 func TestDeafMemberRunsNoShards(t *testing.T) {
-	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
-		setLoss := func(loss float64) {
-			for _, from := range []string{"n0", "n1", "n2"} {
-				f.net.Link(from, "deaf").Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: loss})
+	for _, name := range []string{"n3", "n0"} {
+		withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
+			setLoss := func(loss float64) {
+				for _, w := range f.all() {
+					if w.name != name {
+						f.net.Link(w.name, name).Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: loss})
+					}
+				}
 			}
-		}
-		setLoss(0.999999999)
-		deaf := f.start("deaf", cluster.Options{})
-		time.Sleep(time.Minute)
-		if n := f.shardsOn(deaf); n > 0 {
-			t.Fatalf("it runs %d shards", n)
-		}
-		setLoss(0)
-		time.Sleep(time.Minute)
-		if f.wantOnce(); f.shardsOn(deaf) == 0 {
-			t.Error("it runs no shards after the repair")
-		}
-	})
+			if name == "n0" {
+				f.kill(f.get(name))
+				time.Sleep(20 * time.Second)
+			}
+			setLoss(0.999999999)
+			deaf := f.start(name, cluster.Options{})
+			time.Sleep(time.Minute)
+			if n := f.shardsOn(deaf); n > 0 {
+				t.Fatalf("%s runs %d shards", name, n)
+			}
+			f.wantProblem(deaf, "shard_stuck", "has not received any packet")
+			setLoss(0)
+			time.Sleep(time.Minute)
+			if f.wantOnce(); f.shardsOn(deaf) == 0 {
+				t.Errorf("%s runs no shards after the repair", name)
+			}
+		})
+	}
 }
 
 func TestShardsInPartition(t *testing.T) {

@@ -124,6 +124,14 @@ func (m *Machine) Start(t Time) *Output {
 	return m.finish()
 }
 
+// Postpone makes a member that has not settled wait for d, instead of the rest of
+// SettleIntervals.
+func (m *Machine) Postpone(t Time, d time.Duration) *Output {
+	m.settleAt = t.Now + d
+	m.begin(t)
+	return m.finish()
+}
+
 // SetParticipants replaces the view. The participants are sorted by name, and
 // must not be modified afterwards. Unless this process is among them, it runs
 // nothing.
