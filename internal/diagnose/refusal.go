@@ -126,7 +126,7 @@ func (r *refusal) cause() Cause {
 		return Cause{r.code, "this node has no encryption key", "The messages are encrypted."}
 	case WrongLabel:
 		if r.detail == "" {
-			return Cause{r.code, "a wrong label", "The sender has no label, or is no node: for example, a health check."}
+			return Cause{r.code, "a wrong label", "The sender has no label, uses another transport, or is no node: for example, a health check."}
 		}
 		return Cause{r.code, "a wrong label", "The messages belong to another cluster: they have the label " + r.detail + "."}
 	case WrongVersion:
