@@ -55,8 +55,9 @@ const (
 // ChangeKeys makes a KeyChange on all members, including this one. key is ignored
 // for ListKeys. It returns the result of each member, sorted by name. Members that
 // have failed within the last 24 hours, and have not returned, are included with
-// ErrMemberGone: at most the latest 8,192. The error is nil only if all members have
-// succeeded. ChangeKeys can be repeated: a change that was made already has no effect.
+// ErrMemberGone: at most the latest 8,192, and only while a process runs that knows of
+// the failure. The error is nil only if all members have succeeded. ChangeKeys can be
+// repeated: a change that was made already has no effect.
 //
 // The key is raw bytes. InstallKey refuses text in hexadecimal or base64, because
 // members that decode their keys could not be reached any more:
