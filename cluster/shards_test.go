@@ -190,6 +190,29 @@ func TestDeafMemberRunsNoShards(t *testing.T) {
 	}
 }
 
+// A member that has only just joined has not received a packet either. That must not
+// delay its shards.
+func TestNewMemberIsNotDeaf(t *testing.T) {
+	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
+		noShards := func(w *worker) { w.work = nil }
+		f.start("n0", cluster.Options{}, noShards)
+		link := f.net.Link("n0", "n1")
+		link.Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.999999999})
+		n1 := f.start("n1", cluster.Options{}, noShards)
+		var running atomic.Int32
+		go cluster.OpenShards(n1.Node, "jobs", 16).Run(n1.ctx, func(ctx context.Context, _ cluster.Shard) {
+			running.Add(1)
+			<-ctx.Done()
+		})
+		time.Sleep(time.Second / 2)
+		link.Set(memberlisttest.Conditions{Latency: time.Millisecond})
+		time.Sleep(10 * time.Second)
+		if n := running.Load(); n != 16 {
+			t.Errorf("%d of 16 shards run", n)
+		}
+	})
+}
+
 func TestShardsInPartition(t *testing.T) {
 	majority, minority := []string{"n0", "n1", "n3"}, []string{"n2", "n4"}
 	t.Run("without quorum", func(t *testing.T) {
