@@ -721,6 +721,32 @@ func TestJoinMissingEndsWithContext(t *testing.T) {
 	})
 }
 
+// The application must know a member before it receives the state of that
+// member, even if the caller of JoinContext has stopped waiting.
+func TestStateFollowsEventsOfAbandonedJoin(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		state := &App{State: func(bool) []byte { return []byte("state") }}
+		other := env.Create("other", func(c *Config) { c.Delegate = state })
+		calls := make(chan string, 8)
+		app := &App{MergeState: func([]byte, bool) { calls <- "MergeRemoteState" }}
+		m := env.Create("m", app.Install)
+		app.Set(func() {
+			app.Join = func(*Node) {
+				time.Sleep(2 * time.Second)
+				calls <- "NotifyJoin"
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := m.JoinContext(ctx, []string{other.LocalNode().Address()}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("JoinContext: got %v, want the error of the context", err)
+		}
+		if first, second := <-calls, <-calls; first != "NotifyJoin" || second != "MergeRemoteState" {
+			t.Errorf("got %s and then %s, want NotifyJoin first", first, second)
+		}
+	})
+}
+
 // delegateVersion makes a node support only version v of the delegate protocol.
 func delegateVersion(v uint8) func(*Config) {
 	return func(c *Config) {

@@ -2,7 +2,6 @@ package stream
 
 import (
 	"bytes"
-	"context"
 
 	"github.com/memberlist/memberlist/internal/engine"
 )
@@ -50,7 +49,7 @@ func (c *conn) detach(d delivery) {
 func (s *Server) deliver(d delivery) {
 	defer s.release(&d)
 	if d.isState {
-		s.mergeUser(context.Background(), d.data, d.join)
+		s.mergeUser(d.data, d.join)
 		return
 	}
 	defer s.Inbox.Finish(d.place)

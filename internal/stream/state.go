@@ -144,15 +144,15 @@ func (s *Server) mergeUserOrDrop(user []byte, join bool) error {
 		return ErrBacklog
 	}
 	defer s.Backlog.Release(size)
-	s.mergeUser(context.Background(), user, join)
+	s.mergeUser(user, join)
 	return nil
 }
 
 // mergeUser passes the application state of another node to the application. It
 // first waits until the membership events are delivered, because the
 // application must know a member before it receives the state of that member.
-func (s *Server) mergeUser(ctx context.Context, state []byte, join bool) {
-	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
+func (s *Server) mergeUser(state []byte, join bool) {
+	s.Engine.Inbox.Flush(context.Background(), s.Calls.Closed())
 	if app := s.App(); app != nil && len(state) > 0 {
 		s.Calls.Do(func() { app.MergeRemoteState(state, join) })
 	}
