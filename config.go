@@ -267,7 +267,7 @@ type Config struct {
 	// Zone is the name of the availability zone or region of this node. Gossip,
 	// large broadcasts and periodic push/pulls then stay inside of the zone,
 	// except for a few copies of each broadcast. Members without a zone still
-	// receive everything. Applications must forward the broadcasts that they
+	// receive gossip. Applications must forward the broadcasts that they
 	// receive, as gossip always requires. A NodeSelection has priority. Only the
 	// first 128 bytes count. See docs/regions.md.
 	Zone string
@@ -315,7 +315,7 @@ type Config struct {
 	// takes about a second: the name moves to the new address only if the node
 	// there answers, and no node answers at the old address. 0 means that the
 	// check is always made. The name of a member that has left can be taken
-	// immediately.
+	// immediately. With a ProbeInterval of 0, the check never succeeds.
 	DeadNodeReclaimTime time.Duration
 
 	// ReconcileTimeout is the time for which this node tries to reconnect to a
@@ -324,12 +324,13 @@ type Config struct {
 	// partition. Members that have left, or were removed by ForceRemove, are
 	// not contacted. 0 disables reconnects.
 	//
-	// For the same time, the node tries the addresses of earlier calls of Join
-	// again. While at least half of its members have failed, it joins whoever
-	// runs there. Otherwise it tries only an address whose member has failed or
-	// left, and does not merge with another cluster. Without a Label, that
-	// address must have a host name or a node name. For example, a recreated
-	// container keeps its host name, but may have another address and node name.
+	// For the same time, the node tries its seeds again: the latest 64
+	// addresses of successful calls of Join. While at least half of the cluster
+	// has failed, it joins whoever runs there. Otherwise it tries only an address
+	// whose member has failed or left, and does not merge with another cluster.
+	// Without a Label, that address must have a host name or a node name. For
+	// example, a recreated container keeps its host name, but may have another
+	// address and node name. A node name in a seed must match.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a
@@ -368,7 +369,9 @@ type Config struct {
 
 	// ProbeByStream sends pings only by stream, for networks that block UDP.
 	// Each probe then opens a connection, and membership changes are only
-	// transferred by push/pulls.
+	// transferred by push/pulls. There are no indirect pings, and Leave waits
+	// for no acknowledgement. Probes measure neither distances nor round trips,
+	// so a round trip above half of ProbeInterval causes repeated suspicions.
 	ProbeByStream bool
 
 	// MaxMembers limits the size of the member table: this node, living

@@ -75,9 +75,9 @@ type Delegate interface {
 
 	// LocalState returns the state to send to another node. join is true if one
 	// of the two nodes is joining. LocalState is called for the push/pull of a
-	// join, every Config.PushPullInterval, and several times after a partition.
-	// If it blocks for longer than Config.TCPTimeout, the push/pull fails. The
-	// slice must not be modified afterwards.
+	// join, every Config.PushPullInterval, and several times when a failed
+	// member has returned. If it blocks for longer than Config.TCPTimeout, the
+	// push/pull fails. The slice must not be modified afterwards.
 	LocalState(join bool) []byte
 
 	// MergeRemoteState handles the state of another node. It is not called for

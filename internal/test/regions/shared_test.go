@@ -109,7 +109,7 @@ func TestSharedDataInThreeRegions(t *testing.T) {
 		check("with zones:", usual)
 		s.killThird()
 		check("from the moment at which a third of each zone is killed:", whileFailing)
-		check("half a minute later:", usual)
+		check("a minute after the kill:", usual)
 		s.eachLink(cutOuterRegions)
 		check("while two regions are cut off from each other:", usual)
 		s.eachLink(func(int, int, *memberlisttest.Conditions) {})
