@@ -65,6 +65,9 @@
 // for the longest time. After 50 seconds without packets, TCP sends a keepalive,
 // so that firewalls do not forget the connection.
 //
+// A node also opens at most 1,024 packet connections at the same time. To begin
+// another attempt, it gives up the oldest, drops its packets and logs a warning.
+//
 // Up to 4 MiB of packets to a member wait while the connection is being opened,
 // or while the member reads slowly. If there are more, the oldest are dropped, and
 // the node logs a warning.

@@ -1,6 +1,7 @@
 package tcptransport
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -53,5 +54,29 @@ func TestMaxConns(t *testing.T) {
 	peer.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := peer.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the oldest connection ended with %v, want EOF", err)
+	}
+}
+
+// A transport is opening maxOpening packet connections. A further attempt must
+// succeed, and end the oldest one.
+func TestMaxOpening(t *testing.T) {
+	ca := newAuthority(t)
+	tr, _ := listen(t, ca.config(t, "a"))
+	member, addr := listen(t, ca.config(t, "b"))
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // never answers the handshake
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	tr.mu.Lock()
+	oldest := tr.startOpening(peerKey{addr: silent.Addr().String()})
+	for i := range maxOpening - 1 { // saves file descriptors: these have no socket
+		tr.opening[peerKey{name: strconv.Itoa(i)}] = &opening{begun: oldest.begun.Add(time.Second), cancel: func(error) {}}
+	}
+	tr.mu.Unlock()
+	sendPacket(t, tr, member, addr, "at the limit")
+	inTime := time.Since(oldest.begun) < dialTimeout // on a busy computer, it may have timed out before
+	if <-oldest.done; inTime && !errors.Is(oldest.err, errTooManyDials) {
+		t.Errorf("the oldest attempt ended with %v, want that it is given up", oldest.err)
 	}
 }

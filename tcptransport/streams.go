@@ -66,12 +66,12 @@ func (t *Transport) openStream(ctx context.Context, to memberlist.Address) (net.
 	c, err := t.connTo(ctx, t.keyOf(to))
 	if err != nil {
 		var netErr net.Error
-		timedOut := errors.As(err, &netErr) && netErr.Timeout()
-		if !timedOut || ctx.Err() != nil {
+		gaveUp := errors.As(err, &netErr) && netErr.Timeout() || errors.Is(err, errTooManyDials)
+		if !gaveUp || ctx.Err() != nil {
 			return nil, err
 		}
-		// The packet connection has timed out, but ctx permits more time: try
-		// to open the stream without it.
+		// The packet connection has timed out or was given up, but ctx permits
+		// more time: try to open the stream without it.
 	} else if !c.dialed {
 		if conn := t.requestStream(ctx, c, to); conn != nil {
 			return conn, nil
