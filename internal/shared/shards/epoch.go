@@ -7,9 +7,9 @@ import "time"
 const MaxEpoch = 1 << 62
 
 // epochClock is the source of epochs. It counts microseconds, never goes back,
-// and moves ahead to the wall clock and to the clock in each message. So all
-// participants follow the fastest clock, and they continue it when its member has
-// failed: an epoch is above those of earlier owners even if clocks are wrong.
+// and moves ahead to the wall clock and to the clock in each message. So
+// participants that exchange messages follow the fastest clock, and continue it
+// when its member has failed. One that has never gained a shard may not know it.
 type epochClock struct {
 	offset uint64 // to the monotonic clock
 }
