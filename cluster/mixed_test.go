@@ -229,3 +229,36 @@ func TestRolledBackMember(t *testing.T) {
 		}
 	})
 }
+
+// TestRestartWithoutPackage closes two members, and starts them again at once. Only
+// the one that still uses this package may remain listed and have a value.
+func TestRestartWithoutPackage(t *testing.T) {
+	run(t, 3, func(t *testing.T, c *testCluster) {
+		set := func(n *Node) *MemberMap[int] {
+			loads := OpenMemberMap[int](n, "load")
+			if err := loads.Set(1); err != nil {
+				t.Fatal(err)
+			}
+			return loads
+		}
+		loads := set(c.nodes[0])
+		for _, n := range c.nodes[1:] {
+			set(n)
+			time.Sleep(5 * time.Second)
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		set(c.start("n1"))
+		if _, err := c.startOld("n2", nil).list.Join([]string{c.net.Addr("n0")}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(90 * time.Second)
+		for name, want := range map[string]bool{"n1": true, "n2": false} {
+			_, listed := c.nodes[0].Member(name)
+			if _, hasValue := loads.Get(name); listed != want || hasValue != want {
+				t.Errorf("%s is listed: %v, has a value: %v; want %v", name, listed, hasValue, want)
+			}
+		}
+	})
+}

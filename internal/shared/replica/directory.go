@@ -181,6 +181,8 @@ func (m *Member) Joined(t Time, name string) {
 	m.begin(t)
 	m.roster.join(name, m.now)
 	m.noteAnnouncement(name)
+	p := m.roster.alive[name]
+	p.hasClosed = p.Closing
 	m.missing.hurry(m.now)
 	m.planVisit(name)
 }
@@ -228,11 +230,11 @@ func (m *Member) isAnyoneAbsent() bool {
 // so it is equal on all members. If the owner returns, it overrides the tombstone.
 func (m *Member) removeGone() {
 	gone := make(map[owned]time.Duration)
+	var due []owned // removed at the end, because a change of a directory affects maintains
 	for _, sp := range slices.Concat(m.opened, m.directory.all) {
 		if sp.Kind != MemberMap {
 			continue
 		}
-		var due []*entry
 		for e := range sp.table.all {
 			if !e.isValue() || m.maintains(e.key, sp) {
 				continue
@@ -242,12 +244,13 @@ func (m *Member) removeGone() {
 				since = m.now
 			}
 			if gone[owned{sp, e.key}] = since; m.now-since >= GoneTimeout {
-				due = append(due, e)
+				due = append(due, owned{sp, e.key})
 			}
 		}
-		for _, e := range due {
-			m.set(sp, e.tombstone(m.now, m.goneTTL(sp, e)))
-		}
+	}
+	for _, value := range due {
+		e := value.space.table.find(value.owner)
+		m.set(value.space, e.tombstone(m.now, m.goneTTL(value.space, e)))
 	}
 	m.directory.gone = gone
 }
@@ -270,6 +273,8 @@ func (m *Member) maintains(name string, sp *Space) bool {
 	switch p := m.roster.alive[name]; {
 	case name == m.Self:
 		return true
+	case p == nil || p.hasClosed:
+		return false
 	case sp.isDirectory:
 		return m.writesDirectory(p, sp)
 	default:

@@ -117,13 +117,10 @@ func (m *Member) welcomeOlder(p *peer) {
 	}
 }
 
-// writesDirectory reports whether a member is alive and keeps its entry in a
-// directory up to date. p may be nil.
+// writesDirectory reports whether a living member keeps its entry in a directory
+// up to date.
 func (m *Member) writesDirectory(p *peer, sp *Space) bool {
-	if sp == m.older.directory {
-		return p != nil
-	}
-	return p.shares() && !p.Older()
+	return sp == m.older.directory || p.shares() && !p.Older()
 }
 
 // noteReasserted is called when this member has written its entry in a space

@@ -15,6 +15,7 @@ type peer struct {
 	joinedAt   time.Duration
 	answeredAt time.Duration // when it has sent the latest message of a comparison; negative: never
 	index      int           // its position in roster.sharing, or -1 for a stranger
+	hasClosed  bool          // the announcement said Closing before this join, so it is that of a previous process
 }
 
 // shares reports whether p is a member that shares data. p may be nil.
@@ -71,7 +72,7 @@ func (r *roster) leave(p *peer) {
 func (r *roster) update(p *peer, a Announcement, ok bool) {
 	r.count(p, -1)
 	defer r.count(p, 1)
-	p.Announcement, r.relays = a, nil
+	p.Announcement, p.hasClosed, r.relays = a, false, nil
 	switch {
 	case ok && !p.shares():
 		p.index, r.sharing = len(r.sharing), append(r.sharing, p)
