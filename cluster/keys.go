@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -52,12 +53,17 @@ const (
 	maxFailed     = 8192
 )
 
+// askedAtStart is the number of members that inheritFailed asks. Some may not
+// answer, or have just started themselves.
+const askedAtStart = 5
+
 // ChangeKeys makes a KeyChange on all members, including this one. key is ignored
 // for ListKeys. It returns the result of each member, sorted by name. Members that
 // have failed within the last 24 hours, and have not returned, are included with
-// ErrMemberGone: at most the latest 8,192, and only while a process runs that knows of
-// the failure. The error is nil only if all members have succeeded. ChangeKeys can be
-// repeated: a change that was made already has no effect.
+// ErrMemberGone: at most the latest 8,192. A member that starts learns them from
+// others, but they are not stored, so they are lost if all members stop. The error is
+// nil only if all members have succeeded. ChangeKeys can be repeated: a change that was
+// made already has no effect.
 //
 // The key is raw bytes. InstallKey refuses text in hexadecimal or base64, because
 // members that decode their keys could not be reached any more:
@@ -68,7 +74,7 @@ func (n *Node) ChangeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 	if change == InstallKey && isKeyText(key) {
 		return nil, errEncodedKey
 	}
-	n.learnFailed(ctx)
+	n.learnFailed(ctx, n.keyHolders())
 	return n.changeKeys(ctx, change, key)
 }
 
@@ -135,7 +141,7 @@ func (n *Node) RotateKey(ctx context.Context, key []byte, gone ...string) ([]Key
 	if isKeyText(key) {
 		return nil, errEncodedKey
 	}
-	n.learnFailed(ctx)
+	n.learnFailed(ctx, n.keyHolders())
 	n.forgetFailed(gone)
 	if results, err := n.installKey(ctx, key); err != nil {
 		return results, err
@@ -231,12 +237,28 @@ func (n *Node) failedMembers(context.Context, string, struct{}) (map[string]time
 	return ages, nil
 }
 
-// learnFailed asks the other members which ones have failed. It does not wait long for
-// those that do not answer.
-func (n *Node) learnFailed(ctx context.Context) {
+// inheritFailed asks a few members which ones have failed, as soon as this node has
+// found its cluster. Otherwise a rolling restart would erase all failures.
+func (n *Node) inheritFailed() {
+	var peers []string
+	err := n.await(n.closing, n.closing, func() (found bool) {
+		if _, found = n.store.Found(); found {
+			peers = n.store.Peers()
+		}
+		return found
+	})
+	if err == nil {
+		rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
+		n.learnFailed(n.closing, peers[:min(len(peers), askedAtStart)])
+	}
+}
+
+// learnFailed asks members which ones have failed. It does not wait long for those
+// that do not answer.
+func (n *Node) learnFailed(ctx context.Context, members []string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	forEach(n.keyHolders(), func(_ int, name string) {
+	forEach(members, func(_ int, name string) {
 		ages, _ := failedQuery.Call(ctx, n, name, struct{}{})
 		n.mu.Lock()
 		defer n.mu.Unlock()

@@ -183,6 +183,29 @@ func TestRotateKeyByNewMember(t *testing.T) {
 	})
 }
 
+// TestRotateKeyAfterRollingRestart restarts all members that have seen a failure.
+// n0 has no seeds, so it finds the other member only after its Start.
+func TestRotateKeyAfterRollingRestart(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		for _, name := range []string{"n0", "n1", "n2"} {
+			c.startEncrypted(name)
+		}
+		time.Sleep(2 * time.Second)
+		c.kill("n2")
+		time.Sleep(2 * time.Minute)
+		for _, name := range []string{"n1", "n0", "n1"} {
+			c.kill(name)
+			if _, err := c.startEncrypted(name).Memberlist().Join([]string{c.nodes[0].Memberlist().LocalNode().Address()}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(15 * time.Second)
+		}
+		if _, err := c.nodes[0].RotateKey(t.Context(), newKey); !errors.Is(err, ErrMemberGone) || !strings.Contains(err.Error(), "n2") {
+			t.Errorf("n2 has failed: %v", err)
+		}
+	})
+}
+
 // TestManyFailedMembers checks that a node remembers only the latest failures, of
 // those that it has seen and those that another member reports.
 func TestManyFailedMembers(t *testing.T) {
@@ -205,7 +228,7 @@ func TestManyFailedMembers(t *testing.T) {
 				t.Errorf("%s: %d members may have keys; want %d, with the latest failures", when, len(got), len(want))
 			}
 		}
-		n.learnFailed(t.Context())
+		n.learnFailed(t.Context(), []string{"n1"})
 		check("after the report")
 		n.noteFailed("latest")
 		want[len(want)-1] = "latest"

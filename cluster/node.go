@@ -347,6 +347,9 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	n.updateStore((*replica.Member).Start)
 	n.tasks.start(n.runTimers)
+	if n.conf.Keyring != nil {
+		n.tasks.start(n.inheritFailed)
+	}
 	if n.opts.Seeds != nil {
 		n.tasks.start(func() { n.keepJoined(list) })
 	} else if n.opts.MinMembers <= 1 {
