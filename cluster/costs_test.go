@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -95,24 +96,34 @@ func BenchmarkCostOfInspect(b *testing.B) {
 	reportRatio(b, "×100keys", 1000, func(int) { large.node.Inspect(100) }, func(int) { small.node.Inspect(100) })
 }
 
-// BenchmarkCostOfOtherMaps opens a map and puts a value with a lifetime, on a node
-// that has 10,000 other maps and on one that has 200.
+// BenchmarkCostOfOtherMaps opens 100 maps and puts a value with a lifetime into each,
+// on a node that has 10,000 other maps and on one that has 200. Maps cannot be
+// closed, so each round has new nodes.
 func BenchmarkCostOfOtherMaps(b *testing.B) {
-	opener := func(maps int) func(int) {
-		n, opened := startOnLoopback(b, "a", Options{Dir: b.TempDir()}), 0
-		open := func(int) {
-			opened++
-			_ = OpenMap[price](n, fmt.Sprint("map", opened)).PutTTL("k", price{}, time.Hour)
-		}
+	const measured = 100
+	open := func(n *Node, prefix string, maps int) {
 		for i := range maps {
-			open(i)
+			_ = OpenMap[price](n, fmt.Sprint(prefix, i)).PutTTL("k", price{}, time.Hour)
 		}
+	}
+	measure := func(others int) time.Duration {
+		n := startOnLoopback(b, "a", Options{Dir: b.TempDir()})
+		defer n.Close()
+		open(n, "other", others)
 		if err := n.Sync(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		return open
+		runtime.GC() // so that the garbage of the preparation is not measured
+		begun := cpuTime()
+		open(n, "measured", measured)
+		return cpuTime() - begun
 	}
-	reportRatio(b, "×200maps", 100, opener(10_000), opener(200))
+	var many, few time.Duration
+	for b.Loop() {
+		many, few = many+measure(10_000), few+measure(200)
+	}
+	b.ReportMetric(float64(many)/float64(b.N*measured), "ns/op")
+	b.ReportMetric(float64(many)/float64(few), "×200maps")
 }
 
 func BenchmarkCostOfQuery(b *testing.B) {
