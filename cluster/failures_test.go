@@ -472,6 +472,31 @@ func TestRequestsAfterSuspension(t *testing.T) {
 	})
 }
 
+// TestRequestLimit checks the limit in the comment of Query.
+func TestRequestLimit(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		echo, r := Query[int, int]{Name: "echo"}, &c.nodes[0].rpc
+		if err := echo.Handle(c.nodes[0], func(_ context.Context, _ string, i int) (int, error) { return i, nil }); err != nil {
+			t.Fatal(err)
+		}
+		r.mu.Lock()
+		for id := range uint64(262_144 - 1) { // real calls would take many seconds
+			key := requestKey{"other", id}
+			r.requests[key], r.order = &request{receivedAt: time.Now()}, append(r.order, key)
+		}
+		r.mu.Unlock()
+		for i, test := range []struct {
+			pause time.Duration
+			want  error
+		}{{0, nil}, {0, ErrNoResponse}, {15 * time.Second, nil}} { // the last call begins 5 seconds before there is room
+			time.Sleep(test.pause)
+			if _, err := echo.Call(t.Context(), c.nodes[1], "n0", i); !errors.Is(err, test.want) {
+				t.Errorf("call %d: %v, want %v", i, err, test.want)
+			}
+		}
+	})
+}
+
 // A node keeps responses for repeated requests, up to a total size. Above it,
 // the responses that were ready first are discarded, not those to the oldest
 // requests.

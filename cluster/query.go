@@ -13,6 +13,12 @@ import (
 // both sides:
 //
 //	var load = cluster.Query[struct{}, float64]{Name: "load"}
+//
+// A member accepts at most 262,144 requests of other members within 30 seconds,
+// for all queries together: 8,738 per second on average. It remembers each for
+// that time, so that no handler runs twice. Further requests are dropped, and
+// counted in Dropped of Memberlist.Stats. Their callers repeat them for up to 15
+// seconds, so Call takes longer, or returns ErrNoResponse.
 type Query[Req, Resp any] struct{ Name string }
 
 // Response is the result of a call to one member.
