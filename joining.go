@@ -39,8 +39,9 @@ func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 // joining implements join.Node.
 type joining struct{ m *Memberlist }
 
-// PushPull implements join.Node. Only a node that is not ready needs to know
-// whether it was refused.
+// PushPull implements join.Node. A refusal is always recorded as a problem, but
+// counts against readiness only if the node is not ready: otherwise old refusals
+// could keep it from becoming ready again after Leave.
 func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
 	if j.m.conf.RequireNodeNames && with.Name == "" {
 		return false, ErrNameRequired
@@ -50,12 +51,12 @@ func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (
 		return false, nil
 	}
 	_, overTCP := j.m.transport.(interface{ BindAddr() netip.Addr }) // package tcptransport
-	refused = !j.m.ready.Load() && (isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun), overTCP))
+	refused = isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun), overTCP)
 	err = fmt.Errorf("push/pull: %w", publicError(err))
 	if refused {
 		err = diagnose.WithCode(diagnose.CodeOf(err, diagnose.JoinRefused), err)
 	}
-	return refused, err
+	return refused && !j.m.ready.Load(), err
 }
 
 // pushPull does the push/pull of a mode.

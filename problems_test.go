@@ -33,6 +33,24 @@ func TestProblemIsShownEverywhere(t *testing.T) {
 	})
 }
 
+func TestCodeOfRefusedJoinDoesNotDependOnReadiness(t *testing.T) {
+	for _, asked := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := newVirtualCluster(t)
+			a := cluster.start("a")
+			cluster.create("b", func(c *memberlist.Config) { c.Label = "staging" })
+			time.Sleep(time.Minute)
+			if asked && !a.Stats().Ready {
+				t.Fatal("the node is not ready")
+			}
+			_, err := a.Join([]string{cluster.Addr("b")})
+			if problems := a.Problems(); len(problems) != 1 || problems[0].Code != "join_refused" {
+				t.Errorf("asked for readiness: %v; the problems are %v; Join: %v", asked, problems, err)
+			}
+		})
+	}
+}
+
 // silentDelegate is a Delegate that does nothing.
 type silentDelegate struct{}
 
