@@ -72,8 +72,8 @@ func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 // Config.ProbeTimeout.
 //
 // The argument may also be an address, "ip" or "ip:port". Explain then
-// describes why the node there is not a member, for example because it has
-// another encryption key.
+// describes the member that has it or had it last, and why a node there is not a
+// member, for example because it has another encryption key.
 func (m *Memberlist) Explain(memberOrAddr string) string {
 	if !m.subject(memberOrAddr).Known {
 		memberOrAddr = strings.TrimSpace(memberOrAddr)
@@ -81,10 +81,14 @@ func (m *Memberlist) Explain(memberOrAddr string) string {
 	if memberOrAddr == "" {
 		return "The name or address of the member is missing."
 	}
-	if name := m.memberAt(memberOrAddr); name != "" {
+	events := m.notifier.history
+	switch name, removed := m.memberAt(memberOrAddr); {
+	case removed: // another node may run there now
+		text := m.withStatus(name, events.Explain(m.subject(name)))
+		return strings.TrimSpace(text + " " + events.ExplainAddress(memberOrAddr, hostOf(memberOrAddr)))
+	case name != "":
 		memberOrAddr = name
 	}
-	events := m.notifier.history
 	if memberOrAddr == m.conf.Name {
 		return m.withStatus(memberOrAddr, events.ExplainNode(m.condition()))
 	}
@@ -142,27 +146,57 @@ func (m *Memberlist) streamPingNow(to swim.Peer) {
 	}
 }
 
-// memberAt returns the name of the member with an address, "ip" or "ip:port". It
-// returns "" if there is none, or if several members have that IP address.
-func (m *Memberlist) memberAt(addr string) string {
+// memberAt returns the name of the member with an address, "ip" or "ip:port". If
+// the table has none, it is the removed member that had the address last. The name
+// is "" if there is none, or if several members have that IP address.
+func (m *Memberlist) memberAt(addr string) (name string, removed bool) {
 	host := hostOf(addr).Unmap()
 	if !host.IsValid() {
-		return ""
+		return "", false
 	}
 	want, err := netip.ParseAddrPort(addr)
 	anyPort := err != nil
+	matches := func(a netip.AddrPort) bool { return a.Addr().Unmap() == host && (anyPort || a.Port() == want.Port()) }
 	var names []string
 	m.engine.View(func(c *swim.Machine) {
 		for row := range c.All {
-			if row.Addr.Addr().Unmap() == host && (anyPort || row.Addr.Port() == want.Port()) {
+			if matches(row.Addr) {
 				names = append(names, row.Name)
 			}
 		}
 	})
-	if len(names) != 1 {
-		return ""
+	switch len(names) {
+	case 0:
+		name = m.lastRemovedAt(matches)
+		return name, name != ""
+	case 1:
+		return names[0], false
 	}
-	return names[0]
+	return "", false
+}
+
+// lastRemovedAt returns the name of the latest member that is no longer in the
+// table and whose last address matches, or "".
+func (m *Memberlist) lastRemovedAt(matches func(netip.AddrPort) bool) string {
+	removed := make(map[string]diagnose.Entry) // the latest entry of each
+	for _, e := range m.notifier.history.Of("") {
+		removed[e.Member] = e
+	}
+	m.engine.View(func(c *swim.Machine) {
+		for row := range c.Failed { // later events may have replaced its entries
+			removed[row.Name] = diagnose.Entry{Time: row.Since, Member: row.Name, Addr: row.Addr}
+		}
+		for row := range c.All {
+			delete(removed, row.Name)
+		}
+	})
+	var last diagnose.Entry
+	for _, e := range removed {
+		if matches(e.Addr) && e.Time.After(last.Time) {
+			last = e
+		}
+	}
+	return last.Member
 }
 
 // hostOf returns the IP address in "ip" or "ip:port", or the zero Addr for any

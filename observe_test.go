@@ -284,6 +284,33 @@ func TestExplainWrongKey(t *testing.T) {
 	})
 }
 
+// An address stands for the member that had it last, also after the removal of
+// that member from the table.
+func TestExplainAddressOfRemovedMember(t *testing.T) {
+	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
+		a := cluster.nodes["a"]
+		if err := cluster.nodes["c"].Leave(time.Second); err != nil {
+			t.Fatal(err)
+		}
+		cluster.nodes["b"].Shutdown()
+		cluster.nodes["c"].Shutdown()
+		time.Sleep(10 * time.Minute)
+		for name, want := range map[string]string{"b": "b failed", "c": "c left"} {
+			if state, _ := memberState(a, name); state != "" {
+				t.Fatalf("%s is still in the table: %s", name, state)
+			}
+			if text := a.Explain(cluster.Addr(name)); !strings.HasPrefix(text, want) {
+				t.Errorf("the address of %s: %s", name, text)
+			}
+		}
+		cluster.start("c", withKey(2))
+		synctest.Wait() // node a records the failure after c has received the error
+		if text := a.Explain(cluster.Addr("c")); !strings.Contains(text, "no encryption key") {
+			t.Errorf("the former member hides the refused node: %s", text)
+		}
+	})
+}
+
 // Node b fails and node c leaves. WatchHistory must return the same entries as
 // History, although the loop over them begins only afterwards.
 func TestHistoryOfFailure(t *testing.T) {
