@@ -104,8 +104,8 @@ func (p *page) close() {
 	}
 }
 
-// look returns the members and problems on the page. The first way that works
-// is the only one from then on.
+// look returns the members and problems on the page. The ways before the first
+// one that works are not tried again.
 func (p *page) look(ctx context.Context) (*view, error) {
 	var errs []error
 	for i, w := range p.ways {
@@ -114,7 +114,7 @@ func (p *page) look(ctx context.Context) (*view, error) {
 		}
 		v, err := p.lookBy(ctx, w)
 		if err == nil {
-			p.ways = p.ways[i : i+1]
+			p.ways = p.ways[i:]
 			return v, nil
 		}
 		if !w.inPath || len(errs) == 0 {

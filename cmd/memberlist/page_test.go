@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -162,6 +163,22 @@ func TestHTTPSKeepsOneConnection(t *testing.T) {
 	}
 	if n := connections.Load(); n != 1 {
 		t.Errorf("%d connections for 20 requests", n)
+	}
+}
+
+func TestDirectWayAfterProxyHasWorked(t *testing.T) {
+	const body = `{"node":"a","members":[]}`
+	proxy := httptest.NewServer(answering(body))
+	defer proxy.Close()
+	p := &page{url: &url.URL{Scheme: "http", Host: serve(t, answering(body))}, timeout: time.Minute}
+	p.addWays(&url.URL{Scheme: "http", Host: proxy.Listener.Addr().String()}, nil)
+	p.addWays(nil, nil)
+	defer p.close()
+	for _, when := range []string{"with the proxy", "after the end of the proxy"} {
+		if _, err := p.look(t.Context()); err != nil {
+			t.Errorf("%s: %v", when, err)
+		}
+		proxy.Close()
 	}
 }
 
