@@ -21,6 +21,9 @@ import (
 // address of a member, a cluster.KeyChange or "rotate", the file with the key, and
 // for "rotate" the names of members that will not return.
 func keys(ctx context.Context, r *request) error {
+	if r.filter != (filter{}) {
+		fmt.Fprintln(r.notes, "memberlist: keys ignores -name, -state and -meta: it applies to all members")
+	}
 	change, key, err := keyArguments(r)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/base64"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -57,6 +58,17 @@ func TestKeys(t *testing.T) {
 	for _, args := range [][]string{{seed}, {"-key-file", next, seed, "use"}, {"-key-file", next, seed, "explode", next}} {
 		if out, err := run(args...); err == nil {
 			t.Errorf("%q: %q", args, out)
+		}
+	}
+}
+
+// Nobody must believe that keys changes only the selected members.
+func TestKeysWarnsOfFilters(t *testing.T) {
+	for _, flag := range []string{"-name=a", "-state=alive", "-meta=web", "-json"} {
+		var notes strings.Builder
+		err := run(t.Context(), []string{"keys", flag, "127.0.0.1"}, io.Discard, &notes) // ends without -key-file, before it connects
+		if errors.Is(err, errUsage) || strings.Contains(notes.String(), "all members") != (flag != "-json") {
+			t.Errorf("%s: %q, %v", flag, notes.String(), err)
 		}
 	}
 }
