@@ -43,8 +43,8 @@ func (r *Recorder) record(e *swim.Event) {
 		r.Log.Event(slog.LevelInfo, "member suspected", name, from)
 	case swim.Suppressed:
 		r.Log.Event(slog.LevelWarn, "member suppressed: it has failed before, and must answer several pings to return", name)
-	case swim.Swept:
-		r.Log.Event(slog.LevelInfo, "members may have failed: asking several members at once")
+	case swim.Swept: // also after a silence in which nothing has failed
+		r.Log.Event(slog.LevelDebug, "pinging several members at once")
 	case swim.Refuted:
 		r.Metrics.Refutation()
 		r.refuted(e, from)

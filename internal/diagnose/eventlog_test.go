@@ -25,6 +25,7 @@ func TestLogRecords(t *testing.T) {
 		`level=INFO msg="member suspected" member=b from=c`:                                       {Kind: swim.Suspected, Member: b, From: "c"},
 		`level=INFO msg="member left" member=b address=10.0.0.7:7946`:                             {Kind: swim.Departed, Member: left},
 		`level=WARN msg="member failed" member=b address=10.0.0.7:7946 confirmations=2`:           {Kind: swim.Departed, Member: dead, Confirmations: 2},
+		`level=DEBUG msg="pinging several members at once"`:                                       {Kind: swim.Swept},
 		`level=DEBUG msg="probe failed" member=b`:                                                 {Kind: swim.ProbeDone, Member: b},
 		`level=WARN msg="refuting a suspicion" from=c incarnation=0`:                              {Kind: swim.Refuted, Member: b, From: "c"},
 		`level=DEBUG msg="replacing the data from before the restart of this node" incarnation=0`: {Kind: swim.Refuted, Member: b, From: "self"},
