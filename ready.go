@@ -25,7 +25,7 @@ const (
 // WaitReady waits until the node is ready, and then returns nil. The node stays
 // ready until Leave. It becomes ready in one of two ways:
 //
-//   - A member has pinged it, which shows that its advertised address works.
+//   - A member has pinged it, which shows that members reach it.
 //     The result of Members does not show this: it contains other nodes even if
 //     this one cannot be reached.
 //   - It is the first node of its cluster: it is alone, and has received nothing
