@@ -25,9 +25,9 @@ const (
 // WaitReady waits until the node is ready, and then returns nil. The node stays
 // ready until Leave. It becomes ready in one of two ways:
 //
-//   - A member has pinged it, which shows that members reach it.
-//     The result of Members does not show this: it contains other nodes even if
-//     this one cannot be reached.
+//   - A member has pinged it, which shows that members reach it. The result of
+//     Members does not show this: it contains other nodes even if this one
+//     cannot be reached.
 //   - It is the first node of its cluster: it is alone, and has received nothing
 //     for 10 seconds. This takes a minute if a host name in the latest join
 //     could not be resolved, or if it has lost all other members.

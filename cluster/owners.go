@@ -11,9 +11,9 @@ package cluster
 // zones as far as possible.
 //
 // While members change, two of them can return different names for about a
-// second, and during a partition for as long as it lasts. So a member can receive
-// requests for a key that it does not own: it should answer them. Shards runs
-// work on only one member at a time.
+// second, and on a faulty network for as long as that lasts. So a member can
+// receive requests for a key that it does not own: it should answer them. Shards
+// runs work on only one member at a time.
 //
 // A member of version 499da43 knows no status. While the cluster has one, all
 // members except visitors are owners, so that old and new members agree.
