@@ -105,11 +105,11 @@ func (a *absence) createOrigin(random *rand.Rand) {
 }
 
 // meet records a contact with a member that is not outdated. Both continue with
-// the older origin and the higher age.
+// the older origin and its age, or with the higher age if they are related.
 func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 	own := a.age(now)
-	older := theirs.total - own.total
-	if own.isRelated(theirs) && !own.isOutdated(theirs, a.ttl) && older.Abs() > a.ttl {
+	older, related := theirs.total-own.total, own.isRelated(theirs)
+	if related && !own.isOutdated(theirs, a.ttl) && older.Abs() > a.ttl {
 		// The one was alone for a long time, and the other one in contact with
 		// further members, and then stopped. Both keep everything, and so do
 		// those members when they return.
@@ -123,7 +123,14 @@ func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 	} else { // no deletion was forgotten in the meantime
 		own.contact += now - a.comparedAt
 	}
-	a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}
+	// The contact of another cluster would make the members of the older one seem
+	// outdated to each other.
+	if related {
+		own.contact = max(own.contact, theirs.contact)
+	} else if own.origin == theirs.origin {
+		own.contact = theirs.contact
+	}
+	a.atStart = age{own.origin, own.contact, max(own.total, theirs.total) - now}
 	a.comparedAt, a.suspended = now, false
 }
 

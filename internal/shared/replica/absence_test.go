@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -236,6 +237,95 @@ func TestRestartInOlderCluster(t *testing.T) {
 	g.run(time.Minute)
 	g.want("old", "v")
 	g.want("young", "v")
+}
+
+// newSeparateClusters returns n clusters that have never met. Cluster c consists of
+// the members 2c and 2c+1, which have not started yet.
+func newSeparateClusters(t *testing.T, n int, seed uint64) *group {
+	g := newForgetfulGroup(t, 2*n, seed)
+	for i := range g.members {
+		g.stop(i)
+		g.side[i] = i / 2
+	}
+	return g
+}
+
+// TestMerges starts the members of up to four clusters at random times, and merges
+// the clusters in random order. No member is absent, so none may discard anything.
+func TestMerges(t *testing.T) {
+	for seed := range uint64(longtest.Pick(20, 300)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playMerges(newSeparateClusters(t, 2+int(seed%3), seed)) })
+	}
+}
+
+func playMerges(g *group) {
+	pause := func() {
+		pauses := []time.Duration{time.Second, 40 * time.Second, 3 * time.Minute, tooLong}
+		g.run(pauses[g.rand.IntN(len(pauses))])
+	}
+	for _, i := range g.rand.Perm(len(g.members)) {
+		g.start(i, nil)
+		g.put(i, name(i), "v")
+		g.put(i, "deleted", "v")
+		g.delete(i, "deleted")
+		pause()
+	}
+	for i := range g.members {
+		g.restart(i) // otherwise it keeps its own entries even if it is outdated
+	}
+	for _, i := range g.rand.Perm(len(g.members)) {
+		sides, to := slices.Clone(g.side), g.side[g.rand.IntN(len(g.side))]
+		for j := range sides {
+			if g.side[j] == g.side[i] {
+				sides[j] = to
+			}
+		}
+		if !slices.Equal(sides, g.side) {
+			g.partition(sides...)
+			pause()
+		}
+	}
+	g.partition()
+	g.run(3 * time.Minute)
+	for i := range g.members {
+		g.want(name(i), "v")
+	}
+	if len(g.dropped) > 0 {
+		g.t.Errorf("the members have dropped %v", g.dropped)
+	}
+	stored := g.stop(0)
+	g.delete(1, name(0))
+	g.run(tooLong)
+	g.start(0, stored)
+	g.want(name(0), "")
+}
+
+// A member of the older cluster is stopped during a merge. The younger cluster has
+// had two members for longer, which must not change whether that member is outdated.
+func TestAbsenceDuringMerge(t *testing.T) {
+	for _, absence := range []time.Duration{time.Minute, tooLong} {
+		g := newSeparateClusters(t, 2, 1)
+		g.start(0, nil)
+		g.put(0, "deleted", "v")
+		g.run(2 * time.Minute)
+		g.start(2, nil)
+		g.start(3, nil)
+		g.put(2, "forgotten", "v")
+		g.delete(2, "forgotten")
+		g.run(2 * tooLong)
+		g.start(1, nil)
+		g.run(time.Minute)
+		stored := g.stop(1)
+		g.delete(0, "deleted")
+		g.partition()
+		g.run(absence)
+		g.start(1, stored)
+		g.run(time.Minute)
+		g.want("deleted", "")
+		if isOutdated := len(g.dropped) > 0; isOutdated != (absence > testTTL) {
+			t.Errorf("after an absence of %v, the members have dropped %v", absence, g.dropped)
+		}
+	}
 }
 
 // Two members are separated from the others, and later from each other. What they
