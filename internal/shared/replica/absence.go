@@ -147,6 +147,12 @@ func (m *Member) meet(from route, theirs age) (compare bool) {
 		m.setOutdated()
 	}
 	m.absence.meet(m.now, theirs, m.Rand)
+	if m.absence.atStart.contact-own.contact > time.Minute {
+		// Beside the new age, restoreMap would take the stored maps for outdated.
+		for _, sp := range m.opened {
+			m.noteUnsavedSpace(sp)
+		}
+	}
 	return true
 }
 

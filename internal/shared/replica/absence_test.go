@@ -328,6 +328,38 @@ func TestAbsenceDuringMerge(t *testing.T) {
 	}
 }
 
+// A cluster merges with a much older one, and then stops. Its map has not changed
+// in the merge, and must not seem outdated beside the new age in the same folder.
+func TestRestartAfterMerge(t *testing.T) {
+	g := newSeparateClusters(t, 2, 1)
+	g.start(0, nil)
+	g.start(1, nil)
+	g.run(2 * tooLong)
+	g.start(2, nil)
+	g.start(3, nil)
+	open := func(i int) { g.spaces[i], _ = g.members[i].Open(g.time(i), Map, "young") }
+	open(2)
+	open(3)
+	g.run(time.Minute)
+	g.put(2, "k", "v")
+	g.put(2, "deleted", "v")
+	g.delete(2, "deleted")
+	g.run(tooLong)
+	g.stop(3)
+	records := g.members[2].Unsaved(g.time(2)).Records
+	g.partition()
+	g.run(time.Minute)
+	records = append(records, g.members[2].Unsaved(g.time(2)).Records...)
+	g.stop(2)
+	g.stop(1)
+	open(0)
+	g.run(time.Minute)
+	g.start(2, g.read(records))
+	open(2)
+	g.run(time.Minute)
+	g.want("k", "v")
+}
+
 // Two members are separated from the others, and later from each other. What they
 // have written since the forgotten deletion must remain, on whichever of them it is.
 func TestCutOffTogether(t *testing.T) {
