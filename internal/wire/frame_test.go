@@ -242,6 +242,19 @@ func TestSkipLabelAuthentication(t *testing.T) {
 	}
 }
 
+// Somebody without the key can put a label header before a recorded stream
+// message, so that the header of the message becomes the label of a packet.
+func TestStreamMessageIsNoPacket(t *testing.T) {
+	k := mustKey(t, make([]byte, 16))
+	f := Frame{Key: k, SealVersion: 1}
+	recorded, _ := f.AppendStream(nil, new(Nonce), user("hello"))
+	packet := append([]byte{byte(TypeLabel), streamHead}, recorded...)
+	o := Opener{SkipLabel: true, Verify: true}
+	if got := describePacket(o.Open(packet, []*Key{k})); got != describeError(errSealKey) {
+		t.Errorf("got %s, want it refused", got)
+	}
+}
+
 // nested wraps msg in n compound messages.
 func nested(msg []byte, n int) []byte {
 	for range n {

@@ -1,6 +1,9 @@
 package wire
 
-import "math/bits"
+import (
+	"encoding/binary"
+	"math/bits"
+)
 
 const (
 	// minInflated is the minimum value of Opener.MaxInflated.
@@ -143,6 +146,9 @@ func (o *Opener) openSeal(label, sealed []byte, keys []*Key) ([]byte, error) {
 		o.aad = append(o.aad[:0], o.Label...)
 		label = o.aad
 	}
+	if isStreamHead(label, len(sealed)) {
+		return nil, errSealKey
+	}
 	if cap(o.scratch) < len(sealed) {
 		o.scratch = make([]byte, 0, 1<<bits.Len(uint(len(sealed)))) // the next power of two
 	}
@@ -152,6 +158,13 @@ func (o *Opener) openSeal(label, sealed []byte, keys []*Key) ([]byte, error) {
 	}
 	o.scratch = plain
 	return plain, nil
+}
+
+// isStreamHead reports whether a label begins like the header of an encrypted
+// stream message of this size. A stream authenticates its header together with
+// the label, so with SkipLabel a recorded message would open as a packet.
+func isStreamHead(label []byte, size int) bool {
+	return len(label) >= streamHead && Type(label[0]) == TypeEncrypted && binary.BigEndian.Uint32(label[1:]) == uint32(size)
 }
 
 // unpack appends the messages in b to o.messages. depth is the number of
