@@ -222,13 +222,13 @@ type Config struct {
 	// SecretKey enables encryption with AES-128, AES-192 or AES-256. It must
 	// have 16, 24 or 32 random bytes; ParseKeyring reads keys in hexadecimal and
 	// base64. Create makes it the primary key of Keyring, and creates the Keyring
-	// if there is none.
+	// if there is none. GossipVerifyOutgoing and GossipVerifyIncoming must be on,
+	// as in the default configurations.
 	//
-	// Packages fmt and log/slog print only the length of SecretKey. In two
-	// cases package fmt prints the key itself: if a struct has a Config (not a
-	// *Config) in an unexported field, and if a value that contains a *Config
-	// is printed with %s or %q. Encoders that use reflection, such as
-	// encoding/json, also output the key.
+	// Packages fmt and log/slog print only the length of SecretKey. But fmt
+	// prints the key itself if a struct has a Config (not a *Config) in an
+	// unexported field, and may do so with other verbs than %v. Encoders that
+	// use reflection, such as encoding/json, also output the key.
 	SecretKey SecretKey
 
 	// Keyring holds the encryption keys. Messages are encrypted with the

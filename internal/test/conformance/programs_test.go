@@ -456,6 +456,7 @@ func TestUnusualSettingsAreLogged(t *testing.T) {
 		{"no AdvertiseAddr", func(c *Config) { c.AdvertiseAddr = "" }, port, ""},
 		{"a Keyring without keys", func(c *Config) { c.Keyring, c.AdvertisePort = new(Keyring), 0 }, port, "Keyring has no keys"},
 		{"an empty Keyring and a SecretKey", func(c *Config) { c.Keyring, c.SecretKey, c.AdvertisePort = new(Keyring), keyA, 0 }, port, ""},
+		{"a key that is not used", func(c *Config) { c.SecretKey, c.GossipVerifyOutgoing, c.AdvertisePort = keyA, false, 0 }, port, "does not encrypt"},
 	} {
 		var out SafeBuffer
 		conf := DefaultLocalConfig()
