@@ -46,12 +46,14 @@
 //     folder also puts weak values until it has met another one. Its deletions
 //     after Start are not weak, and neither are its later changes of those keys.
 //   - Deletions are remembered for [Options].TombstoneTTL. A member that returns
-//     after a longer time discards what may have been deleted. If both sides of a
-//     partition keep running for that long, deleted keys return. Keys that have
-//     expired, or were absent when they were deleted, are remembered for that long
-//     only while there is room, and if an older value is known to have existed or
-//     a member has failed or left that may return with one. Otherwise they are
-//     forgotten after one or two minutes.
+//     after a longer time discards what may have been deleted. A cluster that
+//     first meets only such a member of an older cluster discards its own old
+//     entries, too. Deleted keys return if both sides of a partition keep running
+//     for that long, or can if the only two members both ran alone for hours. Keys
+//     that have expired, or were absent when they were deleted, are remembered for
+//     that long only while there is room, and if an older value is known to have
+//     existed or a member has failed or left that may return with one. Otherwise
+//     they are forgotten after one or two minutes.
 //   - Members measure lifetimes themselves. One ends later by the time that its
 //     message was in transit. While a member is stopped, its system clock counts: if
 //     that is set meanwhile, the end moves until another member corrects it.
