@@ -28,13 +28,8 @@ const (
 	// FeatureAck means that the sender acknowledges user messages on
 	// streams: see UserHeader.ID.
 	FeatureAck
-	// FeaturePart in a join request means that the sender accepts a
-	// response with only some of the members. In a response it means that
-	// some members are missing. They can be requested from the member in
-	// the first row.
+	// FeaturePart and FeatureWhole are reserved: nodes neither set nor read them.
 	FeaturePart
-	// FeatureWhole in a response means that the sender is not joining at
-	// the moment. A node that is joining may not know all members yet.
 	FeatureWhole
 	// FeatureReconnect in a join request means that no user has requested
 	// the join. The sender reconnects to a former member by itself, and the
