@@ -354,3 +354,23 @@ func metricsText(sink *metrics.InmemSink) string {
 	}
 	return text.String()
 }
+
+// A stream that was kept for further messages must not keep the keys.
+func TestRemovedKeyIsRefusedOnOpenStream(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		nodes := env.Cluster(2, func(c *Config) { c.SecretKey = keyA })
+		send := func() error { return nodes[0].SendReliable(nodes[1].LocalNode(), []byte("x")) }
+		if err := send(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond) // the receiver waits for the next message
+		keys := Conf(nodes[1]).Keyring
+		err := Conf(nodes[0]).Keyring.AddKey(keyB) // the sender still encrypts with keyA
+		if err = errors.Join(err, keys.AddKey(keyB), keys.UseKey(keyB), keys.RemoveKey(keyA)); err != nil {
+			t.Fatal(err)
+		}
+		if send() == nil {
+			t.Error("a message with the removed key was accepted")
+		}
+	})
+}

@@ -246,6 +246,9 @@ func (c *conn) readLabel() error {
 // next reads the header of the next message and returns its type. If the
 // message is encrypted or compressed, next also decodes it.
 func (c *conn) next() (wire.Type, error) {
+	if err := c.in.Wait(); err != nil { // the keys may change while a kept stream is idle
+		return 0, err
+	}
 	kind, _, err := c.in.Next(wire.StreamFrame{Keys: c.server.Keys(), Verify: c.server.Verify, Label: c.label})
 	return kind, err
 }

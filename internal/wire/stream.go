@@ -132,16 +132,23 @@ func (s *StreamReader) Label() (string, error) {
 	return string(header[labelOverhead:]), nil
 }
 
+// Wait waits for the first byte of the next message. At the end of the stream
+// the error is io.EOF.
+func (s *StreamReader) Wait() error {
+	err := s.in.waitFor(1)
+	if err == errStreamCut {
+		return io.EOF
+	}
+	return err
+}
+
 // Next begins to read the next message and returns its type: TypePing, TypeAck,
 // TypePushPull, TypeUser, TypeAckedUser or TypeError. sealed reports whether
 // the message was encrypted. The caller then reads the message with the method
 // for its type. At the end of the stream the error is io.EOF.
 func (s *StreamReader) Next(f StreamFrame) (t Type, sealed bool, err error) {
 	s.msg = &s.in
-	if err := s.in.waitFor(1); err != nil {
-		if err == errStreamCut {
-			err = io.EOF
-		}
+	if err := s.Wait(); err != nil {
 		return 0, false, err
 	}
 	t = Type(s.in.unread()[0])
