@@ -343,7 +343,7 @@ type Config struct {
 	// ignored. An empty list allows all networks. See ParseCIDRs.
 	CIDRsAllowed []net.IPNet
 
-	// MetricLabels are added to every metric.
+	// MetricLabels are added to every metric that the node passes to go-metrics.
 	MetricLabels []metrics.Label
 
 	// QueueCheckInterval is the time between two measurements of the gauges:
