@@ -47,6 +47,11 @@ func (l *History) causeOf(c *contact, s Surroundings) Cause {
 // member.
 const recently = 5 * time.Minute
 
+// maxPingGap is how long a ping of a failed member shows that its process runs.
+// A member that has lost all others pings them at random: each one about every
+// 3 minutes if there are 50, and every 22 minutes if there are 5,000.
+const maxPingGap = 30 * time.Minute
+
 // Cause is the probable cause of a failure.
 type Cause struct {
 	Code     Code   // "" if it is unknown
@@ -66,7 +71,8 @@ func (c Cause) String() string {
 // first sign of the failure shows that the process runs: this sign comes a probe
 // timeout after the failure, so the ping was sent later.
 func (c *contact) cause(s Surroundings) Cause {
-	runs := !c.since.IsZero() && c.pingedAt.After(c.since) || c.onlySends()
+	runs := !c.since.IsZero() && c.pingedAt.After(c.since) && time.Since(c.pingedAt) < maxPingGap || c.onlySends()
+	heard := time.Since(later(c.pingedAt, c.refutedAt))
 	if c.rival.IsValid() && c.rival != c.addr && c.rivalAt.After(c.since.Add(-recently)) {
 		return Cause{NameConflict, "two nodes have the same name", fmt.Sprintf("The other one is at %s. Config.Name must be unique.", c.rival)}
 	}
@@ -76,11 +82,11 @@ func (c *contact) cause(s Surroundings) Cause {
 	case c.pingedFromElsewhere() && (runs || !c.answered):
 		return Cause{WrongAddress, "it advertises a wrong address", fmt.Sprintf("It runs at %s, but advertises %s, where it does not answer.", c.pingedFrom.Addr(), c.addr)}
 	case runs && c.stream == Refused:
-		return Cause{Firewall, "a firewall refuses connections to it", fmt.Sprintf("The process runs and pings this node, but connections to %s are refused.", c.addr)}
+		return Cause{Firewall, "a firewall refuses connections to it", fmt.Sprintf("The process pinged this node %s, but connections to %s are refused.", ago(heard), c.addr)}
 	case runs && c.stream == Accepted:
-		return Cause{Overloaded, "the process is overloaded", "It pings this node, and accepts connections, but does not answer in time."}
+		return Cause{Overloaded, "the process is overloaded", fmt.Sprintf("It pinged this node %s, and accepts connections, but does not answer in time.", ago(heard))}
 	case runs:
-		return Cause{OneWay, "packets pass in one direction only", fmt.Sprintf("The process runs and sends to this node, but nothing that is sent to %s is answered. A firewall or a wrong route is likely.", c.addr)}
+		return Cause{OneWay, "packets pass in one direction only", fmt.Sprintf("A message from the process arrived %s, but nothing that is sent to %s is answered. A firewall or a wrong route is likely.", ago(heard), c.addr)}
 	case s.Isolated && c.stream != Refused && c.stream != Accepted && c.stream != Closed:
 		return Cause{CutOff, "this node itself is cut off from the network", "It receives nothing from any other member. They may also have failed all at once."}
 	}
@@ -98,17 +104,17 @@ func (c *contact) pingedFromElsewhere() bool {
 	return from.Addr() != c.addr.Addr() || from.Port() != c.addr.Port() && !c.answered
 }
 
-// silentCause returns the probable cause if no ping of the member has arrived
-// since it failed. ended means that one would have arrived if its process still
-// ran and could send.
+// silentCause returns the probable cause if no ping shows that the member runs.
+// ended means that one would have arrived if its process still ran and could
+// send.
 func (c *contact) silentCause(ended bool) Cause {
 	switch {
 	case c.stream == Refused && c.answered && ended:
-		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It crashed, was killed or was stopped without Leave. Its host is up, but refuses connections to %s, and no ping from it has arrived since then.", c.addr)}
+		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It crashed, was killed or was stopped without Leave. Its host is up, but refuses connections to %s, and it does not ping this node any more.", c.addr)}
 	case c.stream == Refused && c.answered:
 		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("Its host is up, but refuses connections to %s: no process listens there, or a firewall refuses them.", c.addr)}
 	case c.stream == Refused && ended:
-		return Cause{ProcessEnded, "the process ended soon after its start", fmt.Sprintf("No process listens on %s, and none has pinged this node since then.", c.addr)}
+		return Cause{ProcessEnded, "the process ended soon after its start", fmt.Sprintf("No process listens on %s, and none pings this node.", c.addr)}
 	case c.stream == Refused:
 		return Cause{Unreachable, "the process ended soon after its start, or it advertises a wrong address", fmt.Sprintf("Connections to %s, the address that it advertises, are refused. It has never answered there.", c.addr)}
 	case c.stream == Accepted:

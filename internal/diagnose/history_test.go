@@ -205,6 +205,30 @@ func TestPingAfterFailedProbe(t *testing.T) {
 	}
 }
 
+// A failed member pings this node for a while, and then its process ends.
+func TestOldPingIsNoSignOfLife(t *testing.T) {
+	for stream, want := range map[StreamPing][2]Code{
+		Unanswered: {OneWay, HostDown}, Refused: {Firewall, ProcessEnded}, Accepted: {Overloaded, ProcessPaused},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, died := NewHistory("a"), event(swim.Departed, "b")
+			died.Answered = true
+			l.Record(died)
+			l.RecordStreamPing("b", stream, nil)
+			time.Sleep(time.Hour)
+			l.RecordPing("b", testAddr)
+			time.Sleep(20 * time.Minute) // usual in a cluster of 5,000 members
+			if got := l.Cause("b", false, Surroundings{}); got.Code != want[0] || !strings.Contains(got.String(), ago(20*time.Minute)) {
+				t.Errorf("want %s and the age of the ping, got %v", want[0], got)
+			}
+			time.Sleep(20 * time.Minute)
+			if got := l.Cause("b", false, Surroundings{}); got.Code != want[1] {
+				t.Errorf("want %s, got %v", want[1], got)
+			}
+		})
+	}
+}
+
 // A member that receives nothing can still refute a suspicion. Until it is
 // suspected again, it is alive in the table, but the cause must be named.
 func TestRefutedWithoutAnswer(t *testing.T) {
