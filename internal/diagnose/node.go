@@ -72,7 +72,8 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 	case n.Stopped:
 		return newProblem(NotMember, later(n.Received, n.Self.Since), "This node has shut down.")
 	case n.ProbeInterval <= 0, n.Others+n.Failed == 0, hasCode(known, CertificateRefused), l.HasRival():
-	case since(n.Answered) >= silence && n.Received.Sub(n.Answered) >= silence/2:
+	case since(n.Answered) >= silence && n.Received.Sub(n.Answered) >= silence/2 &&
+		time.Since(n.Received) < max(recently, silence): // reconnect pings may be rare
 		return newProblem(NotHeard, n.Answered, "This node receives messages from other members, but none answers it. "+
 			"Probable cause: a firewall or a wrong route blocks what it sends.")
 	case l.Surroundings(n).Isolated:
