@@ -128,8 +128,8 @@ func TestStatusIsShown(t *testing.T) {
 	})
 }
 
-// An unhealthy node is not ready while it knows the status of no other member.
-// Here the other member never tells one.
+// An unhealthy node is not ready while it waits for the status of another member.
+// Here the other member never tells one, so the node serves in the end.
 func TestUnhealthyAmongUnknownMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memberlisttest.NewNetwork(t)
@@ -143,12 +143,17 @@ func TestUnhealthyAmongUnknownMembers(t *testing.T) {
 		if err := node.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(time.Minute)
 		if _, err := other.Join([]string{network.Addr("a")}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
 		if w := get(status.Handler(node.Memberlist()), "/ready", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "no database") {
 			t.Errorf("got %d %s", w.Code, w.Body)
+		}
+		time.Sleep(10 * time.Second)
+		if w := get(status.Handler(node.Memberlist()), "/ready", ""); w.Code != 200 {
+			t.Errorf("the node serves, but answers %d %s", w.Code, w.Body)
 		}
 	})
 }

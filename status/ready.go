@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
@@ -50,8 +52,21 @@ func readiness(list *memberlist.Memberlist) (ready bool, reason string) {
 	}
 	// A seed that has restarted lists the others a moment before it has their
 	// statuses. Until then, it does not know that none of them is healthy.
-	unsure := self.Status == cluster.Unhealthy && len(node.Members(cluster.Filter{})) == 1 && list.NumMembers() > 1
+	unsure := self.Status == cluster.Unhealthy && len(node.Members(cluster.Filter{})) == 1 && awaitsStatuses(list)
 	return err == nil && self.Serves && !unsure, reason
+}
+
+// statusWithin is the time after which a member that has told no status is
+// assumed not to use package cluster.
+const statusWithin = 10 * time.Second
+
+// awaitsStatuses reports whether there are other members, and all are so new that
+// their statuses may still arrive.
+func awaitsStatuses(list *memberlist.Memberlist) bool {
+	self := list.LocalNode().Name
+	return list.NumMembers() > 1 && !slices.ContainsFunc(list.MemberTable(), func(m memberlist.MemberStatus) bool {
+		return m.Node.Name != self && m.Node.State <= memberlist.StateSuspect && time.Since(m.Since) >= statusWithin
+	})
 }
 
 // checkReady returns what WaitReady returns without waiting.
