@@ -12,11 +12,11 @@ const jsonPairs = (object, prefix = "") => Object.entries(object).flatMap(([k, v
 
 // A pair has the form key=value, key:value or key="two words". Without quotes, the
 // value ends at white space, or at a comma, semicolon or ampersand before the next
-// key.
-const quoted = String.raw`"(?:[^"\\]|\\.)*"`, keyName = String.raw`[\p{L}_][\p{L}\p{N}_./-]*`, equals = String.raw`(?: += +|=|:(?!/) *)`;
+// key. A key that begins with a digit needs "=": 10.0.0.1:80 is no pair.
+const quoted = String.raw`"(?:[^"\\]|\\.)*"`, keyName = String.raw`(?:[\p{L}_]|\p{N}(?=[\p{L}\p{N}_./-]* *=))[\p{L}\p{N}_./-]*`, equals = String.raw`(?: += +|=|:(?!/) *)`;
 const pairPattern = new RegExp(String.raw`(?<=^|[\s,;&])(${keyName}|${quoted})${equals}(${quoted}|'[^']*'|\S*?)(?=[,;&]*(?:\s|$)|[,;&]+${keyName}${equals})`, "gu");
 const quote = s => /^[\p{L}_][\p{L}\p{N}_./-]*$|^[\d.]+$/u.test(s) ? s : JSON.stringify(s);
-const pairText = (k, v) => (/^\d/.test(k) ? JSON.stringify(k) : quote(k)) + "=" + quote(v);
+const pairText = (k, v) => quote(k) + "=" + quote(v);
 function unquote(s) {
   try { return /^'.*'$/.test(s) ? s.slice(1, -1) : s[0] === '"' ? JSON.parse(s) : s; } catch { return s.slice(1, -1); }
 }
@@ -50,21 +50,23 @@ function addTags(m) {
 
 // matcher returns the test for the text of a filter. A member must match all its
 // parts: role=web is exactly this tag, role= any role, !role none, and a word is a
-// part of its name, address, status, zone, tags or metadata. Case matters only if a
-// member has a tag exactly as it was typed.
+// part of its name, address, state, status, zone, tags or metadata. Case matters
+// only if a member has a tag exactly as it was typed.
 function matcher(filter, members) {
   const tests = [], lower = s => s.toLowerCase();
+  const has = k => members.some(m => m.pairs.has(k)) ? m => m.pairs.has(k) : m => [...m.pairs.keys()].map(lower).includes(lower(k));
   const words = filter.replace(pairPattern, (whole, key, value) => {
     const [k, v] = [unquote(key), unquote(value)], exact = m => m.pairs.get(k) === v;
     const values = m => [...m.pairs].filter(p => lower(p[0]) === lower(k)).map(p => lower(p[1]));
     if (!whole.includes("=") && !members.some(m => values(m).length)) return whole; // such as an IPv6 address
-    tests.push(!value ? m => values(m).length : members.some(exact) ? exact : m => values(m).includes(lower(v)));
+    tests.push(!value ? has(k) : members.some(exact) ? exact : m => values(m).includes(lower(v)));
     return " ";
   }).replace(new RegExp(String.raw`(?<=^|\s)!(${quoted}|\S+)`, "g"), (_, key) => {
-    tests.push(m => !m.pairs.has(unquote(key)));
+    const hasKey = has(unquote(key));
+    tests.push(m => !hasKey(m));
     return " ";
   }).split(/[\s,;&]+/).filter(Boolean).map(lower);
-  const described = m => lower([m.name, m.addr, m.status, m.zone, m.text, ...[...m.pairs].map(p => p.join("="))].join(" "));
+  const described = m => lower([m.name, m.addr, m.state, m.status, m.zone, m.text, ...[...metaPairs(m.text), ...Object.entries(m.tags || {})].map(p => p.join("="))].join(" "));
   return m => tests.every(test => test(m)) && words.every(word => described(m).includes(word));
 }
 

@@ -254,6 +254,27 @@ func TestPageOfCluster(t *testing.T) {
 	b.wantNoErrors()
 }
 
+func TestFilterSyntax(t *testing.T) {
+	t.Parallel()
+	b := open(t, serve(t, status.Handler(startWith(t, "")[0])))
+	b.awaitText("#count", "1")
+	const members = `[
+		{name: "a", state: "alive", meta: "role=web 3d=yes", zone: "eu"},
+		{name: "b", state: "alive", meta: "Role=db", tags: {"3d": "yes2", owner: "blue"}},
+		{name: "c", state: "dead", meta: "10.0.0.1:80"},
+	].map(m => (addTags(m), m))`
+	for filter, want := range map[string]string{
+		"ROLE=": "a,b", "!ROLE": "c", "role=": "a", "!role": "b,c", // as the group "without role" counts them
+		"3d=yes": "a", "3d=": "a,b", "10.0.0.1:80": "c", "10.0.0.1=": "",
+		"one": "", "eu": "a", "own": "b", "dead": "c",
+	} {
+		if got := b.eval(fmt.Sprintf("(all => all.filter(matcher(%q, all)).map(m => m.name).join())(%s)", filter, members)); got != want {
+			t.Errorf("the filter %q selects %q, want %q", filter, got, want)
+		}
+	}
+	b.wantNoErrors()
+}
+
 // A word of the filter finds the zone of a member, even if its metadata has a pair
 // with that name.
 func TestFilterFindsHiddenZone(t *testing.T) {
