@@ -472,6 +472,27 @@ func TestRequestsAfterSuspension(t *testing.T) {
 	})
 }
 
+// A node remembers the sender of each request, so a forged name must not be long.
+func TestRequestOfLongNameIsIgnored(t *testing.T) {
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		senders := make(chan int, 2)
+		if err := c.nodes[0].rpc.handle("who", func(_ context.Context, from string, _ []byte) ([]byte, error) {
+			senders <- len(from)
+			return nil, nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		for _, length := range []int{256, 255} {
+			msg := append(appendString([]byte{kindRequest}, strings.Repeat("x", length)), make([]byte, 8)...)
+			c.nodes[0].rpc.receive(appendString(appendString(msg, "who"), ""))
+			synctest.Wait()
+		}
+		if got := <-senders; got != 255 || len(senders) > 0 {
+			t.Errorf("the handler ran for a name of %d bytes", got)
+		}
+	})
+}
+
 // TestRequestLimit checks the limit in the comment of Query.
 func TestRequestLimit(t *testing.T) {
 	run(t, 2, func(t *testing.T, c *testCluster) {
