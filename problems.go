@@ -35,7 +35,8 @@ const (
 // latest. These are faults of the network of this node, nodes with the name of
 // another one, and the problems of package cluster, such as a full disk.
 // Messages that this node refused and addresses that it could not join count for
-// 5 minutes. Members that have failed are not included; see MemberTable.
+// 5 minutes, the latter also until it has met a member. Members that have failed
+// are not included; see MemberTable.
 func (m *Memberlist) Problems() (all []Problem) {
 	for _, p := range m.problems() {
 		all = append(all, Problem{Time: p.Time, Text: p.Text, Code: string(p.Code), Severity: Severity(p.Severity)})

@@ -21,10 +21,10 @@
 // members end with the change that has the highest version, whatever was lost,
 // separated or restarted in between. A lifetime ends at one moment, and then acts
 // as a Delete with the version of the value. So the later of two changes wins,
-// unless the clocks differ by more than the time between them, and even then a
-// member replaces every value that Get returns on it. Against a value that has
-// expired or that it has not received, only the clocks decide. There are no
-// transactions and no locks.
+// unless they are only milliseconds apart, or the clocks differ by more than the
+// time between them. Even then a member replaces every value that Get returns on
+// it. Against a value that has expired or that it has not received, only the clocks
+// decide. There are no transactions and no locks.
 //
 // A change is safe when [Node.Sync] or [Node.Close] has returned nil: it is then on
 // the disk of its member, if [Options].Dir is set, and at another member, if one

@@ -32,7 +32,8 @@
 // first add the new one to the CA file of every node, then replace the
 // certificates, and then remove the old authority. A node that no longer trusts
 // the old authority closes its connections for packets to members with
-// certificates of that authority. Streams that are already open stay open.
+// certificates of that authority. Streams that are already open stay open, and so
+// does a connection that is being opened at that moment.
 //
 // New returns an error if the certificate of the node has expired, or does not
 // permit both serverAuth and clientAuth. Then no member could accept it. A
