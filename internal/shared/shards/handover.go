@@ -58,8 +58,15 @@ func (m *Machine) pursueHandovers() {
 }
 
 // noteEnded records which awaited shards no longer run on the sender of a report.
+// If the sender has declared this member dead since the grant, it may have started
+// them again. So their epochs rise to the time of the report, but no further: a
+// late report must not put this member above an owner that has started since.
 func (m *Machine) noteEnded(report *Message) {
 	if h, ok := m.awaited[report.From]; ok && report.Ref == h.ref {
+		reported := min(report.Clock, m.clock.read(m.now)) // see MaxEpoch
+		for shard := range h.shards.minus(report.Shards).All {
+			m.epochs[shard] = max(m.epochs[shard], reported)
+		}
 		m.awaited[report.From] = handover{h.shards.intersect(report.Shards), h.ref}
 	}
 }

@@ -166,6 +166,9 @@ func faultyHistory(seed uint64, withVoters bool) *world {
 		w.voters = []string{"n0", "n1", "n2", "n3", "n4"}[:1+w.rand.IntN(min(size, 5))]
 	}
 	w.loss = 0.05
+	if seed%2 == 1 {
+		w.linger = 2 * time.Second // so that faults interrupt handovers
+	}
 	w.startAll(size)
 	for range 20 {
 		a, b := w.pick(), w.pick()
@@ -234,6 +237,9 @@ func TestFaultsWithoutVoters(t *testing.T) {
 		w := faultyHistory(seed, false)
 		if i := slices.IndexFunc(w.running, func(n int) bool { return n != 1 }); i >= 0 {
 			t.Fatalf("seed %d: at the end, shard %d runs %d times", seed, i, w.running[i])
+		}
+		if w.lag > 3*ms { // another owner can start while a report is on its way
+			t.Fatalf("seed %d: a shard starts with an epoch that is %v below an earlier one", seed, w.lag)
 		}
 		overlaps += w.overlaps
 	}

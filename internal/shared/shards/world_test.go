@@ -22,6 +22,7 @@ type world struct {
 	count  int
 	voters []string
 	loss   float64
+	linger time.Duration                  // the longest time that a canceled function needs to return
 	tamper func(to *member, msg *Message) // changes messages, unless nil
 
 	members []*member
@@ -34,7 +35,8 @@ type world struct {
 	epochs   []uint64        // the latest of each shard
 	gaps     []time.Duration
 	overlaps int
-	regress  int // starts with an epoch that is not above the previous one
+	regress  int           // starts with an epoch that is not above the previous one
+	lag      time.Duration // the most by which such an epoch was lower, except on waking from a pause
 	packets  int
 	bytes    int // only if measure is set
 	measure  bool
@@ -89,7 +91,7 @@ func (e *events) Pop() any {
 
 func newWorld(seed uint64, count int) *world {
 	return &world{
-		rand: rand.New(rand.NewPCG(seed, 0)), count: count, byName: make(map[string]*member), left: make(map[string]entry), cut: make(map[[2]string]bool),
+		rand: rand.New(rand.NewPCG(seed, 0)), count: count, linger: 40 * ms, byName: make(map[string]*member), left: make(map[string]entry), cut: make(map[[2]string]bool),
 		running: make([]int, count), endedAt: make([]time.Duration, count), epochs: make([]uint64, count),
 	}
 }
@@ -225,7 +227,7 @@ func (w *world) input(m *member, f func(Time) *Output) {
 		w.overlaps++ // it continues after a long pause
 	}
 	for _, end := range out.Ends {
-		w.after(w.upTo(40*ms), func() { w.input(m, func(t Time) *Output { return w.ended(m, t, end.Shards) }) })
+		w.after(w.upTo(w.linger), func() { w.input(m, func(t Time) *Output { return w.ended(m, t, end.Shards) }) })
 	}
 	for _, s := range out.Starts {
 		w.begin(m, s)
@@ -274,6 +276,9 @@ func (w *world) begin(m *member, s Start) {
 	}
 	if s.Epoch <= w.epochs[s.Shard] {
 		w.regress++
+		if w.now != m.wakeAt {
+			w.lag = max(w.lag, time.Duration(w.epochs[s.Shard]-s.Epoch)*time.Microsecond)
+		}
 	}
 	w.running[s.Shard]++
 	w.epochs[s.Shard] = max(w.epochs[s.Shard], s.Epoch)

@@ -1,0 +1,38 @@
+package shards
+
+import (
+	"math"
+	"testing"
+	"time"
+)
+
+// A new owner waits for the previous one, which declares it dead meanwhile, and
+// starts the shard again.
+func TestEpochAfterInterruptedHandover(t *testing.T) {
+	const restart = 2_000_000 // the epoch of that start
+	for _, tc := range []struct {
+		name        string
+		clock       uint64 // of the report that the shard has ended
+		least, most uint64
+	}{
+		{"report after the restart", restart + 1, restart + 1, MaxEpoch},
+		{"late report from before the restart", restart - 1, 1, restart - 1},
+		{"invalid clock", math.MaxUint64, 1, MaxEpoch},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			m := New(Time{}, Options{Name: "jobs", Self: "new", Process: 1, Count: 1, ProbeInterval: time.Second})
+			m.Postpone(Time{}, 0)
+			report := func(at time.Duration, ask Envelope, clock uint64, runs Set) *Output {
+				return m.Receive(Time{Now: at}, &Message{
+					Kind: Report, From: "old", Process: 2, Count: 1, Ref: ask.Message.Ref, View: m.viewHash, Clock: clock, Shards: runs,
+				})
+			}
+			out := m.SetParticipants(Time{}, []Participant{{"new", 1, 1, Willing}, {"old", 2, 1, Unwilling}})
+			out = report(0, out.Messages[0], 0, SetOf(0))
+			out = report(2500*ms, out.Messages[0], tc.clock, nil)
+			if len(out.Starts) != 1 || out.Starts[0].Epoch < tc.least || out.Starts[0].Epoch > tc.most {
+				t.Errorf("starts: %v, want one with an epoch from %d to %d", out.Starts, tc.least, tc.most)
+			}
+		})
+	}
+}
