@@ -9,7 +9,7 @@ const MaxEpoch = 1 << 62
 // epochClock is the source of epochs. It counts microseconds, never goes back,
 // and moves ahead to the wall clock and to the clock in each message. So
 // participants that exchange messages follow the fastest clock, and continue it
-// when its member has failed. One that has never gained a shard may not know it.
+// when its member has failed. A new one learns it when it settles.
 type epochClock struct {
 	offset uint64 // to the monotonic clock
 }

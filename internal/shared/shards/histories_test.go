@@ -157,6 +157,25 @@ func TestKill(t *testing.T) {
 	t.Logf("a gap is at most %v longer than the detection", longest)
 }
 
+// A member that has never gained a shard continues the epochs of a failed owner
+// whose clock was ahead.
+func TestStandbyKnowsTheClock(t *testing.T) {
+	for seed := range seeds() {
+		w := newWorld(seed, 1)
+		w.loss = 0.05
+		owner := w.start("owner", 0, func(m *member) { m.skew = 2 * time.Minute })
+		w.sleep(10 * time.Second)
+		w.start("standby", 0, func(m *member) { m.Willingness = LastResort })
+		w.sleep(10 * time.Second)
+		w.kill(owner)
+		w.announce(owner, Unwilling)
+		w.sleep(5 * time.Second)
+		if err := w.checkAlways(); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
 // faultyHistory has partitions, links that fail in one direction, wrong
 // declarations of death, pauses and kills, in any combination.
 func faultyHistory(seed uint64, withVoters bool) *world {

@@ -231,7 +231,7 @@ func (m *Machine) Next() (at time.Duration, ok bool) {
 	if !m.runs.Empty() {
 		at = m.tickAt
 	}
-	if !m.unasked().Empty() {
+	if m.mustAsk() {
 		at = min(at, m.askTimer.at)
 	}
 	if len(m.awaited) > 0 {

@@ -32,13 +32,17 @@ func (r *round) add(report *Message, count int, vouches bool) {
 // unasked returns the claims that wait for a round, or for its end.
 func (m *Machine) unasked() Set { return m.claims.minus(m.granted) }
 
+// mustAsk reports whether this member needs reports. One that has not settled
+// asks even without claims, and so learns the clock of the epochs.
+func (m *Machine) mustAsk() bool { return !m.unasked().Empty() || !m.settled && len(m.view) > 1 }
+
 // pursueClaims begins, continues and concludes rounds.
 func (m *Machine) pursueClaims() {
 	if m.round != nil && m.isOutdated(m.round) {
 		m.round = nil
 	}
 	m.concludeRound()
-	if m.unasked().Empty() {
+	if !m.mustAsk() {
 		m.round, m.askTimer = nil, backoff{}
 		return
 	}
