@@ -54,10 +54,10 @@ type Shard struct {
 	Index int // from 0 to Count-1
 	Count int // the number of shards
 
-	// Epoch is higher than for earlier owners of this shard, unless one has failed
-	// whose clock was ahead: see RestartAbove. Store it with each write, and refuse
-	// writes with a lower one. It is about the time in microseconds since 1970, and
-	// fits into an int64.
+	// Epoch is higher than for earlier owners of this shard, except after some
+	// failures: see RestartAbove and docs/shards.md. Store it with each write, and
+	// refuse writes with a lower one. It is about the time in microseconds since
+	// 1970, and fits into an int64.
 	Epoch uint64
 
 	shards *Shards
