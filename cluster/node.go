@@ -100,7 +100,8 @@ type Options struct {
 	// forgotten (see TombstoneTTL). Put returns ErrFull above the limit. Data from
 	// other members is stored up to twice the limit. With queues and decoded
 	// values, shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits
-	// for slow subscribers. 0 means 64 MiB. MaxBytes should be equal on all members.
+	// for slow subscribers and about 1 kB for each map. 0 means 64 MiB. MaxBytes
+	// should be equal on all members.
 	MaxBytes int
 
 	// Dir is a folder in which this node stores the entries of its maps. Start
