@@ -28,8 +28,9 @@ const (
 	// FeatureAck means that the sender acknowledges user messages on
 	// streams: see UserHeader.ID.
 	FeatureAck
-	// FeaturePart and FeatureWhole are reserved: nodes neither set nor read them.
+	// FeaturePart is reserved: nodes neither set nor read it.
 	FeaturePart
+	// FeatureWhole is reserved, like FeaturePart.
 	FeatureWhole
 	// FeatureReconnect in a join request means that no user has requested
 	// the join. The sender reconnects to a former member by itself, and the
