@@ -113,7 +113,7 @@ func (d *disk) logCopy(path string) {
 // Options.Dir, for example because the disk is full, or because a write has not
 // ended after 10 seconds. It returns nil if that attempt has succeeded or
 // Options.Dir is empty. After an error the node continues to work, and tries
-// again every second.
+// again after one to five seconds.
 func (n *Node) SaveError() error {
 	n.disk.mu.Lock()
 	defer n.disk.mu.Unlock()
