@@ -39,12 +39,13 @@
 //     only this member sees. The wait for a member that was killed ends when its
 //     failure is noticed. When the data has arrived, the draft is published with
 //     the time of its call, unless the key has a value that the member had not seen,
-//     or a later deletion: see [Map.Wait]. If nobody can be asked, a draft becomes
-//     weak: it loses to every other change that its member had not seen, even to an
-//     earlier deletion, and of two weak values the older one wins. That happens if
-//     Start meets nobody, or the process ends first. A member without a stored
-//     folder also puts weak values until it has met another one. Its deletions
-//     after Start are not weak, and neither are its later changes of those keys.
+//     or a later deletion: see [Map.Wait]. Members that do not answer do not count,
+//     so a draft can replace their value. If Start meets nobody, or the process ends
+//     first, a draft becomes weak: it loses to every other change that its member
+//     had not seen, even to an earlier deletion. If both values are weak, the member
+//     that put the key first normally wins. A member without a stored folder also
+//     puts weak values until it has met another one. Its deletions after Start are
+//     not weak, and neither are its later changes of those keys.
 //   - Deletions are remembered for [Options].TombstoneTTL. A member that returns
 //     after a longer time discards what may have been deleted. A cluster that
 //     first meets only such a member of an older cluster discards its own old

@@ -124,7 +124,8 @@ func forEach(names []string, f func(i int, name string)) {
 // The cluster continues to work. Call RotateKey again with the same key when the
 // member is back: it continues where it has stopped. Members in gone are ignored.
 // List those that have failed and will not return with their old keys. ChangeKeys
-// says how long failures are remembered.
+// says how long failures are remembered. Members that have left are skipped without
+// an error.
 //
 // RotateKey does not help against somebody who has the old key, because the new key
 // is encrypted with it. After a leak, restart the whole cluster with the new key.

@@ -74,9 +74,9 @@ func OpenMap[T any](n *Node, name string) *Map[T] {
 // is stored on this member. Node.Sync waits until it is safe.
 //
 // Before this node has the data of the other members, Put replaces only the
-// value that Get returns on this node. If the key has another value in the
-// cluster, that value stays: see Wait. So a program can put default values
-// before Start.
+// value that Get returns on this node. If the members that answer have another
+// value, that value stays: see Wait. So a program can put default values before
+// Start.
 //
 // Errors: memberlist.ErrMessageTooLarge for a key over 255 bytes or an encoded
 // value over 1 MiB, ErrFull, memberlist.ErrShutdown once Close has begun, and

@@ -28,9 +28,9 @@ func OpenTopic[T any](n *Node, name string) *Topic[T] {
 
 // Publish sends a message to all subscribers, including those on this member.
 // It returns as soon as the message is queued. It returns the same errors as
-// Map.Put, and ErrTopicLimit if the messages of the last minute, of all members and
-// topics together, would take more than three quarters of Options.MaxBytes. Each
-// takes 176 bytes more than its value.
+// Map.Put, and ErrTopicLimit if the messages of the last minute, in all topics that
+// this member has open, would take more than three quarters of Options.MaxBytes.
+// Each takes 176 bytes more than its value.
 //
 // While a member of commit 499da43 has the topic open, each member can publish
 // only 1,024 messages and 4 MiB in a minute, because that member drops the rest.
