@@ -91,8 +91,8 @@ func TestMaxMembersRefusesNewNamesOnly(t *testing.T) {
 }
 
 // MaxStreamsPerSource limits the streams from one IP address. Above the limit,
-// only push/pulls and pings are served. All nodes of this test have the same IP
-// address, so the idle streams of s count toward the limit for z.
+// only push/pulls are served. All nodes of this test have the same IP address,
+// so the idle streams of s count toward the limit for z.
 func TestMaxStreamsPerSource(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		sink := InmemSink(t)

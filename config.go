@@ -382,9 +382,9 @@ type Config struct {
 	MaxMembers int
 
 	// MaxStreamsPerSource limits the number of concurrent streams from one IP
-	// address, except for push/pulls and pings. Use it if untrusted hosts can
-	// connect. Behind a gateway or address translation, many nodes share one
-	// address. 0 means no limit.
+	// address, except for push/pulls. Use it if untrusted hosts can connect.
+	// Behind a gateway or address translation, many nodes share one address. 0
+	// means no limit.
 	MaxStreamsPerSource int
 
 	// LargeBroadcastSize enables broadcasts that are too large for a packet, up

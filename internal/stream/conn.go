@@ -58,7 +58,7 @@ type conn struct {
 	progress    *Progress
 	releaseSlot func()          // gives the slot in Server.StreamSlots back, if the stream has one
 	answered    bool            // an answer was sent
-	overLimit   bool            // the source has more than Options.MaxPerSource streams, so only a push/pull or ping is served
+	overLimit   bool            // the source has more than Options.MaxPerSource streams, so only a push/pull is served
 	leaveSource func()          // makes Server.sources no longer count this stream
 	userMessage bool            // a user message is being read
 	exceeds     bool            // has the element of Server.exceeding
@@ -199,7 +199,7 @@ func (c *conn) serve() error {
 	}
 	if kind == wire.TypePushPull {
 		c.leaveSource() // push/pulls do not count toward Options.MaxPerSource
-	} else if c.overLimit && kind != wire.TypePing {
+	} else if c.overLimit {
 		return errSourceLimit
 	}
 	switch kind {
@@ -331,39 +331,17 @@ func (c *conn) answerPing() error {
 	return err
 }
 
-// refuse answers "busy" on a new connection for which there is no slot. A ping
-// is answered as usual, so that an overloaded node is not suspected.
+// refuse answers "busy" on a new connection for which there is no slot.
 func (s *Server) refuse(nc net.Conn) {
 	started := s.Tasks.Go(func() {
-		defer s.track(nc)()                  // closes nc at the end
-		c := newConn(s, nc, new(task.Quota)) // no memory beyond AlwaysAllowed
+		defer s.track(nc)() // closes nc at the end
+		c := newConn(s, nc, &s.ServedBytes)
 		defer c.releaseMemory()
-		if !c.servePing() {
-			s.Metrics.Drop("stream", "too many")
-			c.refuse()
-		}
+		c.refuse()
 	})
 	if !started {
 		nc.Close()
 	}
-}
-
-// servePing reads the request on a stream without a slot. If it is a ping,
-// servePing answers it and returns true.
-func (c *conn) servePing() bool {
-	select {
-	case c.server.busyReads <- struct{}{}:
-		defer func() { <-c.server.busyReads }()
-	default:
-		return false
-	}
-	c.progress, c.deadline = NewProgress(c.conn), time.Now().Add(pingWait)
-	c.setDeadline(c.deadline)
-	if c.readLabel() != nil {
-		return false
-	}
-	kind, err := c.next()
-	return err == nil && kind == wire.TypePing && c.answerPing() == nil
 }
 
 // refusePushPull answers "busy" to a push/pull. It reads the rest of the
@@ -390,7 +368,8 @@ func (c *conn) refuse() {
 	}
 }
 
-// BusyReads returns the number of streams that are read without a slot.
+// BusyReads returns the number of streams that are read after they were
+// refused.
 func (s *Server) BusyReads() int { return len(s.busyReads) }
 
 // discard reads and ignores the data that the other side still sends. If a

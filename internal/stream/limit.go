@@ -157,7 +157,7 @@ type sources struct {
 
 // enter counts a stream from an address until leave is called. Further calls of
 // leave have no effect. overLimit reports whether the address has too many
-// streams. Such a stream is served only if it is a push/pull or a ping.
+// streams. Such a stream is served only if it is a push/pull.
 func (s *sources) enter(from net.Addr) (overLimit bool, leave func()) {
 	if s.limit <= 0 {
 		return false, func() {}

@@ -73,7 +73,7 @@ func (s *Server) Ping(ctx context.Context, p swim.StreamPing) error {
 	case ctx.Err() != nil, errors.As(err, &timeout) && timeout.Timeout(),
 		errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		// result is Unanswered or Accepted
-	case result == diagnose.Accepted && !IsBusy(err):
+	case result == diagnose.Accepted:
 		result = diagnose.Closed
 	default:
 		result = diagnose.Failed
@@ -109,8 +109,8 @@ func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connect
 	if err != nil {
 		return err
 	}
-	if kind == wire.TypeError { // even "busy" is no ack: it may be replayed, or come from another node
-		return c.readError()
+	if kind == wire.TypeError && IsBusy(c.readError()) {
+		return nil // the member is alive, but has no slot for the ping
 	}
 	if kind != wire.TypeAck {
 		return fmt.Errorf("%w of type %v", errUnexpected, kind)

@@ -31,11 +31,8 @@ const (
 	MaxPushPulls = 127
 	// BusyTimeout is how long a "busy" answer may take.
 	BusyTimeout = time.Second
-	// pingWait is how long a stream without a slot may take to send a ping. In
-	// this time, TCP can retransmit a lost segment.
-	pingWait = 500 * time.Millisecond
-	// maxBusyReads is the number of streams without a slot that are read, before
-	// or after the answer "busy". Further streams get it at once, and are closed.
+	// maxBusyReads is the number of streams that are read after they were
+	// answered with "busy". Further streams are closed at once.
 	maxBusyReads = 256
 )
 
@@ -147,7 +144,7 @@ type Server struct {
 	Backlog task.Quota
 
 	sources   sources
-	busyReads chan struct{}                   // an element for each stream that is read without a slot
+	busyReads chan struct{}                   // an element for each stream that is read after a "busy" answer
 	exceeding chan struct{}                   // an element if a message is read although Backlog is full
 	requested [swim.NumPurposes]chan struct{} // by purpose; an element if such a push/pull is in progress
 
@@ -206,6 +203,7 @@ func (s *Server) accept(conn net.Conn) {
 	s.Metrics.TCPAccept()
 	p := NewProgress(conn)
 	if !s.StreamSlots.Enter(p) {
+		s.Metrics.Drop("stream", "too many")
 		s.refuse(conn)
 		return
 	}
