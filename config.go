@@ -396,8 +396,7 @@ type Config struct {
 	// To get large broadcasts, the node also calls Delegate.GetBroadcasts with
 	// an overhead of LargeBroadcastSize and a limit of twice that size, so that
 	// each call returns only one message, of up to the maximum size. Equal
-	// messages within ten minutes are treated as one broadcast: a node does not
-	// send what it has sent or received in this time.
+	// messages within ten minutes are treated as one broadcast.
 	//
 	// A node forwards at most 256 messages at the same time. Their total size
 	// is limited to 32 MiB, or to four times LargeBroadcastSize if that is

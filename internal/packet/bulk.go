@@ -93,14 +93,16 @@ func NewBroadcaster(o BroadcasterOptions) *Broadcaster {
 
 // Broadcast starts to send a message that GetBroadcasts has returned. Equal
 // messages are sent only once, because GetBroadcasts usually returns each
-// message several times. A message that this node has received is not sent
-// either, because the members forward it already.
+// message several times.
 func (b *Broadcaster) Broadcast(msg []byte) {
 	if len(msg) > b.MaxSize {
 		b.Drop("too large")
 		return
 	}
-	id := b.ownID(msg)
+	hash := sha256.New()
+	hash.Write(b.salt[:])
+	hash.Write(msg)
+	id := id(hash.Sum(nil)) // the first 16 bytes
 	if !b.reserve(len(msg)) {
 		b.Drop("too many in progress")
 		return // the message is not marked as seen, so it is sent if GetBroadcasts returns it again
@@ -121,15 +123,6 @@ func (b *Broadcaster) Broadcast(msg []byte) {
 		t.spreadInZone(z)
 		t.cross(z, packed[BulkHeaderSize:], func() { b.Receive(pack(id.with(detour), packed[BulkHeaderSize:])) })
 	})
-}
-
-// ownID returns the identifier that a message has if this node is its first
-// sender.
-func (b *Broadcaster) ownID(msg []byte) id {
-	hash := sha256.New()
-	hash.Write(b.salt[:])
-	hash.Write(msg)
-	return id(hash.Sum(nil)) // the first 16 bytes
 }
 
 // pack returns a message with the header of a large broadcast.
@@ -160,9 +153,6 @@ func (b *Broadcaster) Receive(msg []byte) (body []byte, deliver bool) {
 		return nil, false
 	}
 	deliver = id.route() != detour || b.markSeen(id.with(byZones))
-	if deliver {
-		b.markSeen(b.ownID(body)) // the application may queue the message again
-	}
 	if !reserved {
 		b.Drop("not forwarded")
 		return body, deliver

@@ -7,8 +7,7 @@ type id [16]byte
 
 const (
 	// maxSeen and maxAge limit the number of stored identifiers and their age.
-	// A received message takes two: that of its sender, and Broadcaster.ownID.
-	maxSeen = 2 << 16
+	maxSeen = 1 << 16
 	maxAge  = 10 * time.Minute
 	// minAge is how long a message may be in transit between members. A slow
 	// send ends only at the TCP timeout.

@@ -67,7 +67,7 @@ func TestTooManyTransfers(t *testing.T) {
 		for range maxTransfers {
 			b.release(1)
 		}
-		if synctest.Wait(); sent() != 0 || b.transfers.Held() != 0 || len(b.seen.order) != 2 { // both of the received message
+		if synctest.Wait(); sent() != 0 || b.transfers.Held() != 0 || len(b.seen.order) != 1 {
 			t.Errorf("%d sent, %d are being forwarded, %d identifiers stored: that of a broadcast that was not sent must not be stored, so that it can be sent later", sent(), b.transfers.Held(), len(b.seen.order))
 		}
 	})
@@ -199,29 +199,4 @@ func TestSlowReceiver(t *testing.T) {
 			t.Errorf("after it has continued, the members got %d and %d messages", first, second)
 		}
 	})
-}
-
-// An application queues each message that it receives, as it does with short
-// broadcasts. The node has forwarded the message, and must not send it again.
-func TestReceivedMessageIsNotSentAgain(t *testing.T) {
-	for desc, r := range map[string]route{"without zones": {}, "by zones": byZones, "first copy": entering, "detour": detour} {
-		t.Run(desc, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b, sent := newTestBroadcaster()
-				b.Receive(pack(id{1}.with(r), []byte("body")))
-				synctest.Wait()
-				forwarded := sent()
-				b.Broadcast([]byte("body"))
-				if synctest.Wait(); forwarded == 0 || sent() != forwarded {
-					t.Errorf("%d copies were forwarded, and %d more were sent", forwarded, sent()-forwarded)
-				}
-				time.Sleep(maxAge + 1)
-				before := sent()
-				b.Broadcast([]byte("body"))
-				if synctest.Wait(); sent() == before {
-					t.Error("after maxAge, the same bytes must be a new broadcast")
-				}
-			})
-		})
-	}
 }
