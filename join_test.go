@@ -722,13 +722,18 @@ func TestJoinMissingEndsWithContext(t *testing.T) {
 }
 
 // The application must know a member before it receives the state of that
-// member, even if the caller of JoinContext has stopped waiting.
-func TestStateFollowsEventsOfAbandonedJoin(t *testing.T) {
+// member. If the caller of JoinContext stops waiting for the events, the state is
+// dropped, so that repeated joins do not pile up behind a blocked delegate.
+func TestAbandonedJoinDropsState(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		state := &App{State: func(bool) []byte { return []byte("state") }}
 		other := env.Create("other", func(c *Config) { c.Delegate = state })
 		calls := make(chan string, 8)
-		app := &App{MergeState: func([]byte, bool) { calls <- "MergeRemoteState" }}
+		app := &App{MergeState: func(_ []byte, join bool) {
+			if join { // not a periodic push/pull
+				calls <- "MergeRemoteState"
+			}
+		}}
 		m := env.Create("m", app.Install)
 		app.Set(func() {
 			app.Join = func(*Node) {
@@ -741,8 +746,9 @@ func TestStateFollowsEventsOfAbandonedJoin(t *testing.T) {
 		if _, err := m.JoinContext(ctx, []string{other.LocalNode().Address()}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("JoinContext: got %v, want the error of the context", err)
 		}
-		if first, second := <-calls, <-calls; first != "NotifyJoin" || second != "MergeRemoteState" {
-			t.Errorf("got %s and then %s, want NotifyJoin first", first, second)
+		time.Sleep(2 * time.Second)
+		if first := <-calls; first != "NotifyJoin" || len(calls) > 0 {
+			t.Errorf("got %s and %d further calls, want only NotifyJoin", first, len(calls))
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"bytes"
 
 	"github.com/memberlist/memberlist/internal/engine"
@@ -49,7 +50,7 @@ func (c *conn) detach(d delivery) {
 func (s *Server) deliver(d delivery) {
 	defer s.release(&d)
 	if d.isState {
-		s.mergeUser(d.data, d.join)
+		_ = s.mergeUser(context.Background(), d.data, d.join)
 		return
 	}
 	defer s.Inbox.Finish(d.place)
