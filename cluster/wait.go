@@ -8,9 +8,9 @@ import "context"
 // for Start.
 //
 // Changes that this node makes before it has the entries are drafts: they replace
-// no value that it had not seen, and no later deletion. Wait returns the sorted keys
-// for which a draft was ignored, and which no earlier call of Wait has returned. For
-// all other keys the change is effective.
+// no value and no later deletion that arrives with the entries. Wait returns the
+// sorted keys for which a draft was ignored, and which no earlier call of Wait has
+// returned. For all other keys the change is effective.
 //
 // Errors: ErrInvalidName, memberlist.ErrShutdown after Close, and ctx.Err().
 func (m *Map[T]) Wait(ctx context.Context) (ignored []string, err error) { return m.wait(ctx) }
