@@ -152,8 +152,9 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 // the first message to a member, SendReliableContext may not know which library
 // the member runs. If no acknowledgement arrives within 10 ms plus two round
 // trips, it then pings the member by stream, and returns an error if that fails.
-// It remembers the library for up to ten minutes, also if the member is migrated
-// meanwhile.
+// If the ping is answered, it returns nil, although an overloaded member may still
+// drop the message. It remembers the library for up to ten minutes, also if the
+// member is migrated meanwhile.
 //
 // A member that runs hashicorp/memberlist may still refuse a message and reply
 // with an error. So after each later message to such a member,

@@ -12,7 +12,7 @@ import (
 // Problem is something that keeps a node from being a member, or from doing its
 // work: see Memberlist.Problems.
 type Problem struct {
-	Time time.Time // when it began; for refused messages and failed joins, when it last occurred
+	Time time.Time // when it began; for refusals, failed joins and conflicts, when it last occurred
 	Text string    // for people; it may change
 
 	// Code names the kind of problem for programs and alerts, such as

@@ -15,7 +15,7 @@ import (
 type Problem struct {
 	Code     Code
 	Severity Severity
-	Time     time.Time // when it began; for refusals and joins, when it last occurred
+	Time     time.Time // when it began; for refusals, joins and conflicts, when it last occurred
 	Text     string    // whole sentences
 }
 
