@@ -36,7 +36,7 @@ type Delegate interface {
 	// contain its sender, and a broadcast may arrive several times.
 	//
 	// Messages from packets are delivered in order by one goroutine. While
-	// NotifyMsg is blocked, at most Config.HandoffQueueDepth messages wait.
+	// NotifyMsg is blocked, about Config.HandoffQueueDepth messages can wait.
 	// Further messages are dropped and counted.
 	//
 	// Messages from streams are delivered concurrently. If too many of them

@@ -28,9 +28,9 @@
 //
 // A change is safe when [Node.Sync] or [Node.Close] has returned nil: it is then on
 // the disk of its member, if [Options].Dir is set, and at another member, if one
-// has the map open. Without them, it reaches other members within milliseconds on
-// a healthy network, and the disk within a second. The data of a map exists as long
-// as one member has it in its memory or folder.
+// that counts as alive has the map. Without them, it reaches other members within
+// milliseconds on a healthy network, and the disk within a second. The data of a
+// map exists as long as one member has it in its memory or folder.
 //
 // There are three exceptions:
 //

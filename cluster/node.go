@@ -428,8 +428,9 @@ func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 //
 // Before the node leaves, Close makes its changes safe like Sync. If no member
 // confirms them, and the transfer makes no progress for Options.LeaveTimeout,
-// Close returns ErrNotConfirmed. It is no error if all other members close, too.
-// Changes of a node whose Start has not returned nil are not made safe.
+// Close returns ErrNotConfirmed. It is no error if all other members close, too,
+// or are declared dead before Close gives up. Changes of a node whose Start has
+// not returned nil are not made safe.
 //
 // Close also returns the errors of Memberlist.Leave and SaveError. It shuts the
 // node down in any case. Further calls return nil.
