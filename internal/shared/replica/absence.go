@@ -105,7 +105,7 @@ func (a *absence) createOrigin(random *rand.Rand) {
 }
 
 // meet records a contact with a member that is not outdated. Both continue with
-// the older origin and its age, or with the higher age if they are related.
+// the higher age, and with the older origin or a new one.
 func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 	own := a.age(now)
 	older, related := theirs.total-own.total, own.isRelated(theirs)
@@ -123,14 +123,16 @@ func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 	} else { // no deletion was forgotten in the meantime
 		own.contact += now - a.comparedAt
 	}
-	// The contact of another cluster would make the members of the older one seem
-	// outdated to each other.
-	if related {
-		own.contact = max(own.contact, theirs.contact)
-	} else if own.origin == theirs.origin {
-		own.contact = theirs.contact
+	rise := theirs.contact - own.contact // of the contact within the origin that remains
+	if own.origin == theirs.origin {
+		rise = -rise
 	}
-	a.atStart = age{own.origin, own.contact, max(own.total, theirs.total) - now}
+	if !related && rise > time.Minute {
+		// The other members with that origin would seem outdated. To lower the
+		// contact instead is not safe, because older members keep the higher one.
+		own.origin = random.Uint32() | 1
+	}
+	a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}
 	a.comparedAt, a.suspended = now, false
 }
 

@@ -300,30 +300,84 @@ func playMerges(g *group) {
 	g.want(name(0), "")
 }
 
-// A member of the older cluster is stopped during a merge. The younger cluster has
-// had two members for longer, which must not change whether that member is outdated.
+// A member of the older cluster is stopped during a merge. If the younger cluster
+// has had two members for longer, the origin changes, and that member discards
+// nothing. Otherwise the merge does not change whether it is outdated.
 func TestAbsenceDuringMerge(t *testing.T) {
-	for _, absence := range []time.Duration{time.Minute, tooLong} {
-		g := newSeparateClusters(t, 2, 1)
-		g.start(0, nil)
-		g.put(0, "deleted", "v")
-		g.run(2 * time.Minute)
-		g.start(2, nil)
-		g.start(3, nil)
-		g.put(2, "forgotten", "v")
-		g.delete(2, "forgotten")
-		g.run(2 * tooLong)
-		g.start(1, nil)
-		g.run(time.Minute)
-		stored := g.stop(1)
-		g.delete(0, "deleted")
-		g.partition()
-		g.run(absence)
-		g.start(1, stored)
-		g.run(time.Minute)
-		g.want("deleted", "")
-		if isOutdated := len(g.dropped) > 0; isOutdated != (absence > testTTL) {
-			t.Errorf("after an absence of %v, the members have dropped %v", absence, g.dropped)
+	for _, wasAlone := range []bool{false, true} {
+		for _, absence := range []time.Duration{time.Minute, tooLong} {
+			g := newSeparateClusters(t, 2, 1)
+			g.start(0, nil)
+			if !wasAlone {
+				g.start(1, nil)
+			}
+			g.put(0, "deleted", "v")
+			g.run(2 * time.Minute)
+			g.start(2, nil)
+			g.start(3, nil)
+			g.put(2, "forgotten", "v")
+			g.delete(2, "forgotten")
+			g.run(2 * tooLong)
+			g.start(1, nil)
+			g.run(time.Minute)
+			stored := g.stop(1)
+			g.delete(0, "deleted")
+			g.partition()
+			g.run(absence)
+			g.start(1, stored)
+			g.run(time.Minute)
+			if !wasAlone || absence < testTTL {
+				g.want("deleted", "")
+			}
+			if isOutdated := len(g.dropped) > 0; isOutdated != (!wasAlone && absence > testTTL) {
+				t.Errorf("alone: %v. After an absence of %v, the members have dropped %v", wasAlone, absence, g.dropped)
+			}
+		}
+	}
+}
+
+// useOlderRule makes members treat the age of another cluster as those of commit
+// 499da43 do: they take the older origin, and always the higher age.
+func (g *group) useOlderRule(members []int) {
+	g.lose = func(from, to int, msg []byte) bool {
+		a, now := &g.members[to].absence, g.time(to).Now
+		own, theirs := a.age(now), g.members[from].absence.age(g.time(from).Now)
+		hasAge := slices.Contains([]byte{kindSummary, kindDigests, olderDigests}, msg[len(Prefix)])
+		if hasAge && slices.Contains(members, to) && !own.isRelated(theirs) {
+			if older := theirs.total - own.total; older > time.Minute || older > -time.Minute && theirs.origin > own.origin {
+				own.origin = theirs.origin
+			}
+			a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}
+		}
+		return false
+	}
+}
+
+// Members 0 and 1 merge with a younger cluster that has had several members for
+// longer. That one must keep its entries, whichever members are of commit 499da43.
+func TestMergeWithOlderMembers(t *testing.T) {
+	for _, older := range [][]int{{0}, {1}, {0, 1}, {1, 4}} {
+		for seed := range uint64(longtest.Pick(10, 200)) {
+			t.Run(fmt.Sprint(older, " seed ", seed), func(t *testing.T) {
+				g := newSeparateClusters(t, 3, seed)
+				g.side[4] = g.side[2]
+				g.useOlderRule(older)
+				g.start(0, nil)
+				g.run(3 * time.Minute)
+				for i := 2; i <= 4; i++ {
+					g.start(i, nil)
+				}
+				g.put(2, "young", "v")
+				g.put(2, "deleted", "v")
+				g.delete(2, "deleted")
+				g.run(2 * tooLong)
+				g.start(1, nil)
+				g.restart(2) // otherwise it keeps its own entries even if it is outdated
+				g.run(time.Minute)
+				g.partition()
+				g.run(5 * time.Minute)
+				g.want("young", "v")
+			})
 		}
 	}
 }
