@@ -1,8 +1,8 @@
 package stream
 
 import (
-	"context"
 	"bytes"
+	"context"
 
 	"github.com/memberlist/memberlist/internal/engine"
 )
