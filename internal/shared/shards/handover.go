@@ -25,6 +25,9 @@ func sortedNames[T any](m map[string]T) []string {
 func (m *Machine) grant(granted Set, runs map[string]Set) {
 	m.granted = m.granted.union(granted)
 	epoch := m.clock.next(m.now)
+	if len(m.awaited) == 0 {
+		m.told = m.clock.offset
+	}
 	for shard := range granted.All {
 		m.epochs[shard] = epoch
 	}
@@ -63,6 +66,9 @@ func (m *Machine) pursueHandovers() {
 // late report must not put this member above an owner that has started since.
 func (m *Machine) noteEnded(report *Message) {
 	if h, ok := m.awaited[report.From]; ok && report.Ref == h.ref {
+		if m.hasJumped(m.told) { // a new round tells the participants of it
+			m.granted = m.granted.minus(h.shards.minus(report.Shards))
+		}
 		reported := min(report.Clock, m.clock.read(m.now)) // see MaxEpoch
 		for shard := range h.shards.minus(report.Shards).All {
 			m.epochs[shard] = max(m.epochs[shard], reported)

@@ -36,3 +36,25 @@ func TestEpochAfterInterruptedHandover(t *testing.T) {
 		})
 	}
 }
+
+// The clock of the previous owner jumps during a move. All participants must learn
+// that before the shard starts, or a later owner could get a lower epoch.
+func TestClockJumpDuringHandover(t *testing.T) {
+	const jumped = 60_000_000
+	m := New(Time{}, Options{Name: "jobs", Self: "new", Process: 1, Count: 1, ProbeInterval: time.Second})
+	m.Postpone(Time{}, 0)
+	report := func(ask Envelope, clock uint64, runs Set) *Output {
+		return m.Receive(Time{}, &Message{
+			Kind: Report, From: "old", Process: 2, Count: 1, Ref: ask.Message.Ref, View: m.viewHash, Clock: clock, Shards: runs,
+		})
+	}
+	out := m.SetParticipants(Time{}, []Participant{{"new", 1, 1, Willing}, {"old", 2, 1, Unwilling}})
+	out = report(out.Messages[0], 0, SetOf(0))
+	out = report(out.Messages[0], jumped, nil)
+	if len(out.Starts) > 0 || len(out.Messages) != 1 || out.Messages[0].Message.Clock < jumped {
+		t.Fatalf("starts %v and sends %v, want only an Ask with the new clock", out.Starts, out.Messages)
+	}
+	if out = report(out.Messages[0], jumped, nil); len(out.Starts) != 1 || out.Starts[0].Epoch <= jumped {
+		t.Errorf("starts: %v, want one with an epoch above %d", out.Starts, jumped)
+	}
+}

@@ -78,6 +78,7 @@ type Machine struct {
 	created time.Duration
 	clock   epochClock
 	lastRef uint64
+	told    uint64 // clock.offset at the oldest grant that still waits; the participants know it
 	closed  bool
 
 	view       view

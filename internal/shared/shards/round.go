@@ -71,9 +71,13 @@ func (m *Machine) pursueClaims() {
 // old for the argument in lease.go, or if the clock has moved ahead of that in
 // its Asks: the participants must know the time of each epoch.
 func (m *Machine) isOutdated(r *round) bool {
-	jump := m.clock.offset - r.offset
-	return r.shards.Empty() || jump > uint64(m.opts.ProbeInterval/10/time.Microsecond) ||
+	return r.shards.Empty() || m.hasJumped(r.offset) ||
 		len(m.lease.voters) > 0 && m.now-r.began > m.lease.duration/2
+}
+
+// hasJumped reports whether the clock has moved ahead since it had this offset.
+func (m *Machine) hasJumped(offset uint64) bool {
+	return m.clock.offset-offset > uint64(m.opts.ProbeInterval/10/time.Microsecond)
 }
 
 // late yields the participants from which the round needs a report.
