@@ -120,7 +120,8 @@ func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 	}
 	if a.isCutOff(now) {
 		a.knownUntil = a.comparedAt
-	} else { // no deletion was forgotten in the meantime
+	} else if related || own.origin != theirs.origin { // a newcomer's time alone says nothing about their data
+		// No deletion was forgotten in the meantime.
 		own.contact += now - a.comparedAt
 	}
 	rise := theirs.contact - own.contact // of the contact within the origin that remains

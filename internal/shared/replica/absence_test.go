@@ -336,6 +336,30 @@ func TestAbsenceDuringMerge(t *testing.T) {
 	}
 }
 
+// A new member is alone for longer than the cluster has had two members. That is
+// no merge of two clusters, so a member that returns too late is still outdated.
+func TestAbsenceWhileLonerJoins(t *testing.T) {
+	g := newGroup(t, 3, Map, withTombstoneTTL(testTTL))
+	for i := range g.members {
+		g.stop(i)
+	}
+	g.start(0, nil)
+	g.start(2, nil)
+	g.put(0, "deleted", "v")
+	g.run(3 * time.Minute)
+	stored := g.stop(2)
+	g.delete(0, "deleted")
+	g.run(tooLong)
+	g.side[1] = 1
+	g.start(1, nil)
+	g.run(6 * time.Minute)
+	g.partition()
+	g.run(tooLong)
+	g.start(2, stored)
+	g.run(time.Minute)
+	g.want("deleted", "")
+}
+
 // useOlderRule makes members treat the age of another cluster as those of commit
 // 499da43 do: they take the older origin, and always the higher age.
 func (g *group) useOlderRule(members []int) {
