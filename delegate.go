@@ -82,8 +82,9 @@ type Delegate interface {
 
 	// MergeRemoteState handles the state of another node. It is not called for
 	// an empty state. Before the call, the node delivers the events that the
-	// push/pull has caused. MergeRemoteState may block. join has the same
-	// meaning as in LocalState. The slice belongs to the application.
+	// push/pull has caused, unless the context of the join ends first.
+	// MergeRemoteState may block. join has the same meaning as in LocalState. The
+	// slice belongs to the application.
 	MergeRemoteState(buf []byte, join bool)
 }
 

@@ -721,38 +721,6 @@ func TestJoinMissingEndsWithContext(t *testing.T) {
 	})
 }
 
-// The application must know a member before it receives the state of that
-// member. If the caller of JoinContext stops waiting for the events, the state is
-// dropped, so that repeated joins do not pile up behind a blocked delegate.
-func TestAbandonedJoinDropsState(t *testing.T) {
-	InVirtualTime(t, func(t *testing.T, env *Env) {
-		state := &App{State: func(bool) []byte { return []byte("state") }}
-		other := env.Create("other", func(c *Config) { c.Delegate = state })
-		calls := make(chan string, 8)
-		app := &App{MergeState: func(_ []byte, join bool) {
-			if join { // not a periodic push/pull
-				calls <- "MergeRemoteState"
-			}
-		}}
-		m := env.Create("m", app.Install)
-		app.Set(func() {
-			app.Join = func(*Node) {
-				time.Sleep(2 * time.Second)
-				calls <- "NotifyJoin"
-			}
-		})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if _, err := m.JoinContext(ctx, []string{other.LocalNode().Address()}); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("JoinContext: got %v, want the error of the context", err)
-		}
-		time.Sleep(2 * time.Second)
-		if first := <-calls; first != "NotifyJoin" || len(calls) > 0 {
-			t.Errorf("got %s and %d further calls, want only NotifyJoin", first, len(calls))
-		}
-	})
-}
-
 // delegateVersion makes a node support only version v of the delegate protocol.
 func delegateVersion(v uint8) func(*Config) {
 	return func(c *Config) {

@@ -50,7 +50,7 @@ func (c *conn) detach(d delivery) {
 func (s *Server) deliver(d delivery) {
 	defer s.release(&d)
 	if d.isState {
-		_ = s.mergeUser(context.Background(), d.data, d.join)
+		s.mergeUser(context.Background(), d.data, d.join)
 		return
 	}
 	defer s.Inbox.Finish(d.place)

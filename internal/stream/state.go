@@ -144,20 +144,16 @@ func (s *Server) mergeUserOrDrop(user []byte, join bool) error {
 		return ErrBacklog
 	}
 	defer s.Backlog.Release(size)
-	return s.mergeUser(context.Background(), user, join)
+	s.mergeUser(context.Background(), user, join)
+	return nil
 }
 
 // mergeUser passes the application state of another node to the application. It
 // first waits until the membership events are delivered, because the
-// application must know a member before it receives the state of that member. If
-// ctx ends first, the state is dropped: the next push/pull brings a newer one.
-func (s *Server) mergeUser(ctx context.Context, state []byte, join bool) error {
+// application must know a member before it receives the state of that member.
+func (s *Server) mergeUser(ctx context.Context, state []byte, join bool) {
 	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
-	if err := ctx.Err(); err != nil {
-		return err
-	}
 	if app := s.App(); app != nil && len(state) > 0 {
 		s.Calls.Do(func() { app.MergeRemoteState(state, join) })
 	}
-	return nil
 }
