@@ -118,19 +118,19 @@ func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 	if own.origin == 0 || theirs.origin != 0 && (older > time.Minute || older > -time.Minute && theirs.origin > own.origin) { // less than a minute may be due to delays
 		own.origin = theirs.origin
 	}
+	adopted := !related && own.origin == theirs.origin
 	if a.isCutOff(now) {
 		a.knownUntil = a.comparedAt
-	} else if related || own.origin != theirs.origin { // a newcomer's time alone says nothing about their data
-		// No deletion was forgotten in the meantime.
+	} else if !adopted { // no deletion of its own cluster was forgotten in the meantime
 		own.contact += now - a.comparedAt
 	}
-	rise := theirs.contact - own.contact // of the contact within the origin that remains
-	if own.origin == theirs.origin {
-		rise = -rise
+	remaining, ending := own, theirs // by their origins
+	if adopted {
+		remaining, ending = theirs, own
 	}
-	if !related && rise > time.Minute {
-		// The other members with that origin would seem outdated. To lower the
-		// contact instead is not safe, because older members keep the higher one.
+	if !related && ending.contact-remaining.contact > time.Minute {
+		// The other members with the remaining origin would seem outdated. To lower
+		// the contact instead is not safe, because older members keep the higher one.
 		own.origin = random.Uint32() | 1
 	}
 	a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}

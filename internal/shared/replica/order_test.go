@@ -264,3 +264,20 @@ func TestNamesWithSameHash(t *testing.T) {
 		t.Error("the stored map is restored with another name")
 	}
 }
+
+// The others learn of the return of a closed member before they get its new
+// announcement. They must not remove its value afterwards.
+func TestValueOfReturnedMemberStays(t *testing.T) {
+	g := newGroup(t, 2, MemberMap)
+	g.members[1].Close(g.time(1))
+	g.run(time.Second)
+	g.stop(1)
+	g.start(1, nil)
+	g.put(1, name(1), "v")
+	g.run(time.Second)
+	before := g.spaces[0].table.find(name(1)) // a member sets a removed value again
+	g.run(3 * GoneTimeout)
+	if after := g.spaces[0].table.find(name(1)); !after.isValue() || after.version != before.version {
+		t.Errorf("the value was removed meanwhile: first %+v, then %+v", before, after)
+	}
+}
