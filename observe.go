@@ -72,8 +72,8 @@ func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 // Config.ProbeTimeout.
 //
 // The argument may also be an address, "ip" or "ip:port". Explain then
-// describes the member that has it or had it last, and why a node there is not a
-// member, for example because it has another encryption key.
+// describes the member that has it or, by the History, had it last, and why a node
+// there is not a member, for example because it has another encryption key.
 func (m *Memberlist) Explain(memberOrAddr string) string {
 	if !m.subject(memberOrAddr).Known {
 		memberOrAddr = strings.TrimSpace(memberOrAddr)
@@ -175,17 +175,14 @@ func (m *Memberlist) memberAt(addr string) (name string, removed bool) {
 	return "", false
 }
 
-// lastRemovedAt returns the name of the latest member that is no longer in the
-// table and whose last address matches, or "".
+// lastRemovedAt returns the name of the latest member in the history that is not
+// in the table and whose last address matches, or "".
 func (m *Memberlist) lastRemovedAt(matches func(netip.AddrPort) bool) string {
 	removed := make(map[string]diagnose.Entry) // the latest entry of each
 	for _, e := range m.notifier.history.Of("") {
 		removed[e.Member] = e
 	}
 	m.engine.View(func(c *swim.Machine) {
-		for row := range c.Failed { // later events may have replaced its entries
-			removed[row.Name] = diagnose.Entry{Time: row.Since, Member: row.Name, Addr: row.Addr}
-		}
 		for row := range c.All {
 			delete(removed, row.Name)
 		}
