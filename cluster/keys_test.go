@@ -162,16 +162,22 @@ func TestRotateKeyDuringJoin(t *testing.T) {
 	})
 }
 
+// startWithFailedMember starts three members with a key, and kills n2. It returns
+// when the others have removed n2 from their member tables.
+func (c *testCluster) startWithFailedMember() {
+	for _, name := range []string{"n0", "n1", "n2"} {
+		c.startEncrypted(name)
+	}
+	time.Sleep(2 * time.Second)
+	c.kill("n2")
+	time.Sleep(2 * time.Minute)
+}
+
 // TestRotateKeyByNewMember rotates the key on a member that has started after another one
 // has failed, as the command memberlist does. The failed one may return with its old key.
 func TestRotateKeyByNewMember(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
-		for _, name := range []string{"n0", "n1", "n2"} {
-			c.startEncrypted(name)
-		}
-		time.Sleep(2 * time.Second)
-		c.kill("n2")
-		time.Sleep(2 * time.Minute)
+		c.startWithFailedMember()
 		c.startEncrypted("n3")
 		newest := c.nodes[len(c.nodes)-1]
 		if _, err := newest.RotateKey(t.Context(), newKey); !errors.Is(err, ErrMemberGone) || !strings.Contains(err.Error(), "n2") {
@@ -187,12 +193,7 @@ func TestRotateKeyByNewMember(t *testing.T) {
 // n0 has no seeds, so it finds the other member only after its Start.
 func TestRotateKeyAfterRollingRestart(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
-		for _, name := range []string{"n0", "n1", "n2"} {
-			c.startEncrypted(name)
-		}
-		time.Sleep(2 * time.Second)
-		c.kill("n2")
-		time.Sleep(2 * time.Minute)
+		c.startWithFailedMember()
 		for _, name := range []string{"n1", "n0", "n1"} {
 			c.kill(name)
 			if _, err := c.startEncrypted(name).Memberlist().Join([]string{c.nodes[0].Memberlist().LocalNode().Address()}); err != nil {

@@ -359,7 +359,7 @@ func (r *rpc) run(ctx context.Context, h *handler, from string, data []byte) (ou
 func (r *rpc) receive(msg []byte) {
 	kind, b := msg[0], msg[1:]
 	from, b, ok := cutString(b)
-	if !ok || len(from) > replica.MaxKey || len(b) < 8 { // no member has such a name, and requests keeps it
+	if !ok || len(from) > replica.MaxKey || len(b) < 8 { // a forged long name would fill r.requests
 		return
 	}
 	id, b := binary.LittleEndian.Uint64(b), b[8:]

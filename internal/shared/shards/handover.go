@@ -66,11 +66,12 @@ func (m *Machine) pursueHandovers() {
 // late report must not put this member above an owner that has started since.
 func (m *Machine) noteEnded(report *Message) {
 	if h, ok := m.awaited[report.From]; ok && report.Ref == h.ref {
+		ended := h.shards.minus(report.Shards)
 		if m.hasJumped(m.told) { // a new round tells the participants of it
-			m.granted = m.granted.minus(h.shards.minus(report.Shards))
+			m.granted = m.granted.minus(ended)
 		}
 		reported := min(report.Clock, m.clock.read(m.now)) // see MaxEpoch
-		for shard := range h.shards.minus(report.Shards).All {
+		for shard := range ended.All {
 			m.epochs[shard] = max(m.epochs[shard], reported)
 		}
 		m.awaited[report.From] = handover{h.shards.intersect(report.Shards), h.ref}
