@@ -138,7 +138,7 @@ func TestOwnersInZones(t *testing.T) {
 // A member of 499da43 knows no status. It counts as serving, takes no shards, and
 // must agree with the others on the owners of keys.
 func TestOwnersWithOlderMember(t *testing.T) {
-	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		jobs := OpenShards(n, "jobs", 4)
 		go jobs.Run(t.Context(), func(ctx context.Context, _ Shard) { <-ctx.Done() })
 		time.Sleep(6 * time.Second)

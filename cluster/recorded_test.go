@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -21,7 +22,7 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// recordedMember sends the messages that a member "n0" of commit 499da43 has
+// recordedMember sends the messages that a member "n0" of a released version has
 // sent to a member "n1", and collects what it receives. In the file of the
 // messages, those whose name begins with "answer to" are the answers of n1.
 //
@@ -58,11 +59,17 @@ func (r *recordedMember) NotifyMsg(msg []byte) {
 	r.received = append(r.received, slices.Clone(msg))
 }
 
+// The files of recorded messages.
+const (
+	messagesOf010 = "testdata/messages-499da43.json"
+	messagesOf020 = "testdata/messages-cccbd06.json"
+)
+
 // withRecordedMember calls f with a node "n1" that has met a recordedMember.
-func withRecordedMember(t *testing.T, f func(t *testing.T, old *recordedMember, n *Node)) {
+func withRecordedMember(t *testing.T, file string, f func(t *testing.T, old *recordedMember, n *Node)) {
 	synctest.Test(t, func(t *testing.T) {
 		old, net := &recordedMember{t: t}, memberlisttest.NewNetwork(t)
-		content, err := os.ReadFile("testdata/messages-499da43.json")
+		content, err := os.ReadFile(file)
 		old.check(err)
 		old.check(json.Unmarshal(content, &old.messages))
 		config := func(name string) *memberlist.Config {
@@ -166,7 +173,7 @@ func (r *recordedMember) wantValue(get func(string) (string, bool), key, want st
 }
 
 func TestRecordedChanges(t *testing.T) {
-	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		prices := OpenMap[string](n, "prices")
 		old.send("value")
 		old.wantValue(prices.Get, "tea", "250")
@@ -190,7 +197,7 @@ func TestRecordedChanges(t *testing.T) {
 }
 
 func TestRecordedTopicMessage(t *testing.T) {
-	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		time.Sleep(4 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -207,7 +214,7 @@ func TestRecordedTopicMessage(t *testing.T) {
 // TestRecordedComparison sends each step of a comparison of different data. The
 // node must answer with the next step.
 func TestRecordedComparison(t *testing.T) {
-	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		prices := OpenMap[string](n, "prices")
 		old.firstOfKind(old.send("digests"), "buckets")
 		old.wantAnswer("hashes")
@@ -223,7 +230,7 @@ func TestRecordedComparison(t *testing.T) {
 }
 
 func TestRecordedQueries(t *testing.T) {
-	withRecordedMember(t, func(t *testing.T, old *recordedMember, n *Node) {
+	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		echo := Query[string, string]{Name: "echo"}
 		old.check(echo.Handle(n, func(_ context.Context, _, text string) (string, error) { return text, nil }))
 		old.wantAnswer("request")
@@ -253,6 +260,66 @@ func TestRecordedQueries(t *testing.T) {
 		}
 		if _, err := call("response without handler"); !errors.Is(err, ErrNoHandler) {
 			t.Errorf("without a handler, Call returns %v", err)
+		}
+	})
+}
+
+func TestRecordedChangesOf020(t *testing.T) {
+	withRecordedMember(t, messagesOf020, func(t *testing.T, old *recordedMember, n *Node) {
+		prices := OpenMap[string](n, "prices")
+		old.send("value")
+		old.wantValue(prices.Get, "tea", "250")
+		old.send("deletion")
+		old.send("value")
+		old.wantValue(prices.Get, "tea", "")
+		old.send("large value")
+		old.wantValue(prices.Get, "large", strings.Repeat("x", 1500))
+		old.send("entry of the hashes")
+		old.wantValue(prices.Get, "before", "1")
+		old.send("value with lifetime")
+		old.wantValue(prices.Get, "session", "open")
+		old.send("value of a member")
+		old.wantValue(OpenMemberMap[string](n, "load").Get, "n0", "0.5")
+		if m, _ := n.Member("n0"); m.Status != Serving || m.Zone != "a" || m.Tags["role"] != "cache" {
+			t.Errorf("the recorded member is %+v", m)
+		}
+	})
+}
+
+// No message of 0.2.0 is dropped as invalid, which withRecordedMember checks,
+// and the steps of a comparison are answered.
+func TestRecordedMessagesOf020(t *testing.T) {
+	withRecordedMember(t, messagesOf020, func(t *testing.T, old *recordedMember, n *Node) {
+		old.firstOfKind(old.send("digests"), "buckets")
+		old.firstOfKind(old.send("summary"), "digests")
+		for _, name := range slices.Sorted(maps.Keys(old.messages)) {
+			if !strings.HasPrefix(name, "answer to") {
+				old.send(name)
+			}
+		}
+	})
+}
+
+// The folder was written by 0.2.0, in a bubble, by a member "n0" with Rejoin.
+func TestRecordedFolderOf020(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("testdata/folder-cccbd06")); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(3 * time.Minute) // to the end of the recording
+		n := New(memberlisttest.NewNetwork(t).Config("n0"), Options{Dir: dir})
+		defer n.Close()
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range map[string]map[string]string{
+			"prices": {"tea": "270", "coffee": "300", "session": "open", "large": strings.Repeat("x", 1500)},
+			"größen": {"klein": "0,2 l"},
+		} {
+			if got := maps.Collect(OpenMap[string](n, name).All()); !maps.Equal(got, want) {
+				t.Errorf("%s has %.20q, want %.20q", name, got, want)
+			}
 		}
 	})
 }

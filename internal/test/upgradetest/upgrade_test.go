@@ -19,9 +19,10 @@ import (
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
+// releases are the versions from which clusters can be upgraded.
+var releases = []struct{ version, commit string }{{"0.1.0", "499da43"}, {"0.2.0", "cccbd06"}}
+
 const (
-	// released is the commit from which clusters can be upgraded.
-	released = "499da43"
 	// patience only ends a test that fails.
 	patience = 2 * time.Minute
 
@@ -29,13 +30,22 @@ const (
 )
 
 // TestUpgradeAndBack replaces the members of a cluster one by one by the current
-// version, and then by the released one, while the others write. After each
+// version, and then by a released one, while the others write. After each
 // step, all must have each change, and messages, queries and owners must work. Finally
 // each version reads the folders that the other one has written.
 func TestUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
-	old, current := build(t, checkOut(t, released), "./member"), build(t, ".", "./testdata/member")
+	current := build(t, ".", "./testdata/member")
+	for _, release := range releases {
+		t.Run(release.version, func(t *testing.T) {
+			upgradeAndBack(t, build(t, checkOut(t, release.commit), "./member"), current)
+		})
+	}
+}
+
+// upgradeAndBack runs the test with the paths of two programs.
+func upgradeAndBack(t *testing.T, old, current string) {
 	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member), want: make(map[string]string)}
 	for _, name := range names {
 		c.start(old, name)
