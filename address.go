@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
@@ -22,14 +23,14 @@ func parseAdvertiseAddr(text string) (netip.Addr, error) {
 	if host == "" {
 		return netip.Addr{}, nil
 	}
-	addr, err := netip.ParseAddr(host)
+	addr, err := address.ParseIP(host)
 	switch {
 	case err != nil:
 		return netip.Addr{}, fmt.Errorf("advertise address %q is not an IP address", text)
 	case addr.IsUnspecified():
 		return netip.Addr{}, nil
 	}
-	return addr.Unmap(), nil
+	return addr, nil
 }
 
 // newMonitor returns nil if configuration or transport determine the address.
@@ -82,13 +83,13 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		}
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:
-			m.joiner.Departed(unmap(e.Member.Addr), e.Member.State == swim.Left)
+			m.joiner.Departed(e.Member.Addr, e.Member.State == swim.Left)
 			m.streams.Departed(swim.Peer{Addr: e.Member.Addr})
 			if nt != nil {
 				nt.sockets.Departed(e.Member.Addr)
 			}
 		case e.Kind == swim.StreamOnly:
-			m.reach.StreamOnly(logging.Name(e.Member.Name), logging.Addr(m.self().Addr))
+			m.reach.StreamOnly(logging.Name(e.Member.Name), m.self().Addr.String())
 		case e.Kind == swim.ProbeDone && e.OK && !m.conf.ProbeByStream:
 			if e.Direct {
 				m.reach.Answered(e.Member.Name)

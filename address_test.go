@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"strings"
@@ -55,6 +56,38 @@ type misplacedTransport struct{ *MockTransport }
 
 func (misplacedTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.IPv4(10, 9, 9, 9), 7946, nil // in 16 bytes; the log must still show an IPv4 address
+}
+
+// mappedTransport advertises its IPv4 address in 16 bytes, as a node does that
+// is bound to "0.0.0.0".
+type mappedTransport struct{ *MockTransport }
+
+func (t mappedTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
+	addr, port, err := t.MockTransport.FinalAdvertiseAddr(ip, port)
+	return addr.To16(), port, err
+}
+
+func advertiseIn16Bytes(c *Config) { c.Transport = mappedTransport{c.Transport.(*MockTransport)} }
+
+// The reference compares addresses byte by byte, so every member must pass on
+// the length that a member has announced.
+func TestAnnouncedLengthIsKept(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		long, short, late := env.Create("long", advertiseIn16Bytes), env.Create("short"), env.Create("late")
+		env.Join(short, long)
+		if err := long.UpdateNode(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		env.Join(late, short)
+		want := map[string]int{"long": net.IPv6len, "short": net.IPv4len, "late": net.IPv4len}
+		got := make(map[string]int)
+		for _, n := range late.Members() {
+			got[n.Name] = len(n.Addr)
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("lengths of the addresses: %v, want %v", got, want)
+		}
+	})
 }
 
 // If members answer stream pings but not packets, the node logs the cause: UDP

@@ -373,7 +373,7 @@ func TestJoinOfItselfIsLogged(t *testing.T) {
 // not make the node a member again. Later it does.
 func TestReconnectAfterLeave(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
-		a, c := env.Create("a", NoTimers), env.Create("c", NoTimers)
+		a, c := env.Create("a", NoTimers), env.Create("c", NoTimers, advertiseIn16Bytes)
 		env.Join(a, c)
 		// Leave times out, because gossip is disabled and the leave message is
 		// not sent. So c still sees a as a member.

@@ -110,7 +110,7 @@ func (j joining) findNew(nodes []*Node) error {
 	for _, n := range nodes {
 		switch x, ok := known[n.Name]; {
 		case n.State > StateSuspect || n.Name == j.m.conf.Name:
-		case !ok || x.State == swim.Left || unmap(x.Addr).String() != n.Address():
+		case !ok || x.State == swim.Left || x.Addr.String() != n.Address():
 			return nil
 		case x.State == swim.Dead:
 			failed = append(failed, n.Name)
@@ -132,7 +132,7 @@ func isOwnRefusal(err error) bool {
 func (j joining) Addresses() map[netip.AddrPort]bool {
 	addrs := make(map[netip.AddrPort]bool, j.m.engine.Len())
 	j.m.engine.View(func(c *swim.Machine) {
-		c.Present(func(_ int, id *swim.Identity, _ swim.State) { addrs[unmap(id.Addr)] = true })
+		c.Present(func(_ int, id *swim.Identity, _ swim.State) { addrs[id.Addr] = true })
 	})
 	return addrs
 }

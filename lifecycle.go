@@ -101,7 +101,7 @@ type metaUpdate struct {
 // and skipped is true.
 func (m *Memberlist) update(ctx context.Context, u metaUpdate) (skipped bool, err error) {
 	current := m.self()
-	self := swim.Identity{Name: current.Name, Addr: current.Addr, Meta: u.meta, Versions: current.Versions}
+	self := swim.Identity{Name: current.Name, Addr: current.Addr, Mapped: current.Mapped, Meta: u.meta, Versions: current.Versions}
 	if err := m.checkAliveSize(&self); err != nil {
 		return false, fmt.Errorf("update: %w", err)
 	}

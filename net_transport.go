@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
@@ -153,7 +154,10 @@ func (t *NetTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, err
 	default:
 		t.log.Warn("this host has no private address: advertising a public one", "address", chosen.String())
 	}
-	return t.sockets.AdvertisedForm(chosen).AsSlice(), t.GetAutoBindPort(), nil
+	if t.sockets.BindAddr().Is4() { // "0.0.0.0": 16 bytes as in hashicorp/memberlist, which compares the length, too
+		return net.IP(chosen.AsSlice()).To16(), t.GetAutoBindPort(), nil
+	}
+	return chosen.AsSlice(), t.GetAutoBindPort(), nil
 }
 
 // WriteTo sends b as a UDP packet to addr, "host:port", and returns the time
@@ -161,13 +165,13 @@ func (t *NetTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, err
 // error is ErrMessageTooLarge if b is too large for a UDP packet.
 func (t *NetTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	addr = strings.TrimSpace(addr)
-	to, err := netip.ParseAddrPort(addr)
+	to, err := address.Parse(addr)
 	if err != nil {
 		found, err := net.ResolveUDPAddr("udp", addr)
 		if err != nil {
 			return time.Time{}, fmt.Errorf("send to %s: %w", addr, err)
 		}
-		to = found.AddrPort()
+		to = address.Of(found)
 	}
 	if err := t.writeTo(b, to); err != nil {
 		return time.Time{}, err
@@ -213,7 +217,7 @@ func (t *NetTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn
 		return nil, fmt.Errorf("dial %s: %w", addr, net.ErrClosed)
 	default:
 		addr = strings.TrimSpace(addr)
-		if to, err := netip.ParseAddrPort(addr); err == nil {
+		if to, err := address.Parse(addr); err == nil {
 			addr = netip.AddrPortFrom(t.sockets.WithZone(to.Addr()), to.Port()).String()
 		}
 		dialer := net.Dialer{Timeout: timeout}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/swim"
 )
@@ -150,13 +151,13 @@ func (m *Memberlist) streamPingNow(to swim.Peer) {
 // the table has none, it is the removed member that had the address last. The name
 // is "" if there is none, or if several members have that IP address.
 func (m *Memberlist) memberAt(addr string) (name string, removed bool) {
-	host := hostOf(addr).Unmap()
+	host := hostOf(addr)
 	if !host.IsValid() {
 		return "", false
 	}
 	want, err := netip.ParseAddrPort(addr)
 	anyPort := err != nil
-	matches := func(a netip.AddrPort) bool { return a.Addr().Unmap() == host && (anyPort || a.Port() == want.Port()) }
+	matches := func(a netip.AddrPort) bool { return a.Addr() == host && (anyPort || a.Port() == want.Port()) }
 	var names []string
 	m.engine.View(func(c *swim.Machine) {
 		for row := range c.All {
@@ -202,6 +203,6 @@ func hostOf(addr string) netip.Addr {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		addr = host
 	}
-	ip, _ := netip.ParseAddr(strings.Trim(addr, "[]"))
+	ip, _ := address.ParseIP(strings.Trim(addr, "[]"))
 	return ip
 }

@@ -75,7 +75,7 @@ func (m *Memberlist) aliveAddrs() map[netip.AddrPort]bool {
 	m.engine.View(func(c *swim.Machine) {
 		for row := range c.All {
 			if row.State <= swim.Suspect {
-				alive[unmap(row.Addr)] = true
+				alive[row.Addr] = true
 			}
 		}
 	})

@@ -82,7 +82,7 @@ func (t NodeStateType) String() string {
 func newNode(id *swim.Identity, state NodeStateType) *Node {
 	v := id.Versions
 	return &Node{
-		Name: id.Name, Addr: net.IP(id.Addr.Addr().AsSlice()), Port: id.Addr.Port(), Meta: id.Meta, State: state,
+		Name: id.Name, Addr: id.AppendIP(nil), Port: id.Addr.Port(), Meta: id.Meta, State: state,
 		PMin: v.PMin, PMax: v.PMax, PCur: v.PCur, DMin: v.DMin, DMax: v.DMax, DCur: v.DCur,
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -157,28 +158,27 @@ func (l link) Dial(to swim.Peer, timeout time.Duration) (net.Conn, error) {
 	return l.transport.DialAddressTimeout(addressOf(to), timeout)
 }
 
-// addressOf converts a peer to an Address. Both forms of an IPv4 address, 4 and
-// 16 bytes, result in the same text.
+// addressOf converts a peer to an Address.
 func addressOf(p swim.Peer) Address {
 	if !p.Addr.IsValid() { // the address is not "ip:port", but text that only the transport understands
 		return Address{Addr: p.Opaque, Name: p.Name}
 	}
-	return Address{Addr: unmap(p.Addr).String(), Name: p.Name}
+	return Address{Addr: p.Addr.String(), Name: p.Name}
 }
 
 // peerAt converts an Address to a peer. If the address is not "ip:port" in its
-// usual form, addressOf later returns the same text again.
+// usual spelling, addressOf later returns the same text again.
 func peerAt(a Address) swim.Peer {
 	if addr, err := netip.ParseAddrPort(a.Addr); err == nil && addr.String() == a.Addr {
-		return swim.Peer{Name: a.Name, Addr: addr}
+		return swim.Peer{Name: a.Name, Addr: address.Canonical(addr)}
 	}
 	return swim.Peer{Name: a.Name, Opaque: a.Addr}
 }
 
 // peer returns peerAt(n.FullAddress()), usually without the detour through text.
 func (n *Node) peer() swim.Peer {
-	if ip, ok := netip.AddrFromSlice(n.Addr); ok {
-		return swim.Peer{Name: n.Name, Addr: netip.AddrPortFrom(ip.Unmap(), n.Port)}
+	if addr := address.FromBytes(n.Addr, n.Port); addr.IsValid() {
+		return swim.Peer{Name: n.Name, Addr: addr}
 	}
 	return peerAt(n.FullAddress())
 }

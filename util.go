@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 )
 
@@ -24,27 +25,12 @@ func withTimeout(timeout time.Duration) (context.Context, context.CancelFunc) {
 // caller must use the text of addr, because a custom transport may not
 // recognize another form of its address.
 func addrPortOf(addr net.Addr) netip.AddrPort {
-	var ap netip.AddrPort
-	switch a := addr.(type) {
-	case nil:
-		return netip.AddrPort{}
-	case *net.UDPAddr:
-		ap = a.AddrPort()
-	case *net.TCPAddr:
-		ap = a.AddrPort()
-	default:
-		text := a.String()
-		parsed, err := netip.ParseAddrPort(text)
-		if err != nil || parsed.String() != text {
-			return netip.AddrPort{}
-		}
-		ap = parsed
+	switch addr.(type) {
+	case nil, *net.UDPAddr, *net.TCPAddr:
+		return address.Of(addr)
 	}
-	return unmap(ap)
+	return peerAt(Address{Addr: addr.String()}).Addr
 }
-
-// unmap returns an address whose IPv4 address has 4 bytes instead of 16.
-func unmap(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }
 
 // LogAddress returns an address in the format of log lines, for example
 // "from=10.0.0.7:7946". For nil, it returns "from=<unknown address>".

@@ -3,13 +3,13 @@ package cluster
 import (
 	"context"
 	"iter"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/shared/owners"
 )
 
@@ -132,8 +132,7 @@ func (r *roster) list() []listed {
 			e.profile = decodeProfile(name, e.encoded)
 		}
 		m := e.profile.member(name, e.zone)
-		ip, _ := netip.AddrFromSlice(e.node.Addr)
-		m.Addr = netip.AddrPortFrom(ip.Unmap(), e.node.Port)
+		m.Addr = address.FromBytes(e.node.Addr, e.node.Port)
 		members = append(members, listed{m, e.profile})
 		if m.Status == Serving {
 			serving = Serving

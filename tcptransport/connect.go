@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/address"
 )
 
 // maxOpening is the maximum number of packet connections that this node opens
@@ -112,9 +112,9 @@ func (t *Transport) dialPackets(ctx context.Context, key peerKey) (*packetConn, 
 	if err != nil {
 		return nil, err
 	}
-	peerAddr, err := netip.ParseAddrPort(key.addr)
+	peerAddr, err := address.Parse(key.addr)
 	if err != nil { // key.addr contains a host name
-		peerAddr = conn.RemoteAddr().(*net.TCPAddr).AddrPort()
+		peerAddr = address.Of(conn.RemoteAddr())
 	}
 	c := newPacketConn(conn, peerAddr, key.addr)
 	c.dialed, c.to = true, to

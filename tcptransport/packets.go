@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
 )
@@ -392,7 +393,7 @@ func (c *packetConn) writeBytes(b []byte) error {
 	if c.writeDeadline.Sub(now) < writeTimeout { // not for each write, because these calls are slow
 		// From an address that the host has lost, nothing arrives. TCP may notice
 		// that only after half a minute.
-		if sockets.OfHost(netip.Addr{}).IsForeign(c.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()) {
+		if sockets.OfHost(netip.Addr{}).IsForeign(address.Of(c.LocalAddr()).Addr()) {
 			return net.ErrClosed
 		}
 		c.writeDeadline = now.Add(2 * writeTimeout)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
 )
@@ -187,11 +188,11 @@ func (t *Transport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error)
 // advertiseAddr returns the IP address for FinalAdvertiseAddr.
 func (t *Transport) advertiseAddr(ip string) (netip.Addr, error) {
 	if ip != "" {
-		addr, err := netip.ParseAddr(ip)
+		addr, err := address.ParseIP(ip)
 		if err != nil {
 			return addr, fmt.Errorf("%.100q is not an IP address", ip)
 		}
-		return addr.Unmap(), nil
+		return addr, nil
 	}
 	if bound := t.BindAddr(); !bound.IsUnspecified() {
 		return bound, nil
@@ -202,7 +203,7 @@ func (t *Transport) advertiseAddr(ip string) (netip.Addr, error) {
 	for _, remote := range []string{"192.0.2.1:9", "[2001:db8::1]:9"} {
 		if conn, err := net.Dial("udp", remote); err == nil {
 			defer conn.Close()
-			return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
+			return address.Of(conn.LocalAddr()).Addr(), nil
 		}
 	}
 	t.log.Warn("loopback", "this host has no network address yet, advertising loopback")
@@ -213,7 +214,7 @@ func (t *Transport) advertiseAddr(ip string) (netip.Addr, error) {
 // addresses of the host, Memberlist advertises another one when the host loses
 // the current one.
 func (t *Transport) BindAddr() netip.Addr {
-	return t.listener.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	return address.Of(t.listener.Addr()).Addr()
 }
 
 // PacketCh returns the channel of received packets. It is never closed.
@@ -325,7 +326,7 @@ func (t *Transport) serve(conn net.Conn) {
 	conn.SetDeadline(time.Time{})
 	switch head.kind {
 	case kindPackets:
-		ip := conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+		ip := address.Of(conn.RemoteAddr()).Addr()
 		if c := t.addAccepted(conn, netip.AddrPortFrom(ip, head.port)); c != nil {
 			t.removePending(tcpConn(conn))
 			t.receive(c)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/vivaldi"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -247,7 +248,7 @@ func (p *pinger) sendPing(to netip.AddrPort, name string, answered chan<- answer
 
 // resolve returns all addresses of "host:port".
 func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
-	if literal, err := netip.ParseAddrPort(addr); err == nil {
+	if literal, err := address.Parse(addr); err == nil {
 		return []netip.AddrPort{literal}, nil
 	}
 	host, service, err := net.SplitHostPort(addr)
@@ -261,7 +262,7 @@ func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	var targets []netip.AddrPort
 	for _, ip := range ips {
-		targets = append(targets, netip.AddrPortFrom(ip.Unmap(), uint16(port)))
+		targets = append(targets, address.Canonical(netip.AddrPortFrom(ip, uint16(port))))
 	}
 	return targets, err
 }

@@ -90,8 +90,8 @@ func (c *contact) noteFailure(e *Entry) {
 			c.stream = NoStream
 		}
 	}
-	if c.addr != unmap(e.Addr) {
-		c.addr, c.answered = unmap(e.Addr), false
+	if c.addr != e.Addr {
+		c.addr, c.answered = e.Addr, false
 	}
 	c.answered = c.answered || e.Answered
 	c.health = max(c.health, e.Health)
@@ -104,7 +104,7 @@ func (c *contact) noteSignOfLife(e *Entry) {
 	} else { // the next process may have another port and another path
 		c.pingedFrom, c.indirect = netip.AddrPort{}, 0
 	}
-	if c.rival == unmap(e.Addr) { // the rival was the member itself, after a restart
+	if c.rival == e.Addr { // the rival was the member itself, after a restart
 		c.rival = netip.AddrPort{}
 	}
 	if !c.since.IsZero() {
@@ -226,7 +226,6 @@ func (l *History) RecordPing(member string, from netip.AddrPort) {
 	// The first packet comes from the port at which the member listens, but later
 	// ones may come from another port, and a stream from another address of its
 	// host.
-	from = unmap(from)
 	if c.pingedFrom.Port() == 0 || from.Port() != 0 && from.Addr() != c.pingedFrom.Addr() {
 		c.pingedFrom = from
 	}
@@ -253,7 +252,7 @@ func (l *History) RecordConflict(member string, other netip.AddrPort) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.contacts.use(truncateName(member))
-	c.rival, c.rivalAt = unmap(other), time.Now()
+	c.rival, c.rivalAt = other, time.Now()
 }
 
 // HasRival reports whether another node has the name of the local one, so that

@@ -33,7 +33,7 @@ func (r *Recorder) record(e *swim.Event) {
 	from := slog.String("from", logging.Name(e.From))
 	switch e.Kind {
 	case swim.Joined:
-		r.Log.Event(slog.LevelInfo, "member joined", name, slog.String("address", logging.Addr(e.Member.Addr)))
+		r.Log.Event(slog.LevelInfo, "member joined", name, slog.String("address", e.Member.Addr.String()))
 	case swim.Departed:
 		r.departed(e, name)
 	case swim.Pinged:
@@ -54,7 +54,7 @@ func (r *Recorder) record(e *swim.Event) {
 			text = "another node has the name of this one, so the cluster sees only one of them: Config.Name must be unique, unless this node has just restarted at another address"
 		}
 		r.Log.Warn("conflict", text, name,
-			slog.String("holder", logging.Addr(e.Member.Addr)), slog.String("other", logging.Addr(e.Other.Addr)))
+			slog.String("holder", e.Member.Addr.String()), slog.String("other", e.Other.Addr.String()))
 	case swim.WrongName: // e.From is the name in the ping
 		r.Log.Warn("wrong name", "received a ping for another node", slog.String("for", logging.Name(e.From)))
 	case swim.Ignored:
@@ -72,7 +72,7 @@ func (r *Recorder) record(e *swim.Event) {
 // departed logs that a member has left or failed. If this node has examined the
 // failure, the record contains the probable cause.
 func (r *Recorder) departed(e *swim.Event, name slog.Attr) {
-	address := slog.String("address", logging.Addr(e.Member.Addr))
+	address := slog.String("address", e.Member.Addr.String())
 	if e.Member.State == swim.Left {
 		r.Log.Event(slog.LevelInfo, "member left", name, address)
 		return

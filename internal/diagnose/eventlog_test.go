@@ -15,7 +15,7 @@ import (
 // Programs filter the log by these texts and attributes.
 func TestLogRecords(t *testing.T) {
 	id := func(name string) *swim.Identity {
-		return &swim.Identity{Name: name, Addr: netip.MustParseAddrPort("[::ffff:10.0.0.7]:7946")}
+		return &swim.Identity{Name: name, Addr: netip.MustParseAddrPort("10.0.0.7:7946")}
 	}
 	b := swim.Member{Identity: id("b")}
 	left, dead := b, b

@@ -227,7 +227,7 @@ func (x *explanation) ago(t time.Time) string { return ago(x.now.Sub(t)) }
 func (e *Entry) Detail() string {
 	switch e.Kind {
 	case Joined:
-		return "at " + unmap(e.Addr).String()
+		return "at " + e.Addr.String()
 	case ProbeFailed:
 		text := "no ack in " + span(e.For)
 		if e.Asked > 0 {

@@ -135,7 +135,7 @@ func TestCauses(t *testing.T) {
 		}, "the other side does not accept the certificate of this node"},
 		{"overloaded", true, Accepted, pingedBy("10.0.0.7:0"), "the process is overloaded"},
 		{"wrong address", false, Unanswered, pingedBy("10.0.0.9:7946"), "it advertises a wrong address"},
-		{"wrong address that refuses", false, Refused, pingedBy("[::ffff:10.0.0.9]:0"), "it advertises a wrong address"},
+		{"wrong address that refuses", false, Refused, pingedBy("10.0.0.9:0"), "it advertises a wrong address"},
 		{"wrong port", false, Refused, pingedBy("10.0.0.7:7947"), "it advertises a wrong address"},
 		{"address changed", true, Unanswered, pingedBy("10.0.0.9:7946"), "it advertises a wrong address"},
 		{"address changed, over a stream, too", true, Unanswered, func(l *History) { pingedBy("10.0.0.9:7946")(l); pingedBy("10.0.0.9:0")(l) }, "it advertises a wrong address"},

@@ -5,6 +5,8 @@ package diagnose
 import (
 	"net/netip"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/address"
 )
 
 // failedJoin is the latest attempt to join an address.
@@ -45,7 +47,7 @@ func (l *History) latestFailedJoins() (all map[string]failedJoin, met bool) {
 func (l *History) joinProblems(isMember func(netip.AddrPort) bool) (all []Problem) {
 	failed, met := l.latestFailedJoins()
 	for text, f := range failed {
-		addr, _ := netip.ParseAddrPort(text)
+		addr, _ := address.Parse(text)
 		if met && time.Since(f.time) >= recently || isMember(addr) {
 			continue
 		}

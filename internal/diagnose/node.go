@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
@@ -64,7 +63,7 @@ func (l *History) Problems(n *Node) []Problem {
 // each other. Its code is empty if they do, or if one of the known problems
 // explains it. Its time is that of the last contact.
 func (l *History) linkProblem(n *Node, known []Problem) Problem {
-	silence, pinged, addr := maxSilence*n.ProbeInterval, l.LastPing(), logging.Addr(n.Self.Addr)
+	silence, pinged, addr := maxSilence*n.ProbeInterval, l.LastPing(), n.Self.Addr.String()
 	since := func(t time.Time) time.Duration { return time.Since(later(later(t, n.Joined), n.Self.Since)) }
 	switch {
 	case n.Self.State == swim.Left:

@@ -30,7 +30,7 @@ type refusal struct {
 
 // RecordRefusedPacket records why a packet was refused.
 func (l *History) RecordRefusedPacket(from netip.AddrPort, err error) {
-	l.recordRefusal(from.Addr(), unmap(from), err)
+	l.recordRefusal(from.Addr(), from, err)
 }
 
 // RecordRefusedStream records the error with which a connection of another node
@@ -51,7 +51,7 @@ func (l *History) recordRefusal(host netip.Addr, packet netip.AddrPort, err erro
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	list := l.refused.use(host.Unmap())
+	list := l.refused.use(host)
 	*list = addRefusal(*list, latest)
 }
 
@@ -78,7 +78,7 @@ func addRefusal(list []refusal, latest refusal) []refusal {
 // refusedFrom returns the refusals of a host, latest first. The lock must be
 // held.
 func (l *History) refusedFrom(host netip.Addr) []refusal {
-	if list := l.refused.peek(host.Unmap()); list != nil {
+	if list := l.refused.peek(host); list != nil {
 		return *list
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/sockets"
 	"github.com/memberlist/memberlist/internal/swim"
 )
@@ -68,10 +69,6 @@ type Host interface {
 	IsForeign(netip.Addr) bool
 	// IsDown reports whether the interface of an address is down. It is slow.
 	IsDown(netip.Addr) bool
-	// AdvertisedForm converts an address to the form that is advertised. If the
-	// node is bound to "0.0.0.0", an IPv4 address gets 16 bytes instead of 4,
-	// as in hashicorp/memberlist.
-	AdvertisedForm(netip.Addr) netip.Addr
 }
 
 // NewMonitor returns the Monitor of the node that c runs.
@@ -91,7 +88,7 @@ func (a *Monitor) WouldChange(to swim.Peer) bool {
 	defer a.mu.Unlock()
 	remote := to.Addr.Addr()
 	local := a.host.SourceAddr(remote)
-	return a.shouldAdvertise(local, remote.Unmap()) && local != a.current()
+	return a.shouldAdvertise(local, remote) && local != a.current()
 }
 
 // Connected is called when a connection for a push/pull has been made. It may
@@ -137,7 +134,7 @@ func (a *Monitor) shouldAdvertise(local, remote netip.Addr) bool {
 
 // current returns the advertised IP address.
 func (a *Monitor) current() (addr netip.Addr) {
-	a.cluster.View(func(m *swim.Machine) { addr = m.Self().Addr.Addr().Unmap() })
+	a.cluster.View(func(m *swim.Machine) { addr = m.Self().Addr.Addr() })
 	return addr
 }
 
@@ -163,7 +160,7 @@ func (a *Monitor) check() {
 		silent            bool // otherwise some interface works
 	)
 	a.cluster.View(func(m *swim.Machine) {
-		current, pingedBy = m.Self().Addr.Addr().Unmap(), m.PingedBy()
+		current, pingedBy = m.Self().Addr.Addr(), m.PingedBy()
 		others, silent = otherAddrs(m), time.Since(m.LastReceived()) >= downSilence
 	})
 	a.mu.Lock()
@@ -192,16 +189,16 @@ func otherAddrs(m *swim.Machine) []netip.Addr {
 		switch {
 		case x.Local || x.State == swim.Left:
 		case x.State == swim.Dead:
-			failed = append(failed, x.Addr.Addr().Unmap())
+			failed = append(failed, x.Addr.Addr())
 		default:
-			living = append(living, x.Addr.Addr().Unmap())
+			living = append(living, x.Addr.Addr())
 		}
 		if len(living) == sampledMembers {
 			break
 		}
 	}
 	for x := range m.Failed {
-		failed = append(failed, x.Addr.Addr().Unmap())
+		failed = append(failed, x.Addr.Addr())
 	}
 	if len(living) > 0 {
 		return living
@@ -259,8 +256,8 @@ func (a *Monitor) change(to netip.Addr, reason string) {
 	changed := false
 	a.cluster.Step(func(m *swim.Machine, now time.Time) {
 		self := m.Self().Addr
-		if changed = self.Addr().Unmap() != to; changed {
-			m.Move(now, netip.AddrPortFrom(a.host.AdvertisedForm(to), self.Port()))
+		if changed = self.Addr() != to; changed {
+			m.Move(now, netip.AddrPortFrom(to, self.Port()))
 		}
 	})
 	a.changed, a.lost, a.pinged = time.Now(), false, false
@@ -276,5 +273,5 @@ func ipOf(addr net.Addr) netip.Addr {
 	if !ok {
 		return netip.Addr{}
 	}
-	return tcp.AddrPort().Addr().Unmap().WithZone("")
+	return address.Of(tcp).Addr().WithZone("")
 }

@@ -44,8 +44,6 @@ func (h *fakeHost) IsForeign(addr netip.Addr) bool {
 
 func (h *fakeHost) IsDown(addr netip.Addr) bool { return addr.String() == h.down }
 
-func (h *fakeHost) AdvertisedForm(addr netip.Addr) netip.Addr { return addr }
-
 // monitoredNode is a node with a Monitor on a fake host.
 type monitoredNode struct {
 	*fakeHost

@@ -251,7 +251,7 @@ func (e *Engine) IsMember(p swim.Peer) (found bool) {
 	e.View(func(m *swim.Machine) {
 		member, known := m.Lookup(p.Name)
 		found = known && member.State <= swim.Suspect &&
-			member.Addr.Addr().Unmap() == p.Addr.Addr().Unmap() && member.Addr.Port() == p.Addr.Port()
+			member.Addr == p.Addr
 	})
 	return found
 }

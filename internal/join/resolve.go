@@ -15,6 +15,8 @@ import (
 	"path"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/address"
 )
 
 const (
@@ -78,8 +80,8 @@ func (r *Resolver) Resolve(ctx context.Context, text string) (name string, addrs
 // because only it knows the search list, the hosts file and other sources. In
 // public DNS, the same name may belong to another host.
 func (r *Resolver) lookUp(ctx context.Context, host string) ([]netip.Addr, error) {
-	if addr, err := netip.ParseAddr(host); err == nil {
-		return []netip.Addr{addr.Unmap()}, nil
+	if addr, err := address.ParseIP(host); err == nil {
+		return []netip.Addr{addr}, nil
 	}
 	found, err := r.System(ctx, "ip", host)
 	addrs := usable(found)
@@ -223,7 +225,7 @@ var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 func usable(found []netip.Addr) []netip.Addr {
 	addrs, seen := make([]netip.Addr, 0, len(found)), make(map[netip.Addr]bool, len(found))
 	for _, addr := range found {
-		addr = addr.Unmap()
+		addr = address.CanonicalIP(addr)
 		if !addr.IsValid() || addr.IsUnspecified() || addr.IsMulticast() || addr == broadcast || seen[addr] {
 			continue
 		}

@@ -10,7 +10,6 @@ import (
 	"log"
 	"log/slog"
 	"math"
-	"net/netip"
 	"os"
 	"strconv"
 	"strings"
@@ -207,7 +206,3 @@ const maxName = 128
 
 // Name truncates a node name. Other nodes may send any length.
 func Name(name string) string { return Truncate(name, maxName) }
-
-// Addr returns the text of an address. An IPv4 address has its usual form, even
-// if it is advertised in 16 bytes.
-func Addr(a netip.AddrPort) string { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()).String() }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"log/slog"
-	"net/netip"
 	"os"
 	"strings"
 	"testing"
@@ -225,12 +224,9 @@ func TestStd(t *testing.T) {
 	}
 }
 
-func TestNameAndAddr(t *testing.T) {
+func TestName(t *testing.T) {
 	long := strings.Repeat("n", 1000)
 	if got := Name(long); got != long[:128]+"…" || Name("b") != "b" {
 		t.Errorf("a name of 1000 bytes becomes %q", got)
-	}
-	if got := Addr(netip.MustParseAddrPort("[::ffff:10.0.0.7]:80")); got != "10.0.0.7:80" {
-		t.Errorf("got %s", got)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/address"
 )
 
 const (
@@ -40,7 +42,7 @@ func listenUDP(addr netip.Addr, port uint16) (udpSocket, error) {
 		return udpSocket{}, err
 	}
 	_ = conn.SetWriteBuffer(sendBufferSize) // after an error, the default size is used
-	at := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
+	at := address.Of(conn.LocalAddr()).Addr()
 	return udpSocket{conn: conn, at: at, out: newSendBuffer(conn)}, nil
 }
 
@@ -120,8 +122,8 @@ func parseBindAddr(text string) (netip.Addr, error) {
 	case text == "localhost": // always loopback (RFC 6761, section 6.3); containers may have no /etc/hosts
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil
 	}
-	if addr, err := netip.ParseAddr(text); err == nil {
-		return addr.Unmap(), nil
+	if addr, err := address.ParseIP(text); err == nil {
+		return addr, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), bindLookupTimeout)
 	defer cancel()
@@ -129,8 +131,8 @@ func parseBindAddr(text string) (netip.Addr, error) {
 	if err != nil || len(found) == 0 {
 		return netip.Addr{}, fmt.Errorf("bind address %q is not an IP address, and has none: %w", text, err)
 	}
-	if i := slices.IndexFunc(found, func(a netip.Addr) bool { return a.Unmap().Is4() }); i >= 0 {
-		return found[i].Unmap(), nil
+	if i := slices.IndexFunc(found, func(a netip.Addr) bool { return address.CanonicalIP(a).Is4() }); i >= 0 {
+		return address.CanonicalIP(found[i]), nil
 	}
 	return found[0], nil
 }

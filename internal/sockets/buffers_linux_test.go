@@ -101,8 +101,8 @@ func TestNonlocalBind(t *testing.T) {
 	}
 	s := listen(t, "::")
 	for text, want := range map[string]bool{
-		"10.77.0.1": false, "::ffff:10.77.0.1": false, "127.0.0.2": false, "fd77::1": false, "::1": false,
-		"10.77.0.2": true, "::ffff:10.77.0.2": true, "fd77::2": true,
+		"10.77.0.1": false, "127.0.0.2": false, "fd77::1": false, "::1": false,
+		"10.77.0.2": true, "fd77::2": true,
 	} {
 		if addr := netip.MustParseAddr(text); s.IsForeign(addr) != want {
 			t.Errorf("IsForeign(%s) returns %t", text, !want)

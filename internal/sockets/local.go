@@ -6,18 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
-)
 
-// AdvertisedForm converts an address of this host to the length that is
-// advertised, 4 or 16 bytes. If the sockets are bound to "0.0.0.0", an IPv4
-// address has 16 bytes, as in hashicorp/memberlist. The length matters, because
-// members compare addresses byte by byte.
-func (s *Sockets) AdvertisedForm(addr netip.Addr) netip.Addr {
-	if s.bindAddr.Is4() {
-		return netip.AddrFrom16(addr.As16())
-	}
-	return addr
-}
+	"github.com/memberlist/memberlist/internal/address"
+)
 
 // ChooseAddr returns the address of this host that other hosts can most likely
 // reach. If there is none, it returns the loopback address, because the network
@@ -33,7 +24,7 @@ func (s *Sockets) ChooseAddr() netip.Addr {
 }
 
 // IsDown reports whether an address belongs to an interface that is down.
-func (s *Sockets) IsDown(addr netip.Addr) bool { return downAddrs()[addr.Unmap()] > 0 }
+func (s *Sockets) IsDown(addr netip.Addr) bool { return downAddrs()[addr] > 0 }
 
 // downAddrs counts the addresses of the interfaces that are disabled or have no
 // carrier (IFF_UP and IFF_RUNNING in netdevice(7)). Linux binds sockets to such
@@ -49,7 +40,7 @@ func downAddrs() map[netip.Addr]int {
 		listed, _ := i.Addrs()
 		for _, a := range listed {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				down[prefix.Addr().Unmap()]++
+				down[address.CanonicalIP(prefix.Addr())]++
 			}
 		}
 	}
@@ -196,7 +187,7 @@ func (s *Sockets) localAddrs(listed []net.Addr, listErr error) []localAddr {
 		if err != nil {
 			continue // not an IP network
 		}
-		addr := prefix.Addr().Unmap()
+		addr := address.CanonicalIP(prefix.Addr())
 		own = append(own, localAddr{addr, slices.Contains(outgoing, addr)})
 	}
 	for _, addr := range outgoing {
@@ -217,7 +208,7 @@ func (s *Sockets) SourceAddr(to netip.Addr) netip.Addr {
 		return netip.Addr{}
 	}
 	defer conn.Close()
-	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap().WithZone("")
+	return address.Of(conn.LocalAddr()).Addr().WithZone("")
 }
 
 // bindError tries to bind a socket to an address, and returns the error. It
@@ -241,14 +232,14 @@ func (s *Sockets) IsForeign(addr netip.Addr) bool {
 		return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, notAvailableOnWindows)
 	}
 	example := exampleIPv4
-	if addr.Unmap().Is6() {
+	if addr.Is6() {
 		example = exampleIPv6
 	}
 	if bindError(example) != nil {
 		return false
 	}
 	listed, err := net.InterfaceAddrs()
-	return err == nil && !containsAddr(listed, addr.Unmap())
+	return err == nil && !containsAddr(listed, addr)
 }
 
 // containsAddr reports whether an address is in the result of
@@ -257,7 +248,7 @@ func (s *Sockets) IsForeign(addr netip.Addr) bool {
 func containsAddr(listed []net.Addr, addr netip.Addr) bool {
 	return addr.IsLoopback() || slices.ContainsFunc(listed, func(a net.Addr) bool {
 		prefix, err := netip.ParsePrefix(a.String())
-		return err == nil && prefix.Addr().Unmap() == addr.WithZone("")
+		return err == nil && address.CanonicalIP(prefix.Addr()) == addr.WithZone("")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 )
 
@@ -70,7 +71,7 @@ func (s *Sockets) receive(r packetReader) {
 		pause = 0
 		// A socket for both families returns IPv4 addresses in the 16-byte
 		// form (ipv6(7)).
-		d.From = netip.AddrPortFrom(s.withoutZone(from.Addr().Unmap()), from.Port())
+		d.From = netip.AddrPortFrom(s.withoutZone(address.CanonicalIP(from.Addr())), from.Port())
 		if n == 0 {
 			s.DropEmpty(d.From)
 			continue

@@ -112,9 +112,6 @@ func (s *Sockets) Closed() <-chan struct{} { return s.closed }
 
 // Write sends a packet. It does not wait for failed hosts: see sendBuffer.
 func (s *Sockets) Write(b []byte, to netip.AddrPort) error {
-	// IPv4 sockets do not accept IPv4 addresses in the 16-byte form. Other
-	// sockets accept both forms.
-	to = netip.AddrPortFrom(to.Addr().Unmap(), to.Port())
 	u := s.sources.route(to)
 	if u == nil {
 		u = s.socketFor(to.Addr())

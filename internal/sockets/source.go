@@ -88,7 +88,6 @@ func (s *sourcePorts) update() {
 // indirect or stream ping. After maxMissed probes without a direct ack, packets
 // to the member use another source port.
 func (s *Sockets) Probed(member netip.AddrPort, direct bool) {
-	member = netip.AddrPortFrom(member.Addr().Unmap(), member.Port())
 	src := &s.sources
 	src.mu.Lock()
 	defer src.mu.Unlock()
@@ -132,7 +131,6 @@ func (s *Sockets) Probed(member netip.AddrPort, direct bool) {
 // Departed removes a member and closes the additional sockets that are no
 // longer needed.
 func (s *Sockets) Departed(member netip.AddrPort) {
-	member = netip.AddrPortFrom(member.Addr().Unmap(), member.Port())
 	src := &s.sources
 	src.mu.Lock()
 	defer src.mu.Unlock()

@@ -36,7 +36,7 @@ func (s *Sockets) WithZone(addr netip.Addr) netip.Addr {
 
 // needsZone reports whether packets to an address need a zone.
 func needsZone(addr netip.Addr) bool {
-	return addr.Is6() && !addr.Is4In6() && addr.IsLinkLocalUnicast()
+	return addr.Is6() && addr.IsLinkLocalUnicast()
 }
 
 // withoutZone removes the zone of the address of a sender, and remembers it.

@@ -11,12 +11,12 @@ func TestWithZone(t *testing.T) {
 	var s Sockets
 	s.learnZone("eth1")
 	for addr, want := range map[string]string{
-		"fe80::1":            "fe80::1%eth1",
-		"fe80::1%eth2":       "fe80::1%eth2",
-		"10.0.0.1":           "10.0.0.1",
-		"2001:db8::1":        "2001:db8::1",
-		"169.254.1.1":        "169.254.1.1",
-		"::ffff:169.254.1.1": "::ffff:169.254.1.1",
+		"fe80::1":      "fe80::1%eth1",
+		"fe80::1%eth2": "fe80::1%eth2",
+		"10.0.0.1":     "10.0.0.1",
+		"2001:db8::1":  "2001:db8::1",
+		"169.254.1.1":  "169.254.1.1",
+		"169.254.1.2":  "169.254.1.2",
 	} {
 		s.learnZone("eth1")
 		if got := s.WithZone(at(addr)); got != at(want) {

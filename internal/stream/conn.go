@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
@@ -320,7 +321,7 @@ func (c *conn) answerPing() error {
 	if ping.Node != "" && ping.Node != c.server.Name {
 		return fmt.Errorf("ping for another node, %q", ping.Node)
 	}
-	host := addrPort(c.conn.RemoteAddr()).Addr()
+	host := address.Of(c.conn.RemoteAddr()).Addr()
 	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
 	ack := wire.Ack{SeqNo: ping.SeqNo}
 	err := c.write(ack.Append(nil))

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"net/netip"
 	"sync"
 	"time"
 
@@ -31,9 +30,9 @@ type features struct {
 }
 
 // addressKey returns the address of a peer without its name, as a key for maps
-// and comparisons. An IPv4 address in 16 bytes is shortened to 4 bytes.
+// and comparisons.
 func addressKey(peer swim.Peer) swim.Peer {
-	return swim.Peer{Addr: netip.AddrPortFrom(peer.Addr.Addr().Unmap(), peer.Addr.Port()), Opaque: peer.Opaque}
+	return swim.Peer{Addr: peer.Addr, Opaque: peer.Opaque}
 }
 
 // knownFeatures are the features of one node.

@@ -78,13 +78,12 @@ func TestFeaturesAreForgotten(t *testing.T) {
 	now := time.Now()
 	renamed := peerNumber(1)
 	renamed.Name = "b"
-	mapped := netip.AddrPortFrom(netip.AddrFrom16(peerNumber(1).Addr.Addr().As16()), 7946) // the same address in 16 bytes
 	for name, query := range map[string]func() (swim.Peer, time.Time){
 		"another name":    func() (swim.Peer, time.Time) { return renamed, now },
 		"another address": func() (swim.Peer, time.Time) { return peerNumber(2), now },
 		"later":           func() (swim.Peer, time.Time) { return peerNumber(1), now.Add(featuresKept + 1) },
 		"forgotten": func() (swim.Peer, time.Time) {
-			f.forget(swim.Peer{Addr: mapped})
+			f.forget(swim.Peer{Addr: peerNumber(1).Addr})
 			return peerNumber(1), now
 		},
 	} {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/address"
 )
 
 const (
@@ -162,7 +164,7 @@ func (s *sources) enter(from net.Addr) (overLimit bool, leave func()) {
 	if s.limit <= 0 {
 		return false, func() {}
 	}
-	ip := addrPort(from).Addr()
+	ip := address.Of(from).Addr()
 	if !ip.IsValid() {
 		return false, func() {}
 	}
@@ -189,21 +191,4 @@ func (s *Server) Sources() int {
 	s.sources.mu.Lock()
 	defer s.sources.mu.Unlock()
 	return len(s.sources.open)
-}
-
-// addrPort returns the IP address and port in addr, or the zero AddrPort if
-// there are none.
-func addrPort(addr net.Addr) netip.AddrPort {
-	if tcp, ok := addr.(*net.TCPAddr); ok {
-		ap := tcp.AddrPort()
-		return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
-	}
-	if addr == nil {
-		return netip.AddrPort{}
-	}
-	ap, err := netip.ParseAddrPort(addr.String())
-	if err != nil {
-		return netip.AddrPort{}
-	}
-	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }

@@ -99,7 +99,7 @@ func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connect
 	connected()
 	s.Engine.View(func(m *swim.Machine) {
 		self := m.Self()
-		ping.SourceNode, ping.SourceAddr, ping.SourcePort = self.Name, self.Addr.Addr().AsSlice(), self.Addr.Port()
+		ping.SourceNode, ping.SourceAddr, ping.SourcePort = self.Name, self.AppendIP(nil), self.Addr.Port()
 	})
 	const first = true
 	if err := s.write(c.conn, c.label, ping.Append(nil), first, wire.AsConfigured); err != nil {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -59,7 +60,7 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 	c.compression = wire.CompressionFor(theirs.Features)
 	s.Address.Connected(c.conn, false) // false: this node's state is encoded below
 	c.progress.Complete()
-	from := netip.AddrPortFrom(addrPort(c.conn.RemoteAddr()).Addr(), 0) // it does not listen at this port
+	from := netip.AddrPortFrom(address.Of(c.conn.RemoteAddr()).Addr(), 0) // it does not listen at this port
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
 	if err != nil {
 		c.sendError(err)
@@ -101,8 +102,7 @@ func (s *Server) logRestart(theirs *wire.State) {
 	row := &theirs.Rows[0]
 	s.Engine.View(func(m *swim.Machine) { known, _ = m.Lookup(row.Name) })
 	isMember := known.Identity != nil && known.State <= swim.Suspect && !known.Local && time.Since(known.Since) > maxJoining
-	ip, _ := netip.AddrFromSlice(row.Addr)
-	if isMember && known.Incarnation >= row.Incarnation && known.Addr == netip.AddrPortFrom(ip, row.Port) {
-		s.Limiter.Event(slog.LevelInfo, "member restarted", slog.String("member", logging.Name(known.Name)), slog.String("address", logging.Addr(known.Addr)))
+	if isMember && known.Incarnation >= row.Incarnation && known.Addr == address.FromBytes(row.Addr, row.Port) {
+		s.Limiter.Event(slog.LevelInfo, "member restarted", slog.String("member", logging.Name(known.Name)), slog.String("address", known.Addr.String()))
 	}
 }

@@ -83,11 +83,11 @@ func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 func (s *Server) logPushPull(x swim.PushPull, r result, err error) {
 	switch {
 	case x.Purpose == swim.Inquiry && err != nil: // the ping may have come from anybody
-		s.Log.Debug("no push/pull with an unknown node that has sent a ping", "address", logging.Addr(x.Addr), logging.Error(err))
+		s.Log.Debug("no push/pull with an unknown node that has sent a ping", "address", x.Addr.String(), logging.Error(err))
 	case errors.Is(err, swim.ErrOtherCluster):
 		if s.strangers.add(x.Peer) {
 			s.Log.Warn("the address of a former member belongs to another cluster now: call Join to merge the clusters, or set a Label to separate them",
-				"member", x.Name, "address", logging.Addr(x.Addr))
+				"member", x.Name, "address", x.Addr.String())
 		}
 	case err != nil && x.Purpose.Joins():
 		s.Log.Info("a failed member answers again, but the push/pull with it failed", "member", x.Name, logging.Error(err))
@@ -95,6 +95,6 @@ func (s *Server) logPushPull(x swim.PushPull, r result, err error) {
 		s.Log.Warn("push/pull failed", "member", x.Name, logging.Error(err))
 	case x.Purpose.Joins():
 		s.Metrics.Reconnect()
-		s.Log.Info("reconnected to a failed member", "member", x.Name, "address", logging.Addr(x.Addr), "members", r.joined)
+		s.Log.Info("reconnected to a failed member", "member", x.Name, "address", x.Addr.String(), "members", r.joined)
 	}
 }

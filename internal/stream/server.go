@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/logging"
@@ -257,7 +258,7 @@ func (s *Server) reportFailure(c *conn, err error) {
 	layer, reason := classify(err)
 	s.Metrics.Drop(layer, reason)
 	if !c.isPortCheck(err) {
-		s.History.RecordRefusedStream(addrPort(c.conn.RemoteAddr()), err)
+		s.History.RecordRefusedStream(address.Of(c.conn.RemoteAddr()), err)
 		s.Limiter.WarnDropped(reason, "a stream ended with an error", c.conn.RemoteAddr(), err)
 	}
 }

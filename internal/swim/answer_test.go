@@ -26,7 +26,7 @@ func TestReplyDestination(t *testing.T) {
 	}{
 		{"a member from its own address", addrOf(2), false, pingFrom("b", addrOf(2)), addrOf(2), "b", false},
 		{"a member through a gateway", sender, false, pingFrom("b", addrOf(2)), addrOf(2), "b", false},
-		{"a member that states the IPv4-mapped form of its address", sender, false, pingFrom("b", mapped), mapped, "b", false},
+		{"a member that states the IPv4-mapped form of its address", sender, false, pingFrom("b", mapped), addrOf(2), "b", false},
 		{"an unauthenticated sender that states its own address", sender, false, pingFrom("s", sender), sender, "", true},
 		{"an unauthenticated sender that states the address of a victim", sender, false, pingFrom("s", other), sender, "", true},
 		{"an unauthenticated sender that states a member's name and the address of a victim", sender, false, pingFrom("b", other), sender, "", true},

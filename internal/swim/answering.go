@@ -1,9 +1,7 @@
 package swim
 
 import (
-	"bytes"
-	"net/netip"
-
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/vivaldi"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -23,14 +21,13 @@ func (m *Machine) ack(from *Source, p *wire.Ping, payload []byte) Peer {
 // is another member, the link records that it has sent a message.
 func (m *Machine) noteRequester(from *Source, addr []byte, port uint16, name string) requester {
 	known := m.named(name)
-	ip, _ := netip.AddrFromSlice(addr) // the zero Addr if none is stated
-	to := from.requester(netip.AddrPortFrom(ip, port), known)
+	to := from.requester(address.FromBytes(addr, port), known)
 	if from.Authenticated && to.Name == "" { // some transports require a name, even that of a node that is not a member yet
 		to.Name = m.nameOf(name)
 	}
 	if to.isMember && known != m.self {
 		m.link.note(known, m.clock.now)
-		if host := known.Addr.Addr().Unmap(); host != m.self.Addr.Addr().Unmap() {
+		if host := known.Addr.Addr(); host != m.self.Addr.Addr() {
 			m.link.pingedBy = host
 		}
 	}
@@ -76,7 +73,7 @@ func (m *Machine) sendNack(to *requester, seq uint32) {
 
 // memberAt returns the member with the name and the address of a peer, or nil.
 func (m *Machine) memberAt(p Peer) *member {
-	if x := m.named(p.Name); x != nil && sameAddress(x.Addr, p.Addr) {
+	if x := m.named(p.Name); x != nil && x.Addr == p.Addr {
 		return x
 	}
 	return nil
@@ -90,7 +87,7 @@ func (m *Machine) answerIndirectPing(from *Source, p *wire.IndirectPing) {
 		return
 	}
 	to := m.noteRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
-	switch ours := sameAddress(addr, m.self.Addr); {
+	switch ours := addr == m.self.Addr; {
 	case ours && (p.Node == "" || p.Node == m.self.Name): // the requester does not know that it has asked the target itself
 		m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo})
 	case ours: // the target had our address before, and is gone
@@ -148,10 +145,4 @@ func (m *Machine) relaySilent(a *ask) (more bool) {
 		m.sendNack(&r.to, r.seq)
 	}
 	return more
-}
-
-// selfBytes returns the IP address of this node as it is encoded in pings.
-func selfBytes(addr netip.AddrPort) []byte {
-	var ip [16]byte
-	return bytes.Clone(ipBytes(addr.Addr(), &ip))
 }

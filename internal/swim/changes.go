@@ -40,7 +40,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	case wrong:
 		m.refute(c.incarnation, "")
 	case accept:
-		if known.state != Dead || !sameAddress(known.Addr, c.Addr) || !m.testsReturn(&c) {
+		if known.state != Dead || known.Addr != c.Addr || !m.testsReturn(&c) {
 			m.markAlive(known, &c)
 		}
 	}
@@ -83,8 +83,8 @@ func (m *Machine) addMember(c *claim) {
 // markAlive applies an alive claim about another member and broadcasts it.
 func (m *Machine) markAlive(x *member, c *claim) {
 	was, meta := x.state, x.Meta
-	if c.Addr != x.Addr || !c.hasIdentity(x.Identity) {
-		moved, former := !sameAddress(c.Addr, x.Addr), x.incarnation
+	if c.Addr != x.Addr || c.Mapped != x.Mapped || !c.hasIdentity(x.Identity) {
+		moved, former := c.Addr != x.Addr, x.incarnation
 		if moved {
 			m.noteMove(x)
 		}

@@ -3,6 +3,7 @@ package swim
 import (
 	"net/netip"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -71,6 +72,6 @@ func (n *node) Check(rows []wire.Row, from netip.AddrPort) (kept []wire.Row, dou
 
 // isFrom reports whether a row has the given address.
 func isFrom(r *wire.Row, from netip.AddrPort) bool {
-	addr, ok := netip.AddrFromSlice(r.Addr)
-	return ok && addr.Unmap() == from.Addr().Unmap() && (from.Port() == 0 || r.Port == from.Port())
+	addr := address.FromBytes(r.Addr, r.Port)
+	return addr.IsValid() && addr.Addr() == from.Addr() && (from.Port() == 0 || r.Port == from.Port())
 }

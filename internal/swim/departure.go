@@ -70,7 +70,7 @@ func (m *Machine) move(addr netip.AddrPort) {
 	id, old := *m.self.Identity, m.self.incarnation
 	id.Addr, id.CallerCache = addr, nil
 	m.table.setIdentity(m.self, &id)
-	m.selfIP = selfBytes(addr)
+	m.selfIP = id.AppendIP(nil)
 	if m.HasLeft() {
 		return
 	}

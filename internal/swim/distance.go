@@ -58,7 +58,7 @@ func (d *distances) takeProbe(seq uint32) (p sentPing) {
 // shows nothing: it has no coordinate, and comes from another address.
 func (n *node) measure(p sentPing, from netip.AddrPort, a *wire.Ack, at instant) {
 	x := p.target
-	if !n.params.Distances || x == nil || x == n.self || len(a.Coordinate) == 0 && !sameAddress(from, x.Addr) {
+	if !n.params.Distances || x == nil || x == n.self || len(a.Coordinate) == 0 && from != x.Addr {
 		return
 	}
 	place := x.located()

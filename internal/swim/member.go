@@ -35,15 +35,32 @@ func (s State) present() bool { return s == Alive || s == Suspect }
 // immutable, so that it can be shared; a change makes a new one.
 type Identity struct {
 	Name        string
-	Addr        netip.AddrPort // an IPv4 address may be in its IPv6 form; compare with sameAddress
+	Addr        netip.AddrPort // in the form of package address
 	Meta        []byte         // never changed; nil stays nil
 	Versions    wire.Versions
+	Mapped      bool // the member announces its IPv4 address in 16 bytes; see AppendIP
 	Local       bool // it belongs to this node
 	CallerCache any  // cache of the caller, protected by the caller's lock; not used here
 }
 
 // noIdentity is the Identity of an unknown member, which must not be nil.
 var noIdentity = &Identity{}
+
+// AppendIP appends the IP address in the length that the member announces. All
+// messages about a member must keep this length, because hashicorp/memberlist
+// takes the other one for a conflict.
+func (id *Identity) AppendIP(b []byte) []byte {
+	switch ip := id.Addr.Addr(); {
+	case !ip.IsValid():
+		return b
+	case ip.Is4() && !id.Mapped:
+		short := ip.As4()
+		return append(b, short[:]...)
+	default:
+		long := ip.As16()
+		return append(b, long[:]...)
+	}
+}
 
 // target returns the destination of packets to a node with this identity.
 func (id *Identity) target() Target {

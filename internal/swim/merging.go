@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -87,10 +88,10 @@ func (n *node) listedIn(rows []wire.Row) bool {
 func (n *node) knows(r *wire.Row) bool {
 	addr := n.params.address(r.Addr, r.Port)
 	if x := n.table.find(r.Name); x != nil {
-		return sameAddress(x.Addr, addr)
+		return x.Addr == addr
 	}
 	f := n.records.find(r.Name)
-	return f != nil && f.failed && sameAddress(f.Addr, addr)
+	return f != nil && f.failed && f.Addr == addr
 }
 
 // isAlone reports whether this node has no cluster: it knows no other living
@@ -116,22 +117,30 @@ func (n *node) appendVia(b []byte, x *member) []byte {
 	if other == x {
 		return nil
 	}
-	addr := other.Addr.Addr().Unmap()
-	return binary.BigEndian.AppendUint16(append(b, addr.AsSlice()...), other.Addr.Port())
+	return binary.BigEndian.AppendUint16(append(b, other.Addr.Addr().AsSlice()...), other.Addr.Port())
+}
+
+// parseVia returns the address in the field Via of an alive message: an IP
+// address, and a port in two bytes. The result is invalid if there is none.
+func parseVia(via []byte) netip.AddrPort {
+	port := len(via) - 2
+	if port < 0 {
+		return netip.AddrPort{}
+	}
+	return address.FromBytes(via[:port], binary.BigEndian.Uint16(via[port:]))
 }
 
 // fromStranger reports whether an alive message about an unknown member comes
 // from another cluster. The address of this node shows nothing, because it may
 // have belonged to a member of that cluster.
 func (n *node) fromStranger(a *wire.Alive) bool {
-	ip, ok := netip.AddrFromSlice(a.Via[:max(0, len(a.Via)-2)])
-	if !ok || !n.params.enabled(Separation) {
+	via := parseVia(a.Via)
+	if !via.IsValid() || !n.params.enabled(Separation) {
 		return false
 	}
 	if r := n.records.find(a.Node); r != nil && r.failed {
 		return false
 	}
-	via := netip.AddrPortFrom(ip, binary.BigEndian.Uint16(a.Via[len(a.Via)-2:]))
 	return !n.table.hasAddress(via, n.self) &&
-		!slices.ContainsFunc(n.records.list, func(r *record) bool { return r.failed && sameAddress(r.Addr, via) })
+		!slices.ContainsFunc(n.records.list, func(r *record) bool { return r.failed && r.Addr == via })
 }

@@ -29,7 +29,7 @@ func (n *node) judgeAlive(known *member, c *claim) verdict {
 		return skip
 	case forged(c.incarnation, known.incarnation):
 		return refuse
-	case !sameAddress(known.Addr, c.Addr):
+	case known.Addr != c.Addr:
 		return n.judgeMove(known, c)
 	case us && (c.incarnation < known.incarnation || c.incarnation == known.incarnation && c.hasIdentity(known.Identity) && c.allowsZone(known.zone())):
 		return skip
@@ -66,6 +66,6 @@ func (n *node) judgeMove(known *member, c *claim) verdict {
 // moved. It must have answered at its new address, which may be forged.
 func (n *node) hadAddress(known *member, c *claim) bool {
 	r := n.records.find(known.Name)
-	return r != nil && r.formerTill > n.clock.now && sameAddress(c.Addr, r.former) &&
+	return r != nil && r.formerTill > n.clock.now && c.Addr == r.former &&
 		(known.answered || known == n.self || known.state == Left)
 }

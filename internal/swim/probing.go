@@ -77,7 +77,7 @@ func (m *Machine) probeFailed(a *ask) {
 // asked the member itself.
 func (m *Machine) accuse(a *ask) {
 	x, id := a.target, a.identity
-	if m.table.find(id.Name) != x || !sameAddress(x.Addr, id.Addr) {
+	if m.table.find(id.Name) != x || x.Addr != id.Addr {
 		return
 	}
 	m.receiveSuspect(&wire.Suspect{Incarnation: a.incarnation, Node: id.Name, From: m.self.Name})

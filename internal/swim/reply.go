@@ -28,11 +28,11 @@ type requester struct {
 func (s *Source) requester(stated netip.AddrPort, known *member) requester {
 	to := s.Peer
 	if stated.IsValid() && stated.Port() != 0 &&
-		(s.Authenticated || sameAddress(stated, s.Addr) || known != nil && sameAddress(stated, known.Addr)) {
+		(s.Authenticated || stated == s.Addr || known != nil && stated == known.Addr) {
 		to = Peer{Addr: stated}
 	}
 	switch {
-	case known != nil && sameAddress(to.Addr, known.Addr):
+	case known != nil && to.Addr == known.Addr:
 		to = Peer{Name: known.Name, Addr: to.Addr}
 		return requester{Target: Target{Peer: to, Checksum: understandsChecksum(known.Versions)}, isMember: true}
 	case s.Authenticated:

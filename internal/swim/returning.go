@@ -16,7 +16,7 @@ func (m *Machine) testsReturn(c *claim) bool {
 	if r == nil || r.test == nil && (r.alarm <= m.clock.now || m.tests >= maxTests || !m.params.enabled(FlapDamping)) {
 		return false
 	}
-	if r.test != nil && !sameAddress(c.Addr, r.test.claim.Addr) { // the claim comes from another process with the same name
+	if r.test != nil && c.Addr != r.test.claim.Addr { // the claim comes from another process with the same name
 		m.stopTest(r)
 		return false
 	}
@@ -73,7 +73,7 @@ func (m *Machine) returned(c *claim) {
 	switch x := m.table.find(c.Name); {
 	case x == nil: // it was removed from the table in the meantime
 		m.addMember(c)
-	case x.state == Dead && newer(c.incarnation, x.incarnation) && sameAddress(x.Addr, c.Addr):
+	case x.state == Dead && newer(c.incarnation, x.incarnation) && x.Addr == c.Addr:
 		m.markAlive(x, c)
 	}
 }
@@ -107,7 +107,7 @@ func (m *Machine) keepName(x *member) {
 		return
 	}
 	r.rival.reject(m.clock.now)
-	if !sameAddress(r.rival.claim.Addr, r.former) {
+	if r.rival.claim.Addr != r.former {
 		m.emitFor(x, Event{Kind: Conflict, Other: &r.rival.claim.Identity})
 	}
 }
@@ -118,7 +118,7 @@ func (m *Machine) keepName(x *member) {
 // join event.
 func (m *Machine) transferName(a *ask) {
 	x, r := a.target, m.records.find(a.identity.Name)
-	if r == nil || r.rival == nil || m.table.find(x.Name) != x || !sameAddress(r.rival.claim.Addr, a.identity.Addr) {
+	if r == nil || r.rival == nil || m.table.find(x.Name) != x || r.rival.claim.Addr != a.identity.Addr {
 		m.settleName(x) // so that the latest claim can be checked
 		return
 	}
@@ -157,7 +157,7 @@ func (m *Machine) pingFailed() {
 		}
 		switch {
 		case r == nil:
-		case slices.ContainsFunc(m.table.order, func(x *member) bool { return isAlive(x) && sameAddress(x.Addr, r.Addr) }):
+		case slices.ContainsFunc(m.table.order, func(x *member) bool { return isAlive(x) && x.Addr == r.Addr }):
 			m.records.setFailed(r, false, 0)
 		default:
 			m.askFailed(r)
@@ -184,7 +184,7 @@ func (m *Machine) askFailed(r *record) {
 // has changed its address since the ping.
 func (m *Machine) reconnect(id *Identity) {
 	r := m.records.find(id.Name)
-	if r != nil && r.failed && sameAddress(r.Addr, id.Addr) && !m.HasLeft() && m.reconnects.connect(r, m.clock.now, m.rand) {
+	if r != nil && r.failed && r.Addr == id.Addr && !m.HasLeft() && m.reconnects.connect(r, m.clock.now, m.rand) {
 		m.requestPushPull(r.target().Peer, Reconnect)
 	}
 }

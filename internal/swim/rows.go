@@ -30,9 +30,8 @@ func (m *Machine) Rows(dst []wire.Row) []wire.Row {
 
 // row returns the row of a member. It appends the address and versions to buf.
 func (x *member) row(buf []byte) (wire.Row, []byte) {
-	var ip [16]byte
 	start := len(buf)
-	buf = append(buf, ipBytes(x.Addr.Addr(), &ip)...)
+	buf = x.AppendIP(buf)
 	addr := buf[start:len(buf):len(buf)]
 	start = len(buf)
 	buf = x.Versions.Append(buf)

@@ -74,7 +74,7 @@ func (m *Machine) continueRound() {
 	with, first := a.next()
 	var to []*member
 	switch x := m.named(with.Name); {
-	case x != nil && x.state != Left && sameAddress(x.Addr, with.Addr):
+	case x != nil && x.state != Left && x.Addr == with.Addr:
 		to = []*member{x}
 	case first, a.idle > 0 && m.usesZones():
 		to = m.samplePreferred(1, isAlive)

@@ -80,7 +80,7 @@ func (t *table) sortedByName() []*member {
 func (t *table) hasAddress(addr netip.AddrPort, excluded *member) bool {
 	want := digest(addr)
 	for i, d := range t.digests {
-		if d == want && t.order[i] != excluded && sameAddress(t.order[i].Addr, addr) {
+		if d == want && t.order[i] != excluded && t.order[i].Addr == addr {
 			return true
 		}
 	}

@@ -101,7 +101,7 @@ func (n *node) appendAlive(b []byte, x *member) []byte {
 	a := wire.Alive{
 		Incarnation: x.incarnation,
 		Node:        x.Name,
-		Addr:        ipBytes(x.Addr.Addr(), &ip),
+		Addr:        x.AppendIP(ip[:0]),
 		Port:        x.Addr.Port(),
 		Meta:        x.Meta,
 		Via:         n.appendVia(via[:0], x),

@@ -749,7 +749,7 @@ func (r *vectorNode) table() (lines []string) {
 	Engine(r.m).View(func(m *swim.Machine) {
 		for x := range m.All {
 			lines = append(lines, fmt.Sprintf("row %q@%d %s:%d meta %s %v vsn %s", x.Name, x.Incarnation,
-				formatBytes(x.Addr.Addr().AsSlice()), x.Addr.Port(), formatBytes(x.Meta), NodeStateType(x.State), formatBytes(x.Versions.Append(nil))))
+				formatBytes(x.AppendIP(nil)), x.Addr.Port(), formatBytes(x.Meta), NodeStateType(x.State), formatBytes(x.Versions.Append(nil))))
 		}
 	})
 	slices.Sort(lines)

@@ -69,16 +69,16 @@ func TestPureClockAndRandom(t *testing.T) {
 // internal. A package without an entry may not import any of them. Packages
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
-	"engine":         {"logging", "sockets", "swim", "task", "wire"},
+	"engine":         {"address", "logging", "sockets", "swim", "task", "wire"},
 	"packet":         {"engine", "gossip", "logging", "swim", "task", "telemetry", "wire"},
-	"stream":         {"diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
+	"stream":         {"address", "diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
 	"inspect":        {"engine", "packet", "stream", "telemetry"},
-	"diagnose":       {"logging", "swim", "telemetry", "wire"},
-	"swim":           {"gossip", "vivaldi", "wire", "zone"},
-	"sockets":        {"logging", "telemetry"},
+	"diagnose":       {"address", "logging", "swim", "telemetry", "wire"},
+	"swim":           {"address", "gossip", "vivaldi", "wire", "zone"},
+	"sockets":        {"address", "logging", "telemetry"},
 	"shared/shards":  {"shared/owners"},
 	"shared/replica": {"gossip", "wire"},
-	"join":           {"task", "text"},
+	"join":           {"address", "task", "text"},
 	"certs":          {"text"},
 	"memnet":         {"text"},
 }
@@ -109,6 +109,23 @@ func TestImports(t *testing.T) {
 				t.Errorf("%s imports %s: if that is intended, extend the table", f.path, to)
 			}
 		}
+	}
+}
+
+// TestAddressesHaveOneForm checks that only package address converts between
+// the two forms of an IPv4 address. A conversion elsewhere hides an address that
+// has entered without passing that package.
+func TestAddressesHaveOneForm(t *testing.T) {
+	for _, f := range sources(t) {
+		if f.test || f.dir == "internal/address" {
+			continue
+		}
+		ast.Inspect(f.tree, func(n ast.Node) bool {
+			if sel, ok := n.(*ast.SelectorExpr); ok && sel.Sel.Name == "Unmap" {
+				t.Errorf("%s calls Unmap: use package address where the address enters", f.at(n))
+			}
+			return true
+		})
 	}
 }
 

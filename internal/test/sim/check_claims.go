@@ -3,6 +3,7 @@ package sim
 import (
 	"net/netip"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -27,7 +28,7 @@ func (n *Node) noteClaim(state swim.State, name string, incarnation uint32) {
 // noteAlive records an alive claim.
 func (n *Node) noteAlive(name string, incarnation uint32, ip []byte, port uint16) {
 	if n.sim.checker != nil {
-		addr, _ := netip.AddrFromSlice(ip)
+		addr := address.FromBytes(ip, 0).Addr()
 		n.checked.receivedClaims = append(n.checked.receivedClaims, receivedClaim{swim.Alive, name, incarnation, netip.AddrPortFrom(addr, port)})
 	}
 }
