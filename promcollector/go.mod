@@ -3,7 +3,7 @@ module github.com/memberlist/memberlist/promcollector
 go 1.25.0
 
 require (
-	github.com/hashicorp/go-metrics v0.7.0
+	github.com/hashicorp/go-metrics v0.5.4
 	github.com/prometheus/client_golang v1.24.1
 	github.com/memberlist/memberlist v0.1.0
 )
