@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/memberlist/memberlist"
 )
 
 // cluster contains all nodes that were ever started; node1 is the first.
@@ -32,6 +34,11 @@ func (c *cluster) run(cmd command) (event string, err error) {
 		return "", err
 	}
 	switch cmd.verb {
+	case "write":
+		if err := n.write(cmd.color); err != nil {
+			return "", err
+		}
+		return n.name + " wrote " + cmd.color, nil
 	case "kill":
 		err = n.kill()
 	case "pause":
@@ -135,7 +142,7 @@ func possible(verb string, s status) bool {
 	switch verb {
 	case "kill":
 		return s == running || s == paused
-	case "pause", "leave":
+	case "pause", "leave", "write":
 		return s == running
 	case "continue":
 		return s == paused
@@ -176,6 +183,22 @@ func (c *cluster) memberTables() memberTables {
 		}
 	}
 	return tables
+}
+
+// causeOfFailure returns the code of the cause that a running node gives for the
+// failure of subject, or "".
+func (c *cluster) causeOfFailure(subject *node) string {
+	for _, n := range c.nodes {
+		if n.status != running || n.cutOff {
+			continue
+		}
+		for _, m := range n.list.MemberTable() {
+			if m.Node.Name == subject.name && m.Node.State == memberlist.StateDead {
+				return m.CauseCode
+			}
+		}
+	}
+	return ""
 }
 
 // close stops all running nodes. They do not leave the cluster first.

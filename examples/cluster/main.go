@@ -2,13 +2,14 @@
 // in which state each node sees the others, and how 16 shards move between them,
 // while you kill, pause and restart nodes.
 //
+//	go run ./examples/cluster -http 127.0.0.1:8080    a picture in the browser
 //	go run ./examples/cluster                 a live table; type a command and Enter
 //	go run ./examples/cluster -n 8 -for 20s   the same for 20 s; a script kills the last node
-//	go run ./examples/cluster -http 127.0.0.1:8080    the same, also in a browser at that address
 //	go run ./examples/cluster -script "agreed kill 2; 15s restart 2; agreed leave 3; agreed quit"
 //
-// The page in the browser has a button for each command, and links to the
-// status pages of the nodes.
+// The page in the browser draws the nodes with their packets, their shards and a
+// shared color. It has a button for each command, and links to the status pages
+// of the nodes. With -http, only a script kills a node by itself.
 //
 // In a terminal the program shows a table with the latest events below it. If
 // the output is not a terminal, it prints only the events. Each row of the
@@ -23,6 +24,7 @@
 //	restart 2      start node2 again after kill or leave, at its old address
 //	partition 1 2  disconnect node1 and node2 from the others; each side marks the other dead
 //	heal           end the partition; the two sides reconnect
+//	write 2 blue   change the shared color on node2: blue, green, yellow or violet
 //	add            start one more node
 //	status         show how the nodes see each other; also list or members
 //	help           show this list
@@ -69,7 +71,7 @@ func main() {
 // run runs the program. The parameters are the values of the flags.
 func run(size int, limit time.Duration, script, addr string) error {
 	live := isTerminal(os.Stdout)
-	if script == "" && (limit > 0 || !live) { // probably no user types commands
+	if script == "" && addr == "" && (limit > 0 || !live) { // probably no user types commands
 		script = fmt.Sprintf("agreed kill %d", size)
 	}
 	steps, err := parseScript(script)
@@ -274,6 +276,8 @@ func (s *app) execute(cmd command) error {
 	event, err := s.cluster.run(cmd)
 	if event != "" {
 		s.log("%s", event)
+	}
+	if event != "" && cmd.verb != "write" {
 		s.watch.endAgreement() // the nodes have not seen this event yet
 	}
 	if err == nil && (cmd.verb == "partition" || cmd.verb == "heal") { // even if the nodes did not agree before

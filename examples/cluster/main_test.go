@@ -96,3 +96,29 @@ func TestShardsMove(t *testing.T) {
 		` shards .* run twice, on node1 and node2$`, ` the partition has ended$`, ` shards .* run only on node1$`,
 		` node1 was killed$`, ` shards .* move from node1 to node2$`)
 }
+
+// A color reaches the nodes that its writer can reach, and the later one wins when
+// the partition ends.
+func TestColorIsShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{net: newNetwork()}
+		defer c.close()
+		for _, step := range []struct{ command, want string }{
+			{"add", ""}, {"add", ","}, {"write 1 blue", "blue,blue"}, {"partition 2", "blue,blue"},
+			{"write 2 Green", "blue,green"}, {"heal", "green,green"},
+		} {
+			cmd, err := parseCommand(step.command)
+			if err == nil {
+				_, err = c.run(cmd)
+			}
+			time.Sleep(time.Minute)
+			var got []string
+			for _, n := range c.nodes {
+				got = append(got, n.color())
+			}
+			if err != nil || strings.Join(got, ",") != step.want {
+				t.Errorf("%s: the colors are %q, want %s; %v", step.command, got, step.want, err)
+			}
+		}
+	})
+}

@@ -9,10 +9,11 @@ import (
 )
 
 // network is the in-memory network of all nodes. It also has the round-trip
-// times that the nodes have measured.
+// times that the nodes have measured, and their latest packets.
 type network struct {
 	*memberlisttest.Network
-	rtts sync.Map // latest round-trip time to each node, by name
+	rtts    sync.Map // latest round-trip time to each node, by name
+	traffic traffic
 }
 
 // newNetwork returns a network with the latency of a local network.
@@ -20,6 +21,11 @@ func newNetwork() *network {
 	n := &network{Network: memberlisttest.NewNetwork(nil)}
 	n.SetAll(memberlisttest.Conditions{Latency: 100 * time.Microsecond, Jitter: 200 * time.Microsecond})
 	return n
+}
+
+// attach connects a new process of a node.
+func (n *network) attach(name string) memberlist.Transport {
+	return recordingTransport{n.Transport(name), n.Addr(name), &n.traffic}
 }
 
 // rtt returns the latest round-trip time to a node, 0 if none was measured.

@@ -27,6 +27,12 @@ const (
 // leaveTimeout is the timeout for handing the shards over, and again for the leave.
 const leaveTimeout = 2 * time.Second
 
+// colorKey is the key of the value that the nodes share: one of palette.
+const colorKey = "color"
+
+// palette has the colors for which the page has a style.
+var palette = []string{"blue", "green", "yellow", "violet"}
+
 // node is one member of the cluster, running or not. It also holds the state in
 // which the other nodes should see this node.
 type node struct {
@@ -34,6 +40,7 @@ type node struct {
 	status status
 	list   *memberlist.Memberlist // nil while the node does not run
 	shared *shared.Node           // runs the shards
+	values *shared.Map[string]    // has the key colorKey
 	page   http.Handler           // the node's status page
 	net    *network
 	cutOff bool // a partition separates this node from those whose cutOff is false
@@ -80,23 +87,36 @@ func (n *node) setAction(action string) {
 func (n *node) start(addrs []string) error {
 	n.net.Resume(n.name) // it may have been killed during a pause
 	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport = n.name, n.net.Transport(n.name)
+	conf.Name, conf.Transport = n.name, n.net.attach(n.name)
 	conf.ReportSuspects = true // the table shows suspected members
 	conf.Ping = n.net          // stores the round-trip times
 	conf.LogOutput = io.Discard
 	n.shared = shared.New(conf, shared.Options{LeaveTimeout: leaveTimeout})
+	n.values = shared.OpenMap[string](n.shared, "values")
 	jobs := shared.OpenShards(n.shared, "jobs", numShards)
 	if err := n.shared.Start(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}
 	go jobs.Run(context.Background(), func(ctx context.Context, _ shared.Shard) { <-ctx.Done() })
 	n.list = n.shared.Memberlist()
-	n.page = statuspage.Handler(n.list)
+	n.page = statuspage.Handler(n.list, statuspage.SharedData(n.shared)...)
 	n.setStatus(running, "started at "+n.address(), memberlist.StateAlive.String())
 	if _, err := n.list.Join(addrs); err != nil {
 		return fmt.Errorf("%s: %w", n.name, err)
 	}
 	return nil
+}
+
+// write changes the shared color on this node. Gossip takes it to the others.
+func (n *node) write(color string) error { return n.values.Put(colorKey, color) }
+
+// color returns the shared color as this node has it, or "".
+func (n *node) color() string {
+	if n.list == nil {
+		return ""
+	}
+	color, _ := n.values.Get(colorKey)
+	return color
 }
 
 // kill stops the node without notice to the others, like a crash.

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 type command struct {
 	verb  string
 	nodes []int
+	color string // of the verb write
 }
 
 // verb describes a kind of command.
@@ -38,6 +40,7 @@ var verbs = []verb{
 	{"restart", "2", "start node2 again after kill or leave, at its old address", 1},
 	{"partition", "1 2", "disconnect node1 and node2 from the others; each side marks the other dead", anyNumber},
 	{"heal", "", "end the partition; the two sides reconnect", 0},
+	{"write", "2 blue", "change the shared color on node2: blue, green, yellow or violet", 1},
 	{"add", "", "start one more node", 0},
 	{"status", "", "show how the nodes see each other; list and members do the same", 0},
 	{"help", "", "show this list", 0},
@@ -94,6 +97,13 @@ func parseCommand(text string) (command, error) {
 		return command{}, err
 	}
 	c := command{verb: v.name}
+	if v.name == "write" {
+		c.color = strings.ToLower(words[len(words)-1])
+		if len(words) != 3 || !slices.Contains(palette, c.color) {
+			return command{}, fmt.Errorf("write takes a node and one of %s", strings.Join(palette, ", "))
+		}
+		words = words[:2]
+	}
 	for _, word := range words[1:] {
 		number, err := strconv.Atoi(strings.TrimPrefix(strings.ToLower(word), "node"))
 		if err != nil || number < 1 {

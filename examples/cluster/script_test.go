@@ -10,9 +10,9 @@ import (
 func TestParseScript(t *testing.T) {
 	got, err := parseScript("5s kill 2; agreed r node2;; 30s partition 1 2; 1m q")
 	want := []step{
-		{text: "5s kill 2", at: 5 * time.Second, command: command{"kill", []int{2}}},
-		{text: "agreed r node2", whenAgreed: true, command: command{"restart", []int{2}}},
-		{text: "30s partition 1 2", at: 30 * time.Second, command: command{"partition", []int{1, 2}}},
+		{text: "5s kill 2", at: 5 * time.Second, command: command{verb: "kill", nodes: []int{2}}},
+		{text: "agreed r node2", whenAgreed: true, command: command{verb: "restart", nodes: []int{2}}},
+		{text: "30s partition 1 2", at: 30 * time.Second, command: command{verb: "partition", nodes: []int{1, 2}}},
 		{text: "1m q", at: time.Minute, command: command{verb: "quit"}},
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strconv"
 )
 
 //go:embed page
@@ -118,22 +119,31 @@ type clusterView struct {
 	Nodes       []nodeView `json:"nodes"`
 	Shards      placement  `json:"shards"`
 	Events      []event    `json:"events"`
+	Packets     []packet   `json:"packets"`
 }
 
-// nodeView is a row of the table on the page.
+// nodeView is a node on the page.
 type nodeView struct {
 	Name     string   `json:"name"`
 	Address  string   `json:"address"`
 	Status   string   `json:"status"`
-	RTT      float64  `json:"rtt"`      // in milliseconds
-	Seen     []string `json:"seen"`     // the state in which this node sees each node; nil if it does not run
+	RTT      float64  `json:"rtt"`  // in milliseconds
+	Seen     []string `json:"seen"` // the state in which this node sees each node; nil if it does not run
+	CutOff   bool     `json:"cutOff"`
+	Color    string   `json:"color"`    // the shared value, as this node has it
+	Cause    string   `json:"cause"`    // why the others think that it has failed
 	Commands []string `json:"commands"` // the commands that are possible now
 }
 
-// serveCluster serves the data of the page as JSON.
+// serveCluster serves the data of the page as JSON. The parameter "after" is the
+// number of the last packet that the page has.
 func (w *web) serveCluster(out http.ResponseWriter, r *http.Request) {
 	var data clusterView
-	w.do(r.Context(), func(s *app) { data = s.pageData() })
+	after, _ := strconv.Atoi(r.FormValue("after")) // without a number, it has none
+	w.do(r.Context(), func(s *app) {
+		data = s.pageData()
+		data.Packets = s.cluster.net.traffic.after(after)
+	})
 	out.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(out).Encode(data) // fails only if the browser has disconnected
 }
@@ -144,10 +154,11 @@ func (s *app) pageData() clusterView {
 	data := clusterView{Summary: s.summary(), Partitioned: c.partitioned(), Shards: c.placement(), Events: s.events}
 	for i, n := range c.nodes {
 		row := nodeView{Name: n.name, Address: n.address(), Status: n.condition(), Commands: []string{}}
+		row.CutOff, row.Color, row.Cause = n.cutOff, n.color(), c.causeOfFailure(n)
 		if n.status == running {
 			row.RTT = c.net.rtt(n.name).Seconds() * 1000
 		}
-		for _, verb := range []string{"kill", "pause", "continue", "leave", "restart"} {
+		for _, verb := range []string{"kill", "pause", "continue", "leave", "restart", "write"} {
 			if possible(verb, n.status) {
 				row.Commands = append(row.Commands, verb)
 			}

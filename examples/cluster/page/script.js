@@ -1,95 +1,81 @@
+// This file reads the state of the cluster, and sends the commands of the visitor.
 "use strict";
-const $ = id => document.getElementById(id);
-const el = (tag, cls, text) => { const e = document.createElement(tag); if (cls) e.className = cls; if (text != null) e.textContent = text; return e; };
-const commands = ["pause", "continue", "kill", "leave", "restart"];
-const rows = [];
+const commands = ["kill", "restart", "pause", "continue", "leave"];
 
-async function run(command) {
-  const answer = await fetch("command", {method: "POST", body: command});
-  if (!answer.ok) $("summary").textContent = await answer.text();
-  else await update();
+// hints say what to try next. Each is shown until its command has been used.
+const hints = [
+  ["kill", "Press Kill. The others know at once, and take over the shards."],
+  ["restart", "Restart the node, and it gets its share of the shards back."],
+  ["write", "Write a color. Gossip takes it to all nodes."],
+  ["partition", "Cut a node off, and write another color on each side."],
+  ["heal", "Heal the network. The nodes find each other, and the later color wins."],
+  ["pause", "Select another node and pause it. It is suspected first, then dead."],
+  [null, "Open a status page to see what a node knows, and why."],
+];
+const used = new Set();
+
+let cluster = null, selected = 0, lastPacket = null, refusal = "";
+
+async function run(verb, ...args) {
+  const answer = await fetch("command", {method: "POST", body: [verb, ...args].join(" ")});
+  refusal = answer.ok ? "" : await answer.text();
+  if (answer.ok) used.add(verb);
 }
 
-// addRow adds the row of a node. Later updates change only its contents, so
-// that a focused button keeps the focus.
-function addRow(number) {
-  const tr = el("tr"), row = {number, tr, seen: [], buttons: {}};
-  row.box = el("input"); row.box.type = "checkbox"; row.box.onchange = select;
-  row.name = el("a"); row.address = el("td", "mono"); row.rtt = el("td", "mono"); row.status = el("td");
-  row.actions = el("td", "actions");
-  for (const command of commands) {
-    const button = row.buttons[command] = el("button", "", command[0].toUpperCase() + command.slice(1));
-    button.onclick = () => run(command + " " + number);
-    row.actions.append(button);
-  }
-  const box = el("td"), name = el("td");
-  box.append(row.box); name.append(row.name);
-  tr.append(box, name, row.address, row.rtt, row.status, row.actions);
-  rows.push(row); $("nodes").append(tr);
-}
+// cutOffWith returns the numbers of a node and of those that are already cut off.
+const cutOffWith = index => cluster.nodes.flatMap((node, i) => node.cutOff || i === index ? [i + 1] : []);
 
-function fill(row, node) {
-  row.box.ariaLabel = "Select " + node.name;
-  row.name.textContent = node.name;
-  if (node.seen) row.name.href = "nodes/" + node.name + "/"; else row.name.removeAttribute("href");
-  row.address.textContent = node.address;
-  row.rtt.textContent = node.rtt ? node.rtt.toFixed(2) + " ms" : "";
-  row.status.textContent = node.status;
-  for (const command of commands) row.buttons[command].hidden = !node.commands.includes(command);
-  while (row.seen.length < rows.length) {
-    const td = el("td"), state = el("span", "state");
-    td.append(state); row.actions.before(td); row.seen.push(state);
-  }
-  row.seen.forEach((cell, i) => {
-    const state = node.seen && i !== row.number - 1 ? node.seen[i] : null; // a node has no state for itself
-    cell.textContent = state === "" ? "–" : state; cell.className = "state " + (state || "");
-  });
-}
-
-// showShard updates the tile of a shard. It has the color of its node, and lights
-// up when the shard moves.
-function showShard(names, index) {
-  const tile = $("shards").children[index] || $("shards").appendChild(el("div"));
-  const text = names ? names.join(" + ") : "nowhere";
-  if (tile.lastChild?.textContent === text) return;
-  tile.replaceChildren(el("span", "mono", "shard " + index), el("b", "", text));
-  tile.className = !names ? "nowhere" : names.length > 1 ? "twice" : "once";
-  if (names) tile.style.setProperty("--hue", names[0].slice("node".length) * 137.5); // the golden angle keeps hues apart
-  if (!matchMedia("(prefers-reduced-motion)").matches) tile.animate({boxShadow: ["0 0 0 3px currentColor", "0 0 0 0 transparent"]}, 1500);
-}
-
-// select allows a partition if some nodes, but not all, are selected.
-function select() {
-  const chosen = rows.filter(row => row.box.checked);
-  $("partition").disabled = !chosen.length || chosen.length === rows.length;
-  return chosen;
-}
-
-function show(cluster) {
-  while (rows.length < cluster.nodes.length) addRow(rows.length + 1);
-  $("head").replaceChildren(...["", "Node", "Address", "RTT", "Process", ...cluster.nodes.map(n => n.name), ""].map(text => el("th", "", text)));
-  cluster.nodes.forEach((node, i) => fill(rows[i], node));
-  cluster.shards.forEach(showShard);
-  $("summary").textContent = cluster.summary;
+function showControls() {
+  const node = cluster.nodes[selected], can = verb => node.commands.includes(verb);
+  $("hint").textContent = refusal || hints.find(([verb]) => !used.has(verb))[1];
+  $("selected").textContent = `${node.name} is ${node.status}`;
+  $("status").href = `nodes/${node.name}/`;
+  $("status").hidden = !node.seen;
+  for (const verb of commands) $(verb).hidden = !can(verb);
+  for (const button of $("colors").querySelectorAll("button")) button.disabled = !can("write");
+  $("partition").hidden = node.cutOff || !node.seen || cutOffWith(selected).length === cluster.nodes.length;
   $("heal").disabled = !cluster.partitioned;
-  select();
-  $("events").replaceChildren(...cluster.events.toReversed().map(event => {
-    const li = el("li"), at = el("time", "mono", event.at.toFixed(3) + " s");
-    li.append(at, event.text); return li;
-  }));
 }
 
-async function update() {
-  const answer = await fetch("cluster");
-  show(await answer.json());
+// showEvents adds the new events at the top, so that old ones can be selected.
+function showEvents() {
+  const list = $("events"), latest = list.firstChild?.at ?? -1;
+  for (const event of cluster.events.filter(e => e.at > latest)) {
+    const item = Object.assign(document.createElement("li"), {at: event.at});
+    item.append(Object.assign(document.createElement("time"), {textContent: event.at.toFixed(2) + " s"}), event.text);
+    item.classList.toggle("result", / s after it /.test(event.text));
+    list.prepend(item);
+  }
+  while (list.children.length > cluster.events.length) list.lastChild.remove();
 }
 
+function show() {
+  selected = Math.min(selected, cluster.nodes.length - 1); // the program may have restarted
+  drawNodes(cluster.nodes, selected, index => { selected = index; show(); });
+  drawShards(cluster.shards, cluster.nodes);
+  showControls();
+  showEvents();
+  $("summary").textContent = cluster.summary;
+}
+
+// watch updates the page ten times per second while it is visible. Packets from
+// before the page was opened are not drawn.
 async function watch() {
-  try { await update(); } catch { $("summary").textContent = "The program has ended."; }
-  setTimeout(watch, document.hidden ? 5000 : 300);
+  try {
+    cluster = await (await fetch("cluster?after=" + (lastPacket ?? 0))).json();
+  } catch {
+    $("hint").textContent = "The program has ended. Start it again, and reload this page.";
+    return;
+  }
+  const packets = cluster.packets || [];
+  if (lastPacket !== null && !document.hidden) packets.forEach(packet => drawPacket(packet, cluster.nodes));
+  lastPacket = packets.at(-1)?.number ?? lastPacket ?? 0;
+  show();
+  setTimeout(watch, document.hidden ? 2000 : 100);
 }
 
-$("add").onclick = () => run("add");
-$("heal").onclick = () => run("heal");
-$("partition").onclick = () => run("partition " + select().map(row => row.number).join(" "));
+for (const verb of commands) $(verb).onclick = () => run(verb, selected + 1);
+for (const verb of ["add", "heal"]) $(verb).onclick = () => run(verb);
+for (const button of $("colors").querySelectorAll("button")) button.onclick = () => run("write", selected + 1, button.className);
+$("partition").onclick = () => run("partition", ...cutOffWith(selected));
 watch();

@@ -2,15 +2,17 @@ package browsertest
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
+
+	"github.com/chromedp/chromedp"
 )
 
-// startDemo runs examples/cluster with two nodes, and returns the URL of its page.
+// startDemo runs examples/cluster with four nodes, and returns the URL of its page.
 func startDemo(t *testing.T) string {
 	program := filepath.Join(t.TempDir(), "demo.exe")
 	build := exec.Command("go", "build", "-o", program, "./examples/cluster")
@@ -18,7 +20,7 @@ func startDemo(t *testing.T) string {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	demo := exec.CommandContext(t.Context(), program, "-n", "2", "-for", "10m", "-script", "9m kill 2", "-http", "127.0.0.1:0")
+	demo := exec.CommandContext(t.Context(), program, "-n", "4", "-for", "10m", "-http", "127.0.0.1:0")
 	out, err := demo.StdoutPipe()
 	if err == nil {
 		err = demo.Start()
@@ -41,36 +43,45 @@ func TestDemo(t *testing.T) {
 	t.Parallel()
 	b := open(t, "about:blank")
 	b.navigate(startDemo(t))
-	// cell returns a JavaScript expression for a cell of the table: the state
-	// in which the node of this row sees the node of this column. Both are
-	// numbers from 0.
-	cell := func(row, column string) string {
-		return "document.querySelectorAll('#nodes tr')[" + row + "].querySelectorAll('.state')[" + column + "].textContent"
+	// count waits until a number of elements match a selector.
+	count := func(selector string, want int) {
+		t.Helper()
+		b.await(fmt.Sprintf("document.querySelectorAll(%q).length === %d", selector, want))
 	}
-	// press clicks the button with this text in a row of the table.
-	press := func(row, text string) {
-		b.eval("[...document.querySelectorAll('#nodes tr')[" + row + "].querySelectorAll('button')].find(x => x.textContent === '" + text + "').click()")
+	press := func(selector string) {
+		t.Helper()
+		count(selector+":not([hidden], :disabled)", 1)
+		b.eval(fmt.Sprintf("document.querySelector(%q).dispatchEvent(new Event('click'))", selector))
 	}
-	b.await("document.querySelectorAll('#nodes tr').length === 2 && " + cell("0", "1") + " === 'alive'")
-	b.eval("document.querySelector('#add').click()")
-	b.await("document.querySelectorAll('#nodes tr').length === 3 && " + cell("0", "2") + " === 'alive'")
-	const shards = "[...document.querySelectorAll('#shards .once b')].map(x => x.textContent)"
-	b.await(shards + ".length === 16 && " + shards + ".includes('node3')")
-	press("2", "Leave")
-	b.await(shards + ".length === 16 && !" + shards + ".includes('node3')")
-	b.await(cell("0", "2") + " === 'left'")
-	press("2", "Restart")
-	b.await(cell("0", "2") + " === 'alive'")
-	b.eval("document.querySelectorAll('#nodes input')[2].click()") // selects the third node for the partition
-	b.eval("document.querySelector('#partition').click()")
-	b.await("!document.querySelector('#heal').disabled")
-	if screenshots != "" {
-		time.Sleep(5 * time.Second) // until the screenshots can show failed nodes
-	}
-	b.screenshot("demo", 1180, 700, "light")
-	b.screenshot("demo-dark-narrow", 420, 700, "dark")
-	b.eval("document.querySelector('#heal').click()")
-	b.eval("document.querySelector('#nodes a').click()")
-	b.await("location.pathname === '/nodes/node1/' && document.querySelectorAll('#members tr').length === 3")
+	press("#add")
+	count("#nodes .alive", 5)
+	count("#shards .once", 16)
+	b.await("document.querySelector('#packets .ping')")
+	press("#colors .blue")
+	count("#nodes .blue", 5)
+
+	press("#nodes g:nth-child(3)")
+	b.await("document.querySelector('#shards [data-node=node3]')")
+	press("#kill")
+	b.awaitText("#nodes .dead", "dead: process ended")
+	count("#shards .once:not([data-node=node3])", 16)
+	b.screenshot("demo", 1180, 760, "light")
+	press("#restart")
+	count("#nodes .alive.blue", 5)
+	press("#leave")
+	count("#nodes .left", 1)
+
+	press("#nodes g:nth-child(2)")
+	press("#partition")
+	press("#colors .yellow")
+	count("#nodes .yellow", 1)
+	b.screenshot("demo-phone", 375, 740, "dark")
+	b.check(chromedp.Run(b.ctx, chromedp.EmulateViewport(375, 740)))
+	b.await("[...document.querySelectorAll('button')].map(b => b.getBoundingClientRect()).every(r => r.right <= 375 && r.bottom <= 740)")
+	press("#heal")
+	count("#nodes .yellow", 4)
+
+	b.eval("document.querySelector('#status').click()")
+	b.await("location.pathname === '/nodes/node2/' && document.querySelectorAll('#members tr').length >= 4")
 	b.wantNoErrors()
 }
