@@ -181,6 +181,8 @@ function members(d) {
   rows.next();
   $("table").classList.toggle("zones", d.members.some(m => m.zone));
   $("table").classList.toggle("distances", d.members.some(m => m.distance));
+  const tagged = d.members.some(m => m.tags);
+  text($("described"), !tagged ? "Metadata" : d.members.some(m => m.text) ? "Tags and metadata" : "Tags");
   $("statuses").hidden = !d.members.some(m => m.status);
   $("none").hidden = found.length > 0;
   text($("count"), found.length === d.members.length ? found.length : `${found.length} of ${d.members.length}`);
@@ -297,7 +299,7 @@ function table(key, s) {
   const card = cards.get(key, s.name), isMap = s.rows && !Array.isArray(s.rows);
   let all = isMap ? Object.entries(s.rows).map(([key, value]) => value && typeof value === "object" && !Array.isArray(value) ? {key, ...value} : {key, value}) : s.rows || [];
   const isRow = r => r && typeof r === "object" && !Array.isArray(r), cell = (r, k) => isRow(r) ? r[k] : r;
-  const keys = [...new Set(all.flatMap(r => isRow(r) ? Object.keys(r) : ["value"]))];
+  const keys = [...new Set(all.flatMap(r => isRow(r) ? Object.keys(r) : ["value"]))].filter(k => !(s.name === "Shared entries" && k === "version"));
   if (card.head.keys !== keys.join("\0")) {
     card.head.keys = keys.join("\0");
     card.head.replaceChildren(...keys.map(k => { const th = el("th", "", el("button", "", k)); th.key = k; return th; }));

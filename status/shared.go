@@ -1,6 +1,8 @@
 package status
 
 import (
+	"time"
+
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/text"
 )
@@ -48,7 +50,8 @@ type entryRow struct {
 	Key     string `json:"key"`
 	Value   string `json:"value"`
 	Bytes   int    `json:"bytes"`
-	Version uint64 `json:"version"`
+	Version uint64 `json:"version"` // for programs; the page shows Written instead
+	Written string `json:"written"`
 	Writer  string `json:"writer"`
 }
 
@@ -59,11 +62,21 @@ func entryRows(node *cluster.Node) []entryRow {
 		for _, e := range s.Entries {
 			rows = append(rows, entryRow{
 				Map: text.Printable(s.Name), Key: text.Printable(e.Key), Value: shorten(e.Value),
-				Bytes: len(e.Value), Version: e.Version, Writer: text.Printable(e.Writer),
+				Bytes: len(e.Value), Version: e.Version, Written: written(e.Version), Writer: text.Printable(e.Writer),
 			})
 		}
 	}
 	return rows
+}
+
+// written returns the time that the version of an entry stands for. The versions
+// of default values are below those of all times, so that they lose.
+func written(version uint64) string {
+	at := time.UnixMicro(int64(version)).UTC()
+	if at.Year() == 1970 {
+		return "as a default"
+	}
+	return at.Format("2006-01-02 15:04:05.000 UTC")
 }
 
 // shorten returns the beginning of a value as printable text.

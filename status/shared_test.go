@@ -38,8 +38,8 @@ func TestSharedData(t *testing.T) {
 			Sections []struct {
 				Name string
 				Rows []struct {
-					Kind, Name, Map, Key, Value, Writer string
-					Keys, Bytes, Version                int
+					Kind, Name, Map, Key, Value, Writer, Written string
+					Keys, Bytes, Version                         int
 				}
 			}
 		}
@@ -57,6 +57,9 @@ func TestSharedData(t *testing.T) {
 		if len(rows) != 101 || rows[0].Key != "long" || rows[0].Bytes != 1000 || rows[0].Value != strings.Repeat("ü", 80)+"…" ||
 			rows[1].Writer != "a" || rows[1].Version == 0 || rows[100].Map != "load" || rows[100].Value != "0.5" {
 			t.Errorf("%d entries: %+v", len(rows), rows)
+		}
+		if rows[1].Written != "as a default" || rows[100].Written != "2000-01-01 00:00:00.000 UTC" {
+			t.Errorf("the value of a lone member was written %q, and its own value %q", rows[1].Written, rows[100].Written)
 		}
 		if strings.ContainsAny(w.Body.String(), "<>\x1b") || strings.Contains(w.Body.String(), "secret") {
 			t.Error("HTML or control characters are not escaped, or a message is shown")

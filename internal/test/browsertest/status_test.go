@@ -245,6 +245,7 @@ func TestPageOfCluster(t *testing.T) {
 	b := open(t, serve(t, status.Handler(nodes[0].Memberlist())))
 	b.awaitText("#shards", "64 on 3 members")
 	b.await("[...$('members').children].every(row => /serving.*(east|west).*version=/.test(row.textContent))")
+	b.await("$('described').textContent === 'Tags'")
 	b.screenshot("cluster", 1180, 900, "light")
 	nodes[1].Memberlist().Shutdown()
 	nodes[2].Memberlist().Shutdown()
