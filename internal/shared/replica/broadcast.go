@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
@@ -15,12 +14,6 @@ const (
 	// busyQueuedBytes is the size of the queue above which this member sends
 	// its own changes as a burst.
 	busyQueuedBytes = 32 << 10
-	// directPeers is the number of members to which a change is sent
-	// immediately. The others receive it as a broadcast, which waits a few
-	// milliseconds for further broadcasts. A change that follows another one
-	// within directInterval is only broadcast.
-	directPeers    = 4
-	directInterval = 25 * time.Millisecond
 )
 
 // broadcasts are the entries that this member gossips. They are encoded when
@@ -28,8 +21,7 @@ const (
 type broadcasts struct {
 	bySent    [][]queued // by number of transmissions, oldest first
 	size      int        // of all of them in bytes
-	directAt  time.Duration
-	forwarded recentSet // entries of spaces that this member does not have
+	forwarded recentSet  // entries of spaces that this member does not have
 }
 
 // queued is a broadcast.
@@ -152,11 +144,10 @@ func (m *Member) spread(sp *Space, e *entry) {
 	case size > m.MaxBroadcast:
 		m.addToBurst(sp, e)
 	case !sp.isDirectory && !m.mayGossip(size):
-		m.noteMany()
+		m.burst.manyUntil = m.now + 2*burstInterval
 		m.addToBurst(sp, e)
 	default:
 		m.enqueue(q)
-		m.sendDirectly(sp, e)
 	}
 }
 
@@ -187,42 +178,6 @@ func (m *Member) enqueue(q queued) {
 		m.drop("too many broadcasts")
 	}
 	m.out.Broadcast = true
-}
-
-// sendDirectly sends a change to a few members immediately: see directPeers.
-func (m *Member) sendDirectly(sp *Space, e *entry) {
-	if sp.isDirectory {
-		return // an announcement is often followed by a change, which is more urgent
-	}
-	due := m.now >= m.broadcasts.directAt
-	m.broadcasts.directAt = m.now + directInterval
-	if !due {
-		return
-	}
-	msg := m.encodeBroadcast(sp.ref, e)
-	var chosen []*peer
-	for range min(directPeers, len(m.roster.sharing)) {
-		p := m.nextDirectPeer(chosen)
-		chosen = append(chosen, p)
-		m.send(route{name: p.name}, msg)
-	}
-}
-
-// nextDirectPeer returns a random member that is not chosen yet. If there are
-// several other zones, they take turns. Gossip may miss a zone while members
-// fail, and the way through a third one is slow.
-func (m *Member) nextDirectPeer(chosen []*peer) *peer {
-	isNew := func(p *peer) bool { return !slices.Contains(chosen, p) }
-	if m.roster.inZone[m.Zone] > 0 && len(m.roster.inZone) > 2 {
-		latest := m.Zone
-		if len(chosen) > 0 {
-			latest = chosen[len(chosen)-1].Zone
-		}
-		if p := m.roster.choose(m.Rand, func(p *peer) bool { return p.Zone != m.Zone && p.Zone != latest && isNew(p) }); p != nil {
-			return p
-		}
-	}
-	return m.roster.choose(m.Rand, isNew)
 }
 
 // encodeBroadcast returns a broadcast with one entry.

@@ -119,20 +119,6 @@ func (p *period) delaysComparison(now time.Duration) bool {
 	return p.lasts(now) && now-p.delayedSince < maxBurstWait
 }
 
-// noteMany is called for a change that is one of too many for gossip. The first
-// ones are still in the queue of broadcasts. They join the burst, because so many
-// broadcasts at once often miss a member.
-func (m *Member) noteMany() {
-	if m.now >= m.burst.manyUntil {
-		for _, q := range slices.Concat(m.broadcasts.bySent...) {
-			if sp := m.resolve(q.space); sp != nil && !sp.isDirectory && q.entry.writer == m.Self {
-				m.addToBurst(sp, q.entry)
-			}
-		}
-	}
-	m.burst.manyUntil = m.now + 2*burstInterval
-}
-
 // addToBurst sends a change of this member soon.
 func (m *Member) addToBurst(sp *Space, e *entry) {
 	b := &m.burst

@@ -3,11 +3,6 @@ package replica
 import "time"
 
 const (
-	// maxForward is the size in bytes up to which new entries in a message to
-	// this member alone are broadcast, because other members may lack them as
-	// well. A longer message is usually the result of a partition. Then every
-	// member gets the entries in a comparison.
-	maxForward = 4 << 10
 	// directoryReserve is memory in bytes that only the directory may use.
 	// Without it, no member could join when the store is full.
 	directoryReserve = 4 << 20
@@ -36,18 +31,14 @@ func (m *Member) receiveBroadcast(r ref, e *entry) {
 	}
 }
 
-// receiveRequested handles an entry that was sent to this member alone, in a
-// message of the given size.
-func (m *Member) receiveRequested(r ref, e *entry, size int) outcome {
+// receiveRequested handles an entry that was sent to this member alone.
+func (m *Member) receiveRequested(r ref, e *entry) outcome {
 	sp := m.resolve(r)
 	if sp == nil {
 		return refused
 	}
 	m.countMaybeDeleted(sp, e)
 	result := m.merge(sp, e)
-	if result == stored && size <= maxForward && sp.catchUp.state == complete && !sp.burst.lasts(m.now) { // otherwise others have it, or get it soon
-		m.forward(sp, e)
-	}
 	m.noteArrived(sp, e.key)
 	return result
 }

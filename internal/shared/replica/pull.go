@@ -189,9 +189,9 @@ func (m *Member) sendEntries(to route, sp *Space, entries iter.Seq[*entry]) (mes
 // receiveEntries stores the entries that r yields, which were sent to this member
 // alone.
 func (m *Member) receiveEntries(from route, entries iter.Seq2[ref, *entry], r *reader) {
-	size, f := len(r.b), flags(0)
+	var f flags
 	for space, e := range entries {
-		if m.receiveRequested(space, e, size) == refused {
+		if m.receiveRequested(space, e) == refused {
 			f = isRefused
 		}
 	}

@@ -109,17 +109,6 @@ func TestWaitingDoesNotExtendLifetime(t *testing.T) {
 	}
 }
 
-func TestSingleChangesAreSentDirectly(t *testing.T) {
-	g := newGroup(t, 10, Map)
-	for i, want := range []int{directPeers, 0, 0, directPeers} {
-		g.put(0, "k", fmt.Sprint(i))
-		if out := g.members[0].Take(); len(out.Messages) != want || !out.Broadcast {
-			t.Errorf("change %d is sent to %d members, want %d", i, len(out.Messages), want)
-		}
-		g.now += directInterval / 2 * time.Duration(1+i/2)
-	}
-}
-
 func TestUnknownSpacesAreForwardedOnce(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	g.spaces[0], _ = g.members[0].Open(g.time(0), Map, "other")
