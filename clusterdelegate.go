@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -15,8 +16,10 @@ import (
 type clusterDelegate interface {
 	// Attach is called before the node starts. The delegate counts what it drops
 	// in metrics, and calls wake when it has new broadcasts. send is
-	// SendReliableContext with a choice of the compression.
-	Attach(metrics *telemetry.Recorder, wake func(), send func(context.Context, *Node, []byte, wire.Compression) error)
+	// SendReliableContext with a choice of the compression. maxPacket is the
+	// length of the longest message that fits into Config.UDPBufferSize. The
+	// result supplies the broadcasts of the package, and may be nil.
+	Attach(metrics *telemetry.Recorder, wake func(), send func(context.Context, *Node, []byte, wire.Compression) error, maxPacket int) gossip.Source
 	// ReportedProblems returns problems that the node shows with its own.
 	ReportedProblems() []diagnose.Problem
 	// ExplainStatus returns sentences about the status of a member, or "".

@@ -3,10 +3,10 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -15,9 +15,8 @@ import (
 // delegate receives the messages of this package and passes everything else to
 // the application's delegate, which may be nil.
 type delegate struct {
-	node  *Node
-	app   memberlist.Delegate
-	turns atomic.Uint32 // number of calls of GetBroadcasts
+	node *Node
+	app  memberlist.Delegate
 }
 
 // prefix starts every message of this package.
@@ -25,18 +24,23 @@ var prefix = []byte(replica.Prefix)
 
 // host is what the Memberlist offers to this package besides its API.
 type host struct {
-	metrics *telemetry.Recorder
-	wake    func() // makes the Memberlist call GetBroadcasts soon
-	send    sendFunc
-	since   time.Time // when it began to receive
+	metrics   *telemetry.Recorder
+	wake      func() // makes the Memberlist take the broadcasts soon
+	send      sendFunc
+	maxPacket int       // length of the longest message that fits into a packet
+	since     time.Time // when it began to receive
 }
 
 // sendFunc sends a message over a stream, like Memberlist.SendReliableContext.
 type sendFunc = func(context.Context, *memberlist.Node, []byte, wire.Compression) error
 
 // Attach is called by package memberlist before it starts.
-func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFunc) {
-	d.node.host.Store(&host{metrics, wake, send, time.Now()})
+func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFunc, maxPacket int) gossip.Source {
+	d.node.host.Store(&host{metrics, wake, send, maxPacket, time.Now()})
+	d.node.mu.Lock()
+	defer d.node.mu.Unlock()
+	d.node.store.MaxBroadcast = maxPacket * 2 / 3 // leaves room for other messages in the packet
+	return broadcasts{d.node}
 }
 
 // NodeMeta implements memberlist.Delegate.
@@ -56,25 +60,12 @@ func (d *delegate) NotifyMsg(msg []byte) {
 	}
 }
 
-// GetBroadcasts implements memberlist.Delegate. This package and the
-// application take turns: in every other call, the broadcasts of the
-// application come first. The second ones get only the rest of the packet.
+// GetBroadcasts implements memberlist.Delegate.
 func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	if d.app == nil {
-		return d.node.broadcasts(overhead, limit)
+		return nil
 	}
-	first, second := d.node.broadcasts, d.app.GetBroadcasts
-	if d.turns.Add(1)%2 == 0 {
-		first, second = second, first
-	}
-	all := first(overhead, limit)
-	for _, msg := range all {
-		limit -= overhead + len(msg)
-	}
-	if limit > overhead {
-		all = append(all, second(overhead, limit)...)
-	}
-	return all
+	return d.app.GetBroadcasts(overhead, limit)
 }
 
 // LocalState implements memberlist.Delegate.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -294,8 +295,8 @@ func TestSuspendedProcess(t *testing.T) {
 		n.mu.Lock()
 		n.clock.suspended += time.Hour
 		n.mu.Unlock()
-		const overhead, limit = 2, 1200 // bytes per message and in total, as for GetBroadcasts
-		if waiting := n.broadcasts(overhead, limit); len(waiting) > 0 {
+		room := gossip.PacketRoom(1200)
+		if waiting := (broadcasts{n}).Take(nil, &room); len(waiting) > 0 {
 			t.Errorf("after a suspension the node sends %d old broadcasts", len(waiting))
 		}
 		time.Sleep(5 * time.Minute)

@@ -216,6 +216,7 @@ type Node struct {
 	list     atomic.Pointer[memberlist.Memberlist]
 	rpc      rpc
 	outbox   outbox
+	acks     ackWatch // guarded by mu
 	serving  serving
 
 	started    context.Context // done when Start has returned nil
@@ -300,13 +301,11 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.rpc.init(n)
 	n.disk.init(n)
 	n.outbox.init(n)
-	packetSize := cmp.Or(max(conf.UDPBufferSize, 0), 1400) // memberlist.Config uses the same default
 	n.store = replica.NewMember(replica.Options{
 		Self: conf.Name, Zone: opts.Zone, MaxBytes: opts.MaxBytes, TombstoneTTL: opts.TombstoneTTL,
-		MaxBroadcast:   packetSize * 2 / 3, // leaves room for other messages in the packet
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		Persistent:     opts.Dir != "",
-		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load,
+		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load, PacketsFail: n.packetsFail,
 	})
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
 	_ = failedQuery.Handle(n, n.failedMembers)

@@ -1,20 +1,14 @@
 package cluster
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/wire"
 )
 
 const (
-	// maxPacket is the length of the longest message to one member that is sent
-	// as a packet.
-	maxPacket = 1200
 	// minOutbox is the least total size of the messages that may wait to be sent.
 	// It is twice Options.MaxBytes if that is more. Half of it may be for one
 	// member, which is enough for the longest response to a message.
@@ -23,49 +17,6 @@ const (
 	// corrected, which needs a copy of the message.
 	minDelay = 50 * time.Millisecond
 )
-
-// send sends a message to one member: as a packet if it is short, else over a
-// stream in the background. Messages may be lost. That does no harm, because
-// members compare their data regularly and repeat their requests.
-func (n *Node) send(to string, msg []byte) { n.sendMessage(replica.Message{To: to, Msg: msg}) }
-
-func (n *Node) sendMessage(m replica.Message) {
-	n.sentBytes.Add(int64(len(m.Msg)))
-	if m.Stream || len(m.Msg) > maxPacket {
-		n.outbox.add(m)
-	} else if member := n.memberNode(m.To); member != nil {
-		_ = n.list.Load().SendBestEffort(member, m.Msg)
-	}
-}
-
-// sendOverStream sends a message and waits for its acknowledgement. Queries within
-// a zone are not compressed: that would take more CPU time than the whole call.
-func (n *Node) sendOverStream(ctx context.Context, to *memberlist.Node, msg []byte) error {
-	how := wire.WithSnappy
-	if isQuery(msg[len(prefix):]) && n.isInZone(to.Name) {
-		how = wire.Uncompressed
-	}
-	return n.host.Load().send(ctx, to, msg, how)
-}
-
-// isInZone reports whether a member has the zone of this node.
-func (n *Node) isInZone(name string) bool {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	peer, _ := n.store.Peer(name)
-	return peer.Zone == n.opts.Zone
-}
-
-// memberNode returns the living member with this name, or nil if there is none.
-// Before Start it always returns nil.
-func (n *Node) memberNode(name string) *memberlist.Node {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	if n.list.Load() == nil {
-		return nil
-	}
-	return n.members[name]
-}
 
 // outbox sends messages over streams. Each member has its own queue and
 // goroutine, so that a slow member does not delay messages to others.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -45,13 +46,13 @@ const (
 	recordedIDEnd  = 16
 )
 
-func (r *recordedMember) Attach(*telemetry.Recorder, func(), sendFunc) {}
-func (r *recordedMember) ReportedProblems() []diagnose.Problem         { return nil }
-func (r *recordedMember) ExplainStatus(string) string                  { return "" }
-func (r *recordedMember) NodeMeta(int) []byte                          { return nil }
-func (r *recordedMember) GetBroadcasts(int, int) [][]byte              { return nil }
-func (r *recordedMember) LocalState(bool) []byte                       { return nil }
-func (r *recordedMember) MergeRemoteState([]byte, bool)                {}
+func (r *recordedMember) Attach(*telemetry.Recorder, func(), sendFunc, int) gossip.Source { return nil }
+func (r *recordedMember) ReportedProblems() []diagnose.Problem                            { return nil }
+func (r *recordedMember) ExplainStatus(string) string                                     { return "" }
+func (r *recordedMember) NodeMeta(int) []byte                                             { return nil }
+func (r *recordedMember) GetBroadcasts(int, int) [][]byte                                 { return nil }
+func (r *recordedMember) LocalState(bool) []byte                                          { return nil }
+func (r *recordedMember) MergeRemoteState([]byte, bool)                                   {}
 
 func (r *recordedMember) NotifyMsg(msg []byte) {
 	r.mu.Lock()

@@ -237,7 +237,7 @@ func (r *rpc) sendRepeatedly(ctx context.Context, ended <-chan struct{}, member 
 		switch {
 		case to == nil:
 			return
-		case len(msg) <= maxPacket && try < packetTries:
+		case r.node.takesPacket(msg, try >= packetTries):
 			_ = r.node.list.Load().SendBestEffort(to, msg)
 		default:
 			_ = r.node.sendOverStream(ctx, to, msg)

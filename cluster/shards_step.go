@@ -122,9 +122,10 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.outbox = nil
 	s.mu.Unlock()
 	for _, p := range outbox {
-		s.node.send(p.to, p.msg)
-		if p.insists && len(p.msg) <= maxPacket {
-			s.node.sendMessage(replica.Message{To: p.to, Msg: p.msg, Stream: true})
+		if p.insists {
+			s.node.sendBothWays(p.to, p.msg)
+		} else {
+			s.node.send(p.to, p.msg)
 		}
 	}
 }

@@ -4,8 +4,8 @@ package cluster
 // clock and the network of a node. A Put, like every other input, passes through
 // updateStore. Package replica describes its way from there. It leaves the node
 //
-//   - in a message to one member, by sendMessage in outbox.go,
-//   - in a broadcast, which the Memberlist fetches from Node.broadcasts, and
+//   - in a message to one member, by sendMessage in send.go,
+//   - in a broadcast, which the Memberlist takes from broadcasts, and
 //   - in a record, which the goroutine in disk_writer.go fetches.
 //
 // On other members it arrives at Node.receive.
@@ -120,16 +120,22 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// broadcasts returns queued changes for a packet; see
-// memberlist.Delegate.GetBroadcasts.
-func (n *Node) broadcasts(overhead, limit int) [][]byte {
+// broadcasts is the gossip.Source of the changes that a node gossips.
+type broadcasts struct{ node *Node }
+
+// Waiting implements gossip.Source.
+func (b broadcasts) Waiting() bool {
+	b.node.mu.RLock()
+	defer b.node.mu.RUnlock()
+	return b.node.store.HasBroadcasts()
+}
+
+// Take implements gossip.Source.
+func (b broadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
+	n := b.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.store.HasBroadcasts() {
-		return nil
-	}
-	room := gossip.ListRoom(overhead, limit)
-	return n.store.Broadcasts(n.clock.now(), nil, &room)
+	return n.store.Broadcasts(n.clock.now(), dst, room)
 }
 
 // receive handles a message of this package.

@@ -2,7 +2,6 @@ package packet_test
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -15,8 +14,6 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/telemetry"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -24,47 +21,25 @@ import (
 // Each ping makes the node get broadcasts for the next one. These must not go into
 // a gossip packet with another copy, because they are sent only a few times.
 func TestBroadcastIsOnceInEachPacket(t *testing.T) {
-	const text = "a broadcast"
-	var calls atomic.Int64
-	for name, delegate := range map[string]Delegate{
-		"in new memory": &App{Broadcasts: func(int, int) [][]byte { return [][]byte{[]byte(text)} }},
-		"encoded anew":  likeCluster{&App{Broadcasts: func(int, int) [][]byte { return [][]byte{fmt.Append(nil, text, calls.Add(1))} }}, new(func())},
-	} {
-		t.Run(name, func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T, env *Env) {
-				var copies, packets atomic.Int64
-				count := func(packet []byte, _ Address) error {
-					n := int64(bytes.Count(packet, []byte(text)))
-					copies.Add(n)
-					packets.Add(min(n, 1))
-					return nil
-				}
-				m := env.Create("m", Intercept(&Interceptor{Write: count}), func(c *Config) { c.Delegate, c.EnableCompression = delegate, false })
-				if d, ok := delegate.(likeCluster); ok {
-					(*d.wake)()
-				}
-				env.Join(env.Create("z", new(App).Install), m)
-				time.Sleep(5 * time.Second)
-				synctest.Wait()
-				if packets.Load() == 0 || copies.Load() != packets.Load() {
-					t.Errorf("%d packets contain %d copies", packets.Load(), copies.Load())
-				}
-			})
-		})
-	}
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const text = "a broadcast"
+		var copies, packets atomic.Int64
+		count := func(packet []byte, _ Address) error {
+			n := int64(bytes.Count(packet, []byte(text)))
+			copies.Add(n)
+			packets.Add(min(n, 1))
+			return nil
+		}
+		app := &App{Broadcasts: func(int, int) [][]byte { return [][]byte{[]byte(text)} }}
+		m := env.Create("m", Intercept(&Interceptor{Write: count}), func(c *Config) { c.Delegate, c.EnableCompression = app, false })
+		env.Join(env.Create("z", new(App).Install), m)
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		if packets.Load() == 0 || copies.Load() != packets.Load() {
+			t.Errorf("%d packets contain %d copies", packets.Load(), copies.Load())
+		}
+	})
 }
-
-// likeCluster is a Delegate that a node treats like that of package cluster.
-type likeCluster struct {
-	*App
-	wake *func()
-}
-
-func (d likeCluster) Attach(_ *telemetry.Recorder, wake func(), _ func(context.Context, *Node, []byte, wire.Compression) error) {
-	*d.wake = wake
-}
-func (likeCluster) ReportedProblems() []diagnose.Problem { return nil }
-func (likeCluster) ExplainStatus(string) string          { return "" }
 
 // GetBroadcasts returns 302 messages at once. Together they are much longer
 // than the limit that is passed to GetBroadcasts, but all must be delivered.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
@@ -98,6 +99,11 @@ type Options struct {
 // Endpoint sends and receives packets. It is safe for concurrent use.
 type Endpoint struct {
 	Options
+
+	// Shared supplies the broadcasts of package cluster, or is nil. It is set
+	// before StartApp. Unlike the App, it is asked only for packets that are
+	// sent at once, and never for large broadcasts.
+	Shared gossip.Source
 
 	engine     *engine.Engine // runs the protocol
 	prefetched *prefetched    // user messages for the next protocol packet, such as a ping
@@ -206,10 +212,9 @@ func (e *Endpoint) PollBroadcasts() {
 
 // NotifyBroadcasts is what a TransmitLimitedQueue does for a new broadcast. Unlike
 // PollBroadcasts, it does not end the calls of GetBroadcasts in gossip rounds. It
-// is for package cluster, which encodes its broadcasts anew in each call.
+// is called when Shared has new messages.
 func (e *Endpoint) NotifyBroadcasts() {
 	if u := e.queues.Load().app; u != nil {
-		u.reencodes.Store(true)
 		u.sender.hasQueue.Store(true)
 		engine.Wake(u.sender.newMessages)
 	}

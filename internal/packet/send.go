@@ -70,6 +70,10 @@ func (o *Options) MaxBroadcast() int {
 	return o.Size - f.Overhead()
 }
 
+// MaxUserMessage returns the length of the longest user message that fits into a
+// packet of Options.Size, whoever receives it and whichever keys are added.
+func (o *Options) MaxUserMessage() int { return o.MaxBroadcast() - 1 } // the type byte
+
 // maxUserMessage returns the length of the longest user message that fits into
 // a packet of Options.Size.
 func (e *Endpoint) maxUserMessage(checksum bool) int { return e.Room(checksum) - 1 } // the type byte

@@ -36,12 +36,12 @@ type userBroadcasts struct {
 	*Endpoint
 	app         App
 	appNotifies atomic.Bool        // the application has called PollBroadcasts
-	reencodes   atomic.Bool        // see NotifyBroadcasts
 	sender      *sender            // for the queues that GetBroadcasts uses
 	sends       chan userSend      // requests to send new messages
 	rounds      chan []swim.Packet // each value has the packets of a gossip round
 
-	requested bool // engine.ScheduleUserSend was called, so a send or a round follows soon
+	requested   bool // engine.ScheduleUserSend was called, so a send or a round follows soon
+	sharedFirst bool // Endpoint.Shared had the first choice of room in the latest packet
 
 	// The state of the current send or round:
 	newOnly bool     // prefetched messages are sent only together with new ones
@@ -153,10 +153,9 @@ func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 }
 
 // prefetchRest calls prefetch after a send or a round if there may be more
-// messages. Messages that are encoded anew in each call are left for the next send:
-// Take cannot recognize a prefetched copy, which would wait for all the others.
+// messages.
 func (u *userBroadcasts) prefetchRest(to swim.Target) {
-	if u.gotAny && !u.drained && !u.reencodes.Load() {
+	if u.gotAny && !u.drained {
 		u.prefetch(to)
 	}
 }
@@ -170,7 +169,7 @@ func (u *userBroadcasts) prefetch(to swim.Target) {
 	}
 	whole := u.maxUserMessage(withChecksum)
 	room := gossip.PacketRoom(max(whole/2, whole-pingReserve))
-	for _, msg := range u.getForPacket(&room) {
+	for _, msg := range u.getFromApp(&room) {
 		u.prefetched.put(msg)
 	}
 	u.sendUnsent(to)
@@ -187,7 +186,7 @@ func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	latest := u.getForPacket(room)
 	u.latest = latest
 	dst = append(dst, latest...)
-	if len(latest) == 0 && u.newOnly || len(latest) > 0 && u.reencodes.Load() {
+	if len(latest) == 0 && u.newOnly {
 		return dst
 	}
 	n := len(dst)
@@ -204,9 +203,37 @@ func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	return dst
 }
 
-// getForPacket calls GetBroadcasts and returns the messages that fit into room.
-// It appends the others to u.unsent.
-func (u *userBroadcasts) getForPacket(room *gossip.Room) (fit [][]byte) {
+// getForPacket returns new messages for a packet. If there are shared data, they
+// and the application have the first choice of room in turn, so that neither
+// starves the other.
+func (u *userBroadcasts) getForPacket(room *gossip.Room) [][]byte {
+	if u.Shared == nil || !u.Shared.Waiting() {
+		return u.getFromApp(room)
+	}
+	var msgs [][]byte
+	u.sharedFirst = !u.sharedFirst
+	if u.sharedFirst {
+		msgs = u.getShared(nil, room)
+		msgs = append(msgs, u.getFromApp(room)...)
+	} else {
+		msgs = u.getShared(u.getFromApp(room), room)
+	}
+	u.drained = u.drained && len(msgs) == 0 && !u.Shared.Waiting()
+	return msgs
+}
+
+// getShared appends the messages of Endpoint.Shared that fit into room.
+func (u *userBroadcasts) getShared(dst [][]byte, room *gossip.Room) [][]byte {
+	all := u.Shared.Take(dst, room)
+	for _, msg := range all[len(dst):] {
+		u.bytes += len(msg) + userOverhead
+	}
+	return all
+}
+
+// getFromApp calls GetBroadcasts and returns the messages that fit into room. It
+// appends the others to u.unsent.
+func (u *userBroadcasts) getFromApp(room *gossip.Room) (fit [][]byte) {
 	limit := room.Longest() + userOverhead
 	if limit <= userOverhead {
 		return nil

@@ -143,7 +143,7 @@ func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
 func (m *Member) meet(from route, theirs age) (compare bool) {
 	own := m.absence.age(m.now)
 	if theirs.isOutdated(own, m.TombstoneTTL) {
-		m.sendDigests(route{name: from.name, older: from.older}, 0, nil)
+		m.sendDigests(from.plain(), 0, nil)
 		return false
 	}
 	if own.isOutdated(theirs, m.TombstoneTTL) {

@@ -88,7 +88,7 @@ func (m *Member) fetch(sp *Space) {
 // noteAnswer records that a member has sent a message of a comparison.
 func (m *Member) noteAnswer(name string) {
 	if p := m.roster.alive[name]; p != nil {
-		p.answeredAt = m.now
+		p.answeredAt, p.unanswered = m.now, 0
 	}
 }
 
@@ -289,7 +289,7 @@ func (m *Member) request(spaces []*Space, n int) {
 				list = append(list, sp.digest())
 			}
 		}
-		m.sendDigests(m.routeTo(p), wantsReply, list)
+		m.sendDigests(m.ask(p), wantsReply, list)
 	}
 }
 

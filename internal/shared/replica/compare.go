@@ -121,11 +121,11 @@ func (m *Member) compareAll() {
 	if p == nil {
 		return
 	}
-	var f flags
 	if m.absence.needsContact(m.now) {
-		f = wantsReply
+		m.sendSummary(m.ask(p), wantsReply)
+	} else {
+		m.sendSummary(m.routeTo(p), 0)
 	}
-	m.sendSummary(m.routeTo(p), f)
 }
 
 // greetStrangers introduces this member to some that have not announced
@@ -233,6 +233,7 @@ func (m *Member) receiveSummary(from route, f flags, theirs age, sum uint64) {
 	}
 	for _, sp := range spaces {
 		if sp.table.count > 0 { // otherwise the summary does not show that the sender has it
+			sp.repairs = 0
 			m.noteShared(sp)
 			m.noteEqual(sp, from.name)
 		}
@@ -274,7 +275,10 @@ func (m *Member) receiveDigests(from route, f flags, list []digest) {
 		case m.continueHandover(sp, from, theirs):
 		case differs && m.mayCompare(sp, from.name, theirs.state == complete):
 			sp.pull.expect(m.now, from.name, theirs.state == complete)
-			m.sendBuckets(route{name: from.name, older: from.older}, sp)
+			to := from.plain()
+			to.stream = to.stream || sp.repairs%2 == 1 // the previous repair may have been lost in a long packet
+			sp.repairs++
+			m.sendBuckets(to, sp)
 		}
 		list[i] = sp.digest()
 	}
@@ -302,6 +306,7 @@ func (m *Member) compareDigest(sp *Space, from string, theirs digest) (differs b
 		m.noteChanged(sp)
 		return true
 	}
+	sp.repairs = 0
 	m.noteEqual(sp, from)
 	m.noteHeard(sp, from, theirs.state == complete)
 	return false

@@ -32,6 +32,9 @@ type Options struct {
 	// Backlog, unless nil, returns the size of the messages that wait to be sent
 	// over streams.
 	Backlog func() int64
+	// PacketsFail, unless nil, reports whether packets seem to be blocked. All
+	// comparisons that this member begins then take streams.
+	PacketsFail func() bool
 }
 
 // phase says how far a member has started.

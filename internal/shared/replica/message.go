@@ -100,7 +100,7 @@ func (m *Member) receiveDirected(kind byte, r *reader) {
 	}
 	from := route{name: r.string(maxWriter)}
 	flags := flags(r.byte())
-	from.token = r.uvarint()
+	from.token, from.stream = r.uvarint(), flags&byStream != 0
 	if namesProcesses(kind) {
 		from.process = r.uint64()
 		if receiver := r.uint64(); receiver != 0 && receiver != m.Process {
@@ -144,17 +144,33 @@ func namesProcesses(kind byte) bool { return kind == kindBuckets || kind == kind
 type route struct {
 	name    string
 	older   bool   // in the format of older.go
+	stream  bool   // the message and all that follow from it are sent over streams
 	token   uint64 // not 0: the message belongs to a round of a handover, and is sent over a stream
 	process uint64 // not 0: the message answers this process; see namesProcesses
 }
 
-// routeTo returns the route to a member. Until it has announced otherwise, it
-// may be an older one.
-func (m *Member) routeTo(p *peer) route { return route{name: p.name, older: p.Older()} }
+// routeTo returns the route of a message that begins a conversation with a member.
+func (m *Member) routeTo(p *peer) route {
+	return route{name: p.name, older: p.shares() && p.Older(), stream: m.PacketsFail != nil && m.PacketsFail()}
+}
+
+// ask returns the route of a message that a member must answer. If it has not
+// answered the previous one, every second one takes a stream: either path may be
+// the blocked one.
+func (m *Member) ask(p *peer) route {
+	to := m.routeTo(p)
+	to.stream = to.stream || p.unanswered%2 == 1
+	p.unanswered++
+	return to
+}
+
+// plain returns the route for a message to the same member that is no step of
+// the same conversation.
+func (r route) plain() route { return route{name: r.name, older: r.older, stream: r.stream} }
 
 // send adds a message for one member to the Output.
 func (m *Member) send(to route, msg []byte) {
-	m.out.Messages = append(m.out.Messages, Message{To: to.name, Msg: msg, Stream: to.token != 0})
+	m.out.Messages = append(m.out.Messages, Message{To: to.name, Msg: msg, Stream: to.stream || to.token != 0})
 }
 
 // flags are those in the head of a message.
@@ -163,6 +179,8 @@ type flags byte
 const (
 	// isComplete means that the sender lacks no entries of the space.
 	isComplete flags = 0x01
+	// byStream asks for the answer over a stream, because packets may be lost.
+	byStream flags = 0x02
 	// isRefused in a receipt means that the sender could not store all entries.
 	isRefused flags = 0x10
 	// isPartial means that these hashes, or those that they answer, leave out some
@@ -184,6 +202,9 @@ func (m *Member) head(to route, kind byte, f flags, sp *Space) []byte {
 	}
 	if to.older {
 		return m.olderHead(kind, f, sp)
+	}
+	if to.stream {
+		f |= byStream
 	}
 	b := append([]byte(Prefix), kind)
 	if kind == kindRequested {

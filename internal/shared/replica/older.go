@@ -287,7 +287,8 @@ func (m *Member) olderHead(kind byte, f flags, sp *Space) []byte {
 // introduce asks a member for its digests that may not know this one, and whose
 // version may be unknown.
 func (m *Member) introduce(p *peer) {
-	to := route{name: p.name, older: true}
+	to := m.ask(p)
+	to.older = true
 	m.sendAnnouncement(to)
 	m.sendOlderDigests(to, wantsReply)
 }

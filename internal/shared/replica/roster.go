@@ -14,6 +14,7 @@ type peer struct {
 	Announcement
 	joinedAt   time.Duration
 	answeredAt time.Duration // when it has sent the latest message of a comparison; negative: never
+	unanswered int           // number of requests to it since then
 	index      int           // its position in roster.sharing, or -1 for a stranger
 	hasClosed  bool          // the announcement said Closing before this join, so it is that of a previous process
 }

@@ -54,6 +54,7 @@ type Space struct {
 	catchUp  catchUp
 	pull     pull
 	burst    period // in which changes are arriving in a burst
+	repairs  uint8  // comparisons of its entries that this member has begun since it last met equal ones
 	due      uint8  // comparisons after its latest change; not 0 while it is in schedule.changed
 	handover handover
 	history  history

@@ -155,10 +155,6 @@ func (d *shared) run(s *Sim) {
 	}
 }
 
-// maxPacket is the maximum size of a message to one member that is sent as a
-// packet. It has the same value in package cluster.
-const maxPacket = 1200
-
 // send sends a message to one member: as a packet if it is short, else over a
 // stream.
 func (d *shared) send(m replica.Message) {
@@ -169,7 +165,7 @@ func (d *shared) send(m replica.Message) {
 	}
 	d.sent[msg[len(replica.Prefix)]]++ // the prefix is followed by the kind of the message
 	d.bytes += len(msg)
-	if !m.Stream && len(msg) <= min(maxPacket, n.budget(false)-1) { // 1 byte for wire.TypeUser
+	if !m.Stream && len(msg) <= n.budget(false)-1 { // 1 byte for wire.TypeUser
 		target := swim.Target{Peer: swim.Peer{Name: to, Addr: row.Addr}}
 		n.put(&target, [][]byte{append([]byte{byte(wire.TypeUser)}, msg...)})
 		return
