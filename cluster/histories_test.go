@@ -25,20 +25,23 @@ import (
 var (
 	numHistories = flag.Int("histories", 0, "number of histories in TestHistories; 0 means the default")
 	firstHistory = flag.Uint64("first", 1, "seed of the first history in TestHistories")
+	onlySetup    = flag.String("setup", "", "setup of all histories in TestHistories: plain, small-packets, no-udp or large-broadcasts; by default they take turns")
 )
 
 // TestHistories plays random histories of changes and failures. After each step,
-// the model must explain all that members show. At the end they must agree.
+// the model must explain all that members show. At the end they must agree,
+// and keep the bounds of histories_costs_test.go.
 // A seed selects the steps, but the members have random numbers of their own.
 func TestHistories(t *testing.T) {
 	count := *numHistories
 	if count == 0 {
-		count = longtest.Pick(20, 300)
+		count = longtest.Pick(24, 300)
 	}
 	for i := range uint64(count) {
 		seed := *firstHistory + i
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { newHistory(t, seed).play() })
+		setup := setupOf(t, seed)
+		t.Run(fmt.Sprint("seed ", seed, " ", setup.name), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { newHistory(t, seed, setup).play() })
 		})
 	}
 }
@@ -58,6 +61,8 @@ type history struct {
 	t     *testing.T
 	r     *rand.Rand
 	net   *memberlisttest.Network
+	setup setup
+	costs costs
 	hosts []*host
 	model model
 	begun time.Time
@@ -95,9 +100,9 @@ type process struct {
 	own    []*change // since it has started
 }
 
-func newHistory(t *testing.T, seed uint64) *history {
+func newHistory(t *testing.T, seed uint64, setup setup) *history {
 	h := &history{
-		t: t, r: rand.New(rand.NewPCG(seed, 0)), net: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed)),
+		t: t, setup: setup, r: rand.New(rand.NewPCG(seed, 0)), net: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed)),
 		model: model{changes: make(map[string][]*change)}, begun: time.Now(), calmSince: -1,
 	}
 	wrongClocks := h.oneIn(3)
@@ -167,6 +172,8 @@ func (h *history) play() {
 	h.settle()
 	h.wait(3 * time.Second)
 	h.observe()
+	h.checkTraffic()
+	h.checkSmallChanges()
 }
 
 // step makes something happen.
@@ -206,6 +213,9 @@ func (h *history) step() {
 }
 
 func (h *history) wait(d time.Duration) {
+	if len(h.running()) == 0 {
+		h.costs.stopped += d
+	}
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -236,6 +246,7 @@ func (h *history) put(x *host, key, value string, ttl time.Duration) *change {
 	shown, _ := x.values.Get(key)
 	c := &change{id: h.model.count, key: key, value: value, rank: x.rank, clock: time.Now().Add(x.ahead)}
 	h.model.count++
+	h.costs.written += len(value) + entryBytes
 	if ttl > 0 {
 		c.end = time.Now().Add(ttl)
 	}
@@ -263,6 +274,7 @@ func (h *history) burst(x *host) {
 	if h.oneIn(20) {
 		count *= 20
 	}
+	h.costs.written += count * entryBytes
 	for i := range count {
 		h.check(x, x.values.Put(fmt.Sprint("burst-", i), value))
 	}
@@ -416,6 +428,7 @@ func (h *history) create(x *host) {
 	conf := memberlist.DefaultLANConfig()
 	conf.EnableCompression = false // to save time
 	conf.Name, conf.Transport, conf.Slog = x.name, h.net.Transport(x.name), slog.New(slog.DiscardHandler)
+	h.setup.apply(conf)
 	var seeds []string
 	for _, other := range h.hosts {
 		seeds = append(seeds, h.net.Addr(other.name))
@@ -424,6 +437,7 @@ func (h *history) create(x *host) {
 		Dir: "/node", BootstrapTimeout: 2 * time.Second, Seeds: func(context.Context) ([]string, error) { return seeds, nil },
 	})
 	x.process = &process{node: node, files: x.folder.files.AfterKill(), has: knowledge{}, rank: uncertain}
+	h.costs.nodes = append(h.costs.nodes, node)
 	cluster.SetComputer(node, x.files, x.ahead)
 	h.calmSince = -1
 	h.noteContacts()
