@@ -527,6 +527,25 @@ func TestRestartAtAnotherAddress(t *testing.T) {
 	})
 }
 
+// The members still list the former process of a node that restarts at another
+// address. The node must not get NotifyConflict for it: Serf would shut down.
+func TestOwnNameConflictNeedsALivingRival(t *testing.T) {
+	for _, rivalLives := range []bool{false, true} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			seed, first, app := env.Create("seed"), env.Create("c"), &App{}
+			env.Join(first, seed)
+			if !rivalLives {
+				first.Shutdown()
+			}
+			env.Join(env.Create("c", app.Install), seed)
+			time.Sleep(time.Minute)
+			if got := app.RecordedCalls("NotifyConflict"); (got != "") != rivalLives {
+				t.Errorf("the first process lives: %t; the second one got the calls %q", rivalLives, got)
+			}
+		})
+	}
+}
+
 // Node m receives a packet with alive messages about the nodes in and out.
 // CIDRsAllowed restricts the addresses of new members. It also restricts the
 // source addresses of packets with alive messages.

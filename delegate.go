@@ -130,9 +130,12 @@ type AliveDelegate interface {
 type ConflictDelegate interface {
 	// NotifyConflict is called when another node uses the name of an existing
 	// member. The existing member still answers, and keeps its name. A node
-	// that has restarted at another address causes no conflict. NotifyConflict
-	// may be called repeatedly for the same nodes. It is called in order with
-	// the methods of EventDelegate. The Nodes may be kept, but not modified.
+	// that has restarted at another address causes no conflict. If the name is
+	// that of this node, existing is this node, and other has answered a ping.
+	//
+	// NotifyConflict may be called repeatedly for the same nodes. It is called
+	// in order with the methods of EventDelegate. The Nodes may be kept, but not
+	// modified.
 	NotifyConflict(existing, other *Node)
 }
 

@@ -284,7 +284,8 @@ func TestOwnNameConflictIsLogged(t *testing.T) {
 		var out bytes.Buffer
 		twin := env.Create("a", func(c *Config) { c.Logger = log.New(&out, "", 0) })
 		env.Join(twin, a)
-		twin.Shutdown() // completes the log
+		time.Sleep(time.Second) // a answers the ping of twin
+		twin.Shutdown()         // completes the log
 		if s := out.String(); !strings.Contains(s, "another node has the name of this one") {
 			t.Errorf("the log does not explain the conflict:\n%s", s)
 		}

@@ -51,7 +51,7 @@ func (r *Recorder) record(e *swim.Event) {
 	case swim.Conflict:
 		text := "two nodes have the same name"
 		if e.Member.Name == r.Self {
-			text = "another node has the name of this one, so the cluster sees only one of them: Config.Name must be unique, unless this node has just restarted at another address"
+			text = "another node has the name of this one, so the cluster sees only one of them: Config.Name must be unique"
 		}
 		r.Log.Warn("conflict", text, name,
 			slog.String("holder", e.Member.Addr.String()), slog.String("other", e.Other.Addr.String()))

@@ -31,7 +31,7 @@ func TestLogRecords(t *testing.T) {
 		`level=DEBUG msg="replacing the data from before the restart of this node" incarnation=0`: {Kind: swim.Refuted, Member: b, From: "self"},
 		`level=WARN msg="two nodes have the same name" member=b holder=10.0.0.7:7946 other=10.0.0.7:7946`: {
 			Kind: swim.Conflict, Member: b, Other: id("b")},
-		`level=WARN msg="another node has the name of this one, so the cluster sees only one of them: Config.Name must be unique, unless this node has just restarted at another address"` +
+		`level=WARN msg="another node has the name of this one, so the cluster sees only one of them: Config.Name must be unique"` +
 			` member=self holder=10.0.0.7:7946 other=10.0.0.7:7946`: {
 			Kind: swim.Conflict, Member: swim.Member{Identity: id("self")}, Other: id("self")},
 	} {

@@ -135,7 +135,7 @@ func (l *History) Record(e *swim.Event) {
 		return
 	}
 	kind, ok := kinds[e.Kind]
-	if e.Kind == swim.Conflict {
+	if e.Kind == swim.Conflict || e.Kind == swim.NameClaimed {
 		l.RecordConflict(e.Member.Name, e.Other.Addr)
 	}
 	if !ok || e.Member.Identity == nil {

@@ -35,6 +35,8 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 		m.ignore(known.Name, ReasonTooFar, nil)
 	case dispute:
 		m.emitFor(known, Event{Kind: Conflict, Other: c.identity()})
+	case findRival:
+		m.askOwnRival(&c)
 	case verify:
 		m.askHolder(known, &c)
 	case wrong:

@@ -211,12 +211,23 @@ func TestNameConflict(t *testing.T) {
 	}
 }
 
-// Another node, at 10.0.0.9, uses the name of this node, which is a.
+// A process at 10.0.0.9 is said to have the name of this node, which is a. That
+// is a conflict only if it answers.
 func TestConflictWithOwnName(t *testing.T) {
 	m := newTestMachine(t)
 	m.Alive(m.now, aliveOf("a", 9, 7))
-	if out := m.takeOutput(); len(eventsOf(out, Conflict)) != 1 || len(out.Queued) != 0 {
-		t.Errorf("another node uses the local name: output %+v, want one conflict and no broadcast", out)
+	m.Alive(m.now, aliveOf("a", 9, 7))
+	out := m.takeOutput()
+	if len(out.Packets) != 1 || out.Packets[0].To.Addr != addrOf(9) || len(eventsOf(out, Conflict)) != 0 {
+		t.Fatalf("output %+v, want one ping to the other process and no conflict yet", out)
+	}
+	var ping wire.Ping
+	if err := ping.Decode(out.Packets[0].Body[1:]); err != nil {
+		t.Fatal(err)
+	}
+	m.Ack(m.now, &wire.Ack{SeqNo: ping.SeqNo})
+	if answered := m.takeOutput(); len(eventsOf(answered, Conflict)) != 1 || len(out.Queued)+len(answered.Queued) != 0 {
+		t.Errorf("output after the ack %+v, want one conflict and no broadcast", answered)
 	}
 }
 

@@ -4,12 +4,13 @@ package swim
 type verdict uint8
 
 const (
-	skip    verdict = iota // nothing: the claim is outdated or known already
-	refuse                 // nothing: its incarnation is forged
-	dispute                // another process has the name: this is reported as a conflict
-	verify                 // another process claims the name: pings decide who gets it
-	wrong                  // it is about this node and wrong: this node refutes it
-	accept                 // it is applied
+	skip      verdict = iota // nothing: the claim is outdated or known already
+	refuse                   // nothing: its incarnation is forged
+	dispute                  // another process has the name: this is reported as a conflict
+	verify                   // another process claims the name: pings decide who gets it
+	findRival                // another process claims the name of this node: it is a conflict if that process answers
+	wrong                    // it is about this node and wrong: this node refutes it
+	accept                   // it is applied
 )
 
 // origin is how a claim was received.
@@ -52,12 +53,12 @@ func (n *node) judgeMove(known *member, c *claim) verdict {
 		return skip
 	case n.hadAddress(known, c) && known == n.self:
 		return wrong
-	case known == n.self:
-		return dispute
-	case known.state == Left, known.state == Dead && patience > 0 && age > patience:
+	case known != n.self && (known.state == Left || known.state == Dead && patience > 0 && age > patience):
 		return accept
 	case !n.params.enabled(Takeover):
 		return dispute
+	case known == n.self:
+		return findRival
 	}
 	return verify
 }

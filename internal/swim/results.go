@@ -110,6 +110,8 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 		m.keepName(a.target)
 	case toTakeName:
 		m.transferName(a)
+	case toFindRival:
+		m.emit(Event{Kind: Conflict, Other: a.identity})
 	case toReturn:
 		m.testAsked(a, true)
 	case toReconnect:

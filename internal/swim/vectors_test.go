@@ -45,6 +45,7 @@ var improvements = map[string]string{
 	"suspect_confirmation_higher_incarnation_5_nodes": "a member that has refuted and is accused again gets the full time",
 	"dead_of_left":                                    "the incarnation of a later dead message about a left member is stored",
 	"pushpull_dead_row_vsn_zero":                      "dead members are not part of the version check",
+	"self_alive_other_port":                           "a process with the name of this node is pinged before a conflict is reported",
 	"dead_max_incarnation":                            "a claim whose incarnation is too far ahead is refused",
 	"self_suspect_2pow32_minus_2":                     "a claim whose incarnation is too far ahead is refused",
 	"self_suspect_max_wraps":                          "a claim whose incarnation is too far ahead is refused",

@@ -380,6 +380,7 @@ const (
 	reasonFormerName      = "the new process is told the former incarnation, so that a repeated leave message has no effect on it"
 	reasonAccusedAgain    = "a member that has refuted and is accused again gets the full time"
 	reasonSameName        = "when another node uses the name of a member, the member is pinged before a conflict is reported"
+	reasonOwnName         = "a process with the name of this node is pinged before a conflict is reported, because it may have ended"
 	reasonValidation      = "the receiver of a push/pull validates it and calls NotifyMerge before it replies"
 	reasonIncompatible    = "members with incompatible versions are omitted from push/pulls"
 	reasonInvalidRow      = "an invalid row about a dead member is skipped, and the other rows are merged"
@@ -425,6 +426,7 @@ var intendedDifferences = map[string]difference{
 		rowAlpha,
 		`row "bravo"@2 <00000000000000000000ffff0a000002>:7946 meta <6d> alive vsn <010402000000>`,
 	}},
+	"reactions/self_alive_other_port": {reasonOwnName, []string{`ping "alpha" to 10.0.0.1:7947`, rowAlpha}},
 	"reactions/alive_conflict_port": {reasonSameName, []string{
 		`ping "bravo" to 10.0.0.2:7946`, rowAlpha, rowBravo,
 	}},
