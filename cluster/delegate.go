@@ -104,7 +104,7 @@ func (e *events) NotifyLeave(m *memberlist.Node) {
 	if m.State == memberlist.StateDead {
 		e.node.noteFailed(m.Name)
 	}
-	e.node.rpc.memberGone(m.Name)
+	e.node.rpc.MemberGone(m.Name)
 	if e.app != nil {
 		e.app.NotifyLeave(m)
 	}

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -409,7 +408,7 @@ func TestHangingHandler(t *testing.T) {
 				t.Errorf("%s got %v after %v", caller.conf.Name, err, time.Since(begun))
 			}
 		}
-		// This call lasts longer than requestTTL, and n1 receives other requests
+		// This call lasts longer than rpc.RequestTTL, and n1 receives other requests
 		// meanwhile. The handler must still run only once for it.
 		long, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
@@ -441,106 +440,6 @@ func TestHangingHandler(t *testing.T) {
 		}
 		close(release)
 	})
-}
-
-// TestRequestsAfterSuspension suspends a process for longer than requestTTL.
-// Meanwhile, a copy of an earlier request waits in a buffer, behind a new request.
-// The handler must not run again for the copy.
-func TestRequestsAfterSuspension(t *testing.T) {
-	run(t, 2, func(t *testing.T, c *testCluster) {
-		count, runs := Query[int, int]{Name: "count"}, new(atomic.Int32)
-		if err := count.Handle(c.nodes[0], func(context.Context, string, int) (int, error) { return int(runs.Add(1)), nil }); err != nil {
-			t.Fatal(err)
-		}
-		receive := func(id uint64) {
-			c.nodes[0].rpc.receiveRequest(requestKey{"n1", id}, "count", []byte("0"))
-			synctest.Wait()
-		}
-		receive(1)
-		time.Sleep(2 * requestTTL)
-		receive(2)
-		receive(1)
-		if runs.Load() != 2 {
-			t.Errorf("the handler ran %d times for 2 requests", runs.Load())
-		}
-		for id := range uint64(100) { // the requests must be forgotten later
-			time.Sleep(time.Second)
-			receive(10 + id)
-		}
-		if n := len(c.nodes[0].rpc.requests); n > 32 {
-			t.Errorf("%d requests are remembered", n)
-		}
-	})
-}
-
-// A node remembers the sender of each request, so a forged name must not be long.
-func TestRequestOfLongNameIsIgnored(t *testing.T) {
-	run(t, 1, func(t *testing.T, c *testCluster) {
-		senders := make(chan int, 2)
-		if err := c.nodes[0].rpc.handle("who", func(_ context.Context, from string, _ []byte) ([]byte, error) {
-			senders <- len(from)
-			return nil, nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-		for _, length := range []int{256, 255} {
-			msg := append(appendString([]byte{kindRequest}, strings.Repeat("x", length)), make([]byte, 8)...)
-			c.nodes[0].rpc.receive(appendString(appendString(msg, "who"), ""))
-			synctest.Wait()
-		}
-		if got := <-senders; got != 255 || len(senders) > 0 {
-			t.Errorf("the handler ran for a name of %d bytes", got)
-		}
-	})
-}
-
-// TestRequestLimit checks the limit in the comment of Query.
-func TestRequestLimit(t *testing.T) {
-	run(t, 2, func(t *testing.T, c *testCluster) {
-		echo, r := Query[int, int]{Name: "echo"}, &c.nodes[0].rpc
-		if err := echo.Handle(c.nodes[0], func(_ context.Context, _ string, i int) (int, error) { return i, nil }); err != nil {
-			t.Fatal(err)
-		}
-		r.mu.Lock()
-		for id := range uint64(262_144 - 1) { // real calls would take many seconds
-			key := requestKey{"other", id}
-			r.requests[key], r.order = &request{receivedAt: time.Now()}, append(r.order, key)
-		}
-		r.mu.Unlock()
-		for i, test := range []struct {
-			pause time.Duration
-			want  error
-		}{{0, nil}, {0, ErrNoResponse}, {15 * time.Second, nil}} { // the last call begins 5 seconds before there is room
-			time.Sleep(test.pause)
-			if _, err := echo.Call(t.Context(), c.nodes[1], "n0", i); !errors.Is(err, test.want) {
-				t.Errorf("call %d: %v, want %v", i, err, test.want)
-			}
-		}
-	})
-}
-
-// A node keeps responses for repeated requests, up to a total size. Above it,
-// the responses that were ready first are discarded, not those to the oldest
-// requests.
-func TestDiscardedResponses(t *testing.T) {
-	var r rpc
-	r.init(new(Node))
-	slow := &request{receivedAt: time.Now()} // the oldest request, with a response that is ready late
-	var fast []*request
-	for range 20 {
-		req := &request{receivedAt: time.Now()}
-		fast = append(fast, req)
-		r.keepResponse(req, make([]byte, 1<<20))
-	}
-	r.keepResponse(slow, make([]byte, 1<<20))
-	latest := &request{receivedAt: time.Now()}
-	r.keepResponse(latest, make([]byte, 1<<20))
-	// These are 22 responses of 1 MiB. The limit is 16 MiB, so the first 6 must
-	// be discarded.
-	if slow.response == nil || latest.response == nil || fast[5].response != nil || fast[6].response == nil || r.responseBytes != maxResponseBytes {
-		t.Errorf("%d bytes are kept; the response to the oldest request is discarded: %v, the latest response is discarded: %v",
-			r.responseBytes, slow.response == nil, latest.response == nil)
-	}
 }
 
 // A call must end when the called member fails, long before its context ends.

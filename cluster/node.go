@@ -20,6 +20,7 @@ import (
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/internal/text"
 	"github.com/memberlist/memberlist/internal/zone"
@@ -214,7 +215,7 @@ type Node struct {
 	problems diagnose.Board // shown by Memberlist.Problems
 	host     atomic.Pointer[host]
 	list     atomic.Pointer[memberlist.Memberlist]
-	rpc      rpc
+	rpc      *rpc.Endpoint
 	outbox   outbox
 	acks     ackWatch // guarded by mu
 	serving  serving
@@ -298,7 +299,6 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.host.Store(&host{metrics: telemetry.New(conf.MetricLabels), wake: func() {}})
 	n.closing, n.close = context.WithCancel(context.Background())
 	n.stopping, n.stop = context.WithCancel(context.Background())
-	n.rpc.init(n)
 	n.disk.init(n)
 	n.outbox.init(n)
 	n.store = replica.NewMember(replica.Options{
@@ -307,6 +307,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		Persistent:     opts.Dir != "",
 		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load, PacketsFail: n.packetsFail,
 	})
+	n.rpc = newEndpoint(n)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
 	_ = failedQuery.Handle(n, n.failedMembers)
 	n.serving.init(n)

@@ -28,8 +28,14 @@ type Response[Resp any] struct {
 	Err   error  // see Query.Call
 }
 
-// maxCalls is the number of members that CallAll calls at once.
-const maxCalls = 64
+const (
+	// maxCalls is the number of members that CallAll calls at once. Their
+	// responses fit into the receive buffer of a socket.
+	maxCalls = 64
+	// maxHandlers is the number of requests of one query that are handled at
+	// once. It limits the goroutines of a handler that hangs.
+	maxHandlers = 256
+)
 
 // Handle registers f as the handler of the query on this node. f must be safe
 // for concurrent use: up to 256 requests are handled at once. Further requests
@@ -54,7 +60,7 @@ func (q Query[Req, Resp]) Handle(n *Node, f func(ctx context.Context, from strin
 	case f == nil:
 		return errNoFunc
 	}
-	return n.rpc.handle(q.Name, func(ctx context.Context, from string, data []byte) ([]byte, error) {
+	isNew := n.rpc.Handle(q.Name, maxHandlers, func(ctx context.Context, from string, data []byte) ([]byte, error) {
 		req, err := decodeBytes[Req](data)
 		if err != nil {
 			return nil, fmt.Errorf("decode request: %w", err)
@@ -65,6 +71,10 @@ func (q Query[Req, Resp]) Handle(n *Node, f func(ctx context.Context, from strin
 		}
 		return encodeBytes(resp)
 	})
+	if !isNew {
+		return fmt.Errorf("%w: query %q has a handler", ErrInvalidName, q.Name)
+	}
+	return nil
 }
 
 // Call sends a request to a member and waits for the response. The handler runs
@@ -86,9 +96,14 @@ func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req 
 	if err != nil {
 		return resp, err
 	}
-	answer, err := n.rpc.call(ctx, member, q.Name, data)
-	if err != nil {
+	if err := checkRequest(data); err != nil {
 		return resp, err
+	}
+	ctx, cancel := withCallTimeout(ctx)
+	defer cancel()
+	answer, err := n.call(ctx, member, q.Name, data)
+	if err != nil {
+		return resp, callError(err, member)
 	}
 	return decodeBytes[Resp](answer)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -50,7 +51,7 @@ func (n *Node) sendBothWays(to string, msg []byte) {
 // a zone are not compressed: that would take more CPU time than the whole call.
 func (n *Node) sendOverStream(ctx context.Context, to *memberlist.Node, msg []byte) error {
 	how := wire.WithSnappy
-	if isQuery(msg[len(prefix):]) && n.isInZone(to.Name) {
+	if rpc.IsMessage(msg[len(prefix):]) && n.isInZone(to.Name) {
 		how = wire.Uncompressed
 	}
 	return n.host.Load().send(ctx, to, msg, how)

@@ -19,6 +19,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
 )
 
 // watcher is notified of changed keys. It is called with Node.mu held.
@@ -141,8 +142,8 @@ func (b broadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 // receive handles a message of this package.
 func (n *Node) receive(msg []byte) {
 	switch {
-	case isQuery(msg):
-		n.rpc.receive(msg)
+	case rpc.IsMessage(msg):
+		n.rpc.Receive(msg)
 	case len(msg) > 0 && msg[0] == kindShards:
 		n.serving.receive(msg[1:])
 	default:

@@ -76,6 +76,7 @@ var allowedImports = map[string][]string{
 	"diagnose":       {"address", "logging", "swim", "telemetry", "wire"},
 	"swim":           {"address", "gossip", "vivaldi", "wire", "zone"},
 	"sockets":        {"address", "logging", "telemetry"},
+	"shared/rpc":     {"logging", "wire"},
 	"shared/shards":  {"shared/owners"},
 	"shared/replica": {"gossip", "wire"},
 	"join":           {"address", "task", "text"},

@@ -1,0 +1,130 @@
+package cluster
+
+// This file connects the calls of package rpc to the members, the network and the
+// errors of this package.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
+)
+
+// callTimeout applies to calls whose context has no deadline. It is longer than
+// the usual detection of a failure.
+const callTimeout = 10 * time.Second
+
+// newEndpoint returns the endpoint for the queries of a node that has its store.
+func newEndpoint(n *Node) *rpc.Endpoint {
+	return rpc.New(rpc.Options{
+		Self: n.conf.Name, Process: n.store.Process, Closing: n.closing, Log: n.log,
+		Network: queryNetwork{n}, TakesPacket: n.takesPacket,
+		Uptime:  func() time.Duration { return time.Since(n.host.Load().since) },
+		Dropped: func() { n.drop("queries", "too many requests") },
+	})
+}
+
+// queryNetwork implements rpc.Network.
+type queryNetwork struct{ node *Node }
+
+// IsMember implements rpc.Network.
+func (q queryNetwork) IsMember(name string) bool { return q.node.memberNode(name) != nil }
+
+// Send implements rpc.Network.
+func (q queryNetwork) Send(to string, msg []byte) { q.node.send(to, msg) }
+
+// Queue implements rpc.Network.
+func (q queryNetwork) Queue(to string, msg []byte) {
+	q.node.outbox.add(replica.Message{To: to, Msg: msg})
+}
+
+// Stream implements rpc.Network.
+func (q queryNetwork) Stream(ctx context.Context, to string, msg []byte) error {
+	member := q.node.memberNode(to)
+	if member == nil {
+		return rpc.ErrGone
+	}
+	return q.node.sendOverStream(ctx, member, msg)
+}
+
+// withCallTimeout returns ctx with callTimeout, unless it has a deadline.
+func withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, callTimeout)
+}
+
+// checkRequest returns an error if an encoded request cannot be sent.
+func checkRequest(request []byte) error {
+	if len(request) > rpc.MaxValue {
+		return fmt.Errorf("%w: the request has %d bytes, and the maximum is %d", memberlist.ErrMessageTooLarge, len(request), rpc.MaxValue)
+	}
+	return nil
+}
+
+// call sends an encoded request to a member, which may be this one, and waits for
+// the response. The errors are those of package rpc: see callError.
+func (n *Node) call(ctx context.Context, member, query string, request []byte) ([]byte, error) {
+	if member == n.conf.Name {
+		return n.rpc.CallSelf(ctx, query, request)
+	}
+	process, err := n.awaitProcess(ctx, member)
+	if err != nil {
+		return nil, err
+	}
+	return n.rpc.Call(ctx, member, process, query, request)
+}
+
+// awaitProcess returns the process of another member. One that has just joined
+// needs a moment to announce it, so awaitProcess waits up to replica.JoinDelay.
+func (n *Node) awaitProcess(ctx context.Context, name string) (uint64, error) {
+	for begun := time.Now(); ; time.Sleep(replica.JoinDelay / 50) {
+		process, err := n.processOf(name)
+		if !errors.Is(err, rpc.ErrNoHandler) || time.Since(begun) >= replica.JoinDelay || ctx.Err() != nil {
+			return process, err
+		}
+	}
+}
+
+// processOf is awaitProcess without waiting.
+func (n *Node) processOf(name string) (uint64, error) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	peer, announced := n.store.Peer(name)
+	switch {
+	case n.closing.Err() != nil:
+		return 0, rpc.ErrClosed
+	case n.members[name] == nil:
+		return 0, rpc.ErrNoMember
+	case !announced: // it does not use this package, or has not said so yet
+		return 0, rpc.ErrNoHandler
+	}
+	return peer.Process, nil
+}
+
+// callError returns the public form of an error of Node.call.
+func callError(err error, member string) error {
+	var remote rpc.HandlerError
+	switch {
+	case errors.As(err, &remote):
+		return &memberlist.RemoteError{Text: string(remote)}
+	case errors.Is(err, rpc.ErrClosed):
+		return memberlist.ErrShutdown
+	case errors.Is(err, rpc.ErrNoHandler):
+		return fmt.Errorf("%w: %s", ErrNoHandler, member)
+	case errors.Is(err, rpc.ErrNoMember), errors.Is(err, rpc.ErrGone):
+		return fmt.Errorf("%w: %.200s", ErrMemberGone, member)
+	case errors.Is(err, rpc.ErrRestarted):
+		return fmt.Errorf("%w: %s has restarted", ErrMemberGone, member)
+	case errors.Is(err, rpc.ErrBusy):
+		return fmt.Errorf("%w: %v", ErrNoResponse, err)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("%w from %s", ErrNoResponse, member)
+	}
+	return err
+}
