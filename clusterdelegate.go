@@ -20,10 +20,21 @@ type clusterDelegate interface {
 	// length of the longest message that fits into Config.UDPBufferSize. The
 	// result supplies the broadcasts of the package, and may be nil.
 	Attach(metrics *telemetry.Recorder, wake func(), send func(context.Context, *Node, []byte, wire.Compression) error, maxPacket int) gossip.Source
+	// Removed is called when a member that had failed is removed by force, or
+	// turns out to have left. It reports whether the member was expected back.
+	Removed(member string) bool
 	// ReportedProblems returns problems that the node shows with its own.
 	ReportedProblems() []diagnose.Problem
 	// ExplainStatus returns sentences about the status of a member, or "".
 	ExplainStatus(member string) string
+}
+
+// notifyRemoved tells package cluster that a member is not expected back, and
+// reports whether it was. Package cluster also knows of members that have failed
+// before this node started.
+func (m *Memberlist) notifyRemoved(name string) bool {
+	d, ok := m.conf.Delegate.(clusterDelegate)
+	return ok && d.Removed(name)
 }
 
 // Delegate returns the Config.Delegate that this node uses, or nil.

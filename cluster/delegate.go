@@ -100,10 +100,7 @@ func (e *events) NotifyJoin(m *memberlist.Node) {
 
 // NotifyLeave implements memberlist.EventDelegate.
 func (e *events) NotifyLeave(m *memberlist.Node) {
-	e.node.setMember(m.Name, nil)
-	if m.State == memberlist.StateDead {
-		e.node.noteFailed(m.Name)
-	}
+	e.node.removeMember(m)
 	e.node.rpc.MemberGone(m.Name)
 	if e.app != nil {
 		e.app.NotifyLeave(m)
@@ -144,7 +141,6 @@ func (n *Node) setMember(name string, m *memberlist.Node) {
 			store.Left(t, name)
 		} else {
 			n.members[name] = m
-			delete(n.failed, name)
 			store.Joined(t, name)
 		}
 		n.numMembers.Store(int64(len(n.members)))

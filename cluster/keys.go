@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/memberlist/memberlist"
 )
@@ -42,28 +40,15 @@ type keyRequest struct {
 // keyQuery changes the keys of a member and returns all its keys.
 var keyQuery = Query[keyRequest, [][]byte]{Name: "\x00keys"}
 
-// failedQuery returns the members that have failed, and how long ago. A member that
-// has started later does not know them.
-var failedQuery = Query[struct{}, map[string]time.Duration]{Name: "\x00failed"}
-
-// changeKeys remembers members that have failed, because they may return with
-// their old keys. These are the limits of the time and of their number.
-const (
-	failureMemory = 24 * time.Hour
-	maxFailed     = 8192
-)
-
-// askedAtStart is the number of members that inheritFailed asks. Some may not
-// answer, or have just started themselves.
-const askedAtStart = 5
-
 // ChangeKeys makes a KeyChange on all members, including this one. key is ignored
-// for ListKeys. It returns the result of each member, sorted by name. Members that
-// have failed within the last 24 hours, and have not returned, are included with
-// ErrMemberGone: at most the latest 8,192. A member that starts learns them from
-// others, but they are not stored, so they are lost if all members stop. The error is
-// nil only if all members have succeeded. ChangeKeys can be repeated: a change that was
-// made already has no effect.
+// for ListKeys. It returns the result of each member, sorted by name. The error
+// is nil only if all members have succeeded. ChangeKeys can be repeated: a change
+// that was made already has no effect.
+//
+// A member that has failed may return with its old keys, so it is included with
+// ErrMemberGone. That ends when it returns, when Memberlist.ForceRemove removes
+// it, after Options.TombstoneTTL, or when all members stop. A visitor that has
+// failed is not included.
 //
 // The key is raw bytes. InstallKey refuses text in hexadecimal or base64, because
 // members that decode their keys could not be reached any more:
@@ -74,7 +59,6 @@ func (n *Node) ChangeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 	if change == InstallKey && isKeyText(key) {
 		return nil, errEncodedKey
 	}
-	n.learnFailed(ctx, n.keyHolders())
 	return n.changeKeys(ctx, change, key)
 }
 
@@ -91,6 +75,10 @@ func (n *Node) changeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 	forEach(members, func(i int, name string) {
 		keys, err := keyQuery.Call(ctx, n, name, keyRequest{change, key})
 		results[i] = KeyResult{Member: name, Keys: keys, Err: err}
+	})
+	holders := n.keyHolders()
+	results = slices.DeleteFunc(results, func(r KeyResult) bool { // it has left meanwhile, or was a visitor
+		return errors.Is(r.Err, ErrMemberGone) && !slices.Contains(holders, r.Member)
 	})
 	var errs []error
 	for _, r := range results {
@@ -122,10 +110,9 @@ func forEach(names []string, f func(i int, name string)) {
 //
 // If a member does not answer or has failed, RotateKey stops and returns an error.
 // The cluster continues to work. Call RotateKey again with the same key when the
-// member is back: it continues where it has stopped. Members in gone are ignored.
-// List those that have failed and will not return with their old keys. ChangeKeys
-// says how long failures are remembered. Members that have left are skipped without
-// an error.
+// member is back: it continues where it has stopped. List in gone the members that
+// have failed and will not return with their old keys: no member waits for them
+// any more. Members that have left or were removed are skipped without an error.
 //
 // RotateKey does not help against somebody who has the old key, because the new key
 // is encrypted with it. After a leak, restart the whole cluster with the new key.
@@ -142,8 +129,9 @@ func (n *Node) RotateKey(ctx context.Context, key []byte, gone ...string) ([]Key
 	if isKeyText(key) {
 		return nil, errEncodedKey
 	}
-	n.learnFailed(ctx, n.keyHolders())
-	n.forgetFailed(gone)
+	for _, name := range gone {
+		n.dismiss(name)
+	}
 	if results, err := n.installKey(ctx, key); err != nil {
 		return results, err
 	}
@@ -198,88 +186,11 @@ func (n *Node) keyHolders() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	names := slices.Collect(maps.Keys(n.members))
-	for name, at := range n.failed {
-		if time.Since(at) <= failureMemory {
-			names = append(names, name)
-		}
+	if len(names) > 0 {
+		names = append(names, n.store.Absent()...)
 	}
 	slices.Sort(names)
 	return names
-}
-
-// noteFailed records that a member has failed. It may return with its old keys.
-func (n *Node) noteFailed(name string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.failed[name] = time.Now()
-	n.trimFailed()
-}
-
-// trimFailed forgets the oldest failures, as far as failureMemory and maxFailed
-// require. The caller must hold n.mu.
-func (n *Node) trimFailed() {
-	maps.DeleteFunc(n.failed, func(_ string, at time.Time) bool { return time.Since(at) > failureMemory })
-	if excess := len(n.failed) - maxFailed; excess > 0 {
-		names := slices.SortedFunc(maps.Keys(n.failed), func(a, b string) int { return n.failed[a].Compare(n.failed[b]) })
-		for _, name := range names[:excess] {
-			delete(n.failed, name)
-		}
-	}
-}
-
-// failedMembers is the handler of failedQuery.
-func (n *Node) failedMembers(context.Context, string, struct{}) (map[string]time.Duration, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	ages := make(map[string]time.Duration)
-	for name, at := range n.failed {
-		ages[name] = time.Since(at)
-	}
-	return ages, nil
-}
-
-// inheritFailed asks a few members which ones have failed, as soon as this node has
-// found its cluster. Otherwise a rolling restart would erase all failures.
-func (n *Node) inheritFailed() {
-	var peers []string
-	err := n.await(n.closing, n.closing, func() (found bool) {
-		if _, found = n.store.Found(); found {
-			peers = n.store.Peers()
-		}
-		return found
-	})
-	if err == nil {
-		rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-		n.learnFailed(n.closing, peers[:min(len(peers), askedAtStart)])
-	}
-}
-
-// learnFailed asks members which ones have failed. It does not wait long for those
-// that do not answer.
-func (n *Node) learnFailed(ctx context.Context, members []string) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	forEach(members, func(_ int, name string) {
-		ages, _ := failedQuery.Call(ctx, n, name, struct{}{})
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		for name, age := range ages {
-			_, present := n.members[name]
-			if _, known := n.failed[name]; !present && !known {
-				n.failed[name] = time.Now().Add(-age)
-			}
-		}
-		n.trimFailed()
-	})
-}
-
-// forgetFailed removes members that have failed from the result of keyHolders.
-func (n *Node) forgetFailed(names []string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, name := range names {
-		delete(n.failed, name)
-	}
 }
 
 // changeOwnKeys is the handler of keyQuery.

@@ -207,33 +207,109 @@ func TestRotateKeyAfterRollingRestart(t *testing.T) {
 	})
 }
 
-// TestManyFailedMembers checks that a node remembers only the latest failures, of
-// those that it has seen and those that another member reports.
-func TestManyFailedMembers(t *testing.T) {
+// TestRotateKeyWithoutMembersThatDoNotReturn ends n2 in ways after which nobody
+// expects it back. Neither a member that has seen that nor a new one waits for it.
+func TestRotateKeyWithoutMembersThatDoNotReturn(t *testing.T) {
+	removeAfter := func(d time.Duration) func(*testCluster) error {
+		return func(c *testCluster) error {
+			c.kill("n2")
+			time.Sleep(d)
+			return c.nodes[1].Memberlist().ForceRemove("n2")
+		}
+	}
+	for name, test := range map[string]struct {
+		opts Options
+		end  func(*testCluster) error
+	}{
+		"removed before its failure is known": {end: removeAfter(0)},
+		"removed soon":                        {end: removeAfter(20 * time.Second)},
+		"removed late":                        {end: removeAfter(10 * time.Minute)},
+		"removed by a new member": {end: func(c *testCluster) error {
+			c.kill("n2")
+			time.Sleep(2 * time.Minute)
+			return c.startEncrypted("new").Memberlist().ForceRemove("n2")
+		}},
+		"removed by a node without this package": {end: func(c *testCluster) error {
+			conf := c.net.Config("plain")
+			encrypted(conf)
+			list, err := memberlist.Create(conf)
+			if err != nil {
+				return err
+			}
+			_, err = list.Join([]string{c.net.Addr("n0")})
+			c.kill("n2")
+			time.Sleep(2 * time.Minute)
+			err = errors.Join(err, list.ForceRemove("n2"))
+			time.Sleep(time.Second)
+			return errors.Join(err, list.Leave(time.Second), list.Shutdown())
+		}},
+		"named in a rotation": {end: func(c *testCluster) error {
+			c.kill("n2")
+			time.Sleep(2 * time.Minute)
+			_, err := c.nodes[1].RotateKey(c.t.Context(), oldKey, "n2")
+			return err
+		}},
+		"left":                 {end: func(c *testCluster) error { return c.nodes[2].Memberlist().Leave(time.Second) }},
+		"closed with a folder": {Options{Dir: t.TempDir()}, func(c *testCluster) error { return c.nodes[2].Close() }},
+		"a visitor that is killed": {Options{Visitor: true}, func(c *testCluster) error {
+			c.kill("n2")
+			_, err := c.nodes[0].ChangeKeys(c.t.Context(), ListKeys, nil)
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 0, func(t *testing.T, c *testCluster) {
+				c.startEncrypted("n0")
+				c.startEncrypted("n1")
+				c.opts = test.opts
+				c.startEncrypted("n2")
+				c.opts = Options{}
+				time.Sleep(2 * time.Second)
+				if err := test.end(c); err != nil {
+					t.Fatal(err)
+				}
+				for i, pause := range []time.Duration{3 * time.Second, 5 * time.Minute} {
+					time.Sleep(pause)
+					for _, n := range []*Node{c.nodes[0], c.startEncrypted(fmt.Sprint("late", i))} {
+						if _, err := n.RotateKey(t.Context(), oldKey); err != nil {
+							t.Errorf("%s after %v: %v", n.conf.Name, pause, err)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+// A member that was removed while it runs returns. Its next failure counts.
+func TestRotateKeyAfterRemovedMemberHasReturned(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
-		n, other := c.startEncrypted("n0"), c.startEncrypted("n1")
-		time.Sleep(2 * time.Second)
-		n.noteFailed("own")
-		want := []string{"n0", "n1", "own"}
-		other.mu.Lock()
-		for i := range maxFailed + 100 {
-			name := fmt.Sprint("reported", i)
-			other.failed[name] = time.Now().Add(-time.Duration(i+1) * time.Second)
-			if i < maxFailed-1 {
-				want = append(want, name)
-			}
+		n := c.startEncrypted("n0")
+		c.startEncrypted("n1")
+		c.net.Partition([]string{"n1"})
+		time.Sleep(20 * time.Second)
+		if err := n.Memberlist().ForceRemove("n1"); err != nil {
+			t.Fatal(err)
 		}
-		other.mu.Unlock()
-		check := func(when string) {
-			if got := n.keyHolders(); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
-				t.Errorf("%s: %d members may have keys; want %d, with the latest failures", when, len(got), len(want))
-			}
+		c.net.Heal()
+		time.Sleep(2 * time.Minute)
+		c.wantKeys(n, oldKey)
+		c.kill("n1")
+		time.Sleep(2 * time.Minute)
+		if _, err := n.RotateKey(t.Context(), newKey); !errors.Is(err, ErrMemberGone) {
+			t.Errorf("got %v, want ErrMemberGone", err)
 		}
-		n.learnFailed(t.Context(), []string{"n1"})
-		check("after the report")
-		n.noteFailed("latest")
-		want[len(want)-1] = "latest"
-		check("after a further failure")
+	})
+}
+
+// The command of version 0.2.0 asks the members who has failed.
+func TestOlderMemberLearnsOfFailures(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		c.startWithFailedMember()
+		ages, err := olderAbsentQuery.Call(t.Context(), c.nodes[0], "n1", struct{}{})
+		if age, ok := ages["n2"]; err != nil || len(ages) != 1 || !ok || age >= 24*time.Hour {
+			t.Errorf("got %v, %v; want n2 with less than a day", ages, err)
+		}
 	})
 }
 

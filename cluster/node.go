@@ -255,7 +255,6 @@ type Node struct {
 	waiters  []*waiter
 	tickAt   time.Duration               // when runTimers calls Tick next
 	members  map[string]*memberlist.Node // living members by name
-	failed   map[string]time.Time        // when members have failed that did not return
 	quorums  []weak.Pointer[Quorum]      // see eachQuorum
 	startErr error                       // the first error of New, OpenMap, OpenMemberMap or OpenTopic; returned by Start
 }
@@ -293,7 +292,6 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		types:        make(map[*replica.Space]reflect.Type),
 		watchers:     make(map[*replica.Space][]watcher),
 		members:      make(map[string]*memberlist.Node),
-		failed:       make(map[string]time.Time),
 	}
 	n.started, n.setStarted = context.WithCancel(context.Background())
 	n.host.Store(&host{metrics: telemetry.New(conf.MetricLabels), wake: func() {}})
@@ -304,12 +302,13 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.store = replica.NewMember(replica.Options{
 		Self: conf.Name, Zone: opts.Zone, MaxBytes: opts.MaxBytes, TombstoneTTL: opts.TombstoneTTL,
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
 		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load, PacketsFail: n.packetsFail,
 	})
 	n.rpc = newEndpoint(n)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
-	_ = failedQuery.Handle(n, n.failedMembers)
+	_ = olderAbsentQuery.Handle(n, n.absentForOlder)
 	n.serving.init(n)
 	n.conf.Delegate = &delegate{node: n, app: conf.Delegate}
 	n.conf.Events = &events{node: n, app: conf.Events}
@@ -348,9 +347,6 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	n.updateStore((*replica.Member).Start)
 	n.tasks.start(n.runTimers)
-	if n.conf.Keyring != nil {
-		n.tasks.start(n.inheritFailed)
-	}
 	if n.opts.Seeds != nil {
 		n.tasks.start(func() { n.keepJoined(list) })
 	} else if n.opts.MinMembers <= 1 {
@@ -428,9 +424,10 @@ func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 //
 // Before the node leaves, Close makes its changes safe like Sync. If no member
 // confirms them, and the transfer makes no progress for Options.LeaveTimeout,
-// Close returns ErrNotConfirmed. It is no error if all other members close, too,
-// or are declared dead before Close gives up. Changes of a node whose Start has
-// not returned nil are not made safe.
+// Close returns ErrNotConfirmed. It also does if the node has no Options.Dir and is
+// cut off from the members that have the data: see Sync. It is no error if all other
+// members close, too. Changes of a node whose Start has not returned nil are not
+// made safe.
 //
 // Close also returns the errors of Memberlist.Leave and SaveError. It shuts the
 // node down in any case. Further calls return nil.

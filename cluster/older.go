@@ -4,8 +4,10 @@ package cluster
 // them is in the file older.go of package replica.
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"time"
 )
 
 // olderVisitorPrefix begins the name of their command "memberlist keys".
@@ -22,4 +24,21 @@ func olderProfile(name string) *profile {
 // hasOlder reports whether a member selects owners without regard to the status.
 func hasOlder(members []listed) bool {
 	return slices.ContainsFunc(members, func(m listed) bool { return m.profile.isOld })
+}
+
+// olderAbsentQuery is how a member of version 0.2.0 learns of members that have
+// failed, before it changes keys. The response says how long ago each has failed.
+var olderAbsentQuery = Query[struct{}, map[string]time.Duration]{Name: "\x00failed"}
+
+// absentForOlder is the handler of olderAbsentQuery. The caller remembers a
+// failure until it is a day old. So each is reported as almost that old, and the
+// caller forgets it soon after the directory does.
+func (n *Node) absentForOlder(context.Context, string, struct{}) (map[string]time.Duration, error) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	ages := make(map[string]time.Duration)
+	for _, name := range n.store.Absent() {
+		ages[name] = 24*time.Hour - time.Minute
+	}
+	return ages, nil
 }

@@ -48,6 +48,7 @@ const (
 
 func (r *recordedMember) Attach(*telemetry.Recorder, func(), sendFunc, int) gossip.Source { return nil }
 func (r *recordedMember) ReportedProblems() []diagnose.Problem                            { return nil }
+func (r *recordedMember) Removed(string) bool                                             { return false }
 func (r *recordedMember) ExplainStatus(string) string                                     { return "" }
 func (r *recordedMember) NodeMeta(int) []byte                                             { return nil }
 func (r *recordedMember) GetBroadcasts(int, int) [][]byte                                 { return nil }

@@ -10,20 +10,26 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
-// ErrNotConfirmed is returned by Close if no other member has confirmed the latest
-// changes of this node, although there is one. They may be lost.
+// ErrNotConfirmed is returned by Sync and Close if no other member has confirmed
+// the latest changes of this node, although one may run. They may be lost.
 var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the latest changes")
 
 // Sync waits until all changes that this node has made before the call are safe:
 // they are on its disk, if Options.Dir is set, and at another member, if there is
-// one that has the map or topic open. Members that have failed or are closing do
-// not count. A change that a newer one has replaced counts as safe if that one is.
+// one that has the map or topic open. A change that a newer one has replaced counts
+// as safe if that one is.
+//
+// Without Options.Dir, a node that has lost its network holds the only copy. So
+// Sync returns ErrNotConfirmed if no member with the map or topic is left, and one
+// has become unreachable within the past 5 minutes. Members do not count if they
+// have left, were closing or were removed, or if their process has ended.
 //
 // On a healthy network, Sync takes one to three round trips and one write to the
 // disk. Before Start has returned, it also waits for Start.
 //
-// Errors: ctx.Err(), memberlist.ErrShutdown, memberlist.ErrLeft after Leave of the
-// Memberlist, and that of SaveError. The changes remain in effect after an error.
+// Errors: ErrNotConfirmed, ctx.Err(), memberlist.ErrShutdown, memberlist.ErrLeft
+// after Leave of the Memberlist, and that of SaveError. The changes remain in
+// effect after an error.
 func (n *Node) Sync(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
@@ -45,7 +51,28 @@ func (n *Node) Sync(ctx context.Context) error {
 	case !confirmed:
 		return memberlist.ErrLeft
 	}
+	if err := n.checkReached(ctx, ticket); err != nil {
+		return err
+	}
 	return n.syncDisk(ctx) // last, because drafts have their final form only now
+}
+
+// checkReached returns an error if changes of a ticket are only in the memory of
+// this node, because it is cut off from the other members that have their space.
+func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
+	unreached := func() (space *replica.Space, holders []string) {
+		n.mu.RLock()
+		defer n.mu.RUnlock()
+		return n.store.Unreached(ticket)
+	}
+	if space, _ := unreached(); space == nil {
+		return nil
+	}
+	n.findEnded(ctx)
+	if space, holders := unreached(); space != nil {
+		return fmt.Errorf("%w of %q: %s has become unreachable", ErrNotConfirmed, space.Name, holders[0])
+	}
+	return nil
 }
 
 // hasLeft reports whether this node is no member, so that nobody answers it. n.mu
@@ -94,11 +121,12 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 		n.flush()
 	}
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if space := own.Waiting(); space != nil {
+	space := own.Waiting()
+	n.mu.Unlock()
+	if space != nil {
 		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
 	}
-	return nil
+	return n.checkReached(n.stopping, own)
 }
 
 // awaitTicket reports whether the changes of a ticket were confirmed before the

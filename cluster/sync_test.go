@@ -58,7 +58,7 @@ func TestSyncErrors(t *testing.T) {
 		if err := syncWithin(n, time.Second); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("while the other member does not answer: %v", err)
 		}
-		if err := syncWithin(n, time.Minute); err != nil {
+		if err := syncWithin(n, time.Minute); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("when the other member has failed: %v", err)
 		}
 		c.net.Heal()
@@ -72,6 +72,65 @@ func TestSyncErrors(t *testing.T) {
 		}
 		if err := errors.Join(n.Close(), n.Sync(t.Context())); !errors.Is(err, memberlist.ErrShutdown) {
 			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+// A job loses the only other member, and then puts a key. That is an error only
+// if the key would be lost although the other member may still run.
+func TestChangesOfNodeThatIsAlone(t *testing.T) {
+	cutOff := func(c *testCluster) { c.net.Partition([]string{"job"}) }
+	for name, test := range map[string]struct {
+		opts  Options
+		lose  func(*testCluster)
+		after time.Duration
+		want  error
+	}{
+		"just cut off":          {lose: cutOff, after: 3 * time.Second, want: ErrNotConfirmed},
+		"cut off for minutes":   {lose: cutOff, after: 4 * time.Minute, want: ErrNotConfirmed},
+		"cut off for long":      {lose: cutOff, after: 6 * time.Minute},
+		"cut off with a folder": {opts: Options{Dir: t.TempDir()}, lose: cutOff, after: time.Minute},
+		"the other has closed":  {lose: func(c *testCluster) { _ = c.nodes[0].Close() }},
+		"the other has ended":   {lose: func(c *testCluster) { c.kill("n0") }},
+		"the other was removed": {lose: func(c *testCluster) {
+			cutOff(c)
+			time.Sleep(time.Minute)
+			_ = c.nodes[1].Memberlist().ForceRemove("n0")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 1, func(t *testing.T, c *testCluster) {
+				c.opts = test.opts
+				job := c.start("job")
+				prices := openMaps(c.nodes)[1]
+				time.Sleep(20 * time.Second)
+				test.lose(c)
+				time.Sleep(test.after)
+				c.put(prices, "tea", 250)
+				for i, err := range []error{job.Sync(t.Context()), job.Sync(t.Context()), job.Close()} {
+					if !errors.Is(err, test.want) {
+						t.Errorf("call %d of Sync, Sync, Close: got %v, want %v", i+1, err, test.want)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A node that is cut off loses nothing that was confirmed, or that only it has.
+func TestCutOffNodeWithoutChangesForOthers(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		n := c.nodes[1]
+		c.put(openMaps(c.nodes)[1], "tea", 250)
+		time.Sleep(time.Second)
+		if err := n.Sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.net.Partition([]string{"n1"})
+		time.Sleep(time.Minute)
+		c.put(OpenMap[price](n, "private"), "milk", 100)
+		if err := errors.Join(n.Sync(t.Context()), n.Close()); err != nil {
+			t.Error(err)
 		}
 	})
 }

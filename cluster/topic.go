@@ -15,10 +15,15 @@ type Topic[T any] struct{ handle }
 
 // Message is a message of a Topic.
 type Message[T any] struct {
-	From   string // the member that published it
-	Seq    uint64 // increases with each message of a member
-	Missed int    // messages dropped before this one because the subscriber was slow
-	Value  T
+	From string // the member that published it
+	Seq  uint64 // increases with each message of a member
+
+	// Missed is above 0 if messages before this one are or may be lost. It counts
+	// those that were dropped because the subscriber was slow, and 1 for a gap of
+	// unknown size: see Topic.Gaps.
+	Missed int
+
+	Value T
 }
 
 // OpenTopic opens the topic with this name; see OpenMap.
@@ -83,6 +88,47 @@ func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 				return
 			}
 		}
+	}
+}
+
+// Gaps yields the current time whenever this node may have missed messages of
+// the topic. A cache that the topic invalidates should then be emptied. Without
+// Gaps, a subscriber learns of the gap from Missed of the next message.
+//
+// Messages are kept for a minute. So there is a gap when this node regains contact
+// with a member that has the topic open, after both ran without contact for about
+// that long. With DefaultLANConfig, a gap can be reported after 40 seconds. There is
+// also one after the process was suspended, and when the store has no room for a
+// message. Whether a message was published meanwhile is not known.
+//
+// Gaps that the loop has not read yet are reported as one. Like a subscription,
+// the sequence begins with the call, and ends when ctx is done or the node is
+// closed. It can be ranged over once.
+func (t *Topic[T]) Gaps(ctx context.Context) iter.Seq[time.Time] {
+	w := gapWatcher{newSubscription()}
+	unsubscribe := t.node.subscribe(ctx, t.space, w)
+	return func(yield func(time.Time) bool) {
+		defer unsubscribe()
+		for {
+			select {
+			case <-w.ready:
+				if w.isOver() || !yield(time.Now()) {
+					return
+				}
+			case <-w.ended:
+				return
+			}
+		}
+	}
+}
+
+// gapWatcher is the subscription of Topic.Gaps.
+type gapWatcher struct{ *subscription }
+
+// changed implements watcher.
+func (w gapWatcher) changed(_ time.Duration, c replica.Change) {
+	if c.Gap {
+		signal(w.ready)
 	}
 }
 

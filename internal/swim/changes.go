@@ -224,6 +224,9 @@ func (m *Machine) passOnLeave(r *record, incarnation uint32) {
 // forget ends the attempts to reconnect to a member that has left.
 func (m *Machine) forget(r *record) {
 	if r != nil {
+		if r.failed {
+			m.out.Removed = append(m.out.Removed, r.Name)
+		}
 		m.stopTest(r)
 		m.records.setFailed(r, false, 0)
 		r.alarm = 0

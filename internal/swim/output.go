@@ -88,6 +88,7 @@ type Output struct {
 	StreamPings []StreamPing
 	Events      []Event
 	Answers     []Answer
+	Removed     []string        // members that had failed, and have now left or were removed by force
 	Done        []chan struct{} // close these channels, see Machine.Update and Machine.Leave
 	Queued      []Broadcast     // the broadcasts that were queued, for tests and traces
 	Dropped     int             // number of broadcasts that were too long for a packet
@@ -115,6 +116,7 @@ func (o *Output) Reset() {
 	empty(&o.StreamPings, maxKeptEntries)
 	empty(&o.Events, maxKeptEntries)
 	empty(&o.Answers, maxKeptEntries)
+	empty(&o.Removed, maxKeptEntries)
 	empty(&o.Done, maxKeptEntries)
 	empty(&o.Queued, maxKeptEntries)
 	empty(&o.broadcasts, maxKeptBroadcasts)

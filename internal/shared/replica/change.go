@@ -169,7 +169,7 @@ func (m *Member) noteVisible(sp *Space, key string, before, after *entry) {
 	case !has:
 		sp.first.remove(key)
 	}
-	m.out.Changes = append(m.out.Changes, Change{sp, key, had})
+	m.out.Changes = append(m.out.Changes, Change{Space: sp, Key: key, Had: had})
 }
 
 // memory is the size of entries in bytes.

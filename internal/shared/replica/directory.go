@@ -68,6 +68,16 @@ func (a *Announcement) spaceIDs(yield func(uint32) bool) {
 	}
 }
 
+// lists reports whether the member has a space, or too many to list them.
+func (a *Announcement) lists(id uint32) bool {
+	for listed := range a.spaceIDs {
+		if listed == id {
+			return true
+		}
+	}
+	return a.hasMany
+}
+
 func (a *Announcement) encode() string {
 	b := binary.LittleEndian.AppendUint64(nil, a.Process)
 	b = append(b, byte(flag(a.Closing)*flagClosing|flag(a.stores)*flagStores|flag(a.hasMany)*flagMany))
@@ -162,6 +172,10 @@ func (m *Member) noteAnnouncement(name string) {
 	}
 	a, ok := m.Announcement(name)
 	m.roster.update(p, a, ok)
+	if ok {
+		m.noteReturn(name, a.Process)
+		delete(m.departures.byName, name)
+	}
 	m.missing.noteMembers(m.now)
 	m.handovers.recheck = true
 	for id := range a.spaceIDs {
@@ -179,6 +193,9 @@ func (m *Member) Joined(t Time, name string) {
 		return
 	}
 	m.begin(t)
+	if len(m.roster.alive) == 0 {
+		m.noteFirstPeer()
+	}
 	m.roster.join(name, m.now)
 	m.noteAnnouncement(name)
 	p := m.roster.alive[name]
@@ -187,7 +204,8 @@ func (m *Member) Joined(t Time, name string) {
 	m.planVisit(name)
 }
 
-// Left records that a member of the cluster has left or failed.
+// Left records that a member of the cluster has left or failed. It is expected
+// back, unless it was closing or Dismiss is called.
 func (m *Member) Left(t Time, name string) {
 	p := m.roster.alive[name]
 	if p == nil {
@@ -195,8 +213,15 @@ func (m *Member) Left(t Time, name string) {
 	}
 	m.begin(t)
 	m.stopWaitingFor(p)
+	wasClosing := p.Closing
+	if p.shares() {
+		m.departures.add(p, m.now)
+	}
 	m.roster.leave(p)
 	m.retryHandovers(name, 0)
+	if wasClosing {
+		m.Dismiss(t, name)
+	}
 }
 
 // Peer returns the announcement of another living member. ok is false if it is
@@ -215,14 +240,6 @@ func (m *Member) Peers() (names []string) {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// isAnyoneAbsent reports whether a member may return with changes that this one
-// does not know. The directory remembers such members for TombstoneTTL: see
-// removeGone. It is not stored, so after a restart it may lack some.
-func (m *Member) isAnyoneAbsent() bool {
-	present := 1 + len(m.roster.sharing)
-	return m.directory.table.count > present || m.hadOlder() || m.journal.restored && m.now < m.TombstoneTTL
 }
 
 // removeGone removes values from the member maps if the processes that wrote
@@ -253,17 +270,21 @@ func (m *Member) removeGone() {
 		m.set(value.space, e.tombstone(m.now, m.goneTTL(value.space, e)))
 	}
 	m.directory.gone = gone
+	m.departures.trim()
 }
 
 // goneTTL returns how long the removal of a value from a member map is
 // remembered. A member that has closed and has no folder returns with nothing.
 func (m *Member) goneTTL(sp *Space, e *entry) time.Duration {
 	if sp == m.directory.Space {
-		if a, _ := decodeAnnouncement(e); a.Closing && !a.stores {
+		switch a, _ := decodeAnnouncement(e); {
+		case a.Closing && a.stores:
+			return dismissedTTL(m.TombstoneTTL)
+		case a.Closing:
 			return shortTTL
 		}
 	}
-	return m.TombstoneTTL
+	return m.TombstoneTTL.Truncate(time.Second) // see dismissalMark
 }
 
 // maintains reports whether a member is alive and has a member map open. If it

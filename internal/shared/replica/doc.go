@@ -34,8 +34,9 @@
 //	disk.go       stores it, and restore.go reads it after a restart
 //	expire.go     ends its lifetime, and decides how long the key is remembered
 //
-// directory.go and roster.go know the other members, and catchup.go fetches their
-// data. absence.go has the rule for members that were away for longer than
+// directory.go and roster.go know the other members, and departure.go those that
+// are gone. catchup.go fetches their data. gap.go notices lost topic messages.
+// absence.go has the rule for members that were away for longer than
 // deletions are remembered. message.go has the format of messages, and older.go
 // all that exists for earlier versions.
 package replica

@@ -63,8 +63,12 @@ type handovers struct {
 }
 
 // A Ticket stands for changes that another member shall have.
-type Ticket struct{ marks []mark }
+type Ticket struct {
+	marks []mark
+	done  int // number of marks at the beginning that are confirmed or excused
+}
 
+// mark is the latest change of a space that a ticket stands for.
 type mark struct {
 	space   *Space
 	changes uint64
@@ -97,7 +101,8 @@ func (m *Member) updateUnconfirmed() {
 	}
 	s.unconfirmed = slices.DeleteFunc(s.unconfirmed, func(sp *Space) bool {
 		h := &sp.handover
-		h.listed = h.confirmed < h.changes && (h.excused < h.changes || m.roster.anyMayHave(sp))
+		h.listed = h.confirmed < h.changes && (h.excused < h.changes || m.roster.anyMayHave(sp) ||
+			len(m.departures.unreachableHolders(sp, m.now)) > 0)
 		return !h.listed
 	})
 }
@@ -148,12 +153,30 @@ func (m *Member) newTicket(selected func(*Space) bool) *Ticket {
 // Waiting returns a space in which changes of the ticket are not confirmed
 // although there is another member for them, or nil.
 func (t *Ticket) Waiting() *Space {
-	for ; len(t.marks) > 0; t.marks = t.marks[1:] {
-		if first := t.marks[0]; max(first.space.handover.confirmed, first.space.handover.excused) < first.changes {
+	for ; t.done < len(t.marks); t.done++ {
+		if first := t.marks[t.done]; max(first.space.handover.confirmed, first.space.handover.excused) < first.changes {
 			return first.space
 		}
 	}
 	return nil
+}
+
+// Unreached returns a space in which changes of a ticket are not confirmed, with
+// the members that had it and have become unreachable within UnreachableTimeout.
+// It returns nil if there is none, or if this member stores its changes.
+func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
+	if m.Persistent {
+		return nil, nil
+	}
+	for _, mark := range t.marks {
+		if mark.space.handover.confirmed >= mark.changes {
+			continue
+		}
+		if holders := m.departures.unreachableHolders(mark.space, m.now); len(holders) > 0 {
+			return mark.space, holders
+		}
+	}
+	return nil, nil
 }
 
 // Release is called when nobody waits for a ticket any more.

@@ -41,8 +41,8 @@ func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
 		g.must(err)
 		g.must(m.Put(g.time(0), sp, "k", "v", 0))
 	}
-	if first, second := confirm(), confirm(); first != 11 || second != 0 {
-		t.Errorf("two handovers concern %d and %d maps, want 11 and 0", first, second)
+	if first, second := confirm(), confirm(); first != 11 || second != 1 {
+		t.Errorf("two handovers concern %d and %d maps, want 11 and the one of the unreachable member", first, second)
 	}
 	g.partition()
 	confirm()

@@ -25,6 +25,7 @@ type Options struct {
 	Zone           string        // its failure domain
 	MaxBytes       int           // maximum memory of all entries; received data may use twice as much
 	TombstoneTTL   time.Duration // how long deletions are remembered; equal on all members
+	DetectionTime  time.Duration // the longest usual time from a failure to the call of Left
 	MaxBroadcast   int           // longest message that is broadcast
 	RetransmitMult int           // see gossip.TransmitLimit
 	Rand           *rand.Rand
@@ -68,9 +69,10 @@ type Member struct {
 	quiet  deadlines // until which expired entries are kept
 	seq    uint64    // of the latest topic message of this member
 
-	directory directory
-	roster    roster
-	older     olderState
+	directory  directory
+	roster     roster
+	departures departures
+	older      olderState
 
 	broadcasts broadcasts
 	burst      burst
@@ -100,11 +102,12 @@ type Message struct {
 	Stream bool
 }
 
-// Change is a key whose value has changed.
+// Change is a key whose value has changed, or a gap in a topic.
 type Change struct {
 	Space *Space
 	Key   string
 	Had   bool // the key had a value before
+	Gap   bool // messages may have been missed; there is no key
 }
 
 // NewMember returns a member without data that has not started.
@@ -112,12 +115,13 @@ func NewMember(o Options) *Member {
 	o.TombstoneTTL = max(time.Minute, min(o.TombstoneTTL, MaxTTL)) // members compare their data every few seconds
 	m := &Member{
 		Options: o, Process: o.Rand.Uint64() | 1, spaces: make(map[uint32]*Space), roster: newRoster(),
-		absence:   absence{ttl: o.TombstoneTTL},
-		schedule:  schedule{summaryAt: never, changedAt: never, workLeft: maxWork},
-		directory: directory{cleanAt: never},
-		burst:     burst{sendAt: never},
-		missing:   missing{checkAt: never},
-		handovers: handovers{checkAt: never},
+		absence:    absence{ttl: o.TombstoneTTL},
+		schedule:   schedule{summaryAt: never, changedAt: never, workLeft: maxWork},
+		directory:  directory{cleanAt: never},
+		departures: departures{byName: make(map[string]*departure), dismissAt: never},
+		burst:      burst{sendAt: never},
+		missing:    missing{checkAt: never},
+		handovers:  handovers{checkAt: never},
 	}
 	m.directory.Space = m.addDirectory(directoryRef)
 	m.initOlder()
@@ -160,7 +164,9 @@ func (m *Member) Settle(t Time) {
 // begin records the time of an input and ends the lifetimes that are over.
 func (m *Member) begin(t Time) {
 	m.absence.notePause(m.now, t.Now)
+	pause := t.Now - m.now
 	m.now, m.wall = max(m.now, t.Now), t.Wall
+	m.noteSuspension(pause)
 	m.expire()
 }
 
@@ -168,7 +174,7 @@ func (m *Member) begin(t Time) {
 // necessary.
 func (m *Member) Next() (at time.Duration, ok bool) {
 	at = min(m.ends.next(), m.quiet.next(), m.burst.sendAt, m.missing.checkAt, m.handovers.checkAt,
-		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt)
+		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.departures.dismissAt)
 	return at, at != never
 }
 
@@ -179,6 +185,7 @@ func (m *Member) Tick(t Time) {
 	m.tickBurst()
 	m.tickHandovers()
 	m.tickComparisons()
+	m.tickDismissals()
 	if m.now >= m.directory.cleanAt {
 		m.directory.cleanAt = m.now + SyncInterval
 		m.removeGone()

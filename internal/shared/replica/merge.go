@@ -64,7 +64,12 @@ func (m *Member) merge(sp *Space, e *entry) outcome {
 		return known
 	case !m.makeRoom(e.size()-sp.freedBy(e, old), m.receiveLimit(sp)):
 		m.drop("store full")
+		if sp.Kind == Topic {
+			m.reportGap(sp)
+		}
 		return refused
+	case sp.Kind == Topic:
+		m.checkForGap(sp, e)
 	}
 	if old.isValue() && old.isWeak() && old.writer == m.Self && sp.writes != writeOrdinary && !m.journal.restored && sp.drafts[e.key] == nil {
 		sp.ignore(e.key)

@@ -167,7 +167,7 @@ func (m *Member) announceToOlder() (version uint64) {
 // older member is left.
 func (m *Member) withdrawFromOlder() {
 	if e := m.older.directory.table.find(m.Self); e.isValue() && !m.hasOlder() {
-		m.publish(m.older.directory, e.tombstone(m.now, m.TombstoneTTL))
+		m.publish(m.older.directory, e.tombstone(m.now, dismissedTTL(m.TombstoneTTL)))
 	}
 }
 

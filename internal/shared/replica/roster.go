@@ -24,17 +24,7 @@ func (p *peer) shares() bool { return p != nil && p.index >= 0 }
 
 // mayHave reports whether p has announced a space, or too many to list them.
 // p may be nil.
-func (p *peer) mayHave(id uint32) bool {
-	if !p.shares() {
-		return false
-	}
-	for listed := range p.spaceIDs {
-		if listed == id {
-			return true
-		}
-	}
-	return p.hasMany
-}
+func (p *peer) mayHave(id uint32) bool { return p.shares() && p.lists(id) }
 
 // roster holds the other living members. Nothing that is needed for a single
 // change takes a time that grows with their number.

@@ -26,6 +26,7 @@ type topicState struct {
 	// expired has the latest expired message of each sender. A copy of it or of
 	// an earlier one may still arrive, and must not be delivered again.
 	expired map[uint64]expiredMessage
+	gapAt   time.Duration // when a gap was last reported: see gap.go
 }
 
 type expiredMessage struct {

@@ -81,15 +81,16 @@ type Subscriber struct {
 	Since time.Duration
 
 	unread []Unread
-	size   int // of the unread messages in bytes
-	missed int // messages dropped since the last call of Next
+	size   int  // of the unread messages in bytes
+	missed int  // messages dropped since the last call of Next
+	gap    bool // a gap was reported since the latest message was added
 }
 
 // Unread is a message that the application has not read yet.
 type Unread struct {
 	From, Data string
 	Seq        uint64 // sequence number of the sender
-	Missed     int    // number of messages dropped before this one
+	Missed     int    // number of messages dropped before this one; a gap counts as one
 
 	arrived time.Duration
 }
@@ -97,12 +98,17 @@ type Unread struct {
 // Add adds the message of a change in a topic. It returns false if there is no
 // new message.
 func (s *Subscriber) Add(now time.Duration, c Change) bool {
+	if c.Gap {
+		s.gap = true
+		return false
+	}
 	e := c.Space.table.find(c.Key)
 	if c.Had || e == nil || e.written < s.Since {
 		return false
 	}
 	_, seq := splitKey(e.key)
-	s.unread = append(s.unread, Unread{From: e.writer, Data: e.value, Seq: seq, arrived: now})
+	s.unread = append(s.unread, Unread{From: e.writer, Data: e.value, Seq: seq, Missed: int(flag(s.gap)), arrived: now})
+	s.gap = false
 	s.size += unreadOverhead + len(e.value)
 	s.shorten(now)
 	return true
@@ -111,8 +117,7 @@ func (s *Subscriber) Add(now time.Duration, c Change) bool {
 // shorten drops the messages that exceed the limits.
 func (s *Subscriber) shorten(now time.Duration) {
 	for s.size > maxUnreadBytes || len(s.unread) > MaxUnread && now-s.unread[0].arrived > maxUnreadAge {
-		s.remove()
-		s.missed++
+		s.missed += 1 + s.remove().Missed
 	}
 }
 
@@ -131,6 +136,7 @@ func (s *Subscriber) Next(now time.Duration) (m Unread, ok bool) {
 		return m, false
 	}
 	m = s.remove()
-	m.Missed, s.missed = s.missed, 0
+	m.Missed += s.missed
+	s.missed = 0
 	return m, true
 }

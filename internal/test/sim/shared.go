@@ -106,6 +106,9 @@ func (d *shared) step(f func(m *replica.Member, t replica.Time)) {
 		h.data(n, &out)
 	}
 	for _, c := range out.Changes {
+		if c.Gap {
+			continue
+		}
 		d.changed(c)
 	}
 	if out.Broadcast {

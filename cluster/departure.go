@@ -1,0 +1,76 @@
+package cluster
+
+// This file tells the store why a member is gone. The store decides who is
+// absent and may return.
+
+import (
+	"context"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/shared/replica"
+)
+
+// detectionTime returns the longest usual time from the failure of a member
+// until it is declared dead: a few probes, and a suspicion that lasts three times
+// SuspicionMult intervals among 1,000 members.
+func detectionTime(conf *memberlist.Config) time.Duration {
+	const probes = 3
+	return time.Duration(probes+3*conf.SuspicionMult) * conf.ProbeInterval
+}
+
+// removeMember records that a member has left or failed. Only one that has
+// failed is expected back, unless it was a visitor.
+func (n *Node) removeMember(m *memberlist.Node) {
+	n.mu.RLock()
+	last, _ := n.store.Announcement(m.Name)
+	n.mu.RUnlock()
+	n.setMember(m.Name, nil)
+	switch {
+	case m.State == memberlist.StateLeft || decodeProfile(m.Name, last.Profile).status() == Visiting:
+		n.dismiss(m.Name)
+	case n.numMembers.Load() == 1: // the end of the others is no gap in a topic
+		n.tasks.start(func() { n.findEnded(n.stopping) })
+	}
+}
+
+// dismiss records that a member is not expected back, and reports whether it was.
+func (n *Node) dismiss(name string) (wasAbsent bool) {
+	n.updateStore(func(store *replica.Member, t replica.Time) { wasAbsent = store.Dismiss(t, name) })
+	return wasAbsent
+}
+
+// Removed is called by package memberlist when a member that had failed is
+// removed. It reports whether the member was expected back.
+func (d *delegate) Removed(name string) bool { return d.node.dismiss(name) }
+
+// findEnded opens a connection to each member that has become unreachable, and
+// tells the store of those whose process has ended. It takes twice
+// Config.ProbeTimeout for each 64 members that do not answer, unless ctx ends.
+func (n *Node) findEnded(ctx context.Context) {
+	n.mu.RLock()
+	names := n.store.Unreachable()
+	n.mu.RUnlock()
+	list := n.Memberlist()
+	if list == nil || len(names) == 0 {
+		return
+	}
+	asked := make(chan struct{})
+	go func() {
+		defer close(asked)
+		forEach(names, func(_ int, name string) { list.Explain(name) }) // it records the cause
+	}()
+	select {
+	case <-asked:
+	case <-ctx.Done():
+	}
+	rows := list.MemberTable()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, row := range rows {
+		if row.Node.State == memberlist.StateDead && row.CauseCode == string(diagnose.ProcessEnded) {
+			n.store.Ended(row.Node.Name)
+		}
+	}
+}

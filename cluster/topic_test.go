@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// The subscriber is n1, and n0 and n2 have the topic open, too. n3 has not.
+func TestTopicGaps(t *testing.T) {
+	cut := func(d time.Duration, side ...string) func(*testCluster) {
+		return func(c *testCluster) {
+			c.net.Partition(side)
+			time.Sleep(d)
+			c.net.Heal()
+		}
+	}
+	restart := func(end func(*testCluster)) func(*testCluster) {
+		return func(c *testCluster) {
+			end(c)
+			time.Sleep(2 * time.Minute)
+			OpenTopic[int](c.start("n2"), "t")
+		}
+	}
+	for name, test := range map[string]struct {
+		trouble func(*testCluster)
+		gap     bool
+	}{
+		"the subscriber is cut off":     {cut(90*time.Second, "n1"), true},
+		"a publisher is cut off":        {cut(61*time.Second, "n2"), true},
+		"half are cut off for an hour":  {cut(time.Hour, "n1", "n3"), true},
+		"a short cut":                   {cut(20*time.Second, "n1"), false},
+		"a member without it is absent": {cut(90*time.Second, "n3"), false},
+		"a publisher is killed":         {restart(func(c *testCluster) { c.kill("n2") }), false},
+		"a publisher is closed":         {restart(func(c *testCluster) { _ = c.nodes[2].Close() }), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 4, func(t *testing.T, c *testCluster) {
+				publisher, topic := OpenTopic[int](c.nodes[0], "t"), OpenTopic[int](c.nodes[1], "t")
+				OpenTopic[int](c.nodes[2], "t")
+				var reported atomic.Bool
+				messages, gaps := topic.Subscribe(t.Context()), topic.Gaps(t.Context())
+				go func() {
+					for range gaps {
+						reported.Store(true)
+					}
+				}()
+				time.Sleep(5 * time.Second)
+				test.trouble(c)
+				time.Sleep(3 * time.Minute)
+				if reported.Load() != test.gap {
+					t.Errorf("Gaps has reported a gap: %v", reported.Load())
+				}
+				for i := range 2 {
+					if err := publisher.Publish(i); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Second)
+				}
+				for m := range messages {
+					if (m.Missed > 0) != (test.gap && m.Value == 0) {
+						t.Errorf("got %+v", m)
+					}
+					if m.Value == 1 {
+						break
+					}
+				}
+			})
+		})
+	}
+}

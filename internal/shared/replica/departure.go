@@ -1,0 +1,232 @@
+package replica
+
+// This file answers the question who is absent, and may return.
+//
+// The directory has the answer that all members share. It remembers a member
+// that is gone for TombstoneTTL, first by its announcement and then by a
+// tombstone. A member that is not expected back is dismissed: its tombstone
+// gets a mark and a higher version. If it returns nevertheless, it overrides
+// the tombstone like any other.
+//
+// A departure is what only this member knows: since when it has no contact with
+// another one, and which spaces that one had.
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// dismissalDelay is how long a member must be gone before its entry in the
+	// directory is replaced. A member that was removed while it runs is back by
+	// then, and keeps its announcement.
+	dismissalDelay = time.Second
+	// dismissalMark is added to the lifetime of a tombstone in the directory,
+	// which is otherwise a whole number of seconds. A tombstone has no other
+	// field that members of version 0.2.0 pass on without reading it.
+	dismissalMark = time.Millisecond
+	// UnreachableTimeout is how long a member that has failed still counts as a
+	// holder of its spaces. It outlasts a job, but lets the last survivor of a
+	// cluster work again without an operator.
+	UnreachableTimeout = 5 * time.Minute
+	// maxDepartures limits the memory for members that never return. It is
+	// higher than the size of the largest cluster that is supported.
+	maxDepartures = 8192
+)
+
+// departure describes a member that has shared data, and is gone.
+type departure struct {
+	Announcement               // its latest one, without the profile
+	at           time.Duration // when it left or was declared dead
+	// unreachable is true if it may still run: it has not left, is not
+	// dismissed, and its process is not known to have ended.
+	unreachable bool
+	toDismiss   bool // it is dismissed, but the directory does not show that yet
+}
+
+// departures holds a departure until the member announces itself again.
+type departures struct {
+	byName    map[string]*departure
+	latest    time.Duration // the highest departure.at
+	dismissAt time.Duration // when tickDismissals is due
+}
+
+// add records that a peer is gone.
+func (s *departures) add(p *peer, now time.Duration) {
+	d := &departure{Announcement: p.Announcement, at: now, unreachable: true}
+	d.Profile = ""
+	s.byName[p.name], s.latest = d, now
+}
+
+// trim forgets the oldest departures beyond maxDepartures.
+func (s *departures) trim() {
+	excess := len(s.byName) - maxDepartures
+	if excess <= 0 {
+		return
+	}
+	names := slices.SortedFunc(maps.Keys(s.byName), func(a, b string) int {
+		return cmp.Or(cmp.Compare(s.byName[a].at, s.byName[b].at), cmp.Compare(a, b))
+	})
+	for _, name := range names[:excess] {
+		delete(s.byName, name)
+	}
+}
+
+// unreachable returns the sorted names of the selected members that have become
+// unreachable within UnreachableTimeout.
+func (s *departures) unreachable(now time.Duration, selected func(*departure) bool) (names []string) {
+	if now-s.latest >= UnreachableTimeout {
+		return nil
+	}
+	for name, d := range s.byName {
+		if d.unreachable && now-d.at < UnreachableTimeout && selected(d) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// unreachableHolders selects the members that may have a space.
+func (s *departures) unreachableHolders(sp *Space, now time.Duration) []string {
+	return s.unreachable(now, func(d *departure) bool { return d.lists(sp.id) })
+}
+
+// Unreachable returns the sorted names of the members that have failed within
+// UnreachableTimeout, and may still run.
+func (m *Member) Unreachable() []string {
+	return m.departures.unreachable(m.now, func(*departure) bool { return true })
+}
+
+// Ended records that the process of a member that has failed is known to have
+// ended. The member remains absent, because it may be restarted.
+func (m *Member) Ended(name string) {
+	if d := m.departures.byName[name]; d != nil {
+		d.unreachable = false
+	}
+}
+
+// Dismiss records that a member that is gone is not expected back, and tells
+// the others. It reports whether the member was absent. It has no effect on a
+// living member.
+func (m *Member) Dismiss(t Time, name string) (wasAbsent bool) {
+	m.begin(t)
+	if m.isPresent(name) {
+		return false
+	}
+	wasAbsent = slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return m.showsAbsent(sp.table.find(name)) })
+	d := m.departures.byName[name]
+	if d == nil {
+		m.writeDismissal(name)
+		return wasAbsent
+	}
+	d.unreachable, d.toDismiss = false, true
+	m.departures.dismissAt = m.now
+	m.tickDismissals()
+	return wasAbsent
+}
+
+// tickDismissals writes the dismissals whose delay is over.
+func (m *Member) tickDismissals() {
+	s := &m.departures
+	if m.now < s.dismissAt {
+		return
+	}
+	s.dismissAt = never
+	var due []string
+	for name, d := range s.byName {
+		switch at := d.at + dismissalDelay; {
+		case !d.toDismiss:
+		case at > m.now:
+			s.dismissAt = min(s.dismissAt, at)
+		default:
+			due = append(due, name)
+		}
+	}
+	slices.Sort(due)
+	for _, name := range due {
+		d := s.byName[name]
+		d.toDismiss = false
+		a, isAnnounced := m.Announcement(name)
+		hasRestarted := isAnnounced && a.Process != d.Process
+		if !hasRestarted && !m.isPresent(name) {
+			m.writeDismissal(name)
+		}
+		if d.Closing { // this process does not return
+			delete(s.byName, name)
+		}
+	}
+}
+
+// writeDismissal replaces the entries of a member in the directories by marked
+// tombstones. These are equal on all members that write them.
+func (m *Member) writeDismissal(name string) {
+	for _, sp := range m.directory.all {
+		e := sp.table.find(name)
+		var tombstone *entry
+		switch {
+		case e.isValue() && m.goneTTL(sp, e) != shortTTL: // otherwise removeGone forgets it soon
+			tombstone = e.tombstone(m.now, dismissedTTL(m.TombstoneTTL))
+		case isTombstoneOfAbsent(e):
+			tombstone = e.tombstone(e.written, dismissedTTL(e.ttl))
+		default:
+			continue
+		}
+		tombstone.version = min(e.version+1, maxVersion-1)
+		m.publish(sp, tombstone)
+	}
+}
+
+// dismissedTTL returns a lifetime of about ttl that has the dismissalMark.
+func dismissedTTL(ttl time.Duration) time.Duration {
+	return ttl.Truncate(time.Second) + dismissalMark
+}
+
+// isTombstoneOfAbsent reports whether an entry of a directory, which may be nil,
+// is the tombstone of a member that is expected back.
+func isTombstoneOfAbsent(e *entry) bool {
+	return e != nil && e.deleted && !e.expired && e.ttl > shortTTL && e.ttl%time.Second != dismissalMark
+}
+
+// isPresent reports whether a member is alive.
+func (m *Member) isPresent(name string) bool { return name == m.Self || m.roster.alive[name] != nil }
+
+// showsAbsent reports whether an entry of a directory, which may be nil, is that
+// of a member that is gone and expected back.
+func (m *Member) showsAbsent(e *entry) bool {
+	if e == nil || m.isPresent(e.key) {
+		return false
+	}
+	if d := m.departures.byName[e.key]; d != nil && d.toDismiss {
+		return false
+	}
+	if !e.isValue() {
+		return isTombstoneOfAbsent(e)
+	}
+	a, _ := m.Announcement(e.key)
+	return !a.Closing
+}
+
+// Absent returns the sorted names of the members that have failed within
+// TombstoneTTL, and have neither returned nor been dismissed.
+func (m *Member) Absent() (names []string) {
+	for _, sp := range m.directory.all {
+		for e := range sp.table.all {
+			if m.showsAbsent(e) {
+				names = append(names, e.key)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// isAnyoneAbsent reports whether a member may return with changes that this one
+// does not know. That includes dismissed members, because their folders may
+// still exist. The directory is not stored, so after a restart it may lack some.
+func (m *Member) isAnyoneAbsent() bool {
+	present := 1 + len(m.roster.sharing)
+	return m.directory.table.count > present || m.hadOlder() || m.journal.restored && m.now < m.TombstoneTTL
+}

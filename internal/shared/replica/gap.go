@@ -1,0 +1,77 @@
+package replica
+
+// This file decides when messages of a topic may have been missed. A message
+// lives for TopicTTL, and a comparison brings it within that time. So messages
+// are lost if their publisher and this member have no contact for about as long.
+// That is reported when the contact is back: a cache that was emptied earlier
+// could become outdated again.
+
+import "time"
+
+// maxSilence is the longest time without contact after which all messages still
+// arrive. The rest of TopicTTL is for the comparison that brings them.
+const maxSilence = TopicTTL - SyncInterval
+
+// isLongGone reports whether messages of a member may have expired since the
+// last contact with it, which was before its failure was detected.
+func (m *Member) isLongGone(d *departure) bool {
+	return m.now-d.at+m.DetectionTime > maxSilence
+}
+
+// noteReturn is called when a process of a member has announced itself or sent
+// a message. If it is the process that was gone for long, there is a gap in the
+// topics of all members that are: they may have been cut off together.
+func (m *Member) noteReturn(name string, process uint64) {
+	returned := m.departures.byName[name]
+	if returned == nil || !m.isLongGone(returned) || !returned.Older() && returned.Process != process {
+		return
+	}
+	m.reportGaps(func(sp *Space) bool { return returned.lists(sp.id) || m.wasCutOffFrom(sp) })
+}
+
+// noteFirstPeer is called when this member is no longer alone. The members that
+// it has lost may have been replaced while it was cut off.
+func (m *Member) noteFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
+
+// wasCutOffFrom reports whether a holder of a topic has been unreachable for
+// long, and was not yet the reason of a gap.
+func (m *Member) wasCutOffFrom(sp *Space) bool {
+	for _, d := range m.departures.byName {
+		if d.unreachable && d.lists(sp.id) && m.isLongGone(d) && d.at >= sp.topic.gapAt {
+			return true
+		}
+	}
+	return false
+}
+
+// noteSuspension is called with the time between two inputs. A process that was
+// suspended has not noticed that it had no contact.
+func (m *Member) noteSuspension(pause time.Duration) {
+	if pause > maxSilence && m.phase >= started {
+		m.reportGaps(m.roster.anyMayHave)
+	}
+}
+
+// reportGaps reports a gap in the selected topics.
+func (m *Member) reportGaps(selected func(*Space) bool) {
+	for _, sp := range m.opened {
+		if sp.Kind == Topic && selected(sp) {
+			m.reportGap(sp)
+		}
+	}
+}
+
+// reportGap tells the subscribers of a topic that they may have missed messages.
+func (m *Member) reportGap(sp *Space) {
+	sp.topic.gapAt = m.now
+	m.out.Changes = append(m.out.Changes, Change{Space: sp, Gap: true})
+}
+
+// checkForGap is called before a new message of a topic is stored. The message
+// may overtake the announcement of a publisher that returns.
+func (m *Member) checkForGap(sp *Space, e *entry) {
+	sender, _ := splitKey(e.key)
+	if d := m.departures.byName[e.writer]; d != nil && d.at >= sp.topic.gapAt {
+		m.noteReturn(e.writer, sender)
+	}
+}

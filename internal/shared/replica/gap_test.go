@@ -1,0 +1,54 @@
+package replica
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// withTopic returns member a, which shares a topic with member b.
+func withTopic(t *testing.T) *Member {
+	start := func(name string, seed uint64) *Member {
+		m := NewMember(Options{Self: name, MaxBytes: 1 << 20, MaxBroadcast: 1000, TombstoneTTL: time.Hour, Rand: rand.New(rand.NewPCG(seed, 0))})
+		if _, err := m.Open(Time{}, Topic, "t"); err != nil {
+			t.Fatal(err)
+		}
+		m.Start(Time{})
+		return m
+	}
+	m, other := start("a", 1), start("b", 2)
+	m.Joined(Time{}, "b")
+	announcement := *other.directory.table.find("b")
+	m.merge(m.directory.Space, &announcement)
+	return m
+}
+
+func hasGap(m *Member) bool {
+	return slices.ContainsFunc(m.Take().Changes, func(c Change) bool { return c.Gap })
+}
+
+func TestGapAfterSuspension(t *testing.T) {
+	for pause, want := range map[time.Duration]bool{20 * time.Second: false, time.Minute: true} {
+		m := withTopic(t)
+		m.Tick(Time{Now: pause})
+		if got := hasGap(m); got != want {
+			t.Errorf("after %v: got a gap: %v", pause, got)
+		}
+	}
+}
+
+// The only publisher is gone for good when the member has contact again.
+func TestGapAfterPublishersWereReplaced(t *testing.T) {
+	for _, hasEnded := range []bool{false, true} {
+		m := withTopic(t)
+		m.Left(Time{}, "b")
+		if hasEnded {
+			m.Ended("b")
+		}
+		m.Joined(Time{Now: 2 * time.Minute}, "c")
+		if got := hasGap(m); got == hasEnded {
+			t.Errorf("its process had ended: %v; got a gap: %v", hasEnded, got)
+		}
+	}
+}
