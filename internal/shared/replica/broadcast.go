@@ -103,30 +103,22 @@ func (m *Member) HasBroadcasts() bool { return m.broadcasts.size > 0 }
 // room.
 func (m *Member) Broadcasts(t Time, dst [][]byte, room *gossip.Room) [][]byte {
 	var w entryWriter
-	flush := func() {
-		if w.b != nil {
-			room.Add(len(w.b))
-			dst = append(dst, w.b)
-		}
-		w = entryWriter{}
-	}
 	limit := gossip.TransmitLimit(max(1, m.RetransmitMult), 1+len(m.roster.alive))
 	m.broadcasts.take(t.Now, limit, func(q queued) bool {
-		older := m.broadcastsInOlderFormat(q.space)
-		if w.older != older {
-			flush()
-		}
 		if len(w.b)+q.size() > room.Longest() {
 			return false
 		}
 		if w.b == nil {
-			w = newBroadcast(older)
+			w = newBroadcast(m.hasOlder())
 		}
 		w.add(q.space, q.entry, t.Now)
 		return true
 	})
-	flush()
-	return dst
+	if w.b == nil {
+		return dst
+	}
+	room.Add(len(w.b))
+	return append(dst, w.b)
 }
 
 // hasAudience reports whether there is a member to send an entry of a space to.
@@ -182,7 +174,7 @@ func (m *Member) enqueue(q queued) {
 
 // encodeBroadcast returns a broadcast with one entry.
 func (m *Member) encodeBroadcast(space ref, e *entry) []byte {
-	w := newBroadcast(m.broadcastsInOlderFormat(space))
+	w := newBroadcast(false)
 	w.add(space, e, m.now)
 	return w.b
 }

@@ -279,8 +279,8 @@ func (m *Member) request(spaces []*Space, n int) {
 	}
 	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peer) int { return cmp.Compare(ranks[a], ranks[b]) })
 	for _, p := range chosen[:min(n, len(chosen))] {
-		if p.Older() {
-			m.introduce(p)
+		if !p.shares() {
+			m.greet(p)
 			continue
 		}
 		var list []digest
@@ -291,6 +291,15 @@ func (m *Member) request(spaces []*Space, n int) {
 		}
 		m.sendDigests(m.ask(p), wantsReply, list)
 	}
+}
+
+// greet introduces this member to one that has not announced itself. If that one
+// shares data, it answers with its digests.
+func (m *Member) greet(p *peer) {
+	to := m.ask(p)
+	m.sendAnnouncement(to)
+	m.sendSummary(to, wantsReply)
+	m.greetOlder(p, to)
 }
 
 // sendAnnouncement sends this member's entry in the directory.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -128,8 +129,9 @@ func (g *group) finish(ticket *Ticket) bool {
 func onlyHandovers(_, _ int, msg []byte) bool {
 	r := &reader{b: msg[len(Prefix):]}
 	switch kind := r.byte(); {
-	case kind == olderBroadcast:
-		return false
+	case kind == kindBroadcast:
+		_, isAnnouncement := bytes.CutPrefix(r.b[1:], appendRef(nil, directoryRef))
+		return !isAnnouncement
 	case kind < kindRequested:
 		return true
 	case kind == kindRequested:
@@ -236,7 +238,7 @@ func TestSlowSearch(t *testing.T) {
 	g.put(0, "k", "v")
 	m, asked := g.create(1), false
 	g.lose = func(from, _ int, msg []byte) bool { // m0 only answers
-		asked = asked || from == 1 && msg[len(Prefix)] == olderDigests
+		asked = asked || from == 1 && msg[len(Prefix)] == kindSummary
 		return !asked
 	}
 	m.Start(g.time(1))

@@ -108,7 +108,7 @@ func (m *Member) tickComparisons() {
 func (m *Member) compareAll() {
 	p := m.roster.alive[m.schedule.visit]
 	if m.schedule.visit = ""; p != nil && !p.shares() {
-		m.introduce(p)
+		m.greet(p)
 	} else {
 		m.greetStrangers()
 	}
@@ -148,7 +148,7 @@ func (m *Member) greetStrangers() {
 	}
 	slices.SortFunc(due, func(a, b *peer) int { return cmp.Compare(rank(a), rank(b)) })
 	for _, p := range due[:min(len(due), visitors)] {
-		m.introduce(p)
+		m.greet(p)
 	}
 }
 

@@ -30,3 +30,31 @@ func TestStrangerIsGreeted(t *testing.T) {
 		t.Errorf("%d messages in the first minute, and %d in the fourth hour", early, late)
 	}
 }
+
+// Only a member that has stayed silent is also greeted in the older format, and a
+// current one does not answer in it.
+func TestCurrentMembersUseCurrentFormat(t *testing.T) {
+	for _, silence := range []time.Duration{0, 3 * time.Second} {
+		g := newGroup(t, 3, Map)
+		g.fill(0, 100, "v")
+		g.stop(2)
+		g.run(3 * GoneTimeout)
+		g.create(2)
+		silentUntil, older := g.now+silence, 0
+		g.lose = func(from, to int, msg []byte) bool {
+			if kind := msg[len(Prefix)]; kind < kindBroadcast {
+				older++
+				if kind != olderDigests || silence == 0 {
+					t.Errorf("after a silence of %v, m%d sends a message of kind %d", silence, from, kind)
+				}
+			}
+			return g.now < silentUntil
+		}
+		g.join(2, nil)
+		g.settle(2)
+		g.run(time.Minute)
+		if g.wantEqual(); silence > 0 && older == 0 {
+			t.Error("a silent member is not greeted in the older format")
+		}
+	}
+}

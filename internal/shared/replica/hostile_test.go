@@ -32,6 +32,9 @@ func sampleMessages(t testing.TB) (msgs [][]byte) {
 	g.put(0, "large", strings.Repeat("x", 1000))
 	g.members[0].Close(g.time(0))
 	g.run(time.Second)
+	w := newBroadcast(true)
+	w.add(g.spaces[0].ref, g.spaces[0].table.find("key0"), 0)
+	record(0, 1, w.b)
 	if len(seen) != olderWant+kindReceipt-kindBroadcast+1 {
 		t.Fatalf("the samples have only the kinds %v", seen)
 	}

@@ -10,8 +10,8 @@ package replica
 //   - They drop the messages of a sender above a limit.
 //   - They keep the tombstone of every expired value for TombstoneTTL.
 //
-// The first message to a member has their format, because its version is not
-// known yet.
+// Members of commit cccbd06 read the current format. But they use the older one
+// for the directory, and to greet a member.
 //
 // The other files only call this one, and choose the format by route.older. The
 // state is in the fields named older, and in Announcement.olderVersion.
@@ -57,9 +57,13 @@ const (
 // half, and age.contact in seconds in the lower one.
 var (
 	aloneID      = fnv32("\x00alone")      // age.total − age.contact in seconds, unless it is small
-	incompleteID = fnv32("\x00incomplete") // 0; precedes the spaces that are not complete
+	incompleteID = fnv32("\x00incomplete") // 0 or alsoCurrent; precedes the spaces that are not complete
 	forgottenID  = fnv32("\x00forgotten")  // history.forgotten; precedes a map, unless it is 0
 )
+
+// alsoCurrent marks a greeting that was also sent in the current format. Only
+// older members answer it.
+const alsoCurrent = 1
 
 // isOlderField reports whether older members do not take id for that of a space.
 func isOlderField(id uint32) bool {
@@ -177,9 +181,9 @@ func (m *Member) olderDirectoryReplaces(sp *Space) bool {
 	return sp == m.directory.Space && m.hasOlder() && m.older.directory.catchUp.state == complete
 }
 
-// broadcastsInOlderFormat reports whether older members must be able to forward
-// the entries of a space.
-func (m *Member) broadcastsInOlderFormat(space ref) bool {
+// acceptsOlderBroadcast reports whether an entry without the name of its space is
+// used. Otherwise the identifier may be that of another name.
+func (m *Member) acceptsOlderBroadcast(space ref) bool {
 	return m.hasOlder() || space.id == directoryRef.id || space.id == olderDirectoryRef.id
 }
 
@@ -284,13 +288,17 @@ func (m *Member) olderHead(kind byte, f flags, sp *Space) []byte {
 	return binary.LittleEndian.AppendUint32(b, sp.id)
 }
 
-// introduce asks a member for its digests that may not know this one, and whose
-// version may be unknown.
-func (m *Member) introduce(p *peer) {
-	to := m.ask(p)
-	to.older = true
-	m.sendAnnouncement(to)
-	m.sendOlderDigests(to, wantsReply)
+// silentAfter is the number of unanswered greetings after which a member may be
+// an older one. The first one may have been lost in a packet.
+const silentAfter = 2
+
+// greetOlder asks a member for its digests in the older format, if it has not
+// answered in the current one.
+func (m *Member) greetOlder(p *peer, to route) {
+	if p.unanswered > silentAfter {
+		to.older = true
+		m.sendOlderDigests(to, wantsReply)
+	}
 }
 
 // sendOlderDigests sends the digests of all spaces. It leaves out outdated ones,
@@ -311,7 +319,7 @@ func (m *Member) sendOlderDigests(to route, f flags) {
 	spaces := slices.Concat(m.directory.all, m.opened)
 	for _, s := range []state{complete, fetching} {
 		if s == fetching {
-			add(incompleteID, 0)
+			add(incompleteID, alsoCurrent*flag(f&wantsReply != 0 && !m.roster.alive[to.name].shares()))
 		}
 		for _, sp := range spaces {
 			if sp.catchUp.state != s {
@@ -331,7 +339,7 @@ func (m *Member) receiveOlder(kind byte, r *reader) {
 	switch kind {
 	case olderBroadcast:
 		for space, e := range r.olderEntries(m.now) {
-			if m.broadcastsInOlderFormat(space) { // otherwise the identifier may be that of another name
+			if m.acceptsOlderBroadcast(space) {
 				m.receiveBroadcast(space, e)
 			}
 		}
@@ -381,8 +389,8 @@ func (r *reader) olderEntries(now time.Duration) iter.Seq2[ref, *entry] {
 // receiveOlderDigests handles digests without names. Unless the sender is an
 // older member, only the directories are compared. Then the two know each other.
 func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *reader) {
-	theirs, hasAge, byID := r.olderDigests(f)
-	if r.failed {
+	theirs, hasAge, isCopy, byID := r.olderDigests(f)
+	if r.failed || isCopy {
 		return
 	}
 	if !hasAge { // a version before 499da43
@@ -410,13 +418,10 @@ func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *rea
 		list = append(list, d)
 	}
 	m.receiveDigests(from, f, list)
-	if f&wantsReply != 0 && isKnown && !a.Older() {
-		m.sendDigests(route{name: from.name}, 0, digestsOf(m.sharedWith(from.name)[len(m.directory.all):]))
-	}
 }
 
 // olderDigests reads the rest of a message of the kind olderDigests.
-func (r *reader) olderDigests(f flags) (a age, hasAge bool, byID map[uint32]digest) {
+func (r *reader) olderDigests(f flags) (a age, hasAge, isCopy bool, byID map[uint32]digest) {
 	byID = make(map[uint32]digest)
 	next := digest{state: fetching}
 	if f&isComplete != 0 { // counts only without an age
@@ -430,7 +435,7 @@ func (r *reader) olderDigests(f flags) (a age, hasAge bool, byID map[uint32]dige
 		case aloneID:
 			a.total = a.contact + seconds(uint64(uint32(number)))
 		case incompleteID:
-			next.state = fetching
+			next.state, isCopy = fetching, number == alsoCurrent
 		case forgottenID:
 			next.forgotten = number
 		default:
@@ -438,7 +443,7 @@ func (r *reader) olderDigests(f flags) (a age, hasAge bool, byID map[uint32]dige
 			byID[id], next.forgotten = next, 0
 		}
 	}
-	return a, hasAge, byID
+	return a, hasAge, isCopy, byID
 }
 
 // receiveNotice requests a large value, unless this member has it or a newer one,
