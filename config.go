@@ -324,6 +324,10 @@ type Config struct {
 	// partition. Members that have left, or were removed by ForceRemove, are
 	// not contacted. 0 disables reconnects.
 	//
+	// A node that has lost at least half of the members tries every few seconds,
+	// so a partition heals at once. Other attempts become rarer after 30 s, and
+	// so do those at an address that another node has received.
+	//
 	// For the same time, the node tries its seeds again: the latest 64
 	// addresses of successful calls of Join. While at least half of the cluster
 	// has failed, it joins whoever runs there. Otherwise it tries only an address

@@ -1,6 +1,7 @@
 package memberlist_test
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -280,5 +281,66 @@ func TestRestartsAreSeenAtOnce(t *testing.T) {
 				t.Errorf("after run %d: a sees %d members, b %d", run+1, a.NumMembers(), b.NumMembers())
 			}
 		}
+	})
+}
+
+// warningCounter is a log that counts its warnings.
+type warningCounter struct{ atomic.Int64 }
+
+func (w *warningCounter) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("[WARN]")) {
+		w.Add(1)
+	}
+	return len(line), nil
+}
+
+// A node of another cluster gets the address of the only other member. So half
+// of the members are missing, as in a partition.
+func TestNodeAtOldAddressIsLeftAlone(t *testing.T) {
+	for desc, change := range map[string]func(*memberlist.Config){
+		"another name":  func(c *memberlist.Config) { c.Name = "neighbor" },
+		"another label": func(c *memberlist.Config) { c.Label = "another" },
+		"another key":   func(c *memberlist.Config) { c.SecretKey = make([]byte, 16) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newVirtualCluster(t)
+			s.start("a", lan)
+			b := s.start("b", lan)
+			time.Sleep(10 * time.Second)
+			b.Shutdown()
+			time.Sleep(time.Minute)
+			warnings := new(warningCounter)
+			s.create("b", lan, change, func(c *memberlist.Config) { c.Logger, c.LogOutput = nil, warnings })
+			time.Sleep(10 * time.Minute)
+			warnings.Store(0)
+			time.Sleep(10 * time.Minute)
+			if got := warnings.Load(); got > 8 { // 0.35 are expected
+				t.Errorf("%s: %d warnings in ten minutes", desc, got)
+			}
+		})
+	}
+}
+
+// Node c uses a new key before the others have it, so it looks like a node of
+// another cluster. They must find it as soon as they get the key.
+func TestMissingKeyHealsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		oldKey, newKey := make([]byte, 16), make([]byte, 32)
+		rings := make(map[string]*memberlist.Keyring)
+		for _, name := range []string{"a", "b", "c"} {
+			rings[name], _ = memberlist.NewKeyring(nil, oldKey)
+			s.start(name, lan, func(c *memberlist.Config) { c.Keyring = rings[name] })
+		}
+		time.Sleep(10 * time.Second)
+		if err := errors.Join(rings["c"].AddKey(newKey), rings["c"].UseKey(newKey)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Minute)
+		s.waitForMembers("a b", "a", "b")
+		if err := errors.Join(rings["a"].AddKey(newKey), rings["b"].AddKey(newKey)); err != nil {
+			t.Fatal(err)
+		}
+		s.waitForMembers("a b c", "a", "b", "c")
 	})
 }

@@ -30,11 +30,28 @@ func (s *Server) RunPing(p swim.StreamPing) {
 	if p.Stranger {
 		ping = s.PingUnrecorded
 	}
+	begun := time.Now()
 	err := ping(ctx, p)
 	if err != nil {
 		s.Log.Debug("stream ping failed", "member", p.Name, logging.Error(err))
 	}
-	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPingDone(now, p.Seq, OutcomeOf(err)) })
+	outcome := OutcomeOf(err)
+	if p.Stranger && s.showsOtherNode(p.Peer, err, time.Since(begun)) {
+		outcome = swim.OtherNode
+	}
+	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPingDone(now, p.Seq, outcome) })
+}
+
+// showsOtherNode reports whether the error of a stream ping, which has taken
+// the given time, shows that another node has the address. A proxy that cannot
+// reach its destination is none. A failed handshake of the transport shows
+// nothing either: the certificate of the member may have expired.
+func (s *Server) showsOtherNode(at swim.Peer, err error, took time.Duration) bool {
+	if err == nil || isAlert(err) || diagnose.CodeOf(err, "") != "" {
+		return false
+	}
+	const overTCP = false
+	return s.Refused(context.Background(), at, err, took, overTCP)
 }
 
 // connRefusedOnWindows is WSAECONNREFUSED, the error of a refused connection on

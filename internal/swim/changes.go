@@ -259,8 +259,8 @@ func (m *Machine) change(x *member, to State) {
 	was, since := x.state, x.since
 	ended := was == Suspect && x.suspicion.refused // its process has ended
 
-	if was == Alive && m.clock.since(since) >= m.params.intervals(10) { // a forged member would be suspected by then
-		x.proven = true
+	if was == Alive && m.clock.since(since) >= m.params.intervals(proofTime) {
+		x.proof = aliveForLong
 	}
 	if !m.table.setState(x, to, m.clock.now) {
 		return
@@ -285,12 +285,11 @@ func (m *Machine) change(x *member, to State) {
 		m.noteReturn(x, was == Suspect && !ended)
 	case Dead:
 		r := m.record(x)
-		r.doubtful, r.extraWait = !x.answered && !x.proven, m.extraWait(x)
+		r.extraWait = m.extraWait(x)
 		if ended { // the false alarms were not about the next process
 			r.alarm = 0
 		}
-		m.records.setFailed(r, true, m.clock.now)
-		m.scheduleReconnects()
+		m.beginSearch(x, r)
 	case Left:
 		m.settleName(x)
 		m.forget(m.records.find(x.Name))
@@ -305,7 +304,7 @@ func (m *Machine) noteReturn(x *member, falseAlarm bool) {
 		m.record(x).alarm = m.clock.now.after(alarmTime)
 	}
 	if r := m.records.find(x.Name); r != nil {
-		m.records.setFailed(r, false, 0)
+		m.endSearch(r)
 		r.removed, r.back = false, m.clock.now.after(backTime)
 	}
 }

@@ -89,7 +89,7 @@ func (m *testMachine) addMembers(names ...string) {
 	for _, n := range names {
 		m.Alive(m.now, aliveOf(n, int(n[0]-'a')+1, 1))
 		if x := m.table.find(n); x != nil {
-			x.proven = true // as if it had been a member for some time
+			x.proof = aliveForLong // as if it had been a member for some time
 		}
 	}
 	m.DropBroadcasts()

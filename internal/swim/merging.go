@@ -30,10 +30,6 @@ const (
 	// does not know it may take it in. The cluster has resolved the host name
 	// of a former member, and the node may be the first one of a new cluster.
 	settleTime = 10 * time.Second
-	// strangerPause is the mean time between two attempts to reconnect to a
-	// member whose address belongs to another cluster. It is shorter while the
-	// failure is more recent than that: the other members there may not stay.
-	strangerPause = 5 * time.Minute
 )
 
 // merging is what this node knows about the cluster to which it belongs.

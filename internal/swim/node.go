@@ -81,7 +81,7 @@ func (n *node) emit(e Event) {
 // emitFor appends an event about a member.
 func (n *node) emitFor(x *member, e Event) {
 	e.Member = n.clock.snapshot(x)
-	e.Answered = x.answered || x.proven
+	e.Answered = x.answered || x.proof == aliveForLong
 	n.emit(e)
 }
 

@@ -58,9 +58,10 @@ type Outcome uint8
 
 // The outcomes of a stream ping.
 const (
-	NoAnswer Outcome = iota // no ack, or a wrong one
-	Answered                // the member has sent an ack
-	Refused                 // the host has refused the connection: no process listens there
+	NoAnswer  Outcome = iota // no ack, or a wrong one
+	Answered                 // the member has sent an ack
+	Refused                  // the host has refused the connection: no process listens there
+	OtherNode                // a node with another name, label or key has the address; only for StreamPing.Stranger
 )
 
 // Broadcast is a message that was queued. It replaces a queued one with the same

@@ -52,6 +52,13 @@ func (x *member) hasCoordinate() bool {
 	return x != nil && x.place != nil && x.place.coordinate.Valid()
 }
 
+// sendsNoCoordinate reports whether the acks of a member lack a coordinate, as
+// those of hashicorp/memberlist do. A single ack does not show that: a node has
+// no coordinate before its own first probe.
+func (x *member) sendsNoCoordinate() bool {
+	return x.place != nil && x.place.rtts[1] > 0 && !x.hasCoordinate()
+}
+
 // zone returns the zone of a member, or "".
 func (x *member) zone() string {
 	if x.place == nil {

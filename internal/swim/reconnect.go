@@ -4,50 +4,77 @@ import (
 	"math"
 	"math/rand/v2"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // Reconnects. Failed members are pinged again and again. After a long partition
 // neither side has members of the other side in its table, so nothing else
 // would show that the network works again.
+//
+// But most failed members never return, and pings to them fill logs: that of
+// the transport, or that of the node that gets the address. So only the side of
+// a partition that has lost at least half of the members keeps the full pace.
+// There is always such a side. All other pings become rarer as the failure
+// grows older, see search.pause.
 const (
-	// A node pings its failed members one after another. The time between two
-	// such pings is a multiple of a base interval, which is reconnectPeriods
-	// probe intervals, but at most maxReconnectInterval. With up to reconnectFew
-	// members, all nodes together send one ping per base interval. Beyond
-	// reconnectMany members, their total rate stays the same.
+	// At the full pace, a node pings one failed member after another. The time
+	// between two such pings is a multiple of a base interval, which is
+	// reconnectPeriods probe intervals, but at most maxReconnectInterval. With
+	// up to reconnectFew members, all nodes together send one ping per base
+	// interval. Beyond reconnectMany members, their total rate stays the same.
 	reconnectPeriods     = 2
 	maxReconnectInterval = 2 * time.Second
 	reconnectFew         = 5
 	reconnectMany        = 40
-	// For every failedPerPing failed members, one more is pinged in each interval,
-	// up to maxPings.
+	// For every failedPerPing failed members, one more is pinged in each
+	// interval, up to maxPings. So a large partition is searched faster.
 	failedPerPing = 50
 	maxPings      = 8
+
+	// fullPaceTime is how long each failed member is pinged at the full pace.
+	// Most restarts take less.
+	fullPaceTime = 30 * time.Second
+	// splitTime is the longest time in which a node detects all failures of one
+	// partition: with DefaultWANConfig and 1,000 members it takes minutes.
+	splitTime = 10 * time.Minute
+
 	// After a failed member has answered a ping, it is not pinged for
 	// backoffUnit. Otherwise a member that refuses the push/pull that follows
 	// would be contacted all the time. The pause grows by backoffUnit with each
 	// answer, up to maxBackoff times backoffUnit.
 	backoffUnit = 5 * time.Second
 	maxBackoff  = 3
-	// An attacker can announce members that do not exist, with the address of a
-	// victim. So a failed member that may be forged is pinged less and less often
-	// after doubtTime: the pause is 1/doubtParts of the time since its failure.
-	doubtTime  = 10 * time.Minute
-	doubtParts = 4
 )
 
-// reconnects is the schedule of the pings to failed members. Another node may use
-// the address of a failed member now. So a push/pull follows only if the node that
-// answers has the expected name.
+// reconnects is the schedule of the pings to failed members. Another node may
+// use the address of a failed member now. So a push/pull follows only if the
+// node that answers has the expected name.
 type reconnects struct {
 	timer
-	from       instant // when the current interval began
-	percent    int     // its length, in percent of reconnectInterval
-	connecting string  // name of the member that has answered, during the push/pull with it; or ""
+	from       instant     // when the current interval began
+	percent    int         // its length, in percent of reconnectInterval
+	connecting string      // name of the member that has answered, during the push/pull with it; or ""
+	keys       []*wire.Key // the result of Params.Keys in the previous interval
+}
+
+// search is what this node knows about its pings to one failed member.
+type search struct {
+	began   instant // the failure, or a later change of our keys
+	next    instant // earliest time of the next ping
+	answers int     // number of pings that the member has answered
+
+	seq      uint32  // sequence number of the latest ping
+	streamed bool    // a stream ping has ended, so they are allowed for this member
+	outcome  Outcome // of the latest stream ping
+
+	split    bool // it failed when this node lost half of the members, so it may be behind a partition
+	passive  bool // it runs hashicorp/memberlist, and so does not look for this node
+	doubtful bool // an attacker may have forged it, with the address of a victim
 }
 
 // reconnectInterval returns the mean time between two pings of a node to failed
-// members, in a cluster with so many living members (see reconnectPeriods).
+// members at the full pace, in a cluster with so many living members.
 func reconnectInterval(probeInterval time.Duration, members int) time.Duration {
 	base := maxReconnectInterval
 	if p := multiply(probeInterval, reconnectPeriods, 1); p > 0 {
@@ -58,9 +85,9 @@ func reconnectInterval(probeInterval time.Duration, members int) time.Duration {
 }
 
 // due returns the time of the next ping. If the timer is set already, only the
-// length of its interval changes. All members notice a failure at nearly the same
-// time. To avoid that they all ping at the same time, each interval is multiplied
-// by a random factor from 0.5 to 1.5.
+// length of its interval changes. All members notice a failure at nearly the
+// same time. To avoid that they all ping at the same time, each interval is
+// multiplied by a random factor from 0.5 to 1.5.
 func (rs *reconnects) due(now instant, interval time.Duration, random *rand.Rand) instant {
 	if !rs.isSet() {
 		rs.from, rs.percent = now, 50+random.IntN(101)
@@ -68,69 +95,120 @@ func (rs *reconnects) due(now instant, interval time.Duration, random *rand.Rand
 	return rs.from.after(multiply(interval, rs.percent, 100))
 }
 
-// connect reports whether a push/pull with a failed member that has answered may
-// begin, and records it if so.
+// connect reports whether a push/pull with a failed member that has answered
+// may begin, and records it if so.
 func (rs *reconnects) connect(r *record, now instant, random *rand.Rand) bool {
-	if rs.connecting != "" || r.next > now {
+	if rs.connecting != "" || r.search.next > now {
 		return false
 	}
 	rs.connecting = r.Name
-	r.answers++
-	r.pause(now, multiply(backoffUnit, min(r.answers, maxBackoff), 1), random)
+	r.search.answers++
+	r.search.suspend(now, multiply(backoffUnit, min(r.search.answers, maxBackoff), 1), random)
 	return true
 }
 
-// pause suspends the pings to a failed member, for a random time between d/2 and
-// 3d/2.
-func (r *record) pause(now instant, d time.Duration, random *rand.Rand) {
-	r.next = now.after(d/2 + time.Duration(random.Int64N(int64(d))))
+// suspend suspends the pings for a random time between d/2 and 3d/2.
+func (s *search) suspend(now instant, d time.Duration, random *rand.Rand) {
+	s.next = now.after(d/2 + time.Duration(random.Int64N(int64(d))))
 }
 
-// pingsPerInterval returns how many failed members are pinged at once. Members
-// that may be forged do not raise the number.
-func (rs *records) pingsPerInterval() int {
-	failed := 0
+// pause returns the mean time between two pings of all members together. 0
+// means the full pace. The more a ping disturbs, the longer is the pause.
+func (s *search) pause(now instant) time.Duration {
+	age := time.Duration(now - s.began)
+	switch {
+	case s.outcome == OtherNode: // it logs a warning for each ping
+		return multiply(age, 2, 1)
+	case age < fullPaceTime:
+		return 0
+	case s.doubtful:
+		return age / 2
+	case s.split, s.passive:
+		return 0
+	case s.outcome == Refused: // only a kernel answers, and the process may restart there
+		return age / 30
+	}
+	return age / 2
+}
+
+// share returns which part of the pings of the full pace is sent, from 0 to 1.
+// At the full pace, all members together send one ping in each fullPace.
+func (s *search) share(now instant, fullPace time.Duration) float64 {
+	pause := s.pause(now)
+	if pause <= fullPace {
+		return 1
+	}
+	return float64(fullPace) / float64(pause)
+}
+
+// mayPing reports whether a member has failed and may be pinged now. A member
+// that must pass a return test is pinged by this test.
+func (r *record) mayPing(now instant) bool {
+	return r.failed && r.test == nil && r.search.next <= now
+}
+
+// searches iterates over the searches for all failed members.
+func (rs *records) searches(yield func(*search) bool) {
 	for _, r := range rs.list {
-		if r.failed && !r.doubtful {
-			failed++
+		if r.failed && !yield(&r.search) {
+			return
 		}
 	}
-	return min(1+failed/failedPerPing, maxPings)
 }
 
-// chooseFailed returns a failed member to ping, or nil. The choice is random, so
-// that the nodes together soon try all of them. The weight of a member falls with
-// the square root of the time since its failure: recent failures are more likely
-// to end, but a long partition must end, too.
-func (rs *records) chooseFailed(now instant, random *rand.Rand) (found *record) {
+// markSplit records that the recent failures may stem from a partition. The
+// mark stays if new members replace the failed ones, because they may do so on
+// both sides.
+func (rs *records) markSplit(now instant) {
+	for _, r := range rs.list {
+		if r.failed && now < r.failedAt.after(splitTime) {
+			r.search.split = true
+		}
+	}
+}
+
+// pingsPerInterval returns how many failed members are pinged at once by a node
+// whose cluster has so many living members. The smaller side of a partition
+// also sends the pings that the larger one leaves out. Members that may be
+// forged do not raise the number.
+func (rs *records) pingsPerInterval(living int) int {
+	failed, split := 0, 0
+	for s := range rs.searches {
+		if s.doubtful {
+			continue
+		}
+		failed++
+		if s.split {
+			split++
+		}
+	}
+	pings := 1 + failed/failedPerPing
+	if split > living {
+		pings *= 2
+	}
+	return min(pings, maxPings)
+}
+
+// chooseFailed returns a failed member to ping, or nil if there is none or this
+// ping is left out. fullPace is as for search.share. The choice is random, so
+// that the nodes together soon try all of them. The weight of a member falls
+// with the square root of the time since its failure: recent failures are more
+// likely to end, but a long partition must end, too.
+func (rs *records) chooseFailed(now instant, fullPace time.Duration, random *rand.Rand) (found *record) {
 	total := 0.0
 	for _, r := range rs.list {
 		if !r.mayPing(now) {
 			continue
 		}
-		weight := 1 / math.Sqrt(1+float64(time.Duration(now-r.failedAt)/time.Second))
-		if total += weight; random.Float64() < weight/total {
+		seconds := float64(time.Duration(now-r.failedAt) / time.Second)
+		weight := r.search.share(now, fullPace) / math.Sqrt(1+seconds)
+		total += weight
+		if random.Float64() < weight/total {
 			found = r
 		}
 	}
-	return found
-}
-
-// latestFailed returns the member that failed last and may be pinged, or nil. It is
-// pinged in every second interval, because its process may be restarting.
-func (rs *records) latestFailed(now instant) (found *record) {
-	for _, r := range rs.list {
-		if r.mayPing(now) && (found == nil || r.failedAt > found.failedAt) {
-			found = r
-		}
+	if found == nil || random.Float64() >= found.search.share(now, fullPace) {
+		return nil
 	}
 	return found
-}
-
-// mayPing reports whether a member has failed and may be pinged now. A member that
-// must pass a test is pinged by this test.
-func (r *record) mayPing(now instant) bool {
-	age := time.Duration(now - r.failedAt)
-	rare := r.doubtful && age >= doubtTime && now < r.pinged.after(age/doubtParts)
-	return r.failed && r.test == nil && r.next <= now && !rare
 }

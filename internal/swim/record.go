@@ -37,10 +37,7 @@ type record struct {
 
 	failed   bool    // it was declared dead, and has neither returned nor left
 	failedAt instant // when it was declared dead
-	pinged   instant // time of the latest reconnect ping
-	next     instant // earliest time of the next one
-	answers  int     // number of reconnect pings that it has answered since its failure
-	doubtful bool    // it may be forged: it has never answered, and was not alive for long
+	search   search  // valid while failed is true
 
 	extraWait time.Duration // for its distance at the time of its failure, see node.extraWait
 
@@ -164,6 +161,6 @@ func (rs *records) setFailed(x *record, failed bool, now instant) {
 	}
 	x.failed = failed
 	if failed {
-		x.failedAt, x.pinged, x.next, x.answers = now, now, now, 0
+		x.failedAt, x.search = now, search{began: now}
 	}
 }

@@ -1,13 +1,6 @@
 package swim
 
-import (
-	"errors"
-	"slices"
-	"time"
-)
-
-// How a member comes back: the machine's side of returntest.go, takeover.go and
-// reconnect.go.
+// How a member comes back: the machine's side of returntest.go and takeover.go.
 
 // testsReturn reports whether a claim that a dead member is alive must wait until
 // the member has passed a test, and begins the test.
@@ -135,71 +128,5 @@ func (m *Machine) transferName(a *ask) {
 func (m *Machine) settleName(x *member) {
 	if r := m.records.find(x.Name); r != nil {
 		r.rival = nil
-	}
-}
-
-// scheduleReconnects sets the time of the next pings, if there are failed members.
-// If it is set already, it is adjusted to the present size of the cluster.
-func (m *Machine) scheduleReconnects() {
-	if rs := &m.reconnects; m.NumFailed() > 0 && !m.HasLeft() {
-		m.timers.set(&rs.timer, rs, rs.due(m.clock.now, reconnectInterval(m.params.ProbeInterval, m.table.present), m.rand))
-	}
-}
-
-// pingFailed pings failed members, unless a push/pull with one is in progress. A
-// member whose address a living member has now is given up instead.
-func (m *Machine) pingFailed() {
-	m.records.dropExpired(m.clock.now)
-	for n := m.records.pingsPerInterval(); n > 0 && m.reconnects.connecting == ""; n-- {
-		r := m.records.chooseFailed(m.clock.now, m.rand)
-		if n == 1 && m.rand.IntN(2) == 0 {
-			r = m.records.latestFailed(m.clock.now)
-		}
-		switch {
-		case r == nil:
-		case slices.ContainsFunc(m.table.order, func(x *member) bool { return isAlive(x) && x.Addr == r.Addr }):
-			m.records.setFailed(r, false, 0)
-		default:
-			m.askFailed(r)
-		}
-	}
-	m.scheduleReconnects()
-}
-
-// PingFailed pings a failed member out of turn, because the caller has heard that
-// it is alive. It has no effect on any other name.
-func (m *Machine) PingFailed(now time.Time, name string) {
-	if r := m.records.find(name); m.observe(now) && r != nil && r.mayPing(m.clock.now) && m.params.enabled(Reconcile) {
-		m.askFailed(r)
-	}
-}
-
-// askFailed pings a failed member.
-func (m *Machine) askFailed(r *record) {
-	r.pinged = m.clock.now
-	m.asks.check(toReconnect, nil, r.Identity, nil, m.params.ProbeTimeout)
-}
-
-// reconnect starts a push/pull with a failed member that has answered, unless it
-// has changed its address since the ping.
-func (m *Machine) reconnect(id *Identity) {
-	r := m.records.find(id.Name)
-	if r != nil && r.failed && r.Addr == id.Addr && !m.HasLeft() && m.reconnects.connect(r, m.clock.now, m.rand) {
-		m.requestPushPull(r.target().Peer, Reconnect)
-	}
-}
-
-// reconnected handles the end of that push/pull.
-func (m *Machine) reconnected(with Peer, err error) {
-	m.reconnects.connecting = ""
-	if r := m.records.find(with.Name); r != nil && errors.Is(err, ErrOtherCluster) {
-		r.pause(m.clock.now, max(backoffUnit, min(m.clock.since(r.failedAt), strangerPause)), m.rand)
-	}
-	if err != nil {
-		return
-	}
-	m.startRound(minJoinDelay, maxJoinDelay, with)
-	if x := m.table.find(with.Name); x != nil {
-		m.emitFor(x, Event{Kind: Reconnected})
 	}
 }

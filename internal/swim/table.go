@@ -22,7 +22,7 @@ type member struct {
 	mark        uint32 // number of the latest call of sample that returned this member
 	state       State
 	answered    bool       // it has answered this node
-	proven      bool       // it was alive for some time without a suspicion
+	proof       proof      // that it is not forged, besides answered
 	selected    bool       // by the latest call of Select
 	since       instant    // time of the latest change of state
 	carried     instant    // time of the latest reply to it that could carry broadcasts
@@ -30,6 +30,20 @@ type member struct {
 	removal     *timer     // when a dead or left member is removed from the table; nil: it stays
 	place       *place     // its zone and distance, or nil
 }
+
+// proof is a sign that a member exists, and was not forged by an attacker.
+type proof uint8
+
+// The proofs, from the weakest to the strongest.
+const (
+	noProof      proof = iota
+	listedInJoin       // it was alive in the response to a join of this node
+	aliveForLong       // it was alive for proofTime without a suspicion
+)
+
+// proofTime is the number of probe intervals within which some member would
+// have suspected a forged one.
+const proofTime = 10
 
 func isAlive(x *member) bool   { return x.state == Alive }
 func isPresent(x *member) bool { return x.state.present() }

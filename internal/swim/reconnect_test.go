@@ -76,26 +76,25 @@ func TestReconnectInterval(t *testing.T) {
 }
 
 // Member b has failed directly after it was announced, so it may be forged. It
-// must be pinged less and less often. If it answers after an hour, a push/pull
-// must follow.
+// must be pinged less and less often, although half of the members are missing.
 func TestPossiblyForgedMemberIsPingedRarely(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.GossipInterval, p.PushPullInterval = 0, 0 })
 	m.Alive(m.now, aliveOf("b", 2, 1))
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "x"})
 	m.takeOutput()
-	early, late := m.countPings(10 * time.Minute)["b"], m.countPings(time.Hour)["b"]
-	if early < 250 || late < 5 || late > 10 {
-		t.Errorf("%d pings in ten minutes, and %d in the next hour", early, late)
+	early, late := m.countPings(fullPaceTime)["b"], m.countPings(time.Hour)["b"]
+	if early < 10 || late < 3 || late > 20 {
+		t.Errorf("%d pings at first, and %d in the next hour", early, late)
 	}
 	var found []PushPull
-	m.run(time.Hour, func(out *Output) {
+	m.run(12*time.Hour, func(out *Output) {
 		found = append(found, out.PushPulls...)
 		for _, p := range out.Packets {
 			m.Ack(m.now, &wire.Ack{SeqNo: pingIn(t, p).SeqNo})
 		}
 	})
 	if len(found) == 0 || found[0].Purpose != Reconnect {
-		t.Errorf("push/pulls %+v", found)
+		t.Errorf("push/pulls after b has answered: %+v", found)
 	}
 }
 
@@ -106,14 +105,15 @@ func TestReconnectOrder(t *testing.T) {
 	for i := range 300 {
 		name := fmt.Sprint("n", i)
 		m.Alive(m.now, aliveOf(name, 100+i, 1))
-		m.table.find(name).proven = true
+		m.table.find(name).proof = aliveForLong
 		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: name, From: "x"})
 	}
+	m.run(time.Minute, nil)
 	m.advance(time.Hour)
 	m.addMembers("l")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "l", From: "x"})
-	if got := m.countPings(time.Minute); got["l"] < 12 {
-		t.Errorf("the member that failed last was pinged %d times in a minute", got["l"])
+	if got := m.countPings(time.Minute); got["l"] < 8 {
+		t.Errorf("the member that failed last was pinged %d times in a minute, and the others once on average", got["l"])
 	}
 	if got := m.countPings(5 * time.Minute); len(got) < 270 {
 		t.Errorf("only %d members were pinged within five minutes", len(got))
@@ -386,11 +386,11 @@ func TestLostHalf(t *testing.T) {
 // The address of b belongs to another cluster. The older the failure is, the less
 // likely is that to change.
 func TestPauseAfterRefusalGrows(t *testing.T) {
-	for age, want := range map[time.Duration]time.Duration{0: backoffUnit, time.Minute: time.Minute, time.Hour: strangerPause} {
+	for age, want := range map[time.Duration]time.Duration{0: backoffUnit, time.Minute: time.Minute, time.Hour: time.Hour} {
 		m := newReconnectingMachine(t, "b")
 		m.advance(age)
 		m.PushPullDone(m.now, PushPull{Peer: Peer{Name: "b"}, Purpose: Reconnect}, 0, ErrOtherCluster)
-		if got := time.Duration(m.records.find("b").next - m.clock.now); got < want/2 || got > want*3/2 {
+		if got := time.Duration(m.records.find("b").search.next - m.clock.now); got < want/2 || got > want*3/2 {
 			t.Errorf("%v after the failure, the pause is %v, want about %v", age, got, want)
 		}
 	}
