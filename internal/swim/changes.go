@@ -189,7 +189,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 			m.leaveEchoed()
 		}
 	case x != m.self && m.mayBeOutdated(x, d):
-		m.receiveSuspect((*wire.Suspect)(d))
+		m.receiveSuspect(d.Suspicion())
 		m.confirmDeath(x, d.From)
 	case x != m.self:
 		m.markDead(x, d)

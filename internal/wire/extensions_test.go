@@ -15,7 +15,11 @@ func dropExtensions(m message) {
 	case *Row:
 		m.Zone = ""
 	case *Ack:
-		m.Coordinate = nil
+		m.Coordinate, m.Watch = nil, false
+	case *Ping:
+		m.Watch = false
+	case *Dead:
+		m.Crashed = false
 	}
 }
 
@@ -27,7 +31,7 @@ func decodesAll(m message, b []byte) bool {
 
 // hashicorp/memberlist decodes messages with go-msgpack, and so do earlier
 // versions of this library if a message has unknown fields.
-func TestOthersSkipZonesAndCoordinates(t *testing.T) {
+func TestOthersSkipExtensions(t *testing.T) {
 	addr := []byte{10, 0, 0, 2}
 	for _, c := range []struct {
 		m    message
@@ -38,6 +42,11 @@ func TestOthersSkipZonesAndCoordinates(t *testing.T) {
 		{&Row{Name: "a", Addr: addr, Port: 1, Incarnation: 1, Vsn: usualVersions, Zone: "z"}, 0},
 		{&Ack{SeqNo: 1, Coordinate: []byte{1, 2}}, 1},
 		{&Ack{SeqNo: 1, Coordinate: []byte{1, 2}, Payload: []byte{3}}, 1},
+		{&Ack{SeqNo: 1, Watch: true}, 1},
+		{&Ack{SeqNo: 1, Coordinate: []byte{1, 2}, Payload: []byte{3}, Watch: true}, 1},
+		{&Ping{SeqNo: 1, Node: "a", Watch: true}, 1},
+		{&Ping{SeqNo: 1, Node: "a", SourceAddr: addr, SourcePort: 1, SourceNode: "b", Watch: true}, 1},
+		{&Dead{Incarnation: 1, Node: "a", From: "b", Crashed: true}, 1},
 	} {
 		body, kind := c.m.Append(nil)[c.head:], reflect.TypeOf(c.m).Elem()
 		ours, theirs := reflect.New(kind).Interface().(message), reflect.New(kind).Interface()

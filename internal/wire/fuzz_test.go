@@ -27,6 +27,7 @@ type (
 		SourceAddr []byte `codec:",omitempty"`
 		SourcePort uint16 `codec:",omitempty"`
 		SourceNode string `codec:",omitempty"`
+		Watch      bool   `codec:"-"`
 	}
 	referenceIndirectPing struct {
 		SeqNo      uint32

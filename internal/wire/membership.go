@@ -15,12 +15,11 @@ type Suspect struct {
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Suspect) Append(b []byte) []byte {
-	return x.appendAs(b, TypeSuspect)
+	return x.appendFields(append(b, byte(TypeSuspect), fixMap|3))
 }
 
-// appendAs is Append for message type t. Dead uses it too.
-func (x *Suspect) appendAs(b []byte, t Type) []byte {
-	b = append(b, byte(t), fixMap|3) // a msgpack map with 3 fields
+// appendFields appends the three fields, which a dead message has, too.
+func (x *Suspect) appendFields(b []byte) []byte {
 	b = appendText(append(b, keyFrom...), x.From)
 	b = appendUint(append(b, keyIncarnation...), x.Incarnation)
 	return appendText(append(b, keyNode...), x.Node)
@@ -36,14 +35,7 @@ func (x *Suspect) Decode(body []byte) error {
 // DecodeNext is like Decode but returns the bytes that follow the message. The
 // error wraps ErrShort if b ends inside the message.
 func (x *Suspect) DecodeNext(b []byte) (rest []byte, err error) {
-	var m Suspect
-	r := readMap(b, 3)
-	r = r.key(keyFrom)
-	m.From, r = r.text()
-	r = r.key(keyIncarnation)
-	m.Incarnation, r = r.uint32()
-	r = r.key(keyNode)
-	m.Node, r = r.text()
+	m, r := readMap(b, 3).suspectFields()
 	if r == nil { // invalid, or encoded differently than by Append
 		return decodeGeneric(b, x)
 	}
@@ -51,19 +43,58 @@ func (x *Suspect) DecodeNext(b []byte) (rest []byte, err error) {
 	return r, nil
 }
 
+// suspectFields reads what Suspect.appendFields has appended.
+func (r reader) suspectFields() (m Suspect, rest reader) {
+	r = r.key(keyFrom)
+	m.From, r = r.text()
+	r = r.key(keyIncarnation)
+	m.Incarnation, r = r.uint32()
+	r = r.key(keyNode)
+	m.Node, r = r.text()
+	return m, r
+}
+
 // Dead reports that a node has failed or, if Node and From are equal, that it
-// has left. Its encoding is the same as that of Suspect.
-type Dead Suspect
+// has left.
+type Dead struct {
+	Incarnation uint32
+	Node        string // the member that has failed or left
+	From        string // the member that reports it
+	// Crashed means that From has watched the node, and seen its process end. It
+	// is not sent if it is false. hashicorp/memberlist ignores it, and does not
+	// pass it on.
+	Crashed bool `codec:"-"`
+}
+
+// Suspicion returns the suspect message with the same fields.
+func (x *Dead) Suspicion() *Suspect {
+	return &Suspect{Incarnation: x.Incarnation, Node: x.Node, From: x.From}
+}
 
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
-func (x *Dead) Append(b []byte) []byte { return (*Suspect)(x).appendAs(b, TypeDead) }
+func (x *Dead) Append(b []byte) []byte {
+	b = append(b, byte(TypeDead), fixMap|(3+count(x.Crashed)))
+	return x.Suspicion().appendFields(appendFlag(b, keyCrashed, x.Crashed))
+}
 
 // Decode is like Suspect.Decode.
-func (x *Dead) Decode(body []byte) error { return (*Suspect)(x).Decode(body) }
+func (x *Dead) Decode(body []byte) error {
+	_, err := x.DecodeNext(body)
+	return err
+}
 
 // DecodeNext is like Suspect.DecodeNext.
-func (x *Dead) DecodeNext(b []byte) (rest []byte, err error) { return (*Suspect)(x).DecodeNext(b) }
+func (x *Dead) DecodeNext(b []byte) (rest []byte, err error) {
+	r, fields := readMapLen(b)
+	crashed, fields, r := r.flag(keyCrashed, fields)
+	m, r := r.suspectFields()
+	if r == nil || fields != 3 { // invalid, or encoded differently than by Append
+		return decodeGeneric(b, x)
+	}
+	*x = Dead{Incarnation: m.Incarnation, Node: m.Node, From: m.From, Crashed: crashed}
+	return r, nil
+}
 
 // Alive announces a member with its address and metadata.
 type Alive struct {

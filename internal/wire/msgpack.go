@@ -31,12 +31,13 @@ const (
 )
 
 // Encoded field names, each with its length prefix. In a message, the fields
-// are sorted by these names.
+// that hashicorp/memberlist knows are sorted by these names.
 const (
 	keyAddr         = "\xa4Addr"
 	keyAlgo         = "\xa4Algo"
 	keyBuf          = "\xa3Buf"
 	keyCoordinate   = "\xa1C"
+	keyCrashed      = "\xa1K"
 	keyError        = "\xa5Error"
 	keyFeatures     = "\xa1F"
 	keyFrom         = "\xa4From"
@@ -60,6 +61,7 @@ const (
 	keyUserStateLen = "\xacUserStateLen"
 	keyVia          = "\xa1V"
 	keyVsn          = "\xa3Vsn"
+	keyWatch        = "\xa1W"
 	keyZone         = "\xa1Z"
 )
 
@@ -243,6 +245,25 @@ func (r reader) bool() (bool, reader) {
 		return false, nil
 	}
 	return r[0] == fmtTrue, r[1:]
+}
+
+// appendFlag appends a field that is sent only if it is true.
+func appendFlag(b []byte, key string, set bool) []byte {
+	if !set {
+		return b
+	}
+	return appendBool(append(b, key...), true)
+}
+
+// flag reads a field that appendFlag may have appended. The map has the given
+// number of fields before the call, and remaining after it.
+func (r reader) flag(key string, fields int) (set bool, remaining int, rest reader) {
+	next := r.key(key)
+	if next == nil || fields < 1 {
+		return false, fields, r
+	}
+	set, rest = next.bool()
+	return set, fields - 1, rest
 }
 
 // text reads a string. The result aliases the message. Nil becomes an empty

@@ -10,13 +10,22 @@ type Ping struct {
 	SourceAddr []byte // IP address of the sender
 	SourcePort uint16 // port of the sender
 	SourceNode string // name of the sender
+	// Watch in a packet asks whether the node can be watched. On a stream it asks
+	// the node to keep the stream open: see Goodbye. It is not sent if it is
+	// false. hashicorp/memberlist ignores it.
+	Watch bool `codec:"-"`
 }
+
+// Goodbye is the only byte that follows the Ack on a watch stream. The watched
+// node sends it before it closes the stream on purpose.
+const Goodbye byte = 201
 
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Ping) Append(b []byte) []byte {
 	n := 2 + sourceFields(x.SourceAddr, x.SourceNode, x.SourcePort) // number of fields
-	b = append(b, byte(TypePing), fixMap|byte(n))
+	b = append(b, byte(TypePing), fixMap|(byte(n)+count(x.Watch)))
+	b = appendFlag(b, keyWatch, x.Watch)
 	b = appendText(append(b, keyNode...), x.Node)
 	b = appendUint(append(b, keySeqNo...), x.SeqNo)
 	return appendSource(b, x.SourceAddr, x.SourceNode, x.SourcePort)
@@ -34,6 +43,7 @@ func (x *Ping) Decode(body []byte) error {
 func (x *Ping) DecodeNext(b []byte) (rest []byte, err error) {
 	var m Ping
 	r, fields := readMapLen(b)
+	m.Watch, fields, r = r.flag(keyWatch, fields)
 	r = r.key(keyNode)
 	m.Node, r = r.text()
 	r = r.key(keySeqNo)
@@ -169,6 +179,8 @@ type Ack struct {
 	// Coordinate is the network coordinate of the sender, see package vivaldi.
 	// It is not sent if it is empty. hashicorp/memberlist ignores it.
 	Coordinate []byte `codec:"-"`
+	// Watch agrees to Ping.Watch. It is not sent if it is false.
+	Watch bool `codec:"-"`
 }
 
 // Append appends the encoded message, including its type byte, and returns the
@@ -176,7 +188,8 @@ type Ack struct {
 func (x *Ack) Append(b []byte) []byte {
 	located := len(x.Coordinate) > 0
 	withPayload := !located || x.Payload != nil // a missing field is nil; the coordinate uses its space
-	b = append(b, byte(TypeAck), fixMap|(1+count(located)+count(withPayload)))
+	b = append(b, byte(TypeAck), fixMap|(1+count(located)+count(withPayload)+count(x.Watch)))
+	b = appendFlag(b, keyWatch, x.Watch)
 	if located {
 		b = appendBytes(append(b, keyCoordinate...), x.Coordinate)
 	}
@@ -198,6 +211,7 @@ func (x *Ack) Decode(body []byte) error {
 func (x *Ack) DecodeNext(b []byte) (rest []byte, err error) {
 	var m Ack
 	r, fields := readMapLen(b)
+	m.Watch, fields, r = r.flag(keyWatch, fields)
 	if next := r.key(keyCoordinate); next != nil && fields > 1 {
 		m.Coordinate, r = next.bytes()
 		fields--
