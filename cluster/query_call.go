@@ -7,11 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/stream"
 )
 
 // callTimeout applies to calls whose context has no deadline. It is longer than
@@ -48,7 +50,44 @@ func (q queryNetwork) Stream(ctx context.Context, to string, msg []byte) error {
 	if member == nil {
 		return rpc.ErrGone
 	}
-	return q.node.sendOverStream(ctx, member, msg)
+	begun := time.Now()
+	err := q.node.sendOverStream(ctx, member, msg)
+	if stream.IsRefused(err) && !q.answersPings(ctx, member, time.Since(begun)) {
+		return rpc.ErrGone
+	}
+	return err
+}
+
+const (
+	// checkPings is the number of pings that a member must miss to count as gone.
+	// If 30 % of all packets are lost, one that runs misses them once in 3,000
+	// times.
+	checkPings = 12
+	// checkPingGap is the least time between two of them. Together with the
+	// packets before the stream, a call to an ended process takes a second.
+	checkPingGap = 20 * time.Millisecond
+)
+
+// answersPings reports whether a member answers packets although its host refuses
+// connections, as a firewall may do. roundTrip is how long the refusal has taken.
+func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node, roundTrip time.Duration) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answered := make(chan struct{}, checkPings)
+	for range checkPings {
+		go func() {
+			addr := &net.UDPAddr{IP: member.Addr, Port: int(member.Port)}
+			if _, err := q.node.Memberlist().PingContext(ctx, member.Name, addr); err == nil {
+				answered <- struct{}{}
+			}
+		}()
+		select {
+		case <-answered:
+			return true
+		case <-time.After(max(checkPingGap, roundTrip/2)):
+		}
+	}
+	return false
 }
 
 // withCallTimeout returns ctx with callTimeout, unless it has a deadline.

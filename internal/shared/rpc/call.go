@@ -95,7 +95,9 @@ func (e *Endpoint) callProcess(ctx context.Context, member string, r request) re
 	go func() {
 		defer abort()
 		defer e.buffers.Put(msg)
-		e.sendRepeatedly(sending, ended, member, *msg)
+		if gone := e.sendRepeatedly(sending, ended, member, *msg); gone {
+			e.finish(messageID{member, number}, result{err: ErrGone})
+		}
 	}()
 	res := e.wait(ctx, c.done)
 	// A response often overtakes the acknowledgement of its request. To abort
@@ -120,22 +122,26 @@ func (e *Endpoint) wait(ctx context.Context, done <-chan result) result {
 
 // sendRepeatedly sends a request until the call has ended, but at most for
 // repeatFor. A short request is sent in packets first, and then over streams.
-func (e *Endpoint) sendRepeatedly(ctx context.Context, ended <-chan struct{}, member string, msg []byte) {
+// The result is true if the network has found that the process is gone.
+func (e *Endpoint) sendRepeatedly(ctx context.Context, ended <-chan struct{}, member string, msg []byte) (gone bool) {
 	begun := time.Now()
 	for try := 0; ctx.Err() == nil && time.Since(begun) < repeatFor; try++ {
 		pause := packetRetry
 		if e.opts.TakesPacket(msg, try >= packetTries) {
 			e.opts.Network.Send(member, msg)
 		} else {
-			_ = e.opts.Network.Stream(ctx, member, msg)
+			if err := e.opts.Network.Stream(ctx, member, msg); errors.Is(err, ErrGone) {
+				return true
+			}
 			pause = streamRetry
 		}
 		select {
 		case <-time.After(pause):
 		case <-ended:
-			return
+			return false
 		}
 	}
+	return false
 }
 
 // begin registers a call, so that its response can be received.
@@ -156,11 +162,14 @@ func (e *Endpoint) forget(number uint64) {
 }
 
 // receiveResponse passes a response to the call that waits for it.
-func (e *Endpoint) receiveResponse(id messageID, r response) {
+func (e *Endpoint) receiveResponse(id messageID, r response) { e.finish(id, result{response: r}) }
+
+// finish passes a result to a call of the member id.from, if it still waits.
+func (e *Endpoint) finish(id messageID, r result) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if c := e.calls[id.number]; c != nil && c.member == id.from {
-		c.done <- result{response: r}
+		c.done <- r
 		delete(e.calls, id.number)
 	}
 }

@@ -18,6 +18,7 @@ type Network interface {
 	// Queue sends a message over a stream, in the background.
 	Queue(to string, msg []byte)
 	// Stream sends a message over a stream, and waits for its acknowledgement.
+	// ErrGone means that no process of the member can answer.
 	Stream(ctx context.Context, to string, msg []byte) error
 }
 
