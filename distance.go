@@ -19,7 +19,8 @@ func (m *Memberlist) Zone(member string) (zone string) {
 }
 
 // Distance estimates the round-trip time between two members, from their network
-// coordinates. One of them may be this node. Distance sends nothing.
+// coordinates. If one of them is this node, the result is the shorter of the two
+// latest measured round trips. Distance sends nothing.
 //
 // This node learns the coordinate of a member when it probes the member, or in
 // Ping. It probes one member per ProbeInterval. Until then ok is false. It stays
@@ -27,8 +28,8 @@ func (m *Memberlist) Zone(member string) (zone string) {
 // no coordinates.
 //
 // Use the result to choose near members, not for timeouts: half of the estimates
-// are wrong by a tenth or more, and members much nearer than the others cannot
-// be told apart.
+// between other members are wrong by a tenth or more, and they cannot tell apart
+// distances that are much shorter than the usual ones.
 func (m *Memberlist) Distance(a, b string) (rtt time.Duration, ok bool) {
 	if m.created() {
 		m.engine.View(func(c *swim.Machine) { rtt, ok = c.Distance(a, b) })

@@ -105,7 +105,8 @@ func (n *node) extraWait(x *member) time.Duration {
 }
 
 // Distance estimates the round-trip time between two members. It returns false
-// if one of them has sent no coordinate to this node.
+// if one of them has sent no coordinate to this node. The distances of this node
+// itself are measured, and so need no estimate.
 func (n *node) Distance(a, b string) (time.Duration, bool) {
 	x, y := n.table.find(a), n.table.find(b)
 	switch {
@@ -113,6 +114,10 @@ func (n *node) Distance(a, b string) (time.Duration, bool) {
 		return 0, true
 	case !x.hasCoordinate() || !y.hasCoordinate():
 		return 0, false
+	case x == n.self:
+		return y.place.rtts.usual(), true
+	case y == n.self:
+		return x.place.rtts.usual(), true
 	}
 	return x.place.coordinate.RTT(y.place.coordinate), true
 }

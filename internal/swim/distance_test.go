@@ -109,3 +109,17 @@ func TestFailedMemberKeepsItsDistance(t *testing.T) {
 		t.Errorf("%s is %q, and its stream ping may take %v", x.Name, m.state(x.Name), last)
 	}
 }
+
+func TestOwnDistancesAreMeasured(t *testing.T) {
+	const rtt = 80 * time.Millisecond
+	m := newZonedMachine(t, 1)
+	ping, to := m.awaitPing()
+	began := m.clock.time(m.asks.probe.began)
+	m.AckAt(began.Add(rtt), began.Add(rtt), to, &wire.Ack{SeqNo: ping.SeqNo, Coordinate: vivaldi.Origin().Append(nil)})
+	other := m.sample(1, nil, isAlive)[0].Name
+	for _, pair := range [][2]string{{"a", other}, {other, "a"}} {
+		if got, ok := m.Distance(pair[0], pair[1]); !ok || got.Round(time.Millisecond) != rtt {
+			t.Errorf("from %s to %s: %v, %v, want %v", pair[0], pair[1], got, ok, rtt)
+		}
+	}
+}

@@ -20,6 +20,9 @@ const (
 	// moveGain and errorGain are c_c and c_e of the paper.
 	moveGain  = 0.5
 	errorGain = 0.25
+	// meanGain is the weight of a sample in the mean round-trip time, as in TCP
+	// (RFC 6298).
+	meanGain = 0.125
 	// heightGain slows heights down. Otherwise they take up the errors of the
 	// first seconds, and need minutes to shrink.
 	heightGain = 0.25
@@ -46,6 +49,7 @@ type Coordinate struct {
 	position [dimensions]float32 // in seconds
 	height   float32             // in seconds: the delay of the node's own link
 	err      float32             // the relative error that the node expects, from minError to 1
+	meanRTT  float32             // in seconds: the moving average of the samples; not sent
 	ignored  uint8               // number of absurd samples in a row; not sent
 }
 
@@ -75,15 +79,20 @@ func (c Coordinate) from(other Coordinate) (v [dimensions]float64, length float6
 // chooses the direction if both have the same position.
 //
 // In the paper, the weight of a sample depends on the error that the other node
-// states. Here an outlier has less weight, and an absurd sample none. So whatever
-// one node states, it moves c by at most moveGain × outlier × the error of c ×
-// rtt, unless it is the only one in maxAbsurd samples in a row.
+// states. Here an outlier has less weight, and an absurd sample none. Errors are
+// relative to rtt, or to the mean round-trip time if that is longer. Otherwise a
+// node would ignore a neighbor from which it is as far as from another region,
+// and the two would never meet. So whatever one node states, it moves c by at
+// most moveGain × outlier × the error of c × that time, unless it is the only
+// one in maxAbsurd samples in a row.
 func (c *Coordinate) Observe(other Coordinate, rtt time.Duration, seed uint64) {
 	measured := max(rtt.Seconds(), minRTT)
 	miss := measured - c.RTT(other).Seconds()
-	own, relative := float64(c.err), math.Abs(miss)/measured
+	own, relative := float64(c.err), math.Abs(miss)/max(measured, float64(c.meanRTT))
+	c.meanRTT += meanGain * (float32(measured) - c.meanRTT)
 	if relative > absurd {
-		if c.ignored++; c.ignored == maxAbsurd {
+		c.ignored++
+		if c.ignored == maxAbsurd {
 			*c = Coordinate{position: other.position, height: minHeight, err: 1}
 		}
 		return

@@ -159,3 +159,28 @@ func FuzzObserve(f *testing.F) {
 		}
 	})
 }
+
+// With three regions, a node has many positions that fit its distances to the
+// other two. Only its neighbors can pull it to the right one.
+func TestNeighborsAreNearest(t *testing.T) {
+	const ms = time.Millisecond
+	between := [3][3]time.Duration{{0, 80 * ms, 150 * ms}, {80 * ms, 0, 110 * ms}, {150 * ms, 110 * ms, 0}}
+	for _, n := range []int{6, 12, 30} {
+		var worst time.Duration
+		for seed := range uint64(20) {
+			w := newWorld(n)
+			w.rand = rand.New(rand.NewPCG(seed, 0))
+			w.rtt = func(a, b int) time.Duration { return max(between[a%3][b%3], 400*time.Microsecond) }
+			w.run(300)
+			for a := range n {
+				for b := a + 3; b < n; b += 3 {
+					worst = max(worst, w.nodes[a].RTT(w.nodes[b]))
+				}
+			}
+		}
+		t.Logf("%d nodes: neighbors at 0.4 ms are estimated at up to %v", n, worst)
+		if worst > 20*ms {
+			t.Error("want at most 20 ms")
+		}
+	}
+}
