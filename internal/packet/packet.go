@@ -68,6 +68,7 @@ type Options struct {
 	Compress    bool
 	Algorithm   wire.Algorithm // compression algorithm
 	QueueDepth  int            // maximum number of messages that wait for the application
+	HasZone     bool           // user broadcasts are kept for Endpoint.Repeat
 	Keyring     bool           // keys may be added later
 	Keys        func() []*wire.Key
 
@@ -108,6 +109,7 @@ type Endpoint struct {
 	engine     *engine.Engine // runs the protocol
 	prefetched *prefetched    // user messages for the next protocol packet, such as a ping
 	sendQueue  *sendQueue     // if Direct is set, only for peers without an IP address
+	sent       sentBroadcasts // empty unless HasZone is set
 	buffers    sync.Pool      // of *buffer
 
 	mu     sync.Mutex // held by updateQueues

@@ -246,6 +246,9 @@ func (u *userBroadcasts) getFromApp(room *gossip.Room) (fit [][]byte) {
 		if len(u.unsent) == 0 && len(msg) <= room.Longest() {
 			room.Add(len(msg))
 			fit = append(fit, msg)
+			if u.HasZone {
+				u.sent.add(msg, time.Now())
+			}
 		} else {
 			u.unsent = append(u.unsent, msg)
 		}

@@ -279,6 +279,9 @@ func (m *Machine) change(x *member, to State) {
 	if was.present() != to.present() {
 		m.noteChurn()
 	}
+	if was == Alive && to != Left {
+		m.noteFailureInZone(x)
+	}
 	switch to {
 	case Alive:
 		m.settleName(x)

@@ -71,6 +71,12 @@ type Broadcast struct {
 	Body []byte
 }
 
+// Repeat is a request to send recent user broadcasts again.
+type Repeat struct {
+	To     Target
+	MaxAge time.Duration // those that were first sent longer ago are left out
+}
+
 // Answer is the result of a user's ping.
 type Answer struct {
 	To  chan<- Answer // from UserPing
@@ -82,9 +88,10 @@ type Answer struct {
 // belongs to the caller until it is passed to Take again.
 type Output struct {
 	Packets     []Packet
-	Gossip      []Packet   // the packets of a gossip round
-	User        []Target   // send user broadcasts; see Machine.UserBroadcasts
-	UserSpare   int        // transmissions to leave out for each user broadcast that all of User have received
+	Gossip      []Packet // the packets of a gossip round
+	User        []Target // send user broadcasts; see Machine.UserBroadcasts
+	UserSpare   int      // transmissions to leave out for each user broadcast that all of User have received
+	Repeats     []Repeat
 	PushPulls   []PushPull // start these push/pulls
 	StreamPings []StreamPing
 	Events      []Event
@@ -113,6 +120,7 @@ func (o *Output) Reset() {
 	empty(&o.Packets, maxKeptEntries)
 	empty(&o.Gossip, maxKeptEntries)
 	empty(&o.User, maxKeptEntries)
+	empty(&o.Repeats, maxKeptEntries)
 	empty(&o.PushPulls, maxKeptEntries)
 	empty(&o.StreamPings, maxKeptEntries)
 	empty(&o.Events, maxKeptEntries)

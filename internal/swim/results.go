@@ -23,6 +23,8 @@ func (m *Machine) due(owner any) {
 		m.forwardNew()
 	case *userSends:
 		m.sendUser()
+	case *zoneLoss:
+		m.repeatUserBroadcasts()
 	case *sweep:
 		m.runSweep()
 	case *returnTest:

@@ -141,3 +141,20 @@ func TestOneHelperIsInThirdZone(t *testing.T) {
 		t.Error("no member of another zone was probed")
 	}
 }
+
+func TestBroadcastsAreRepeatedOnlyAfterLossOfHalfAZone(t *testing.T) {
+	for failed, want := range map[int]int{1: 0, 2: 0, 3: zoneLossRepeats, 5: zoneLossRepeats} {
+		m := newZonedMachine(t, 0)
+		m.timers.clear(&m.probing.timer)
+		names := []string{"b", "c", "d", "e", "f", "g"}
+		for i, name := range names {
+			m.Alive(m.now, inZone(aliveOf(name, i+2, 1), "other"))
+		}
+		m.fail(names[:failed]...)
+		repeats := 0
+		m.run(time.Minute, func(out *Output) { repeats += len(out.Repeats) })
+		if repeats != want {
+			t.Errorf("%d of 6 members of a zone have failed: %d repetitions, want %d", failed, repeats, want)
+		}
+	}
+}

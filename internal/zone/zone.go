@@ -18,6 +18,7 @@ package zone
 import (
 	"cmp"
 	"hash/fnv"
+	"iter"
 	"slices"
 	"strings"
 )
@@ -92,6 +93,22 @@ func (t *Table[M]) Alive(name string) int {
 		return t.zones[i].alive
 	}
 	return 0
+}
+
+// NotAlive iterates over the members of a zone that are not on its ring.
+func (t *Table[M]) NotAlive(name string) iter.Seq[M] {
+	return func(yield func(M) bool) {
+		i, found := t.find(name)
+		if !found {
+			return
+		}
+		z := t.zones[i]
+		for _, s := range z.seats[z.alive:] {
+			if !yield(s.member) {
+				return
+			}
+		}
+	}
 }
 
 // Add adds a member.

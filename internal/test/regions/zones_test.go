@@ -113,3 +113,32 @@ func TestMembersWithoutZoneGetEverything(t *testing.T) {
 		}
 	})
 }
+
+// Nine of the twelve hosts of a zone vanish. The broadcasts of the next seconds
+// go to members that are not suspected yet.
+func TestMostOfZoneVanishes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perZone, lost, count = 12, 9, 40
+		c := start(t, setup{
+			size:      2 * perZone,
+			delay:     func(int, int) time.Duration { return 200 * time.Microsecond },
+			configure: func(i int, c *memberlist.Config) { c.Zone = fmt.Sprint("zone-", i/perZone) },
+		})
+		c.eachLink(func(a, b int, link *memberlisttest.Conditions) { link.Cut = a < lost || b < lost })
+		for _, m := range c.members[:lost] {
+			m.Shutdown()
+			m.killed = true
+		}
+		c.load(t, count, 20)
+		time.Sleep(10 * time.Second)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		missing := count * len(c.living())
+		for _, times := range c.arrivals {
+			missing -= len(times)
+		}
+		if missing > count*len(c.living())/100 {
+			t.Errorf("%d deliveries are missing, want at most 1 %%", missing)
+		}
+	})
+}
