@@ -36,7 +36,7 @@ var (
 
 	// ErrNameRequired is returned for an address without a node name if
 	// Config.RequireNodeNames is set.
-	ErrNameRequired = errors.New("a node name is required")
+	ErrNameRequired = errors.New("a node name is required (" + wordsNameRequired + ")")
 )
 
 // JoinError is the error for one address passed to Join. If Join reaches no
@@ -51,7 +51,7 @@ type JoinError struct {
 }
 
 // Error implements error.
-func (e *JoinError) Error() string { return fmt.Sprintf("join %s: %v", join.Shorten(e.Addr), e.Err) }
+func (e *JoinError) Error() string { return joinText(join.Shorten(e.Addr), e.Err) }
 
 // Unwrap returns the cause.
 func (e *JoinError) Unwrap() error { return e.Err }

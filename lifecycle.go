@@ -124,7 +124,7 @@ func (m *Memberlist) update(ctx context.Context, u metaUpdate) (skipped bool, er
 		err = ErrLeft
 	}
 	if err != nil {
-		return false, fmt.Errorf("update: %w", err)
+		return false, fmt.Errorf("update: %w", ifTimeout(err, wordsUpdateTimeout))
 	}
 	return skipped, nil
 }
@@ -206,7 +206,7 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 		select {
 		case m.leaving <- struct{}{}:
 		case <-ctx.Done():
-			return fmt.Errorf("leave: another call is in progress: %w", ctx.Err())
+			return fmt.Errorf("leave: another call is in progress: %w", ifTimeout(ctx.Err(), wordsLeaveTimeout))
 		}
 	}
 	defer func() { <-m.leaving }()
@@ -215,7 +215,7 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 		return !c.HasLeft() && c.Leave(now, sent, acked)
 	})
 	if err != nil {
-		return fmt.Errorf("leave: %w", err)
+		return fmt.Errorf("leave: %w", ifTimeout(err, wordsLeaveTimeout))
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func NewNetTransport(config *NetTransportConfig) (*NetTransport, error) {
 	var err error
 	t.sockets, err = sockets.Listen(config.BindAddrs, config.BindPort, t.log, t.metrics)
 	if err != nil {
-		return nil, err
+		return nil, withWords(err, listenWords(err, config))
 	}
 	t.sockets.Start(t.channelHandler)
 	return t, nil
@@ -135,7 +135,7 @@ func (t *NetTransport) GetAutoBindPort() int { return t.sockets.Port() }
 func (t *NetTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	addr, err := parseAdvertiseAddr(ip)
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, withWords(err, fmt.Sprintf(wordsBadAdvertise, ip))
 	}
 	if addr.IsValid() {
 		if port == 0 {

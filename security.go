@@ -28,7 +28,7 @@ type Keyring struct {
 }
 
 // errNoPrimary is returned by NewKeyring for keys without a primary key.
-var errNoPrimary = errors.New("keyring: no primary key")
+var errNoPrimary = withWords(errors.New("keyring: no primary key"), wordsNoPrimary)
 
 // NewKeyring returns a Keyring that contains primaryKey and the given keys.
 // keys may contain the primary key too. NewKeyring returns an error if a key is
@@ -72,14 +72,14 @@ func appendKey(ring []*wire.Key, key []byte) ([]*wire.Key, error) {
 // ValidateKey returns an error unless the key has 16, 24 or 32 bytes, for
 // AES-128, AES-192 or AES-256.
 func ValidateKey(key []byte) error {
-	switch {
-	case isKeyLen(len(key)):
+	if isKeyLen(len(key)) {
 		return nil
-	case decodeKey(strings.TrimSpace(string(key))) != nil:
-		return fmt.Errorf("a key has 16, 24 or 32 bytes, not %d: this one is in hexadecimal or base64, so decode it with ParseKeyring", len(key))
-	default:
-		return fmt.Errorf("a key has 16, 24 or 32 bytes, not %d", len(key))
 	}
+	err := fmt.Errorf("a key has 16, 24 or 32 bytes, not %d", len(key))
+	if decodeKey(strings.TrimSpace(string(key))) != nil {
+		err = fmt.Errorf("%w: this one is in hexadecimal or base64, so decode it with ParseKeyring", err)
+	}
+	return withWords(err, wordsKeySize)
 }
 
 func isKeyLen(bytes int) bool { return bytes == 16 || bytes == 24 || bytes == 32 }
@@ -106,7 +106,7 @@ func (k *Keyring) UseKey(key []byte) error {
 	return k.change(func(ring []*wire.Key) ([]*wire.Key, error) {
 		i := indexOfKey(ring, key)
 		if i < 0 {
-			return nil, fmt.Errorf("keyring: use: the key is not in the keyring%s", decodedHint(ring, key))
+			return nil, withWords(fmt.Errorf("keyring: use: the key is not in the keyring%s", decodedHint(ring, key)), wordsUnknownKey)
 		}
 		others := slices.Delete(slices.Clone(ring), i, i+1)
 		return append([]*wire.Key{ring[i]}, others...), nil
@@ -133,7 +133,7 @@ func (k *Keyring) RemoveKey(key []byte) error {
 			}
 			return ring, nil
 		case 0:
-			return nil, errors.New("keyring: remove: not allowed for the primary key")
+			return nil, withWords(errors.New("keyring: remove: not allowed for the primary key"), wordsRemovePrimary)
 		default:
 			return slices.Delete(slices.Clone(ring), i, i+1), nil
 		}

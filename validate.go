@@ -46,9 +46,12 @@ func (c *Config) Validate() error {
 func (c *Config) checkRequired() error {
 	var p problems
 	p.addIf(c.ProtocolVersion < ProtocolVersionMin || c.ProtocolVersion > ProtocolVersionMax,
-		"ProtocolVersion %d is outside of %d to %d", c.ProtocolVersion, ProtocolVersionMin, ProtocolVersionMax)
-	p.addIf(c.Logger != nil && c.LogOutput != nil, "Logger and LogOutput are both set")
-	p.add("Label", checkLabel(c.Label))
+		"ProtocolVersion %d is outside of %d to %d (%s)",
+		c.ProtocolVersion, ProtocolVersionMin, ProtocolVersionMax, versionWords(c.ProtocolVersion))
+	p.addIf(c.Logger != nil && c.LogOutput != nil, "Logger and LogOutput are both set (%s)", wordsTwoLogs)
+	if err := checkLabel(c.Label); err != nil {
+		p.add("Label", withWords(err, fmt.Sprintf(wordsLabel, c.Label)))
+	}
 	_, known := compressionAlgorithms[c.CompressionAlgorithm]
 	p.addIf(!known, "CompressionAlgorithm %q is neither %q nor %q",
 		c.CompressionAlgorithm, CompressionAlgorithmLZW, CompressionAlgorithmSnappy)

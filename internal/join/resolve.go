@@ -57,9 +57,21 @@ type askFunc func(ctx context.Context, server, name string) ([]netip.Addr, error
 
 func (r *Resolver) serverTimeout() time.Duration { return cmp.Or(r.timeout, tcpTimeout) }
 
+// ResolveError is returned for a host name whose addresses were not found.
+type ResolveError struct {
+	Host string
+	Err  error
+}
+
+// Error implements error.
+func (e *ResolveError) Error() string { return fmt.Sprintf("resolve %s: %v", e.Host, e.Err) }
+
+// Unwrap returns the cause.
+func (e *ResolveError) Unwrap() error { return e.Err }
+
 // Resolve resolves a text of the form "[name/]host[:port]". It returns the
 // expected node name, if any, and at least one address. The error is an
-// *AddressError if the text has another form.
+// *AddressError if the text has another form, and otherwise a *ResolveError.
 func (r *Resolver) Resolve(ctx context.Context, text string) (name string, addrs []netip.AddrPort, err error) {
 	t, err := ParseTarget(text, r.Port)
 	if err != nil {
@@ -67,7 +79,7 @@ func (r *Resolver) Resolve(ctx context.Context, text string) (name string, addrs
 	}
 	found, err := r.lookUp(ctx, t.Host)
 	if err != nil {
-		return "", nil, fmt.Errorf("resolve %s: %w", t.Host, err)
+		return "", nil, &ResolveError{Host: t.Host, Err: err}
 	}
 	addrs = make([]netip.AddrPort, 0, len(found))
 	for _, addr := range found {
