@@ -192,6 +192,11 @@ func (m *Memberlist) Leave(timeout time.Duration) error {
 // message has been sent to enough members. Without other members it does not
 // wait. NotifyLeave for this node is called before LeaveContext returns.
 //
+// First it sends the broadcasts that the Delegate still has, and lets a
+// GossipInterval pass after the last one, so that they arrive before the news
+// of the leave. This takes up to five intervals, and at most half the time until
+// the deadline of ctx. Without recent broadcasts it takes no time.
+//
 // The node continues to answer other nodes until Shutdown, which should follow.
 // Further calls wait for the first one and return nil.
 //
@@ -210,6 +215,7 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 		}
 	}
 	defer func() { <-m.leaving }()
+	m.packets.SendLastBroadcasts(ctx, m.conf.GossipInterval)
 	acked := make(chan struct{})
 	err := m.announce(ctx, acked, func(c *swim.Machine, now time.Time, sent chan struct{}) bool {
 		return !c.HasLeft() && c.Leave(now, sent, acked)

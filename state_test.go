@@ -73,7 +73,7 @@ func TestChannelEventDelegate(t *testing.T) {
 func TestErrorTexts(t *testing.T) {
 	cause := errors.New("the cause")
 	for want, err := range map[string]error{
-		"failed to join 10.0.0.7:7946: the cause":                                                      &JoinError{Addr: "10.0.0.7:7946", Err: cause},
+		"failed to join 10.0.0.7:7946: the cause":                                            &JoinError{Addr: "10.0.0.7:7946", Err: cause},
 		"remote error: too busy":                                                             &RemoteError{Text: "too busy"},
 		"refused by the merge delegate: the cause":                                           &VetoError{Delegate: "merge", Err: cause},
 		`node "b" speaks protocol version 5, outside of 1 to 4 that all understand`:          &VersionError{Name: "b", Version: 5, Min: 1, Max: 4},

@@ -192,6 +192,13 @@ func (e *Engine) ScheduleUserSend() (ok bool) {
 	return ok
 }
 
+// SendUserNow makes the machine send user broadcasts at once. It returns false
+// if there is nobody to send them to.
+func (e *Engine) SendUserNow() (ok bool) {
+	e.Step(func(m *swim.Machine, now time.Time) { ok = m.SendUserNow(now) })
+	return ok
+}
+
 // StopUserBroadcasts reverses EnableUserBroadcasts.
 func (e *Engine) StopUserBroadcasts() {
 	e.Step(func(m *swim.Machine, _ time.Time) { m.PollUser(false) })

@@ -56,6 +56,9 @@ type LargeBroadcasts interface {
 	// Busy reports whether too many broadcasts are being sent. No more should
 	// then be taken from the application.
 	Busy() bool
+	// Pending returns the number and total size of the broadcasts that are
+	// being sent.
+	Pending() (messages, size int)
 }
 
 // Options are the settings of an Endpoint.
@@ -142,7 +145,10 @@ type queues struct {
 func (e *Endpoint) StartApp(app App) {
 	e.updateQueues(func(q *queues) {
 		if q.app == nil {
-			u := &userBroadcasts{Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1)}, sends: make(chan userSend, 1), rounds: make(chan []swim.Packet)}
+			u := &userBroadcasts{
+				Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1)},
+				sends: make(chan userSend, 1), rounds: make(chan []swim.Packet), lastSends: make(chan chan<- userProgress),
+			}
 			q.app = u
 			e.Tasks.Go(func() { u.sender.run(u.run) })
 			e.Tasks.Go(func() {

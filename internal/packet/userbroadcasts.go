@@ -35,13 +35,15 @@ const (
 type userBroadcasts struct {
 	*Endpoint
 	app         App
-	appNotifies atomic.Bool        // the application has called PollBroadcasts
-	sender      *sender            // for the queues that GetBroadcasts uses
-	sends       chan userSend      // requests to send new messages
-	rounds      chan []swim.Packet // each value has the packets of a gossip round
+	appNotifies atomic.Bool              // the application has called PollBroadcasts
+	sender      *sender                  // for the queues that GetBroadcasts uses
+	sends       chan userSend            // requests to send new messages
+	rounds      chan []swim.Packet       // each value has the packets of a gossip round
+	lastSends   chan chan<- userProgress // requests of SendLastBroadcasts
 
-	requested   bool // engine.ScheduleUserSend was called, so a send or a round follows soon
-	sharedFirst bool // Endpoint.Shared had the first choice of room in the latest packet
+	requested   bool      // engine.ScheduleUserSend was called, so a send or a round follows soon
+	sharedFirst bool      // Endpoint.Shared had the first choice of room in the latest packet
+	lastAt      time.Time // when GetBroadcasts last returned a message
 
 	// The state of the current send or round:
 	newOnly bool     // prefetched messages are sent only together with new ones
@@ -82,6 +84,8 @@ func (u *userBroadcasts) run() {
 			u.requested = u.engine.ScheduleUserSend()
 		case request := <-u.sends:
 			u.send(request.targets, request.spare)
+		case result := <-u.lastSends:
+			result <- u.lastSend()
 		case to := <-u.prefetched.requests:
 			if !u.requested { // otherwise the next send or round needs the messages
 				u.prefetch(to)
@@ -261,6 +265,9 @@ func (u *userBroadcasts) getBroadcasts(overhead, limit int) (msgs [][]byte) {
 	u.sender.calling.Store(true)
 	defer u.sender.calling.Store(false)
 	u.Calls.Do(func() { msgs = u.app.GetBroadcasts(overhead, limit) })
+	if len(msgs) > 0 {
+		u.lastAt = time.Now()
+	}
 	return msgs
 }
 
@@ -320,8 +327,9 @@ func (u *userBroadcasts) sendLargeBroadcasts(to swim.Target) (drained bool) {
 type prefetched struct {
 	requests chan swim.Target // holds a value if more messages are needed: see userBroadcasts.prefetch
 
-	mu    sync.Mutex // no other lock is taken while it is held
-	stage gossip.UserQueue
+	mu      sync.Mutex // no other lock is taken while it is held
+	stage   gossip.UserQueue
+	takenAt time.Time // when Take last returned a message
 }
 
 // requestMore makes userBroadcasts.run call prefetch(to) if there are no
@@ -353,5 +361,16 @@ func (p *prefetched) Waiting() bool {
 func (p *prefetched) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.stage.Take(dst, room)
+	all := p.stage.Take(dst, room)
+	if len(all) > len(dst) {
+		p.takenAt = time.Now()
+	}
+	return all
+}
+
+// lastTaken returns when a message was last put into a packet.
+func (p *prefetched) lastTaken() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.takenAt
 }

@@ -2,12 +2,25 @@ package swim
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // How this node leaves, for good or for another address: the machine's side of
 // leave.go and move.go.
+
+// SendUserNow adds receivers of user broadcasts to Output.User, unless the limit
+// of the bytes per second postpones the send. It returns false if this node has
+// left, or nobody would receive them. The caller is about to leave.
+func (m *Machine) SendUserNow(now time.Time) bool {
+	if !m.observe(now) || m.HasLeft() || m.table.present <= 1 {
+		return false
+	}
+	postponed := !m.userSends.allowed.available(m.clock.now)
+	m.sendUser()
+	return postponed || len(m.out.User) > 0
+}
 
 // sendLeaveNotices sends notices to as many members as a forward, unless enough
 // members know that this node has left. By the second round, this node knows who

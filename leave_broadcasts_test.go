@@ -1,0 +1,152 @@
+package memberlist_test
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	. "github.com/memberlist/memberlist"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
+)
+
+// lastWords is a UniqueBroadcast.
+type lastWords []byte
+
+func (w lastWords) Message() []byte            { return w }
+func (w lastWords) Invalidates(Broadcast) bool { return false }
+func (w lastWords) Finished()                  {}
+func (w lastWords) UniqueBroadcast()           {}
+
+// listener records what a member that stays receives, and when.
+type listener struct {
+	mu       sync.Mutex
+	received map[string]bool
+	lastMsg  time.Time
+	left     time.Time
+}
+
+func (l *listener) install(c *Config) {
+	l.received = make(map[string]bool)
+	app := &App{
+		Msg: func(msg []byte) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.received[string(msg)], l.lastMsg = true, time.Now()
+		},
+		Leave: func(*Node) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.left = time.Now()
+		},
+	}
+	c.Delegate, c.Events = app, app
+}
+
+func allowLarge(c *Config) { c.LargeBroadcastSize = 1 << 20 }
+
+// leaverWithListeners starts a node whose Delegate gets its broadcasts from a
+// function, and some other members.
+func leaverWithListeners(env *Env, others int, broadcasts func(overhead, limit int) [][]byte) (*Memberlist, []*listener) {
+	leaver := env.Create("leaver", allowLarge, func(c *Config) { c.Delegate = &App{Broadcasts: broadcasts} })
+	listeners := make([]*listener, others)
+	for i := range listeners {
+		listeners[i] = new(listener)
+		env.Join(env.Create(fmt.Sprint("stays", i), allowLarge, listeners[i].install), leaver)
+	}
+	time.Sleep(10 * time.Second) // the gossip about the joins ends
+	return leaver, listeners
+}
+
+// timeOfLeave calls Leave and Shutdown, and returns how long Leave has taken.
+func timeOfLeave(t *testing.T, m *Memberlist, timeout time.Duration) time.Duration {
+	t.Helper()
+	begun := time.Now()
+	if err := m.Leave(timeout); err != nil {
+		t.Error(err)
+	}
+	took := time.Since(begun)
+	m.Shutdown()
+	return took
+}
+
+func TestLeaveSendsQueuedBroadcastsFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		count, size int
+		others      int
+		notifies    bool // the node knows the queue
+	}{
+		"one":                  {1, 20, 3, true},
+		"many packets":         {9, 400, 1, true}, // with more members, gossip may miss one by chance
+		"without notification": {8, 20, 3, false},
+		"large":                {2, 100_000, 3, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T, env *Env) {
+				queue := &TransmitLimitedQueue{RetransmitMult: 8}
+				broadcasts := queue.GetBroadcasts
+				if !c.notifies { // a queue finds its node by the goroutine of the call
+					broadcasts = func(overhead, limit int) [][]byte {
+						return <-Async(func() [][]byte { return queue.GetBroadcasts(overhead, limit) })
+					}
+				}
+				leaver, listeners := leaverWithListeners(env, c.others, broadcasts)
+				for i := range c.count {
+					queue.QueueBroadcast(lastWords(bytes.Repeat([]byte{byte(i)}, c.size)))
+				}
+				timeOfLeave(t, leaver, 5*time.Second)
+				time.Sleep(time.Second)
+				for _, l := range listeners {
+					l.mu.Lock()
+					if len(l.received) != c.count {
+						t.Errorf("a member has received %d of %d broadcasts", len(l.received), c.count)
+					}
+					if pause := l.left.Sub(l.lastMsg); pause < Conf(leaver).GossipInterval {
+						t.Errorf("the leave message follows the last broadcast after %v, less than a gossip interval", pause)
+					}
+					l.mu.Unlock()
+				}
+			})
+		})
+	}
+}
+
+// Serf calls Leave at the moment at which its own leave message has left the
+// queue.
+func TestLeavePausesAfterRecentBroadcast(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		queue := &TransmitLimitedQueue{RetransmitMult: 3}
+		leaver, _ := leaverWithListeners(env, 3, queue.GetBroadcasts)
+		queue.QueueBroadcast(lastWords("I leave"))
+		for queue.NumQueued() > 0 {
+			time.Sleep(time.Millisecond)
+		}
+		interval := Conf(leaver).GossipInterval
+		if took := timeOfLeave(t, leaver, 5*time.Second); took < interval*9/10 || took > interval*5/4 {
+			t.Errorf("Leave took %v, want about the gossip interval of %v", took, interval)
+		}
+	})
+}
+
+func TestLeaveLimitsWaitForBroadcasts(t *testing.T) {
+	endless := func(int, int) [][]byte { return [][]byte{[]byte("more")} }
+	for name, c := range map[string]struct {
+		broadcasts    func(overhead, limit int) [][]byte
+		timeout, want time.Duration
+	}{
+		"none":                   {func(int, int) [][]byte { return nil }, time.Minute, 0},
+		"endless":                {endless, time.Minute, time.Second},
+		"endless, no timeout":    {endless, 0, time.Second},
+		"endless, short timeout": {endless, 300 * time.Millisecond, 150 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T, env *Env) {
+				leaver, _ := leaverWithListeners(env, 3, c.broadcasts)
+				if took := timeOfLeave(t, leaver, c.timeout); took != c.want {
+					t.Errorf("Leave took %v, want %v", took, c.want)
+				}
+			})
+		})
+	}
+}
