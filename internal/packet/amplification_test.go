@@ -184,7 +184,7 @@ func useKey(s *nodeSettings) *wire.Key {
 	if err != nil {
 		panic(err)
 	}
-	s.Keyring, s.Keys = true, func() []*wire.Key { return []*wire.Key{key} }
+	s.Keyring, s.Options.Keys = true, func() []*wire.Key { return []*wire.Key{key} }
 	return key
 }
 
