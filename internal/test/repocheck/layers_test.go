@@ -18,7 +18,7 @@ var layers = []string{
 	rules,
 	"node selection compatible precedence merging tell zones distance",
 	"ask",
-	"machine queries rows changes results exchange probing answering gossiping silence returning syncing departure",
+	"machine queries rows changes results exchange probing answering gossiping silence returning syncing departure reconnect_steps zoneloss",
 }
 
 const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry"
