@@ -129,7 +129,7 @@ func TestMissedMessages(t *testing.T) {
 			}
 		}
 		c.nodes[2].mu.Lock()
-		c.nodes[2].store.MaxBytes = 0
+		c.nodes[2].store.Store.MaxBytes = 0
 		c.nodes[2].mu.Unlock()
 		if err := topics[0].Publish(2); err != nil {
 			t.Fatal(err)

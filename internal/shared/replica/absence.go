@@ -15,6 +15,8 @@ package replica
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -61,12 +63,6 @@ type absence struct {
 	knownUntil time.Duration // others knew what this member had written until then, before its latest absence
 	suspended  bool          // the process was suspended, and data was not compared since
 	resumedAt  time.Duration // end of the latest suspension; 0: none
-}
-
-// history is what the rule needs to know about one space.
-type history struct {
-	shared    bool   // another member has once had the space, so it may have deleted entries
-	forgotten uint64 // the highest version of a deletion that this or another member has forgotten
 }
 
 // age returns the age of this member's data.
@@ -167,7 +163,7 @@ func (m *Member) setOutdated() {
 	for _, sp := range m.opened {
 		switch {
 		case sp.Kind != Map:
-		case sp.catchUp.state == outdated || sp.history.shared && sp.table.count > 0:
+		case sp.catchUp.state == outdated || sp.shared && sp.Count() > 0:
 			m.restartCatchUp(sp, outdated)
 			m.noteUnsavedSpace(sp)
 		default:
@@ -183,9 +179,9 @@ func (m *Member) setOutdated() {
 func (m *Member) discard(sp *Space) {
 	sp.catchUp.state = fetching
 	m.noteUnsavedSpace(sp)
-	var doubtful []*entry
-	for e := range sp.table.all {
-		if e.version <= sp.history.forgotten && (e.writer != m.Self || e.written <= m.absence.knownUntil) {
+	var doubtful []*entries.Entry
+	for e := range sp.Entries {
+		if e.Version <= sp.Forgotten() && (e.Writer != m.Self || e.Written <= m.absence.knownUntil) {
 			doubtful = append(doubtful, e)
 		}
 	}
@@ -194,46 +190,45 @@ func (m *Member) discard(sp *Space) {
 		m.noteDiscarded(sp, doubtful)
 	}
 	for _, e := range doubtful {
-		m.remove(sp, e)
+		m.Store.Remove(&sp.Map, e)
 	}
+	m.handleEvents()
 }
 
 // maySend reports whether an entry may be sent to another member. After a
 // suspension, this member does not know yet whether it is outdated.
-func (m *Member) maySend(e *entry) bool { return !m.absence.suspended || e.writer == m.Self }
+func (m *Member) maySend(e *entries.Entry) bool { return !m.absence.suspended || e.Writer == m.Self }
 
 // noteHolder is called when the directory may show that another member has a
 // space, which may be nil. If this member has been absent, the other one may have
 // opened it only meanwhile.
 func (m *Member) noteHolder(sp *Space) {
-	if sp != nil && sp.catchUp.state == complete && m.roster.holders[sp.id] > 0 && !m.absence.isCutOff(m.now) {
+	if sp != nil && sp.catchUp.state == complete && m.roster.holders[sp.ID] > 0 && !m.absence.isCutOff(m.now) {
 		m.noteShared(sp)
 	}
 }
 
 // noteShared records that another member has a space.
 func (m *Member) noteShared(sp *Space) {
-	if !sp.history.shared {
-		sp.history.shared = true
+	if !sp.shared {
+		sp.shared = true
 		m.noteUnsavedSpace(sp)
 	}
 }
 
 // noteForgotten records that a member has forgotten a deletion.
 func (m *Member) noteForgotten(sp *Space, version uint64) {
-	if version > sp.history.forgotten {
-		sp.history.forgotten = version
-		m.noteUnsavedSpace(sp)
-	}
+	m.Store.NoteForgotten(&sp.Map, version)
+	m.handleEvents()
 }
 
 // countMaybeDeleted counts a received value that is older than TombstoneTTL and
 // missing here, although this member has the data. Probably both sides of a long
 // partition have kept running, and this side has deleted it.
-func (m *Member) countMaybeDeleted(sp *Space, e *entry) {
-	age := m.wall - min(m.wall, e.version) // in microseconds, because the version is usually the time of writing
-	isOld := !e.isWeak() && age > uint64(m.TombstoneTTL.Microseconds())
-	if isOld && sp.catchUp.state == complete && sp.Kind == Map && !e.deleted && sp.table.find(e.key) == nil {
+func (m *Member) countMaybeDeleted(sp *Space, e *entries.Entry) {
+	age := m.wall - min(m.wall, e.Version) // in microseconds, because the version is usually the time of writing
+	isOld := !e.IsWeak() && age > uint64(m.TombstoneTTL.Microseconds())
+	if isOld && sp.catchUp.state == complete && sp.Kind == Map && !e.Deleted && sp.Find(e.Key) == nil {
 		m.out.MaybeDeleted++
 	}
 }

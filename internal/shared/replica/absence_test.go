@@ -487,11 +487,11 @@ func TestSuspension(t *testing.T) {
 	if g.get(0, "waiting") != "" {
 		t.Error("a message that has waited for an hour is accepted")
 	}
-	if e := g.spaces[0].table.find("k"); g.members[0].maySend(e) {
+	if e := g.spaces[0].Find("k"); g.members[0].maySend(e) {
 		t.Error("the entries of others are sent before a comparison")
 	}
 	g.run(time.Minute)
-	if e := g.spaces[0].table.find("k"); !g.members[0].maySend(e) {
+	if e := g.spaces[0].Find("k"); !g.members[0].maySend(e) {
 		t.Error("the entries of others are not sent after a comparison")
 	}
 }

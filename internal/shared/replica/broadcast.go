@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // A broadcast is only a hint. What it does not reach arrives in a comparison. So
@@ -26,14 +27,14 @@ type broadcasts struct {
 
 // queued is a broadcast.
 type queued struct {
-	space ref
-	entry *entry
+	space entries.Ref
+	entry *entries.Entry
 	since time.Duration
 }
 
 // size returns an upper bound for the length of a message with the entry.
 func (q queued) size() int {
-	return maxEntryHeader + len(q.space.Name) + len(q.entry.writer) + len(q.entry.key) + len(q.entry.value)
+	return maxEntryHeader + len(q.space.Name) + len(q.entry.Writer) + len(q.entry.Key) + len(q.entry.Value)
 }
 
 // push appends a broadcast that was sent so many times.
@@ -63,7 +64,7 @@ func (b *broadcasts) add(q queued) (ok bool) {
 			sent--
 			continue
 		}
-		ok = ok && (sent > 0 || b.bySent[0][0].entry.replaced)
+		ok = ok && (sent > 0 || b.bySent[0][0].entry.Replaced)
 		b.pop(sent)
 	}
 	return ok
@@ -77,7 +78,7 @@ func (b *broadcasts) take(now time.Duration, limit int, send func(queued) bool) 
 		var taken []queued
 		for len(b.bySent[sent]) > 0 {
 			q := b.bySent[sent][0]
-			if !q.entry.replaced && now-q.since <= maxQueuedAge {
+			if !q.entry.Replaced && now-q.since <= maxQueuedAge {
 				if !send(q) {
 					break
 				}
@@ -129,8 +130,8 @@ func (m *Member) hasAudience(sp *Space) bool {
 
 // spread sends a change of this member to the others: as a broadcast, or in a
 // burst if it is large or one of many.
-func (m *Member) spread(sp *Space, e *entry) {
-	q := queued{sp.ref, e, m.now}
+func (m *Member) spread(sp *Space, e *entries.Entry) {
+	q := queued{sp.Ref, e, m.now}
 	switch size := q.size(); {
 	case !m.hasAudience(sp):
 	case size > m.MaxBroadcast:
@@ -150,17 +151,17 @@ func (m *Member) mayGossip(size int) bool {
 }
 
 // forward broadcasts an entry that other members may lack, unless it is large.
-func (m *Member) forward(sp *Space, e *entry) {
-	if q := (queued{sp.ref, e, m.now}); q.size() <= m.MaxBroadcast && m.hasAudience(sp) && m.maySend(e) {
+func (m *Member) forward(sp *Space, e *entries.Entry) {
+	if q := (queued{sp.Ref, e, m.now}); q.size() <= m.MaxBroadcast && m.hasAudience(sp) && m.maySend(e) {
 		m.enqueue(q)
 	}
 }
 
 // forwardUnknown broadcasts an entry of a space that this member does not have,
 // because other members may have it. Further copies of the entry are ignored.
-func (m *Member) forwardUnknown(r ref, e *entry) {
+func (m *Member) forwardUnknown(r entries.Ref, e *entries.Entry) {
 	q := queued{r, e, m.now}
-	if e.end() > m.now && q.size() <= m.MaxBroadcast && m.broadcasts.forwarded.add(e.computeHash(Hash(e.key))+uint64(r.id)) {
+	if e.End() > m.now && q.size() <= m.MaxBroadcast && m.broadcasts.forwarded.add(e.ComputeHash(entries.KeyHash(e.Key))+uint64(r.ID)) {
 		m.enqueue(q)
 	}
 }
@@ -173,7 +174,7 @@ func (m *Member) enqueue(q queued) {
 }
 
 // encodeBroadcast returns a broadcast with one entry.
-func (m *Member) encodeBroadcast(space ref, e *entry) []byte {
+func (m *Member) encodeBroadcast(space entries.Ref, e *entries.Entry) []byte {
 	w := newBroadcast(false)
 	w.add(space, e, m.now)
 	return w.b

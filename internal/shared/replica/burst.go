@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -52,7 +54,7 @@ type burst struct {
 // change is an entry with its space.
 type change struct {
 	space *Space
-	entry *entry
+	entry *entries.Entry
 }
 
 // add appends a change. Entries that were replaced while they waited are removed
@@ -60,19 +62,19 @@ type change struct {
 func (b *burst) add(c change) {
 	if b.size > b.kept+b.kept/4+maxBatch {
 		b.pending = slices.DeleteFunc(b.pending, func(c change) bool {
-			b.size -= int(flag(c.entry.replaced)) * c.entry.size()
-			return c.entry.replaced
+			b.size -= int(flag(c.entry.Replaced)) * c.entry.Size()
+			return c.entry.Replaced
 		})
 		b.kept = b.size
 	}
-	b.pending, b.size = append(b.pending, c), b.size+c.entry.size()
+	b.pending, b.size = append(b.pending, c), b.size+c.entry.Size()
 }
 
 // nextBatch removes about maxBatch bytes of changes from the pending ones.
 func (b *burst) nextBatch() (batch []change) {
 	for size := 0; len(b.pending) > 0 && size < maxBatch; b.pending = b.pending[1:] {
 		c := b.pending[0]
-		if b.pending[0], b.size = (change{}), b.size-c.entry.size(); !c.entry.replaced {
+		if b.pending[0], b.size = (change{}), b.size-c.entry.Size(); !c.entry.Replaced {
 			batch, size = append(batch, c), size+queued{entry: c.entry}.size()
 		}
 	}
@@ -120,7 +122,7 @@ func (p *period) delaysComparison(now time.Duration) bool {
 }
 
 // addToBurst sends a change of this member soon.
-func (m *Member) addToBurst(sp *Space, e *entry) {
+func (m *Member) addToBurst(sp *Space, e *entries.Entry) {
 	b := &m.burst
 	sp.burst.extend(m.now)
 	b.add(change{sp, e})
@@ -158,7 +160,7 @@ func (m *Member) sendBurst(batch []change) (size int) {
 	var w entryWriter
 	for _, c := range batch {
 		c.space.burst.extend(m.now)
-		w.add(c.space.ref, c.entry, m.now)
+		w.add(c.space.Ref, c.entry, m.now)
 	}
 	// The ranges are the zones before that of this member, its own zone before and
 	// after itself, and the zones after it.
@@ -178,8 +180,8 @@ func (m *Member) audience(batch []change) (ids []uint32) {
 		if c.space.isDirectory || m.now-c.space.openedAt < JoinDelay {
 			return nil
 		}
-		if !slices.Contains(ids, c.space.id) {
-			if ids = append(ids, c.space.id); len(ids) > maxAudience {
+		if !slices.Contains(ids, c.space.ID) {
+			if ids = append(ids, c.space.ID); len(ids) > maxAudience {
 				return nil
 			}
 		}
@@ -196,7 +198,7 @@ type burstHeader struct {
 
 // relay sends encoded entries to the members that h describes, by way of up to
 // n of them.
-func (m *Member) relay(h burstHeader, entries []byte, n int) {
+func (m *Member) relay(h burstHeader, list []byte, n int) {
 	all := m.roster.sortedRelays()
 	all = all[sort.Search(len(all), func(i int) bool { return all[i].position > h.after }):]
 	if h.before != "" {
@@ -211,7 +213,7 @@ func (m *Member) relay(h burstHeader, entries []byte, n int) {
 		first := slices.IndexFunc(part, func(r relay) bool { return h.audience == nil || slices.ContainsFunc(h.audience, r.mayHave) })
 		if first >= 0 {
 			rest.after = part[first].position
-			m.out.Messages = append(m.out.Messages, Message{To: part[first].name, Msg: rest.message(entries), Stream: true})
+			m.out.Messages = append(m.out.Messages, Message{To: part[first].name, Msg: rest.message(list), Stream: true})
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -113,14 +115,14 @@ func (m *Member) setComplete(sp *Space) {
 	if sp.catchUp.state == outdated { // no member that answers has newer entries
 		m.noteUnsavedSpace(sp)
 	}
-	sp.catchUp, sp.writes = catchUp{state: complete}, writeOrdinary
+	sp.catchUp, sp.Writes = catchUp{state: complete}, entries.WriteOrdinary
 	m.noteHolder(sp)
 	m.publishDrafts(sp, false)
 	m.retryHandover(sp)
 	if sp.isDirectory {
 		m.missing.noteMembers(m.now)
 	}
-	if own := sp.table.find(m.Self); sp == m.directory.Space && own != nil && len(own.value) > m.MaxBroadcast/2 {
+	if own := sp.Find(m.Self); sp == m.directory.Space && own != nil && len(own.Value) > m.MaxBroadcast/2 {
 		m.spread(sp, own) // it may be too large for gossip, and a burst needs the directory
 	}
 }
@@ -155,7 +157,7 @@ func (m *Member) awaits(sp *Space, p *peer) bool {
 		return m.awaitsStranger(p, m.hasDirectory() || m.olderDirectoryReplaces(sp))
 	}
 	answers := p.answeredAt >= sp.catchUp.since
-	return !sp.isDirectory && p.mayHave(sp.id) && (answers || m.now-max(p.joinedAt, sp.catchUp.since) < answerTimeout)
+	return !sp.isDirectory && p.mayHave(sp.ID) && (answers || m.now-max(p.joinedAt, sp.catchUp.since) < answerTimeout)
 }
 
 // awaitsStranger reports whether a member may be about to announce itself. If
@@ -169,7 +171,7 @@ func (m *Member) awaitsStranger(p *peer, hasDirectory bool) bool {
 
 // hasShared reports whether a directory remembers a member, also as gone.
 func (m *Member) hasShared(p *peer) bool {
-	return slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return sp.table.find(p.name) != nil })
+	return slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return sp.Find(p.name) != nil })
 }
 
 // awaited yields the members that may have entries of a space that this member
@@ -217,8 +219,8 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 		return false
 	}
 	for range m.awaited(sp) {
-		if sp.writes == writeWeak {
-			sp.writes = writeDrafts
+		if sp.Writes == entries.WriteWeak {
+			sp.Writes = entries.WriteDrafts
 		}
 		return true
 	}
@@ -226,10 +228,10 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 	case m.phase < searched:
 	case m.hasDirectory() || sp.isDirectory && len(m.roster.sharing) > 0:
 		m.setComplete(sp)
-	case m.phase == settled && sp.writes == writeDrafts: // this member is alone
-		sp.writes = writeWeak
-		if m.journal.restored {
-			sp.writes = writeOrdinary
+	case m.phase == settled && sp.Writes == entries.WriteDrafts: // this member is alone
+		sp.Writes = entries.WriteWeak
+		if m.Store.Restored {
+			sp.Writes = entries.WriteOrdinary
 		}
 		m.publishDrafts(sp, true)
 		m.retryHandover(sp)
@@ -274,7 +276,7 @@ func (m *Member) request(spaces []*Space, n int) {
 	salt, ranks := m.Rand.Uint64(), make(map[*peer]uint64)
 	for _, sp := range spaces {
 		for p := range m.awaited(sp) {
-			ranks[p] = mix(fnv64(p.name) + salt) // random, but independent of the order of a Go map
+			ranks[p] = entries.Mix(entries.FNV64(p.name) + salt) // random, but independent of the order of a Go map
 		}
 	}
 	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peer) int { return cmp.Compare(ranks[a], ranks[b]) })
@@ -285,7 +287,7 @@ func (m *Member) request(spaces []*Space, n int) {
 		}
 		var list []digest
 		for _, sp := range spaces {
-			if sp.isDirectory || p.mayHave(sp.id) {
+			if sp.isDirectory || p.mayHave(sp.ID) {
 				list = append(list, sp.digest())
 			}
 		}
@@ -304,7 +306,7 @@ func (m *Member) greet(p *peer) {
 
 // sendAnnouncement sends this member's entry in the directory.
 func (m *Member) sendAnnouncement(to route) {
-	if own := m.directory.table.find(m.Self); own != nil {
+	if own := m.directory.Find(m.Self); own != nil {
 		m.send(to, m.encodeBroadcast(directoryRef, own))
 	}
 }

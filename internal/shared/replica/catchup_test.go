@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // Two new members have equal, empty maps. Neither may conclude that the map of
@@ -137,7 +139,7 @@ func onlyHandovers(_, _ int, msg []byte) bool {
 	case kind == kindRequested:
 		r.waited()
 	}
-	_, _ = r.string(maxWriter), r.byte()
+	_, _ = r.string(entries.MaxWriter), r.byte()
 	return r.uvarint() == 0
 }
 
@@ -161,7 +163,7 @@ func TestHandoverNeedsEvidence(t *testing.T) {
 	for name, fault := range map[string]func(*group){
 		"no answer":  func(g *group) { g.lose = func(int, int, []byte) bool { return true } },
 		"no receipt": func(g *group) { g.lose = func(_, _ int, msg []byte) bool { return msg[len(Prefix)] <= kindRequested } },
-		"no room":    func(g *group) { g.members[1].MaxBytes = 0 },
+		"no room":    func(g *group) { g.members[1].Store.MaxBytes = 0 },
 	} {
 		g := newGroup(t, 2, Map)
 		fault(g)
@@ -184,7 +186,7 @@ func TestLateAnswerInHandover(t *testing.T) {
 	m := g.members[0]
 	m.Confirm(g.time(0))
 	witness := int(g.spaces[0].handover.round.to.name[1] - '0')
-	g.members[witness].sendDigests(route{name: "m0"}, 0, []digest{{space: g.spaces[0].ref, state: absent}})
+	g.members[witness].sendDigests(route{name: "m0"}, 0, []digest{{space: g.spaces[0].Ref, state: absent}})
 	m.Left(g.time(0), name(witness))
 	g.must(m.Receive(g.time(0), g.members[witness].Take().Messages[0].Msg[len(Prefix):]))
 	if g.spaces[0].handover.round.to.token != 0 {

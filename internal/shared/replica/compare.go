@@ -17,6 +17,8 @@ import (
 	"math/bits"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -54,14 +56,14 @@ type schedule struct {
 
 // digest describes one space of a member.
 type digest struct {
-	space     ref
+	space     entries.Ref
 	state     state
 	sum       uint64 // 0 if there are no entries
 	forgotten uint64 // see history
 }
 
 func (sp *Space) digest() digest {
-	return digest{sp.ref, sp.catchUp.state, sp.table.digest, sp.history.forgotten}
+	return digest{sp.Ref, sp.catchUp.state, sp.Digest(), sp.Forgotten()}
 }
 
 // noteChanged makes this member compare a space soon.
@@ -138,7 +140,7 @@ func (m *Member) greetStrangers() {
 	if len(m.roster.strangers) == 0 || m.Rand.IntN(len(m.roster.sharing)+1) >= visitors {
 		return
 	}
-	rank := func(p *peer) uint64 { return mix(fnv64(p.name) + uint64(m.now)) } // random, whatever the order of the map
+	rank := func(p *peer) uint64 { return entries.Mix(entries.FNV64(p.name) + uint64(m.now)) } // random, whatever the order of the map
 	var due []*peer
 	for _, p := range m.roster.strangers {
 		isTurn := time.Duration(rank(p)%uint64(m.now-p.joinedAt+1)) < GoneTimeout
@@ -158,7 +160,7 @@ func (m *Member) chooseHolder(sp *Space) *peer {
 	if !m.roster.anyMayHave(sp) {
 		return nil
 	}
-	holds := func(p *peer) bool { return sp.isDirectory || p.mayHave(sp.id) }
+	holds := func(p *peer) bool { return sp.isDirectory || p.mayHave(sp.ID) }
 	if near := m.roster.inZone[m.Zone]; m.Rand.IntN(near+1) > 0 {
 		if p := m.roster.choose(m.Rand, func(p *peer) bool { return p.Zone == m.Zone && holds(p) }); p != nil {
 			return p
@@ -174,7 +176,7 @@ func (m *Member) compareChanged(changed []*Space) {
 	var list []digest
 	for _, sp := range changed {
 		due := sp.due
-		if p != nil && (sp.isDirectory || p.mayHave(sp.id)) && !sp.burst.lasts(m.now) {
+		if p != nil && (sp.isDirectory || p.mayHave(sp.ID)) && !sp.burst.lasts(m.now) {
 			list, due = append(list, sp.digest()), due-1
 		}
 		sp.due = 0
@@ -207,7 +209,7 @@ func (m *Member) summarize(spaces []*Space) (sum uint64) {
 		if sp.catchUp.state != complete {
 			sum += m.Process
 		}
-		sum += mix(sp.table.digest) * (mix(uint64(sp.id)) | 1)
+		sum += entries.Mix(sp.Digest()) * (entries.Mix(uint64(sp.ID)) | 1)
 	}
 	return sum
 }
@@ -232,7 +234,7 @@ func (m *Member) receiveSummary(from route, f flags, theirs age, sum uint64) {
 		return
 	}
 	for _, sp := range spaces {
-		if sp.table.count > 0 { // otherwise the summary does not show that the sender has it
+		if sp.Count() > 0 { // otherwise the summary does not show that the sender has it
 			sp.repairs = 0
 			m.noteShared(sp)
 			m.noteEqual(sp, from.name)
@@ -302,7 +304,7 @@ func (m *Member) compareDigest(sp *Space, from string, theirs digest) (differs b
 		}
 		m.discard(sp)
 	}
-	if sp.table.digest != theirs.sum {
+	if sp.Digest() != theirs.sum {
 		m.noteChanged(sp)
 		return true
 	}
@@ -338,24 +340,18 @@ func (m *Member) sendBuckets(to route, sp *Space) {
 	if !m.mayWork() {
 		return
 	}
-	k := min(bits.Len(uint(sp.table.count/bucketSize)), maxBucketBits)
-	m.schedule.workLeft -= len(sp.table.buckets) + bucketSize
+	k := min(bits.Len(uint(sp.Count()/entries.BucketSize)), maxBucketBits)
+	m.schedule.workLeft -= sp.NumBuckets() + entries.BucketSize
 	msg := slices.Grow(append(m.head(to, kindBuckets, 0, sp), byte(k)), 8<<k)
-	for _, d := range sp.table.digests(k) {
+	for _, d := range sp.Digests(k) {
 		msg = binary.LittleEndian.AppendUint64(msg, d)
 	}
 	m.send(to, msg)
 }
 
-// selection is a set of the 2^k buckets of a space.
-type selection struct {
-	k       int
-	buckets []bool
-}
-
 // receiveBuckets answers with the hashes of the entries in the buckets that
 // differ.
-func (m *Member) receiveBuckets(from route, f flags, space ref, r *reader) {
+func (m *Member) receiveBuckets(from route, f flags, space entries.Ref, r *reader) {
 	k := int(r.byte())
 	if r.failed || k > maxBucketBits || len(r.b) != 8<<k {
 		r.fail()
@@ -365,16 +361,16 @@ func (m *Member) receiveBuckets(from route, f flags, space ref, r *reader) {
 	if sp == nil || sp.catchUp.state == outdated || !m.mayWork() {
 		return
 	}
-	differ := selection{k, make([]bool, 1<<k)}
-	for i, digest := range sp.table.digests(k) {
-		differ.buckets[i] = digest != r.uint64()
+	differ := entries.Selection{k, make([]bool, 1<<k)}
+	for i, digest := range sp.Digests(k) {
+		differ.Selected[i] = digest != r.uint64()
 	}
-	m.schedule.workLeft -= len(sp.table.buckets) + len(differ.buckets)
+	m.schedule.workLeft -= sp.NumBuckets() + len(differ.Selected)
 	lacksData, senderIsComplete := sp.catchUp.state != complete, f&isComplete != 0
 	switch {
 	case from.token != 0:
 		m.sendHashes(from, 0, sp, differ)
-	case !slices.Contains(differ.buckets, true) && senderIsComplete:
+	case !slices.Contains(differ.Selected, true) && senderIsComplete:
 	case !lacksData && senderIsComplete && sp.burst.delaysComparison(m.now):
 	case lacksData && sp.pull.isWaiting(m.now, from.name, senderIsComplete, true): // the sender need not offer what this member lacks
 		m.sendHashes(from, isReply, sp, differ)
@@ -383,67 +379,54 @@ func (m *Member) receiveBuckets(from route, f flags, space ref, r *reader) {
 	default:
 		m.sendHashes(from, 0, sp, differ)
 	}
-	if slices.Contains(differ.buckets, true) {
+	if slices.Contains(differ.Selected, true) {
 		m.noteChanged(sp)
 	}
-}
-
-// hashes identify an entry in a comparison.
-type hashes struct {
-	key   uint64 // hash of the key
-	entry uint64 // entry.hash
-}
-
-func (h hashes) compare(other hashes) int {
-	if h.key != other.key { // nearly always
-		return cmp.Compare(h.key, other.key)
-	}
-	return cmp.Compare(h.entry, other.entry)
 }
 
 // sendHashes sends the hashes of the entries in the selected buckets. If they
 // are more than maxHashes, it leaves out the last ones. If that cuts a bucket,
 // the other member may send entries that this one has.
-func (m *Member) sendHashes(to route, f flags, sp *Space, differ selection) {
+func (m *Member) sendHashes(to route, f flags, sp *Space, differ entries.Selection) {
 	var list []byte
-	for s := range sp.table.selection(differ.k, differ.buckets) {
+	for key, e := range sp.Select(differ) {
 		if len(list) == 16*maxHashes {
 			f |= isPartial
-			differ.buckets = slices.Clone(differ.buckets)
-			clear(differ.buckets[bucketOf(s.key, differ.k)+1:])
+			differ.Selected = slices.Clone(differ.Selected)
+			clear(differ.Selected[entries.BucketOf(key, differ.Bits)+1:])
 			break
 		}
-		list = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(list, s.key), s.entry.hash)
+		list = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(list, key), e.Hash)
 	}
 	m.schedule.workLeft -= len(list) / 16
 	var numbers []byte
-	for i, selected := range differ.buckets {
+	for i, selected := range differ.Selected {
 		if selected {
 			numbers = binary.LittleEndian.AppendUint16(numbers, uint16(i))
 		}
 	}
-	head := binary.LittleEndian.AppendUint16(append(m.head(to, kindHashes, f, sp), byte(differ.k)), uint16(len(numbers)/2))
+	head := binary.LittleEndian.AppendUint16(append(m.head(to, kindHashes, f, sp), byte(differ.Bits)), uint16(len(numbers)/2))
 	m.send(to, slices.Concat(head, numbers, list))
 }
 
 // hashes reads the rest of a message of kindHashes. The result is sorted.
-func (r *reader) hashes() (differ selection, list []hashes) {
+func (r *reader) hashes() (differ entries.Selection, list []entries.Hashes) {
 	k, n := int(r.byte()), int(r.uint16())
 	if r.failed || k > maxBucketBits || n > 1<<k || len(r.b) < 2*n || (len(r.b)-2*n)%16 != 0 {
 		r.fail()
 		return differ, nil
 	}
-	differ = selection{k, make([]bool, 1<<k)}
+	differ = entries.Selection{k, make([]bool, 1<<k)}
 	for range n {
-		if i := int(r.uint16()); i < len(differ.buckets) {
-			differ.buckets[i] = true
+		if i := int(r.uint16()); i < len(differ.Selected) {
+			differ.Selected[i] = true
 		}
 	}
-	list = make([]hashes, len(r.b)/16)
+	list = make([]entries.Hashes, len(r.b)/16)
 	for i := range list {
-		list[i] = hashes{key: r.uint64(), entry: r.uint64()}
+		list[i] = entries.Hashes{Key: r.uint64(), Entry: r.uint64()}
 	}
-	slices.SortFunc(list, hashes.compare) // normally, they are sorted already
+	slices.SortFunc(list, entries.Hashes.Compare) // normally, they are sorted already
 	return differ, list
 }
 
@@ -451,14 +434,15 @@ func (r *reader) hashes() (differ selection, list []hashes) {
 // version, and sends those that the other member lacks or has in another version.
 // If these are many, it sends only their hashes, and the other member requests
 // them. If two versions of an entry cross, the older one is ignored on arrival.
-func (m *Member) receiveHashes(from route, f flags, space ref, r *reader) {
+func (m *Member) receiveHashes(from route, f flags, space entries.Ref, r *reader) {
 	differ, theirs := r.hashes()
 	sp := m.resolve(space)
 	if r.failed || sp == nil || sp.catchUp.state == outdated || !m.mayWork() {
 		return
 	}
 	if from.token != 0 {
-		m.revive(sp, theirs)
+		m.Store.Revive(&sp.Map, theirs)
+		m.handleEvents()
 		m.handOver(sp, from, m.lacking(sp, differ, theirs, math.MaxInt), f&isPartial == 0)
 		return
 	}
@@ -470,33 +454,27 @@ func (m *Member) receiveHashes(from route, f flags, space ref, r *reader) {
 		}
 	}
 	m.schedule.workLeft -= len(theirs)
-	m.want(sp, from, f, slices.DeleteFunc(theirs, sp.has))
+	m.want(sp, from, f, slices.DeleteFunc(theirs, sp.Has))
 }
 
 // lacking returns up to limit entries in the selected buckets that are not among
 // the sorted hashes of another member.
-func (m *Member) lacking(sp *Space, differ selection, theirs []hashes, limit int) (entries []*entry) {
-	m.schedule.workLeft -= len(sp.table.buckets)
-	for s := range sp.table.selection(differ.k, differ.buckets) {
+func (m *Member) lacking(sp *Space, differ entries.Selection, theirs []entries.Hashes, limit int) (list []*entries.Entry) {
+	m.schedule.workLeft -= sp.NumBuckets()
+	for key, e := range sp.Select(differ) {
 		m.schedule.workLeft--
-		for len(theirs) > 0 && theirs[0].key < s.key {
+		for len(theirs) > 0 && theirs[0].Key < key {
 			theirs = theirs[1:]
 		}
 		i := 0
-		for i < len(theirs) && theirs[i].key == s.key && theirs[i].entry != s.entry.hash {
+		for i < len(theirs) && theirs[i].Key == key && theirs[i].Entry != e.Hash {
 			i++
 		}
-		if i == len(theirs) || theirs[i].key != s.key {
-			if entries = append(entries, s.entry); len(entries) == limit {
+		if i == len(theirs) || theirs[i].Key != key {
+			if list = append(list, e); len(list) == limit {
 				break
 			}
 		}
 	}
-	return entries
-}
-
-// has reports whether the space contains an entry with these hashes that has not
-// expired.
-func (sp *Space) has(h hashes) bool {
-	return slices.ContainsFunc(sp.table.withHash(h.key), func(s slot) bool { return s.entry.hash == h.entry && !s.entry.expired })
+	return list
 }

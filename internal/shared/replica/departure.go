@@ -16,6 +16,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -91,7 +93,7 @@ func (s *departures) unreachable(now time.Duration, selected func(*departure) bo
 
 // unreachableHolders selects the members that may have a space.
 func (s *departures) unreachableHolders(sp *Space, now time.Duration) []string {
-	return s.unreachable(now, func(d *departure) bool { return d.lists(sp.id) })
+	return s.unreachable(now, func(d *departure) bool { return d.lists(sp.ID) })
 }
 
 // Unreachable returns the sorted names of the members that have failed within
@@ -116,7 +118,7 @@ func (m *Member) Dismiss(t Time, name string) (wasAbsent bool) {
 	if m.isPresent(name) {
 		return false
 	}
-	wasAbsent = slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return m.showsAbsent(sp.table.find(name)) })
+	wasAbsent = slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return m.showsAbsent(sp.Find(name)) })
 	d := m.departures.byName[name]
 	if d == nil {
 		m.writeDismissal(name)
@@ -164,17 +166,17 @@ func (m *Member) tickDismissals() {
 // tombstones. These are equal on all members that write them.
 func (m *Member) writeDismissal(name string) {
 	for _, sp := range m.directory.all {
-		e := sp.table.find(name)
-		var tombstone *entry
+		e := sp.Find(name)
+		var tombstone *entries.Entry
 		switch {
-		case e.isValue() && m.goneTTL(sp, e) != shortTTL: // otherwise removeGone forgets it soon
-			tombstone = e.tombstone(m.now, dismissedTTL(m.TombstoneTTL))
+		case e.IsValue() && m.goneTTL(sp, e) != entries.ShortTTL: // otherwise removeGone forgets it soon
+			tombstone = e.Tombstone(m.now, dismissedTTL(m.TombstoneTTL))
 		case isTombstoneOfAbsent(e):
-			tombstone = e.tombstone(e.written, dismissedTTL(e.ttl))
+			tombstone = e.Tombstone(e.Written, dismissedTTL(e.TTL))
 		default:
 			continue
 		}
-		tombstone.version = min(e.version+1, maxVersion-1)
+		tombstone.Version = min(e.Version+1, entries.MaxVersion-1)
 		m.publish(sp, tombstone)
 	}
 }
@@ -186,8 +188,8 @@ func dismissedTTL(ttl time.Duration) time.Duration {
 
 // isTombstoneOfAbsent reports whether an entry of a directory, which may be nil,
 // is the tombstone of a member that is expected back.
-func isTombstoneOfAbsent(e *entry) bool {
-	return e != nil && e.deleted && !e.expired && e.ttl > shortTTL && e.ttl%time.Second != dismissalMark
+func isTombstoneOfAbsent(e *entries.Entry) bool {
+	return e != nil && e.Deleted && !e.Expired && e.TTL > entries.ShortTTL && e.TTL%time.Second != dismissalMark
 }
 
 // isPresent reports whether a member is alive.
@@ -195,17 +197,17 @@ func (m *Member) isPresent(name string) bool { return name == m.Self || m.roster
 
 // showsAbsent reports whether an entry of a directory, which may be nil, is that
 // of a member that is gone and expected back.
-func (m *Member) showsAbsent(e *entry) bool {
-	if e == nil || m.isPresent(e.key) {
+func (m *Member) showsAbsent(e *entries.Entry) bool {
+	if e == nil || m.isPresent(e.Key) {
 		return false
 	}
-	if d := m.departures.byName[e.key]; d != nil && d.toDismiss {
+	if d := m.departures.byName[e.Key]; d != nil && d.toDismiss {
 		return false
 	}
-	if !e.isValue() {
+	if !e.IsValue() {
 		return isTombstoneOfAbsent(e)
 	}
-	a, _ := m.Announcement(e.key)
+	a, _ := m.Announcement(e.Key)
 	return !a.Closing
 }
 
@@ -213,9 +215,9 @@ func (m *Member) showsAbsent(e *entry) bool {
 // TombstoneTTL, and have neither returned nor been dismissed.
 func (m *Member) Absent() (names []string) {
 	for _, sp := range m.directory.all {
-		for e := range sp.table.all {
+		for e := range sp.Entries {
 			if m.showsAbsent(e) {
-				names = append(names, e.key)
+				names = append(names, e.Key)
 			}
 		}
 	}
@@ -228,5 +230,5 @@ func (m *Member) Absent() (names []string) {
 // still exist. The directory is not stored, so after a restart it may lack some.
 func (m *Member) isAnyoneAbsent() bool {
 	present := 1 + len(m.roster.sharing)
-	return m.directory.table.count > present || m.hadOlder() || m.journal.restored && m.now < m.TombstoneTTL
+	return m.directory.Count() > present || m.hadOlder() || m.Store.Restored && m.now < m.TombstoneTTL
 }

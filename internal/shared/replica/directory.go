@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -17,10 +19,13 @@ const (
 	// member that has more is asked about each space, so that the cost of opening
 	// one does not grow with their number.
 	maxListed = 128
+	// directoryReserve is memory in bytes that only the directory may use.
+	// Without it, no member could join when the store is full.
+	directoryReserve = 4 << 20
 )
 
 // directoryRef identifies the directory.
-var directoryRef = newRef(MemberMap, "\x00members")
+var directoryRef = entries.NewRef(MemberMap, "\x00members")
 
 // directory is a member map that all members have. It contains their
 // announcements.
@@ -86,11 +91,11 @@ func (a *Announcement) encode() string {
 }
 
 // decodeAnnouncement returns the announcement in an entry, which may be nil.
-func decodeAnnouncement(e *entry) (a Announcement, ok bool) {
-	if !e.isValue() {
+func decodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
+	if !e.IsValue() {
 		return a, false
 	}
-	r := &reader{b: []byte(e.value)}
+	r := &reader{b: []byte(e.Value)}
 	a.Process = r.uint64()
 	flags := r.byte()
 	a.Closing, a.stores, a.hasMany = flags&flagClosing != 0, flags&flagStores != 0, flags&flagMany != 0
@@ -106,7 +111,7 @@ func decodeAnnouncement(e *entry) (a Announcement, ok bool) {
 func spaceIDs(spaces []*Space) string {
 	ids := make([]byte, 0, 4*len(spaces))
 	for _, sp := range spaces {
-		ids = binary.LittleEndian.AppendUint32(ids, sp.id)
+		ids = binary.LittleEndian.AppendUint32(ids, sp.ID)
 	}
 	return string(ids)
 }
@@ -147,15 +152,15 @@ func (m *Member) announce() {
 
 // setOwn sets this member's value in a directory, unless it has this value.
 func (m *Member) setOwn(sp *Space, value string) {
-	if old := sp.table.find(m.Self); !old.isValue() || old.value != value {
-		m.publish(sp, &entry{key: m.Self, value: value, writer: m.Self, version: ordinaryVersion(m.wall, m.Self, old), written: m.now})
+	if old := sp.Find(m.Self); !old.IsValue() || old.Value != value {
+		m.publish(sp, &entries.Entry{Key: m.Self, Value: value, Writer: m.Self, Version: entries.OrdinaryVersion(m.wall, m.Self, old), Written: m.now})
 	}
 }
 
 // Announcement returns what a member has announced, even if it is not alive. ok
 // is false if it is not known to share data.
 func (m *Member) Announcement(name string) (a Announcement, ok bool) {
-	a, ok = decodeAnnouncement(m.directory.table.find(name))
+	a, ok = decodeAnnouncement(m.directory.Find(name))
 	if older, isOlder := m.olderAnnouncement(name, a); isOlder {
 		return older, true
 	}
@@ -252,22 +257,22 @@ func (m *Member) removeGone() {
 		if sp.Kind != MemberMap {
 			continue
 		}
-		for e := range sp.table.all {
-			if !e.isValue() || m.maintains(e.key, sp) {
+		for e := range sp.Entries {
+			if !e.IsValue() || m.maintains(e.Key, sp) {
 				continue
 			}
-			since, known := m.directory.gone[owned{sp, e.key}]
+			since, known := m.directory.gone[owned{sp, e.Key}]
 			if !known {
 				since = m.now
 			}
-			if gone[owned{sp, e.key}] = since; m.now-since >= GoneTimeout {
-				due = append(due, owned{sp, e.key})
+			if gone[owned{sp, e.Key}] = since; m.now-since >= GoneTimeout {
+				due = append(due, owned{sp, e.Key})
 			}
 		}
 	}
 	for _, value := range due {
-		e := value.space.table.find(value.owner)
-		m.set(value.space, e.tombstone(m.now, m.goneTTL(value.space, e)))
+		e := value.space.Find(value.owner)
+		m.set(value.space, e.Tombstone(m.now, m.goneTTL(value.space, e)))
 	}
 	m.directory.gone = gone
 	m.departures.trim()
@@ -275,13 +280,13 @@ func (m *Member) removeGone() {
 
 // goneTTL returns how long the removal of a value from a member map is
 // remembered. A member that has closed and has no folder returns with nothing.
-func (m *Member) goneTTL(sp *Space, e *entry) time.Duration {
+func (m *Member) goneTTL(sp *Space, e *entries.Entry) time.Duration {
 	if sp == m.directory.Space {
 		switch a, _ := decodeAnnouncement(e); {
 		case a.Closing && a.stores:
 			return dismissedTTL(m.TombstoneTTL)
 		case a.Closing:
-			return shortTTL
+			return entries.ShortTTL
 		}
 	}
 	return m.TombstoneTTL.Truncate(time.Second) // see dismissalMark
@@ -299,6 +304,6 @@ func (m *Member) maintains(name string, sp *Space) bool {
 	case sp.isDirectory:
 		return m.writesDirectory(p, sp)
 	default:
-		return p.mayHave(sp.id)
+		return p.mayHave(sp.ID)
 	}
 }

@@ -30,6 +30,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -42,14 +44,13 @@ const (
 )
 
 // originID is the identifier of a space that only records have.
-var originID = fnv32("\x00origin")
+var originID = entries.FNV32("\x00origin")
 
 // ErrRecord is returned for records that cannot be decoded.
 var ErrRecord = errors.New("invalid record")
 
 // journal holds what must be stored on disk.
 type journal struct {
-	restored  bool          // a previous process has left records
 	restoring bool          // the entries that are being set are on the disk already
 	uptime    time.Duration // how long previous processes have run, without the time before now
 	spaces    []*Space      // with changes
@@ -111,13 +112,13 @@ func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 		j.next.Incomplete = true
 		return
 	}
-	sp.unsaved[key], j.size = struct{}{}, j.size+entryOverhead+len(key)
+	sp.unsaved[key], j.size = struct{}{}, j.size+entries.Overhead+len(key)
 }
 
 // noteDiscarded records entries that are removed after a long absence.
-func (m *Member) noteDiscarded(sp *Space, entries []*entry) {
+func (m *Member) noteDiscarded(sp *Space, list []*entries.Entry) {
 	if m.Persistent {
-		p := part{m.recordHeader(sp.id, neverShared), sp.id, entries}
+		p := part{m.recordHeader(sp.ID, neverShared), sp.ID, list}
 		m.journal.next.Discarded = slices.AppendSeq(m.journal.next.Discarded, p.records(m.Self, m.now))
 	}
 }
@@ -131,12 +132,12 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	j := &m.journal
 	u := j.next
 	for _, sp := range j.spaces {
-		p, removed := part{header: m.mapHeader(sp), space: sp.id}, []byte(nil)
+		p, removed := part{header: m.mapHeader(sp), space: sp.ID}, []byte(nil)
 		for _, key := range slices.Sorted(maps.Keys(sp.unsaved)) {
-			if e := sp.toStore(key); e != nil {
-				p.entries = append(p.entries, e)
+			if e := sp.ToSave(key); e != nil {
+				p.list = append(p.list, e)
 			} else {
-				removed = appendString(binary.LittleEndian.AppendUint32(append(removed, flagRemoved), sp.id), key)
+				removed = appendString(binary.LittleEndian.AppendUint32(append(removed, flagRemoved), sp.ID), key)
 			}
 		}
 		u.Records = slices.AppendSeq(u.Records, p.records(m.Self, m.now))
@@ -151,17 +152,6 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	return u
 }
 
-// toStore returns the entry of a key that is stored on disk, or nil. A draft is
-// stored as a weak change, because the next process does not know what the
-// application had seen.
-func (sp *Space) toStore(key string) *entry {
-	e := sp.table.find(key)
-	if d := sp.drafts[key]; d != nil && d.replaces(e) {
-		return d.published(e, true)
-	}
-	return e
-}
-
 // All returns the records of all maps. The entries are those at the time of the
 // call. Later changes do not affect them, so the sequence can be read while the
 // member is in use.
@@ -170,16 +160,7 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 	var parts []part
 	spaces := slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return sp.Kind != Map })
 	for _, sp := range spaces {
-		p := part{m.mapHeader(sp), sp.id, make([]*entry, 0, sp.table.stored)}
-		for e := range sp.table.all {
-			if sp.drafts[e.key] == nil {
-				p.entries = append(p.entries, e)
-			}
-		}
-		for _, key := range slices.Sorted(maps.Keys(sp.drafts)) {
-			p.entries = append(p.entries, sp.toStore(key))
-		}
-		parts = append(parts, p)
+		parts = append(parts, part{m.mapHeader(sp), sp.ID, sp.AllToSave()})
 	}
 	self, now, origin := m.Self, m.now, m.originRecord(m.absence, spaces)
 	return func(yield func([]byte) bool) {
@@ -196,9 +177,9 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 
 // part is some entries of a map.
 type part struct {
-	header  []byte
-	space   uint32
-	entries []*entry
+	header []byte
+	space  uint32
+	list   []*entries.Entry
 }
 
 // records yields at least one record. An entry that self has written is stored
@@ -206,15 +187,15 @@ type part struct {
 func (p part) records(self string, now time.Duration) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		record := slices.Clone(p.header)
-		for _, e := range p.entries {
+		for _, e := range p.list {
 			if len(record) >= maxRecord {
 				if !yield(record) {
 					return
 				}
 				record = slices.Clone(p.header)
 			}
-			if e.writer == self && e.ttl == 0 {
-				e = &entry{key: e.key, value: e.value, writer: e.writer, version: e.version, ttl: MaxTTL, written: e.written}
+			if e.Writer == self && e.TTL == 0 {
+				e = &entries.Entry{Key: e.Key, Value: e.Value, Writer: e.Writer, Version: e.Version, TTL: MaxTTL, Written: e.Written}
 			}
 			record = appendEntry(record, p.space, e, now)
 		}
@@ -222,12 +203,12 @@ func (p part) records(self string, now time.Duration) iter.Seq[[]byte] {
 	}
 }
 
-func appendEntry(b []byte, space uint32, e *entry, now time.Duration) []byte {
+func appendEntry(b []byte, space uint32, e *entries.Entry, now time.Duration) []byte {
 	return appendEntryBody(binary.LittleEndian.AppendUint32(append(b, entryFlags(e)), space), e, now)
 }
 
 // entry is the reverse of appendEntry.
-func (r *reader) entry(now time.Duration) (space uint32, e *entry) {
+func (r *reader) entry(now time.Duration) (space uint32, e *entries.Entry) {
 	flags, space := r.byte(), r.uint32()
 	return space, r.entryBody(flags, now)
 }
@@ -236,11 +217,11 @@ func (r *reader) entry(now time.Duration) (space uint32, e *entry) {
 func (m *Member) mapHeader(sp *Space) []byte {
 	switch {
 	case sp.catchUp.state == outdated:
-		return m.recordHeader(sp.id, 0)
-	case !sp.history.shared:
-		return m.recordHeader(sp.id, neverShared)
+		return m.recordHeader(sp.ID, 0)
+	case !sp.shared:
+		return m.recordHeader(sp.ID, neverShared)
 	}
-	return m.recordHeader(sp.id, max(m.absence.atStart.contact, time.Millisecond))
+	return m.recordHeader(sp.ID, max(m.absence.atStart.contact, time.Millisecond))
 }
 
 func (m *Member) recordHeader(space uint32, current time.Duration) []byte {
@@ -260,7 +241,7 @@ func (m *Member) originRecord(a absence, spaces []*Space) []byte {
 	value = binary.AppendUvarint(value, uint64(cutOff/time.Millisecond))
 	value = binary.AppendUvarint(value, uint64(max(0, own.total-own.contact)/time.Millisecond))
 	for _, sp := range spaces {
-		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, sp.id), sp.history.forgotten)
+		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, sp.ID), sp.Forgotten())
 	}
-	return appendEntry(m.recordHeader(originID, own.contact), originID, &entry{value: string(value)}, m.now)
+	return appendEntry(m.recordHeader(originID, own.contact), originID, &entries.Entry{Value: string(value)}, m.now)
 }

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // The member is restarted twice from the records that it has appended.
@@ -114,7 +117,7 @@ func TestDeletionIsRemembered(t *testing.T) {
 	g.want("k", "")
 	g.run(2 * time.Hour)
 	for i, sp := range g.spaces {
-		if sp.table.stored > 0 {
+		if len(slices.Collect(sp.Entries)) > 0 {
 			t.Errorf("m%d remembers the deletion for ever", i)
 		}
 	}
@@ -145,13 +148,13 @@ func heapSize() int {
 func TestMemory(t *testing.T) {
 	g := newGroup(t, 1, Map, func(g *group) { g.options.Persistent = false })
 	before := heapSize()
-	const entries, keyAndValue = 25_000, 16 + 8
-	for i := range entries {
+	const count, keyAndValue = 25_000, 16 + 8
+	for i := range count {
 		g.put(0, fmt.Sprintf("%016d", i), fmt.Sprintf("%08d", i))
 		g.members[0].Take()
 	}
-	if perEntry := (heapSize()-before)/entries - keyAndValue; perEntry > entryOverhead {
-		t.Errorf("an entry takes %d bytes besides key and value, but counts %d", perEntry, entryOverhead)
+	if perEntry := (heapSize()-before)/count - keyAndValue; perEntry > entries.Overhead {
+		t.Errorf("an entry takes %d bytes besides key and value, but counts %d", perEntry, entries.Overhead)
 	}
 	before = heapSize()
 	for range 100 {

@@ -6,7 +6,11 @@ package replica
 // That is reported when the contact is back: a cache that was emptied earlier
 // could become outdated again.
 
-import "time"
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
+)
 
 // maxSilence is the longest time without contact after which all messages still
 // arrive. The rest of TopicTTL is for the comparison that brings them.
@@ -26,7 +30,7 @@ func (m *Member) noteReturn(name string, process uint64) {
 	if returned == nil || !m.isLongGone(returned) || !returned.Older() && returned.Process != process {
 		return
 	}
-	m.reportGaps(func(sp *Space) bool { return returned.lists(sp.id) || m.wasCutOffFrom(sp) })
+	m.reportGaps(func(sp *Space) bool { return returned.lists(sp.ID) || m.wasCutOffFrom(sp) })
 }
 
 // noteFirstPeer is called when this member is no longer alone. The members that
@@ -37,7 +41,7 @@ func (m *Member) noteFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
 // long, and was not yet the reason of a gap.
 func (m *Member) wasCutOffFrom(sp *Space) bool {
 	for _, d := range m.departures.byName {
-		if d.unreachable && d.lists(sp.id) && m.isLongGone(d) && d.at >= sp.topic.gapAt {
+		if d.unreachable && d.lists(sp.ID) && m.isLongGone(d) && d.at >= sp.gapAt {
 			return true
 		}
 	}
@@ -63,15 +67,15 @@ func (m *Member) reportGaps(selected func(*Space) bool) {
 
 // reportGap tells the subscribers of a topic that they may have missed messages.
 func (m *Member) reportGap(sp *Space) {
-	sp.topic.gapAt = m.now
+	sp.gapAt = m.now
 	m.out.Changes = append(m.out.Changes, Change{Space: sp, Gap: true})
 }
 
 // checkForGap is called before a new message of a topic is stored. The message
 // may overtake the announcement of a publisher that returns.
-func (m *Member) checkForGap(sp *Space, e *entry) {
-	sender, _ := splitKey(e.key)
-	if d := m.departures.byName[e.writer]; d != nil && d.at >= sp.topic.gapAt {
-		m.noteReturn(e.writer, sender)
+func (m *Member) checkForGap(sp *Space, e *entries.Entry) {
+	sender, _ := entries.SplitKey(e.Key)
+	if d := m.departures.byName[e.Writer]; d != nil && d.at >= sp.gapAt {
+		m.noteReturn(e.Writer, sender)
 	}
 }

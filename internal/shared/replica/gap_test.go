@@ -19,7 +19,7 @@ func withTopic(t *testing.T) *Member {
 	}
 	m, other := start("a", 1), start("b", 2)
 	m.Joined(Time{}, "b")
-	announcement := *other.directory.table.find("b")
+	announcement := *other.directory.Find("b")
 	m.merge(m.directory.Space, &announcement)
 	return m
 }

@@ -296,7 +296,7 @@ func (g *group) wantEqual() {
 	first := slices.IndexFunc(g.members, func(m *Member) bool { return m != nil })
 	for i, sp := range g.spaces {
 		if g.members[i] != nil && sp.Digest() != g.spaces[first].Digest() {
-			g.t.Errorf("after %v, m%d has %d entries and m%d %d, or other ones", g.now, i, sp.table.count, first, g.spaces[first].table.count)
+			g.t.Errorf("after %v, m%d has %d entries and m%d %d, or other ones", g.now, i, sp.Count(), first, g.spaces[first].Count())
 		}
 	}
 }

@@ -18,6 +18,8 @@ package replica
 import (
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -126,7 +128,7 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	defer m.tickHandovers()
 	own = m.newTicket(func(sp *Space) bool { return sp.Kind != MemberMap })
 	for _, sp := range m.opened {
-		if sp.Kind == Map && sp.table.count > 0 && sp.catchUp.state == complete {
+		if sp.Kind == Map && sp.Count() > 0 && sp.catchUp.state == complete {
 			m.noteUnconfirmed(sp)
 		}
 	}
@@ -249,7 +251,7 @@ func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
 	delete(m.handovers.sending, r.to.token)
 	previous := r.to.name
 	*r = round{until: m.now + handoverPause, timeout: r.timeout, without: r.without}
-	if len(sp.drafts) > 0 {
+	if sp.HasDrafts() {
 		return nil
 	}
 	p := m.chooseWitness(sp, preferred, previous)
@@ -273,7 +275,7 @@ func (m *Member) chooseWitness(sp *Space, preferred []*peer, previous string) *p
 		return nil
 	}
 	suitable := func(p *peer) bool {
-		return p.mayHave(sp.id) && !p.Closing && !slices.Contains(sp.handover.round.without, p.name)
+		return p.mayHave(sp.ID) && !p.Closing && !slices.Contains(sp.handover.round.without, p.name)
 	}
 	other := func(p *peer) bool { return suitable(p) && p.name != previous }
 	if i := slices.IndexFunc(preferred, other); i >= 0 {
@@ -333,7 +335,7 @@ func (m *Member) confirm(sp *Space, changes uint64) {
 
 // noteEqual is called when another member has the same entries in a space.
 func (m *Member) noteEqual(sp *Space, name string) {
-	if p := m.roster.alive[name]; len(sp.drafts) == 0 && p.shares() && !p.Closing {
+	if p := m.roster.alive[name]; !sp.HasDrafts() && p.shares() && !p.Closing {
 		m.confirm(sp, sp.handover.changes)
 	}
 }
@@ -363,7 +365,7 @@ func (m *Member) continueHandover(sp *Space, from route, theirs digest) bool {
 	case theirs.state == absent: // it lists no spaces, has restarted, or has another name with the same hash
 		r.without = append(r.without, from.name)
 		m.endRound(r, 0)
-	case theirs.state == outdated || sp.catchUp.state == outdated || len(sp.drafts) > 0:
+	case theirs.state == outdated || sp.catchUp.state == outdated || sp.HasDrafts():
 		m.endRound(r, handoverPause)
 	case from.older:
 		m.handOverToOlder(sp, r)
@@ -376,7 +378,7 @@ func (m *Member) continueHandover(sp *Space, from route, theirs digest) bool {
 
 // handOver sends the entries that the other member of a round lacks. all is false
 // if there may be further ones.
-func (m *Member) handOver(sp *Space, from route, lacking []*entry, all bool) {
+func (m *Member) handOver(sp *Space, from route, lacking []*entries.Entry, all bool) {
 	r := m.step(sp, from)
 	if r == nil || r.receipts > 0 {
 		return

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // sampleMessages returns messages of all kinds, without Prefix.
@@ -33,7 +35,7 @@ func sampleMessages(t testing.TB) (msgs [][]byte) {
 	g.members[0].Close(g.time(0))
 	g.run(time.Second)
 	w := newBroadcast(true)
-	w.add(g.spaces[0].ref, g.spaces[0].table.find("key0"), 0)
+	w.add(g.spaces[0].Ref, g.spaces[0].Find("key0"), 0)
 	record(0, 1, w.b)
 	if len(seen) != olderWant+kindReceipt-kindBroadcast+1 {
 		t.Fatalf("the samples have only the kinds %v", seen)
@@ -65,8 +67,8 @@ func FuzzReceive(f *testing.F) {
 		size := 0
 		for _, sp := range m.spaces {
 			var digest uint64
-			for e := range sp.table.all {
-				size, digest = size+e.size(), digest+flag(!e.expired)*e.computeHash(Hash(e.key))
+			for e := range sp.Entries {
+				size, digest = size+e.Size(), digest+flag(!e.Expired)*e.ComputeHash(entries.KeyHash(e.Key))
 			}
 			if digest != sp.Digest() {
 				t.Errorf("the digest of %q does not match its entries", sp.Name)
@@ -100,7 +102,7 @@ func TestAnswersAreBounded(t *testing.T) {
 	g.unnoticed(time.Second, func() { g.put(0, "k", strings.Repeat("x", MaxValue)) })
 	request := g.members[1].head(route{}, kindWant, 0, g.spaces[1])
 	for range 170 { // the number of key hashes that fit into a packet
-		request = binary.LittleEndian.AppendUint64(request, Hash("k"))
+		request = binary.LittleEndian.AppendUint64(request, entries.KeyHash("k"))
 	}
 	g.send(1, 0, request)
 	if n := len(g.members[0].Take().Messages); n != 16 {
@@ -128,10 +130,10 @@ func TestManyComparisonsAreBounded(t *testing.T) {
 // still be able to replace them.
 func TestForgedVersions(t *testing.T) {
 	g := newGroup(t, 3, Map)
-	limit := g.time(0).Wall + maxAhead // higher versions are refused
-	for _, version := range []uint64{limit - 1e9, limit + 1e9, maxVersion - 1, maxVersion, 1<<64 - 1} {
+	limit := g.time(0).Wall + entries.MaxAhead // higher versions are refused
+	for _, version := range []uint64{limit - 1e9, limit + 1e9, entries.MaxVersion - 1, entries.MaxVersion, 1<<64 - 1} {
 		w := newBroadcast(false)
-		w.add(g.spaces[0].ref, &entry{key: "k", value: "forged", writer: "z", version: version}, 0)
+		w.add(g.spaces[0].Ref, &entries.Entry{Key: "k", Value: "forged", Writer: "z", Version: version}, 0)
 		_ = g.members[0].Receive(g.time(0), w.b[len(Prefix):])
 	}
 	g.run(time.Second)

@@ -1,23 +1,11 @@
 package replica
 
 import (
-	"math"
 	"math/rand/v2"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
-
-// never is the time of a timer that is not set.
-const never = time.Duration(math.MaxInt64)
-
-// Time is the time of an input, such as a call of the application or a message
-// of another member.
-type Time struct {
-	// Now is the time since the Member was created, including the time for which
-	// the computer was suspended. Changes of the system clock do not affect it.
-	Now time.Duration
-	// Wall is the system clock, in microseconds since 1970. It may be wrong.
-	Wall uint64
-}
 
 // Options are the settings of a Member.
 type Options struct {
@@ -55,6 +43,8 @@ type Member struct {
 	// Process is a random number, not 0. It distinguishes this process from
 	// others that had the same name.
 	Process uint64
+	// Store changes the entries of all spaces. Other packages only read it.
+	Store entries.Store
 
 	now     time.Duration // Time.Now of the latest input
 	wall    uint64        // Time.Wall of the latest input
@@ -64,10 +54,6 @@ type Member struct {
 
 	spaces map[uint32]*Space // by identifier
 	opened []*Space          // the same, without the directories
-	memory memory
-	ends   deadlines // of lifetimes
-	quiet  deadlines // until which expired entries are kept
-	seq    uint64    // of the latest topic message of this member
 
 	directory  directory
 	roster     roster
@@ -123,6 +109,7 @@ func NewMember(o Options) *Member {
 		missing:    missing{checkAt: never},
 		handovers:  handovers{checkAt: never},
 	}
+	m.Store.Options = entries.Options{Self: o.Self, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL}
 	m.directory.Space = m.addDirectory(directoryRef)
 	m.initOlder()
 	return m
@@ -167,13 +154,20 @@ func (m *Member) begin(t Time) {
 	pause := t.Now - m.now
 	m.now, m.wall = max(m.now, t.Now), t.Wall
 	m.noteSuspension(pause)
-	m.expire()
+	m.advanceStore()
+}
+
+// advanceStore passes the time to the store.
+func (m *Member) advanceStore() {
+	caution := entries.Caution{AnyoneAbsent: m.isAnyoneAbsent(), AllTombstones: m.hasOlder()}
+	m.Store.Advance(Time{Now: m.now, Wall: m.wall}, caution)
+	m.handleEvents()
 }
 
 // Next returns when Tick has to be called next. ok is false if no call is
 // necessary.
 func (m *Member) Next() (at time.Duration, ok bool) {
-	at = min(m.ends.next(), m.quiet.next(), m.burst.sendAt, m.missing.checkAt, m.handovers.checkAt,
+	at = min(m.Store.Next(), m.burst.sendAt, m.missing.checkAt, m.handovers.checkAt,
 		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.departures.dismissAt)
 	return at, at != never
 }
@@ -190,7 +184,9 @@ func (m *Member) Tick(t Time) {
 		m.directory.cleanAt = m.now + SyncInterval
 		m.removeGone()
 		m.withdrawFromOlder()
-		m.forgetSenders()
+		for _, sp := range m.opened {
+			sp.ForgetSenders(m.now)
+		}
 		m.absence.createOrigin(m.Rand)
 	}
 }

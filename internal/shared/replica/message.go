@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -98,7 +99,7 @@ func (m *Member) receiveDirected(kind byte, r *reader) {
 	if kind == kindRequested {
 		waited = r.waited()
 	}
-	from := route{name: r.string(maxWriter)}
+	from := route{name: r.string(entries.MaxWriter)}
 	flags := flags(r.byte())
 	from.token, from.stream = r.uvarint(), flags&byStream != 0
 	if namesProcesses(kind) {
@@ -215,7 +216,7 @@ func (m *Member) head(to route, kind byte, f flags, sp *Space) []byte {
 		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, m.Process), to.process)
 	}
 	if sp != nil {
-		b = appendRef(b, sp.ref)
+		b = appendRef(b, sp.Ref)
 	}
 	return b
 }
@@ -236,14 +237,14 @@ func Delayed(msg []byte, waited time.Duration) []byte {
 func (r *reader) waited() time.Duration { return time.Duration(r.uint32()) * time.Millisecond }
 
 // message returns a message of kindBurst with encoded entries.
-func (h burstHeader) message(entries []byte) []byte {
-	b := make([]byte, 0, 64+len(h.after)+len(h.before)+len(entries))
+func (h burstHeader) message(list []byte) []byte {
+	b := make([]byte, 0, 64+len(h.after)+len(h.before)+len(list))
 	b = binary.LittleEndian.AppendUint32(append(append(b, Prefix...), kindBurst), uint32(h.waited.Milliseconds()))
 	b = binary.LittleEndian.AppendUint16(appendString(appendString(b, h.after), h.before), uint16(len(h.audience)))
 	for _, id := range h.audience {
 		b = binary.LittleEndian.AppendUint32(b, id)
 	}
-	return append(b, entries...)
+	return append(b, list...)
 }
 
 func (r *reader) burstHeader() (h burstHeader) {
@@ -259,22 +260,22 @@ func (r *reader) burstHeader() (h burstHeader) {
 	return h
 }
 
-func appendRef(b []byte, space ref) []byte {
+func appendRef(b []byte, space entries.Ref) []byte {
 	if b = appendString(append(b, byte(space.Kind)), space.Name); space.Name == "" {
-		b = binary.LittleEndian.AppendUint32(b, space.id)
+		b = binary.LittleEndian.AppendUint32(b, space.ID)
 	}
 	return b
 }
 
-func (r *reader) ref() ref {
+func (r *reader) ref() entries.Ref {
 	kind, name := Kind(r.byte()), r.string(MaxName)
 	if kind > Topic {
 		r.fail()
 	}
 	if name == "" || r.failed {
-		return ref{id: r.uint32()}
+		return entries.Ref{ID: r.uint32()}
 	}
-	return newRef(kind, name)
+	return entries.NewRef(kind, name)
 }
 
 func appendAge(b []byte, a age) []byte {
@@ -325,8 +326,8 @@ const maxEntryHeader = 40
 // entryWriter appends entries to a message.
 type entryWriter struct {
 	b     []byte
-	older bool // see route
-	space ref  // of the latest entry
+	older bool        // see route
+	space entries.Ref // of the latest entry
 }
 
 // newBroadcast begins a broadcast.
@@ -337,10 +338,10 @@ func newBroadcast(older bool) entryWriter {
 	return entryWriter{b: append([]byte(Prefix), kindBroadcast)}
 }
 
-func (w *entryWriter) add(space ref, e *entry, now time.Duration) {
-	switch flags := entryFlags(e) | byte(flag(e.covers))*flagCovers; {
+func (w *entryWriter) add(space entries.Ref, e *entries.Entry, now time.Duration) {
+	switch flags := entryFlags(e) | byte(flag(e.Covers))*flagCovers; {
 	case w.older:
-		w.b = appendEntry(w.b, space.id, e, now)
+		w.b = appendEntry(w.b, space.ID, e, now)
 	case space == w.space:
 		w.b = appendEntryBody(append(w.b, flags), e, now)
 	default:
@@ -350,9 +351,9 @@ func (w *entryWriter) add(space ref, e *entry, now time.Duration) {
 
 // entries yields the entries in the rest of a message. Their ages are valid at
 // the time now.
-func (r *reader) entries(now time.Duration) iter.Seq2[ref, *entry] {
-	return func(yield func(ref, *entry) bool) {
-		var space ref
+func (r *reader) entries(now time.Duration) iter.Seq2[entries.Ref, *entries.Entry] {
+	return func(yield func(entries.Ref, *entries.Entry) bool) {
+		var space entries.Ref
 		for first := true; !r.empty(); first = false {
 			flags := r.byte()
 			if flags&flagSpace != 0 {
@@ -364,40 +365,42 @@ func (r *reader) entries(now time.Duration) iter.Seq2[ref, *entry] {
 			if r.failed {
 				return
 			}
-			if e.covers = flags&flagCovers != 0; !yield(space, e) {
+			if e.Covers = flags&flagCovers != 0; !yield(space, e) {
 				return
 			}
 		}
 	}
 }
 
-func entryFlags(e *entry) byte { return byte(flag(e.deleted)*flagDeleted | flag(e.ttl > 0)*flagTTL) }
+func entryFlags(e *entries.Entry) byte {
+	return byte(flag(e.Deleted)*flagDeleted | flag(e.TTL > 0)*flagTTL)
+}
 
 // appendEntryBody appends what follows the space of an entry.
-func appendEntryBody(b []byte, e *entry, now time.Duration) []byte {
-	b = binary.AppendUvarint(b, e.version)
-	if e.ttl > 0 {
-		b = binary.AppendUvarint(b, uint64(e.ttl/time.Millisecond))
-		b = binary.AppendUvarint(b, uint64(max(0, now-e.written)/time.Millisecond))
+func appendEntryBody(b []byte, e *entries.Entry, now time.Duration) []byte {
+	b = binary.AppendUvarint(b, e.Version)
+	if e.TTL > 0 {
+		b = binary.AppendUvarint(b, uint64(e.TTL/time.Millisecond))
+		b = binary.AppendUvarint(b, uint64(max(0, now-e.Written)/time.Millisecond))
 	}
-	return appendString(appendString(appendString(b, e.writer), e.key), e.value)
+	return appendString(appendString(appendString(b, e.Writer), e.Key), e.Value)
 }
 
 // entryBody is the reverse of appendEntryBody. If the entry is invalid, r.failed
 // is true afterwards.
-func (r *reader) entryBody(flags byte, now time.Duration) *entry {
-	e := &entry{version: r.uvarint(), deleted: flags&flagDeleted != 0}
+func (r *reader) entryBody(flags byte, now time.Duration) *entries.Entry {
+	e := &entries.Entry{Version: r.uvarint(), Deleted: flags&flagDeleted != 0}
 	if flags&flagTTL != 0 {
-		e.ttl = min(r.duration(), MaxTTL)
-		e.written = now - r.duration()
+		e.TTL = min(r.duration(), MaxTTL)
+		e.Written = now - r.duration()
 	}
-	if writer := r.bytes(maxWriter); string(writer) != r.writer {
+	if writer := r.bytes(entries.MaxWriter); string(writer) != r.writer {
 		r.writer = string(writer)
 	}
-	e.writer, e.key, e.value = r.writer, r.string(MaxKey), r.string(MaxValue)
-	badTTL := flags&flagTTL != 0 && e.ttl <= 0
-	badTombstone := e.deleted && (e.value != "" || e.ttl <= 0) // a tombstone has a lifetime, but no value
-	if flags&^(flagDeleted|flagTTL) != 0 || e.version >= maxVersion || badTTL || badTombstone {
+	e.Writer, e.Key, e.Value = r.writer, r.string(MaxKey), r.string(MaxValue)
+	badTTL := flags&flagTTL != 0 && e.TTL <= 0
+	badTombstone := e.Deleted && (e.Value != "" || e.TTL <= 0) // a tombstone has a lifetime, but no value
+	if flags&^(flagDeleted|flagTTL) != 0 || e.Version >= entries.MaxVersion || badTTL || badTombstone {
 		r.fail()
 	}
 	return e

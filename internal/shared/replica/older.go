@@ -23,6 +23,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // The kinds of their messages. space is an identifier, and entry is that of
@@ -56,9 +58,9 @@ const (
 // numbers in the place of digests. So does originID, with age.origin in the upper
 // half, and age.contact in seconds in the lower one.
 var (
-	aloneID      = fnv32("\x00alone")      // age.total − age.contact in seconds, unless it is small
-	incompleteID = fnv32("\x00incomplete") // 0 or alsoCurrent; precedes the spaces that are not complete
-	forgottenID  = fnv32("\x00forgotten")  // history.forgotten; precedes a map, unless it is 0
+	aloneID      = entries.FNV32("\x00alone")      // age.total − age.contact in seconds, unless it is small
+	incompleteID = entries.FNV32("\x00incomplete") // 0 or alsoCurrent; precedes the spaces that are not complete
+	forgottenID  = entries.FNV32("\x00forgotten")  // history.forgotten; precedes a map, unless it is 0
 )
 
 // alsoCurrent marks a greeting that was also sent in the current format. Only
@@ -73,8 +75,8 @@ func isOlderField(id uint32) bool {
 // olderDirectoryRef identifies their directory. A value consists of identifiers
 // of spaces, and then possibly zoneMark and a zone.
 var (
-	olderDirectoryRef = newRef(MemberMap, "\x00spaces")
-	zoneMark          = string(binary.LittleEndian.AppendUint32(nil, fnv32("\x00zone")))
+	olderDirectoryRef = entries.NewRef(MemberMap, "\x00spaces")
+	zoneMark          = string(binary.LittleEndian.AppendUint32(nil, entries.FNV32("\x00zone")))
 )
 
 // olderState is the part of a Member for older members.
@@ -111,7 +113,7 @@ func (a *Announcement) Older() bool { return a.Process == 0 }
 func (m *Member) hasOlder() bool { return m.roster.older.count > 0 }
 
 // hadOlder reports whether an older member was alive within TombstoneTTL.
-func (m *Member) hadOlder() bool { return m.older.directory.table.count > 0 }
+func (m *Member) hadOlder() bool { return m.older.directory.Count() > 0 }
 
 // welcomeOlder is called when the announcement of a member has changed. The first
 // older one makes this member write the older directory.
@@ -138,16 +140,16 @@ func (m *Member) noteReasserted(sp *Space) {
 // olderAnnouncement returns the entry of a member in the older directory, if an
 // older process has written it. current is its other announcement, if any.
 func (m *Member) olderAnnouncement(name string, current Announcement) (a Announcement, ok bool) {
-	e := m.older.directory.table.find(name)
-	if !e.isValue() || e.version <= current.olderVersion || name == m.Self {
+	e := m.older.directory.Find(name)
+	if !e.IsValue() || e.Version <= current.olderVersion || name == m.Self {
 		return a, false
 	}
-	for i := 0; i+4 <= len(e.value); i += 4 {
-		if zone, found := strings.CutPrefix(e.value[i:], zoneMark); found {
-			return Announcement{spaces: e.value[:i], Zone: zone}, true
+	for i := 0; i+4 <= len(e.Value); i += 4 {
+		if zone, found := strings.CutPrefix(e.Value[i:], zoneMark); found {
+			return Announcement{spaces: e.Value[:i], Zone: zone}, true
 		}
 	}
-	return Announcement{spaces: e.value}, true
+	return Announcement{spaces: e.Value}, true
 }
 
 // announceToOlder writes this member's entry in the older directory while there
@@ -161,8 +163,8 @@ func (m *Member) announceToOlder() (version uint64) {
 		}
 		m.setOwn(m.older.directory, value)
 	}
-	if e := m.older.directory.table.find(m.Self); e.isValue() {
-		return e.version
+	if e := m.older.directory.Find(m.Self); e.IsValue() {
+		return e.Version
 	}
 	return 0
 }
@@ -170,8 +172,8 @@ func (m *Member) announceToOlder() (version uint64) {
 // withdrawFromOlder deletes this member's entry in the older directory when no
 // older member is left.
 func (m *Member) withdrawFromOlder() {
-	if e := m.older.directory.table.find(m.Self); e.isValue() && !m.hasOlder() {
-		m.publish(m.older.directory, e.tombstone(m.now, dismissedTTL(m.TombstoneTTL)))
+	if e := m.older.directory.Find(m.Self); e.IsValue() && !m.hasOlder() {
+		m.publish(m.older.directory, e.Tombstone(m.now, dismissedTTL(m.TombstoneTTL)))
 	}
 }
 
@@ -183,8 +185,8 @@ func (m *Member) olderDirectoryReplaces(sp *Space) bool {
 
 // acceptsOlderBroadcast reports whether an entry without the name of its space is
 // used. Otherwise the identifier may be that of another name.
-func (m *Member) acceptsOlderBroadcast(space ref) bool {
-	return m.hasOlder() || space.id == directoryRef.id || space.id == olderDirectoryRef.id
+func (m *Member) acceptsOlderBroadcast(space entries.Ref) bool {
+	return m.hasOlder() || space.ID == directoryRef.ID || space.ID == olderDirectoryRef.ID
 }
 
 func newOlderBroadcast() entryWriter {
@@ -200,12 +202,19 @@ const (
 // olderTopic counts the messages that this member has published in a topic.
 type olderTopic struct{ messages, bytes int }
 
-// countForOlder adds an entry to the messages of this member if n is 1, or
-// subtracts it if n is -1.
-func (m *Member) countForOlder(sp *Space, e *entry, n int) {
-	if sp.Kind == Topic && e.writer == m.Self {
-		sp.older.messages += n
-		sp.older.bytes += n * len(e.value)
+// countForOlder counts the messages of this member when an entry has changed.
+// before or after may be nil.
+func (m *Member) countForOlder(sp *Space, before, after *entries.Entry) {
+	if sp.Kind != Topic {
+		return
+	}
+	if before != nil && before.Writer == m.Self {
+		sp.older.messages--
+		sp.older.bytes -= len(before.Value)
+	}
+	if after != nil && after.Writer == m.Self {
+		sp.older.messages++
+		sp.older.bytes += len(after.Value)
 	}
 }
 
@@ -213,7 +222,7 @@ func (m *Member) countForOlder(sp *Space, e *entry, n int) {
 // this size.
 func (m *Member) exceedsOlderTopicLimit(sp *Space, size int) bool {
 	own := sp.older
-	return m.roster.older.holders[sp.id] > 0 && (own.messages >= olderTopicMessages || own.bytes+size > olderTopicBytes)
+	return m.roster.older.holders[sp.ID] > 0 && (own.messages >= olderTopicMessages || own.bytes+size > olderTopicBytes)
 }
 
 // sendBurstToOlder sends changes to each older member directly.
@@ -228,8 +237,8 @@ func (m *Member) sendBurstToOlder(batch []change) {
 		head := m.olderHead(kindRequested, 0, nil)
 		w := entryWriter{b: head, older: true}
 		for _, c := range batch {
-			if c.space == m.older.directory || p.mayHave(c.space.id) {
-				w.add(c.space.ref, c.entry, m.now)
+			if c.space == m.older.directory || p.mayHave(c.space.ID) {
+				w.add(c.space.Ref, c.entry, m.now)
 			}
 		}
 		if len(w.b) > len(head) {
@@ -250,19 +259,19 @@ func (r *round) ifWithOlder(name string) *round {
 // handOverToOlder sends the hashes of all entries. The older member requests what
 // it lacks, and answers with all its hashes: see confirmByOlder.
 func (m *Member) handOverToOlder(sp *Space, r *round) {
-	m.sendHashes(r.to, wantsReply, sp, selection{0, []bool{true}})
+	m.sendHashes(r.to, wantsReply, sp, entries.Selection{0, []bool{true}})
 	m.endRound(r, minRoundTimeout/2)
 }
 
 // confirmByOlder reads a copy of the hashes of an older member. If they are all
 // that it has, they show whether it lacks a change of this member.
-func (m *Member) confirmByOlder(name string, f flags, space ref, r reader) {
+func (m *Member) confirmByOlder(name string, f flags, space entries.Ref, r reader) {
 	sp := m.resolve(space)
 	differ, theirs := r.hashes()
-	if r.failed || sp == nil || sp.catchUp.state == outdated || differ.k > 0 || !differ.buckets[0] || f&isPartial != 0 || !m.mayWork() {
+	if r.failed || sp == nil || sp.catchUp.state == outdated || differ.Bits > 0 || !differ.Selected[0] || f&isPartial != 0 || !m.mayWork() {
 		return
 	}
-	if !slices.ContainsFunc(m.lacking(sp, differ, theirs, math.MaxInt), func(e *entry) bool { return e.writer == m.Self && e.end() > m.now+maxSkew }) {
+	if !slices.ContainsFunc(m.lacking(sp, differ, theirs, math.MaxInt), func(e *entries.Entry) bool { return e.Writer == m.Self && e.End() > m.now+entries.MaxSkew }) {
 		m.noteEqual(sp, name)
 	}
 }
@@ -285,7 +294,7 @@ func (m *Member) olderHead(kind byte, f flags, sp *Space) []byte {
 	case kindWant:
 		b = appendString(append(b, olderWant), m.Self)
 	}
-	return binary.LittleEndian.AppendUint32(b, sp.id)
+	return binary.LittleEndian.AppendUint32(b, sp.ID)
 }
 
 // silentAfter is the number of unanswered greetings after which a member may be
@@ -325,10 +334,10 @@ func (m *Member) sendOlderDigests(to route, f flags) {
 			if sp.catchUp.state != s {
 				continue
 			}
-			if sp.Kind == Map && sp.history.forgotten > 0 {
-				add(forgottenID, sp.history.forgotten)
+			if sp.Kind == Map && sp.Forgotten() > 0 {
+				add(forgottenID, sp.Forgotten())
 			}
-			add(sp.id, sp.table.digest)
+			add(sp.ID, sp.Digest())
 		}
 	}
 	m.send(to, msg)
@@ -348,7 +357,7 @@ func (m *Member) receiveOlder(kind byte, r *reader) {
 		m.receiveEntries(route{}, r.olderEntries(m.now), r)
 		return
 	}
-	from, f := route{name: r.string(maxWriter), older: true}, flags(0)
+	from, f := route{name: r.string(entries.MaxWriter), older: true}, flags(0)
 	if kind >= olderDigests && kind <= olderHashes {
 		f = flags(r.byte())
 	}
@@ -361,13 +370,13 @@ func (m *Member) receiveOlder(kind byte, r *reader) {
 	case olderDigests:
 		m.receiveOlderDigests(from, f, state == olderComplete, r)
 	case olderBuckets:
-		m.receiveBuckets(from, f, ref{id: r.uint32()}, r)
+		m.receiveBuckets(from, f, entries.Ref{ID: r.uint32()}, r)
 	case olderHashes:
-		space := ref{id: r.uint32()}
+		space := entries.Ref{ID: r.uint32()}
 		m.confirmByOlder(from.name, f, space, *r)
 		m.receiveHashes(from, f, space, r)
 	case olderWant:
-		m.receiveWant(from, ref{id: r.uint32()}, r)
+		m.receiveWant(from, entries.Ref{ID: r.uint32()}, r)
 	case olderNotice:
 		m.receiveNotice(from, r)
 	default:
@@ -376,10 +385,10 @@ func (m *Member) receiveOlder(kind byte, r *reader) {
 }
 
 // olderEntries is entries for the messages of older members.
-func (r *reader) olderEntries(now time.Duration) iter.Seq2[ref, *entry] {
-	return func(yield func(ref, *entry) bool) {
+func (r *reader) olderEntries(now time.Duration) iter.Seq2[entries.Ref, *entries.Entry] {
+	return func(yield func(entries.Ref, *entries.Entry) bool) {
 		for !r.empty() {
-			if id, e := r.entry(now); r.failed || !yield(ref{id: id}, e) {
+			if id, e := r.entry(now); r.failed || !yield(entries.Ref{ID: id}, e) {
 				return
 			}
 		}
@@ -408,13 +417,13 @@ func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *rea
 	}
 	var list []digest
 	for _, sp := range spaces {
-		d, listed := byID[sp.id]
+		d, listed := byID[sp.ID]
 		if !listed {
 			d.state = absent
 		} else if !hasAge && d.sum != 0 && sp.catchUp.state == outdated {
 			d.forgotten = m.wall // it does not say which deletions it has forgotten
 		}
-		d.space = sp.ref
+		d.space = sp.Ref
 		list = append(list, d)
 	}
 	m.receiveDigests(from, f, list)
@@ -453,8 +462,12 @@ func (m *Member) receiveNotice(from route, r *reader) {
 	if r.uvarint(); r.failed || sp == nil {
 		return
 	}
-	isKnown := func(s slot) bool { return s.entry.hash == hash || s.entry.version > version }
-	if !slices.ContainsFunc(sp.table.withHash(key), isKnown) && m.older.noticed.add(hash+uint64(m.now/SyncInterval)) {
+	for e := range sp.WithKeyHash(key) {
+		if e.Hash == hash || e.Version > version {
+			return
+		}
+	}
+	if m.older.noticed.add(hash + uint64(m.now/SyncInterval)) {
 		m.send(from, binary.LittleEndian.AppendUint64(m.olderHead(kindWant, 0, sp), key))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
@@ -221,11 +222,11 @@ func TestMemberMap(t *testing.T) {
 var collidingNames = func() [2]string {
 	seen := make(map[uint32]string)
 	for i := uint64(0); ; i++ {
-		r := newRef(Map, fmt.Sprintf("%x", mix(i)))
-		if other, ok := seen[r.id]; ok {
+		r := entries.NewRef(Map, fmt.Sprintf("%x", entries.Mix(i)))
+		if other, ok := seen[r.ID]; ok {
 			return [2]string{other, r.Name}
 		}
-		seen[r.id] = r.Name
+		seen[r.ID] = r.Name
 	}
 }
 
@@ -275,9 +276,9 @@ func TestValueOfReturnedMemberStays(t *testing.T) {
 	g.start(1, nil)
 	g.put(1, name(1), "v")
 	g.run(time.Second)
-	before := g.spaces[0].table.find(name(1)) // a member sets a removed value again
+	before := g.spaces[0].Find(name(1)) // a member sets a removed value again
 	g.run(3 * GoneTimeout)
-	if after := g.spaces[0].table.find(name(1)); !after.isValue() || after.version != before.version {
+	if after := g.spaces[0].Find(name(1)); !after.IsValue() || after.Version != before.Version {
 		t.Errorf("the value was removed meanwhile: first %+v, then %+v", before, after)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 const (
@@ -64,17 +66,17 @@ func (p *pull) isWaiting(now time.Duration, other string, complete, lacksData bo
 }
 
 // begin records that entries are requested.
-func (p *pull) begin(now time.Duration, from string, f flags, entries []hashes) {
+func (p *pull) begin(now time.Duration, from string, f flags, list []entries.Hashes) {
 	latest := now
 	if p.from == from && p.missing == len(p.keys) { // the response to the previous request may still arrive
 		latest = p.latest
 	}
 	*p = pull{
 		from: from, complete: f&isComplete != 0, all: f&isPartial == 0, latest: latest, until: now + pullTimeout,
-		keys: make([]uint64, len(entries)), arrived: make([]bool, len(entries)), missing: len(entries),
+		keys: make([]uint64, len(list)), arrived: make([]bool, len(list)), missing: len(list),
 	}
-	for i, h := range entries {
-		p.keys[i] = h.key
+	for i, h := range list {
+		p.keys[i] = h.Key
 	}
 }
 
@@ -97,24 +99,24 @@ func (p *pull) arrive(now time.Duration, keyHash uint64) bool {
 
 // want requests entries from another member. f are the flags of its hashes, and
 // entries is sorted.
-func (m *Member) want(sp *Space, from route, f flags, entries []hashes) {
+func (m *Member) want(sp *Space, from route, f flags, list []entries.Hashes) {
 	sp.pull.hashesUntil = 0
 	lacksData, all := sp.catchUp.state != complete, f&isPartial == 0
 	switch {
-	case len(entries) == 0:
+	case len(list) == 0:
 		if all {
 			m.noteHeard(sp, from.name, f&isComplete != 0)
 		}
 		return
-	case len(entries) <= largePull && !(all && lacksData):
+	case len(list) <= largePull && !(all && lacksData):
 	case sp.pull.isWaiting(m.now, from.name, f&isComplete != 0, lacksData):
 		return // another member is sending them
 	default:
-		sp.pull.begin(m.now, from.name, f, entries)
+		sp.pull.begin(m.now, from.name, f, list)
 	}
-	msg := slices.Grow(m.head(from, kindWant, 0, sp), 8*len(entries))
-	for _, h := range entries {
-		msg = binary.LittleEndian.AppendUint64(msg, h.key)
+	msg := slices.Grow(m.head(from, kindWant, 0, sp), 8*len(list))
+	for _, h := range list {
+		msg = binary.LittleEndian.AppendUint64(msg, h.Key)
 	}
 	m.send(from, msg)
 }
@@ -122,7 +124,7 @@ func (m *Member) want(sp *Space, from route, f flags, entries []hashes) {
 // noteArrived is called when an entry has arrived. If it was the last missing
 // one, this member may now have all entries of the other member.
 func (m *Member) noteArrived(sp *Space, key string) {
-	if sp.pull.missing == 0 || !sp.pull.arrive(m.now, Hash(key)) {
+	if sp.pull.missing == 0 || !sp.pull.arrive(m.now, entries.KeyHash(key)) {
 		return
 	}
 	if sp.catchUp.state != complete {
@@ -137,7 +139,7 @@ func (m *Member) noteArrived(sp *Space, key string) {
 
 // receiveWant sends the entries that another member requests. If one has expired
 // meanwhile, that member does not store it, but need not wait for it either.
-func (m *Member) receiveWant(from route, space ref, r *reader) {
+func (m *Member) receiveWant(from route, space entries.Ref, r *reader) {
 	if len(r.b)%8 != 0 {
 		r.fail()
 	}
@@ -145,10 +147,10 @@ func (m *Member) receiveWant(from route, space ref, r *reader) {
 	if r.failed || sp == nil {
 		return
 	}
-	m.sendEntries(from, sp, func(yield func(*entry) bool) {
+	m.sendEntries(from, sp, func(yield func(*entries.Entry) bool) {
 		for !r.empty() {
-			for _, s := range sp.table.withHash(r.uint64()) {
-				if !yield(s.entry) {
+			for e := range sp.WithKeyHash(r.uint64()) {
+				if !yield(e) {
 					return
 				}
 			}
@@ -158,7 +160,7 @@ func (m *Member) receiveWant(from route, space ref, r *reader) {
 
 // sendEntries sends entries to another member, in messages of about maxBatch
 // bytes. It returns their number, and whether they contain all entries.
-func (m *Member) sendEntries(to route, sp *Space, entries iter.Seq[*entry]) (messages int, all bool) {
+func (m *Member) sendEntries(to route, sp *Space, list iter.Seq[*entries.Entry]) (messages int, all bool) {
 	var w entryWriter
 	left, all := MaxAnswer(m.MaxBytes), true
 	flush := func() {
@@ -167,7 +169,7 @@ func (m *Member) sendEntries(to route, sp *Space, entries iter.Seq[*entry]) (mes
 			messages, left, w = messages+1, left-len(w.b), entryWriter{}
 		}
 	}
-	for e := range entries {
+	for e := range list {
 		if left <= 0 {
 			return messages, false
 		}
@@ -178,7 +180,7 @@ func (m *Member) sendEntries(to route, sp *Space, entries iter.Seq[*entry]) (mes
 		if w.b == nil {
 			w = entryWriter{b: m.head(to, kindRequested, 0, nil), older: to.older}
 		}
-		if w.add(sp.ref, e, m.now); len(w.b) >= maxBatch {
+		if w.add(sp.Ref, e, m.now); len(w.b) >= maxBatch {
 			flush()
 		}
 	}
@@ -188,10 +190,10 @@ func (m *Member) sendEntries(to route, sp *Space, entries iter.Seq[*entry]) (mes
 
 // receiveEntries stores the entries that r yields, which were sent to this member
 // alone.
-func (m *Member) receiveEntries(from route, entries iter.Seq2[ref, *entry], r *reader) {
+func (m *Member) receiveEntries(from route, list iter.Seq2[entries.Ref, *entries.Entry], r *reader) {
 	var f flags
-	for space, e := range entries {
-		if m.receiveRequested(space, e) == refused {
+	for space, e := range list {
+		if m.receiveRequested(space, e) == entries.Refused {
 			f = isRefused
 		}
 	}

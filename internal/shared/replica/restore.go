@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // Restorer reads the records of a previous process: see disk.go.
@@ -22,7 +24,7 @@ type Restorer struct {
 // restored is a map in the records.
 type restored struct {
 	current time.Duration // of its latest record
-	entries map[string]*entry
+	entries map[string]*entries.Entry
 }
 
 // Add reads a record. It must be called in the order in which the records were
@@ -52,7 +54,7 @@ func (r *Restorer) Add(record []byte) error {
 func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
 	sp := r.spaces[id]
 	if sp == nil {
-		sp = &restored{entries: make(map[string]*entry)}
+		sp = &restored{entries: make(map[string]*entries.Entry)}
 		r.spaces[id] = sp
 	}
 	sp.current = current
@@ -61,14 +63,14 @@ func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
 			in.take(5) // the flag and the space
 			delete(sp.entries, in.string(MaxKey))
 		} else if _, e := in.entry(r.running); !in.failed {
-			sp.entries[e.key] = e
+			sp.entries[e.Key] = e
 		}
 	}
 }
 
 func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	_, e := in.entry(r.running)
-	value := &reader{b: []byte(e.value)}
+	value := &reader{b: []byte(e.Value)}
 	r.hasOrigin, r.age = true, age{origin: uint32(value.uvarint()), contact: contact}
 	r.cutOff = value.duration()
 	r.age.total = contact + value.duration()
@@ -85,7 +87,7 @@ func (r *Restorer) Name(name string) {
 		r.names = make(map[uint32]string)
 	}
 	if name != "" && len(name) <= MaxName {
-		r.names[newRef(Map, name).id] = name
+		r.names[entries.NewRef(Map, name).ID] = name
 	}
 }
 
@@ -95,20 +97,20 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 	m.begin(t)
 	ids := slices.Sorted(maps.Keys(r.spaces))
 	for _, id := range ids {
-		if sp := m.spaces[id]; sp != nil && !(ref{Map, r.names[id], id}).matches(sp.ref) {
+		if sp := m.spaces[id]; sp != nil && !(entries.Ref{Map, r.names[id], id}).Matches(sp.Ref) {
 			return sameHashError(sp.Name, r.names[id])
 		}
 	}
-	m.journal.restored, m.journal.uptime = r.spaces != nil, r.running-m.now
+	m.Store.Restored, m.journal.uptime = r.spaces != nil, r.running-m.now
 	m.restoreAge(r)
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.wall && r.wall > 0 {
-		stopped = time.Duration(min(m.wall-r.wall, maxAhead)) * time.Microsecond
+		stopped = time.Duration(min(m.wall-r.wall, entries.MaxAhead)) * time.Microsecond
 	}
 	for _, id := range ids {
 		m.restoreMap(r, id, stopped)
 	}
-	m.expire()
+	m.advanceStore()
 	return nil
 }
 
@@ -129,13 +131,14 @@ func (m *Member) restoreAge(r *Restorer) {
 func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	from, sp := r.spaces[id], m.spaces[id]
 	if sp == nil {
-		sp = m.add(ref{Map, r.names[id], id})
+		sp = m.add(entries.Ref{Map, r.names[id], id})
 	}
 	forgotten, isStored := r.forgotten[id]
 	if !isStored { // an earlier version has written the records
 		forgotten = r.wall
 	}
-	sp.history = history{shared: from.current < neverShared, forgotten: forgotten}
+	sp.shared = from.current < neverShared
+	m.Store.NoteForgotten(&sp.Map, forgotten)
 	if contact := m.absence.atStart.contact; from.current == 0 && contact > 0 || contact-from.current > m.TombstoneTTL {
 		sp.catchUp.state = outdated
 	}
@@ -143,7 +146,7 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	m.journal.restoring = true
 	for _, key := range slices.Sorted(maps.Keys(from.entries)) {
 		e := from.entries[key]
-		if e.restoreLifetime(m.now-r.running, m.now, stopped); e.estimated {
+		if e.RestoreLifetime(m.now-r.running, m.now, stopped); e.Estimated {
 			estimated = append(estimated, key)
 		}
 		m.set(sp, e)
@@ -151,24 +154,5 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 	m.journal.restoring = false
 	for _, key := range estimated { // the next process cannot see this stop in the records
 		m.noteUnsaved(sp, key, false)
-	}
-}
-
-// restoreLifetime corrects the age of a restored entry. shift turns the running
-// time of the records into Time.Now. stopped is how long no process of this member
-// was running.
-func (e *entry) restoreLifetime(shift, now, stopped time.Duration) {
-	if e.ttl == 0 {
-		return
-	}
-	e.written += shift
-	e.covers = true // it is not stored whether it does
-	switch left := e.end() - now; {
-	case e.deleted: // no deletion is forgotten while the cluster is stopped
-	case e.ttl >= MaxTTL: // see part.records
-		e.ttl, e.covers = 0, false
-	case left > 0: // it expires at most now, so that it is remembered for the full time
-		e.written -= min(stopped, left)
-		e.estimated = stopped > 0
 	}
 }

@@ -100,7 +100,7 @@ func countSpaces(counts map[uint32]int, p *peer, n int) {
 
 // anyMayHave reports whether another member may have a space.
 func (r *roster) anyMayHave(sp *Space) bool {
-	return r.withMany > 0 || r.holders[sp.id] > 0 || sp.isDirectory && len(r.sharing) > 0
+	return r.withMany > 0 || r.holders[sp.ID] > 0 || sp.isDirectory && len(r.sharing) > 0
 }
 
 // choose returns a random member that shares data and is suitable, or nil.

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 func total(bytes map[byte]int) (sum int) {
@@ -79,7 +81,7 @@ func TestQueueIsBounded(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	for i := range 2000 {
 		w := newBroadcast(false)
-		w.add(g.spaces[0].ref, &entry{key: fmt.Sprint(i), value: strings.Repeat("x", 700), writer: "m1", version: 1}, 0)
+		w.add(g.spaces[0].Ref, &entries.Entry{Key: fmt.Sprint(i), Value: strings.Repeat("x", 700), Writer: "m1", Version: 1}, 0)
 		g.send(1, 0, w.b)
 		g.put(0, fmt.Sprint("own", i), "v")
 	}
@@ -155,7 +157,7 @@ func TestIdleTraffic(t *testing.T) {
 func TestLimits(t *testing.T) {
 	g := newGroup(t, 2, Map, withMaxBytes(10_000))
 	m, sp := g.members[0], g.spaces[0]
-	g.members[1].MaxBytes = 1000
+	g.members[1].Store.MaxBytes = 1000
 	for key, value := range map[string]string{strings.Repeat("k", MaxKey+1): "", "k": strings.Repeat("v", MaxValue+1)} {
 		if err := m.Put(g.time(0), sp, key, value, 0); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%d and %d bytes: %v", len(key), len(value), err)

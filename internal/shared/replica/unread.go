@@ -3,6 +3,8 @@ package replica
 import (
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
 // minUnreadKeys is the number of unread keys up to which a Watcher keeps all.
@@ -38,7 +40,8 @@ func (w *Watcher) Add(c Change) bool {
 // application has read them. Otherwise their number would have no limit.
 func (w *Watcher) shorten(sp *Space) {
 	w.unread = slices.DeleteFunc(w.unread, func(key string) bool {
-		needless := !w.had[key] && !sp.visible(key).isValue()
+		_, has := sp.Get(key)
+		needless := !w.had[key] && !has
 		if needless {
 			delete(w.had, key)
 		}
@@ -102,14 +105,14 @@ func (s *Subscriber) Add(now time.Duration, c Change) bool {
 		s.gap = true
 		return false
 	}
-	e := c.Space.table.find(c.Key)
-	if c.Had || e == nil || e.written < s.Since {
+	e := c.Space.Find(c.Key)
+	if c.Had || e == nil || e.Written < s.Since {
 		return false
 	}
-	_, seq := splitKey(e.key)
-	s.unread = append(s.unread, Unread{From: e.writer, Data: e.value, Seq: seq, Missed: int(flag(s.gap)), arrived: now})
+	_, seq := entries.SplitKey(e.Key)
+	s.unread = append(s.unread, Unread{From: e.Writer, Data: e.Value, Seq: seq, Missed: int(flag(s.gap)), arrived: now})
 	s.gap = false
-	s.size += unreadOverhead + len(e.value)
+	s.size += unreadOverhead + len(e.Value)
 	s.shorten(now)
 	return true
 }

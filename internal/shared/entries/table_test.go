@@ -1,4 +1,4 @@
-package replica
+package entries
 
 import (
 	"fmt"
@@ -13,24 +13,24 @@ import (
 func TestTable(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	var got table
-	want := make(map[int]*entry)
-	hash := func(i int) uint64 { return mix(uint64(i / 3)) }
+	want := make(map[int]*Entry)
+	hash := func(i int) uint64 { return Mix(uint64(i / 3)) }
 	for step := range 20_000 {
 		i := random.IntN(3000)
 		if step < 5000 || random.IntN(50) == 0 {
-			want[i] = &entry{key: fmt.Sprint(i), hash: random.Uint64(), expired: random.IntN(5) == 0}
+			want[i] = &Entry{Key: fmt.Sprint(i), Hash: random.Uint64(), Expired: random.IntN(5) == 0}
 			got.put(hash(i), want[i])
 		} else if e := want[i]; e != nil {
-			got.remove(hash(i), e.key)
+			got.remove(hash(i), e.Key)
 			delete(want, i)
 		}
 		if step%500 != 0 {
 			continue
 		}
-		k := random.IntN(maxBucketBits + 1)
+		k := random.IntN(13)
 		digests := make([]uint64, 1<<k)
 		for i, e := range want {
-			digests[bucketOf(hash(i), k)] += e.share()
+			digests[BucketOf(hash(i), k)] += e.share()
 			if !slices.Contains(got.withHash(hash(i)), slot{hash(i), e}) {
 				t.Fatalf("step %d: key %d is missing", step, i)
 			}
@@ -43,18 +43,19 @@ func TestTable(t *testing.T) {
 }
 
 func TestFirstKeys(t *testing.T) {
-	g := newGroup(t, 1, Map)
+	s, m := newStore(t)
+	random := rand.New(rand.NewPCG(1, 1))
 	want := make(map[string]bool)
 	for step := range 5000 {
-		if key := fmt.Sprint(g.rand.IntN(100)); g.rand.IntN(1000) < step%1000 {
-			g.delete(0, key)
+		if key := fmt.Sprint(random.IntN(100)); random.IntN(1000) < step%1000 {
+			s.must(s.Delete(m, key))
 			delete(want, key)
 		} else {
-			g.put(0, key, "v")
+			s.must(s.Put(m, key, "v", 0))
 			want[key] = true
 		}
-		n := g.rand.IntN(12)
-		if got := g.spaces[0].FirstKeys(n); !slices.Equal(got, slices.Sorted(maps.Keys(want))[:min(n, len(want))]) {
+		n := random.IntN(12)
+		if got := m.FirstKeys(n); !slices.Equal(got, slices.Sorted(maps.Keys(want))[:min(n, len(want))]) {
 			t.Fatalf("step %d: the first %d keys are %q", step, n, got)
 		}
 	}

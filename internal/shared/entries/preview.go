@@ -1,4 +1,4 @@
-package replica
+package entries
 
 import "slices"
 
@@ -6,12 +6,12 @@ import "slices"
 // work for a change of one of them.
 const maxPreview = 4096
 
-// preview holds the lowest keys of a space, so that a status page can show them
+// preview holds the lowest keys of a map, so that a status page can show them
 // without visiting all keys. The zero value holds none, and costs nothing.
 type preview struct {
 	keys     []string // sorted
 	capacity int
-	isAll    bool // the space has no other keys
+	isAll    bool // the map has no other keys
 }
 
 // add records that a key exists now.
@@ -35,24 +35,24 @@ func (p *preview) remove(key string) {
 // FirstKeys returns the n lowest keys, sorted. They are valid until the next
 // input. It visits all keys only in its first call, when more than half of
 // the keys that it knew were deleted, or for thousands of keys. FirstKeys changes
-// the space.
-func (sp *Space) FirstKeys(n int) []string {
-	n = min(max(n, 0), sp.values)
-	p := &sp.first
+// the map.
+func (m *Map) FirstKeys(n int) []string {
+	n = min(max(n, 0), m.values)
+	p := &m.first
 	if n > len(p.keys) {
 		if 2*n > maxPreview {
-			return sp.lowestKeys(n)
+			return m.lowestKeys(n)
 		}
-		p.capacity = max(2*n, bucketSize)
-		p.keys, p.isAll = sp.lowestKeys(p.capacity), sp.values <= p.capacity
+		p.capacity = max(2*n, BucketSize)
+		p.keys, p.isAll = m.lowestKeys(p.capacity), m.values <= p.capacity
 	}
 	return p.keys[:n]
 }
 
 // lowestKeys returns up to n keys, sorted. n is positive.
-func (sp *Space) lowestKeys(n int) (keys []string) {
+func (m *Map) lowestKeys(n int) (keys []string) {
 	sorted := false // the first n keys are sorted, so higher ones are not needed
-	for key := range sp.All {
+	for key := range m.All {
 		if sorted && key > keys[n-1] {
 			continue
 		}

@@ -1,15 +1,15 @@
-package replica
+package entries
 
 import (
 	"iter"
 	"slices"
 )
 
-// bucketSize is the average number of entries above which a table doubles its
+// BucketSize is the average number of entries above which a table doubles its
 // number of buckets.
-const bucketSize = 16
+const BucketSize = 16
 
-// table holds the entries of a space, ordered by the hashes of their keys. It
+// table holds the entries of a map, ordered by the hashes of their keys. It
 // keeps a digest of each bucket up to date, so that a comparison visits only the
 // entries in buckets that differ. The zero value is an empty table.
 type table struct {
@@ -27,18 +27,15 @@ type bucket struct {
 
 type slot struct {
 	key   uint64 // hash of the key
-	entry *entry
+	entry *Entry
 }
 
-// bucketOf returns the number of the bucket of a key among 2^k buckets.
-func bucketOf(keyHash uint64, k int) int { return int(keyHash >> (64 - k)) }
-
 // share returns what an entry adds to a digest.
-func (e *entry) share() uint64 {
-	if e.expired {
+func (e *Entry) share() uint64 {
+	if e.Expired {
 		return 0
 	}
-	return e.hash
+	return e.Hash
 }
 
 // search returns the position of the first slot whose key is at least keyHash.
@@ -57,7 +54,7 @@ func (b *bucket) search(keyHash uint64) int {
 // position returns where a key is stored, or must be inserted.
 func (b *bucket) position(keyHash uint64, key string) (i int, found bool) {
 	for i = b.search(keyHash); i < len(b.slots) && b.slots[i].key == keyHash; i++ {
-		if b.slots[i].entry.key == key {
+		if b.slots[i].entry.Key == key {
 			return i, true
 		}
 	}
@@ -65,12 +62,12 @@ func (b *bucket) position(keyHash uint64, key string) (i int, found bool) {
 }
 
 // find returns the entry of a key, or nil.
-func (t *table) find(key string) *entry {
+func (t *table) find(key string) *Entry {
 	if t.stored == 0 {
 		return nil
 	}
-	h := Hash(key)
-	b := &t.buckets[bucketOf(h, t.bits)]
+	h := KeyHash(key)
+	b := &t.buckets[BucketOf(h, t.bits)]
 	if i, found := b.position(h, key); found {
 		return b.slots[i].entry
 	}
@@ -83,7 +80,7 @@ func (t *table) withHash(keyHash uint64) []slot {
 	if t.stored == 0 {
 		return nil
 	}
-	b := &t.buckets[bucketOf(keyHash, t.bits)]
+	b := &t.buckets[BucketOf(keyHash, t.bits)]
 	first := b.search(keyHash)
 	last := first
 	for last < len(b.slots) && b.slots[last].key == keyHash {
@@ -94,18 +91,18 @@ func (t *table) withHash(keyHash uint64) []slot {
 
 // put stores an entry in the place of that with the same key, which it returns.
 // keyHash is the Hash of the key.
-func (t *table) put(keyHash uint64, e *entry) (old *entry) {
+func (t *table) put(keyHash uint64, e *Entry) (old *Entry) {
 	if t.buckets == nil {
 		t.buckets = make([]bucket, 1)
 	}
-	b := &t.buckets[bucketOf(keyHash, t.bits)]
-	if i, found := b.position(keyHash, e.key); found {
+	b := &t.buckets[BucketOf(keyHash, t.bits)]
+	if i, found := b.position(keyHash, e.Key); found {
 		old, b.slots[i].entry = b.slots[i].entry, e
 		t.add(b, old, -1)
 	} else {
 		b.slots = slices.Insert(b.slots, i, slot{keyHash, e})
 	}
-	if t.add(b, e, 1); t.stored > bucketSize*len(t.buckets) {
+	if t.add(b, e, 1); t.stored > BucketSize*len(t.buckets) {
 		t.resize(t.bits + 1)
 	}
 	return old
@@ -113,19 +110,19 @@ func (t *table) put(keyHash uint64, e *entry) (old *entry) {
 
 // remove removes the entry of a key, which must exist.
 func (t *table) remove(keyHash uint64, key string) {
-	b := &t.buckets[bucketOf(keyHash, t.bits)]
+	b := &t.buckets[BucketOf(keyHash, t.bits)]
 	i, _ := b.position(keyHash, key)
 	t.add(b, b.slots[i].entry, -1)
 	b.slots = slices.Delete(b.slots, i, i+1)
-	if t.bits > 0 && t.stored < bucketSize/4*len(t.buckets) {
+	if t.bits > 0 && t.stored < BucketSize/4*len(t.buckets) {
 		t.resize(t.bits - 1)
 	}
 }
 
 // add adds an entry to the totals if n is 1, or subtracts it if n is -1.
-func (t *table) add(b *bucket, e *entry, n int) {
+func (t *table) add(b *bucket, e *Entry, n int) {
 	t.stored += n
-	t.count += n * int(flag(!e.expired))
+	t.count += n * int(flag(!e.Expired))
 	t.digest += uint64(n) * e.share()
 	b.digest += uint64(n) * e.share()
 }
@@ -135,9 +132,9 @@ func (t *table) resize(bits int) {
 	buckets := make([]bucket, 1<<bits)
 	for _, old := range t.buckets {
 		for _, s := range old.slots {
-			b := &buckets[bucketOf(s.key, bits)]
+			b := &buckets[BucketOf(s.key, bits)]
 			if b.slots == nil {
-				b.slots = make([]slot, 0, bucketSize)
+				b.slots = make([]slot, 0, BucketSize)
 			}
 			b.slots = append(b.slots, s)
 			b.digest += s.entry.share()
@@ -148,7 +145,7 @@ func (t *table) resize(bits int) {
 
 // all yields all entries, including those that have expired. The table must not
 // change meanwhile.
-func (t *table) all(yield func(*entry) bool) {
+func (t *table) all(yield func(*Entry) bool) {
 	for _, b := range t.buckets {
 		for _, s := range b.slots {
 			if !yield(s.entry) {
@@ -167,7 +164,7 @@ func (t *table) digests(k int) []uint64 {
 			continue
 		}
 		for _, s := range b.slots {
-			digests[bucketOf(s.key, k)] += s.entry.share()
+			digests[BucketOf(s.key, k)] += s.entry.share()
 		}
 	}
 	return digests
@@ -182,7 +179,7 @@ func (t *table) selection(k int, selected []bool) iter.Seq[slot] {
 				continue
 			}
 			for _, s := range b.slots {
-				if selected[bucketOf(s.key, k)] && !s.entry.expired && !yield(s) {
+				if selected[BucketOf(s.key, k)] && !s.entry.Expired && !yield(s) {
 					return
 				}
 			}

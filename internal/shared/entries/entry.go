@@ -1,0 +1,72 @@
+package entries
+
+import (
+	"math"
+	"time"
+)
+
+// The limits of one entry.
+const (
+	MaxKey   = 255     // bytes
+	MaxName  = 64      // bytes of the name of a Map
+	MaxValue = 1 << 20 // bytes
+
+	// MaxTTL is the longest lifetime, 36 years. A longer one is shortened, so
+	// that the sum of a lifetime and an age cannot overflow.
+	MaxTTL = math.MaxInt64 / 8 / time.Millisecond * time.Millisecond // in whole milliseconds, as on the disk
+	// MaxWriter is the maximum length of a member's name, in bytes.
+	MaxWriter = 512
+	// Overhead is the memory that an entry takes in addition to its key
+	// and value, in bytes.
+	Overhead = 160
+)
+
+// Entry is the latest known version of a key: a value or a tombstone. The
+// fields in the first group never change while the entry is stored.
+type Entry struct {
+	Key, Value, Writer string
+	Version            uint64
+	Hash               uint64        // see computeHash; it stays when the entry expires
+	TTL                time.Duration // its lifetime; 0: does not expire
+	Written            time.Duration // when it was written, as Time.Now; 0 if it was received without its age
+	Deleted            bool          // it is a tombstone
+	Expired            bool          // its lifetime is over: it has no value, and is neither sent nor counted in digests
+	Estimated          bool          // its age contains a time measured by the system clock, which may be wrong
+
+	Covers   bool  // an older value of the key may outlive it: see expire.go
+	isDraft  bool  // see draft.go
+	Replaced bool  // it is not stored any more
+	deadline int32 // 1 + its position in a deadlines heap, or 0
+	memoSize int32
+	memo     any // see Store.SetMemo
+}
+
+// Size returns the memory that the entry takes, in bytes. e may be nil.
+func (e *Entry) Size() int {
+	if e == nil {
+		return 0
+	}
+	return Overhead + len(e.Key) + len(e.Value)
+}
+
+// IsValue reports whether the key exists. e may be nil.
+func (e *Entry) IsValue() bool { return e != nil && !e.Deleted && !e.Expired }
+
+// IsWeak reports whether the entry loses to every ordinary change.
+func (e *Entry) IsWeak() bool { return e.Version < minOrdinary }
+
+// End returns when the lifetime of the entry ends.
+func (e *Entry) End() time.Duration {
+	if e.TTL == 0 {
+		return Never
+	}
+	return e.Written + e.TTL
+}
+
+// flag returns 1 for true and 0 for false.
+func flag(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}

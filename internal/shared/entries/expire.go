@@ -1,0 +1,189 @@
+package entries
+
+// This file decides how long a key that was deleted or has expired is
+// remembered. The invariant: while an older value of the key may exist on any
+// member, it is remembered, for up to TombstoneTTL.
+//
+// An older value may exist if the entry covers one, which means that it has
+// replaced an entry that would have lived longer, or if a member is absent that
+// may have written one. Otherwise the key is remembered for a minute, which
+// is enough for messages on their way.
+//
+// A key is remembered in one of two forms. A tombstone is compared and sent like
+// a value, so new members learn of it. An expired entry is known only to its
+// member, so it can be removed when memory is scarce. If it meets an older value,
+// it becomes a tombstone again: see Store.defend and Store.Revive.
+
+import "time"
+
+// ShortTTL is how long a key is remembered if no older value is expected.
+const ShortTTL = time.Minute
+
+// Caution holds the reasons to remember keys for longer than their own entries
+// demand.
+type Caution struct {
+	// AnyoneAbsent is true if a member may return with values that this one has
+	// never seen.
+	AnyoneAbsent bool
+	// AllTombstones is true if other members keep a tombstone of every key for
+	// TombstoneTTL. This one must do the same, or their digests differ.
+	AllTombstones bool
+}
+
+// outlives reports whether old, or a value that it has replaced, would still
+// exist when the lifetime of e is over.
+func (old *Entry) outlives(e *Entry) bool {
+	if e.Deleted {
+		return old.Covers || old.IsValue() && old.End() > e.End()
+	}
+	return old.Covers || !old.Expired && old.End() > e.End() && (!old.Deleted || old.TTL > ShortTTL)
+}
+
+// absentSince returns when the key of an entry ceases to exist.
+func (e *Entry) absentSince() time.Duration {
+	if e.Deleted {
+		return e.Written
+	}
+	return e.End()
+}
+
+// retention returns how long an entry is kept after its lifetime, to reject older
+// versions that arrive late.
+func retention(e *Entry) time.Duration {
+	if e.Deleted {
+		return max(ShortTTL, e.TTL/8)
+	}
+	return ShortTTL
+}
+
+// tombstoneTTL returns the lifetime of a tombstone that replaces old, which may
+// be nil.
+func (s *Store) tombstoneTTL(old *Entry) time.Duration {
+	if old.IsValue() || old != nil && !old.Expired && old.TTL > ShortTTL || s.caution.AllTombstones {
+		return s.TombstoneTTL
+	}
+	return ShortTTL // at its end, expire looks again
+}
+
+// expire handles all deadlines that are due.
+func (s *Store) expire() {
+	for s.ends.next() <= s.now {
+		m, e := s.ends[0].owner, s.ends[0].entry
+		switch {
+		case m.Kind == KindTopic:
+			s.removeMessage(m, e)
+		case e.isDraft:
+			s.setDraft(m, &Entry{Key: e.Key, Writer: e.Writer, Version: e.Version, Deleted: true, TTL: s.TombstoneTTL, Written: e.End()})
+		case s.mustRemember(m, e):
+			s.remember(m, e)
+		default:
+			s.setExpired(m, e)
+		}
+	}
+	for s.quiet.next() <= s.now {
+		if m, e := s.quiet[0].owner, s.quiet[0].entry; s.mustRemember(m, e) {
+			s.remember(m, e)
+		} else {
+			s.forget(m, e)
+		}
+	}
+}
+
+// mustRemember reports whether an older value of a key may exist, and
+// TombstoneTTL has not passed. The lifetime of e is over.
+func (s *Store) mustRemember(m *Map, e *Entry) bool {
+	return m.Kind == KindMap && s.now < e.absentSince()+s.TombstoneTTL && (e.Covers || s.caution.AnyoneAbsent)
+}
+
+// remember keeps the key of e until TombstoneTTL has passed. Tombstones cannot
+// be removed early, so it makes one only if there is much room, or if other
+// members do the same.
+func (s *Store) remember(m *Map, e *Entry) {
+	if s.memory.all < s.MaxBytes/4 || s.caution.AllTombstones {
+		s.Set(m, e.Tombstone(e.absentSince(), s.TombstoneTTL))
+		return
+	}
+	if !e.Expired {
+		e = s.setExpired(m, e)
+	}
+	e.Covers = true
+	s.quiet.remove(e)
+	s.quiet.add(e.absentSince()+s.TombstoneTTL, m, e)
+}
+
+// Tombstone returns a tombstone with the version of e. So all members make the
+// same one.
+//
+// If the age of a value is estimated, the tombstone has no writer. So it replaces
+// older versions, but not the same value on members that know its age.
+func (e *Entry) Tombstone(since, ttl time.Duration) *Entry {
+	t := &Entry{Key: e.Key, Writer: e.Writer, Version: e.Version, Deleted: true, TTL: ttl, Written: since}
+	if e.Estimated {
+		t.Writer = ""
+	}
+	return t
+}
+
+// setExpired replaces an entry by one without a value that is not sent any more.
+func (s *Store) setExpired(m *Map, e *Entry) *Entry {
+	if e.Deleted && e.TTL >= s.TombstoneTTL {
+		s.NoteForgotten(m, e.Version)
+	}
+	expired := &Entry{
+		Key: e.Key, Writer: e.Writer, Version: e.Version, Hash: e.Hash, TTL: e.TTL, Written: e.Written,
+		Deleted: e.Deleted, Estimated: e.Estimated, Expired: true,
+	}
+	s.Set(m, expired)
+	return expired
+}
+
+// Revive turns the expired changes of this member into tombstones if another member
+// has other entries for their keys. Otherwise a handover would leave them out.
+func (s *Store) Revive(m *Map, theirs []Hashes) {
+	for _, h := range theirs {
+		for e := range m.WithKeyHash(h.Key) {
+			if e.Expired && e.Writer == s.Self && e.Hash != h.Entry {
+				s.Set(m, e.Tombstone(s.now, s.TombstoneTTL))
+			}
+		}
+	}
+}
+
+// forget removes an expired entry.
+func (s *Store) forget(m *Map, e *Entry) {
+	if e.Covers {
+		s.NoteForgotten(m, e.Version)
+	}
+	s.Remove(m, e)
+}
+
+// RestoreLifetime corrects the age of a restored entry. shift turns the running
+// time of the records into Time.Now. stopped is how long no process of this member
+// was running.
+func (e *Entry) RestoreLifetime(shift, now, stopped time.Duration) {
+	if e.TTL == 0 {
+		return
+	}
+	e.Written += shift
+	e.Covers = true // it is not stored whether it does
+	switch left := e.End() - now; {
+	case e.Deleted: // no deletion is forgotten while the cluster is stopped
+	case e.TTL >= MaxTTL: // see part.records
+		e.TTL, e.Covers = 0, false
+	case left > 0: // it expires at most now, so that it is remembered for the full time
+		e.Written -= min(stopped, left)
+		e.Estimated = stopped > 0
+	}
+}
+
+// Forgotten returns the highest version of a deletion that this or another member
+// has forgotten. An entry up to this version may have been deleted.
+func (m *Map) Forgotten() uint64 { return m.forgotten }
+
+// NoteForgotten records that a member has forgotten a deletion.
+func (s *Store) NoteForgotten(m *Map, version uint64) {
+	if version > m.forgotten {
+		m.forgotten = version
+		s.report(Event{Kind: Forgot, Map: m})
+	}
+}

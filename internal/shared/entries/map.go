@@ -1,0 +1,114 @@
+package entries
+
+// Map holds the entries of a map, of a member map or of a topic. Only a Store
+// changes them. The zero value with a Ref is an empty map.
+type Map struct {
+	Ref
+	// Reserve is memory in bytes that received entries of this map may use when
+	// the store is full.
+	Reserve int
+	// Writes says what becomes of the changes that the application makes.
+	Writes WriteMode
+
+	table     table               // the latest known entry of each key
+	drafts    map[string]*draft   // by key; each hides the entry in the table
+	ignored   map[string]struct{} // see Ignored
+	forgotten uint64              // see Forgotten
+	topic     topicState
+
+	values, bytes int     // number of keys that the application sees, and their size with the values
+	first         preview // the lowest of these keys
+}
+
+// Find returns the entry of a key, even if it has expired, or nil. It does not
+// return drafts.
+func (m *Map) Find(key string) *Entry { return m.table.find(key) }
+
+// Entries yields all entries, including tombstones and expired ones, but no
+// drafts. The map must not change meanwhile.
+func (m *Map) Entries(yield func(*Entry) bool) { m.table.all(yield) }
+
+// Count returns the number of values and tombstones, without drafts.
+func (m *Map) Count() int { return m.table.count }
+
+// Value is what a member knows about a key.
+type Value struct {
+	Data    string
+	Writer  string
+	Version uint64 // 0 for a draft
+	Memo    any    // see SetMemo
+}
+
+// visible returns the entry of a key that the application sees, or nil.
+func (m *Map) visible(key string) *Entry {
+	if len(m.drafts) > 0 {
+		if d := m.drafts[key]; d != nil {
+			return d.Entry
+		}
+	}
+	return m.table.find(key)
+}
+
+func (e *Entry) export() Value {
+	if e.isDraft {
+		return Value{Data: e.Value, Writer: e.Writer, Memo: e.memo}
+	}
+	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, Memo: e.memo}
+}
+
+// Get returns the value of a key. It returns false if the key does not exist,
+// was deleted or has expired.
+func (m *Map) Get(key string) (Value, bool) {
+	if e := m.visible(key); e.IsValue() {
+		return e.export(), true
+	}
+	return Value{}, false
+}
+
+// Lookup is like Get, but it also returns the writer and version of a deletion.
+// deleted is also true if the key never existed.
+func (m *Map) Lookup(key string) (v Value, deleted bool) {
+	e := m.visible(key)
+	if e == nil {
+		return Value{}, true
+	}
+	return e.export(), !e.IsValue()
+}
+
+// SetMemo stores v.Memo with the value of a key, if that is still v.Data. Get returns
+// it until the key changes. Package cluster keeps decoded values there. All memos
+// together take up to MaxBytes; size is the memory of this one.
+func (s *Store) SetMemo(m *Map, key string, v Value, size int) {
+	if e := m.visible(key); s.HasRoomForMemo(size) && e.IsValue() && e.memo == nil && e.Value == v.Data {
+		e.memo, e.memoSize = v.Memo, int32(size)
+		s.memory.memos += size
+	}
+}
+
+// HasRoomForMemo reports whether SetMemo can store so many bytes.
+func (s *Store) HasRoomForMemo(size int) bool {
+	return size <= min(s.MaxBytes-s.memory.memos, 4*MaxValue)
+}
+
+// All calls yield for each value, in no particular order.
+func (m *Map) All(yield func(key string, v Value) bool) {
+	for key, d := range m.drafts {
+		if d.IsValue() && !yield(key, d.export()) {
+			return
+		}
+	}
+	for e := range m.table.all {
+		if e.IsValue() && m.drafts[e.Key] == nil && !yield(e.Key, e.export()) {
+			return
+		}
+	}
+}
+
+// Len returns the number of values.
+func (m *Map) Len() int { return m.values }
+
+// Bytes returns the size of all values and their keys.
+func (m *Map) Bytes() int { return m.bytes }
+
+// Digest returns a number that is equal on members that have the same entries.
+func (m *Map) Digest() uint64 { return m.table.digest }

@@ -1,0 +1,52 @@
+package entries
+
+// memory is the size of entries in bytes.
+type memory struct {
+	all     int
+	expired int // of those that can be removed when there is no room
+	topics  int // of the messages of all topics
+	memos   int // of what SetMemo has stored; not a part of all
+}
+
+// add adds an entry if n is 1, or subtracts it if n is -1.
+func (u *memory) add(m *Map, e *Entry, n int) {
+	size := n * e.Size()
+	u.all += size
+	u.memos += n * int(e.memoSize)
+	if e.Expired {
+		u.expired += size
+	}
+	if m.Kind == KindTopic {
+		u.topics += size
+	}
+}
+
+// Size returns the memory of all entries in bytes.
+func (s *Store) Size() int { return s.memory.all }
+
+// makeRoom reports whether the entries may grow by so many bytes without
+// exceeding limit. Above MaxBytes, it removes expired entries.
+func (s *Store) makeRoom(growth, limit int) bool {
+	if growth <= 0 {
+		return true
+	}
+	if s.memory.all-s.memory.expired+growth > limit {
+		return false
+	}
+	for s.memory.all+growth > s.MaxBytes && len(s.quiet) > 0 {
+		oldest := s.quiet[0]
+		if oldest.entry.Covers {
+			s.drop("tombstone of an expired key: the store is full")
+		}
+		s.forget(oldest.owner, oldest.entry)
+	}
+	return true
+}
+
+// freedBy returns the memory that is free again when e has replaced seen.
+func (m *Map) freedBy(e, seen *Entry) int {
+	if seen == nil || seen.Expired && !e.Deleted { // makeRoom counts expired entries as free
+		return 0
+	}
+	return seen.Size()
+}

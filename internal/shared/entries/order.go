@@ -1,0 +1,69 @@
+package entries
+
+// This file decides which of two changes of a key wins.
+
+import (
+	"cmp"
+	"strings"
+)
+
+// The ranges of versions. An ordinary version is a time in microseconds since
+// 1970. Weak versions are below all ordinary ones.
+const (
+	// minOrdinary is the lowest ordinary version: April 1970.
+	minOrdinary = 1 << 43
+	// MaxVersion and higher versions are refused.
+	MaxVersion = 1 << 62
+	// MaxAhead is how far a received version may be ahead of the local clock:
+	// 100 years. A member whose clock was reset to 1970 therefore still accepts
+	// the versions of others. A forged version within this limit is far below
+	// maxVersion, so it can be replaced by a higher one.
+	MaxAhead = 100 * 365 * 24 * 3600 * 1e6
+	// seenStep is the least difference between the versions of an ordinary
+	// change and of another member's entry that it replaces. So the change wins
+	// over weak changes of that entry, even if the clock of its writer is behind.
+	seenStep = 1000
+)
+
+// newerThan reports whether e replaces old, which may be nil. This is the only
+// order of entries. If the versions are equal, other fields decide, so that all
+// members keep the same entry.
+func (e *Entry) newerThan(old *Entry) bool {
+	if old == nil {
+		return true
+	}
+	if e.Version != old.Version {
+		return e.Version > old.Version
+	}
+	return cmp.Or(
+		strings.Compare(e.Writer, old.Writer),
+		cmp.Compare(flag(!e.IsValue()), flag(!old.IsValue())),
+		strings.Compare(e.Value, old.Value),
+	) > 0
+}
+
+// OrdinaryVersion returns the version of a change that writer makes at the time
+// wall: that time, or a higher number if the change would otherwise not replace
+// old, which may be nil.
+func OrdinaryVersion(wall uint64, writer string, old *Entry) uint64 {
+	version := max(wall, minOrdinary)
+	switch {
+	case old == nil:
+	case old.Writer == writer:
+		version = max(version, old.Version+1)
+	default:
+		version = max(version, old.Version+seenStep)
+	}
+	return min(version, MaxVersion-1)
+}
+
+// weakVersion returns the version of a change that must replace old, which may
+// be nil, but no ordinary change that its writer has not seen. Of two weak values
+// the older one wins, because it is more likely to be in use.
+func weakVersion(wall uint64, old *Entry) uint64 {
+	if old != nil {
+		return min(old.Version+1, MaxVersion-1)
+	}
+	const margin = 1 << 32 // so that further changes of the key remain weak
+	return minOrdinary - min(max(wall/1000, margin), minOrdinary/2)
+}

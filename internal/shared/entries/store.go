@@ -1,0 +1,135 @@
+package entries
+
+import (
+	"math"
+	"time"
+)
+
+// Never is the time of a timer that is not set.
+const Never = time.Duration(math.MaxInt64)
+
+// Time is the time of an input, such as a call of the application or a message
+// of another member.
+type Time struct {
+	// Now is the time since the Member was created, including the time for which
+	// the computer was suspended. Changes of the system clock do not affect it.
+	Now time.Duration
+	// Wall is the system clock, in microseconds since 1970. It may be wrong.
+	Wall uint64
+}
+
+// Options are the settings of a Store.
+type Options struct {
+	Self         string        // the writer of the changes that the application makes
+	MaxBytes     int           // maximum memory of all entries; received ones may use twice as much
+	TombstoneTTL time.Duration // how long deletions are remembered; equal on all members
+}
+
+// Store changes maps, and holds what they have in common: the limit of their
+// memory, and the timers of their entries. The zero value with Options is ready
+// for use. It is not safe for concurrent use.
+type Store struct {
+	Options
+	// Restored is true if a previous process has left its entries on the disk.
+	Restored bool
+
+	now     time.Duration // Time.Now of the latest Advance
+	wall    uint64        // Time.Wall of the latest Advance
+	caution Caution       // of the latest Advance
+	memory  memory
+	ends    deadlines // of the lifetimes of all entries that have not expired
+	quiet   deadlines // until which the expired entries are kept
+	seq     uint64    // of the latest topic message of the application
+	events  events
+}
+
+// Advance sets the time for the following calls, and ends the lifetimes that are
+// over.
+func (s *Store) Advance(t Time, c Caution) {
+	s.now, s.wall, s.caution = t.Now, t.Wall, c
+	s.expire()
+}
+
+// Next returns when Advance must be called next, or Never.
+func (s *Store) Next() time.Duration { return min(s.ends.next(), s.quiet.next()) }
+
+// publish stores a change that the others must receive.
+func (s *Store) publish(m *Map, e *Entry) {
+	s.Set(m, e)
+	s.report(Event{Kind: Published, Map: m, Key: e.Key, After: e})
+}
+
+// Set stores an entry in the place of that with the same key, whichever is
+// newer.
+func (s *Store) Set(m *Map, e *Entry) {
+	keyHash := KeyHash(e.Key)
+	if !e.Expired {
+		e.Hash = e.ComputeHash(keyHash)
+	}
+	old := m.table.put(keyHash, e)
+	if old != nil {
+		e.Covers = e.Covers || old.outlives(e)
+		s.release(m, old)
+	}
+	s.retain(m, e)
+	s.noteStored(m, e.Key, old, e)
+}
+
+// Remove removes an entry without leaving a tombstone.
+func (s *Store) Remove(m *Map, e *Entry) {
+	s.release(m, e)
+	m.table.remove(KeyHash(e.Key), e.Key)
+	s.noteStored(m, e.Key, e, nil)
+}
+
+// retain counts the memory of a new entry, and sets its timer.
+func (s *Store) retain(m *Map, e *Entry) {
+	s.memory.add(m, e, 1)
+	switch {
+	case e.Expired:
+		s.quiet.add(e.End()+retention(e), m, e)
+	case e.TTL > 0:
+		s.ends.add(e.End(), m, e)
+	}
+}
+
+// release is the reverse of retain.
+func (s *Store) release(m *Map, e *Entry) {
+	s.memory.add(m, e, -1)
+	e.Replaced = true
+	if e.Expired {
+		s.quiet.remove(e)
+	} else {
+		s.ends.remove(e)
+	}
+}
+
+// noteStored is called when the entry of a key has changed. before or after may
+// be nil.
+func (s *Store) noteStored(m *Map, key string, before, after *Entry) {
+	s.report(Event{Kind: Changed, Map: m, Key: key, Before: before, After: after})
+	if m.drafts[key] == nil {
+		s.noteVisible(m, key, before, after)
+	}
+}
+
+// noteVisible is called when the entry that the application sees has changed.
+// before or after may be nil.
+func (s *Store) noteVisible(m *Map, key string, before, after *Entry) {
+	had, has := before.IsValue(), after.IsValue()
+	if had {
+		m.values, m.bytes = m.values-1, m.bytes-len(key)-len(before.Value)
+	}
+	if has {
+		m.values, m.bytes = m.values+1, m.bytes+len(key)+len(after.Value)
+	}
+	switch {
+	case !had && !has:
+		return
+	case !had:
+		m.first.add(key)
+	case !has:
+		m.first.remove(key)
+	}
+	s.report(Event{Kind: Shown, Map: m, Key: key, Before: before, After: after})
+}

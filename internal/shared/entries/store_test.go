@@ -1,0 +1,88 @@
+package entries
+
+import (
+	"testing"
+	"time"
+)
+
+// testStore is a Store with a clock.
+type testStore struct {
+	Store
+	t testing.TB
+}
+
+// newStore returns the store of a member "b" and an empty map.
+func newStore(t testing.TB) (*testStore, *Map) {
+	s := &testStore{Store{Options: Options{Self: "b", MaxBytes: 1 << 20, TombstoneTTL: time.Hour}}, t}
+	s.at(0, Caution{})
+	return s, &Map{Ref: NewRef(KindMap, "test")}
+}
+
+// startWall is the system clock at the beginning of a test.
+const startWall = 1_700_000_000_000_000
+
+// at sets the time.
+func (s *testStore) at(now time.Duration, c Caution) {
+	s.Advance(Time{Now: now, Wall: startWall + uint64(now.Microseconds())}, c)
+}
+
+func (s *testStore) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestWhichChangeWins(t *testing.T) {
+	const version = startWall
+	rising := []Entry{
+		{Version: weakVersion(startWall+1e6, nil), Writer: "z", Value: "later weak value"},
+		{Version: weakVersion(startWall, nil), Writer: "a", Value: "earlier weak value"},
+		{Version: version - 1, Writer: "z", Value: "z"},
+		{Version: version, Writer: "a", Value: "x"},
+		{Version: version, Writer: "a", Value: "y"},
+		{Version: version, Writer: "a", Deleted: true, TTL: time.Hour},
+		{Version: version, Writer: "c", Value: "a"},
+	}
+	for i, first := range rising {
+		for j, second := range rising {
+			s, m := newStore(t)
+			copies := []Entry{first, second}
+			s.Merge(m, &copies[0])
+			s.Merge(m, &copies[1])
+			if got, want := m.Find(""), rising[max(i, j)]; got.Version != want.Version || got.Writer != want.Writer || got.Value != want.Value {
+				t.Errorf("after %+v and %+v, the map has %+v", first, second, got)
+			}
+		}
+	}
+}
+
+func TestWhenKeyIsForgotten(t *testing.T) {
+	put := func(ttl time.Duration) func(*testStore, *Map) {
+		return func(s *testStore, m *Map) { s.must(s.Put(m, "k", "v", ttl)) }
+	}
+	remove := func(s *testStore, m *Map) { s.must(s.Delete(m, "k")) }
+	for name, test := range map[string]struct {
+		changes []func(*testStore, *Map)
+		caution Caution
+		want    time.Duration
+	}{
+		"deleted value":          {[]func(*testStore, *Map){put(0), remove}, Caution{}, time.Hour},
+		"deleted without value":  {[]func(*testStore, *Map){remove}, Caution{}, ShortTTL},
+		"expired":                {[]func(*testStore, *Map){put(time.Second)}, Caution{}, ShortTTL},
+		"expired over a value":   {[]func(*testStore, *Map){put(0), put(time.Second)}, Caution{}, time.Hour},
+		"expired during absence": {[]func(*testStore, *Map){put(time.Second)}, Caution{AnyoneAbsent: true}, time.Hour},
+	} {
+		s, m := newStore(t)
+		for _, change := range test.changes {
+			change(s, m)
+		}
+		var now time.Duration
+		for ; m.Find("k") != nil && now < 10*time.Hour; now += time.Second {
+			s.at(now, test.caution)
+		}
+		if now < test.want || now > test.want+max(ShortTTL, test.want/8)+5*time.Second || s.Size() != 0 {
+			t.Errorf("%s: forgotten after %v, want a little more than %v; %d bytes remain", name, now, test.want, s.Size())
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package entries
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+var (
+	// ErrFull is returned when an entry would exceed Options.MaxBytes.
+	ErrFull = errors.New("the store is full")
+	// ErrTooLarge is wrapped by the errors for keys over MaxKey and values over
+	// MaxValue.
+	ErrTooLarge = errors.New("too large")
+)
+
+// WriteMode says what becomes of the changes that the application makes in a map.
+type WriteMode uint8
+
+// The modes of writing.
+const (
+	WriteOrdinary WriteMode = iota // the member has the data, or is alone with what it has stored
+	WriteDrafts                    // the data of the others is awaited: see draft.go
+	WriteWeak                      // the member has never had data, and there is nobody to ask
+)
+
+// Put sets the value of a key. The value expires after ttl, unless ttl is 0.
+func (s *Store) Put(m *Map, key, value string, ttl time.Duration) error {
+	switch {
+	case len(key) > MaxKey:
+		return fmt.Errorf("%w: the key has %d bytes, and the maximum is %d", ErrTooLarge, len(key), MaxKey)
+	case len(value) > MaxValue:
+		return fmt.Errorf("%w: the encoded value has %d bytes, and the maximum is %d", ErrTooLarge, len(value), MaxValue)
+	}
+	return s.write(m, &Entry{Key: strings.Clone(key), Value: value, TTL: min(ttl, MaxTTL)}, s.MaxBytes)
+}
+
+// Delete removes a key. It leaves a tombstone even if the key is absent, because
+// an older value may be on its way. Only such a tombstone needs further memory,
+// for which there is a reserve. When that is used up, Delete returns ErrFull.
+func (s *Store) Delete(m *Map, key string) error {
+	if len(key) > MaxKey {
+		return nil // no member can have it
+	}
+	e := &Entry{Key: strings.Clone(key), Deleted: true, TTL: s.tombstoneTTL(m.visible(key))}
+	return s.write(m, e, s.MaxBytes+s.MaxBytes/2)
+}
+
+// write gives a change of the application its version, and stores it unless the
+// memory of all entries would exceed limit.
+func (s *Store) write(m *Map, e *Entry, limit int) error {
+	seen := m.visible(e.Key)
+	if !s.makeRoom(e.Size()-m.freedBy(e, seen), limit) {
+		return ErrFull
+	}
+	e.Writer, e.Written = s.Self, s.now
+	// A weak deletion would remove nothing that others have written, and a weak
+	// value could not replace an ordinary entry.
+	if m.Writes == WriteWeak && !e.Deleted && (seen == nil || seen.IsWeak()) {
+		e.Version = weakVersion(s.wall, seen)
+	} else {
+		e.Version = OrdinaryVersion(s.wall, s.Self, seen)
+	}
+	delete(m.ignored, e.Key)
+	if m.Writes == WriteDrafts {
+		s.setDraft(m, e)
+	} else {
+		s.publish(m, e)
+	}
+	return nil
+}

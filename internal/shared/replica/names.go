@@ -1,0 +1,48 @@
+package replica
+
+// This file has the names of lower packages that the users of a Member need.
+
+import "github.com/memberlist/memberlist/internal/shared/entries"
+
+// Time is the time of an input: see entries.Time.
+type Time = entries.Time
+
+// Value is what a member knows about a key.
+type Value = entries.Value
+
+// Kind is the kind of a space.
+type Kind = entries.Kind
+
+// The kinds of spaces.
+const (
+	Map       = entries.KindMap
+	MemberMap = entries.KindMemberMap
+	Topic     = entries.KindTopic
+)
+
+// The limits of entries: see package entries.
+const (
+	MaxKey   = entries.MaxKey
+	MaxName  = entries.MaxName
+	MaxValue = entries.MaxValue
+	MaxTTL   = entries.MaxTTL
+	TopicTTL = entries.TopicTTL
+)
+
+// The errors of changes: see package entries.
+var (
+	ErrFull       = entries.ErrFull
+	ErrTooLarge   = entries.ErrTooLarge
+	ErrTopicLimit = entries.ErrTopicLimit
+)
+
+// never is the time of a timer that is not set.
+const never = entries.Never
+
+// flag returns 1 for true and 0 for false.
+func flag(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}
