@@ -6,55 +6,31 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/shared/owners"
 )
 
 const (
-	// failuresUntilUnhealthy and successesUntilServing are the numbers of equal
-	// results in a row that change the status. So one result makes no member flap.
-	failuresUntilUnhealthy = 3
-	successesUntilServing  = 2
 	// errorEvery is the number of failures after which the error is announced
 	// again, because it may have changed. Its text may differ in each call.
 	errorEvery = 30
-	// maxCheckError is the number of bytes of an error that are announced.
+	// maxCheckError is the number of bytes of an error that are announced. All
+	// members store them.
 	maxCheckError = 200
 	// maxHangingChecks limits the goroutines of checks that ignore their context.
 	maxHangingChecks = 16
 )
 
-// health derives a status from the results of checks. The zero value has none.
-type health struct {
-	status Status
-	failed bool // the latest result
-	streak int  // number of results in a row that equal the latest one
-}
-
-// add records a result, and reports whether it must be announced.
-func (h *health) add(failed bool) (announce bool) {
-	if failed != h.failed {
-		h.failed, h.streak = failed, 0
-	}
-	h.streak++
-	status, needed := Serving, successesUntilServing
-	if failed {
-		status, needed = Unhealthy, failuresUntilUnhealthy
-	}
-	if h.status == 0 || h.status != status && h.streak >= needed {
-		h.status = status
-		return true
-	}
-	return failed && h.streak%errorEvery == 0
-}
-
 // checker calls Options.Check.
 type checker struct {
-	check   func(context.Context) error
-	timeout time.Duration
-	running atomic.Int32 // number of calls that have not returned
+	check    func(context.Context) error
+	interval time.Duration
+	timeout  time.Duration
+	running  atomic.Int32 // number of calls that have not returned
 }
 
 // call calls the check once. It returns after the timeout even if the check does
@@ -86,24 +62,15 @@ func (c *checker) call(ctx context.Context) error {
 	}
 }
 
-// keepChecking calls Options.Check and announces the status, until the node
-// drains or is closed. It calls checked after each result.
-func (s *serving) keepChecking(checked func()) {
-	defer checked()
-	defer s.node.problems.Clear(diagnose.CheckFailing, "")
-	opts, ctx := &s.node.opts, s.draining
-	c := checker{check: opts.Check, timeout: cmp.Or(opts.CheckTimeout, 2*time.Second)}
-	var h health
+// repeat sends the result of a check at each interval, or less often if the
+// check is slow, until ctx is done.
+func (c *checker) repeat(ctx context.Context, results chan<- error) {
 	for ctx.Err() == nil {
-		next := time.After(cmp.Or(opts.CheckInterval, time.Second))
-		err := c.call(ctx)
-		if ctx.Err() != nil {
-			return
+		next := time.After(c.interval)
+		select {
+		case results <- c.call(ctx):
+		case <-ctx.Done():
 		}
-		if h.add(err != nil) {
-			s.setHealth(h.status, err)
-		}
-		checked()
 		select {
 		case <-next:
 		case <-ctx.Done():
@@ -111,21 +78,74 @@ func (s *serving) keepChecking(checked func()) {
 	}
 }
 
-// setHealth announces a status. err is the result that has caused it.
-func (s *serving) setHealth(status Status, err error) {
-	s.setStatus(status, checkErrorText(err))
-	if status == Unhealthy {
-		s.node.problems.Set(diagnose.CheckFailing, "", "The check of this node fails: "+checkErrorText(err)+".")
+// keepChecking calls Options.Check and announces the health of this node, until
+// the node drains or is closed. It calls checked after each result.
+func (s *serving) keepChecking(checked func()) {
+	defer checked()
+	defer s.node.problems.Clear(diagnose.CheckFailing, "")
+	opts, ctx := &s.node.opts, s.draining
+	c := checker{check: opts.Check, interval: cmp.Or(opts.CheckInterval, time.Second), timeout: cmp.Or(opts.CheckTimeout, 2*time.Second)}
+	results := make(chan error)
+	var checking sync.WaitGroup
+	defer checking.Wait()
+	checking.Go(func() { c.repeat(ctx, results) })
+
+	checks, begun := owners.NewChecks(c.interval, c.timeout), time.Now()
+	var cause string // the error that is announced
+	for {
+		var aged <-chan time.Time
+		if at, ok := checks.Next(); ok {
+			aged = time.After(at - time.Since(begun))
+		}
+		select {
+		case err := <-results:
+			checks.Add(time.Since(begun), err != nil)
+			cause = nextCause(cause, checks, err)
+		case <-aged:
+			checks.Tick(time.Since(begun))
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		s.setHealth(checks.Health(), cause)
+		checked()
+	}
+}
+
+// nextCause returns the error to announce after a check has returned err.
+func nextCause(announced string, checks *owners.Checks, err error) string {
+	switch {
+	case !checks.Health().Unhealthy:
+		return ""
+	case err != nil && (announced == "" || checks.Streak()%errorEvery == 0):
+		return checkErrorText(err)
+	}
+	return announced
+}
+
+// setHealth announces the health of this node, if it has changed. cause is the
+// error of an unhealthy one.
+func (s *serving) setHealth(health owners.Health, cause string) {
+	status := Serving
+	if health.Unhealthy {
+		status = Unhealthy
+	}
+	s.announce(func(p *profile) {
+		if !p.hasFinalStatus() {
+			p.Status, p.CheckError = uint8(status), cause
+			p.Age, p.Wavers = health.Age, health.Wavers
+		}
+	})
+	if health.Unhealthy {
+		s.node.problems.Set(diagnose.CheckFailing, "", "The check of this node fails: "+cause+".")
 	} else {
 		s.node.problems.Clear(diagnose.CheckFailing, "")
 	}
 }
 
-// checkErrorText returns the beginning of the text of an error, or "" for nil.
+// checkErrorText returns the beginning of the text of an error.
 func checkErrorText(err error) string {
-	if err == nil {
-		return ""
-	}
 	text := fmt.Sprint(err) // unlike err.Error, it does not panic for a nil pointer
 	return strings.ToValidUTF8(text[:min(len(text), maxCheckError)], "")
 }

@@ -55,8 +55,11 @@ type Member struct {
 	Zone   string         // see Options.Zone
 	Status Status
 
-	// Serves is true if the member is Serving. If no member is, for example
-	// because all use one database, it is true for those that are Unhealthy.
+	// Serves is true if the member gets work. One that is Serving does. One that
+	// is Unhealthy does while no member is Serving, for example because all use
+	// one database. It also does while the others may be about to fail as well,
+	// or it may be about to recover as they have: normally for two times
+	// Options.CheckInterval.
 	Serves bool
 
 	CheckError string            // the first 200 bytes of the error of Options.Check, while the member is Unhealthy

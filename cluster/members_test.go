@@ -53,8 +53,10 @@ func TestStatusFollowsCheck(t *testing.T) {
 		}
 		failFor(n1, 3*time.Second)
 		f.wantStatus("n1", cluster.Unhealthy, "no database")
-		f.wantOwners("n0", "n2")
 		f.wantProblem(n1, "check_failing", "no database")
+		time.Sleep(1500 * time.Millisecond) // two intervals after the status has changed
+		f.wantOwners("n0", "n2")
+		time.Sleep(500 * time.Millisecond)
 
 		failFor(f.get("n0"), 0)
 		failFor(f.get("n2"), 3*time.Second)
@@ -68,8 +70,9 @@ func TestStatusFollowsCheck(t *testing.T) {
 		f.wantStatus("n1", cluster.Unhealthy, "no database")
 		time.Sleep(time.Second)
 		f.wantStatus("n1", cluster.Serving, "")
-		f.wantOwners("n1")
 		f.wantProblem(n1, "check_failing", "")
+		time.Sleep(1500 * time.Millisecond)
+		f.wantOwners("n1")
 	})
 }
 

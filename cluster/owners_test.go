@@ -189,7 +189,7 @@ func BenchmarkOwners(b *testing.B) {
 	n := New(conf, Options{})
 	defer n.Close()
 	jobs := OpenShards(n, "jobs", 4096)
-	worker := profile{Status: uint8(Serving), Process: jobs.opts.Process, Shards: map[string]offer{"jobs": {4096, true}}}
+	worker := profile{Status: uint8(Serving), Process: jobs.opts.Process, Shards: map[string]offer{"jobs": {Count: 4096, Runs: true}}}
 	var ring []uint32
 	names := make(map[uint32]string)
 	for i := range 100 {

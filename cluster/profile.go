@@ -1,12 +1,19 @@
 package cluster
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/memberlist/memberlist/internal/shared/owners"
+)
 
 // profile is what a member announces about itself, in its entry of the directory.
 // It is sent as JSON, so later versions can add fields. Its maps are replaced,
 // never modified.
 type profile struct {
-	Status     uint8             `json:"s"` // a Status, as a number
+	Status     uint8             `json:"s"`           // a Status, as a number
+	Version    uint8             `json:"v,omitempty"` // profileVersion; 0 from version 0.2.0
+	Age        owners.Age        `json:"a,omitempty"` // of the status Serving or Unhealthy
+	Wavers     bool              `json:"w,omitempty"` // a recent check contradicts that status
 	CheckError string            `json:"e,omitempty"`
 	Tags       map[string]string `json:"t,omitempty"`
 	Shards     map[string]offer  `json:"h,omitempty"` // by name
@@ -16,10 +23,16 @@ type profile struct {
 	isOld bool // see olderProfile
 }
 
+// profileVersion says that a member knows the age of a status, observers of
+// shards, and their even assignment. These apply only if all members know them.
+const profileVersion = 1
+
 // offer is what a member announces about Shards that it has opened.
 type offer struct {
-	Count int  `json:"n"`
-	Runs  bool `json:"r,omitempty"` // Shards.Run is in progress
+	Count       int  `json:"n"`
+	Runs        bool `json:"r,omitempty"` // Shards.Run is in progress
+	Observes    bool `json:"o,omitempty"` // this process has never called Shards.Run
+	FewestMoves bool `json:"m,omitempty"` // it has the option WithFewestMoves
 }
 
 // encode returns the form in which a profile is sent.
@@ -41,6 +54,12 @@ func decodeProfile(name, encoded string) *profile {
 }
 
 func (p *profile) status() Status { return Status(p.Status) }
+
+// hasFinalStatus reports whether the status never changes again.
+func (p *profile) hasFinalStatus() bool { return p.status() == Draining || p.status() == Visiting }
+
+// isCurrent reports whether the member is of version 0.3.0 or later.
+func (p *profile) isCurrent() bool { return p.Version >= profileVersion }
 
 // member describes the member with this profile, without Addr and Serves.
 func (p *profile) member(name, zone string) Member {

@@ -43,6 +43,7 @@ type view struct {
 type listed struct {
 	Member
 	profile *profile
+	health  owners.Health // as far as all members understand it
 }
 
 // noteMember updates the roster when a member has joined, changed or left, or its
@@ -126,33 +127,58 @@ func (r *roster) list() []listed {
 		return nil
 	}
 	members := make([]listed, 0, len(r.entries))
-	serving := Unhealthy // the status of the members that serve
+	allCurrent := true
 	for name, e := range r.entries {
 		if e.profile == nil {
 			e.profile = decodeProfile(name, e.encoded)
 		}
 		m := e.profile.member(name, e.zone)
 		m.Addr = address.FromBytes(e.node.Addr, e.node.Port)
-		members = append(members, listed{m, e.profile})
-		if m.Status == Serving {
-			serving = Serving
-		}
-	}
-	for i := range members {
-		members[i].Serves = members[i].Status == serving
+		members = append(members, listed{Member: m, profile: e.profile})
+		allCurrent = allCurrent && (e.profile.isCurrent() || m.Status == Visiting)
 	}
 	slices.SortFunc(members, func(a, b listed) int { return strings.Compare(a.Name, b.Name) })
+	for i := range members {
+		m := &members[i]
+		m.health.Unhealthy = m.Status == Unhealthy
+		if allCurrent { // older members select owners by the status alone
+			m.health.Age, m.health.Wavers = m.profile.Age, m.profile.Wavers
+		}
+	}
+	for _, m := range atWork(members) {
+		m.Serves = true
+	}
 	return members
 }
 
-// ownersAmong returns the table of the members that own keys; see Node.Owners.
-func ownersAmong(members []listed) *owners.Table {
-	ignoreStatus := hasOlder(members)
-	var candidates []owners.Member
-	for _, m := range members {
-		if m.Serves || ignoreStatus && m.Status != Visiting {
-			candidates = append(candidates, owners.Member{Name: m.Name, Zone: m.Zone})
+// takesWork reports whether a member gets work, if its health permits.
+func (m *listed) takesWork() bool { return m.Status == Serving || m.Status == Unhealthy }
+
+// atWork returns the members of a group that get its work. The result points
+// into the group.
+func atWork(group []listed) []*listed {
+	var willing []*listed
+	for i := range group {
+		if group[i].takesWork() {
+			willing = append(willing, &group[i])
 		}
+	}
+	return owners.AtWork(willing, func(m *listed) owners.Health { return m.health })
+}
+
+// ownersAmong returns the table of the members of a group that own keys.
+func ownersAmong(group []listed) *owners.Table {
+	var candidates []owners.Member
+	if hasOlder(group) { // it knows no status
+		for _, m := range group {
+			if m.Status != Visiting {
+				candidates = append(candidates, owners.Member{Name: m.Name, Zone: m.Zone})
+			}
+		}
+		return owners.NewTable(candidates)
+	}
+	for _, m := range atWork(group) {
+		candidates = append(candidates, owners.Member{Name: m.Name, Zone: m.Zone})
 	}
 	return owners.NewTable(candidates)
 }

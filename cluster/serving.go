@@ -48,7 +48,7 @@ func (s *serving) init(n *Node) {
 	s.seeds.init(n)
 	s.lookout.node = n
 	s.announce(func(p *profile) {
-		p.Status, p.Tags = uint8(Starting), maps.Clone(n.opts.Tags)
+		p.Version, p.Status, p.Tags = profileVersion, uint8(Starting), maps.Clone(n.opts.Tags)
 		if n.opts.Visitor {
 			p.Status = uint8(Visiting)
 		}
@@ -109,7 +109,7 @@ func (s *serving) announce(change func(*profile)) {
 // setStatus changes the status of this node. Draining and Visiting are final.
 func (s *serving) setStatus(status Status, checkError string) {
 	s.announce(func(p *profile) {
-		if p.status() != Draining && p.status() != Visiting {
+		if !p.hasFinalStatus() {
 			p.Status, p.CheckError = uint8(status), checkError
 		}
 	})

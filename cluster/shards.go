@@ -83,9 +83,20 @@ func (s Shard) RestartAbove(epoch uint64) error {
 
 // ShardOption is an option of OpenShards.
 type ShardOption struct {
-	voters []string // nil in the zero value, which has no effect
-	lease  time.Duration
+	voters      []string // nil unless the option is WithQuorum
+	lease       time.Duration
+	fewestMoves bool
 }
+
+// WithFewestMoves assigns shards by rendezvous hashing alone. When a member
+// comes or goes, only the shards move that it gains or loses. But the loads are
+// random: with 20 shards per member, most have 15 to 25, and with one per
+// member, about a third have none.
+//
+// Without this option, the loads differ by at most one, and some shards also
+// move between members that stay. The option applies to all members as long as
+// one that has called Run has it, or one of version 0.2.0 has opened the shards.
+func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 
 // WithQuorum keeps shards from running twice in a partition. A member runs shards
 // only while more than half of the voters have confirmed, within the time lease,
@@ -101,7 +112,7 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 		names = append(names, strings.TrimSpace(name)) // as for Config.Name
 	}
 	slices.Sort(names)
-	return ShardOption{slices.Compact(names), lease}
+	return ShardOption{voters: slices.Compact(names), lease: lease}
 }
 
 // maxOpenShards limits the calls of OpenShards, because all members store the
@@ -121,6 +132,9 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 	}
 	opts := shards.Options{Name: name, Self: n.conf.Name, Count: count, ProbeInterval: n.probeInterval()}
 	for _, o := range options {
+		if o.fewestMoves {
+			opts.Method = shards.Rendezvous
+		}
 		if o.voters != nil {
 			opts.Voters, opts.Lease = o.voters, cmp.Or(o.lease, min(5*opts.ProbeInterval, shards.MaxLease))
 		}
@@ -173,6 +187,8 @@ func (s *serving) open(opts shards.Options) (*Shards, error) {
 	case known == nil:
 	case known.opts.Count != opts.Count || known.opts.Lease != opts.Lease || !slices.Equal(known.opts.Voters, opts.Voters):
 		return nil, fmt.Errorf("%w: shards %q were opened with another count or quorum", ErrInvalidName, opts.Name)
+	case known.opts.Method != opts.Method:
+		return nil, fmt.Errorf("%w: shards %q were opened with and without WithFewestMoves", ErrInvalidName, opts.Name)
 	default:
 		return known, nil
 	}
@@ -221,7 +237,11 @@ func (s *Shards) announce(runs bool) {
 	s.node.serving.announce(func(p *profile) {
 		offers := map[string]offer{}
 		maps.Copy(offers, p.Shards)
-		offers[s.opts.Name] = offer{Count: s.opts.Count, Runs: runs}
+		before, wasOpen := offers[s.opts.Name]
+		offers[s.opts.Name] = offer{
+			Count: s.opts.Count, Runs: runs, FewestMoves: s.opts.Method == shards.Rendezvous,
+			Observes: !runs && (before.Observes || !wasOpen),
+		}
 		p.Shards, p.Process = offers, s.opts.Process
 	})
 }

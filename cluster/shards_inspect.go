@@ -145,7 +145,7 @@ func (s *Shards) quorumProblem() string {
 		return ""
 	}
 	absent := slices.Clone(s.opts.Voters)
-	for _, p := range s.participants() {
+	for _, p := range s.members() {
 		absent = slices.DeleteFunc(absent, func(voter string) bool { return voter == p.Name })
 	}
 	text := fmt.Sprintf("this node runs none, because no majority of the %d voters confirms it", len(s.opts.Voters))
@@ -156,7 +156,7 @@ func (s *Shards) quorumProblem() string {
 }
 
 func (s *Shards) countProblem() string {
-	for _, p := range s.participants() {
+	for _, p := range s.members() {
 		if p.Count != s.opts.Count {
 			return fmt.Sprintf("this node has %d of them and %q has %d, and only members with %d run them",
 				s.opts.Count, p.Name, p.Count, cmp.Or(len(s.machine.Assignment().Owners), s.opts.Count))

@@ -16,9 +16,9 @@ const kindShards = 32
 
 // shardPacket is an encoded message and its receiver.
 type shardPacket struct {
-	to      string
-	msg     []byte
-	insists bool // see shards.Message
+	to           string
+	msg          []byte
+	alsoByStream bool
 }
 
 // encodeShards returns a message about the shards with this name.
@@ -122,7 +122,7 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.outbox = nil
 	s.mu.Unlock()
 	for _, p := range outbox {
-		if p.insists {
+		if p.alsoByStream {
 			s.node.sendBothWays(p.to, p.msg)
 		} else {
 			s.node.send(p.to, p.msg)
@@ -142,29 +142,29 @@ func (s *Shards) updateView(t shards.Time) {
 	}
 	s.view, s.willing = v, willing
 	before := s.machine.Assignment()
-	s.apply(s.machine.SetParticipants(t, s.participants()))
+	s.apply(s.machine.SetMembers(t, s.members()))
 	s.table.Store(newOwnerTable(s.machine.Assignment(), v))
 	s.record.addMoves(before, s.machine.Assignment())
 }
 
-// participants returns the members of s.view that have opened the shards.
-func (s *Shards) participants() []shards.Participant {
-	list := make([]shards.Participant, 0, len(s.view.members))
+// members returns the members of s.view that have opened the shards.
+func (s *Shards) members() []shards.Member {
+	list := make([]shards.Member, 0, len(s.view.members))
 	for i := range s.view.members {
 		m := &s.view.members[i]
 		o := m.profile.Shards[s.opts.Name]
 		if o.Count < 1 || o.Count > shards.MaxCount {
 			continue
 		}
-		p := shards.Participant{Name: m.Name, Process: m.profile.Process, Count: o.Count}
-		switch {
-		case !o.Runs || m.Name == s.opts.Self && !s.willing:
-		case m.Status == Serving:
-			p.Willingness = shards.Willing
-		case m.Status == Unhealthy:
-			p.Willingness = shards.LastResort
+		runs := o.Runs && (m.Name != s.opts.Self || s.willing)
+		method := shards.Even
+		if o.FewestMoves {
+			method = shards.Rendezvous
 		}
-		list = append(list, p)
+		list = append(list, shards.Member{
+			Name: m.Name, Process: m.profile.Process, Count: o.Count, Method: method,
+			Observer: o.Observes, Willing: runs && m.takesWork(), Health: m.health, Older: !m.profile.isCurrent(),
+		})
 	}
 	return list
 }
@@ -179,7 +179,7 @@ func (s *Shards) apply(out *shards.Output) {
 	}
 	for i := range out.Messages {
 		e := &out.Messages[i]
-		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message), e.Message.Insists})
+		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message), e.Message.AlsoByStream})
 	}
 }
 

@@ -44,7 +44,7 @@ func TestShardsFollowMembers(t *testing.T) {
 		}
 
 		f.setCheck(n4, errors.New("no database"))
-		time.Sleep(4 * time.Second)
+		time.Sleep(5 * time.Second)
 		want(n4, false)
 		if moves := router.InspectShards()[0].Moves; moves[len(moves)-1].From != "n4" {
 			t.Errorf("moves: %v", moves)

@@ -19,6 +19,6 @@ func (b *backoff) fire(now, probeInterval time.Duration) bool {
 	return true
 }
 
-// insists reports whether the pauses have reached their maximum; see
-// Message.Insists.
-func (b *backoff) insists(probeInterval time.Duration) bool { return b.pause >= probeInterval/4 }
+// isLongest reports whether the pauses have reached their maximum. Several
+// messages have then been sent in vain.
+func (b *backoff) isLongest(probeInterval time.Duration) bool { return b.pause >= probeInterval/4 }

@@ -3,9 +3,11 @@
 // package swim: each input carries its time, and what must be done is collected
 // in an [Output].
 //
-// The participants are the members that have opened the shards. Each of them
-// computes the owner of each shard from its own list of participants, its view.
-// Views differ while news spreads, so this is only a wish. One rule decides:
+// Each member that has opened the shards computes the owner of each shard from
+// its own list of members, its view (assignment.go). Views differ while news
+// spreads, so this is only a wish. One rule decides. It is about the
+// participants: all members except the observers, which have never been ready
+// to run a shard.
 //
 //	A member starts a shard only after it has claimed the shard, and then every
 //	other participant has reported the same participants, and that it neither
@@ -21,14 +23,18 @@
 // A shard moves in three steps. The new owner asks all participants for their
 // reports (round.go). Only when nothing else is in the way, it tells the member
 // that runs the shard to end it. That member reports when the function has
-// returned (handover.go). So a shard pauses for the time of one packet, however
+// returned (move.go). So a shard pauses for the time of one packet, however
 // long the views take to agree, and only members that gain shards ask.
 //
 // Three additions cover what the rule does not:
 //
 //   - A group of new members waits before its first shard, so that the cluster
-//     can find it if there is one: see Machine.settle.
+//     can find it if there is one (settle.go).
 //   - With voters, a member runs shards only while it has a lease (lease.go).
 //   - Epochs order the owners of a shard (epoch.go). When two groups merge, the
-//     owner continues with the highest one: see Machine.receiveNotice.
+//     owner continues with the highest one (notice.go).
+//
+// The files in testdata show each message of a join, a move, a failure and the
+// end of a lease. TestRuleExhaustively tries all orders of messages for three
+// members.
 package shards

@@ -37,9 +37,13 @@ func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member,
 	w.loss, w.tamper = loss, tamper
 	size := 2 + w.rand.IntN([]int{2, 4, 4, 12, 12, 49}[w.rand.IntN(6)])%(largest-1)
 	names, seedGroup := 0, 0
-	skew := func(m *member) { m.skew = w.upTo(time.Hour) }
+	withOlder := w.rand.IntN(3) == 0
+	vary := func(m *member) {
+		m.skew = w.upTo(time.Hour)
+		m.Older = withOlder && !m.Observer && m.Name != "n1" && w.rand.IntN(4) == 0
+	}
 	join := func(change ...func(*member)) {
-		w.start(fmt.Sprint("n", names), seedGroup, append(change, skew)...)
+		w.start(fmt.Sprint("n", names), seedGroup, append(change, vary)...)
 		names++
 	}
 	for i := range size { // a cold start, in groups that find each other soon
@@ -60,7 +64,7 @@ func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member,
 				}
 			})
 		}
-		w.start(m.Name, group, skew)
+		w.start(m.Name, group, vary)
 	}
 	change := func() {
 		m := w.pick()
@@ -68,14 +72,17 @@ func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member,
 		case kind == 0 && len(w.members) < 50:
 			join()
 		case kind == 1 && len(w.members) < 50:
-			join(func(m *member) { m.Willingness = Unwilling }) // it never calls Run
+			join(asObserver)
 		case m == nil || m.Name == "n1": // it stays, and knows the epochs
 		case kind == 2:
 			w.drain(m, func() {})
 		case kind == 3:
 			w.drain(m, func() { w.after(w.upTo(500*ms), func() { restart(m) }) })
-		case m.Willingness != Unwilling: // its check fails, or succeeds again
-			w.announce(m, Willing+LastResort-m.Willingness)
+		case m.Observer:
+			w.run(m)
+		default: // its check fails, or succeeds again
+			m.Health.Unhealthy = !m.Health.Unhealthy
+			w.announce(m)
 		}
 	}
 	for range 8 {
@@ -145,7 +152,7 @@ func TestKill(t *testing.T) {
 		var detection time.Duration
 		for _, m := range victims {
 			d := 2*time.Second + w.upTo(5*time.Second)
-			w.after(d, func() { w.announce(m, Unwilling) })
+			w.after(d, func() { w.announce(m) })
 			detection = max(detection, d)
 		}
 		w.sleep(detection + 500*ms)
@@ -165,10 +172,10 @@ func TestStandbyKnowsTheClock(t *testing.T) {
 		w.loss = 0.05
 		owner := w.start("owner", 0, func(m *member) { m.skew = 2 * time.Minute })
 		w.sleep(10 * time.Second)
-		w.start("standby", 0, func(m *member) { m.Willingness = LastResort })
+		w.start("standby", 0, func(m *member) { m.Health.Unhealthy = true })
 		w.sleep(10 * time.Second)
 		w.kill(owner)
-		w.announce(owner, Unwilling)
+		w.announce(owner)
 		w.sleep(5 * time.Second)
 		if err := w.checkAlways(); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -186,7 +193,7 @@ func faultyHistory(seed uint64, withVoters bool) *world {
 	}
 	w.loss = 0.05
 	if seed%2 == 1 {
-		w.linger = 2 * time.Second // so that faults interrupt handovers
+		w.linger = 2 * time.Second // so that faults interrupt moves
 	}
 	w.startAll(size)
 	for range 20 {
@@ -344,21 +351,38 @@ func TestTraffic(t *testing.T) {
 		sizes = sizes[:1]
 	}
 	for _, size := range sizes {
-		members, count := size[0], size[1]
-		w := newWorld(1, count)
-		w.startAll(members)
-		w.measure = true
-		measure := func(what string, limit int, change func()) {
-			w.packets, w.bytes = 0, 0
-			change()
-			w.sleep(5 * time.Second)
-			t.Logf("%d members, %d shards, %s: %d packets, %d bytes", members, count, what, w.packets, w.bytes)
-			if err := w.checkAlways(); err != nil || w.packets > limit {
-				t.Errorf("%s: the limit is %d packets: %v", what, limit, err)
-			}
+		for _, method := range []Method{Even, Rendezvous} {
+			t.Run(fmt.Sprintf("%d members, %d shards, even=%v", size[0], size[1], method == Even), func(t *testing.T) {
+				measureTraffic(t, size[0], size[1], method)
+			})
 		}
-		measure("no change", 0, func() {})
-		measure("join", 10*members, func() { w.start("new", 0) })
-		measure("drain", 4*members*min(members, count/members), func() { w.drain(w.members[0], nil) })
 	}
+}
+
+func measureTraffic(t *testing.T, members, count int, method Method) {
+	w := newWorld(1, count)
+	w.method = method
+	w.startAll(members)
+	w.measure = true
+	measure := func(what string, limit int, change func()) {
+		w.packets, w.bytes, w.gaps = 0, 0, nil
+		begun := w.now
+		change()
+		w.sleep(5 * time.Second)
+		took := max(0, w.startedAt-begun).Round(ms)
+		t.Logf("%s: %d moves in %v, %d packets, %d bytes", what, len(w.gaps), took, w.packets, w.bytes)
+		if err := w.checkAlways(); err != nil || w.packets > limit {
+			t.Errorf("%s: the limit is %d packets: %v", what, limit, err)
+		}
+	}
+	// Each member that gains shards asks all others, about twice.
+	perGainer, share := 4*members, count/members
+	joinLimit, drainLimit := 10*members, perGainer*min(members, share)
+	if method == Even {
+		drainLimit = perGainer * min(members, 4*share)
+		joinLimit = drainLimit
+	}
+	measure("no change", 0, func() {})
+	measure("join", joinLimit, func() { w.start("new", 0) })
+	measure("drain", drainLimit, func() { w.drain(w.members[0], nil) })
 }

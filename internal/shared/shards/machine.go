@@ -19,10 +19,11 @@ const pauseIntervals = 3
 type Options struct {
 	Name          string // of the shards
 	Self          string
-	Process       uint64 // see Participant
+	Process       uint64 // random; another one after a restart
 	Count         int
+	Method        Method        // what this member announces; that of all participants decides
 	ProbeInterval time.Duration // all times but Lease are multiples of it
-	Voters        []string      // different names, or none; see lease.go
+	Voters        []string      // different names, or none
 	Lease         time.Duration
 }
 
@@ -39,8 +40,8 @@ const (
 	Moved      Reason = iota // another member takes them
 	Unassigned               // no member can take them, or most have another number of shards
 	Superseded               // another member has run them with a higher epoch
-	LeaseEnded               // see lease.go
-	Paused                   // see pauseIntervals
+	LeaseEnded               // no majority of the voters has confirmed this member in time
+	Paused                   // the process was paused, so the others may have declared it dead
 	Closed                   // Close was called
 )
 
@@ -69,83 +70,89 @@ type Envelope struct {
 	Message Message
 }
 
-// Machine runs the protocol for one member. Each input returns an Output, which is
-// valid until the next input.
+// Machine runs the protocol for one member. Each input returns an Output, which
+// is valid until the next input.
 type Machine struct {
 	opts    Options
 	out     Output
-	now     time.Duration
+	now     time.Duration // of the latest input; never goes back
 	created time.Duration
 	clock   epochClock
 	lastRef uint64
-	told    uint64 // clock.offset at the oldest grant that still waits; the participants know it
 	closed  bool
 
-	view       view
-	viewHash   uint64
-	assignment *Assignment
-	settled    bool
-	settleAt   time.Duration
+	members      view   // empty unless this process is among them
+	participants view   // the members that take part in rounds
+	viewHash     uint64 // of participants
+	assignment   *Assignment
+	settled      bool     // it can rely on its view; never reset
+	newcomer     newcomer // used until it has settled
 
 	own     Set      // assigned to this member
-	claims  Set      // own, but not in runs; empty without a lease
+	claims  Set      // own, but not in runs; empty unless the voters confirm it
 	granted Set      // claims that a round has permitted
 	runs    Set      // started, and the function has not returned
 	ending  Set      // in runs, and canceled
 	epochs  []uint64 // of the shards in granted and runs
 
-	round     *round              // nil if there is none
-	awaited   map[string]handover // granted shards, by the participant on which they run
-	takers    map[string]handover // ending shards, by the participant that waits for them
-	askTimer  backoff
+	round    *round // nil if there is none
+	askTimer backoff
+
+	awaited   map[string]move // granted shards, by the participant on which they run
+	takers    map[string]move // ending shards, by the participant that waits for them
+	told      uint64          // clock.offset at the oldest grant that still waits; the participants know it
 	takeTimer backoff
 	tickAt    time.Duration // for notices, and to notice a pause
 
-	lease  lease
-	grants grants
+	lease   lease
+	holders holders // if this member is a voter
 }
 
 // never is a time that does not come.
 const never = time.Duration(math.MaxInt64)
 
-// New returns a machine that lists no participant.
+// New returns a machine that lists no member.
 func New(t Time, o Options) *Machine {
 	return &Machine{
-		opts: o, now: t.Now, created: t.Now, lastRef: o.Process, settleAt: never,
+		opts: o, now: t.Now, created: t.Now, lastRef: o.Process, newcomer: newcomer{foundAt: never},
 		assignment: new(Assignment), epochs: make([]uint64, o.Count),
-		awaited: make(map[string]handover), takers: make(map[string]handover), grants: make(grants),
-		lease: lease{voters: o.Voters, duration: o.Lease, ends: make(map[string]time.Duration)},
+		awaited: make(map[string]move), takers: make(map[string]move), holders: make(holders),
+		lease: lease{voters: o.Voters, duration: o.Lease, key: o.Process, ends: make(map[string]time.Duration)},
 	}
 }
 
 // Start is called once, when the member has joined the cluster or found none.
 func (m *Machine) Start(t Time) *Output {
 	m.begin(t)
-	m.settleAt = m.now + SettleIntervals*m.opts.ProbeInterval
+	m.newcomer.foundAt = m.now + m.settleTime()
 	return m.finish()
 }
 
-// Postpone makes a member that has not settled wait for d, instead of the rest of
-// SettleIntervals.
+// Postpone makes a member that has not settled wait for d, instead of the rest
+// of the SettleIntervals after Start.
 func (m *Machine) Postpone(t Time, d time.Duration) *Output {
-	m.settleAt = t.Now + d
+	m.newcomer.foundAt = t.Now + d
 	m.begin(t)
 	return m.finish()
 }
 
-// SetParticipants replaces the view. The participants are sorted by name, and
-// must not be modified afterwards. Unless this process is among them, it runs
-// nothing.
-func (m *Machine) SetParticipants(t Time, participants []Participant) *Output {
+// SetMembers replaces the members. They are sorted by name, and must not be
+// modified afterwards. Unless this process is among them, it runs nothing.
+func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	m.begin(t)
-	before := m.view
-	if m.view = participants; !m.view.lists(m.opts.Self, m.opts.Process) {
-		m.view = nil
+	before := m.members
+	m.members = members
+	if !m.members.lists(m.opts.Self, m.opts.Process) {
+		m.members = nil
 	}
-	if hash := m.view.hash(); hash != m.viewHash {
+	m.participants = m.members.participants()
+	if !m.settled {
+		m.updateNewcomer(before)
+	}
+	if hash := m.participants.hash(); hash != m.viewHash {
 		m.viewHash, m.round = hash, nil
 		m.revokeAwaited(before)
-		m.grants.forget(m.now)
+		m.holders.forget(m.now)
 		m.tickAt = min(m.tickAt, m.now+m.opts.ProbeInterval/10) // two groups may have merged
 	}
 	m.assign()
@@ -154,8 +161,9 @@ func (m *Machine) SetParticipants(t Time, participants []Participant) *Output {
 
 // assign computes the owners of the shards.
 func (m *Machine) assign() {
-	members, count := m.view.candidates()
-	if next := m.assignment.next(members, count, owners.Hash(m.opts.Name)); next != m.assignment {
+	names, count := m.participants.candidates()
+	next := m.assignment.next(names, count, m.participants.method(), owners.Hash(m.opts.Name))
+	if next != m.assignment {
 		m.assignment, m.own = next, next.shardsOf(m.opts.Self)
 	}
 	if count != m.opts.Count {
@@ -167,9 +175,9 @@ func (m *Machine) assign() {
 func (m *Machine) Receive(t Time, msg *Message) *Output {
 	m.begin(t)
 	if msg.Kind == Release { // the news of its leave may be faster
-		delete(m.grants, process{msg.From, msg.Process})
+		delete(m.holders, process{msg.From, msg.Process})
 	}
-	if msg.From != m.opts.Self && m.view.lists(msg.From, msg.Process) {
+	if msg.From != m.opts.Self && m.members.lists(msg.From, msg.Process) {
 		m.clock.observe(m.now, msg.Clock)
 		switch msg.Kind {
 		case Ask:
@@ -232,13 +240,16 @@ func (m *Machine) Next() (at time.Duration, ok bool) {
 	if !m.runs.Empty() {
 		at = m.tickAt
 	}
+	if !m.settled && !m.newcomer.observes {
+		at = min(at, m.newcomer.dueAt())
+	}
 	if m.mustAsk() {
 		at = min(at, m.askTimer.at)
 	}
 	if len(m.awaited) > 0 {
 		at = min(at, m.takeTimer.at)
 	}
-	if m.needsLease() {
+	if m.needsVoters() {
 		at = min(at, m.lease.renewAt)
 	}
 	if m.lease.until > m.now {
@@ -257,10 +268,10 @@ func (m *Machine) begin(t Time) {
 	switch {
 	case paused:
 		m.abandon(Paused)
-	case !m.lease.isHeld(m.now):
+	case !m.lease.isConfirmed(m.now):
 		m.abandon(LeaseEnded)
 	}
-	if m.now >= m.settleAt {
+	if m.newcomer.isDue(m.now) {
 		m.settle()
 	}
 }
@@ -268,11 +279,11 @@ func (m *Machine) begin(t Time) {
 // finish follows each input. It derives the claims, and pursues them.
 func (m *Machine) finish() *Output {
 	m.renewLease()
-	if !m.closed && m.lease.isHeld(m.now) {
+	if !m.closed && m.lease.isConfirmed(m.now) {
 		m.setClaims(m.own.minus(m.runs))
 	}
 	m.pursueClaims()
-	m.pursueHandovers()
+	m.pursueMoves()
 	if m.now >= m.tickAt {
 		m.tickAt = m.now + m.opts.ProbeInterval
 		m.sendNotices()
@@ -330,13 +341,14 @@ func (m *Machine) Assignment() *Assignment { return m.assignment }
 // Waiting returns the shards that are assigned to this member, but do not run here.
 func (m *Machine) Waiting() Set { return m.own.minus(m.runs) }
 
-// HasLease reports whether this member has a lease, or needs none.
-func (m *Machine) HasLease() bool { return m.lease.isHeld(m.now) || !m.needsLease() }
+// HasLease reports whether this member has a lease, could get one, or needs
+// none.
+func (m *Machine) HasLease() bool { return m.lease.isConfirmed(m.now) || !m.needsVoters() }
 
 // Awaits reports whether this member has claims that may be for the shards of
 // another one.
 func (m *Machine) Awaits(name string) bool {
-	return !m.unasked().Empty() || !m.awaited[name].shards.Empty()
+	return !m.ungranted().Empty() || !m.awaited[name].shards.Empty()
 }
 
 // Obstacles returns the participants on which granted shards still run, and those

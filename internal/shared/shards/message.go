@@ -24,20 +24,21 @@ const (
 type Message struct {
 	Kind    Kind
 	From    string
-	Process uint64 // see Participant
+	Process uint64 // random; another one after a restart
 	Count   int    // the sender's number of shards
-	Clock   uint64 // see epochClock
+	Clock   uint64 // the sender's time of epochs, in microseconds
 	Ref     uint64
 	View    uint64 // hash of the participants that the sender lists
 	Span    time.Duration
-	Settled bool // see Machine.settle
-	Vouches bool // see grants.allListed
+	Settled bool // the sender can rely on its view
+	Vouches bool // the view has all processes that may have a lease from the sender
 	Shards  Set
 	Claims  Set
 
-	// Insists means that packets seem to be lost: the message and its answer are
-	// sent over a stream as well. Two members may be connected only by TCP.
-	Insists bool
+	// AlsoByStream means that packets seem to be lost: the message and its
+	// answer are sent over a stream as well. Two members may be connected only
+	// by TCP.
+	AlsoByStream bool
 }
 
 // ErrInvalid is returned for a message that cannot be decoded.
@@ -47,7 +48,7 @@ var ErrInvalid = errors.New("invalid message")
 const (
 	flagSettled = 1 << iota
 	flagVouches
-	flagInsists
+	flagAlsoByStream
 )
 
 // Append appends the encoded message to b:
@@ -65,8 +66,8 @@ func (m *Message) Append(b []byte) []byte {
 	if m.Vouches {
 		flags |= flagVouches
 	}
-	if m.Insists {
-		flags |= flagInsists
+	if m.AlsoByStream {
+		flags |= flagAlsoByStream
 	}
 	b = append(b, byte(m.Kind), flags)
 	for _, n := range [...]uint64{m.Process, m.Clock, m.Ref, m.View} {
@@ -110,7 +111,7 @@ func Decode(b []byte) (m Message, err error) {
 	if len(b) < fixed {
 		return m, ErrInvalid
 	}
-	m.Kind, m.Settled, m.Vouches, m.Insists = Kind(b[0]), b[1]&flagSettled != 0, b[1]&flagVouches != 0, b[1]&flagInsists != 0
+	m.Kind, m.Settled, m.Vouches, m.AlsoByStream = Kind(b[0]), b[1]&flagSettled != 0, b[1]&flagVouches != 0, b[1]&flagAlsoByStream != 0
 	for i, n := range [...]*uint64{&m.Process, &m.Clock, &m.Ref, &m.View} {
 		*n = binary.LittleEndian.Uint64(b[2+8*i:])
 	}

@@ -3,26 +3,19 @@ package shards
 import (
 	"bytes"
 	"encoding/hex"
-	"fmt"
 	"math/rand/v2"
 	"reflect"
-	"slices"
 	"testing"
 	"time"
 )
 
-// Members of different versions must understand each other, and agree on the
-// shard of a key and on its owner.
+// Members of different versions must understand each other.
 func TestFormat(t *testing.T) {
 	msg := Message{Report, "a", 1, 200, 2, 3, 4, time.Second, true, true, SetOf(0, 199), SetOf(0, 1, 2, 3, 4, 5, 6, 7, 9), true}
 	const want = "0207" + "0100000000000000" + "0200000000000000" + "0300000000000000" + "0400000000000000" +
 		"c801" + "e807" + "0161" + "040000c601" + "0901ff02000000000000"
 	if got := hex.EncodeToString(msg.Append(nil)); got != want {
 		t.Errorf("encoded as\n%s, want\n%s", got, want)
-	}
-	owners := new(Assignment).next([]string{"a", "b", "c"}, 8, 1).Owners
-	if got := fmt.Sprint(Index("customer-17", 256), owners); got != "101 [2 2 0 0 2 0 1 1]" {
-		t.Errorf("shard and owners: %s", got)
 	}
 }
 
@@ -65,19 +58,4 @@ func FuzzReceive(f *testing.F) {
 			t.Errorf("after %+v: %d shards ran twice: %v", msg, w.overlaps, err)
 		}
 	})
-}
-
-// Members compute the same owners, whichever views they had before.
-func TestAssignmentHasNoMemory(t *testing.T) {
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 0))
-	a := new(Assignment)
-	for range 300 {
-		members := slices.DeleteFunc([]string{"a", "b", "c", "d", "e", "f"}, func(string) bool { return r.IntN(3) == 0 })
-		count := min(len(members), 1) * (50 + r.IntN(2))
-		a = a.next(members, count, 7)
-		if want := new(Assignment).next(members, count, 7); !slices.Equal(a.Owners, want.Owners) {
-			t.Fatalf("seed %d: owners among %q: %v, want %v", seed, members, a.Owners, want.Owners)
-		}
-	}
 }

@@ -5,20 +5,41 @@ import (
 	"time"
 )
 
-// round collects the reports of all participants for some claims.
+// round collects reports for some claims. It ends when the participants change,
+// so all its reports are about the current view.
 type round struct {
-	ref     uint64 // of its Asks
-	shards  Set    // claimed before it began, and ever since
-	began   time.Duration
-	offset  uint64          // of the epochClock when it began
-	runs    map[string]Set  // the shards that run on each participant that has reported
-	refused Set             // shards that other participants claim
-	vouched []string        // see lease.counts
-	silent  map[string]bool // participants that have not answered their latest Ask
+	ref    uint64 // of its Asks; no other round has it
+	shards Set    // claimed before it began, and without interruption since
+	began  time.Duration
+	offset uint64 // of the epochClock when it began
+
+	missing map[string]bool // members that must report before it can conclude
+	silent  map[string]bool // members that have not answered their latest Ask
+	runs    map[string]Set  // what runs on each member that has reported
+	refused Set             // shards that another member has reported to claim
+	vouched []string        // voters that have vouched for the view, each once
+}
+
+// newRound returns a round for the claims that are not granted.
+func (m *Machine) newRound() *round {
+	r := &round{
+		ref: m.newRef(), shards: m.ungranted(), began: m.now, offset: m.clock.offset,
+		missing: make(map[string]bool), silent: make(map[string]bool), runs: make(map[string]Set),
+	}
+	asked := m.participants
+	if !m.settled {
+		asked = m.members
+	}
+	for _, p := range asked {
+		r.missing[p.Name] = true
+	}
+	delete(r.missing, m.opts.Self)
+	return r
 }
 
 // add records a report. count is the own number of shards.
 func (r *round) add(report *Message, count int, vouches bool) {
+	delete(r.missing, report.From)
 	r.runs[report.From] = report.Shards
 	r.refused = r.refused.union(report.Claims)
 	if report.Count != count && !report.Shards.union(report.Claims).Empty() {
@@ -29,12 +50,21 @@ func (r *round) add(report *Message, count int, vouches bool) {
 	}
 }
 
-// unasked returns the claims that wait for a round, or for its end.
-func (m *Machine) unasked() Set { return m.claims.minus(m.granted) }
+// ungranted returns the claims that wait for a round, or for its end.
+func (m *Machine) ungranted() Set { return m.claims.minus(m.granted) }
+
+// needsRound reports whether this member has claims for which it can ask now.
+func (m *Machine) needsRound() bool {
+	mayAsk := m.settled || m.newcomer.mayAskAll(m.now)
+	return mayAsk && !m.ungranted().Empty() && m.lease.state != leaseRequested
+}
 
 // mustAsk reports whether this member needs reports. One that has not settled
 // asks even without claims, and so learns the clock of the epochs.
-func (m *Machine) mustAsk() bool { return !m.unasked().Empty() || !m.settled && len(m.view) > 1 }
+func (m *Machine) mustAsk() bool {
+	canSettle := !m.settled && !m.newcomer.observes && len(m.participants) > 1
+	return canSettle || m.needsRound()
+}
 
 // pursueClaims begins, continues and concludes rounds.
 func (m *Machine) pursueClaims() {
@@ -49,81 +79,92 @@ func (m *Machine) pursueClaims() {
 	if !m.askTimer.fire(m.now, m.opts.ProbeInterval) {
 		return
 	}
-	if !m.settled {
+	if !m.needsRound() {
 		m.askOne()
 		return
 	}
 	if m.round == nil {
-		m.round = &round{
-			ref: m.newRef(), shards: m.unasked(), began: m.now, offset: m.clock.offset,
-			runs: make(map[string]Set), silent: make(map[string]bool),
-		}
+		m.round = m.newRound()
 	}
-	insists := m.askTimer.insists(m.opts.ProbeInterval)
-	for name := range m.late { // all are late while views differ, which no stream repairs
-		m.send(name, Message{Kind: Ask, Ref: m.round.ref, Insists: insists && m.round.silent[name]})
+	for name := range m.late {
+		// While views differ, all are late, which no stream repairs.
+		seemsLost := m.round.silent[name] && m.askTimer.isLongest(m.opts.ProbeInterval)
+		m.send(name, Message{Kind: Ask, Ref: m.round.ref, AlsoByStream: seemsLost})
 		m.round.silent[name] = true
 	}
 	m.concludeRound() // this member may be the only one
 }
 
-// isOutdated reports whether a round must begin again. That is so if it is too
-// old for the argument in lease.go, or if the clock has moved ahead of that in
-// its Asks: the participants must know the time of each epoch.
+// isOutdated reports whether a round must begin again.
 func (m *Machine) isOutdated(r *round) bool {
-	return r.shards.Empty() || m.hasJumped(r.offset) ||
-		len(m.lease.voters) > 0 && m.now-r.began > m.lease.duration/2
+	// Voters vouch only for the holders of the moment, so their reports must be
+	// well within a lease of each other.
+	tooOld := m.lease.hasVoters() && m.now-r.began > m.lease.duration/2
+	return r.shards.Empty() || tooOld || m.hasJumped(r.offset)
 }
 
-// hasJumped reports whether the clock has moved ahead since it had this offset.
+// hasJumped reports whether the clock has moved ahead since it had this offset,
+// by more than the delay of messages explains. The participants must then be
+// asked again, because they must know the time of each epoch.
 func (m *Machine) hasJumped(offset uint64) bool {
-	return m.clock.offset-offset > uint64(m.opts.ProbeInterval/10/time.Microsecond)
+	tolerance := m.opts.ProbeInterval / 10
+	return m.clock.offset-offset > uint64(tolerance/time.Microsecond)
 }
 
-// late yields the participants from which the round needs a report.
+// late yields the members that the round must ask: those whose report is
+// missing, and the voters that have not vouched.
 func (m *Machine) late(yield func(name string) bool) {
-	r := m.round
-	for _, p := range m.view {
-		_, reported := r.runs[p.Name]
-		mustVouch := slices.Contains(m.lease.voters, p.Name) && !slices.Contains(r.vouched, p.Name)
-		if p.Name != m.opts.Self && (!reported || mustVouch) && !yield(p.Name) {
+	for _, p := range m.members {
+		mustVouch := m.lease.isVoter(p.Name) && !slices.Contains(m.round.vouched, p.Name)
+		isLate := p.Name != m.opts.Self && (m.round.missing[p.Name] || mustVouch)
+		if isLate && !yield(p.Name) {
 			return
 		}
 	}
 }
 
-// concludeRound ends a round that has all reports, and grants the claims that no
-// other participant has refused.
+// concludeRound ends a round that has all reports, and grants the claims that
+// no other member has refused.
 func (m *Machine) concludeRound() {
 	r := m.round
-	if r == nil || len(r.runs) < len(m.view)-1 {
+	if r == nil || len(r.missing) > 0 || !m.isVouchedFor(r) {
 		return
 	}
+	m.round = nil
+	granted := r.shards.minus(r.refused)
+	if granted.Empty() {
+		return
+	}
+	m.settle()
+	m.askTimer = backoff{}
+	if m.lease.permitsShards() {
+		m.grant(granted, r.runs)
+	} else {
+		m.requestLease() // another round follows when the voters have confirmed it
+	}
+}
+
+// isVouchedFor reports whether enough voters have vouched for the view of a
+// round.
+func (m *Machine) isVouchedFor(r *round) bool {
 	vouched := len(r.vouched)
 	if own := m.report(0); m.lease.counts(&own) {
 		vouched++
 	}
-	if !m.lease.isMajority(vouched) {
-		return
-	}
-	m.round = nil
-	if granted := r.shards.minus(r.refused); !granted.Empty() {
-		m.askTimer = backoff{}
-		m.grant(granted, r.runs)
-	}
+	return m.lease.isMajority(vouched)
 }
 
 // report returns the report of this member.
 func (m *Machine) report(ref uint64) Message {
 	return Message{
 		Kind: Report, From: m.opts.Self, Ref: ref, View: m.viewHash, Shards: m.runs, Claims: m.claims,
-		Settled: m.settled, Vouches: m.grants.allListed(m.now, m.view), Span: min(m.now-m.created, maxSpan),
+		Settled: m.settled, Vouches: m.holders.allListed(m.now, m.participants), Span: min(m.now-m.created, maxSpan),
 	}
 }
 
-// receiveReport handles the report of another participant.
+// receiveReport handles the report of another member.
 func (m *Machine) receiveReport(msg *Message) {
-	m.noteEnded(msg)
+	m.advanceMove(msg)
 	if m.round != nil {
 		delete(m.round.silent, msg.From)
 	}
@@ -135,29 +176,5 @@ func (m *Machine) receiveReport(msg *Message) {
 	}
 	if m.round != nil && msg.Ref == m.round.ref {
 		m.round.add(msg, m.opts.Count, m.lease.counts(msg))
-	}
-}
-
-// SettleIntervals is the number of probe intervals after which a new member
-// concludes that it knows all participants.
-const SettleIntervals = 5
-
-// settle permits rounds. A new member may be a restarted seed that the cluster
-// has not found yet, or have joined one. So it settles only when it has the view
-// of a settled participant, or SettleIntervals after Start.
-func (m *Machine) settle() {
-	if !m.settled {
-		m.settled, m.askTimer = true, backoff{}
-	}
-}
-
-// askOne asks one other participant, each time another, whether it has settled.
-// Asking all would flood a cluster whose members all start at once.
-func (m *Machine) askOne() {
-	for range 2 {
-		if p := m.view[m.newRef()%uint64(len(m.view))]; p.Name != m.opts.Self {
-			m.send(p.Name, Message{Kind: Ask})
-			return
-		}
 	}
 }

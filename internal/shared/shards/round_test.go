@@ -10,11 +10,11 @@ import (
 func TestOnlySilentMembersGetStreams(t *testing.T) {
 	m := New(Time{}, Options{Name: "jobs", Self: "a", Process: 1, Count: 1, ProbeInterval: time.Second})
 	m.Start(Time{})
-	m.SetParticipants(Time{}, []Participant{{"a", 1, 1, Willing}, {"differs", 2, 1, Unwilling}, {"silent", 3, 1, Unwilling}})
+	m.SetMembers(Time{}, []Member{{Name: "a", Process: 1, Count: 1, Willing: true}, {Name: "differs", Process: 2, Count: 1}, {Name: "silent", Process: 3, Count: 1}})
 	streams := make(map[string]int)
 	for now := time.Duration(0); now < 10*time.Second; now += 10 * time.Millisecond {
 		for _, e := range m.Tick(Time{Now: now}).Messages {
-			if e.Message.Insists {
+			if e.Message.AlsoByStream {
 				streams[e.To]++
 			}
 		}

@@ -7,70 +7,93 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/owners"
 )
 
-// Willingness says whether a participant takes shards.
-type Willingness uint8
+// Member is a process that has opened the shards.
+type Member struct {
+	Name    string
+	Process uint64 // random; another one after a restart
+	Count   int    // its number of shards
+	Method  Method // how it wants shards to be assigned
 
-const (
-	Unwilling  Willingness = iota // it does not serve, or does not call Run
-	LastResort                    // only if no participant is Willing
-	Willing                       // it serves
-)
+	// Observer means that the process has never been ready to run shards. It
+	// only wants to know their owners, or is a voter. Once false, it stays so.
+	Observer bool
 
-// Participant is a member that has opened the shards.
-type Participant struct {
-	Name        string
-	Process     uint64 // random; another one after a restart
-	Count       int    // its number of shards
-	Willingness Willingness
+	// Willing means that it takes shards now, if its Health permits.
+	Willing bool
+	Health  owners.Health
+
+	// Older means that it is of version 0.2.0, which knows neither observers
+	// nor the method Even.
+	Older bool
 }
 
-// view is the participants that a member lists, sorted by name.
-type view []Participant
+// view is a list of members, sorted by name.
+type view []Member
 
-// find returns the participant with this name, or nil.
-func (v view) find(name string) *Participant {
-	i, found := slices.BinarySearchFunc(v, name, func(p Participant, name string) int { return strings.Compare(p.Name, name) })
+// find returns the member with this name, or nil.
+func (v view) find(name string) *Member {
+	i, found := slices.BinarySearchFunc(v, name, func(m Member, name string) int { return strings.Compare(m.Name, name) })
 	if !found {
 		return nil
 	}
 	return &v[i]
 }
 
-// lists reports whether a process is a participant.
+// lists reports whether a process is in the view.
 func (v view) lists(name string, process uint64) bool {
-	p := v.find(name)
-	return p != nil && p.Process == process
+	m := v.find(name)
+	return m != nil && m.Process == process
+}
+
+// participants returns the members that take part in rounds: all but the
+// observers. An older member counts observers in its hash, so while there is
+// one, all take part.
+func (v view) participants() view {
+	if slices.ContainsFunc(v, func(m Member) bool { return m.Older }) {
+		return v
+	}
+	return slices.DeleteFunc(slices.Clone(v), func(m Member) bool { return m.Observer })
 }
 
 // hash identifies the processes of the view. Their willingness does not count:
 // members that disagree on it claim different shards, or the rule stops them.
 func (v view) hash() (sum uint64) {
-	for _, p := range v {
-		sum += owners.Mix(owners.Hash(p.Name) ^ p.Process)
+	for _, m := range v {
+		sum += owners.Mix(owners.Hash(m.Name) ^ m.Process)
 	}
 	return sum
 }
 
-// candidates returns the participants that get shards, and their number of
-// shards. If they have different numbers, the most frequent one wins, and then the
+// hasLost reports whether an earlier view has a process that is gone from this
+// one, and that may have run shards.
+func (v view) hasLost(earlier view) bool {
+	return slices.ContainsFunc(earlier, func(m Member) bool { return !m.Observer && !v.lists(m.Name, m.Process) })
+}
+
+// method returns Even if all participants can use it, and want to.
+func (v view) method() Method {
+	if slices.ContainsFunc(v, func(m Member) bool { return m.Older || m.Method == Rendezvous }) {
+		return Rendezvous
+	}
+	return Even
+}
+
+// candidates returns the members that get shards, and their number of shards.
+// If they have different numbers, the most frequent one wins, and then the
 // higher one. So a rolling update changes the number once, half way.
 func (v view) candidates() (names []string, count int) {
-	level := LastResort
-	if slices.ContainsFunc(v, func(p Participant) bool { return p.Willingness == Willing }) {
-		level = Willing
-	}
+	willing := slices.DeleteFunc(slices.Clone(v), func(m Member) bool { return !m.Willing })
+	atWork := owners.AtWork(willing, func(m Member) owners.Health { return m.Health })
 	votes := make(map[int]int)
-	for _, p := range v {
-		if p.Willingness == level {
-			votes[p.Count]++
-			if n := votes[p.Count]; n > votes[count] || n == votes[count] && p.Count > count {
-				count = p.Count
-			}
+	for _, m := range atWork {
+		votes[m.Count]++
+		if n := votes[m.Count]; n > votes[count] || n == votes[count] && m.Count > count {
+			count = m.Count
 		}
 	}
-	for _, p := range v {
-		if p.Willingness == level && p.Count == count {
-			names = append(names, p.Name)
+	for _, m := range atWork {
+		if m.Count == count {
+			names = append(names, m.Name)
 		}
 	}
 	return names, count

@@ -20,37 +20,40 @@ type world struct {
 	serial int // of events and entries
 
 	count  int
+	method Method
 	voters []string
 	loss   float64
-	linger time.Duration                  // the longest time that a canceled function needs to return
-	tamper func(to *member, msg *Message) // changes messages, unless nil
+	linger time.Duration                    // the longest time that a canceled function needs to return
+	tamper func(to *member, msg *Message)   // changes messages, unless nil
+	trace  func(format string, args ...any) // is told what happens, unless nil
 
 	members []*member
 	byName  map[string]*member
 	left    map[string]entry   // whoever lists such a process learns that it is gone
 	cut     map[[2]string]bool // links that lose all messages
 
-	running  []int           // for each shard, on how many members it runs
-	endedAt  []time.Duration // for each shard; 0 if it has never run
-	epochs   []uint64        // the latest of each shard
-	gaps     []time.Duration
-	overlaps int
-	regress  int           // starts with an epoch that is not above the previous one
-	lag      time.Duration // the most by which such an epoch was lower, except on waking from a pause
-	packets  int
-	bytes    int // only if measure is set
-	measure  bool
+	running   []int           // for each shard, on how many members it runs
+	endedAt   []time.Duration // for each shard; 0 if it has never run
+	epochs    []uint64        // the latest of each shard
+	gaps      []time.Duration
+	startedAt time.Duration // the latest start of a shard
+	overlaps  int
+	regress   int           // starts with an epoch that is not above the previous one
+	lag       time.Duration // the most by which such an epoch was lower, except on waking from a pause
+	packets   int
+	bytes     int // only if measure is set
+	measure   bool
 }
 
 // member is a process that has opened the shards.
 type member struct {
-	Participant
+	Member
 	machine  *Machine
 	group    int // changes spread only within a group
 	skew     time.Duration
 	entry    entry
 	known    map[string]entry
-	alive    []Participant   // of known, sorted
+	alive    []Member        // of known, sorted
 	failed   map[string]bool // members that it has declared dead
 	jobs     map[int]uint64  // the epochs of the shards that run
 	tickAt   time.Duration
@@ -63,7 +66,7 @@ type member struct {
 
 // entry is a version of what members know about a member.
 type entry struct {
-	Participant
+	Member
 	version int
 	gone    bool
 }
@@ -117,19 +120,30 @@ func (w *world) time(m *member) Time {
 	return Time{w.now, uint64((50*365*24*time.Hour + w.now + m.skew) / time.Microsecond)}
 }
 
+// asObserver makes a member one that does not call Run.
+func asObserver(m *member) { m.Observer, m.Willing = true, false }
+
+// run makes an observer call Run.
+func (w *world) run(m *member) {
+	m.Observer, m.Willing = false, true
+	w.announce(m)
+}
+
 // start starts a willing member in a group.
 func (w *world) start(name string, group int, change ...func(*member)) *member {
 	m := &member{
-		Participant: Participant{name, w.rand.Uint64(), w.count, Willing}, group: group,
+		Member: Member{Name: name, Process: w.rand.Uint64(), Count: w.count, Method: w.method, Willing: true}, group: group,
 		known: make(map[string]entry), failed: make(map[string]bool), jobs: make(map[int]uint64),
 	}
 	for _, f := range change {
 		f(m)
 	}
-	m.machine = New(w.time(m), Options{"jobs", name, m.Process, m.Count, time.Second, w.voters, 5 * time.Second})
+	m.machine = New(w.time(m), Options{
+		Name: "jobs", Self: name, Process: m.Process, Count: m.Count, ProbeInterval: time.Second, Voters: w.voters, Lease: 5 * time.Second,
+	})
 	w.members, w.byName[name] = append(w.members, m), m
 	w.input(m, m.machine.Start)
-	w.announce(m, m.Willingness)
+	w.announce(m)
 	for _, other := range w.members {
 		if other != m && other.group == group {
 			w.tell(m, other.entry, w.upTo(3*ms))
@@ -148,11 +162,11 @@ func (w *world) gossipDelay() time.Duration {
 }
 
 // announce spreads the state of a member.
-func (w *world) announce(m *member, willingness Willingness) {
+func (w *world) announce(m *member) {
 	w.serial++
-	m.Willingness = willingness
-	m.entry = entry{m.Participant, w.serial, m.gone}
-	if w.learn(m, m.entry); m.gone {
+	m.entry = entry{m.Member, w.serial, m.gone}
+	w.learn(m, m.entry)
+	if m.gone {
 		w.left[m.Name] = m.entry
 	}
 	for _, other := range w.members {
@@ -172,12 +186,12 @@ func (w *world) learn(m *member, e entry) {
 		if last := w.left[e.Name]; last.version > e.version {
 			w.tell(m, last, w.gossipDelay())
 		}
-		i, found := slices.BinarySearchFunc(m.alive, e.Name, func(p Participant, name string) int { return strings.Compare(p.Name, name) })
+		i, found := slices.BinarySearchFunc(m.alive, e.Name, func(p Member, name string) int { return strings.Compare(p.Name, name) })
 		if found {
 			m.alive = slices.Delete(m.alive, i, i+1)
 		}
 		if !e.gone {
-			m.alive = slices.Insert(m.alive, i, e.Participant)
+			m.alive = slices.Insert(m.alive, i, e.Member)
 		}
 		w.setView(m)
 	}
@@ -185,9 +199,44 @@ func (w *world) learn(m *member, e entry) {
 
 func (w *world) setView(m *member) {
 	w.input(m, func(t Time) *Output {
-		list := slices.DeleteFunc(slices.Clone(m.alive), func(p Participant) bool { return m.failed[p.Name] })
-		return m.machine.SetParticipants(t, list)
+		list := slices.DeleteFunc(slices.Clone(m.alive), func(p Member) bool { return m.failed[p.Name] })
+		before := m.machine.viewHash
+		out := m.machine.SetMembers(t, list)
+		if w.trace != nil {
+			w.traceView(m, before)
+		}
+		return out
 	})
+}
+
+// traceView describes the view of a member. before is its previous hash.
+func (w *world) traceView(m *member, before uint64) {
+	var names []string
+	for _, p := range m.machine.participants {
+		names = append(names, p.Name)
+	}
+	if m.machine.viewHash != before {
+		w.trace("%s lists %v as view %04x, and owns %s", m.Name, names, uint16(m.machine.viewHash), formatSet(m.machine.own))
+	} else {
+		w.trace("%s hears of a change, and owns %s", m.Name, formatSet(m.machine.own))
+	}
+}
+
+// traceOutput describes an output. Messages are described when they are sent.
+func (w *world) traceOutput(m *member, out *Output) {
+	for _, end := range out.Ends {
+		w.trace("%s cancels %s: %s", m.Name, formatSet(end.Shards), formatReason(end.Reason))
+	}
+	for _, s := range out.Starts {
+		w.trace("%s starts [%d]", m.Name, s.Shard)
+	}
+	for _, e := range out.Messages {
+		if w.cut[[2]string{m.Name, e.To}] || w.byName[e.To] == nil {
+			w.trace("%s → %s  %s (lost)", m.Name, e.To, formatMessage(&e.Message))
+		} else {
+			w.trace("%s → %s  %s", m.Name, e.To, formatMessage(&e.Message))
+		}
+	}
 }
 
 // merge joins a group to group 0. Members of both learn all changes of the other.
@@ -223,6 +272,9 @@ func (w *world) input(m *member, f func(Time) *Output) {
 		return
 	}
 	out := f(w.time(m))
+	if w.trace != nil {
+		w.traceOutput(m, out)
+	}
 	if !m.frozen.minus(m.machine.ending).intersect(m.machine.runs).Empty() {
 		w.overlaps++ // it continues after a long pause
 	}
@@ -268,6 +320,7 @@ func (w *world) send(e Envelope) {
 
 func (w *world) begin(m *member, s Start) {
 	m.jobs[s.Shard] = s.Epoch
+	w.startedAt = w.now
 	switch {
 	case w.running[s.Shard] > 0:
 		w.overlaps++
@@ -285,6 +338,9 @@ func (w *world) begin(m *member, s Start) {
 }
 
 func (w *world) ended(m *member, t Time, shards Set) *Output {
+	if w.trace != nil {
+		w.trace("%s has ended %s", m.Name, formatSet(shards))
+	}
 	w.stop(m, shards)
 	m.frozen = m.frozen.minus(shards)
 	for shard := range shards.All {
@@ -303,14 +359,14 @@ func (w *world) stop(m *member, shards Set) {
 
 // drain makes a member hand its shards over, and leave.
 func (w *world) drain(m *member, then func()) {
-	m.draining, m.onGone = true, then
-	w.announce(m, Unwilling)
+	m.Willing, m.draining, m.onGone = false, true, then
+	w.announce(m)
 }
 
 func (w *world) leave(m *member) {
 	w.input(m, m.machine.Close)
 	w.kill(m)
-	w.announce(m, Unwilling)
+	w.announce(m)
 	if m.onGone != nil {
 		m.onGone()
 	}
@@ -383,6 +439,22 @@ func (w *world) check() error {
 		if owner.jobs[shard] != w.epochs[shard] {
 			return fmt.Errorf("at the end, shard %d has epoch %d, but it had %d before", shard, owner.jobs[shard], w.epochs[shard])
 		}
+	}
+	return w.checkLoads()
+}
+
+// checkLoads returns an error if the loads must be even, and are not.
+func (w *world) checkLoads() error {
+	machine := w.members[0].machine
+	if machine.participants.method() != Even {
+		return nil
+	}
+	var loads []int
+	for _, name := range machine.Assignment().Members {
+		loads = append(loads, len(w.byName[name].jobs))
+	}
+	if slices.Max(loads)-slices.Min(loads) > 1 {
+		return fmt.Errorf("at the end, the loads are %v", loads)
 	}
 	return nil
 }

@@ -6,9 +6,12 @@ import (
 	"time"
 )
 
+// newAndOld are a member that takes the only shard, and one that drains.
+var newAndOld = []Member{{Name: "new", Process: 1, Count: 1, Willing: true}, {Name: "old", Process: 2, Count: 1}}
+
 // A new owner waits for the previous one, which declares it dead meanwhile, and
 // starts the shard again.
-func TestEpochAfterInterruptedHandover(t *testing.T) {
+func TestEpochAfterInterruptedMove(t *testing.T) {
 	const restart = 2_000_000 // the epoch of that start
 	for _, tc := range []struct {
 		name        string
@@ -27,7 +30,7 @@ func TestEpochAfterInterruptedHandover(t *testing.T) {
 					Kind: Report, From: "old", Process: 2, Count: 1, Ref: ask.Message.Ref, View: m.viewHash, Clock: clock, Shards: runs,
 				})
 			}
-			out := m.SetParticipants(Time{}, []Participant{{"new", 1, 1, Willing}, {"old", 2, 1, Unwilling}})
+			out := m.SetMembers(Time{}, newAndOld)
 			out = report(0, out.Messages[0], 0, SetOf(0))
 			out = report(2500*ms, out.Messages[0], tc.clock, nil)
 			if len(out.Starts) != 1 || out.Starts[0].Epoch < tc.least || out.Starts[0].Epoch > tc.most {
@@ -39,7 +42,7 @@ func TestEpochAfterInterruptedHandover(t *testing.T) {
 
 // The clock of the previous owner jumps during a move. All participants must learn
 // that before the shard starts, or a later owner could get a lower epoch.
-func TestClockJumpDuringHandover(t *testing.T) {
+func TestClockJumpDuringMove(t *testing.T) {
 	const jumped = 60_000_000
 	m := New(Time{}, Options{Name: "jobs", Self: "new", Process: 1, Count: 1, ProbeInterval: time.Second})
 	m.Postpone(Time{}, 0)
@@ -48,7 +51,7 @@ func TestClockJumpDuringHandover(t *testing.T) {
 			Kind: Report, From: "old", Process: 2, Count: 1, Ref: ask.Message.Ref, View: m.viewHash, Clock: clock, Shards: runs,
 		})
 	}
-	out := m.SetParticipants(Time{}, []Participant{{"new", 1, 1, Willing}, {"old", 2, 1, Unwilling}})
+	out := m.SetMembers(Time{}, newAndOld)
 	out = report(out.Messages[0], 0, SetOf(0))
 	out = report(out.Messages[0], jumped, nil)
 	if len(out.Starts) > 0 || len(out.Messages) != 1 || out.Messages[0].Message.Clock < jumped {

@@ -1,0 +1,118 @@
+package shards
+
+import (
+	"maps"
+	"slices"
+)
+
+// move is what a new owner and a previous one remember about each other: the
+// shards that the previous one shall end, and the Ref of the Ask that says so.
+type move struct {
+	shards Set
+	ref    uint64
+}
+
+// sortedNames returns the keys of a map, sorted, so that runs are repeatable.
+func sortedNames[T any](m map[string]T) []string {
+	if len(m) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(m))
+}
+
+// grant records that a round has permitted claims. runs are the shards that run on
+// each participant. Nobody else can start a granted shard, because the claim stays.
+func (m *Machine) grant(granted Set, runs map[string]Set) {
+	m.granted = m.granted.union(granted)
+	epoch := m.clock.next(m.now)
+	if len(m.awaited) == 0 {
+		m.told = m.clock.offset
+	}
+	for shard := range granted.All {
+		m.epochs[shard] = epoch
+	}
+	ref := m.newRef()
+	for name, theirs := range runs {
+		if shards := theirs.intersect(granted); !shards.Empty() {
+			m.awaited[name] = move{m.awaited[name].shards.union(shards), ref}
+			m.takeTimer = backoff{}
+		}
+	}
+}
+
+// pursueMoves starts the granted shards that run nowhere, and asks for the
+// end of the others.
+func (m *Machine) pursueMoves() {
+	free := m.granted
+	for name, mv := range m.awaited {
+		mv.shards = mv.shards.intersect(m.granted)
+		if mv.shards.Empty() {
+			delete(m.awaited, name)
+			continue
+		}
+		m.awaited[name] = mv
+		free = free.minus(mv.shards)
+	}
+	m.start(free)
+	if len(m.awaited) > 0 && m.takeTimer.fire(m.now, m.opts.ProbeInterval) {
+		for _, name := range sortedNames(m.awaited) {
+			mv := m.awaited[name]
+			m.send(name, Message{Kind: Ask, Ref: mv.ref, Shards: mv.shards, AlsoByStream: m.takeTimer.isLongest(m.opts.ProbeInterval)})
+		}
+	}
+}
+
+// advanceMove records which awaited shards have ended on the sender of a report.
+// If the sender has declared this member dead since the grant, it may have started
+// them again. So their epochs rise to the time of the report, but no further: a
+// late report must not put this member above an owner that has started since.
+func (m *Machine) advanceMove(report *Message) {
+	if mv, ok := m.awaited[report.From]; ok && report.Ref == mv.ref {
+		ended := mv.shards.minus(report.Shards)
+		if m.hasJumped(m.told) { // a new round tells the participants of it
+			m.granted = m.granted.minus(ended)
+		}
+		reported := min(report.Clock, m.clock.read(m.now)) // see MaxEpoch
+		for shard := range ended.All {
+			m.epochs[shard] = max(m.epochs[shard], reported)
+		}
+		m.awaited[report.From] = move{mv.shards.intersect(report.Shards), mv.ref}
+	}
+}
+
+// revokeAwaited sends shards back to a round if the member that runs them is no
+// longer in the view: it may have failed, or be cut off.
+func (m *Machine) revokeAwaited(before view) {
+	for name, mv := range m.awaited {
+		if !m.participants.lists(name, before.find(name).Process) {
+			m.granted = m.granted.minus(mv.shards)
+			delete(m.awaited, name)
+		}
+	}
+}
+
+// receiveAsk reports, and ends the shards that the sender takes over.
+func (m *Machine) receiveAsk(msg *Message) {
+	if taken := msg.Shards.intersect(m.runs); !taken.Empty() && msg.Count == m.opts.Count {
+		m.takers[msg.From] = move{taken, msg.Ref}
+		m.end(taken, Moved)
+	}
+	report := m.report(msg.Ref)
+	report.AlsoByStream = msg.AlsoByStream
+	m.send(msg.From, report)
+}
+
+// tellTakers reports to the participants that wait for shards which have ended.
+func (m *Machine) tellTakers() {
+	for _, name := range sortedNames(m.takers) {
+		mv := m.takers[name]
+		rest := mv.shards.intersect(m.runs)
+		if !slices.Equal(rest, mv.shards) {
+			m.send(name, m.report(mv.ref))
+		}
+		m.takers[name] = move{rest, mv.ref}
+		if rest.Empty() {
+			delete(m.takers, name)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package shards
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
+
+// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
+// some commands, a line "----", all that happens then, and an empty line. Lines
+// that begin with # are comments. The commands are those of scenario.do.
+func TestScenarios(t *testing.T) {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%d scenarios, %v", len(files), err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := (&scenario{t: t}).play(string(text))
+			if *rewrite {
+				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			} else if got != string(text) {
+				t.Errorf("the output differs (go test -run Scenarios -rewrite, and read the difference):\n%s", got)
+			}
+		})
+	}
+}
+
+// scenario is a world that writes down what happens.
+type scenario struct {
+	*world
+	t      *testing.T
+	output strings.Builder
+	begun  time.Duration // times are relative to this
+	hidden []string      // lines that contain one of these are left out
+}
+
+// play returns a scenario with the actual output.
+func (s *scenario) play(text string) string {
+	var steps []string
+	for step := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n\n") {
+		commands, _, hasOutput := strings.Cut(step+"\n", "----\n")
+		s.output.Reset()
+		for line := range strings.Lines(commands) {
+			if !strings.HasPrefix(line, "#") {
+				s.do(strings.Fields(line))
+			}
+		}
+		if hasOutput {
+			commands += "----\n" + s.output.String()
+		}
+		steps = append(steps, commands)
+	}
+	return strings.Join(steps, "\n")
+}
+
+// do runs a command.
+func (s *scenario) do(words []string) {
+	switch command, args := words[0], words[1:]; command {
+	case "shards": // their number
+		count, _ := strconv.Atoi(args[0])
+		s.world = newWorld(1, count)
+		s.trace = s.write
+	case "voters":
+		s.voters = args
+	case "start":
+		for _, name := range args {
+			s.start(name, 0)
+		}
+	case "observer": // starts a member that does not call Run
+		s.start(args[0], 0, asObserver)
+	case "warm-up": // lets the cluster come to rest, and shows where the shards run
+		s.sleep(15 * time.Second)
+		s.output.Reset()
+		s.begun = s.now
+		for _, m := range s.members {
+			s.write("%s runs %v", m.Name, formatSet(m.machine.runs))
+		}
+	case "drain":
+		s.drain(s.byName[args[0]], nil)
+	case "kill": // nobody notices that
+		s.kill(s.byName[args[0]])
+	case "detect": // all declare a killed member dead
+		for _, m := range s.members {
+			s.setFailed(m, args[0], true)
+		}
+	case "isolate": // the members notice that after some seconds
+		s.partition(func(m *member) bool { return m.Name == args[0] })
+	case "hide":
+		s.hidden = args
+	case "sleep":
+		d, err := time.ParseDuration(args[0])
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.sleep(d)
+	default:
+		s.t.Fatalf("unknown command %q", command)
+	}
+}
+
+func (s *scenario) write(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	if !slices.ContainsFunc(s.hidden, func(word string) bool { return strings.Contains(line, word) }) {
+		fmt.Fprintf(&s.output, "%7.3fs  %s\n", (s.now - s.begun).Seconds(), line)
+	}
+}
+
+func formatSet(s Set) string { return fmt.Sprint(slices.Collect(s.All)) }
+
+// formatMessage describes the parts of a message that the rule depends on.
+func formatMessage(msg *Message) string {
+	switch {
+	case msg.Kind == Ask && msg.Shards.Empty():
+		return "ask"
+	case msg.Kind == Ask:
+		return "ask to end " + formatSet(msg.Shards)
+	case msg.Kind == Report:
+		text := fmt.Sprintf("report: view %04x, runs %s, claims %s", uint16(msg.View), formatSet(msg.Shards), formatSet(msg.Claims))
+		if !msg.Settled {
+			text += ", not settled"
+		}
+		if !msg.Vouches {
+			text += ", does not vouch"
+		}
+		return text
+	case msg.Kind == Notice:
+		return "notice: still runs " + formatSet(msg.Shards)
+	case msg.Kind == Renew && msg.Span == 0:
+		return "renew, without a lease"
+	case msg.Kind == Renew:
+		return fmt.Sprint("renew, remember for ", msg.Span)
+	case msg.Kind == Confirm:
+		return "confirm"
+	}
+	return "release"
+}
+
+func formatReason(r Reason) string {
+	return [...]string{"moved", "unassigned", "superseded", "lease ended", "paused", "closed"}[r]
+}
