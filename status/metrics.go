@@ -155,16 +155,18 @@ func clusterMetrics(node *cluster.Node) []Metric {
 // shardMetrics have the name of the shards in the label "shards". Programs may use
 // "name" to distinguish their nodes.
 func shardMetrics(node *cluster.Node) []Metric {
-	configured := gauge("memberlist_shards_configured", "Number of shards in the cluster.", "shards")
+	configured := gauge("memberlist_shards_configured", "Number of shards with which this node has opened them.", "shards")
+	effective := gauge("memberlist_shards_effective", "Number of shards that applies in the cluster.", "shards")
 	here := gauge("memberlist_shards", "Number of shards on this node by state.", "shards", "state")
 	starts := counter("memberlist_shard_starts_total", "Number of shards that have started on this node.", "shards")
 	returns := counter("memberlist_shard_early_returns_total", "Number of functions of shards that returned before their context ended.", "shards")
 	for _, s := range node.InspectShards() {
 		configured = configured.plus(float64(s.Count), s.Name)
+		effective = effective.plus(float64(len(s.Owners)), s.Name)
 		here = here.plus(float64(len(s.Running)), s.Name, "running").
 			plus(float64(len(s.Ending)), s.Name, "ending").
 			plus(float64(len(s.Waiting)), s.Name, "waiting")
 		starts, returns = starts.plus(float64(s.Starts), s.Name), returns.plus(float64(s.EarlyReturns), s.Name)
 	}
-	return []Metric{configured, here, starts, returns}
+	return []Metric{configured, effective, here, starts, returns}
 }

@@ -103,6 +103,19 @@ func TestQuietWithShards(t *testing.T) {
 	}).verify([]string{`memberlist_shards{state="running"} == 8`}, []string{promtest.Fired("")})
 }
 
+// An update has given one of three members more shards, and pauses. All shards of
+// the number that still applies run.
+func TestQuietWhileCountChanges(t *testing.T) {
+	t.Parallel()
+	record(t, func(j *job) {
+		for _, name := range names[:2] {
+			j.runShards(j.startNode(name, cluster.Options{}), untilMoved)
+		}
+		go cluster.OpenShards(j.startNode(names[2], cluster.Options{}), "jobs", 16).Run(j.t.Context(), untilMoved)
+		j.run(8 * time.Minute)
+	}).verify([]string{promtest.Fired(`code="shards_differ"`)}, []string{promtest.Fired(`severity="critical"`)})
+}
+
 // withoutPackets is a transport behind a firewall that blocks UDP.
 type withoutPackets struct{ memberlist.NodeAwareTransport }
 

@@ -102,9 +102,12 @@ groups:
             may be partitioned, or some nodes may never have joined it. Compare
             memberlist_members by instance.
 
+      # While an update changes the number of shards, only one number applies.
+      # Version 0.2.0 does not export which.
       - alert: MemberlistShardsNotRunning
         expr: >-
-          max by (job, shards) (memberlist_shards_configured)
+          (max by (job, shards) (memberlist_shards_effective)
+          or min by (job, shards) (memberlist_shards_configured))
           - sum by (job, shards) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
         for: 3m
         labels:
