@@ -168,7 +168,7 @@ func (e *Entry) RestoreLifetime(shift, now, stopped time.Duration) {
 	e.Covers = true // it is not stored whether it does
 	switch left := e.End() - now; {
 	case e.Deleted: // no deletion is forgotten while the cluster is stopped
-	case e.TTL >= MaxTTL: // see part.records
+	case e.TTL >= MaxTTL: // it has no lifetime, and was stored with its age
 		e.TTL, e.Covers = 0, false
 	case left > 0: // it expires at most now, so that it is remembered for the full time
 		e.Written -= min(stopped, left)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 const (
@@ -32,33 +33,23 @@ const (
 	staleTime = time.Second
 )
 
-// age says how current the data of a member is.
-type age struct {
-	// origin is a random number that identifies the cluster from which the data
-	// comes. Clusters that never met cannot have deleted each other's entries. It
-	// is 0 in a new member, which adopts that of the first other one.
-	origin  uint32
-	contact time.Duration // how long the cluster had been running when the member was last in contact with another one
-	total   time.Duration // how long members have been running with the data, even if each of them was alone
-}
-
 // isOutdated reports whether a member with the age other may have forgotten
 // deletions that a member with the age a does not know. If both were alone, that
 // is the one that was stopped meanwhile.
-func (a age) isOutdated(other age, ttl time.Duration) bool {
-	ahead := other.contact - a.contact
-	return a.isRelated(other) && (ahead > ttl || ahead > -time.Minute && other.total-a.total > ttl)
+func isOutdated(a, other format.Age, ttl time.Duration) bool {
+	ahead := other.Contact - a.Contact
+	return isRelated(a, other) && (ahead > ttl || ahead > -time.Minute && other.Total-a.Total > ttl)
 }
 
 // isRelated reports whether the data may come from the same cluster.
-func (a age) isRelated(other age) bool {
-	return a.origin == other.origin || a.origin == 0 || other.origin == 0
+func isRelated(a, other format.Age) bool {
+	return a.Origin == other.Origin || a.Origin == 0 || other.Origin == 0
 }
 
 // absence is what a member knows about its contacts with others.
 type absence struct {
 	ttl        time.Duration // Options.TombstoneTTL
-	atStart    age           // its total does not include the time since the Member was created
+	atStart    format.Age    // its total does not include the time since the Member was created
 	comparedAt time.Duration // when data was last compared with another member
 	knownUntil time.Duration // others knew what this member had written until then, before its latest absence
 	suspended  bool          // the process was suspended, and data was not compared since
@@ -66,9 +57,9 @@ type absence struct {
 }
 
 // age returns the age of this member's data.
-func (a *absence) age(now time.Duration) age {
+func (a *absence) age(now time.Duration) format.Age {
 	own := a.atStart
-	own.total += now
+	own.Total += now
 	return own
 }
 
@@ -95,58 +86,58 @@ func (a *absence) hasJustResumed(now time.Duration) bool {
 // createOrigin is called when this member has had time to learn the origin of
 // others.
 func (a *absence) createOrigin(random *rand.Rand) {
-	if a.atStart.origin == 0 {
-		a.atStart.origin = random.Uint32() | 1
+	if a.atStart.Origin == 0 {
+		a.atStart.Origin = random.Uint32() | 1
 	}
 }
 
 // meet records a contact with a member that is not outdated. Both continue with
 // the higher age, and with the older origin or a new one.
-func (a *absence) meet(now time.Duration, theirs age, random *rand.Rand) {
+func (a *absence) meet(now time.Duration, theirs format.Age, random *rand.Rand) {
 	own := a.age(now)
-	older, related := theirs.total-own.total, own.isRelated(theirs)
-	if related && !own.isOutdated(theirs, a.ttl) && older.Abs() > a.ttl {
+	older, related := theirs.Total-own.Total, isRelated(own, theirs)
+	if related && !isOutdated(own, theirs, a.ttl) && older.Abs() > a.ttl {
 		// The one was alone for a long time, and the other one in contact with
 		// further members, and then stopped. Both keep everything, and so do
 		// those members when they return.
-		own.origin = random.Uint32() | 1
+		own.Origin = random.Uint32() | 1
 	}
-	if own.origin == 0 || theirs.origin != 0 && (older > time.Minute || older > -time.Minute && theirs.origin > own.origin) { // less than a minute may be due to delays
-		own.origin = theirs.origin
+	if own.Origin == 0 || theirs.Origin != 0 && (older > time.Minute || older > -time.Minute && theirs.Origin > own.Origin) { // less than a minute may be due to delays
+		own.Origin = theirs.Origin
 	}
-	adopted := !related && own.origin == theirs.origin
+	adopted := !related && own.Origin == theirs.Origin
 	if a.isCutOff(now) {
 		a.knownUntil = a.comparedAt
 	} else if !adopted { // no deletion of its own cluster was forgotten in the meantime
-		own.contact += now - a.comparedAt
+		own.Contact += now - a.comparedAt
 	}
 	remaining, ending := own, theirs // by their origins
 	if adopted {
 		remaining, ending = theirs, own
 	}
-	if !related && ending.contact-remaining.contact > time.Minute {
+	if !related && ending.Contact-remaining.Contact > time.Minute {
 		// The other members with the remaining origin would seem outdated. To lower
 		// the contact instead is not safe, because older members keep the higher one.
-		own.origin = random.Uint32() | 1
+		own.Origin = random.Uint32() | 1
 	}
-	a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}
+	a.atStart = format.Age{Origin: own.Origin, Contact: max(own.Contact, theirs.Contact), Total: max(own.Total, theirs.Total) - now}
 	a.comparedAt, a.suspended = now, false
 }
 
 // meet is called with the age of another member's data. It returns false if that
 // member is outdated. It must discard entries before the data is compared, so it
 // receives the age of this member's data.
-func (m *Member) meet(from route, theirs age) (compare bool) {
+func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 	own := m.absence.age(m.now)
-	if theirs.isOutdated(own, m.TombstoneTTL) {
-		m.sendDigests(from.plain(), 0, nil)
+	if isOutdated(theirs, own, m.TombstoneTTL) {
+		m.sendDigests(from.Plain(), 0, nil)
 		return false
 	}
-	if own.isOutdated(theirs, m.TombstoneTTL) {
+	if isOutdated(own, theirs, m.TombstoneTTL) {
 		m.setOutdated()
 	}
 	m.absence.meet(m.now, theirs, m.Rand)
-	if m.absence.atStart.contact-own.contact > time.Minute {
+	if m.absence.atStart.Contact-own.Contact > time.Minute {
 		// Beside the new age, restoreMap would take the stored maps for outdated.
 		for _, sp := range m.opened {
 			m.noteUnsavedSpace(sp)
@@ -163,11 +154,11 @@ func (m *Member) setOutdated() {
 	for _, sp := range m.opened {
 		switch {
 		case sp.Kind != Map:
-		case sp.catchUp.state == outdated || sp.shared && sp.Count() > 0:
-			m.restartCatchUp(sp, outdated)
+		case sp.State == format.Outdated || sp.shared && sp.Count() > 0:
+			m.restartCatchUp(sp, format.Outdated)
 			m.noteUnsavedSpace(sp)
 		default:
-			m.restartCatchUp(sp, fetching)
+			m.restartCatchUp(sp, format.Fetching)
 		}
 	}
 	m.missing.requestAt, m.missing.checkAt, m.missing.pause = m.now, m.now, 0
@@ -177,7 +168,7 @@ func (m *Member) setOutdated() {
 // deletion has a higher version than the entry that it deletes. The comparison
 // that follows brings the current entries.
 func (m *Member) discard(sp *Space) {
-	sp.catchUp.state = fetching
+	sp.State = format.Fetching
 	m.noteUnsavedSpace(sp)
 	var doubtful []*entries.Entry
 	for e := range sp.Entries {
@@ -195,15 +186,11 @@ func (m *Member) discard(sp *Space) {
 	m.handleEvents()
 }
 
-// maySend reports whether an entry may be sent to another member. After a
-// suspension, this member does not know yet whether it is outdated.
-func (m *Member) maySend(e *entries.Entry) bool { return !m.absence.suspended || e.Writer == m.Self }
-
 // noteHolder is called when the directory may show that another member has a
 // space, which may be nil. If this member has been absent, the other one may have
 // opened it only meanwhile.
 func (m *Member) noteHolder(sp *Space) {
-	if sp != nil && sp.catchUp.state == complete && m.roster.holders[sp.ID] > 0 && !m.absence.isCutOff(m.now) {
+	if sp != nil && !sp.LacksData() && m.roster.holders[sp.ID] > 0 && !m.absence.isCutOff(m.now) {
 		m.noteShared(sp)
 	}
 }
@@ -228,7 +215,7 @@ func (m *Member) noteForgotten(sp *Space, version uint64) {
 func (m *Member) countMaybeDeleted(sp *Space, e *entries.Entry) {
 	age := m.wall - min(m.wall, e.Version) // in microseconds, because the version is usually the time of writing
 	isOld := !e.IsWeak() && age > uint64(m.TombstoneTTL.Microseconds())
-	if isOld && sp.catchUp.state == complete && sp.Kind == Map && !e.Deleted && sp.Find(e.Key) == nil {
+	if isOld && !sp.LacksData() && sp.Kind == Map && !e.Deleted && sp.Find(e.Key) == nil {
 		m.out.MaybeDeleted++
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/shared/format"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
@@ -127,7 +128,7 @@ func TestDeletedBeforeUpgrade(t *testing.T) {
 	g.delete(1, "deleted")
 	g.run(tooLong)
 	for i, r := range append(stored, g.stop(1), g.stop(2)) {
-		clear(r.forgotten)
+		clear(r.Forgotten)
 		g.start(i, r)
 	}
 	g.run(time.Minute)
@@ -366,12 +367,12 @@ func (g *group) useOlderRule(members []int) {
 	g.lose = func(from, to int, msg []byte) bool {
 		a, now := &g.members[to].absence, g.time(to).Now
 		own, theirs := a.age(now), g.members[from].absence.age(g.time(from).Now)
-		hasAge := slices.Contains([]byte{kindSummary, kindDigests, olderDigests}, msg[len(Prefix)])
-		if hasAge && slices.Contains(members, to) && !own.isRelated(theirs) {
-			if older := theirs.total - own.total; older > time.Minute || older > -time.Minute && theirs.origin > own.origin {
-				own.origin = theirs.origin
+		hasAge := slices.Contains([]format.Kind{format.Summary, format.Digests, olderDigests}, kindOf(msg))
+		if hasAge && slices.Contains(members, to) && !isRelated(own, theirs) {
+			if older := theirs.Total - own.Total; older > time.Minute || older > -time.Minute && theirs.Origin > own.Origin {
+				own.Origin = theirs.Origin
 			}
-			a.atStart = age{own.origin, max(own.contact, theirs.contact), max(own.total, theirs.total) - now}
+			a.atStart = format.Age{Origin: own.Origin, Contact: max(own.Contact, theirs.Contact), Total: max(own.Total, theirs.Total) - now}
 		}
 		return false
 	}
@@ -487,11 +488,11 @@ func TestSuspension(t *testing.T) {
 	if g.get(0, "waiting") != "" {
 		t.Error("a message that has waited for an hour is accepted")
 	}
-	if e := g.spaces[0].Find("k"); g.members[0].maySend(e) {
+	if e := g.spaces[0].Find("k"); g.members[0].comparer().MaySend(e) {
 		t.Error("the entries of others are sent before a comparison")
 	}
 	g.run(time.Minute)
-	if e := g.spaces[0].Find("k"); !g.members[0].maySend(e) {
+	if e := g.spaces[0].Find("k"); !g.members[0].comparer().MaySend(e) {
 		t.Error("the entries of others are not sent after a comparison")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 const (
@@ -27,24 +28,11 @@ const (
 	answerTimeout = 10 * time.Second
 )
 
-// state says whether a member has the data of a space.
-type state uint8
-
-const (
-	complete state = iota // it has once received everything that the others had
-	fetching              // it may lack entries
-	outdated              // it may also have entries that were deleted: see absence.go
-	absent                // only in digests: it does not have the space
-)
-
 // catchUp is the state of one space.
 type catchUp struct {
-	state state
 	since time.Duration       // when it was last complete, or was opened
 	heard map[string]struct{} // the members of which it has all entries, while it is not complete
 }
-
-func (sp *Space) lacksData() bool { return sp.catchUp.state != complete }
 
 // missing holds the spaces that are not complete, and the timer for requests.
 type missing struct {
@@ -71,11 +59,11 @@ func (s *missing) noteMembers(now time.Duration) {
 }
 
 // restartCatchUp records that a space lacks data.
-func (m *Member) restartCatchUp(sp *Space, s state) {
-	if sp.catchUp.state == complete {
+func (m *Member) restartCatchUp(sp *Space, s format.State) {
+	if !sp.LacksData() {
 		m.missing.spaces = append(m.missing.spaces, sp)
 	}
-	sp.catchUp = catchUp{state: s, since: m.now}
+	sp.State, sp.catchUp = s, catchUp{since: m.now}
 }
 
 // fetch asks for the data of a space that was just opened, if a member may have it.
@@ -99,7 +87,7 @@ func (m *Member) noteAnswer(name string) {
 func (m *Member) noteHeard(sp *Space, from string, isComplete bool) {
 	c := &sp.catchUp
 	switch {
-	case c.state == complete:
+	case !sp.LacksData():
 	case isComplete:
 		m.setComplete(sp)
 	default:
@@ -112,10 +100,10 @@ func (m *Member) noteHeard(sp *Space, from string, isComplete bool) {
 }
 
 func (m *Member) setComplete(sp *Space) {
-	if sp.catchUp.state == outdated { // no member that answers has newer entries
+	if sp.State == format.Outdated { // no member that answers has newer entries
 		m.noteUnsavedSpace(sp)
 	}
-	sp.catchUp, sp.Writes = catchUp{state: complete}, entries.WriteOrdinary
+	sp.State, sp.catchUp, sp.Writes = format.Complete, catchUp{}, entries.WriteOrdinary
 	m.noteHolder(sp)
 	m.publishDrafts(sp, false)
 	m.retryHandover(sp)
@@ -131,12 +119,10 @@ func (m *Member) setComplete(sp *Space) {
 // its entries, it asks all others again, because some may have received them.
 func (m *Member) stopWaitingFor(p *peer) {
 	for _, sp := range m.missing.spaces {
-		if sp.catchUp.state != complete && m.awaits(sp, p) {
+		if sp.LacksData() && m.awaits(sp, p) {
 			sp.catchUp.heard = nil
 		}
-		if sp.pull.from == p.name {
-			sp.pull = pull{}
-		}
+		sp.StopWaitingFor(p.name)
 	}
 	m.missing.hurry(m.now)
 	m.missing.noteMembers(m.now)
@@ -144,7 +130,7 @@ func (m *Member) stopWaitingFor(p *peer) {
 
 // hasDirectory reports whether this member knows which others share data.
 func (m *Member) hasDirectory() bool {
-	return !slices.ContainsFunc(m.directory.all, (*Space).lacksData)
+	return !slices.ContainsFunc(m.directory.all, (*Space).LacksData)
 }
 
 // awaits reports whether a member may have entries of a space that this member
@@ -154,7 +140,7 @@ func (m *Member) awaits(sp *Space, p *peer) bool {
 		return false
 	}
 	if !p.shares() {
-		return m.awaitsStranger(p, m.hasDirectory() || m.olderDirectoryReplaces(sp))
+		return m.awaitsStranger(p, m.hasDirectory() || m.older.replaces(sp))
 	}
 	answers := p.answeredAt >= sp.catchUp.since
 	return !sp.isDirectory && p.mayHave(sp.ID) && (answers || m.now-max(p.joinedAt, sp.catchUp.since) < answerTimeout)
@@ -178,7 +164,7 @@ func (m *Member) hasShared(p *peer) bool {
 // has not received.
 func (m *Member) awaited(sp *Space) iter.Seq[*peer] {
 	return func(yield func(*peer) bool) {
-		if sp.catchUp.state == complete {
+		if !sp.LacksData() {
 			return
 		}
 		for _, p := range m.roster.strangers {
@@ -200,14 +186,14 @@ func (m *Member) awaited(sp *Space) iter.Seq[*peer] {
 // HasData reports whether this member has the entries of a space that the other
 // members have, except those that do not answer. Its drafts are then published.
 func (m *Member) HasData(sp *Space) bool {
-	return sp.catchUp.state == complete || m.phase == settled && !m.advance(sp)
+	return !sp.LacksData() || m.phase == settled && !m.advance(sp)
 }
 
 // Found reports whether this member knows another one that shares data, and
 // whether it has all data of the others.
 func (m *Member) Found() (other, all bool) {
 	other = len(m.roster.sharing) > 0
-	return other, other && !slices.ContainsFunc(m.missing.spaces, (*Space).lacksData)
+	return other, other && !slices.ContainsFunc(m.missing.spaces, (*Space).LacksData)
 }
 
 // advance draws the conclusion if a space lacks data, but no member is awaited.
@@ -215,7 +201,7 @@ func (m *Member) Found() (other, all bool) {
 // there is no conclusion. The known ones are asked nevertheless, because their time
 // to answer is running.
 func (m *Member) advance(sp *Space) (waiting bool) {
-	if m.phase < started || sp.catchUp.state == complete {
+	if m.phase < started || !sp.LacksData() {
 		return false
 	}
 	for range m.awaited(sp) {
@@ -246,7 +232,7 @@ func (m *Member) advanceAll() (waiting bool) {
 		waiting = m.advance(sp) || waiting
 	}
 	m.missing.recheck = false
-	m.missing.spaces = slices.DeleteFunc(m.missing.spaces, func(sp *Space) bool { return sp.catchUp.state == complete })
+	m.missing.spaces = slices.DeleteFunc(m.missing.spaces, func(sp *Space) bool { return !sp.LacksData() })
 	return waiting
 }
 
@@ -262,7 +248,7 @@ func (m *Member) tickCatchUp() {
 		return
 	}
 	s.checkAt = m.now + minRequestPause
-	if slices.ContainsFunc(s.spaces, func(sp *Space) bool { return sp.pull.isRunning(m.now) }) {
+	if slices.ContainsFunc(s.spaces, func(sp *Space) bool { return sp.IsPulling(m.now) }) {
 		s.pause, s.asked = 0, 0
 	} else if m.now >= s.requestAt {
 		s.pause = min(max(2*s.pause, minRequestPause), maxRequestPause)
@@ -285,13 +271,13 @@ func (m *Member) request(spaces []*Space, n int) {
 			m.greet(p)
 			continue
 		}
-		var list []digest
+		var list []format.Digest
 		for _, sp := range spaces {
 			if sp.isDirectory || p.mayHave(sp.ID) {
-				list = append(list, sp.digest())
+				list = append(list, sp.Describe())
 			}
 		}
-		m.sendDigests(m.ask(p), wantsReply, list)
+		m.sendDigests(m.ask(p), format.WantsReply, list)
 	}
 }
 
@@ -300,13 +286,15 @@ func (m *Member) request(spaces []*Space, n int) {
 func (m *Member) greet(p *peer) {
 	to := m.ask(p)
 	m.sendAnnouncement(to)
-	m.sendSummary(to, wantsReply)
-	m.greetOlder(p, to)
+	m.sendSummary(to, format.WantsReply)
+	m.older.greet(p, to)
 }
 
 // sendAnnouncement sends this member's entry in the directory.
-func (m *Member) sendAnnouncement(to route) {
+func (m *Member) sendAnnouncement(to format.Route) {
 	if own := m.directory.Find(m.Self); own != nil {
-		m.send(to, m.encodeBroadcast(directoryRef, own))
+		msg := format.Message{Kind: format.Broadcast, Route: to}
+		msg.Entries.Add(directoryRef, own, m.now)
+		m.send(msg)
 	}
 }

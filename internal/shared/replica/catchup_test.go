@@ -1,13 +1,13 @@
 package replica
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 // Two new members have equal, empty maps. Neither may conclude that the map of
@@ -46,7 +46,7 @@ func (g *group) slowLink(perMessage time.Duration) {
 		}
 		return len(msg) > 1200 && to == 1
 	}
-	for begun := g.now; g.spaces[1].catchUp.state != complete && g.now-begun < 10*time.Minute; {
+	for begun := g.now; g.spaces[1].State != format.Complete && g.now-begun < 10*time.Minute; {
 		g.lose = delay
 		g.run(perMessage)
 		if g.lose = nil; len(link) > 0 {
@@ -64,7 +64,7 @@ func TestSlowLink(t *testing.T) {
 		limit      int // bytes of hashes and entries
 	}{
 		{2000, 5, 400 * time.Millisecond, 2000 * 64},
-		{20, 2 * maxBatch, 3 * time.Second, 3 * 20 * 2 * maxBatch * 11 / 10},
+		{20, 2 * format.MaxBatch, 3 * time.Second, 3 * 20 * 2 * format.MaxBatch * 11 / 10},
 	} {
 		g := newGroup(t, 2, Map)
 		g.stop(1)
@@ -72,7 +72,7 @@ func TestSlowLink(t *testing.T) {
 		g.create(1)
 		g.join(1, nil)
 		g.slowLink(test.delay)
-		if g.wantEqual(); g.bytes[kindHashes]+g.bytes[kindRequested] > test.limit {
+		if g.wantEqual(); g.bytes[format.Hashes]+g.bytes[format.Requested] > test.limit {
 			t.Errorf("for %d keys of %d bytes, these bytes were sent: %v", test.keys, test.size, g.bytes)
 		}
 	}
@@ -83,12 +83,19 @@ func TestSenderLeaves(t *testing.T) {
 	g.put(0, "key", "value")
 	g.run(time.Second)
 	g.create(2)
-	g.lose = func(_, _ int, msg []byte) bool { return msg[len(Prefix)] == kindWant }
+	sender := -1
+	g.lose = func(_, to int, encoded []byte) bool {
+		msg, _ := format.Decode(encoded[len(Prefix):])
+		if msg.Kind == format.Want && msg.Space == g.spaces[2].Ref {
+			sender = to
+		}
+		return to == sender
+	}
 	g.join(2, nil)
 	g.run(10 * time.Millisecond)
-	g.lose, g.spaces[2].pull.until = nil, maxPullTimeout
-	g.stop(int(g.spaces[2].pull.from[1] - '0'))
-	g.run(time.Second)
+	g.stop(sender)
+	g.lose = nil
+	g.run(2 * minRequestPause) // less than the timeout of the request
 	g.want("key", "value")
 }
 
@@ -103,7 +110,7 @@ func TestOpenAmongManyMaps(t *testing.T) {
 		}
 	}
 	for i := range g.members {
-		for k := range maxListed + 1 {
+		for k := range format.MaxListed + 1 {
 			open(i, fmt.Sprint("map ", k, " of ", i))
 		}
 	}
@@ -128,19 +135,13 @@ func (g *group) finish(ticket *Ticket) bool {
 }
 
 // onlyHandovers loses everything except the messages of handovers and announcements.
-func onlyHandovers(_, _ int, msg []byte) bool {
-	r := &reader{b: msg[len(Prefix):]}
-	switch kind := r.byte(); {
-	case kind == kindBroadcast:
-		_, isAnnouncement := bytes.CutPrefix(r.b[1:], appendRef(nil, directoryRef))
-		return !isAnnouncement
-	case kind < kindRequested:
-		return true
-	case kind == kindRequested:
-		r.waited()
+func onlyHandovers(_, _ int, encoded []byte) (lose bool) {
+	msg, _ := format.Decode(encoded[len(Prefix):])
+	if msg.Kind != format.Broadcast {
+		return msg.Token == 0
 	}
-	_, _ = r.string(entries.MaxWriter), r.byte()
-	return r.uvarint() == 0
+	_ = msg.Entries.Each(0, func(space entries.Ref, _ *entries.Entry) { lose = lose || space != directoryRef })
+	return lose
 }
 
 func TestHandover(t *testing.T) {
@@ -161,9 +162,11 @@ func TestHandover(t *testing.T) {
 
 func TestHandoverNeedsEvidence(t *testing.T) {
 	for name, fault := range map[string]func(*group){
-		"no answer":  func(g *group) { g.lose = func(int, int, []byte) bool { return true } },
-		"no receipt": func(g *group) { g.lose = func(_, _ int, msg []byte) bool { return msg[len(Prefix)] <= kindRequested } },
-		"no room":    func(g *group) { g.members[1].Store.MaxBytes = 0 },
+		"no answer": func(g *group) { g.lose = func(int, int, []byte) bool { return true } },
+		"no receipt": func(g *group) {
+			g.lose = func(_, _ int, msg []byte) bool { return kindOf(msg) <= format.Requested }
+		},
+		"no room": func(g *group) { g.members[1].Store.MaxBytes = 0 },
 	} {
 		g := newGroup(t, 2, Map)
 		fault(g)
@@ -185,11 +188,11 @@ func TestLateAnswerInHandover(t *testing.T) {
 	g.put(0, "k", "v")
 	m := g.members[0]
 	m.Confirm(g.time(0))
-	witness := int(g.spaces[0].handover.round.to.name[1] - '0')
-	g.members[witness].sendDigests(route{name: "m0"}, 0, []digest{{space: g.spaces[0].Ref, state: absent}})
+	witness := int(g.spaces[0].handover.round.to.To[1] - '0')
+	g.members[witness].sendDigests(format.Route{To: "m0"}, 0, []format.Digest{{Space: g.spaces[0].Ref, State: format.Absent}})
 	m.Left(g.time(0), name(witness))
 	g.must(m.Receive(g.time(0), g.members[witness].Take().Messages[0].Msg[len(Prefix):]))
-	if g.spaces[0].handover.round.to.token != 0 {
+	if g.spaces[0].handover.round.to.Token != 0 {
 		t.Error("the round continues")
 	}
 }
@@ -240,7 +243,7 @@ func TestSlowSearch(t *testing.T) {
 	g.put(0, "k", "v")
 	m, asked := g.create(1), false
 	g.lose = func(from, _ int, msg []byte) bool { // m0 only answers
-		asked = asked || from == 1 && msg[len(Prefix)] == kindSummary
+		asked = asked || from == 1 && kindOf(msg) == format.Summary
 		return !asked
 	}
 	m.Start(g.time(1))
@@ -262,15 +265,15 @@ func TestHashesForPreviousProcess(t *testing.T) {
 	g.unnoticed(0, func() { g.put(0, "lost", "v") })
 	var late []byte
 	g.lose = func(from, _ int, msg []byte) bool {
-		if from == 0 && msg[len(Prefix)] == kindHashes {
+		if from == 0 && kindOf(msg) == format.Hashes {
 			late = msg
 		}
 		return late != nil
 	}
-	g.members[1].sendBuckets(route{name: "m0"}, g.spaces[1])
+	g.compare(1, "m0")
 	g.run(0)
 	g.lose = func(_, _ int, msg []byte) bool {
-		return msg[len(Prefix)] != kindWant && msg[len(Prefix)] != kindRequested
+		return kindOf(msg) != format.Want && kindOf(msg) != format.Requested
 	}
 	m := g.create(1)
 	g.join(1, nil)

@@ -27,7 +27,7 @@ func (m *Member) Delete(t Time, sp *Space, key string) error {
 func (m *Member) Publish(t Time, sp *Space, value string) (seq uint64, err error) {
 	m.beginChange(t)
 	defer m.handleEvents()
-	if len(value) <= MaxValue && m.exceedsOlderTopicLimit(sp, len(value)) {
+	if len(value) <= MaxValue && m.older.wouldDrop(sp, len(value)) {
 		return 0, ErrTopicLimit
 	}
 	return m.Store.Publish(&sp.Map, m.Process, value)
@@ -52,29 +52,6 @@ func (m *Member) HasRoomForMemo(size int) bool { return m.Store.HasRoomForMemo(s
 
 // Size returns the memory of all entries in bytes.
 func (m *Member) Size() int { return m.Store.Size() }
-
-// receiveBroadcast handles an entry of a broadcast. If the entry is new, it is
-// broadcast again.
-func (m *Member) receiveBroadcast(r entries.Ref, e *entries.Entry) {
-	switch sp := m.resolve(r); {
-	case sp == nil:
-		m.forwardUnknown(r, e)
-	case m.merge(sp, e) == entries.Stored:
-		m.forward(sp, e)
-	}
-}
-
-// receiveRequested handles an entry that was sent to this member alone.
-func (m *Member) receiveRequested(r entries.Ref, e *entries.Entry) entries.Outcome {
-	sp := m.resolve(r)
-	if sp == nil {
-		return entries.Refused
-	}
-	m.countMaybeDeleted(sp, e)
-	result := m.merge(sp, e)
-	m.noteArrived(sp, e.Key)
-	return result
-}
 
 // merge stores a received entry if it is newer than the known one.
 func (m *Member) merge(sp *Space, e *entries.Entry) entries.Outcome {
@@ -116,7 +93,6 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 	erased := e.Before.IsValue() && !e.After.IsValue()
 	switch e.Kind {
 	case entries.Changed:
-		m.countForOlder(sp, e.Before, e.After)
 		m.noteUnsaved(sp, e.Key, erased)
 		if e.After != nil && !e.After.Expired {
 			m.noteChanged(sp)
@@ -130,7 +106,6 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 		}
 	case entries.Published:
 		m.published(sp, e.After)
-		m.noteReasserted(sp)
 	case entries.Revived:
 		m.forward(sp, e.After)
 	case entries.Arriving:
@@ -147,6 +122,7 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 	case entries.Forgot:
 		m.noteUnsavedSpace(sp)
 	}
+	m.older.noteEvent(sp, e)
 }
 
 // published sends a change of this member to the others.

@@ -93,7 +93,7 @@ func (s *departures) unreachable(now time.Duration, selected func(*departure) bo
 
 // unreachableHolders selects the members that may have a space.
 func (s *departures) unreachableHolders(sp *Space, now time.Duration) []string {
-	return s.unreachable(now, func(d *departure) bool { return d.lists(sp.ID) })
+	return s.unreachable(now, func(d *departure) bool { return d.Lists(sp.ID) })
 }
 
 // Unreachable returns the sorted names of the members that have failed within
@@ -230,5 +230,5 @@ func (m *Member) Absent() (names []string) {
 // still exist. The directory is not stored, so after a restart it may lack some.
 func (m *Member) isAnyoneAbsent() bool {
 	present := 1 + len(m.roster.sharing)
-	return m.directory.Count() > present || m.hadOlder() || m.Store.Restored && m.now < m.TombstoneTTL
+	return m.directory.Count() > present || m.older.wasInUse() || m.Store.Restored && m.now < m.TombstoneTTL
 }

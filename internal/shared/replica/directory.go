@@ -1,11 +1,11 @@
 package replica
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 const (
@@ -15,10 +15,6 @@ const (
 	// GoneTimeout is how long the values of a member that is gone remain in
 	// member maps.
 	GoneTimeout = time.Minute
-	// maxListed is the highest number of spaces that an announcement lists. A
-	// member that has more is asked about each space, so that the cost of opening
-	// one does not grow with their number.
-	maxListed = 128
 	// directoryReserve is memory in bytes that only the directory may use.
 	// Without it, no member could join when the store is full.
 	directoryReserve = 4 << 20
@@ -43,75 +39,11 @@ type owned struct {
 	owner string
 }
 
-// Announcement is what a member says about itself. It is encoded as
-//
-//	process, flags, olderVersion, zone, profile, spaces
-//
-// See message.go for the notation. Later versions may append fields.
-type Announcement struct {
-	Process uint64 // see Member.Process; 0 for an older member
-	Zone    string
-	Profile string // see SetProfile
-	Closing bool   // it is about to leave
-
-	stores       bool   // it has a folder
-	hasMany      bool   // it has more than maxListed spaces
-	spaces       string // otherwise their identifiers, 4 bytes each
-	olderVersion uint64 // see Member.announceToOlder
-}
-
-// The flags of an announcement.
-const (
-	flagClosing = 1 << iota
-	flagStores
-	flagMany
-)
-
-// spaceIDs yields the identifiers of the listed spaces.
-func (a *Announcement) spaceIDs(yield func(uint32) bool) {
-	for ids := a.spaces; len(ids) >= 4 && yield(binary.LittleEndian.Uint32([]byte(ids[:4]))); ids = ids[4:] {
-	}
-}
-
-// lists reports whether the member has a space, or too many to list them.
-func (a *Announcement) lists(id uint32) bool {
-	for listed := range a.spaceIDs {
-		if listed == id {
-			return true
-		}
-	}
-	return a.hasMany
-}
-
-func (a *Announcement) encode() string {
-	b := binary.LittleEndian.AppendUint64(nil, a.Process)
-	b = append(b, byte(flag(a.Closing)*flagClosing|flag(a.stores)*flagStores|flag(a.hasMany)*flagMany))
-	b = binary.AppendUvarint(b, a.olderVersion)
-	return string(appendString(appendString(appendString(b, a.Zone), a.Profile), a.spaces))
-}
-
-// decodeAnnouncement returns the announcement in an entry, which may be nil.
-func decodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
-	if !e.IsValue() {
-		return a, false
-	}
-	r := &reader{b: []byte(e.Value)}
-	a.Process = r.uint64()
-	flags := r.byte()
-	a.Closing, a.stores, a.hasMany = flags&flagClosing != 0, flags&flagStores != 0, flags&flagMany != 0
-	a.olderVersion = r.uvarint()
-	a.Zone, a.Profile, a.spaces = r.string(MaxValue), r.string(MaxValue), r.string(4*maxListed)
-	if r.failed || a.Process == 0 {
-		return Announcement{}, false
-	}
-	return a, true
-}
-
 // spaceIDs returns the identifiers of spaces, 4 bytes each.
 func spaceIDs(spaces []*Space) string {
 	ids := make([]byte, 0, 4*len(spaces))
 	for _, sp := range spaces {
-		ids = binary.LittleEndian.AppendUint32(ids, sp.ID)
+		ids = format.AppendID(ids, sp.ID)
 	}
 	return string(ids)
 }
@@ -128,9 +60,7 @@ func (m *Member) SetProfile(t Time, profile string) {
 // broadcast may miss one, which then lacks it until a comparison.
 func (m *Member) TellAll() {
 	for _, p := range m.roster.sharing {
-		if !p.Older() {
-			m.sendAnnouncement(m.routeTo(p))
-		}
+		m.sendAnnouncement(m.routeTo(p))
 	}
 }
 
@@ -142,12 +72,12 @@ func (m *Member) announce() {
 	}
 	a := Announcement{
 		Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
-		stores: m.Persistent, hasMany: len(m.opened) > maxListed, olderVersion: m.announceToOlder(),
+		Stores: m.Persistent, HasMany: len(m.opened) > format.MaxListed, OlderVersion: m.older.announce(),
 	}
-	if !a.hasMany {
-		a.spaces = spaceIDs(m.opened)
+	if !a.HasMany {
+		a.Spaces = spaceIDs(m.opened)
 	}
-	m.setOwn(m.directory.Space, a.encode())
+	m.setOwn(m.directory.Space, a.Encode())
 }
 
 // setOwn sets this member's value in a directory, unless it has this value.
@@ -160,8 +90,8 @@ func (m *Member) setOwn(sp *Space, value string) {
 // Announcement returns what a member has announced, even if it is not alive. ok
 // is false if it is not known to share data.
 func (m *Member) Announcement(name string) (a Announcement, ok bool) {
-	a, ok = decodeAnnouncement(m.directory.Find(name))
-	if older, isOlder := m.olderAnnouncement(name, a); isOlder {
+	a, ok = format.DecodeAnnouncement(m.directory.Find(name))
+	if older, isOlder := m.older.announcement(name, a); isOlder {
 		return older, true
 	}
 	return a, ok
@@ -177,19 +107,20 @@ func (m *Member) noteAnnouncement(name string) {
 	}
 	a, ok := m.Announcement(name)
 	m.roster.update(p, a, ok)
+	m.tree = nil
 	if ok {
 		m.noteReturn(name, a.Process)
 		delete(m.departures.byName, name)
 	}
 	m.missing.noteMembers(m.now)
 	m.handovers.recheck = true
-	for id := range a.spaceIDs {
+	for id := range a.SpaceIDs {
 		m.noteHolder(m.spaces[id])
 	}
 	if a.Closing {
 		m.retryHandovers(name, 0)
 	}
-	m.welcomeOlder(p)
+	m.older.noteMember(name)
 }
 
 // Joined records that a member of the cluster is alive.
@@ -223,6 +154,8 @@ func (m *Member) Left(t Time, name string) {
 		m.departures.add(p, m.now)
 	}
 	m.roster.leave(p)
+	m.tree = nil
+	m.older.noteMember(name)
 	m.retryHandovers(name, 0)
 	if wasClosing {
 		m.Dismiss(t, name)
@@ -282,8 +215,8 @@ func (m *Member) removeGone() {
 // remembered. A member that has closed and has no folder returns with nothing.
 func (m *Member) goneTTL(sp *Space, e *entries.Entry) time.Duration {
 	if sp == m.directory.Space {
-		switch a, _ := decodeAnnouncement(e); {
-		case a.Closing && a.stores:
+		switch a, _ := format.DecodeAnnouncement(e); {
+		case a.Closing && a.Stores:
 			return dismissedTTL(m.TombstoneTTL)
 		case a.Closing:
 			return entries.ShortTTL
@@ -302,7 +235,7 @@ func (m *Member) maintains(name string, sp *Space) bool {
 	case p == nil || p.hasClosed:
 		return false
 	case sp.isDirectory:
-		return m.writesDirectory(p, sp)
+		return m.older.keepsEntry(p, sp)
 	default:
 		return p.mayHave(sp.ID)
 	}

@@ -1,53 +1,17 @@
 package replica
 
-// Records are what a member stores on disk: the entries of its maps. It does not
-// store member maps and topics, because their values belong to running
-// processes. Each record has changes of one map:
-//
-//	record  = running, wall, current, space, change…
-//	change  = entry | removed, space, key
-//	entry   = flags, space, version, [ttl, age], writer, key, value
-//
-// running is how long processes have been running with this data, and wall is the
-// system clock. The ages of the entries are valid at these times. current is
-// age.contact, 0 if the map is outdated, or neverShared. space is the identifier of
-// the map. removed is a byte with the value flagRemoved. The entry of that key is
-// not stored any more. running and current are in milliseconds, and wall is in
-// microseconds since 1970. All three are varints. See message.go for the rest.
-//
-// The space originID has a single entry. Its value consists of the origin of the
-// data, the time since the latest contact with another member, and the difference
-// between the two times in age, as varints. The times are in milliseconds. Then
-// follow the identifier and history.forgotten of each map in the same write. This
-// record is the last one of each write, so that it is never newer than the entries.
-//
-// Later records replace earlier ones. Records are never sent to other members.
+// This file decides what a member stores on disk, and restore.go what it makes of
+// that after a restart. Package format has the records.
 
 import (
-	"encoding/binary"
-	"errors"
 	"iter"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
-
-const (
-	flagRemoved = 0x80
-	// maxRecord is the size in bytes at which a new record begins.
-	maxRecord = 1 << 20
-	// neverShared replaces the time in the records of a map that no other member
-	// has had.
-	neverShared = MaxTTL
-)
-
-// originID is the identifier of a space that only records have.
-var originID = entries.FNV32("\x00origin")
-
-// ErrRecord is returned for records that cannot be decoded.
-var ErrRecord = errors.New("invalid record")
 
 // journal holds what must be stored on disk.
 type journal struct {
@@ -108,7 +72,7 @@ func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 	if _, known := sp.unsaved[key]; known {
 		return
 	}
-	if j.size > 2*m.MaxBytes+maxRecord { // most of them were removed, and the disk hangs
+	if j.size > 2*m.MaxBytes+format.MaxRecord { // most of them were removed, and the disk hangs
 		j.next.Incomplete = true
 		return
 	}
@@ -116,10 +80,10 @@ func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 }
 
 // noteDiscarded records entries that are removed after a long absence.
-func (m *Member) noteDiscarded(sp *Space, list []*entries.Entry) {
+func (m *Member) noteDiscarded(sp *Space, discarded []*entries.Entry) {
 	if m.Persistent {
-		p := part{m.recordHeader(sp.ID, neverShared), sp.ID, list}
-		m.journal.next.Discarded = slices.AppendSeq(m.journal.next.Discarded, p.records(m.Self, m.now))
+		records := m.recorder().Map(format.MapChanges{Space: sp.ID, Current: format.NeverShared, Entries: discarded})
+		m.journal.next.Discarded = slices.AppendSeq(m.journal.next.Discarded, records)
 	}
 }
 
@@ -132,21 +96,20 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	j := &m.journal
 	u := j.next
 	for _, sp := range j.spaces {
-		p, removed := part{header: m.mapHeader(sp), space: sp.ID}, []byte(nil)
+		changes := format.MapChanges{Space: sp.ID, Current: m.current(sp)}
 		for _, key := range slices.Sorted(maps.Keys(sp.unsaved)) {
 			if e := sp.ToSave(key); e != nil {
-				p.list = append(p.list, e)
+				changes.Entries = append(changes.Entries, e)
 			} else {
-				removed = appendString(binary.LittleEndian.AppendUint32(append(removed, flagRemoved), sp.ID), key)
+				changes.Removed = append(changes.Removed, key)
 			}
 		}
-		u.Records = slices.AppendSeq(u.Records, p.records(m.Self, m.now))
-		last := &u.Records[len(u.Records)-1]
-		*last, sp.unsaved = append(*last, removed...), nil
+		u.Records = slices.AppendSeq(u.Records, m.recorder().Map(changes))
+		sp.unsaved = nil
 	}
-	u.Records = append(u.Records, m.originRecord(m.absence, j.spaces))
-	if u.Discarded != nil {
-		u.Discarded = append(u.Discarded, m.originRecord(absence{atStart: age{total: -m.now}, comparedAt: m.now}, nil))
+	u.Records = append(u.Records, m.originRecord(j.spaces))
+	if u.Discarded != nil { // without an origin, they are not outdated again
+		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil))
 	}
 	j.spaces, j.size, j.next = nil, 0, Unsaved{}
 	return u
@@ -157,15 +120,15 @@ func (m *Member) Unsaved(t Time) Unsaved {
 // member is in use.
 func (m *Member) All(t Time) iter.Seq[[]byte] {
 	m.begin(t)
-	var parts []part
+	var all []format.MapChanges
 	spaces := slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return sp.Kind != Map })
 	for _, sp := range spaces {
-		parts = append(parts, part{m.mapHeader(sp), sp.ID, sp.AllToSave()})
+		all = append(all, format.MapChanges{Space: sp.ID, Current: m.current(sp), Entries: sp.AllToSave()})
 	}
-	self, now, origin := m.Self, m.now, m.originRecord(m.absence, spaces)
+	recorder, origin := m.recorder(), m.originRecord(spaces)
 	return func(yield func([]byte) bool) {
-		for _, p := range parts {
-			for record := range p.records(self, now) {
+		for _, changes := range all {
+			for record := range recorder.Map(changes) {
 				if !yield(record) {
 					return
 				}
@@ -175,73 +138,27 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 	}
 }
 
-// part is some entries of a map.
-type part struct {
-	header []byte
-	space  uint32
-	list   []*entries.Entry
+// recorder returns the encoder for records of the current time.
+func (m *Member) recorder() format.Recorder {
+	return format.Recorder{Self: m.Self, Now: m.now, Wall: m.wall, Running: m.journal.uptime + m.now}
 }
 
-// records yields at least one record. An entry that self has written is stored
-// with its age, as if it had the longest lifetime: see absence.knownUntil.
-func (p part) records(self string, now time.Duration) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		record := slices.Clone(p.header)
-		for _, e := range p.list {
-			if len(record) >= maxRecord {
-				if !yield(record) {
-					return
-				}
-				record = slices.Clone(p.header)
-			}
-			if e.Writer == self && e.TTL == 0 {
-				e = &entries.Entry{Key: e.Key, Value: e.Value, Writer: e.Writer, Version: e.Version, TTL: MaxTTL, Written: e.Written}
-			}
-			record = appendEntry(record, p.space, e, now)
-		}
-		yield(record)
-	}
-}
-
-func appendEntry(b []byte, space uint32, e *entries.Entry, now time.Duration) []byte {
-	return appendEntryBody(binary.LittleEndian.AppendUint32(append(b, entryFlags(e)), space), e, now)
-}
-
-// entry is the reverse of appendEntry.
-func (r *reader) entry(now time.Duration) (space uint32, e *entries.Entry) {
-	flags, space := r.byte(), r.uint32()
-	return space, r.entryBody(flags, now)
-}
-
-// mapHeader returns the beginning of a record for a map.
-func (m *Member) mapHeader(sp *Space) []byte {
+// current returns format.MapChanges.Current for a map.
+func (m *Member) current(sp *Space) time.Duration {
 	switch {
-	case sp.catchUp.state == outdated:
-		return m.recordHeader(sp.ID, 0)
+	case sp.State == format.Outdated:
+		return 0
 	case !sp.shared:
-		return m.recordHeader(sp.ID, neverShared)
+		return format.NeverShared
 	}
-	return m.recordHeader(sp.ID, max(m.absence.atStart.contact, time.Millisecond))
+	return max(m.absence.atStart.Contact, time.Millisecond)
 }
 
-func (m *Member) recordHeader(space uint32, current time.Duration) []byte {
-	b := binary.AppendUvarint(nil, uint64((m.journal.uptime+m.now)/time.Millisecond))
-	b = binary.AppendUvarint(b, m.wall)
-	b = binary.AppendUvarint(b, uint64(max(0, current)/time.Millisecond))
-	return binary.LittleEndian.AppendUint32(b, space)
-}
-
-// originRecord returns the record of the space originID.
-func (m *Member) originRecord(a absence, spaces []*Space) []byte {
-	own, cutOff := a.age(m.now), m.now-a.comparedAt
+// originRecord returns the last record of a write of some maps.
+func (m *Member) originRecord(written []*Space) []byte {
+	cutOff := m.now - m.absence.comparedAt
 	if cutOff <= 2*contactInterval && len(m.roster.sharing) > 0 {
 		cutOff = 0 // the others have received the latest changes
 	}
-	value := binary.AppendUvarint(nil, uint64(own.origin))
-	value = binary.AppendUvarint(value, uint64(cutOff/time.Millisecond))
-	value = binary.AppendUvarint(value, uint64(max(0, own.total-own.contact)/time.Millisecond))
-	for _, sp := range spaces {
-		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, sp.ID), sp.Forgotten())
-	}
-	return appendEntry(m.recordHeader(originID, own.contact), originID, &entries.Entry{Value: string(value)}, m.now)
+	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 // The member is restarted twice from the records that it has appended.
@@ -130,7 +131,8 @@ func TestExtremeTimesAreStored(t *testing.T) {
 	g.put(0, "deleted", "v")
 	g.delete(0, "deleted")
 	g.run(time.Second)
-	g.send(1, 0, appendAge(g.members[1].head(route{}, kindDigests, 0, nil), age{1, math.MaxInt64 / 2, math.MaxInt64}))
+	extreme := format.Age{Origin: 1, Contact: math.MaxInt64 / 2, Total: math.MaxInt64}
+	g.send(1, 0, format.Encode(&format.Message{Kind: format.Digests, From: "m1", Age: extreme}))
 	for i := range 4 {
 		g.run(time.Minute)
 		g.restart(i % 2)

@@ -30,7 +30,7 @@ func (m *Member) noteReturn(name string, process uint64) {
 	if returned == nil || !m.isLongGone(returned) || !returned.Older() && returned.Process != process {
 		return
 	}
-	m.reportGaps(func(sp *Space) bool { return returned.lists(sp.ID) || m.wasCutOffFrom(sp) })
+	m.reportGaps(func(sp *Space) bool { return returned.Lists(sp.ID) || m.wasCutOffFrom(sp) })
 }
 
 // noteFirstPeer is called when this member is no longer alone. The members that
@@ -41,7 +41,7 @@ func (m *Member) noteFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
 // long, and was not yet the reason of a gap.
 func (m *Member) wasCutOffFrom(sp *Space) bool {
 	for _, d := range m.departures.byName {
-		if d.unreachable && d.lists(sp.ID) && m.isLongGone(d) && d.at >= sp.gapAt {
+		if d.unreachable && d.Lists(sp.ID) && m.isLongGone(d) && d.at >= sp.gapAt {
 			return true
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 // Two members join, and the later one fails at once. The other one must still be
@@ -42,7 +44,7 @@ func TestCurrentMembersUseCurrentFormat(t *testing.T) {
 		g.create(2)
 		silentUntil, older := g.now+silence, 0
 		g.lose = func(from, to int, msg []byte) bool {
-			if kind := msg[len(Prefix)]; kind < kindBroadcast {
+			if kind := kindOf(msg); kind < format.Broadcast {
 				older++
 				if kind != olderDigests || silence == 0 {
 					t.Errorf("after a silence of %v, m%d sends a message of kind %d", silence, from, kind)

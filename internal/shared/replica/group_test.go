@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
 // group is a cluster of members with the names m0, m1 and so on. Each has one
@@ -27,7 +29,7 @@ type group struct {
 	side []int                               // members reach each other if their numbers here are equal
 	lose func(from, to int, msg []byte) bool // nil: no further message is lost
 
-	bytes        map[byte]int // of the messages for single members, by kind
+	bytes        map[format.Kind]int // of the messages for single members, by kind
 	broadcasts   int
 	maybeDeleted int
 	dropped      map[string]int
@@ -36,7 +38,7 @@ type group struct {
 // newGroup returns n members that have compared their empty spaces.
 func newGroup(t testing.TB, n int, kind Kind, changes ...func(*group)) *group {
 	g := &group{
-		t: t, rand: rand.New(rand.NewPCG(1, 1)), kind: kind, bytes: make(map[byte]int), dropped: make(map[string]int),
+		t: t, rand: rand.New(rand.NewPCG(1, 1)), kind: kind, bytes: make(map[format.Kind]int), dropped: make(map[string]int),
 		options: Options{MaxBytes: 64 << 20, TombstoneTTL: 24 * time.Hour, MaxBroadcast: 900, RetransmitMult: 1, Persistent: true},
 		members: make([]*Member, n), spaces: make([]*Space, n), side: make([]int, n),
 		born: make([]time.Duration, n), skew: make([]time.Duration, n),
@@ -213,7 +215,7 @@ func (g *group) deliver() (sent bool) {
 		}
 		out := m.Take()
 		for _, x := range out.Messages {
-			g.bytes[x.Msg[len(Prefix)]] += len(x.Msg)
+			g.bytes[kindOf(x.Msg)] += len(x.Msg)
 			to := slices.IndexFunc(g.members, func(m *Member) bool { return m != nil && m.Self == x.To })
 			if (to < 0 || !g.send(i, to, x.Msg)) && x.Stream {
 				m.Undelivered(g.time(i), x)
@@ -239,7 +241,7 @@ func (g *group) send(from, to int, msg []byte) (arrived bool) {
 		return false
 	}
 	if err := g.members[to].Receive(g.time(to), msg[len(Prefix):]); err != nil {
-		g.t.Fatalf("kind %d: %v", msg[len(Prefix)], err)
+		g.t.Fatalf("kind %d: %v", kindOf(msg), err)
 	}
 	return true
 }
@@ -299,4 +301,22 @@ func (g *group) wantEqual() {
 			g.t.Errorf("after %v, m%d has %d entries and m%d %d, or other ones", g.now, i, sp.Count(), first, g.spaces[first].Count())
 		}
 	}
+}
+
+// olderDigests is the kind of a greeting in the older format.
+const olderDigests = 3
+
+func kindOf(msg []byte) format.Kind { return format.Kind(msg[len(Prefix)]) }
+
+// broadcast returns a broadcast with one entry.
+func broadcast(space entries.Ref, e *entries.Entry) []byte {
+	msg := format.Message{Kind: format.Broadcast}
+	msg.Entries.Add(space, e, 0)
+	return format.Encode(&msg)
+}
+
+// compare makes a member begin a comparison of its space with another one.
+func (g *group) compare(i int, with string) {
+	m, sp := g.members[i], g.spaces[i]
+	m.apply(sp, m.comparer().Buckets(&sp.Copy, format.Route{To: with}))
 }

@@ -16,10 +16,12 @@ package replica
 // lost, too.
 
 import (
+	"math"
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/repair"
 )
 
 const (
@@ -42,7 +44,7 @@ type handover struct {
 
 // round is an attempt to hand a space over.
 type round struct {
-	to       route         // without a token: the round has ended, and this member has failed it
+	to       format.Route  // without a token: the round has ended, and this member has failed it
 	until    time.Duration // when the next attempt begins
 	timeout  time.Duration
 	changes  uint64   // what it confirms
@@ -128,7 +130,7 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	defer m.tickHandovers()
 	own = m.newTicket(func(sp *Space) bool { return sp.Kind != MemberMap })
 	for _, sp := range m.opened {
-		if sp.Kind == Map && sp.Count() > 0 && sp.catchUp.state == complete {
+		if sp.Kind == Map && sp.Count() > 0 && !sp.LacksData() {
 			m.noteUnconfirmed(sp)
 		}
 	}
@@ -205,10 +207,10 @@ func (m *Member) tickHandovers() {
 	}
 	s.checkAt = never
 	var asked []*peer
-	lists, token := make(map[*peer][]digest), m.newToken()
+	lists, token := make(map[*peer][]format.Digest), m.newToken()
 	for _, sp := range s.active {
 		r := sp.handover.round
-		if r.to.token != 0 { // its messages may wait behind those of other rounds
+		if r.to.Token != 0 { // its messages may wait behind those of other rounds
 			r.until = max(r.until, s.answeredAt+r.timeout)
 		}
 		if m.now >= r.until && !sp.handover.isDone() {
@@ -216,13 +218,13 @@ func (m *Member) tickHandovers() {
 				if lists[p] == nil {
 					asked = append(asked, p)
 				}
-				lists[p] = append(lists[p], sp.digest())
+				lists[p] = append(lists[p], sp.Describe())
 			}
 		}
 	}
 	s.active = slices.DeleteFunc(s.active, func(sp *Space) bool {
 		if h := &sp.handover; h.isDone() {
-			delete(s.sending, h.round.to.token)
+			delete(s.sending, h.round.to.Token)
 			h.round = nil
 			return true
 		}
@@ -230,7 +232,7 @@ func (m *Member) tickHandovers() {
 		return false
 	})
 	for _, p := range asked {
-		m.sendDigests(route{name: p.name, older: p.Older(), token: token}, wantsReply, lists[p])
+		m.sendDigests(format.Route{To: p.name, Token: token}, format.WantsReply, lists[p])
 	}
 }
 
@@ -248,8 +250,8 @@ func (m *Member) newToken() uint64 {
 // there is none, or if the space must wait.
 func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
 	r := sp.handover.round
-	delete(m.handovers.sending, r.to.token)
-	previous := r.to.name
+	delete(m.handovers.sending, r.to.Token)
+	previous := r.to.To
 	*r = round{until: m.now + handoverPause, timeout: r.timeout, without: r.without}
 	if sp.HasDrafts() {
 		return nil
@@ -261,7 +263,7 @@ func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
 		if previous != "" {
 			r.timeout = min(2*r.timeout, maxRoundTimeout)
 		}
-		r.to, r.until = route{name: p.name, older: p.Older(), token: token}, m.now+r.timeout
+		r.to, r.until = format.Route{To: p.name, Token: token}, m.now+r.timeout
 	case !m.awaitsAnyStranger():
 		sp.handover.excused = sp.handover.changes
 	}
@@ -300,24 +302,24 @@ func (m *Member) awaitsAnyStranger() bool {
 // retryHandovers ends the rounds with a member. The next ones begin after pause.
 func (m *Member) retryHandovers(with string, pause time.Duration) {
 	for _, sp := range m.handovers.active {
-		if r := sp.handover.round; r.to.name == with {
+		if r := sp.handover.round; r.to.To == with {
 			m.endRound(r, pause)
-			r.to.name, r.timeout = with, 0
+			r.to.To, r.timeout = with, 0
 		}
 	}
 }
 
 // retryHandover is called when the drafts of a space have been published.
 func (m *Member) retryHandover(sp *Space) {
-	if r := sp.handover.round; r != nil && r.to.name == "" {
+	if r := sp.handover.round; r != nil && r.to.To == "" {
 		m.endRound(r, 0)
 	}
 }
 
 // endRound makes the next round begin after pause, if one is necessary.
 func (m *Member) endRound(r *round, pause time.Duration) {
-	delete(m.handovers.sending, r.to.token)
-	r.to, r.until = route{}, m.now+pause
+	delete(m.handovers.sending, r.to.Token)
+	r.to, r.until = format.Route{}, m.now+pause
 	m.handovers.checkAt = min(m.handovers.checkAt, r.until)
 }
 
@@ -335,20 +337,19 @@ func (m *Member) confirm(sp *Space, changes uint64) {
 
 // noteEqual is called when another member has the same entries in a space.
 func (m *Member) noteEqual(sp *Space, name string) {
+	sp.NoteEqual()
 	if p := m.roster.alive[name]; !sp.HasDrafts() && p.shares() && !p.Closing {
 		m.confirm(sp, sp.handover.changes)
 	}
 }
 
 // step returns the round that a message about a space belongs to, or nil.
-func (m *Member) step(sp *Space, from route) *round {
+func (m *Member) step(sp *Space, from format.Route) *round {
 	r := sp.handover.round
 	switch {
-	case r == nil || r.to.token == 0:
+	case r == nil || r.to.Token == 0:
 		return nil
-	case from.older:
-		return r.ifWithOlder(from.name)
-	case r.to.older || from.name != r.to.name || from.token != r.to.token:
+	case from.To != r.to.To || from.Token != r.to.Token:
 		return nil
 	}
 	m.handovers.answeredAt = m.now
@@ -357,52 +358,60 @@ func (m *Member) step(sp *Space, from route) *round {
 
 // continueHandover handles the digest of another member. It returns false if that
 // does not belong to a round.
-func (m *Member) continueHandover(sp *Space, from route, theirs digest) bool {
+func (m *Member) continueHandover(sp *Space, from format.Route, theirs format.Digest) bool {
 	r := m.step(sp, from)
 	switch {
 	case r == nil:
 		return false
-	case theirs.state == absent: // it lists no spaces, has restarted, or has another name with the same hash
-		r.without = append(r.without, from.name)
+	case theirs.State == format.Absent: // it lists no spaces, has restarted, or has another name with the same hash
+		r.without = append(r.without, from.To)
 		m.endRound(r, 0)
-	case theirs.state == outdated || sp.catchUp.state == outdated || sp.HasDrafts():
+	case theirs.State == format.Outdated || sp.State == format.Outdated || sp.HasDrafts():
 		m.endRound(r, handoverPause)
-	case from.older:
-		m.handOverToOlder(sp, r)
 	default:
-		r.changes, r.to.token = sp.handover.changes, m.newToken()
-		m.sendBuckets(r.to, sp)
+		r.changes, r.to.Token = sp.handover.changes, m.newToken()
+		m.apply(sp, m.comparer().Buckets(&sp.Copy, r.to))
 	}
 	return true
 }
 
-// handOver sends the entries that the other member of a round lacks. all is false
-// if there may be further ones.
-func (m *Member) handOver(sp *Space, from route, lacking []*entries.Entry, all bool) {
+// handOver sends the entries that the other member of a round lacks according to its
+// hashes.
+func (m *Member) handOver(sp *Space, hashes *format.Message) {
+	if !m.comparer().MayWork() {
+		m.apply(sp, repair.Result{Overloaded: true})
+		return
+	}
+	m.Store.Revive(&sp.Map, hashes.Hashes)
+	m.handleEvents()
+	from := hashes.Back()
 	r := m.step(sp, from)
 	if r == nil || r.receipts > 0 {
 		return
 	}
-	r.receipts, r.all = m.sendEntries(from, sp, slices.Values(lacking))
-	if r.all = r.all && all; r.receipts == 0 {
+	lacking := m.comparer().Lacking(&sp.Copy, hashes, math.MaxInt)
+	msgs, all := m.comparer().Batches(&sp.Copy, from, slices.Values(lacking))
+	m.sendAll(msgs)
+	r.receipts, r.all = len(msgs), all && !hashes.Flags.Has(format.IsPartial)
+	if r.receipts == 0 {
 		m.finishRound(sp, r)
 		return
 	}
 	if m.handovers.sending == nil {
 		m.handovers.sending = make(map[uint64]*Space)
 	}
-	m.handovers.sending[from.token] = sp
+	m.handovers.sending[from.Token] = sp
 }
 
-func (m *Member) receiveReceipt(from route, f flags) {
-	sp := m.handovers.sending[from.token]
+func (m *Member) receiveReceipt(from format.Route, f format.Flags) {
+	sp := m.handovers.sending[from.Token]
 	if sp == nil || m.step(sp, from) == nil {
 		return
 	}
 	r := sp.handover.round
-	if f&isRefused != 0 {
+	if f&format.IsRefused != 0 {
 		m.endRound(r, minRoundTimeout)
-		r.to.name = from.name
+		r.to.To = from.To
 		return
 	}
 	m.handovers.progress++
@@ -422,11 +431,20 @@ func (m *Member) finishRound(sp *Space, r *round) {
 
 // declineHandover reports whether a message asks this member to confirm something
 // although it is closing. It then sends its announcement, which says so.
-func (m *Member) declineHandover(kind byte, from route, f flags) bool {
-	asks := kind == kindBuckets || kind == kindRequested || kind == kindDigests && f&wantsReply != 0
-	if !m.closing || from.token == 0 || !asks {
+func (m *Member) declineHandover(msg *format.Message) bool {
+	kind, from, f := msg.Kind, msg.Back(), msg.Flags
+	asks := kind == format.Buckets || kind == format.Requested || kind == format.Digests && f&format.WantsReply != 0
+	if !m.closing || from.Token == 0 || !asks {
 		return false
 	}
 	m.sendAnnouncement(from)
 	return true
+}
+
+// roundWith returns the token of the round of a space with a member, or 0.
+func (m *Member) roundWith(sp *Space, name string) uint64 {
+	if r := sp.handover.round; r != nil && r.to.To == name {
+		return r.to.Token
+	}
+	return 0
 }

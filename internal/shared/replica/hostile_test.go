@@ -1,32 +1,36 @@
 package replica
 
 import (
-	"encoding/binary"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/repair"
 )
 
 // sampleMessages returns messages of all kinds, without Prefix.
 func sampleMessages(t testing.TB) (msgs [][]byte) {
 	g := newGroup(t, 2, Map)
-	seen := make(map[byte]int)
+	seen := make(map[format.Kind]int)
 	record := func(_, _ int, msg []byte) bool {
-		if kind := msg[len(Prefix)]; seen[kind] < 3 {
+		if kind := kindOf(msg); seen[kind] < 3 {
 			msgs, seen[kind] = append(msgs, msg[len(Prefix):]), seen[kind]+1
 		}
 		return false
 	}
-	for _, to := range []route{{name: "m1"}, {name: "m1", older: true}} {
+	for _, asker := range []string{"", "m1"} { // the second time in the older format
 		g.unnoticed(time.Second, func() {
 			g.fill(0, 40, "value")
 			g.putTTL(1, "k", "v", time.Hour)
 		})
 		g.lose = record
-		g.members[0].sendSummary(to, 0)
-		g.members[0].sendBuckets(to, g.spaces[0])
+		g.members[0].older.asker = asker
+		g.members[0].sendSummary(format.Route{To: "m1"}, 0)
+		g.compare(0, "m1")
+		g.members[0].older.asker = ""
 		g.run(time.Second)
 	}
 	g.lose = func(from, to int, msg []byte) bool { return record(from, to, msg) || onlyHandovers(from, to, msg) }
@@ -34,13 +38,14 @@ func sampleMessages(t testing.TB) (msgs [][]byte) {
 	g.put(0, "large", strings.Repeat("x", 1000))
 	g.members[0].Close(g.time(0))
 	g.run(time.Second)
-	w := newBroadcast(true)
-	w.add(g.spaces[0].Ref, g.spaces[0].Find("key0"), 0)
-	record(0, 1, w.b)
-	if len(seen) != olderWant+kindReceipt-kindBroadcast+1 {
+	older := format.OlderMessage{Message: format.Message{Kind: format.Broadcast}}
+	older.Entries.Add(g.spaces[0].Ref, g.spaces[0].Find("key0"), 0)
+	record(0, 1, format.EncodeOlder(&older))
+	const olderKinds = 6 // without the notice
+	if len(seen) != olderKinds+int(format.Receipt-format.Broadcast+1) {
 		t.Fatalf("the samples have only the kinds %v", seen)
 	}
-	return append(msgs, append(appendString([]byte{olderNotice}, "m0"), make([]byte, 22)...))
+	return append(msgs, append([]byte{byte(format.Notice), 2, 'm', '0'}, make([]byte, 22)...))
 }
 
 // FuzzReceive passes arbitrary messages to a member. Afterwards, its totals must
@@ -100,11 +105,8 @@ func FuzzRestore(f *testing.F) {
 func TestAnswersAreBounded(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	g.unnoticed(time.Second, func() { g.put(0, "k", strings.Repeat("x", MaxValue)) })
-	request := g.members[1].head(route{}, kindWant, 0, g.spaces[1])
-	for range 170 { // the number of key hashes that fit into a packet
-		request = binary.LittleEndian.AppendUint64(request, entries.KeyHash("k"))
-	}
-	g.send(1, 0, request)
+	keys := slices.Repeat([]uint64{entries.KeyHash("k")}, 170) // so many fit into a packet
+	g.send(1, 0, format.Encode(&format.Message{Kind: format.Want, From: "m1", Space: g.spaces[1].Ref, Keys: keys}))
 	if n := len(g.members[0].Take().Messages); n != 16 {
 		t.Errorf("the value of 1 MiB is sent %d times, want 16", n)
 	}
@@ -114,14 +116,14 @@ func TestAnswersAreBounded(t *testing.T) {
 func TestManyComparisonsAreBounded(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	g.unnoticed(2*time.Second, func() { g.fill(0, 20_000, "") })
-	msg := append(g.members[1].head(route{}, kindBuckets, 0, g.spaces[1]), make([]byte, 9)...)
+	msg := format.Encode(&format.Message{Kind: format.Buckets, From: "m1", Flags: format.IsComplete, Space: g.spaces[1].Ref, Buckets: []uint64{0}})
 	g.unnoticed(2*time.Second, func() {})
 	answers := 0
 	for range 1000 {
 		g.send(1, 0, msg)
 		answers += len(g.members[0].Take().Messages)
 	}
-	if answers == 0 || (answers-1)*20_000 > maxWork {
+	if answers == 0 || (answers-1)*20_000 > repair.MaxWork {
 		t.Errorf("%d comparisons of 20,000 entries were answered within a second", answers)
 	}
 }
@@ -132,9 +134,8 @@ func TestForgedVersions(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	limit := g.time(0).Wall + entries.MaxAhead // higher versions are refused
 	for _, version := range []uint64{limit - 1e9, limit + 1e9, entries.MaxVersion - 1, entries.MaxVersion, 1<<64 - 1} {
-		w := newBroadcast(false)
-		w.add(g.spaces[0].Ref, &entries.Entry{Key: "k", Value: "forged", Writer: "z", Version: version}, 0)
-		_ = g.members[0].Receive(g.time(0), w.b[len(Prefix):])
+		msg := broadcast(g.spaces[0].Ref, &entries.Entry{Key: "k", Value: "forged", Writer: "z", Version: version})
+		_ = g.members[0].Receive(g.time(0), msg[len(Prefix):])
 	}
 	g.run(time.Second)
 	g.want("k", "forged")

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/repair"
+	"github.com/memberlist/memberlist/internal/shared/spread"
 )
 
 // Options are the settings of a Member.
@@ -58,15 +60,17 @@ type Member struct {
 	directory  directory
 	roster     roster
 	departures departures
-	older      olderState
+	older      *edge
 
-	broadcasts broadcasts
-	burst      burst
-	schedule   schedule
-	missing    missing
-	handovers  handovers
-	absence    absence
-	journal    journal
+	gossip      spread.Gossip
+	burst       spread.Burst
+	tree        *spread.Tree    // nil after a change of the roster: see currentTree
+	comparisons repair.Comparer // see comparer
+	schedule    schedule
+	missing     missing
+	handovers   handovers
+	absence     absence
+	journal     journal
 }
 
 // Output is what inputs have caused. Each slice is in chronological order.
@@ -101,17 +105,17 @@ func NewMember(o Options) *Member {
 	o.TombstoneTTL = max(time.Minute, min(o.TombstoneTTL, MaxTTL)) // members compare their data every few seconds
 	m := &Member{
 		Options: o, Process: o.Rand.Uint64() | 1, spaces: make(map[uint32]*Space), roster: newRoster(),
-		absence:    absence{ttl: o.TombstoneTTL},
-		schedule:   schedule{summaryAt: never, changedAt: never, workLeft: maxWork},
-		directory:  directory{cleanAt: never},
-		departures: departures{byName: make(map[string]*departure), dismissAt: never},
-		burst:      burst{sendAt: never},
-		missing:    missing{checkAt: never},
-		handovers:  handovers{checkAt: never},
+		absence:     absence{ttl: o.TombstoneTTL},
+		schedule:    schedule{summaryAt: never, changedAt: never},
+		directory:   directory{cleanAt: never},
+		departures:  departures{byName: make(map[string]*departure), dismissAt: never},
+		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
+		missing:     missing{checkAt: never},
+		handovers:   handovers{checkAt: never},
 	}
 	m.Store.Options = entries.Options{Self: o.Self, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL}
 	m.directory.Space = m.addDirectory(directoryRef)
-	m.initOlder()
+	m.older = newEdge(m)
 	return m
 }
 
@@ -159,7 +163,7 @@ func (m *Member) begin(t Time) {
 
 // advanceStore passes the time to the store.
 func (m *Member) advanceStore() {
-	caution := entries.Caution{AnyoneAbsent: m.isAnyoneAbsent(), AllTombstones: m.hasOlder()}
+	caution := entries.Caution{AnyoneAbsent: m.isAnyoneAbsent(), AllTombstones: m.older.isInUse()}
 	m.Store.Advance(Time{Now: m.now, Wall: m.wall}, caution)
 	m.handleEvents()
 }
@@ -167,7 +171,7 @@ func (m *Member) advanceStore() {
 // Next returns when Tick has to be called next. ok is false if no call is
 // necessary.
 func (m *Member) Next() (at time.Duration, ok bool) {
-	at = min(m.Store.Next(), m.burst.sendAt, m.missing.checkAt, m.handovers.checkAt,
+	at = min(m.Store.Next(), m.burst.Next(), m.missing.checkAt, m.handovers.checkAt,
 		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.departures.dismissAt)
 	return at, at != never
 }
@@ -183,7 +187,7 @@ func (m *Member) Tick(t Time) {
 	if m.now >= m.directory.cleanAt {
 		m.directory.cleanAt = m.now + SyncInterval
 		m.removeGone()
-		m.withdrawFromOlder()
+		m.older.withdraw()
 		for _, sp := range m.opened {
 			sp.ForgetSenders(m.now)
 		}

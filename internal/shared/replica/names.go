@@ -2,7 +2,10 @@ package replica
 
 // This file has the names of lower packages that the users of a Member need.
 
-import "github.com/memberlist/memberlist/internal/shared/entries"
+import (
+	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+)
 
 // Time is the time of an input: see entries.Time.
 type Time = entries.Time
@@ -18,6 +21,21 @@ const (
 	Map       = entries.KindMap
 	MemberMap = entries.KindMemberMap
 	Topic     = entries.KindTopic
+)
+
+// Announcement is what a member says about itself.
+type Announcement = format.Announcement
+
+// Restorer reads the records of a previous process.
+type Restorer = format.Restorer
+
+// Prefix starts every message of this package and of package cluster.
+const Prefix = format.Prefix
+
+// The errors for messages and records that cannot be decoded.
+var (
+	ErrInvalid = format.ErrInvalid
+	ErrRecord  = format.ErrRecord
 )
 
 // The limits of entries: see package entries.

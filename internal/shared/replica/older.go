@@ -1,473 +1,354 @@
 package replica
 
-// This file has everything that exists only for older members: those of commit
-// 499da43 and before. They differ in these points:
+// This file is the edge to older members: those of version 0.1.0 and before. With
+// the file older.go of package format, it is all that exists for them. The other
+// files speak only the current format, and call the methods of Member.older. They
+// would work the same without these calls.
+//
+// Older members differ in these points:
 //
 //   - Their messages identify a space by a hash of its name, not by the name.
 //   - They have their own directory, with a list of all spaces.
 //   - They know no summaries, bursts and handovers. For a large value, they
 //     broadcast a notice.
-//   - They drop the messages of a sender above a limit.
+//   - They drop the messages of a sender in a topic above a limit.
 //   - They keep the tombstone of every expired value for TombstoneTTL.
 //
-// Members of commit cccbd06 read the current format. But they use the older one
-// for the directory, and to greet a member.
-//
-// The other files only call this one, and choose the format by route.older. The
-// state is in the fields named older, and in Announcement.olderVersion.
+// Members of version 0.2.0 read the current format. But they use the older one to
+// gossip the directory and to greet a member, and are answered in it.
 
 import (
-	"encoding/binary"
-	"iter"
+	"maps"
 	"math"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/spread"
 )
 
-// The kinds of their messages. space is an identifier, and entry is that of
-// disk.go. See message.go for the rest.
-//
-//	broadcast, requested  entry…
-//	digests               from, state, (space, digest)…
-//	buckets               from, state, space, k, 2^k digests
-//	hashes                from, state, space, k, n, n numbers of buckets, (key hash, entry hash)…
-//	want                  from, space, key hash…
-//	notice                from, space, key hash, entry hash, version, size of the value
 const (
-	olderBroadcast = 1 + iota
-	olderRequested
-	olderDigests
-	olderBuckets
-	olderHashes
-	olderWant
-	olderNotice
+	// silentAfter is the number of unanswered greetings after which a member may be
+	// an older one. The first one may have been lost in a packet.
+	silentAfter = 2
+	// The limits of older members for the messages of one sender in a topic.
+	olderTopicMessages = 1024
+	olderTopicBytes    = 4 << 20
 )
 
-// The state byte has the flags of a head, and in its lowest bits one of these.
-const (
-	olderLacksData = iota
-	olderComplete
-	olderCutOff
-	olderStateBits = 0x1f
-)
-
-// In digests, these identifiers stand in the place of those of spaces, with other
-// numbers in the place of digests. So does originID, with age.origin in the upper
-// half, and age.contact in seconds in the lower one.
-var (
-	aloneID      = entries.FNV32("\x00alone")      // age.total − age.contact in seconds, unless it is small
-	incompleteID = entries.FNV32("\x00incomplete") // 0 or alsoCurrent; precedes the spaces that are not complete
-	forgottenID  = entries.FNV32("\x00forgotten")  // history.forgotten; precedes a map, unless it is 0
-)
-
-// alsoCurrent marks a greeting that was also sent in the current format. Only
-// older members answer it.
-const alsoCurrent = 1
-
-// isOlderField reports whether older members do not take id for that of a space.
-func isOlderField(id uint32) bool {
-	return id == originID || id == aloneID || id == incompleteID || id == forgottenID
+// edge translates between a Member and older members.
+type edge struct {
+	*Member
+	olderDirectory *Space
+	members        map[string]*peer      // the older ones that are alive
+	asker          string                // the sender of the older message that is being handled, or ""
+	noticed        spread.Recent         // entries that were requested after a notice
+	published      map[*Space]topicUsage // by this member
 }
 
-// olderDirectoryRef identifies their directory. A value consists of identifiers
-// of spaces, and then possibly zoneMark and a zone.
-var (
-	olderDirectoryRef = entries.NewRef(MemberMap, "\x00spaces")
-	zoneMark          = string(binary.LittleEndian.AppendUint32(nil, entries.FNV32("\x00zone")))
-)
+// topicUsage counts messages in a topic.
+type topicUsage struct{ messages, bytes int }
 
-// olderState is the part of a Member for older members.
-type olderState struct {
-	directory *Space
-	noticed   recentSet // entries that were requested after a notice
-}
-
-// initOlder is called by NewMember.
-func (m *Member) initOlder() { m.older.directory = m.addDirectory(olderDirectoryRef) }
-
-// olderCounts is the part of a roster for older members.
-type olderCounts struct {
-	count   int
-	holders map[uint32]int // by space: how many of them have it
-}
-
-// add adds a member if n is 1, or subtracts it if n is -1. It ignores members that
-// are not older ones.
-func (o *olderCounts) add(p *peer, n int) {
-	if p.shares() && p.Older() {
-		if o.holders == nil {
-			o.holders = make(map[uint32]int)
-		}
-		o.count += n
-		countSpaces(o.holders, p, n)
+// newEdge returns the edge of a new member.
+func newEdge(m *Member) *edge {
+	return &edge{
+		Member: m, olderDirectory: m.addDirectory(format.OlderDirectory),
+		members: make(map[string]*peer), published: make(map[*Space]topicUsage),
 	}
 }
 
-// Older reports whether the member runs a version that is described in this file.
-func (a *Announcement) Older() bool { return a.Process == 0 }
+// isInUse reports whether an older member is alive.
+func (o *edge) isInUse() bool { return len(o.members) > 0 }
 
-// hasOlder reports whether an older member is alive.
-func (m *Member) hasOlder() bool { return m.roster.older.count > 0 }
+// wasInUse reports whether an older member was alive within TombstoneTTL.
+func (o *edge) wasInUse() bool { return o.olderDirectory.Count() > 0 }
 
-// hadOlder reports whether an older member was alive within TombstoneTTL.
-func (m *Member) hadOlder() bool { return m.older.directory.Count() > 0 }
-
-// welcomeOlder is called when the announcement of a member has changed. The first
-// older one makes this member write the older directory.
-func (m *Member) welcomeOlder(p *peer) {
-	if p.shares() && p.Older() && m.roster.older.count == 1 {
-		m.announce()
+// noteMember is called when a member has left, or its announcement has changed.
+// The first older one makes this member write the older directory.
+func (o *edge) noteMember(name string) {
+	p := o.roster.alive[name]
+	if !p.shares() || !p.Older() {
+		delete(o.members, name)
+		return
+	}
+	o.members[name] = p
+	if len(o.members) == 1 {
+		o.Member.announce()
 	}
 }
 
-// writesDirectory reports whether a living member keeps its entry in a directory
-// up to date.
-func (m *Member) writesDirectory(p *peer, sp *Space) bool {
-	return sp == m.older.directory || p.shares() && !p.Older()
-}
+// The directory.
 
-// noteReasserted is called when this member has written its entry in a space
-// again. Its announcement contains the version of that in the older directory.
-func (m *Member) noteReasserted(sp *Space) {
-	if sp == m.older.directory {
-		m.announce()
-	}
-}
-
-// olderAnnouncement returns the entry of a member in the older directory, if an
-// older process has written it. current is its other announcement, if any.
-func (m *Member) olderAnnouncement(name string, current Announcement) (a Announcement, ok bool) {
-	e := m.older.directory.Find(name)
-	if !e.IsValue() || e.Version <= current.olderVersion || name == m.Self {
+// announcement returns the entry of a member in the older directory, if an older
+// process has written it. current is its other announcement, if any.
+func (o *edge) announcement(name string, current Announcement) (a Announcement, ok bool) {
+	e := o.olderDirectory.Find(name)
+	if !e.IsValue() || e.Version <= current.OlderVersion || name == o.Self {
 		return a, false
 	}
-	for i := 0; i+4 <= len(e.Value); i += 4 {
-		if zone, found := strings.CutPrefix(e.Value[i:], zoneMark); found {
-			return Announcement{spaces: e.Value[:i], Zone: zone}, true
-		}
-	}
-	return Announcement{spaces: e.Value}, true
+	return format.DecodeOlderAnnouncement(e.Value), true
 }
 
-// announceToOlder writes this member's entry in the older directory while there
-// are older members. It returns the version of the entry, or 0. By this version,
-// others know that the entry does not come from an older process.
-func (m *Member) announceToOlder() (version uint64) {
-	if m.hasOlder() {
-		value := spaceIDs(m.opened)
-		if m.Zone != "" {
-			value += zoneMark + m.Zone
-		}
-		m.setOwn(m.older.directory, value)
+// announce writes this member's entry in the older directory while there are older
+// members. It returns the version of the entry, or 0. By this version, others know
+// that the entry does not come from an older process.
+func (o *edge) announce() (version uint64) {
+	if o.isInUse() {
+		o.setOwn(o.olderDirectory, format.EncodeOlderAnnouncement(spaceIDs(o.opened), o.Zone))
 	}
-	if e := m.older.directory.Find(m.Self); e.IsValue() {
+	if e := o.olderDirectory.Find(o.Self); e.IsValue() {
 		return e.Version
 	}
 	return 0
 }
 
-// withdrawFromOlder deletes this member's entry in the older directory when no
-// older member is left.
-func (m *Member) withdrawFromOlder() {
-	if e := m.older.directory.Find(m.Self); e.IsValue() && !m.hasOlder() {
-		m.publish(m.older.directory, e.Tombstone(m.now, dismissedTTL(m.TombstoneTTL)))
+// withdraw deletes this member's entry in the older directory when no older member
+// is left.
+func (o *edge) withdraw() {
+	if e := o.olderDirectory.Find(o.Self); e.IsValue() && !o.isInUse() {
+		o.publish(o.olderDirectory, e.Tombstone(o.now, o.TombstoneTTL))
 	}
 }
 
-// olderDirectoryReplaces reports whether a space is the directory, and the older
-// one shows all members that share data.
-func (m *Member) olderDirectoryReplaces(sp *Space) bool {
-	return sp == m.directory.Space && m.hasOlder() && m.older.directory.catchUp.state == complete
+// keepsEntry reports whether a living member keeps its entry in a directory up to
+// date.
+func (o *edge) keepsEntry(p *peer, directory *Space) bool {
+	return directory == o.olderDirectory || p.shares() && !p.Older()
 }
 
-// acceptsOlderBroadcast reports whether an entry without the name of its space is
-// used. Otherwise the identifier may be that of another name.
-func (m *Member) acceptsOlderBroadcast(space entries.Ref) bool {
-	return m.hasOlder() || space.ID == directoryRef.ID || space.ID == olderDirectoryRef.ID
+// replaces reports whether a space is the directory, and the older one shows all
+// members that share data.
+func (o *edge) replaces(sp *Space) bool {
+	return sp == o.directory.Space && o.isInUse() && !o.olderDirectory.LacksData()
 }
 
-func newOlderBroadcast() entryWriter {
-	return entryWriter{b: append([]byte(Prefix), olderBroadcast), older: true}
-}
-
-// The limits of older members for the messages of one sender in a topic.
-const (
-	olderTopicMessages = 1024
-	olderTopicBytes    = 4 << 20
-)
-
-// olderTopic counts the messages that this member has published in a topic.
-type olderTopic struct{ messages, bytes int }
-
-// countForOlder counts the messages of this member when an entry has changed.
-// before or after may be nil.
-func (m *Member) countForOlder(sp *Space, before, after *entries.Entry) {
-	if sp.Kind != Topic {
-		return
-	}
-	if before != nil && before.Writer == m.Self {
-		sp.older.messages--
-		sp.older.bytes -= len(before.Value)
-	}
-	if after != nil && after.Writer == m.Self {
-		sp.older.messages++
-		sp.older.bytes += len(after.Value)
+// noteEvent is called for each event of the store.
+func (o *edge) noteEvent(sp *Space, e *entries.Event) {
+	switch {
+	case e.Kind == entries.Changed && sp.Kind == Topic:
+		o.countMessage(sp, e.Before, -1)
+		o.countMessage(sp, e.After, 1)
+	case e.Kind == entries.Published && sp == o.olderDirectory: // the announcement has the version of this entry
+		o.Member.announce()
 	}
 }
 
-// exceedsOlderTopicLimit reports whether an older member would drop a message of
-// this size.
-func (m *Member) exceedsOlderTopicLimit(sp *Space, size int) bool {
-	own := sp.older
-	return m.roster.older.holders[sp.ID] > 0 && (own.messages >= olderTopicMessages || own.bytes+size > olderTopicBytes)
+// Topics.
+
+// countMessage adds an entry, which may be nil, to the messages of this member if n
+// is 1, or subtracts it if n is -1.
+func (o *edge) countMessage(sp *Space, e *entries.Entry, n int) {
+	if e != nil && e.Writer == o.Self {
+		used := o.published[sp]
+		o.published[sp] = topicUsage{used.messages + n, used.bytes + n*len(e.Value)}
+	}
 }
 
-// sendBurstToOlder sends changes to each older member directly.
-func (m *Member) sendBurstToOlder(batch []change) {
-	if !m.hasOlder() {
-		return
+// wouldDrop reports whether an older member would drop a message of this size.
+func (o *edge) wouldDrop(sp *Space, size int) bool {
+	if used := o.published[sp]; used.messages < olderTopicMessages && used.bytes+size <= olderTopicBytes {
+		return false
 	}
-	for _, p := range m.roster.sharing {
-		if !p.Older() {
-			continue
-		}
-		head := m.olderHead(kindRequested, 0, nil)
-		w := entryWriter{b: head, older: true}
-		for _, c := range batch {
-			if c.space == m.older.directory || p.mayHave(c.space.ID) {
-				w.add(c.space.Ref, c.entry, m.now)
-			}
-		}
-		if len(w.b) > len(head) {
-			m.send(m.routeTo(p), w.b)
+	for _, p := range o.members {
+		if p.Lists(sp.ID) {
+			return true
 		}
 	}
+	return false
 }
 
-// ifWithOlder returns r if it is a round with this older member, or else nil. Its
-// messages have no token.
-func (r *round) ifWithOlder(name string) *round {
-	if r.to.older && r.to.name == name {
-		return r
-	}
-	return nil
+// Sending.
+
+// reads reports whether a message to a member must have the older format.
+func (o *edge) reads(name string) bool {
+	return o.members[name] != nil || name == o.asker && name != ""
 }
 
-// handOverToOlder sends the hashes of all entries. The older member requests what
-// it lacks, and answers with all its hashes: see confirmByOlder.
-func (m *Member) handOverToOlder(sp *Space, r *round) {
-	m.sendHashes(r.to, wantsReply, sp, entries.Selection{0, []bool{true}})
-	m.endRound(r, minRoundTimeout/2)
-}
-
-// confirmByOlder reads a copy of the hashes of an older member. If they are all
-// that it has, they show whether it lacks a change of this member.
-func (m *Member) confirmByOlder(name string, f flags, space entries.Ref, r reader) {
-	sp := m.resolve(space)
-	differ, theirs := r.hashes()
-	if r.failed || sp == nil || sp.catchUp.state == outdated || differ.Bits > 0 || !differ.Selected[0] || f&isPartial != 0 || !m.mayWork() {
-		return
-	}
-	if !slices.ContainsFunc(m.lacking(sp, differ, theirs, math.MaxInt), func(e *entries.Entry) bool { return e.Writer == m.Self && e.End() > m.now+entries.MaxSkew }) {
-		m.noteEqual(sp, name)
-	}
-}
-
-// olderHead is head for older members.
-func (m *Member) olderHead(kind byte, f flags, sp *Space) []byte {
-	b := []byte(Prefix)
-	if m.absence.isCutOff(m.now) {
-		f = f&^olderStateBits | olderCutOff
-	}
-	switch kind {
-	case kindRequested:
-		return append(b, olderRequested)
-	case kindDigests:
-		return append(appendString(append(b, olderDigests), m.Self), byte(f))
-	case kindBuckets:
-		b = append(appendString(append(b, olderBuckets), m.Self), byte(f))
-	case kindHashes:
-		b = append(appendString(append(b, olderHashes), m.Self), byte(f))
-	case kindWant:
-		b = appendString(append(b, olderWant), m.Self)
-	}
-	return binary.LittleEndian.AppendUint32(b, sp.ID)
-}
-
-// silentAfter is the number of unanswered greetings after which a member may be
-// an older one. The first one may have been lost in a packet.
-const silentAfter = 2
-
-// greetOlder asks a member for its digests in the older format, if it has not
-// answered in the current one.
-func (m *Member) greetOlder(p *peer, to route) {
-	if p.unanswered > silentAfter {
-		to.older = true
-		m.sendOlderDigests(to, wantsReply)
-	}
-}
-
-// sendOlderDigests sends the digests of all spaces. It leaves out outdated ones,
-// whose entries nobody should receive.
-func (m *Member) sendOlderDigests(to route, f flags) {
-	if m.hasDirectory() {
-		f |= olderComplete
-	}
-	msg := m.olderHead(kindDigests, f, nil)
-	add := func(id uint32, number uint64) {
-		msg = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(msg, id), number)
-	}
-	own := m.absence.age(m.now)
-	add(originID, uint64(own.origin)<<32|uint64(max(0, own.contact)/time.Second))
-	if alone := own.total - own.contact; alone > contactInterval {
-		add(aloneID, uint64(alone/time.Second))
-	}
-	spaces := slices.Concat(m.directory.all, m.opened)
-	for _, s := range []state{complete, fetching} {
-		if s == fetching {
-			add(incompleteID, alsoCurrent*flag(f&wantsReply != 0 && !m.roster.alive[to.name].shares()))
-		}
-		for _, sp := range spaces {
-			if sp.catchUp.state != s {
-				continue
-			}
-			if sp.Kind == Map && sp.Forgotten() > 0 {
-				add(forgottenID, sp.Forgotten())
-			}
-			add(sp.ID, sp.Digest())
-		}
-	}
-	m.send(to, msg)
-}
-
-// receiveOlder handles a message in the format of older members.
-func (m *Member) receiveOlder(kind byte, r *reader) {
-	switch kind {
-	case olderBroadcast:
-		for space, e := range r.olderEntries(m.now) {
-			if m.acceptsOlderBroadcast(space) {
-				m.receiveBroadcast(space, e)
-			}
-		}
-		return
-	case olderRequested:
-		m.receiveEntries(route{}, r.olderEntries(m.now), r)
-		return
-	}
-	from, f := route{name: r.string(entries.MaxWriter), older: true}, flags(0)
-	if kind >= olderDigests && kind <= olderHashes {
-		f = flags(r.byte())
-	}
-	state := f & olderStateBits
-	if f &^= olderStateBits; state != olderLacksData {
-		f |= isComplete
-	}
-	m.noteAnswer(from.name)
-	switch kind {
-	case olderDigests:
-		m.receiveOlderDigests(from, f, state == olderComplete, r)
-	case olderBuckets:
-		m.receiveBuckets(from, f, entries.Ref{ID: r.uint32()}, r)
-	case olderHashes:
-		space := entries.Ref{ID: r.uint32()}
-		m.confirmByOlder(from.name, f, space, *r)
-		m.receiveHashes(from, f, space, r)
-	case olderWant:
-		m.receiveWant(from, entries.Ref{ID: r.uint32()}, r)
-	case olderNotice:
-		m.receiveNotice(from, r)
+// send translates a message to an older member, and sends it.
+func (o *edge) send(msg format.Message) {
+	switch {
+	case msg.Kind == format.Broadcast: // an announcement, which they do not read
+	case msg.Kind == format.Summary || msg.Kind == format.Digests:
+		o.sendDigests(msg.Route, msg.Flags, false)
+	case msg.Kind == format.Buckets && msg.Token != 0:
+		o.handOver(o.spaces[msg.Space.ID], msg.Route)
 	default:
-		r.fail()
+		o.post(format.OlderMessage{Message: msg})
 	}
 }
 
-// olderEntries is entries for the messages of older members.
-func (r *reader) olderEntries(now time.Duration) iter.Seq2[entries.Ref, *entries.Entry] {
-	return func(yield func(entries.Ref, *entries.Entry) bool) {
-		for !r.empty() {
-			if id, e := r.entry(now); r.failed || !yield(entries.Ref{ID: id}, e) {
-				return
+func (o *edge) post(msg format.OlderMessage) {
+	msg.From, msg.IsCutOff = o.Self, o.absence.isCutOff(o.now)
+	o.Member.post(&msg.Message, format.EncodeOlder(&msg))
+}
+
+// sendDigests sends the digests of all spaces: an older member takes a space that
+// is not listed for absent.
+func (o *edge) sendDigests(to format.Route, f format.Flags, isCopy bool) {
+	if o.hasDirectory() {
+		f |= format.IsComplete
+	}
+	all := digestsOf(slices.Concat(o.directory.all, o.opened))
+	msg := format.Message{Kind: format.Digests, Route: to, Flags: f, Age: o.absence.age(o.now), Digests: all}
+	o.post(format.OlderMessage{Message: msg, IsCopy: isCopy})
+}
+
+// greet repeats a greeting in the older format, if the member has stayed silent.
+func (o *edge) greet(p *peer, to format.Route) {
+	if p.unanswered > silentAfter {
+		o.sendDigests(to, format.WantsReply, true)
+	}
+}
+
+// broadcastFormat returns the encoder of broadcasts, and by how much it may make an
+// entry longer. A broadcast can go to any member, and each must be able to forward
+// it.
+func (o *edge) broadcastFormat() (encode func(*format.Message) []byte, growth int) {
+	if !o.isInUse() {
+		return format.Encode, 0
+	}
+	return func(msg *format.Message) []byte {
+		return format.EncodeOlder(&format.OlderMessage{Message: *msg})
+	}, format.OlderEntryGrowth
+}
+
+// sendBurst sends changes to each older member directly.
+func (o *edge) sendBurst(batch []spread.Item) {
+	for _, name := range slices.Sorted(maps.Keys(o.members)) {
+		msg := format.Message{Kind: format.Requested, Route: o.routeTo(o.members[name])}
+		for _, item := range batch {
+			if item.Space == format.OlderDirectory || o.members[name].Lists(item.Space.ID) {
+				msg.Entries.Add(item.Space, item.Entry, o.now)
 			}
 		}
+		if msg.Entries.Len() > 0 {
+			o.send(msg)
+		}
 	}
 }
 
-// receiveOlderDigests handles digests without names. Unless the sender is an
-// older member, only the directories are compared. Then the two know each other.
-func (m *Member) receiveOlderDigests(from route, f flags, isSettled bool, r *reader) {
-	theirs, hasAge, isCopy, byID := r.olderDigests(f)
-	if r.failed || isCopy {
+// handOver replaces the rest of a round of a handover. It sends the hashes of all
+// entries. The older member requests what it lacks, and answers with all its
+// hashes: see confirm.
+func (o *edge) handOver(sp *Space, to format.Route) {
+	all := entries.Selection{Selected: []bool{true}}
+	o.send(o.comparer().Hashes(&sp.Copy, to, format.WantsReply, all))
+	o.endRound(sp.handover.round, minRoundTimeout/2)
+}
+
+// Receiving.
+
+// receive handles a message in the older format. The answers have the same format.
+func (o *edge) receive(b []byte) error {
+	msg, err := format.DecodeOlder(b)
+	if err != nil {
+		return err
+	}
+	o.asker = msg.From
+	defer func() { o.asker = "" }()
+	switch msg.Kind {
+	case format.Broadcast:
+		return msg.Entries.Each(o.now, o.receiveBroadcast)
+	case format.Digests:
+		o.receiveDigests(&msg)
+		return nil
+	case format.Notice:
+		o.receiveNotice(&msg)
+		return nil
+	case format.Hashes:
+		o.confirm(&msg.Message)
+	}
+	return o.Member.receive(&msg.Message)
+}
+
+// receiveBroadcast ignores an entry without the name of its space if nobody needs
+// to send it so: the identifier may be that of another name.
+func (o *edge) receiveBroadcast(space entries.Ref, e *entries.Entry) {
+	if o.isInUse() || space.ID == directoryRef.ID || space.ID == format.OlderDirectory.ID {
+		o.Member.receiveBroadcast(space, e)
+	}
+}
+
+// receiveDigests handles digests without names.
+func (o *edge) receiveDigests(msg *format.OlderMessage) {
+	if msg.IsCopy {
 		return
 	}
-	if !hasAge { // a version before 499da43
-		if theirs = m.absence.age(m.now); isSettled && m.absence.isCutOff(m.now) {
-			m.setOutdated()
+	o.noteAnswer(msg.From)
+	if !msg.HasAge {
+		msg.Age = o.absence.age(o.now)
+		if msg.Flags.Has(format.IsComplete) && !msg.IsCutOff && o.absence.isCutOff(o.now) {
+			o.setOutdated()
 		}
 	}
-	if !m.meet(from, theirs) {
+	if !o.meet(msg.Back(), msg.Age) {
 		return
 	}
-	a, isKnown := m.Announcement(from.name)
-	spaces := slices.Clone(m.directory.all)
-	if isKnown && a.Older() {
-		spaces = append(spaces, m.opened...)
+	msg.Digests = o.nameDigests(msg)
+	if msg.Flags.Has(format.WantsReply) {
+		o.Member.receiveDigests(&msg.Message)
+		return
 	}
-	var list []digest
+	for _, d := range msg.Digests { // each one answers the round that waits for it, if any
+		one := msg.Message
+		one.Digests, one.Token = []format.Digest{d}, o.roundWith(o.spaces[d.Space.ID], msg.From)
+		o.Member.receiveDigests(&one)
+	}
+}
+
+// nameDigests returns the digests of a message for the spaces of this member.
+// Unless the sender is an older member, these are only the directories. Then the
+// two know each other, and compare the rest by name.
+func (o *edge) nameDigests(msg *format.OlderMessage) (list []format.Digest) {
+	byID := make(map[uint32]format.Digest)
+	for _, d := range msg.Digests {
+		byID[d.Space.ID] = d
+	}
+	spaces := o.directory.all
+	if a, isKnown := o.Announcement(msg.From); isKnown && a.Older() {
+		spaces = slices.Concat(spaces, o.opened)
+	}
 	for _, sp := range spaces {
 		d, listed := byID[sp.ID]
 		if !listed {
-			d.state = absent
-		} else if !hasAge && d.sum != 0 && sp.catchUp.state == outdated {
-			d.forgotten = m.wall // it does not say which deletions it has forgotten
+			d.State = format.Absent
+		} else if !msg.HasAge && d.Sum != 0 && sp.State == format.Outdated {
+			d.Forgotten = o.wall // it does not say which deletions it has forgotten
 		}
-		d.space = sp.Ref
+		d.Space = sp.Ref
 		list = append(list, d)
 	}
-	m.receiveDigests(from, f, list)
+	return list
 }
 
-// olderDigests reads the rest of a message of the kind olderDigests.
-func (r *reader) olderDigests(f flags) (a age, hasAge, isCopy bool, byID map[uint32]digest) {
-	byID = make(map[uint32]digest)
-	next := digest{state: fetching}
-	if f&isComplete != 0 { // counts only without an age
-		next.state = complete
+// confirm reads the hashes of an older member. If they are all that it has, they
+// show whether it lacks a change of this member.
+func (o *edge) confirm(msg *format.Message) {
+	sp := o.resolve(msg.Space)
+	isAll := msg.Selection.Bits == 0 && msg.Selection.Selected[0] && !msg.Flags.Has(format.IsPartial)
+	if sp == nil || sp.State == format.Outdated || !isAll || !o.comparer().MayWork() {
+		return
 	}
-	for !r.empty() {
-		switch id, number := r.uint32(), r.uint64(); id {
-		case originID:
-			contact := seconds(uint64(uint32(number)))
-			a, hasAge, next.state = age{uint32(number >> 32), contact, contact}, true, complete
-		case aloneID:
-			a.total = a.contact + seconds(uint64(uint32(number)))
-		case incompleteID:
-			next.state, isCopy = fetching, number == alsoCurrent
-		case forgottenID:
-			next.forgotten = number
-		default:
-			next.sum = number
-			byID[id], next.forgotten = next, 0
-		}
+	isOwn := func(e *entries.Entry) bool { return e.Writer == o.Self && e.End() > o.now+entries.MaxSkew }
+	if !slices.ContainsFunc(o.comparer().Lacking(&sp.Copy, msg, math.MaxInt), isOwn) {
+		o.noteEqual(sp, msg.From)
 	}
-	return a, hasAge, isCopy, byID
 }
 
 // receiveNotice requests a large value, unless this member has it or a newer one,
 // or has requested it before. If it does not arrive, a comparison brings it.
-func (m *Member) receiveNotice(from route, r *reader) {
-	sp, key, hash, version := m.spaces[r.uint32()], r.uint64(), r.uint64(), r.uvarint()
-	if r.uvarint(); r.failed || sp == nil {
+func (o *edge) receiveNotice(msg *format.OlderMessage) {
+	o.noteAnswer(msg.From)
+	sp := o.spaces[msg.Space.ID]
+	if sp == nil {
 		return
 	}
-	for e := range sp.WithKeyHash(key) {
-		if e.Hash == hash || e.Version > version {
+	for e := range sp.WithKeyHash(msg.Noticed.Key) {
+		if e.Hash == msg.Noticed.Entry || e.Version > msg.Version {
 			return
 		}
 	}
-	if m.older.noticed.add(hash + uint64(m.now/SyncInterval)) {
-		m.send(from, binary.LittleEndian.AppendUint64(m.olderHead(kindWant, 0, sp), key))
+	if o.noticed.Add(msg.Noticed.Entry + uint64(o.now/SyncInterval)) {
+		o.send(format.Message{Kind: format.Want, Route: msg.Back(), Space: sp.Ref, Keys: []uint64{msg.Noticed.Key}})
 	}
 }

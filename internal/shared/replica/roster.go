@@ -2,8 +2,6 @@ package replica
 
 import (
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -24,7 +22,7 @@ func (p *peer) shares() bool { return p != nil && p.index >= 0 }
 
 // mayHave reports whether p has announced a space, or too many to list them.
 // p may be nil.
-func (p *peer) mayHave(id uint32) bool { return p.shares() && p.lists(id) }
+func (p *peer) mayHave(id uint32) bool { return p.shares() && p.Lists(id) }
 
 // roster holds the other living members. Nothing that is needed for a single
 // change takes a time that grows with their number.
@@ -35,8 +33,6 @@ type roster struct {
 	holders   map[uint32]int // by space: how many of them list it
 	withMany  int            // how many of them list no spaces because they have too many
 	inZone    map[string]int // how many of them are in each zone
-	older     olderCounts
-	relays    []relay // the result of sortedRelays; nil after a change
 }
 
 func newRoster() roster {
@@ -63,7 +59,7 @@ func (r *roster) leave(p *peer) {
 func (r *roster) update(p *peer, a Announcement, ok bool) {
 	r.count(p, -1)
 	defer r.count(p, 1)
-	p.Announcement, p.hasClosed, r.relays = a, false, nil
+	p.Announcement, p.hasClosed = a, false
 	switch {
 	case ok && !p.shares():
 		p.index, r.sharing = len(r.sharing), append(r.sharing, p)
@@ -79,9 +75,8 @@ func (r *roster) update(p *peer, a Announcement, ok bool) {
 // count adds the spaces of a member to the totals if n is 1, or subtracts them if
 // n is -1.
 func (r *roster) count(p *peer, n int) {
-	r.withMany += n * int(flag(p.hasMany))
+	r.withMany += n * int(flag(p.HasMany))
 	countSpaces(r.holders, p, n)
-	r.older.add(p, n)
 	if p.Zone != "" {
 		if r.inZone[p.Zone] += n; r.inZone[p.Zone] == 0 {
 			delete(r.inZone, p.Zone)
@@ -91,7 +86,7 @@ func (r *roster) count(p *peer, n int) {
 
 // countSpaces adds n to the counts of the spaces that a member lists.
 func countSpaces(counts map[uint32]int, p *peer, n int) {
-	for id := range p.spaceIDs {
+	for id := range p.SpaceIDs {
 		if counts[id] += n; counts[id] == 0 {
 			delete(counts, id)
 		}
@@ -121,26 +116,4 @@ func (r *roster) choose(random *rand.Rand, suitable func(*peer) bool) *peer {
 		}
 	}
 	return nil
-}
-
-// relay is a member that forwards bursts.
-type relay struct {
-	*peer
-	position string // its zone and name
-}
-
-func position(zone, name string) string { return zone + "\x00" + name }
-
-// sortedRelays returns the members that forward bursts, sorted by position.
-func (r *roster) sortedRelays() []relay {
-	if r.relays == nil {
-		r.relays = make([]relay, 0, len(r.sharing))
-		for _, p := range r.sharing {
-			if !p.Older() && !p.Closing {
-				r.relays = append(r.relays, relay{p, position(p.Zone, p.name)})
-			}
-		}
-		slices.SortFunc(r.relays, func(a, b relay) int { return strings.Compare(a.position, b.position) })
-	}
-	return r.relays
 }

@@ -6,24 +6,22 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/repair"
 )
 
 // Space is a part of the data with a name and a kind. Its methods only read,
 // unless their comment says otherwise.
 type Space struct {
-	entries.Map
+	repair.Copy
 	isDirectory bool          // only this package uses it
 	openedAt    time.Duration // when it was opened or restored
 
 	catchUp  catchUp
-	pull     pull
-	burst    period // in which changes are arriving in a burst
-	repairs  uint8  // comparisons of its entries that this member has begun since it last met equal ones
-	due      uint8  // comparisons after its latest change; not 0 while it is in schedule.changed
+	due      uint8 // comparisons after its latest change; not 0 while it is in schedule.changed
 	handover handover
-	shared   bool          // another member has once had the space, so it may have deleted entries
-	gapAt    time.Duration // when a gap was last reported: see gap.go
-	older    olderTopic
+	shared   bool                // another member has once had the space, so it may have deleted entries
+	gapAt    time.Duration       // when a gap was last reported: see gap.go
 	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in journal.spaces
 }
 
@@ -40,7 +38,7 @@ func (m *Member) Open(t Time, kind Kind, name string) (*Space, error) {
 	r := entries.NewRef(kind, name)
 	sp := m.spaces[r.ID]
 	switch {
-	case isOlderField(r.ID) || sp != nil && sp.isDirectory:
+	case format.IsOlderField(r.ID) || sp != nil && sp.isDirectory:
 		return nil, fmt.Errorf("%w %q: it is reserved", ErrName, name)
 	case sp != nil && !sp.Matches(r):
 		return nil, sameHashError(name, sp.Name)
@@ -63,22 +61,24 @@ func sameHashError(name, other string) error {
 
 // add adds an empty space.
 func (m *Member) add(r entries.Ref) *Space {
-	sp := &Space{Map: entries.Map{Ref: r}, openedAt: m.now}
+	sp := &Space{openedAt: m.now}
+	sp.Ref = r
 	m.spaces[r.ID], m.opened = sp, append(m.opened, sp)
 	if r.Kind == Map {
 		sp.Writes = entries.WriteDrafts
 	}
 	if r.Kind != Topic { // subscribers need no earlier messages
-		m.restartCatchUp(sp, fetching)
+		m.restartCatchUp(sp, format.Fetching)
 	}
 	return sp
 }
 
 // addDirectory adds an empty directory.
 func (m *Member) addDirectory(r entries.Ref) *Space {
-	sp := &Space{Map: entries.Map{Ref: r, Reserve: directoryReserve}, isDirectory: true}
+	sp := &Space{isDirectory: true}
+	sp.Ref, sp.Reserve = r, directoryReserve
 	m.spaces[r.ID], m.directory.all = sp, append(m.directory.all, sp)
-	m.restartCatchUp(sp, fetching)
+	m.restartCatchUp(sp, format.Fetching)
 	return sp
 }
 

@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/repair"
+	"github.com/memberlist/memberlist/internal/shared/spread"
 )
 
-func total(bytes map[byte]int) (sum int) {
+func total(bytes map[format.Kind]int) (sum int) {
 	for _, n := range bytes {
 		sum += n
 	}
@@ -42,10 +45,10 @@ func TestBurstAvoidsUnreachableMembers(t *testing.T) {
 
 // Each large value is a burst, for which comparisons wait.
 func TestBurstsDoNotPreventComparisons(t *testing.T) {
-	for _, pause := range []time.Duration{burstPause / 2, burstPause, burstPause + 10*time.Millisecond, 3 * burstPause} {
+	for _, pause := range []time.Duration{repair.BurstPause / 2, repair.BurstPause, repair.BurstPause + 10*time.Millisecond, 3 * repair.BurstPause} {
 		g := newGroup(t, 2, Map)
 		g.unnoticed(0, func() { g.put(0, "lost", "v") })
-		for begun := g.now; g.now-begun < 2*maxBurstWait; g.run(pause) {
+		for begun := g.now; g.now-begun < 2*repair.MaxBurstWait; g.run(pause) {
 			g.put(0, "large", strings.Repeat("x", 1000))
 		}
 		if g.get(1, "lost") != "v" {
@@ -80,15 +83,14 @@ func TestBurstEntersEachZoneOnce(t *testing.T) {
 func TestQueueIsBounded(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	for i := range 2000 {
-		w := newBroadcast(false)
-		w.add(g.spaces[0].Ref, &entries.Entry{Key: fmt.Sprint(i), Value: strings.Repeat("x", 700), Writer: "m1", Version: 1}, 0)
-		g.send(1, 0, w.b)
+		msg := broadcast(g.spaces[0].Ref, &entries.Entry{Key: fmt.Sprint(i), Value: strings.Repeat("x", 700), Writer: "m1", Version: 1})
+		g.send(1, 0, msg)
 		g.put(0, fmt.Sprint("own", i), "v")
 	}
-	if size := g.members[0].broadcasts.size; size > maxQueuedBytes || size < maxQueuedBytes/2 {
+	if size := g.members[0].gossip.Size(); size > spread.MaxQueuedBytes || size < spread.MaxQueuedBytes/2 {
 		t.Errorf("the queue has %d bytes", size)
 	}
-	g.now += maxQueuedAge + time.Second
+	g.now += spread.MaxQueuedAge + time.Second
 	if msgs := g.takeBroadcasts(0); len(msgs) > 0 || g.members[0].HasBroadcasts() {
 		t.Errorf("%d old broadcasts are sent", len(msgs))
 	}
@@ -126,7 +128,7 @@ func TestUnknownSpacesAreForwardedOnce(t *testing.T) {
 }
 
 func TestIdleTraffic(t *testing.T) {
-	for _, maps := range []int{0, 2 * maxListed} {
+	for _, maps := range []int{0, 2 * format.MaxListed} {
 		g := newGroup(t, 5, Map)
 		g.fill(0, 1000, "value")
 		for k := range maps {

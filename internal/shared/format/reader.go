@@ -1,4 +1,4 @@
-package replica
+package format
 
 import (
 	"encoding/binary"

@@ -1,0 +1,87 @@
+package format
+
+import (
+	"encoding/binary"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
+)
+
+// MaxListed is the highest number of spaces that an announcement lists. A
+// member that has more is asked about each space, so that the cost of opening
+// one does not grow with their number.
+const MaxListed = 128
+
+// Announcement is what a member says about itself. It is encoded as
+//
+//	process, flags, olderVersion, zone, profile, spaces
+//
+// See the package for the notation. Later versions may append fields.
+type Announcement struct {
+	Process uint64 // a random number that identifies the process; 0 for an older member
+	Zone    string
+	Profile string // only package cluster interprets it
+	Closing bool   // it is about to leave
+
+	Stores       bool   // it has a folder
+	HasMany      bool   // it has more than MaxListed spaces
+	Spaces       string // otherwise their identifiers, 4 bytes each
+	OlderVersion uint64 // of its own entry in the older directory, or 0
+}
+
+// The flags of an announcement.
+const (
+	flagClosing = 1 << iota
+	flagStores
+	flagMany
+)
+
+// SpaceIDs yields the identifiers of the listed spaces.
+func (a *Announcement) SpaceIDs(yield func(uint32) bool) {
+	for ids := a.Spaces; len(ids) >= 4; ids = ids[4:] {
+		if !yield(binary.LittleEndian.Uint32([]byte(ids[:4]))) {
+			return
+		}
+	}
+}
+
+// Lists reports whether the member has a space, or too many to list them.
+func (a *Announcement) Lists(id uint32) bool {
+	for listed := range a.SpaceIDs {
+		if listed == id {
+			return true
+		}
+	}
+	return a.HasMany
+}
+
+// Encode returns the value for the directory.
+func (a *Announcement) Encode() string {
+	b := binary.LittleEndian.AppendUint64(nil, a.Process)
+	b = append(b, flagIf(a.Closing, flagClosing)|flagIf(a.Stores, flagStores)|flagIf(a.HasMany, flagMany))
+	b = binary.AppendUvarint(b, a.OlderVersion)
+	return string(appendString(appendString(appendString(b, a.Zone), a.Profile), a.Spaces))
+}
+
+// DecodeAnnouncement returns the announcement in an entry, which may be nil.
+func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
+	if !e.IsValue() {
+		return a, false
+	}
+	r := &reader{b: []byte(e.Value)}
+	a.Process = r.uint64()
+	flags := r.byte()
+	a.Closing, a.Stores, a.HasMany = flags&flagClosing != 0, flags&flagStores != 0, flags&flagMany != 0
+	a.OlderVersion = r.uvarint()
+	a.Zone, a.Profile, a.Spaces = r.string(entries.MaxValue), r.string(entries.MaxValue), r.string(4*MaxListed)
+	if r.failed || a.Process == 0 {
+		return Announcement{}, false
+	}
+	return a, true
+}
+
+// Older reports whether the member runs version 0.1.0 or an earlier one. Its
+// announcement is then a translation: see DecodeOlderAnnouncement.
+func (a *Announcement) Older() bool { return a.Process == 0 }
+
+// AppendID appends the identifier of a space, as Announcement.Spaces has it.
+func AppendID(ids []byte, id uint32) []byte { return binary.LittleEndian.AppendUint32(ids, id) }

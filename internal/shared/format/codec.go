@@ -1,0 +1,275 @@
+package format
+
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
+)
+
+// Encode returns the bytes of a message, beginning with Prefix.
+func Encode(m *Message) []byte {
+	const usualHead = 64
+	size := usualHead + len(m.From) + len(m.Space.Name) + len(m.Range.After) + len(m.Range.Before) + m.Entries.Len()
+	b := append(append(make([]byte, 0, size), Prefix...), byte(m.Kind))
+	if m.Kind.hasWaited() {
+		b = binary.LittleEndian.AppendUint32(b, uint32(m.Waited.Milliseconds()))
+	}
+	if m.Kind.hasHead() {
+		b = appendHead(b, m)
+	}
+	switch m.Kind {
+	case Broadcast, Requested:
+		b = append(b, m.Entries.b...)
+	case Burst:
+		b = append(appendRange(b, m.Range), m.Entries.b...)
+	case Summary:
+		b = binary.LittleEndian.AppendUint64(appendAge(b, m.Age), m.Sum)
+	case Digests:
+		b = appendAge(b, m.Age)
+		for _, d := range m.Digests {
+			b = appendDigest(b, d)
+		}
+	case Buckets, Hashes, Want:
+		b = appendStep(appendRef(b, m.Space), m)
+	}
+	return b
+}
+
+// Decode decodes a message without its Prefix. The result refers to b. Its entries
+// are checked only when they are read.
+func Decode(b []byte) (m Message, err error) {
+	r := &reader{b: b}
+	m.Kind = Kind(r.byte())
+	if m.Kind.hasWaited() {
+		m.Waited = r.waited()
+	}
+	if m.Kind.hasHead() {
+		r.head(&m)
+	}
+	switch m.Kind {
+	case Broadcast, Requested:
+		m.Entries.b = r.b
+	case Burst:
+		m.Range = r.burstRange()
+		m.Entries.b = r.b
+	case Summary:
+		m.Age, m.Sum = r.age(), r.uint64()
+	case Digests:
+		m.Age, m.Digests = r.age(), r.digests()
+	case Buckets, Hashes, Want:
+		m.Space = r.ref()
+		r.step(&m)
+	case Receipt:
+	default:
+		r.fail()
+	}
+	if r.failed || len(b) > MaxMessage {
+		return Message{}, ErrInvalid
+	}
+	return m, nil
+}
+
+func (k Kind) hasWaited() bool    { return k == Burst || k == Requested }
+func (k Kind) hasHead() bool      { return k != Broadcast && k != Burst }
+func (k Kind) hasProcesses() bool { return k == Buckets || k == Hashes }
+
+func appendHead(b []byte, m *Message) []byte {
+	flags := m.Flags
+	if m.Stream {
+		flags |= byStream
+	}
+	b = append(appendString(b, m.From), byte(flags))
+	b = binary.AppendUvarint(b, m.Token)
+	if m.Kind.hasProcesses() {
+		b = appendNumbers(b, m.FromProcess, m.ToProcess)
+	}
+	return b
+}
+
+func (r *reader) head(m *Message) {
+	m.From = r.string(entries.MaxWriter)
+	flags := Flags(r.byte())
+	m.Flags, m.Stream = flags&^byStream, flags.Has(byStream)
+	m.Token = r.uvarint()
+	if m.Kind.hasProcesses() {
+		m.FromProcess, m.ToProcess = r.uint64(), r.uint64()
+	}
+}
+
+// appendStep appends what follows the space in Buckets, Hashes and Want.
+func appendStep(b []byte, m *Message) []byte {
+	switch m.Kind {
+	case Buckets:
+		k := bits.TrailingZeros(uint(len(m.Buckets)))
+		return appendNumbers(append(b, byte(k)), m.Buckets...)
+	case Hashes:
+		b = slices.Grow(appendSelection(b, m.Selection), 16*len(m.Hashes))
+		for _, h := range m.Hashes {
+			b = appendNumbers(b, h.Key, h.Entry)
+		}
+		return b
+	}
+	return appendNumbers(b, m.Keys...)
+}
+
+// step is the reverse of appendStep.
+func (r *reader) step(m *Message) {
+	switch m.Kind {
+	case Buckets:
+		k := r.byte()
+		m.Buckets = r.numbers()
+		if k > MaxBucketBits || len(m.Buckets) != 1<<k {
+			r.fail()
+		}
+	case Hashes:
+		m.Selection, m.Hashes = r.selection(), r.hashes()
+	case Want:
+		m.Keys = r.numbers()
+	}
+}
+
+// appendNumbers appends numbers of 8 bytes.
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	b = slices.Grow(b, 8*len(numbers))
+	for _, n := range numbers {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+// numbers reads the rest as numbers of 8 bytes.
+func (r *reader) numbers() []uint64 {
+	numbers := make([]uint64, 0, len(r.b)/8)
+	for !r.empty() {
+		numbers = append(numbers, r.uint64())
+	}
+	return numbers
+}
+
+func appendSelection(b []byte, s entries.Selection) []byte {
+	var numbers []byte
+	for i, selected := range s.Selected {
+		if selected {
+			numbers = binary.LittleEndian.AppendUint16(numbers, uint16(i))
+		}
+	}
+	b = binary.LittleEndian.AppendUint16(append(b, byte(s.Bits)), uint16(len(numbers)/2))
+	return append(b, numbers...)
+}
+
+func (r *reader) selection() entries.Selection {
+	k, n := int(r.byte()), int(r.uint16())
+	if k > MaxBucketBits || n > 1<<k {
+		r.fail()
+		return entries.Selection{}
+	}
+	selected := make([]bool, 1<<k)
+	for range n {
+		if i := int(r.uint16()); i < len(selected) {
+			selected[i] = true
+		}
+	}
+	return entries.Selection{Bits: k, Selected: selected}
+}
+
+// hashes reads the rest as the hashes of entries, and sorts them.
+func (r *reader) hashes() []entries.Hashes {
+	list := make([]entries.Hashes, 0, len(r.b)/16)
+	for !r.empty() {
+		list = append(list, entries.Hashes{Key: r.uint64(), Entry: r.uint64()})
+	}
+	slices.SortFunc(list, entries.Hashes.Compare) // normally, they are sorted already
+	return list
+}
+
+func appendRange(b []byte, r Range) []byte {
+	b = appendString(appendString(b, r.After), r.Before)
+	b = binary.LittleEndian.AppendUint16(b, uint16(len(r.Audience)))
+	for _, id := range r.Audience {
+		b = binary.LittleEndian.AppendUint32(b, id)
+	}
+	return b
+}
+
+func (r *reader) burstRange() Range {
+	members := Range{After: r.string(entries.MaxValue), Before: r.string(entries.MaxValue)}
+	n := r.uint16()
+	if n > MaxAudience || members.After == "" { // a range begins after its receiver, so that the tree ends
+		r.fail()
+		return Range{}
+	}
+	for range n {
+		members.Audience = append(members.Audience, r.uint32())
+	}
+	return members
+}
+
+// Delayed returns a message that has waited before it is sent. If it contains
+// entries, the result says that they have become older.
+func Delayed(msg []byte, waited time.Duration) []byte {
+	const at = len(Prefix) + 1
+	if !Kind(msg[at-1]).hasWaited() {
+		return msg
+	}
+	msg = slices.Clone(msg)
+	waited += (&reader{b: msg[at:]}).waited()
+	binary.LittleEndian.PutUint32(msg[at:], uint32(min(waited.Milliseconds(), math.MaxUint32)))
+	return msg
+}
+
+func (r *reader) waited() time.Duration { return time.Duration(r.uint32()) * time.Millisecond }
+
+func appendRef(b []byte, space entries.Ref) []byte {
+	if b = appendString(append(b, byte(space.Kind)), space.Name); space.Name == "" {
+		b = binary.LittleEndian.AppendUint32(b, space.ID)
+	}
+	return b
+}
+
+func (r *reader) ref() entries.Ref {
+	kind, name := entries.Kind(r.byte()), r.string(entries.MaxName)
+	if kind > entries.KindTopic {
+		r.fail()
+	}
+	if name == "" || r.failed {
+		return entries.Ref{ID: r.uint32()}
+	}
+	return entries.NewRef(kind, name)
+}
+
+func appendAge(b []byte, a Age) []byte {
+	b = binary.LittleEndian.AppendUint32(b, a.Origin)
+	b = binary.AppendUvarint(b, uint64(max(0, a.Contact)/time.Second))
+	return binary.AppendUvarint(b, uint64(max(0, a.Total-a.Contact)/time.Second))
+}
+
+func (r *reader) age() Age {
+	a := Age{Origin: r.uint32(), Contact: seconds(r.uvarint())}
+	a.Total = a.Contact + seconds(r.uvarint())
+	return a
+}
+
+// seconds returns a duration that can be added to others without overflow.
+func seconds(n uint64) time.Duration {
+	return time.Duration(min(n, uint64(entries.MaxTTL/time.Second))) * time.Second
+}
+
+func appendDigest(b []byte, d Digest) []byte {
+	b = append(appendRef(b, d.Space), byte(d.State))
+	return binary.AppendUvarint(binary.LittleEndian.AppendUint64(b, d.Sum), d.Forgotten)
+}
+
+func (r *reader) digests() (list []Digest) {
+	for !r.empty() {
+		d := Digest{Space: r.ref(), State: State(r.byte()), Sum: r.uint64(), Forgotten: r.uvarint()}
+		if d.State > Absent {
+			r.fail()
+		}
+		list = append(list, d)
+	}
+	return list
+}

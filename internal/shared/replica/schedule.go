@@ -1,0 +1,155 @@
+package replica
+
+// This file decides when a comparison begins, and with whom.
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+)
+
+const (
+	// SyncInterval is the average time between the summaries that a member sends.
+	SyncInterval = 10 * time.Second
+	// changedInterval is the average time after which a space is compared that has
+	// changed, or in which a difference was found: messages may have been lost.
+	changedInterval = 2 * time.Second
+	// afterChange is the number of these comparisons, which may be lost as well.
+	afterChange = 2
+	// visitors is about how many members compare their data with one that has
+	// joined.
+	visitors = 3
+)
+
+// schedule says when this member begins comparisons.
+type schedule struct {
+	summaryAt time.Duration
+	visit     string // a member that has joined, and receives the next summary
+
+	changedAt time.Duration
+	changed   []*Space
+}
+
+// noteChanged makes this member compare a space soon.
+func (m *Member) noteChanged(sp *Space) { m.planComparisons(sp, afterChange) }
+
+// planComparisons makes this member compare a space at least n more times.
+func (m *Member) planComparisons(sp *Space, n uint8) {
+	s := &m.schedule
+	if n <= sp.due || !m.roster.anyMayHave(sp) {
+		return
+	}
+	if sp.due == 0 {
+		s.changed = append(s.changed, sp)
+	}
+	if sp.due = n; s.changedAt == never {
+		s.changedAt = m.now + changedInterval/2 + m.random(changedInterval)
+	}
+}
+
+// planVisit is called when a member has joined. It may return from a partition
+// with other data, or have missed the announcements.
+func (m *Member) planVisit(name string) {
+	if s := &m.schedule; m.phase >= started && m.Rand.IntN(len(m.roster.alive)) < visitors {
+		s.visit, s.summaryAt = name, min(s.summaryAt, m.now+JoinDelay)
+	}
+}
+
+// tickComparisons begins the comparisons that are due.
+func (m *Member) tickComparisons() {
+	s := &m.schedule
+	if m.now >= s.summaryAt {
+		s.summaryAt = m.now + SyncInterval/2 + m.random(SyncInterval)
+		m.compareAll()
+	}
+	if m.now >= s.changedAt {
+		changed := s.changed
+		s.changed, s.changedAt = nil, never
+		m.compareChanged(changed)
+	}
+}
+
+// compareAll begins a comparison of all spaces. The other member is one that has
+// joined, or a random one that has a random space.
+func (m *Member) compareAll() {
+	p := m.roster.alive[m.schedule.visit]
+	if m.schedule.visit = ""; p != nil && !p.shares() {
+		m.greet(p)
+	} else {
+		m.greetStrangers()
+	}
+	if !p.shares() && len(m.opened) > 0 {
+		p = m.chooseHolder(m.opened[m.Rand.IntN(len(m.opened))])
+	}
+	if !p.shares() {
+		p = m.chooseHolder(m.directory.Space)
+	}
+	if p == nil {
+		return
+	}
+	if m.absence.needsContact(m.now) {
+		m.sendSummary(m.ask(p), format.WantsReply)
+	} else {
+		m.sendSummary(m.routeTo(p), 0)
+	}
+}
+
+// greetStrangers introduces this member to some that have not announced
+// themselves. All planned visits may have failed, and then nothing else connects
+// two sides of a partition. About as many members do this as visit a new one.
+//
+// Silence does not show that a member shares no data, so the greetings never end.
+// They become rarer with the time since its join, unless it has shared data before.
+func (m *Member) greetStrangers() {
+	if len(m.roster.strangers) == 0 || m.Rand.IntN(len(m.roster.sharing)+1) >= visitors {
+		return
+	}
+	rank := func(p *peer) uint64 { return entries.Mix(entries.FNV64(p.name) + uint64(m.now)) } // random, whatever the order of the map
+	var due []*peer
+	for _, p := range m.roster.strangers {
+		isTurn := time.Duration(rank(p)%uint64(m.now-p.joinedAt+1)) < GoneTimeout
+		if isTurn || m.hasShared(p) {
+			due = append(due, p)
+		}
+	}
+	slices.SortFunc(due, func(a, b *peer) int { return cmp.Compare(rank(a), rank(b)) })
+	for _, p := range due[:min(len(due), visitors)] {
+		m.greet(p)
+	}
+}
+
+// chooseHolder returns a random member that may have a space, or nil. It is in
+// the zone of this member, except about once among all members of that zone.
+func (m *Member) chooseHolder(sp *Space) *peer {
+	if !m.roster.anyMayHave(sp) {
+		return nil
+	}
+	holds := func(p *peer) bool { return sp.isDirectory || p.mayHave(sp.ID) }
+	if near := m.roster.inZone[m.Zone]; m.Rand.IntN(near+1) > 0 {
+		if p := m.roster.choose(m.Rand, func(p *peer) bool { return p.Zone == m.Zone && holds(p) }); p != nil {
+			return p
+		}
+	}
+	return m.roster.choose(m.Rand, holds)
+}
+
+// compareChanged begins a comparison of changed spaces with one member. Those
+// that it does not have are compared next time.
+func (m *Member) compareChanged(changed []*Space) {
+	p := m.chooseHolder(changed[m.Rand.IntN(len(changed))])
+	var list []format.Digest
+	for _, sp := range changed {
+		due := sp.due
+		if p != nil && (sp.isDirectory || p.mayHave(sp.ID)) && !sp.Burst.Lasts(m.now) {
+			list, due = append(list, sp.Describe()), due-1
+		}
+		sp.due = 0
+		m.planComparisons(sp, due)
+	}
+	if len(list) > 0 {
+		m.sendDigests(m.routeTo(p), 0, list)
+	}
+}

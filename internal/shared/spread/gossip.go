@@ -1,0 +1,87 @@
+package spread
+
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/format"
+)
+
+const (
+	// gossipRate is how many bytes of its changes a member gossips in a second, and
+	// also at once. Each member sends each of them several times, so more are cheaper
+	// in a burst.
+	gossipRate = 16 << 10
+	// busyQueuedBytes is the size of the queue above which a member gossips none of
+	// its own changes: they would wait for several rounds.
+	busyQueuedBytes = 32 << 10
+)
+
+// Item is an entry with its space. It is not sent if the entry is replaced first.
+type Item struct {
+	Space entries.Ref
+	Entry *entries.Entry
+}
+
+// Length returns an upper bound for the length of a broadcast with the item.
+func (i Item) Length() int { return format.MaxLength(i.Space, i.Entry) }
+
+// Gossip holds what a member gossips: its own small changes, and those of others
+// that were new to it. The zero value is empty.
+type Gossip struct {
+	queue     queue
+	allowance allowance
+	manyUntil time.Duration // until then, further changes belong to the burst
+	unknown   Recent        // entries of spaces that this member does not have
+}
+
+// Admit reports whether a small change of this member may be gossiped, and counts
+// it. Otherwise it is one of many, and so are those that follow it closely.
+func (g *Gossip) Admit(now time.Duration, i Item) bool {
+	if now >= g.manyUntil && g.queue.size <= busyQueuedBytes && g.allowance.take(now, i.Length()) {
+		return true
+	}
+	g.manyUntil = now + 2*burstInterval
+	return false
+}
+
+// IsNew reports whether an entry of a space that this member does not have is
+// seen for the first time. For other spaces, the stored entries show that.
+func (g *Gossip) IsNew(i Item) bool {
+	return g.unknown.Add(i.Entry.ComputeHash(entries.KeyHash(i.Entry.Key)) + uint64(i.Space.ID))
+}
+
+// Add queues an item. It returns false if one that was never sent had to be
+// dropped.
+func (g *Gossip) Add(now time.Duration, i Item) (ok bool) { return g.queue.add(queued{i, now}) }
+
+// Size returns the size of the queued items in bytes.
+func (g *Gossip) Size() int { return g.queue.size }
+
+// Take returns the entries for a broadcast of up to room bytes, if each of them
+// takes reserve bytes more. Each item is returned limit times.
+func (g *Gossip) Take(now time.Duration, limit, room, reserve int) (list format.Entries) {
+	used := 0 // Item.Length includes the head of the message
+	g.queue.take(now, limit, func(q queued) bool {
+		if used+q.Length() > room {
+			return false
+		}
+		list.Add(q.Space, q.Entry, now)
+		used, room = format.BroadcastHead+list.Len(), room-reserve
+		return true
+	})
+	return list
+}
+
+// allowance is a token bucket for gossipRate.
+type allowance struct{ fullAt time.Duration }
+
+// take reports whether so many bytes may be broadcast now, and counts them.
+func (a *allowance) take(now time.Duration, bytes int) bool {
+	fullAt := max(a.fullAt, now) + time.Duration(bytes)*time.Second/gossipRate
+	if fullAt > now+time.Second {
+		return false
+	}
+	a.fullAt = fullAt
+	return true
+}
