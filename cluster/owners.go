@@ -1,5 +1,12 @@
 package cluster
 
+import (
+	"maps"
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/shared/owners"
+)
+
 // Owners returns the names of the members that are responsible for a key, for
 // example to cache it. There are count names, or fewer if fewer members serve:
 // see Member.Serves. The first one is the main owner, and the others can replace
@@ -15,10 +22,53 @@ package cluster
 // receive requests for a key that it does not own: it should answer them. Shards
 // runs work on only one member at a time.
 //
-// A member of version 499da43 knows no status. While the cluster has one, all
+// A member of version 0.1.0 knows no status. While the cluster has one, all
 // members except visitors are owners, so that old and new members agree.
 //
-// Before Start and after Close, there are no owners.
+// Before Start and after Close, there are no owners. To exclude members such as
+// gateways, use [Node.OwnersWithTags].
 func (n *Node) Owners(key string, count int) []string {
 	return n.view().owners.Owners(key, count)
+}
+
+// OwnersWithTags is like [Node.Owners], but selects among the members that have all
+// these tags, with exactly these values. So a gateway can find the owners of a key
+// without owning any:
+//
+//	node.OwnersWithTags(key, 2, map[string]string{"role": "cache"})
+//
+// The health of the other members does not matter: if no member with the tags is
+// healthy, those that are Unhealthy own the keys.
+func (n *Node) OwnersWithTags(key string, count int, tags map[string]string) []string {
+	return n.view().ownersWith(tags).Owners(key, count)
+}
+
+// taggedOwners is the table of the members of a view that have some tags.
+type taggedOwners struct {
+	tags  map[string]string
+	table *owners.Table
+}
+
+// maxTaggedOwners is the number of these tables that a view keeps. Programs have a
+// few roles, and each call searches the list.
+const maxTaggedOwners = 16
+
+// ownersWith returns the table of the members that have these tags.
+func (v *view) ownersWith(tags map[string]string) *owners.Table {
+	var known []taggedOwners
+	if p := v.tagged.Load(); p != nil {
+		known = *p
+	}
+	for _, t := range known {
+		if maps.Equal(t.tags, tags) {
+			return t.table
+		}
+	}
+	group := slices.DeleteFunc(slices.Clone(v.members), func(m listed) bool { return !Filter{Tags: tags}.matches(&m.Member) })
+	table := ownersAmong(group)
+	if len(group) > 0 { // the view of closed nodes is shared, so it must not change
+		known = append([]taggedOwners{{maps.Clone(tags), table}}, known[:min(len(known), maxTaggedOwners-1)]...)
+		v.tagged.Store(&known)
+	}
+	return table
 }

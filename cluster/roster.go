@@ -36,7 +36,8 @@ type rosterEntry struct {
 type view struct {
 	members  []listed // sorted by name
 	owners   *owners.Table
-	outdated chan struct{} // closed when the roster changes
+	tagged   atomic.Pointer[[]taggedOwners] // see ownersWith
+	outdated chan struct{}                  // closed when the roster changes
 }
 
 // listed is a member in a view.
