@@ -11,7 +11,7 @@
 //     and tags.
 //   - [Node.Owners] selects the members that are responsible for a key.
 //   - [Shards] run each part of some work on one member, and [Node.Drain] hands
-//     them over.
+//     them over. A [ShardQuery] is a request to the member that runs a shard.
 //   - [Node.RotateKey] replaces the encryption key of all members.
 //
 // # Guarantees
@@ -72,9 +72,17 @@
 // Query: The handler runs at most once for each request, even if its process
 // restarts. It may have run even if the caller receives no response.
 //
-// Shards: A shard runs twice only if a member that still runs it is declared
-// dead, or if members do not find each other; [WithQuorum] prevents both. See
-// docs/shards.md.
+// Shards: In a planned move, the next owner starts a shard after its function has
+// returned, and sees what that has written to maps. A shard can run twice if a
+// member that still runs it is declared dead, or if members do not find each
+// other. [WithQuorum] prevents that, provided that the function returns within the
+// lease after its context has ended. Even with a quorum, a shard runs twice if its
+// function outlasts [Options].LeaveTimeout in Close, for a moment after its process
+// was paused, and in a partition if a voter is replaced while its old process
+// still runs. Use [Shard].Epoch to protect a database.
+//
+// ShardQuery: The handler runs at most once, on a member that runs the shard. In
+// a planned move no request fails, if the move ends before its deadline.
 //
 // Quorum: Once both sides of a partition have noticed it, at most one of them
 // has quorum. Do not use a Quorum as a leader election or a lock: both need

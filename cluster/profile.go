@@ -33,6 +33,10 @@ type offer struct {
 	Runs        bool `json:"r,omitempty"` // Shards.Run is in progress
 	Observes    bool `json:"o,omitempty"` // this process has never called Shards.Run
 	FewestMoves bool `json:"m,omitempty"` // it has the option WithFewestMoves
+
+	// These are set only with WithQuorum, and lag by up to a probe interval.
+	Busy  bool `json:"b,omitempty"` // shards run on the member
+	Young bool `json:"y,omitempty"` // it is a voter that does not count for moves yet
 }
 
 // encode returns the form in which a profile is sent.

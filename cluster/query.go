@@ -14,6 +14,8 @@ import (
 //
 //	var load = cluster.Query[struct{}, float64]{Name: "load"}
 //
+// To call the member that runs the shard of a key, use [ShardQuery].
+//
 // A member accepts at most 262,144 requests of other members within 30 seconds,
 // for all queries together: 8,738 per second on average. It remembers each for
 // that time, so that no handler runs twice. Further requests are dropped, and
@@ -51,30 +53,42 @@ const (
 // Handle returns ErrInvalidName if the name is invalid or already has a
 // handler.
 func (q Query[Req, Resp]) Handle(n *Node, f func(ctx context.Context, from string, req Req) (Resp, error)) error {
-	if q.Name == "" || len(q.Name) > replica.MaxName {
-		return fmt.Errorf("%w: query %.70q: it has %d bytes, but must have 1 to %d", ErrInvalidName, q.Name, len(q.Name), replica.MaxName)
-	}
-	switch {
+	switch err := checkQueryName(q.Name); {
+	case err != nil:
+		return err
 	case !n.isCreated():
 		return errNoNode
 	case f == nil:
 		return errNoFunc
 	}
-	isNew := n.rpc.Handle(q.Name, maxHandlers, func(ctx context.Context, from string, data []byte) ([]byte, error) {
+	if !n.rpc.Handle(q.Name, maxHandlers, encodedHandler(f)) {
+		return fmt.Errorf("%w: query %q has a handler", ErrInvalidName, q.Name)
+	}
+	return nil
+}
+
+// checkQueryName returns an error if a query cannot have this name.
+func checkQueryName(name string) error {
+	if name == "" || len(name) > replica.MaxName {
+		return fmt.Errorf("%w: query %.70q: it has %d bytes, but must have 1 to %d", ErrInvalidName, name, len(name), replica.MaxName)
+	}
+	return nil
+}
+
+// encodedHandler returns a handler that decodes the request for f, and encodes its
+// response. It passes the string on: the caller or the key of the request.
+func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, error)) func(context.Context, string, []byte) ([]byte, error) {
+	return func(ctx context.Context, s string, data []byte) ([]byte, error) {
 		req, err := decodeBytes[Req](data)
 		if err != nil {
 			return nil, fmt.Errorf("decode request: %w", err)
 		}
-		resp, err := f(ctx, from, req)
+		resp, err := f(ctx, s, req)
 		if err != nil {
 			return nil, err
 		}
 		return encodeBytes(resp)
-	})
-	if !isNew {
-		return fmt.Errorf("%w: query %q has a handler", ErrInvalidName, q.Name)
 	}
-	return nil
 }
 
 // Call sends a request to a member and waits for the response. The handler runs

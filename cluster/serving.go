@@ -53,7 +53,10 @@ func (s *serving) init(n *Node) {
 			p.Status = uint8(Visiting)
 		}
 	})
-	_ = drainQuery.Handle(n, s.awaitDrained) // the name is valid, and not in use yet
+	// The names are valid, and not in use yet.
+	_ = drainQuery.Handle(n, s.answerDrain)
+	_ = surveyQuery.Handle(n, s.answerSurvey)
+	n.rpc.Handle(shardQueryName, maxShardHandlers, s.serveShardRequest)
 }
 
 // start is called when Start is about to return nil. It waits for the first

@@ -31,22 +31,29 @@ import (
 //
 // All methods are safe for concurrent use.
 type Shards struct {
-	node  *Node
-	opts  shards.Options
-	err   error                      // of OpenShards; the fields below are then unused
-	table atomic.Pointer[ownerTable] // nil while there are no owners
+	node     *Node
+	opts     shards.Options
+	err      error // of OpenShards; the fields below are then unused
+	openedAt time.Time
+	table    atomic.Pointer[ownerTable] // nil while there are no owners
 
 	mu      sync.Mutex // guards the fields below; taken before Node.mu
 	clock   clock
 	machine *shards.Machine
 	timer   *time.Timer   // calls Tick
-	stepped chan struct{} // closed after the next input; nil if nobody waits
+	changed notifier      // after each input, and when the calls to a member have ended
 	view    *view         // what the machine knows
 	willing bool          // as well; see isWilling
 	outbox  []shardPacket // sent when mu is released
 	runner  *runner       // nil unless Run is in progress
 	jobs    jobs
 	record  shardRecord
+
+	gateOpened notifier
+	isCalled   bool // a member has sent a request of a ShardQuery
+	routes     routes
+	sightings  sightings
+	leaving    shards.Set // what was assigned here or ran here when Drain began
 }
 
 // Shard is a shard that runs on this member.
@@ -61,7 +68,10 @@ type Shard struct {
 	Epoch uint64
 
 	shards *Shards
+	gate   *gate
 }
+
+var errNoShard = errors.New("cluster: the Shard is not from Shards.Run")
 
 // Has reports whether a key belongs to the shard.
 func (s Shard) Has(key string) bool { return shards.Index(key, s.Count) == s.Index }
@@ -72,7 +82,7 @@ func (s Shard) Has(key string) bool { return shards.Index(key, s.Count) == s.Ind
 func (s Shard) RestartAbove(epoch uint64) error {
 	switch {
 	case s.shards == nil || s.Index < 0 || s.Index >= s.shards.opts.Count:
-		return errors.New("cluster: the Shard is not from Shards.Run")
+		return errNoShard
 	case epoch > shards.MaxEpoch:
 		return fmt.Errorf("cluster: the epoch is %d, and the maximum is 2^62", epoch)
 	case epoch > s.Epoch:
@@ -241,6 +251,7 @@ func (s *Shards) announce(runs bool) {
 		offers[s.opts.Name] = offer{
 			Count: s.opts.Count, Runs: runs, FewestMoves: s.opts.Method == shards.Rendezvous,
 			Observes: !runs && (before.Observes || !wasOpen),
+			Busy:     before.Busy, Young: before.Young || !wasOpen && slices.Contains(s.opts.Voters, s.opts.Self),
 		}
 		p.Shards, p.Process = offers, s.opts.Process
 	})

@@ -2,17 +2,120 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/signal"
+	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
+// newWorker creates a node on an in-memory network, whose seed is "a". Programs use
+// memberlist.DefaultLANConfig as it is, and the addresses of some members.
+func newWorker(network *memberlisttest.Network, name string, tags map[string]string) *cluster.Node {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.Transport, conf.LogOutput = name, network.Transport(name), io.Discard
+	conf.ProbeInterval, conf.ProbeTimeout = 200*time.Millisecond, 100*time.Millisecond // the first shards wait for 5 intervals
+	return cluster.New(conf, cluster.Options{Seeds: discover.Static(network.Addr("a")), Tags: tags})
+}
+
+// A gateway sends each request to the member that has the state of its key.
+func ExampleShardQuery() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	worker, gateway := newWorker(network, "a", nil), newWorker(network, "gateway", nil)
+	defer worker.Close()
+	defer gateway.Close()
+	start(worker, gateway)
+	nextID := cluster.ShardQuery[struct{}, int64]{Name: "next-id"}
+
+	go cluster.OpenShards(worker, "ids", 16).Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
+		var last atomic.Int64 // the state of the shard; load it here
+		err := nextID.Handle(shard, func(context.Context, string, struct{}) (int64, error) { return last.Add(1), nil })
+		if err != nil {
+			log.Fatal(err)
+		}
+		<-ctx.Done() // the handlers have returned; store the state here
+	})
+
+	ids := cluster.OpenShards(gateway, "ids", 16)
+	fmt.Println(nextID.Call(context.Background(), ids, "customer-17", struct{}{}))
+	// Output: 1 <nil>
+}
+
+// An HTTP handler serves a key if its shard runs here, and otherwise redirects.
+func ExampleShards_Do() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	node := newWorker(network, "a", map[string]string{"http": "http://10.0.0.1:8080"})
+	defer node.Close()
+	carts := cluster.OpenShards(node, "carts", 16)
+	start(node)
+
+	var visits [16]atomic.Int64 // the state of each shard
+	go carts.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
+		visits[shard.Index].Store(41) // load the state
+		shard.Ready()
+		<-ctx.Done()
+	})
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		err := carts.Do(r.Context(), r.FormValue("cart"), func(_ context.Context, shard cluster.Shard) {
+			io.WriteString(w, strconv.FormatInt(visits[shard.Index].Add(1), 10))
+		})
+		var other *cluster.NotOwnerError
+		if errors.As(err, &other) {
+			http.Redirect(w, r, other.Owner.Tags["http"]+r.URL.RequestURI(), http.StatusTemporaryRedirect)
+		} else if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	}
+
+	response := httptest.NewRecorder()
+	handler(response, httptest.NewRequest("GET", "/?cart=17", nil))
+	fmt.Println(response.Code, response.Body)
+	// Output: 200 42
+}
+
+func ExampleNode_OwnersWithTags() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	caches := map[string]string{"role": "cache"}
+	cache, gateway := newWorker(network, "a", caches), newWorker(network, "gateway", nil)
+	defer cache.Close()
+	defer gateway.Close()
+	start(cache, gateway)
+	fmt.Println(gateway.OwnersWithTags("customer-17", 2, caches))
+	// Output: [a]
+}
+
+func ExampleNode_WatchMembers() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	a, b := newWorker(network, "a", nil), newWorker(network, "b", nil)
+	defer a.Close()
+	defer b.Close()
+	start(a, b)
+	if err := b.Drain(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+	for change := range a.WatchMembers(context.Background(), cluster.Filter{Status: cluster.Draining}) {
+		fmt.Println(change.Name, "is", change.Status)
+		break
+	}
+	// Output: b is draining
+}
+
+// A whole program, which hands its shards over when it is interrupted.
 func ExampleShards() {
 	stopped, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

@@ -19,7 +19,7 @@ type ShardsInfo struct {
 	Owners []string // the member to which each shard is assigned, or ""
 
 	Running []Shard // on this node, sorted
-	Ending  []int   // their context on this node has ended, but their function has not returned
+	Ending  []int   // they end on this node, but their requests or their function have not returned
 	Waiting []int   // assigned to this node, but not started yet
 
 	Problem string      // the texts that Memberlist.Problems has about these shards, or ""
@@ -59,7 +59,7 @@ func (s *Shards) inspect() ShardsInfo {
 		info.Owners[shard] = a.Owner(shard)
 	}
 	for _, shard := range slices.Sorted(maps.Keys(s.jobs.running)) {
-		if j := s.jobs.running[shard]; j.ctx.Err() == nil {
+		if j := s.jobs.running[shard]; j.goesOn() {
 			info.Running = append(info.Running, j.shard)
 		} else {
 			info.Ending = append(info.Ending, shard)
@@ -80,6 +80,9 @@ type shardRecord struct {
 	// The numbers of calls of reportProblems in a row that have found waiting
 	// shards, and no lease.
 	waiting, leaseless int
+
+	intervals int  // probe intervals since the shards were started
+	couldTake bool // this member has once been able to take shards
 }
 
 // addMoves records the differences between two assignments.
@@ -144,10 +147,7 @@ func (s *Shards) quorumProblem() string {
 	if s.record.leaseless < leaselessIntervals {
 		return ""
 	}
-	absent := slices.Clone(s.opts.Voters)
-	for _, p := range s.members() {
-		absent = slices.DeleteFunc(absent, func(voter string) bool { return voter == p.Name })
-	}
+	absent := s.votersIn(s.view, func(o offer) bool { return o.Count == 0 })
 	text := fmt.Sprintf("this node runs none, because no majority of the %d voters confirms it", len(s.opts.Voters))
 	if len(absent) > 0 {
 		text += fmt.Sprintf("; no members with these shards: %s", someNames(absent))
@@ -166,17 +166,23 @@ func (s *Shards) countProblem() string {
 }
 
 func (s *Shards) jobProblem() string {
-	var hanging, retrying []int
+	var hanging, serving, retrying []int
 	for shard, j := range s.jobs.running {
-		if j.retries {
+		switch {
+		case j.retries:
 			retrying = append(retrying, shard)
-		} else if !j.canceledAt.IsZero() && time.Since(j.canceledAt) > returnTimeout {
+		case j.stoppedAt.IsZero() || time.Since(j.stoppedAt) <= returnTimeout:
+		case j.shard.gate.admitted > 0:
+			serving = append(serving, shard)
+		default:
 			hanging = append(hanging, shard)
 		}
 	}
 	switch {
 	case len(hanging) > 0:
 		return fmt.Sprintf("%d cannot move, such as shard %d, because their function does not return although its context has ended", len(hanging), slices.Min(hanging))
+	case len(serving) > 0:
+		return fmt.Sprintf("%d cannot move, such as shard %d, because the handler of a request does not return", len(serving), slices.Min(serving))
 	case len(retrying) > 0:
 		return fmt.Sprintf("%d do no work, such as shard %d, because their function has returned before its context ended", len(retrying), slices.Min(retrying))
 	}
@@ -187,23 +193,5 @@ func (s *Shards) waitProblem() string {
 	if s.record.waiting < stuckIntervals {
 		return ""
 	}
-	switch running, late := s.machine.Obstacles(); {
-	case s.node.isDeaf():
-		return "none can start here, because this node has not received any packet"
-	case len(running) > 0:
-		return "some cannot start here, because they have not ended on " + someNames(running)
-	case len(late) > 0:
-		return "some cannot start here, because these members do not answer or list other members: " + someNames(late)
-	}
-	return "some cannot start here, because another member claims them"
-}
-
-// someNames returns the first names of a list, quoted.
-func someNames(names []string) string {
-	const shown = 3
-	text := strings.Trim(fmt.Sprintf("%q", names[:min(len(names), shown)]), "[]")
-	if len(names) > shown {
-		text += fmt.Sprintf(" and %d more", len(names)-shown)
-	}
-	return text
+	return "some cannot start here, because " + s.startObstacle()
 }

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
@@ -19,6 +20,9 @@ const (
 	// collectReturns is how long the return of a function waits for those of other
 	// canceled ones, so that the next owner gets one message for many.
 	collectReturns = time.Millisecond
+	// maxRequestWait is how long the context of a shard outlasts its admission in a
+	// planned move. By then, the requests of other members have timed out.
+	maxRequestWait = rpc.RequestTTL
 )
 
 // endCauses are the causes with which the contexts of shards end.
@@ -37,22 +41,25 @@ type runner struct {
 	f   func(context.Context, Shard)
 }
 
-// job is a shard that runs on this member.
+// job is a shard that runs on this member. It ends in four steps: its gate closes,
+// the admitted requests return, its context ends, and its function returns.
 type job struct {
-	runner // with the context of the shard
-	shard  Shard
-	cancel context.CancelCauseFunc
-	pause  time.Duration // the latest one after an early return; only for the goroutine of the job
+	runner   *runner
+	ctx      context.Context // of the shard
+	cancel   context.CancelCauseFunc
+	unfollow func() bool   // separates it from the context of the runner
+	pause    time.Duration // the latest one after an early return; only for the goroutine of the job
 
 	// guarded by Shards.mu
-	canceledAt time.Time // when the machine has ended it; zero before
-	retries    bool      // the function has returned early, and is not called at the moment
+	shard     Shard     // has another gate for each call of the function
+	stoppedAt time.Time // when it has begun to end; zero before
+	retries   bool      // the function has returned early, and is not called at the moment
 }
 
 // jobs are the shards that run on this member.
 type jobs struct {
 	running  map[int]*job
-	canceled int   // number of those with canceledAt
+	stopping int   // number of those with stoppedAt
 	returned []int // no longer in running, but the machine does not know that yet
 }
 
@@ -61,85 +68,149 @@ func (s *Shards) isIdle() bool { return len(s.jobs.running) == 0 && len(s.jobs.r
 
 // startJob calls the function of a shard. s.mu is held.
 func (s *Shards) startJob(start shards.Start) {
-	j := &job{runner: *s.runner, shard: Shard{start.Shard, s.opts.Count, start.Epoch, s}}
-	j.ctx, j.cancel = context.WithCancelCause(j.ctx)
+	j := &job{runner: s.runner, shard: Shard{Index: start.Shard, Count: s.opts.Count, Epoch: start.Epoch, shards: s, gate: newGate()}}
+	// The end of Run is a planned move, so it must not end the context at once.
+	j.ctx, j.cancel = context.WithCancelCause(context.WithoutCancel(j.runner.ctx))
+	j.unfollow = context.AfterFunc(j.runner.ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.jobs.running[start.Shard] == j {
+			s.stopJob(j, context.Cause(j.runner.ctx))
+		}
+	})
 	s.jobs.running[start.Shard] = j
 	s.record.starts++
-	go s.work(j)
+	go s.work(j, j.shard)
 }
 
-// cancelJobs ends the contexts of shards. s.mu is held.
-func (s *Shards) cancelJobs(end shards.End) {
+// endJobs ends shards. Unless that is planned, it does not wait for their requests,
+// because the shards may run elsewhere soon. s.mu is held.
+func (s *Shards) endJobs(end shards.End) {
 	cause := endCauses[end.Reason]
+	isPlanned := end.Reason == shards.Moved || end.Reason == shards.Unassigned || end.Reason == shards.Closed
+	hasInterrupted := false
 	for shard := range end.Shards.All {
-		if j := s.jobs.running[shard]; j != nil {
-			j.canceledAt = time.Now()
-			j.cancel(cause)
-			s.jobs.canceled++
+		j := s.jobs.running[shard]
+		if j == nil {
+			continue
 		}
+		if !isPlanned && j.ctx.Err() == nil {
+			j.cancel(cause)
+			hasInterrupted = true
+		}
+		s.stopJob(j, cause)
 	}
-	if end.Reason == shards.Superseded || end.Reason == shards.LeaseEnded || end.Reason == shards.Paused {
-		go s.node.log.Warn(cause.Error(), "shards end", // a log that blocks must not delay the next step
-			slog.String("shards", s.opts.Name), slog.String("cause", cause.Error()))
+	if hasInterrupted { // on a goroutine, because a log that blocks must not delay the next step
+		go s.node.log.Warn(cause.Error(), "shards end", slog.String("shards", s.opts.Name), slog.String("cause", cause.Error()))
 	}
+}
+
+// stopJob stops the admission of a shard, and ends its context when the admitted
+// requests have returned. s.mu is held.
+func (s *Shards) stopJob(j *job, cause error) {
+	if !j.stoppedAt.IsZero() {
+		return
+	}
+	j.stoppedAt = time.Now()
+	s.jobs.stopping++
+	g := j.shard.gate
+	g.close()
+	if g.admitted == 0 {
+		j.cancel(cause)
+		return
+	}
+	go func() {
+		select {
+		case <-g.emptied:
+		case <-time.After(maxRequestWait):
+		case <-s.node.closing.Done():
+		}
+		j.cancel(cause)
+	}()
 }
 
 // work calls the function of a job once, and continues on a new goroutine: the
 // function may end this one with runtime.Goexit.
-func (s *Shards) work(j *job) {
+func (s *Shards) work(j *job, shard Shard) {
 	begun := time.Now()
 	defer func() {
 		if p := recover(); p != nil {
 			s.node.log.Warn("panic of shards "+s.opts.Name, "the function of a shard panicked", slog.String("shards", s.opts.Name),
-				slog.Int("shard", j.shard.Index), slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
+				slog.Int("shard", shard.Index), slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
 		}
-		if j.ctx.Err() == nil && s.awaitRetry(j, time.Since(begun)) {
-			go s.work(j)
+		worked := time.Since(begun)
+		if s.closeGate(j) {
+			s.awaitRetry(j, worked)
+		}
+		<-shard.gate.emptied
+		if next, ok := s.renewGate(j); ok {
+			go s.work(j, next)
 		} else {
 			s.finishJob(j)
 		}
 	}()
 	if j.ctx.Err() == nil {
-		j.f(j.ctx, j.shard)
+		j.runner.f(j.ctx, shard)
 	}
 }
 
-// awaitRetry pauses after an early return. It returns false if the shard ends
-// meanwhile. The pauses grow unless the function has worked for a while.
-func (s *Shards) awaitRetry(j *job, worked time.Duration) bool {
-	if j.pause = min(max(2*j.pause, minRetryPause), maxRetryPause); worked > maxRetryPause {
+// goesOn reports whether the shard of a job shall continue to run. Shards.mu is
+// held.
+func (j *job) goesOn() bool { return j.stoppedAt.IsZero() && j.runner.ctx.Err() == nil }
+
+// closeGate is called when the function has returned. It reports whether that was
+// early.
+func (s *Shards) closeGate(j *job) (isEarly bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	j.shard.gate.close()
+	j.retries = j.goesOn()
+	if j.retries {
+		s.record.earlyReturns++
+	}
+	return j.retries
+}
+
+// renewGate returns the argument for the next call of the function. ok is false if
+// there is none, because the shard ends.
+func (s *Shards) renewGate(j *job) (next Shard, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	j.retries = false
+	if !j.goesOn() {
+		return next, false
+	}
+	j.shard.gate = newGate()
+	return j.shard, true
+}
+
+// awaitRetry pauses after an early return, unless the shard ends meanwhile. The
+// pauses grow unless the function has worked for a while.
+func (s *Shards) awaitRetry(j *job, worked time.Duration) {
+	j.pause = min(max(2*j.pause, minRetryPause), maxRetryPause)
+	if worked > maxRetryPause {
 		j.pause = minRetryPause
 	}
-	s.setRetries(j, true)
-	defer s.setRetries(j, false)
 	s.node.log.Warn("return of shards "+s.opts.Name, "the function of a shard has returned before its context ended",
 		slog.String("shards", s.opts.Name), slog.Int("shard", j.shard.Index), slog.Duration("retry", j.pause))
 	select {
 	case <-time.After(j.pause):
-		return true
 	case <-j.ctx.Done():
-		return false
-	}
-}
-
-func (s *Shards) setRetries(j *job, retries bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if j.retries = retries; retries {
-		s.record.earlyReturns++
 	}
 }
 
 // finishJob tells the machine that the function of a shard has returned.
 func (s *Shards) finishJob(j *job) {
+	j.unfollow()
 	j.cancel(nil)
 	s.mu.Lock()
 	delete(s.jobs.running, j.shard.Index)
 	s.jobs.returned = append(s.jobs.returned, j.shard.Index)
-	if !j.canceledAt.IsZero() {
-		s.jobs.canceled--
+	if !j.stoppedAt.IsZero() {
+		s.jobs.stopping--
 	}
-	isFirst, moreFollow := len(s.jobs.returned) == 1, s.jobs.canceled > 0 || j.canceledAt.IsZero()
+	isFirst := len(s.jobs.returned) == 1
+	moreFollow := s.jobs.stopping > 0
 	s.mu.Unlock()
 	if !isFirst {
 		return

@@ -42,12 +42,15 @@ func (s *serving) receive(b []byte) {
 	if err != nil {
 		s.node.drop("shards", err.Error())
 	} else if sh := s.find(name); sh != nil { // otherwise it is for an earlier process
-		sh.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Receive(t, &msg) })
+		sh.step(func(m *shards.Machine, t shards.Time) *shards.Output {
+			sh.noteSighting(&msg)
+			return m.Receive(t, &msg)
+		})
 	}
 }
 
 func newShards(n *Node, opts shards.Options) *Shards {
-	s := &Shards{node: n, opts: opts, clock: newClock()}
+	s := &Shards{node: n, opts: opts, clock: newClock(), openedAt: time.Now(), sightings: make(sightings)}
 	s.machine = shards.New(s.now(), opts)
 	s.jobs.running = make(map[int]*job)
 	s.timer = time.AfterFunc(time.Hour, s.tick)
@@ -78,6 +81,7 @@ func (s *Shards) follow() {
 		case <-ticker.C:
 			ticks++
 			s.reportProblems()
+			s.shareProgress()
 		case <-s.node.closing.Done():
 			return
 		}
@@ -114,10 +118,7 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	} else {
 		s.timer.Stop()
 	}
-	if s.stepped != nil {
-		close(s.stepped)
-		s.stepped = nil
-	}
+	s.changed.notify()
 	outbox := s.outbox
 	s.outbox = nil
 	s.mu.Unlock()
@@ -172,8 +173,9 @@ func (s *Shards) members() []shards.Member {
 // apply carries out an output of the machine. s.mu is held.
 func (s *Shards) apply(out *shards.Output) {
 	for _, end := range out.Ends {
-		s.cancelJobs(end)
+		s.endJobs(end)
 	}
+	s.endJobs(out.Overdue)
 	for _, start := range out.Starts {
 		s.startJob(start)
 	}
@@ -193,13 +195,10 @@ func (s *Shards) await(ctx context.Context, condition func() bool) bool {
 			s.mu.Unlock()
 			return true
 		}
-		if s.stepped == nil {
-			s.stepped = make(chan struct{})
-		}
-		stepped := s.stepped
+		changed := s.changed.next()
 		s.mu.Unlock()
 		select {
-		case <-stepped:
+		case <-changed:
 		case <-ctx.Done():
 			return false
 		}

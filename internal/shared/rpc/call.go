@@ -31,6 +31,13 @@ var (
 	ErrRestarted = errors.New("the member has restarted")
 )
 
+// HasNotRun reports whether an error of a call shows that the handler has not run.
+// After ErrNoHandler, a late copy of the request could still reach a handler that
+// is registered meanwhile.
+func HasNotRun(err error) bool {
+	return errors.Is(err, ErrNoHandler) || errors.Is(err, ErrBusy) || errors.Is(err, ErrNoMember)
+}
+
 // HandlerError is the text of the error that a handler has returned.
 type HandlerError string
 

@@ -60,7 +60,7 @@ type header struct {
 func (h header) append(b []byte) []byte {
 	b = append(b, wire.SharedDataPrefix...)
 	b = append(b, h.kind)
-	b = appendString(b, h.id.from)
+	b = AppendField(b, h.id.from)
 	return binary.LittleEndian.AppendUint64(b, h.id.number)
 }
 
@@ -69,7 +69,7 @@ func decodeHeader(msg []byte) (h header, body []byte, ok bool) {
 	if len(msg) == 0 {
 		return h, nil, false
 	}
-	from, rest, ok := cutString(msg[1:])
+	from, rest, ok := CutField(msg[1:])
 	if !ok || len(from) > maxSender || len(rest) < 8 {
 		return h, nil, false
 	}
@@ -85,17 +85,17 @@ type request struct {
 }
 
 func (r request) append(b []byte) []byte {
-	b = appendString(b, r.query)
-	b = appendString(b, r.value)
+	b = AppendField(b, r.query)
+	b = AppendField(b, r.value)
 	return binary.LittleEndian.AppendUint64(b, r.process)
 }
 
 func decodeRequest(body []byte) (r request, ok bool) {
-	query, rest, ok := cutString(body)
+	query, rest, ok := CutField(body)
 	if !ok {
 		return r, false
 	}
-	value, rest, ok := cutString(rest)
+	value, rest, ok := CutField(rest)
 	r = request{query: string(query), value: value, anyProcess: len(rest) < 8}
 	if !r.anyProcess {
 		r.process = binary.LittleEndian.Uint64(rest)
@@ -109,13 +109,13 @@ type response struct {
 	value  []byte
 }
 
-func (r response) append(b []byte) []byte { return appendString(append(b, r.status), r.value) }
+func (r response) append(b []byte) []byte { return AppendField(append(b, r.status), r.value) }
 
 func decodeResponse(body []byte) (r response, ok bool) {
 	if len(body) == 0 {
 		return r, false
 	}
-	value, _, ok := cutString(body[1:])
+	value, _, ok := CutField(body[1:])
 	return response{body[0], value}, ok
 }
 
@@ -137,13 +137,13 @@ func decodeSuccessor(b []byte) (s successor, ok bool) {
 	return successor{binary.LittleEndian.Uint64(b), time.Duration(binary.LittleEndian.Uint64(b[8:]))}, true
 }
 
-// appendString appends a string, preceded by its length.
-func appendString[S string | []byte](b []byte, s S) []byte {
+// AppendField appends a field, preceded by its length.
+func AppendField[S string | []byte](b []byte, s S) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// cutString reads a string that is preceded by its length, without copying it.
-func cutString(b []byte) (s, rest []byte, ok bool) {
+// CutField reads what AppendField has appended, without copying it.
+func CutField(b []byte) (s, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
 		return nil, nil, false

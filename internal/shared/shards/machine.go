@@ -48,6 +48,7 @@ const (
 // Output is what the caller of a Machine must do, in this order.
 type Output struct {
 	Ends     []End
+	Overdue  End     // shards that were ending already, and now must not wait for anything
 	Starts   []Start // each must be followed by a call of Ended
 	Messages []Envelope
 }
@@ -261,7 +262,7 @@ func (m *Machine) Next() (at time.Duration, ok bool) {
 // begin precedes each input. It handles the time that has passed, before a late
 // message can hide that.
 func (m *Machine) begin(t Time) {
-	m.out = Output{m.out.Ends[:0], m.out.Starts[:0], m.out.Messages[:0]}
+	m.out = Output{Ends: m.out.Ends[:0], Starts: m.out.Starts[:0], Messages: m.out.Messages[:0]}
 	paused := t.Now-m.now > pauseIntervals*m.opts.ProbeInterval
 	m.now = max(m.now, t.Now)
 	m.clock.observe(m.now, t.Wall)
@@ -301,6 +302,9 @@ func (m *Machine) setClaims(claims Set) {
 
 // abandon ends all shards and drops all claims.
 func (m *Machine) abandon(why Reason) {
+	if why != Closed {
+		m.out.Overdue = End{m.ending, why}
+	}
 	m.end(m.runs, why)
 	m.setClaims(nil)
 }

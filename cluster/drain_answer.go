@@ -1,0 +1,111 @@
+package cluster
+
+// This file answers a member that drains or closes.
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// drainQuery asks a member to confirm that it knows that the caller drains, has no
+// call of a ShardQuery to it in progress, and runs the shards that it takes over.
+var drainQuery = Query[drainRequest, drainAnswer]{Name: "\x00drain"}
+
+type drainRequest struct {
+	// Takes has the shards that the member must run, by their name. It is nil only
+	// in requests of version 0.2.0.
+	Takes map[string][]int `json:"t"`
+}
+
+// equal reports whether two requests ask for the same.
+func (r drainRequest) equal(other drainRequest) bool {
+	return (r.Takes == nil) == (other.Takes == nil) && maps.EqualFunc(r.Takes, other.Takes, slices.Equal)
+}
+
+type drainAnswer struct {
+	// Obstacle says what the member cannot confirm yet, or is "". It is nil only in
+	// answers of version 0.2.0, which come when that has nothing left to wait for.
+	Obstacle *string `json:"o"`
+}
+
+// answerDrain handles drainQuery. It waits only as long as a move usually takes, so
+// that the caller learns of an obstacle before it gives up.
+func (s *serving) answerDrain(ctx context.Context, from string, r drainRequest) (drainAnswer, error) {
+	if r.Takes == nil {
+		return drainAnswer{}, s.awaitOlderDrain(ctx, from)
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.usualMove())
+	defer cancel()
+	obstacle := s.awaitDrain(ctx, from, r.Takes)
+	return drainAnswer{&obstacle}, nil
+}
+
+// awaitDrain waits until this node can confirm a drain. If it cannot before ctx
+// ends, it returns why.
+func (s *serving) awaitDrain(ctx context.Context, from string, takes map[string][]int) (obstacle string) {
+	if !s.awaitDraining(ctx, from) {
+		return "the status of the draining member has not arrived there"
+	}
+	for _, name := range slices.Sorted(maps.Keys(takes)) {
+		sh := s.find(name)
+		if sh == nil {
+			return fmt.Sprintf("shards %.70q are not open there", name)
+		}
+		if obstacle := sh.awaitRunning(ctx, takes[name]); obstacle != "" {
+			return fmt.Sprintf("shards %q cannot start there, because %s", name, obstacle)
+		}
+	}
+	for _, sh := range s.opened() {
+		if !sh.await(ctx, func() bool { return sh.routes.avoid(from) }) {
+			return "its requests to the draining member are unanswered"
+		}
+	}
+	return ""
+}
+
+// awaitDraining waits until a member takes no work in the view of this node, or
+// that is closed. It returns false if ctx ends before.
+func (s *serving) awaitDraining(ctx context.Context, name string) bool {
+	for v := range s.node.views(ctx) {
+		if m := v.find(name); m == nil || m.Status == Draining || m.Status == Visiting {
+			return true
+		}
+	}
+	return s.node.closing.Err() != nil
+}
+
+// awaitRunning waits until shards run here. If they do not before ctx ends, or are
+// not about to, it returns why.
+func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string) {
+	isMissing := func(shard int) bool { return s.jobs.running[shard] == nil }
+	s.await(ctx, func() bool {
+		waiting := s.machine.Waiting()
+		switch {
+		case !slices.ContainsFunc(list, isMissing):
+			obstacle = ""
+			return true
+		case slices.ContainsFunc(list, func(shard int) bool { return shard >= 0 && waiting.Has(shard) }):
+			obstacle = s.startObstacle()
+			return false
+		}
+		obstacle = "it assigns them to another member"
+		return true
+	})
+	return obstacle
+}
+
+// awaitOlderDrain answers a member of version 0.2.0, which does not say what it has
+// run, and takes each answer as a confirmation. If this node closes, the caller need
+// not wait for it.
+func (s *serving) awaitOlderDrain(ctx context.Context, from string) error {
+	s.awaitDraining(ctx, from)
+	for _, sh := range s.opened() {
+		sh.await(ctx, func() bool { return !sh.machine.Awaits(from) })
+	}
+	if s.node.closing.Err() != nil {
+		return nil
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,103 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/cluster"
+)
+
+// threeVoters have a lease of 5 seconds.
+var threeVoters = cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0)
+
+// misspeltVoters makes a worker open the shards with voters that do not exist.
+func (f *fleet) misspeltVoters(w *worker) {
+	w.jobs = cluster.OpenShards(w.Node, "jobs", f.count, cluster.WithQuorum([]string{"n-0", "n-1", "n-2"}, 0))
+}
+
+// wantDrainError drains a worker, which must fail with an error that has all texts.
+func (f *fleet) wantDrainError(w *worker, timeout time.Duration, texts ...string) error {
+	f.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	err := w.Drain(ctx)
+	for _, text := range texts {
+		if err == nil || !strings.Contains(err.Error(), text) {
+			f.t.Errorf("Drain of %s returns %v, want %s in an error", w.name, err, text)
+		}
+	}
+	return err
+}
+
+func TestDrainWithoutMajority(t *testing.T) {
+	for _, pause := range []time.Duration{time.Second, time.Minute} { // before and after its lease ends
+		withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
+			f.remove(f.get("n1"))
+			f.remove(f.get("n2"))
+			time.Sleep(pause)
+			for range 2 {
+				if err := f.wantDrainError(f.get("n0"), time.Hour, "run nowhere", "voters", `"n1" "n2"`); errors.Is(err, context.DeadlineExceeded) {
+					t.Error("Drain has waited for its deadline")
+				}
+			}
+			f.drain(f.get("n3")) // nobody stays behind
+		}, threeVoters)
+	}
+}
+
+func TestDrainNamesWhomItAwaits(t *testing.T) {
+	t.Run("a member that is cut off", func(t *testing.T) {
+		withFleet(t, 4, 32, func(t *testing.T, f *fleet) {
+			f.net.Partition([]string{"n0", "n1", "n2"}, []string{"n3"})
+			if err := f.wantDrainError(f.get("n0"), time.Second, `"n3"`); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%v does not wrap the error of the context", err)
+			}
+			f.drain(f.get("n0"))
+		})
+	})
+	t.Run("voters that have restarted", func(t *testing.T) {
+		withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
+			for _, name := range []string{"n1", "n2"} {
+				f.drain(f.get(name))
+				f.remove(f.get(name))
+				f.start(name, cluster.Options{})
+			}
+			f.wantDrainError(f.get("n0"), 2*time.Second, "voters count only 10s after", `"n1" "n2"`)
+			f.drain(f.get("n0"))
+			f.wantOnce()
+		}, threeVoters)
+	})
+	t.Run("a member with other voters", func(t *testing.T) {
+		withFleet(t, 4, 32, func(t *testing.T, f *fleet) {
+			odd := f.start("odd", cluster.Options{}, f.misspeltVoters)
+			time.Sleep(time.Second)
+			f.wantDrainError(f.get("n3"), 5*time.Second, `waiting for "odd"`, `"n-0"`)
+			f.drain(odd) // what is assigned to it runs elsewhere
+			f.drain(f.get("n3"))
+			f.wantOnce()
+		}, threeVoters)
+	})
+}
+
+// When Drain returns, the shards run, even if their next owner drains, too.
+func TestDrainsAtOnce(t *testing.T) {
+	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
+		n1 := f.get("n1")
+		its := n1.InspectShards()[0].Running
+		time.AfterFunc(10*time.Millisecond, func() { f.drain(f.get("n2")) })
+		f.drain(n1)
+		running := map[int]bool{}
+		for _, shard := range f.get("n0").InspectShards()[0].Running {
+			running[shard.Index] = true
+		}
+		for _, shard := range its {
+			if !running[shard.Index] {
+				t.Errorf("shard %d does not run on the member that stays", shard.Index)
+			}
+		}
+		time.Sleep(time.Second)
+	})
+}

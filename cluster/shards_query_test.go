@@ -1,0 +1,389 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+)
+
+// where returns the name of the member that has handled it, after sleeping for the
+// time in the request.
+var where = cluster.ShardQuery[time.Duration, string]{Name: "where"}
+
+// handleWhere makes the shards of a worker handle where, after they have loaded
+// their state for some time. The context of a shard must not end during a request.
+func handleWhere(t *testing.T, loading time.Duration) func(*worker) {
+	return func(w *worker) {
+		work := w.work
+		w.work = func(shardCtx context.Context, shard cluster.Shard) {
+			time.Sleep(loading)
+			err := where.Handle(shard, func(ctx context.Context, key string, d time.Duration) (string, error) {
+				if !shard.Has(key) {
+					t.Errorf("shard %d gets the key %q", shard.Index, key)
+				}
+				select {
+				case <-time.After(d):
+					return w.name, shardCtx.Err()
+				case <-ctx.Done():
+					return "", context.Cause(ctx)
+				}
+			})
+			if err != nil {
+				t.Error(err)
+			}
+			work(shardCtx, shard)
+		}
+	}
+}
+
+// startGateway starts a member that opens the shards without running any.
+func (f *fleet) startGateway(name string) *worker {
+	return f.start(name, cluster.Options{}, func(w *worker) {
+		w.jobs, w.work = cluster.OpenShards(w.Node, "jobs", f.count, f.options...), nil
+	})
+}
+
+// keyOn returns a key whose shard a worker assigns to a member.
+func (w *worker) keyOn(member string) string {
+	for i := range 10_000 {
+		if owner, _ := w.jobs.Owner(fmt.Sprint(i)); owner.Name == member {
+			return fmt.Sprint(i)
+		}
+	}
+	panic(member + " has no shard")
+}
+
+func TestRequestWaitsForState(t *testing.T) {
+	withFleet(t, 0, 4, func(t *testing.T, f *fleet) {
+		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 2*time.Second))
+		begun := time.Now()
+		var calls sync.WaitGroup
+		for _, w := range []*worker{n0, f.startGateway("gateway")} {
+			calls.Go(func() {
+				short, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if _, err := where.Call(short, w.jobs, "key", 0); !errors.Is(err, cluster.ErrNotAdmitted) || !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("%s: before the shard runs: %v", w.name, err)
+				}
+				got, err := where.Call(t.Context(), w.jobs, "key", 0)
+				if took := time.Since(begun); got != "n0" || err != nil || took < 7*time.Second || took > 8*time.Second {
+					t.Errorf("%s gets %q, %v after %v, want a response soon after the state is loaded", w.name, got, err, took)
+				}
+			})
+		}
+		calls.Wait()
+	})
+}
+
+// However a member gives up a shard, the request that runs returns before the
+// context of the shard ends, and a later one gets to the next owner.
+func TestPlannedMoveWaitsForRequests(t *testing.T) {
+	for name, move := range map[string]func(*fleet, *worker){
+		"Drain":      (*fleet).drain,
+		"Close":      func(f *fleet, w *worker) { f.remove(w) },
+		"end of Run": func(_ *fleet, w *worker) { w.stop() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+				n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
+				n1 := f.start("n1", cluster.Options{}, handleWhere(t, 0))
+				time.Sleep(10 * time.Second)
+				key := n0.keyOn("n1")
+				var calls sync.WaitGroup
+				call := func(d time.Duration, want string) {
+					if got, err := where.Call(t.Context(), n0.jobs, key, d); got != want || err != nil {
+						t.Errorf("the request has run on %q: %v, want %s", got, err, want)
+					}
+				}
+				calls.Go(func() { call(3*time.Second, "n1") })
+				time.Sleep(time.Second)
+				calls.Go(func() { move(f, n1) })
+				time.Sleep(time.Second)
+				call(0, "n0")
+				calls.Wait()
+				f.wantOnce()
+			})
+		})
+	}
+}
+
+// A request must not keep a shard running beyond its lease, even if a planned move
+// waits for it already.
+func TestLeaseEndsRequests(t *testing.T) {
+	for _, moving := range []bool{false, true} {
+		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+			f.start("n0", cluster.Options{}, handleWhere(t, 0))
+			n1 := f.start("n1", cluster.Options{}, handleWhere(t, 0))
+			time.Sleep(15 * time.Second)
+			key := n1.keyOn("n1")
+			go func() {
+				time.Sleep(time.Second)
+				if moving {
+					go n1.Drain(t.Context())
+				}
+				time.Sleep(time.Second)
+				f.net.Partition([]string{"n0"}, []string{"n1"})
+			}()
+			ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+			defer cancel()
+			if _, err := where.Call(ctx, n1.jobs, key, time.Hour); err == nil || !strings.Contains(err.Error(), "voters") {
+				t.Errorf("moving: %v: the request ends with %v, want the end of the lease", moving, err)
+			}
+			time.Sleep(30 * time.Second)
+			f.wantOnce()
+		}, cluster.WithQuorum([]string{"n0"}, 0))
+	}
+}
+
+func TestHandlerThatHangsIsAProblem(t *testing.T) {
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
+		ended := make(chan error)
+		go func() {
+			ended <- n0.jobs.Do(t.Context(), "key", func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
+		}()
+		time.Sleep(10 * time.Second)
+		n0.stop()
+		time.Sleep(15 * time.Second)
+		f.wantProblem(n0, "shard_stuck", "handler of a request")
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+		<-n0.returned
+	})
+}
+
+// A member with misspelt voters is the owner of shards that it can never take.
+func TestRequestsReachShardThatCannotMove(t *testing.T) {
+	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
+		f.start("n0", cluster.Options{}, handleWhere(t, 0))
+		time.Sleep(15 * time.Second)
+		odd := f.start("odd", cluster.Options{}, func(w *worker) {
+			w.jobs = cluster.OpenShards(w.Node, "jobs", 16, cluster.WithQuorum([]string{"n-0"}, 0))
+		})
+		gateway := f.startGateway("gateway")
+		time.Sleep(5 * time.Second)
+		key := gateway.keyOn("odd")
+		for _, limit := range []time.Duration{20 * time.Millisecond, 2 * time.Millisecond} { // the second call knows the way
+			begun := time.Now()
+			if got, err := where.Call(t.Context(), gateway.jobs, key, 0); got != "n0" || err != nil || time.Since(begun) > limit {
+				t.Errorf("the request has run on %q after %v: %v", got, time.Since(begun), err)
+			}
+		}
+		var other *cluster.NotOwnerError
+		if err := odd.jobs.Do(t.Context(), key, func(context.Context, cluster.Shard) {}); !errors.As(err, &other) || other.Owner.Name != "n0" {
+			t.Errorf("Do returns %v, want n0 as the owner", err)
+		}
+	}, cluster.WithQuorum([]string{"n0"}, 0))
+}
+
+// Requests that wait for a member do not each ask it whether they can run.
+func TestWaitingRequestsShareSurveys(t *testing.T) {
+	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
+		f.start("n0", cluster.Options{}, handleWhere(t, 2*time.Second))
+		gateway := f.startGateway("gateway")
+		var calls sync.WaitGroup
+		for i := range 100 {
+			calls.Go(func() {
+				if _, err := where.Call(t.Context(), gateway.jobs, fmt.Sprint(i), 0); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		if sent := gateway.Memberlist().Stats().Packets.Out; sent > 500 {
+			t.Errorf("%d packets for 100 requests that wait for 7 seconds", sent)
+		}
+	})
+}
+
+func TestRequestsAfterKill(t *testing.T) {
+	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
+		n1 := f.start("n1", cluster.Options{}, handleWhere(t, 0))
+		time.Sleep(10 * time.Second)
+		key := n0.keyOn("n1")
+		time.AfterFunc(time.Second, func() { f.kill(n1) })
+		if got, err := where.Call(t.Context(), n0.jobs, key, 2*time.Second); !errors.Is(err, cluster.ErrMemberGone) {
+			t.Errorf("a request that may have run returns %q, %v", got, err)
+		}
+		if got, err := where.Call(t.Context(), n0.jobs, key, 0); got != "n0" || err != nil {
+			t.Errorf("the next request has run on %q: %v", got, err)
+		}
+	})
+}
+
+// The handlers of a function that has returned must not get requests any more.
+func TestHandlersEndWithTheirFunction(t *testing.T) {
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+		var calls atomic.Int32
+		which := cluster.ShardQuery[struct{}, int32]{Name: "which"}
+		n0 := f.start("n0", cluster.Options{}, func(w *worker) {
+			w.work = func(ctx context.Context, shard cluster.Shard) {
+				call := calls.Add(1)
+				if err := which.Handle(shard, func(context.Context, string, struct{}) (int32, error) { return call, nil }); err != nil {
+					t.Error(err)
+				}
+				if call == 1 {
+					time.Sleep(time.Second)
+					panic("boom")
+				}
+				<-ctx.Done()
+			}
+		})
+		for want := range int32(2) {
+			if got, err := which.Call(t.Context(), n0.jobs, "", struct{}{}); got != want+1 || err != nil {
+				t.Errorf("call %d of the function has handled the request: %v, want %d", got, err, want+1)
+			}
+			time.Sleep(1500 * time.Millisecond)
+		}
+	})
+}
+
+func TestDo(t *testing.T) {
+	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+		n0 := f.start("n0", cluster.Options{}, func(w *worker) {
+			work := w.work
+			w.work = func(ctx context.Context, shard cluster.Shard) {
+				time.Sleep(time.Second)
+				shard.Ready()
+				work(ctx, shard)
+			}
+		})
+		f.start("n1", cluster.Options{}) // never calls Ready
+		time.Sleep(time.Second)
+		ran := false
+		err := n0.jobs.Do(t.Context(), n0.keyOn("n0"), func(_ context.Context, shard cluster.Shard) {
+			time.Sleep(time.Millisecond)
+			ran = shard.Has(n0.keyOn("n0")) && f.shardsOn(n0) > 0
+		})
+		if err != nil || !ran {
+			t.Errorf("on the owner: %v; has run in its shard: %v", err, ran)
+		}
+		never := func(context.Context, cluster.Shard) { t.Error("the request has run") }
+		var other *cluster.NotOwnerError
+		if err := n0.jobs.Do(t.Context(), n0.keyOn("n1"), never); !errors.As(err, &other) || other.Owner.Name != "n1" {
+			t.Errorf("on another member: %v", err)
+		}
+		if err := f.get("n1").jobs.Do(t.Context(), n0.keyOn("n1"), never); !errors.Is(err, cluster.ErrNotAdmitted) {
+			t.Errorf("without Ready: %v", err)
+		}
+		f.remove(n0)
+		if err := n0.jobs.Do(t.Context(), "", never); !errors.Is(err, memberlist.ErrShutdown) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+func TestShardQueryErrors(t *testing.T) {
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+		fail := cluster.ShardQuery[string, string]{Name: "fail"}
+		handler := func(_ context.Context, key, _ string) (string, error) {
+			if key == "panic" {
+				panic("boom")
+			}
+			return "", errors.New("no such customer")
+		}
+		n0 := f.start("n0", cluster.Options{}, func(w *worker) {
+			w.work = func(ctx context.Context, shard cluster.Shard) {
+				if first, second := fail.Handle(shard, handler), fail.Handle(shard, handler); first != nil || !errors.Is(second, cluster.ErrInvalidName) {
+					t.Errorf("Handle returns %v, and then %v", first, second)
+				}
+				<-ctx.Done()
+			}
+		})
+		gateway := f.startGateway("gateway")
+		call := func(q cluster.ShardQuery[string, string], s *cluster.Shards, key, request string) error {
+			_, err := q.Call(t.Context(), s, key, request)
+			return err
+		}
+		for want, err := range map[string]error{
+			"remote error: no such customer": call(fail, gateway.jobs, "", ""),
+			"panicked":                       call(fail, gateway.jobs, "panic", ""),
+			"the maximum is 1048576":         call(fail, gateway.jobs, "", strings.Repeat("x", 1<<20)),
+			"must have 1 to 64":              call(cluster.ShardQuery[string, string]{}, gateway.jobs, "", ""),
+			`is assigned to "n0"`:            call(cluster.ShardQuery[string, string]{Name: "unknown"}, gateway.jobs, "", ""),
+			"count is 0":                     call(fail, cluster.OpenShards(gateway.Node, "invalid", 0), "", ""),
+			"not created with New":           call(fail, nil, "", ""),
+			"not from Shards.Run":            fail.Handle(cluster.Shard{}, handler),
+			"function is nil":                n0.jobs.Do(t.Context(), "", nil),
+		} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%v, want %q", err, want)
+			}
+		}
+		cluster.Shard{}.Ready()
+		f.drain(n0) // the request that has panicked does not hold it up
+	})
+}
+
+// add counts the requests for a key.
+var add = cluster.ShardQuery[struct{}, int]{Name: "add"}
+
+// countRequests makes the shards of a worker count per key. They keep the counts in
+// memory, and store them in a map when they end, if they have changed.
+func countRequests(t *testing.T) func(*worker) {
+	return func(w *worker) {
+		work := w.work
+		if work == nil {
+			return
+		}
+		stored := cluster.OpenMap[map[string]int](w.Node, "counts")
+		w.work = func(ctx context.Context, shard cluster.Shard) {
+			var mu sync.Mutex
+			counts := make(map[string]int)
+			before, _ := stored.Get(fmt.Sprint(shard.Index))
+			maps.Copy(counts, before)
+			add.Handle(shard, func(_ context.Context, key string, _ struct{}) (int, error) {
+				time.Sleep(10 * time.Millisecond)
+				mu.Lock()
+				defer mu.Unlock()
+				counts[key]++
+				return counts[key], nil
+			})
+			<-ctx.Done()
+			mu.Lock()
+			if !maps.Equal(counts, before) {
+				stored.Put(fmt.Sprint(shard.Index), counts)
+			}
+			mu.Unlock()
+			work(ctx, shard)
+		}
+	}
+}
+
+// sendCounted calls add for some keys from a gateway, until the returned function is
+// called. Each request must succeed, and count once.
+func (f *fleet) sendCounted(keys int, pause time.Duration) (stop func()) {
+	gateway := f.startGateway("gateway")
+	f.mu.Lock()
+	delete(f.workers, gateway.name) // so that it takes no part in the changes
+	f.mu.Unlock()
+	var stopped atomic.Bool
+	var callers sync.WaitGroup
+	for key := range keys {
+		callers.Go(func() {
+			for want := 1; !stopped.Load(); want++ {
+				if got, err := add.Call(context.Background(), gateway.jobs, fmt.Sprint(key), struct{}{}); got != want || err != nil {
+					f.t.Errorf("%s: request %d for key %d returns %d, %v", time.Now().Format("04:05.000"), want, key, got, err)
+					return
+				}
+				time.Sleep(pause)
+			}
+		})
+	}
+	return func() {
+		stopped.Store(true)
+		callers.Wait()
+		f.remove(gateway)
+	}
+}

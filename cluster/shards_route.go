@@ -1,0 +1,280 @@
+package cluster
+
+// This file finds the member that admits a request for a shard. A request goes to
+// the owner in the assignment. If that does not admit it, the caller surveys the
+// owner until it does, and sends the request again. While a move is held up, the
+// owner names the member that still runs the shard, and requests take that detour.
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/shared/shards"
+)
+
+// routes is the state of the calls of this member. Shards.mu guards it. The zero
+// value is ready for use.
+type routes struct {
+	detours  map[int]string // the member that has admitted a shard in place of its owner
+	surveys  map[surveyID]*survey
+	inFlight map[string]int  // requests and surveys without an answer, by member; never 0
+	silent   map[string]bool // members that get no request until they answer a survey
+}
+
+// begin records that a member is called.
+func (r *routes) begin(member string) {
+	if r.inFlight == nil {
+		r.detours = make(map[int]string)
+		r.surveys = make(map[surveyID]*survey)
+		r.inFlight = make(map[string]int)
+		r.silent = make(map[string]bool)
+	}
+	r.inFlight[member]++
+}
+
+// avoid forgets that a member has admitted anything. It reports whether all calls
+// to it have ended.
+func (r *routes) avoid(member string) (isUnused bool) {
+	maps.DeleteFunc(r.detours, func(_ int, to string) bool { return to == member })
+	maps.DeleteFunc(r.surveys, func(id surveyID, _ *survey) bool { return id.member == member })
+	return r.inFlight[member] == 0
+}
+
+// endCall follows routes.begin. s.mu is held.
+func (s *Shards) endCall(member string) {
+	s.routes.inFlight[member]--
+	if s.routes.inFlight[member] == 0 {
+		delete(s.routes.inFlight, member)
+		s.changed.notify()
+	}
+}
+
+// errNotRun means that no handler has run for a request, and none will.
+var errNotRun = errors.New("the request has not run")
+
+// call implements ShardQuery.Call.
+func (s *Shards) call(ctx context.Context, r shardRequest) ([]byte, error) {
+	encoded := r.encode()
+	if err := checkRequest(encoded); err != nil {
+		return nil, err
+	}
+	ctx, cancel := withCallTimeout(ctx)
+	defer cancel()
+	// The pauses grow slowly, so that a request waits little longer than its
+	// shard: from 1 to 100 ms in a LAN.
+	pause, maxPause := s.opts.ProbeInterval/1000, s.opts.ProbeInterval/10
+	for isPromising := true; ctx.Err() == nil; pause = min(pause*3/2, maxPause) {
+		if isPromising {
+			if response, err := s.tryCall(ctx, r.key, encoded); !errors.Is(err, errNotRun) {
+				return response, err
+			}
+		}
+		select {
+		case <-time.After(pause):
+			isPromising = s.locate(ctx, r, pause)
+		case <-s.node.closing.Done():
+			return nil, memberlist.ErrShutdown
+		case <-ctx.Done():
+		}
+	}
+	return nil, s.notAdmitted(ctx, r.key)
+}
+
+// tryCall sends a request to one member.
+func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byte, error) {
+	member, ok := s.beginCall(key)
+	if !ok {
+		return nil, errNotRun
+	}
+	response, err := s.node.call(ctx, member, shardQueryName, request)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.endCall(member)
+	switch {
+	case err == nil && len(response) > 0:
+		return response[1:], nil
+	case err == nil || rpc.HasNotRun(err):
+		delete(s.routes.detours, s.Index(key))
+		return nil, errNotRun
+	case errors.Is(err, rpc.ErrGone) || errors.Is(err, context.DeadlineExceeded):
+		// The member may have failed. Requests that are not sent can wait for the
+		// next owner.
+		s.routes.avoid(member)
+		s.routes.silent[member] = true
+	}
+	return nil, callError(err, member)
+}
+
+// beginCall selects the member for a request. ok is false if there is none.
+func (s *Shards) beginCall(key string) (member string, ok bool) {
+	s.lockCurrent()
+	defer s.mu.Unlock()
+	member, ok = s.routes.detours[s.Index(key)]
+	if !ok {
+		var owner Member
+		owner, ok = s.Owner(key)
+		member = owner.Name
+	}
+	if !ok || s.routes.silent[member] {
+		return "", false
+	}
+	s.routes.begin(member)
+	return member, true
+}
+
+// locate reports whether a member admits a request, which beginCall then selects.
+// It uses answers that are younger than maxAge.
+func (s *Shards) locate(ctx context.Context, r shardRequest, maxAge time.Duration) bool {
+	owner, ok := s.Owner(r.key)
+	if !ok {
+		return false
+	}
+	answer := s.survey(ctx, surveyID{owner.Name, r.query}, maxAge)
+	if answer.admits(r.key) {
+		return true
+	}
+	other := runnerOf(answer.Elsewhere, answer.index(r.key))
+	if other == "" || !s.survey(ctx, surveyID{other, r.query}, maxAge).admits(r.key) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.routes.detours[s.Index(r.key)] = other
+	return true
+}
+
+// surveyQuery asks a member which of its shards admit a ShardQuery.
+var surveyQuery = Query[surveyRequest, surveyAnswer]{Name: "\x00survey"}
+
+type surveyRequest struct {
+	Shards string `json:"s"`
+	Query  string `json:"q"`
+}
+
+// surveyAnswer is the response to a surveyRequest. The zero value admits nothing.
+type surveyAnswer struct {
+	Count     uint16                `json:"n"` // the member's number of shards
+	Admitting shards.Set            `json:"a,omitempty"`
+	Elsewhere map[string]shards.Set `json:"e,omitempty"` // what runs on other members, as far as it knows
+}
+
+func (a surveyAnswer) index(key string) int { return shards.Index(key, int(a.Count)) }
+
+func (a surveyAnswer) admits(key string) bool { return a.Admitting.Has(a.index(key)) }
+
+// answerSurvey handles surveyQuery.
+func (s *serving) answerSurvey(_ context.Context, _ string, r surveyRequest) (surveyAnswer, error) {
+	sh := s.find(r.Shards)
+	if sh == nil {
+		return surveyAnswer{}, nil
+	}
+	sh.lockCurrent()
+	defer sh.mu.Unlock()
+	answer := surveyAnswer{Count: uint16(sh.opts.Count), Admitting: sh.admitting(r.Query)}
+	if !sh.machine.Waiting().Empty() {
+		answer.Elsewhere = sh.sightings.recent()
+	}
+	return answer, nil
+}
+
+type surveyID struct{ member, query string }
+
+// survey is a call of surveyQuery. All requests that wait for a member share it, so
+// their number does not add to the load of a member whose shards do not start.
+type survey struct {
+	done       chan struct{}
+	answer     surveyAnswer // valid when done is closed
+	answeredAt time.Time    // zero until then; guarded by Shards.mu
+}
+
+// isOlder reports whether the survey has an answer of at least this age.
+func (v *survey) isOlder(age time.Duration) bool {
+	return !v.answeredAt.IsZero() && time.Since(v.answeredAt) >= age
+}
+
+// survey returns an answer of a member that is younger than maxAge, or the zero
+// value if there is none in time.
+func (s *Shards) survey(ctx context.Context, id surveyID, maxAge time.Duration) surveyAnswer {
+	s.mu.Lock()
+	v := s.routes.surveys[id]
+	if v == nil || v.isOlder(maxAge) {
+		v = &survey{done: make(chan struct{})}
+		s.routes.begin(id.member)
+		s.routes.surveys[id] = v
+		go s.carryOut(id, v)
+	}
+	s.mu.Unlock()
+	select {
+	case <-v.done:
+		return v.answer
+	case <-ctx.Done():
+		return surveyAnswer{}
+	}
+}
+
+// carryOut calls the member of a survey. It gives up after a probe interval,
+// because the shards may have another owner by then.
+func (s *Shards) carryOut(id surveyID, v *survey) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.opts.ProbeInterval)
+	defer cancel()
+	answer, err := surveyQuery.Call(ctx, s.node, id.member, surveyRequest{s.opts.Name, id.query})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		v.answer = answer
+		delete(s.routes.silent, id.member)
+	}
+	maps.DeleteFunc(s.routes.silent, func(member string, _ bool) bool { return s.view.find(member) == nil })
+	maps.DeleteFunc(s.routes.surveys, func(_ surveyID, old *survey) bool { return old.isOlder(s.opts.ProbeInterval) })
+	v.answeredAt = time.Now()
+	s.endCall(id.member)
+	close(v.done)
+}
+
+// sightings are the shards that other members have lately said to run, in their
+// messages to this one. A member that runs a shard of this one says so in each
+// probe interval.
+type sightings map[string]sighting
+
+type sighting struct {
+	shards shards.Set // not empty
+	until  time.Time
+}
+
+// noteSighting records a message of another member. s.mu is held.
+func (s *Shards) noteSighting(msg *shards.Message) {
+	switch {
+	case msg.Kind != shards.Report && msg.Kind != shards.Notice:
+	case msg.Shards.Empty() || msg.Count != s.opts.Count || s.view.find(msg.From) == nil:
+		delete(s.sightings, msg.From)
+	default: // two intervals, because one message may be lost
+		s.sightings[msg.From] = sighting{msg.Shards, time.Now().Add(2 * s.opts.ProbeInterval)}
+	}
+}
+
+// recent returns the shards by member, and forgets the sightings that are too old.
+func (s sightings) recent() map[string]shards.Set {
+	byMember := make(map[string]shards.Set, len(s))
+	for name, seen := range s {
+		if time.Now().Before(seen.until) {
+			byMember[name] = seen.shards
+		} else {
+			delete(s, name)
+		}
+	}
+	return byMember
+}
+
+// runnerOf returns a member that has a shard, or "".
+func runnerOf(byMember map[string]shards.Set, shard int) string {
+	for name, set := range byMember {
+		if set.Has(shard) {
+			return name
+		}
+	}
+	return ""
+}
