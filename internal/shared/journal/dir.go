@@ -1,9 +1,11 @@
 package journal
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -72,21 +74,31 @@ func (d dir) create(name string, size int64, fill func(File) error) (err error) 
 	return d.fs.Rename(temporary, d.join(name))
 }
 
-// write is like create, for a content that is in memory.
-func (d dir) write(name string, content []byte) error {
-	return d.create(name, int64(len(content)), func(file File) error {
-		_, err := file.WriteAt(content, 0)
-		return err
+// copy is like create, for a content that exists already.
+func (d dir) copy(name string, content *io.SectionReader) error {
+	return d.create(name, content.Size(), func(file File) error {
+		return eachPart(content, func(part []byte, offset int64) error {
+			_, err := file.WriteAt(part, offset)
+			return err
+		})
 	})
 }
 
 // keep stores a copy of something that is about to be removed. The name of the
 // copy ends with a hash of the content, so that another attempt adds no file.
-func (d dir) keep(prefix string, content []byte) error {
-	sum := sha256.Sum256(content)
-	name := fmt.Sprintf("%s-%x", prefix, sum[:8])
+func (d dir) keep(prefix string, content *io.SectionReader) error {
+	hash := sha256.New()
+	err := eachPart(content, func(part []byte, _ int64) error {
+		_, err := hash.Write(part)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	const hashBytes = 8 // enough to tell the few copies in a folder apart
+	name := fmt.Sprintf("%s-%x", prefix, hash.Sum(nil)[:hashBytes])
 	if !d.has(name) {
-		if err := d.write(name, content); err != nil {
+		if err := d.copy(name, content); err != nil {
 			return err
 		}
 		d.kept(d.join(name))
@@ -103,15 +115,36 @@ func (d dir) has(name string) bool {
 	return err == nil
 }
 
-// readFrom returns the content of a file from an offset on.
-func readFrom(file File, offset int64) ([]byte, error) {
+// readUpTo returns the content of a file, but at most limit bytes.
+func readUpTo(file File, limit int) ([]byte, error) {
 	size, err := file.Size()
-	if err != nil || size <= offset {
+	if err != nil || size == 0 {
 		return nil, err
 	}
-	content := make([]byte, size-offset)
-	if n, err := file.ReadAt(content, offset); n < len(content) {
+	content := make([]byte, min(size, int64(limit)))
+	if n, err := file.ReadAt(content, 0); n < len(content) {
 		return nil, err
 	}
 	return content, nil
+}
+
+// eachPart calls f for the parts of a content, which may not fit into the memory
+// as a whole. A part is valid only during the call.
+func eachPart(content *io.SectionReader, f func(part []byte, offset int64) error) error {
+	buffer := make([]byte, min(content.Size(), partSize))
+	for offset := int64(0); offset < content.Size(); offset += partSize {
+		part := buffer[:min(content.Size()-offset, partSize)]
+		if n, err := content.ReadAt(part, offset); n < len(part) {
+			return err
+		}
+		if err := f(part, offset); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inMemory returns bytes as a content for keep and copy.
+func inMemory(b []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(b), 0, int64(len(b)))
 }

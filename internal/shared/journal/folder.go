@@ -165,7 +165,7 @@ func (f *Folder) appendPending() error {
 func (f *Folder) saveOtherFiles() error {
 	if len(f.pending.Discarded) > 0 {
 		content := appendFrames(appendFrames(header(), f.pending.Discarded...), nil)
-		if err := f.dir.keep("discarded", content); err != nil {
+		if err := f.dir.keep("discarded", inMemory(content)); err != nil {
 			return err
 		}
 		f.pending.Discarded = nil
@@ -179,11 +179,15 @@ func (f *Folder) WriteFile(name string, content []byte) error {
 	if err := f.holdLock(); err != nil {
 		return err
 	}
-	if err := f.dir.write(name, content); err != nil {
+	if err := f.dir.copy(name, inMemory(content)); err != nil {
 		return err
 	}
 	return f.dir.fs.SyncDir(f.dir.path)
 }
+
+// maxOtherFile is more than any file of WriteFile needs. A longer one was written
+// by another program.
+const maxOtherFile = 1 << 20
 
 // ReadFile returns the content of a file of WriteFile.
 func (f *Folder) ReadFile(name string) ([]byte, error) {
@@ -192,7 +196,11 @@ func (f *Folder) ReadFile(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	return readFrom(file, 0)
+	content, err := readUpTo(file, maxOtherFile+1)
+	if len(content) > maxOtherFile {
+		return nil, fmt.Errorf("%s is longer than the maximum of %d bytes", f.dir.join(name), maxOtherFile)
+	}
+	return content, err
 }
 
 // CompactAt returns when Compact should be called at the latest.

@@ -32,19 +32,21 @@ import (
 // invalid frame ends the file, unless it is in the base or a later write
 // follows. Then the file is damaged.
 //
-// Commit 499da43 skips marks and ignores tags when it reads. It writes no marks,
+// Version 0.1.0 skips marks and ignores tags when it reads. It writes no marks,
 // so each of its frames counts as a write.
 const (
 	// Version is the version of the format that this package writes.
 	Version = 1
 
-	headerText = "memberlist data " // precedes the version
+	headerText    = "memberlist data "      // precedes the version
+	maxHeader     = 64                      // bytes of the first line; leaves room for any version
+	beginningSize = maxHeader + frameHeader // what checkBeginning needs
 
 	frameHeader = 12              // bytes before the record
 	emptyFrame  = frameHeader + 1 // size of a frame without a record
 	markSize    = crc32.Size * emptyFrame
 
-	tagUnmarked = 1 // of a frame that 499da43 has written
+	tagUnmarked = 1 // of a frame that version 0.1.0 has written
 	tagMarked   = 2 // of a frame in the base, or in a write with a mark
 )
 
@@ -85,11 +87,17 @@ func readFrame(b []byte) (f frame, intact bool) {
 		return f, false
 	}
 	length := binary.LittleEndian.Uint32(b)
-	if uint64(length) > uint64(len(b)-emptyFrame) || crc32.Checksum(b[:4], castagnoli) != binary.LittleEndian.Uint32(b[4:]) {
+	if uint64(length) > uint64(len(b)-emptyFrame) || !hasIntactLength(b) {
 		return f, false
 	}
 	f = frame{record: b[frameHeader:][:length], tag: b[frameHeader+int(length)]}
 	return f, crc32.Checksum(f.record, castagnoli) == binary.LittleEndian.Uint32(b[8:])
+}
+
+// hasIntactLength reports whether b begins with the length of a frame and its
+// checksum.
+func hasIntactLength(b []byte) bool {
+	return len(b) >= frameHeader && crc32.Checksum(b[:4], castagnoli) == binary.LittleEndian.Uint32(b[4:])
 }
 
 // base describes the base of a file.
@@ -173,9 +181,19 @@ func parseBase(content []byte, read func(record []byte) error) (size int, err er
 	}
 }
 
+// checkBeginning returns the error of parse if the first beginningSize bytes of a
+// file show it.
+func checkBeginning(beginning []byte) error {
+	size, err := parseHeader(beginning)
+	if err == nil && !hasIntactLength(beginning[size:]) {
+		return fmt.Errorf("%w at offset %d", ErrDamaged, size)
+	}
+	return err
+}
+
 // parseHeader returns the length of the first line.
 func parseHeader(content []byte) (int, error) {
-	line, _, found := bytes.Cut(content[:min(len(content), 64)], []byte("\n"))
+	line, _, found := bytes.Cut(content[:min(len(content), maxHeader)], []byte("\n"))
 	number, known := strings.CutPrefix(string(line), headerText)
 	version, err := strconv.Atoi(number)
 	switch {

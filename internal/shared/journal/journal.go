@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"math"
 	"os"
 	"slices"
 )
@@ -45,7 +46,14 @@ func (j *journal) load(read func(record []byte) error) error {
 		return err
 	}
 	defer file.Close()
-	content, err := readFrom(file, 0)
+	beginning, err := readUpTo(file, beginningSize)
+	if err != nil {
+		return err
+	}
+	if err := checkBeginning(beginning); err != nil { // a foreign file may not fit into the memory
+		return fmt.Errorf("%s: %w", j.dir.join(j.name), err)
+	}
+	content, err := readUpTo(file, math.MaxInt)
 	if err != nil {
 		return err
 	}
@@ -82,7 +90,8 @@ func (j *journal) append(records [][]byte) error {
 	if err = next.write(file, j.base.mark(j.size), records); err == nil {
 		err = file.Sync()
 	}
-	if j.failed = err != nil; j.failed {
+	j.failed = err != nil
+	if j.failed {
 		_ = file.Truncate(j.size) // otherwise open does it
 		return err
 	}
@@ -131,7 +140,7 @@ func (j *journal) prepare(file File) error {
 		return err
 	case !own:
 		return errIncomplete
-	case len(other) > 0:
+	case other.Size() > 0:
 		j.durable = false
 		if err := j.keep(other); err != nil {
 			return err
@@ -149,24 +158,30 @@ func (j *journal) prepare(file File) error {
 
 // examine reports whether a file is that of this journal. other is the part of
 // its content that this journal has not written, or not completely.
-func (j *journal) examine(file File) (own bool, other []byte, err error) {
+func (j *journal) examine(file File) (own bool, other *io.SectionReader, err error) {
 	end := make([]byte, len(j.end))
 	n, err := file.ReadAt(end, j.size-int64(len(end)))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, nil, err
 	}
+	own = bytes.Equal(end[:n], j.end)
 	from := int64(0)
-	if own = bytes.Equal(end[:n], j.end); own {
+	if own {
 		from = j.size
 	}
-	other, err = readFrom(file, from)
-	return own, other, err
+	size, err := file.Size()
+	return own, io.NewSectionReader(file, from, max(0, size-from)), err
 }
 
-// keep stores a copy of bytes of the file, unless they are all zero.
-func (j *journal) keep(content []byte) error {
-	if len(bytes.TrimLeft(content, "\x00")) == 0 {
+// keep stores a copy of a part of the file, unless all its bytes are zero.
+func (j *journal) keep(content *io.SectionReader) error {
+	allZero := true
+	err := eachPart(content, func(part []byte, _ int64) error {
+		allZero = allZero && len(bytes.TrimLeft(part, "\x00")) == 0
 		return nil
+	})
+	if err != nil || allZero {
+		return err
 	}
 	return j.dir.keep(j.name+".removed", content)
 }
