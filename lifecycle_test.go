@@ -283,6 +283,22 @@ func TestUpdateRefusedByAliveDelegate(t *testing.T) {
 	})
 }
 
+// The error names the part of the alive message that is too long.
+func TestAliveMessageDoesNotFit(t *testing.T) {
+	for want, change := range map[string]func(*Config){
+		"Name is too long: it has 1500 bytes": func(c *Config) { c.Name, c.Meta = strings.Repeat("n", 1500), []byte("web") },
+		"metadata too large":                  func(c *Config) { c.UDPBufferSize, c.Meta = 500, make([]byte, 512) },
+	} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			conf := env.Config("a")
+			change(conf)
+			if _, err := Create(conf); !errors.Is(err, ErrMetaTooLarge) || !strings.HasPrefix(err.Error(), "create: "+want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		})
+	}
+}
+
 // NodeMeta may return at most 512 bytes.
 func TestTooMuchMetadata(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
