@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"log/slog"
 	"reflect"
 	"strings"
 	"time"
@@ -53,7 +52,9 @@ func open(n *Node, kind replica.Kind, name string, typ reflect.Type) (h handle) 
 			n.types[h.space] = typ
 			return
 		}
-		if h.space = new(replica.Space); n.startErr == nil {
+		h.space = new(replica.Space)
+		n.reportInvalidName(name, h.err)
+		if n.startErr == nil {
 			n.startErr = h.err
 		}
 	})
@@ -111,16 +112,19 @@ func checkTTL(ttl time.Duration) error {
 // change calls f, which changes the space, unless the name is invalid or the node
 // is closed. Close hands over each change for which it has returned nil.
 func (h *handle) change(f func(store *replica.Member, t replica.Time) error) error {
-	err := h.err
-	if err == nil {
-		h.node.updateStore(func(store *replica.Member, t replica.Time) {
-			if err = memberlist.ErrShutdown; h.node.closing.Err() == nil {
-				err = f(store, t)
-			}
-		})
+	if h.err != nil {
+		return h.err
 	}
-	if errors.Is(err, replica.ErrFull) { // programs compare ErrFull with ==, so it cannot have the details
-		h.node.log.Warn("full", "no room for more shared data", slog.String("name", h.space.Name), slog.Int("MaxBytes", h.node.opts.MaxBytes))
+	var err error
+	h.node.updateStore(func(store *replica.Member, t replica.Time) {
+		if h.node.closing.Err() != nil {
+			err = memberlist.ErrShutdown
+			return
+		}
+		err = f(store, t)
+	})
+	if err != nil {
+		h.node.reportRefusal(h.space.Name, err)
 	}
 	return publicError(err)
 }

@@ -209,7 +209,7 @@ func (topicLimitError) Is(target error) bool { return target == ErrFull }
 // Node is a member of a cluster that shares data with the others. All methods
 // are safe for concurrent use.
 type Node struct {
-	conf     memberlist.Config
+	conf     memberlist.Config // not changed after New
 	opts     Options
 	log      *logging.Limiter
 	problems diagnose.Board // shown by Memberlist.Problems
@@ -253,6 +253,7 @@ type Node struct {
 	types    map[*replica.Space]reflect.Type // of the spaces that the application has opened
 	watchers map[*replica.Space][]watcher
 	waiters  []*waiter
+	fullness fullness
 	tickAt   time.Duration               // when runTimers calls Tick next
 	members  map[string]*memberlist.Node // living members by name
 	quorums  []weak.Pointer[Quorum]      // see eachQuorum
@@ -275,6 +276,9 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	trimmed := *conf
 	trimmed.Name = strings.TrimSpace(conf.Name) // as memberlist.Create does
 	conf = &trimmed
+	if conf.Keyring == nil && len(conf.SecretKey) > 0 { // Create adds the key
+		conf.Keyring = new(memberlist.Keyring)
+	}
 	if conf.LogOutput != nil && conf.Logger == nil { // one Logger for both packages, so that they do not write at the same time
 		conf.Logger, conf.LogOutput = log.New(conf.LogOutput, "", log.LstdFlags), nil
 	}
@@ -406,7 +410,8 @@ func (n *Node) createList(ctx context.Context) (*memberlist.Memberlist, error) {
 	if err := n.openDisk(ctx); err != nil {
 		return nil, err
 	}
-	list, err := memberlist.Create(&n.conf)
+	conf := n.conf // Create writes to its argument
+	list, err := memberlist.Create(&conf)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cluster: %w", err), n.closeDisk())
 	}

@@ -26,7 +26,7 @@ func newEndpoint(n *Node) *rpc.Endpoint {
 		Self: n.conf.Name, Process: n.store.Process, Closing: n.closing, Log: n.log,
 		Network: queryNetwork{n}, TakesPacket: n.takesPacket,
 		Uptime:  func() time.Duration { return time.Since(n.host.Load().since) },
-		Dropped: func() { n.drop("queries", "too many requests") },
+		Dropped: n.reportDroppedQuery,
 	})
 }
 

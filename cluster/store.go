@@ -76,6 +76,7 @@ func (n *Node) stepStore(f func(store *replica.Member, t replica.Time)) replica.
 			w.changed(t.Now, c)
 		}
 	}
+	n.checkFull()
 	if n.store.HasUnsaved() {
 		signal(n.unsaved)
 	}

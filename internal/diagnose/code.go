@@ -39,12 +39,17 @@ const (
 
 // Problems of package cluster.
 const (
-	DiskFull     Code = "disk_full"
-	DiskFailing  Code = "disk_failing"
-	CheckFailing Code = "check_failing"
-	ShardStuck   Code = "shard_stuck"
-	ShardsDiffer Code = "shards_differ"
-	NoQuorum     Code = "no_quorum"
+	DiskFull       Code = "disk_full"
+	DiskFailing    Code = "disk_failing"
+	StoreFull      Code = "store_full"
+	TopicsFull     Code = "topics_full"
+	InvalidName    Code = "invalid_name"
+	QueriesDropped Code = "queries_dropped"
+	KeysNotStored  Code = "keys_not_stored"
+	CheckFailing   Code = "check_failing"
+	ShardStuck     Code = "shard_stuck"
+	ShardsDiffer   Code = "shards_differ"
+	NoQuorum       Code = "no_quorum"
 )
 
 // Causes of a member's failure. CutOff, NameConflict and the reasons to refuse a
@@ -76,7 +81,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case NotMember, JoinFailed, BadMessage:
 		return Info
-	case CutOff, NotHeard, NotReached, DiskFull, DiskFailing, NoQuorum:
+	case CutOff, NotHeard, NotReached, DiskFull, DiskFailing, StoreFull, NoQuorum:
 		return Critical
 	}
 	return Warning

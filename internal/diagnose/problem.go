@@ -45,8 +45,17 @@ const (
 // safe for concurrent use, and may be called with any lock held.
 type Board struct {
 	mu       sync.Mutex
-	problems *lru[boardKey, Problem] // nil until the first Set
+	problems *lru[boardKey, reported] // nil until the first Set
 }
+
+// reported is a problem on a Board.
+type reported struct {
+	Problem
+	until time.Time // when it ends; zero if only Clear ends it
+}
+
+// isOver reports whether the problem has ended by itself.
+func (r *reported) isOver() bool { return !r.until.IsZero() && !time.Now().Before(r.until) }
 
 type boardKey struct {
 	code    Code
@@ -56,17 +65,25 @@ type boardKey struct {
 // Set reports a problem, which lasts until Clear. subject distinguishes problems
 // with the same code, and may be empty. Another Set changes the text, but not
 // the time.
-func (b *Board) Set(code Code, subject, text string) {
+func (b *Board) Set(code Code, subject, text string) { b.set(code, subject, text, time.Time{}) }
+
+// SetFor is like Set, for a problem whose end nobody notices. It ends unless it
+// is set again within d.
+func (b *Board) SetFor(d time.Duration, code Code, subject, text string) {
+	b.set(code, subject, text, time.Now().Add(d))
+}
+
+func (b *Board) set(code Code, subject, text string, until time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.problems == nil {
-		b.problems = newLRU[boardKey, Problem](maxReported)
+		b.problems = newLRU[boardKey, reported](maxReported)
 	}
 	p := b.problems.use(boardKey{code, subject})
-	if p.Code == "" {
-		*p = newProblem(code, time.Now(), "")
+	if p.Code == "" || p.isOver() {
+		p.Problem = newProblem(code, time.Now(), "")
 	}
-	p.Text = logging.Truncate(text, maxText)
+	p.Text, p.until = logging.Truncate(text, maxText), until
 }
 
 // Clear ends a problem, if it exists.
@@ -84,7 +101,9 @@ func (b *Board) Problems() (all []Problem) {
 	defer b.mu.Unlock()
 	if b.problems != nil {
 		for _, p := range b.problems.all {
-			all = append(all, *p)
+			if !p.isOver() {
+				all = append(all, p.Problem)
+			}
 		}
 	}
 	return all
