@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // ParseKeyring returns a Keyring with the keys in the content of a file, an
@@ -40,9 +41,6 @@ func ParseKeyring(content []byte) (*Keyring, error) {
 	}
 	return NewKeyring(keys, keys[0])
 }
-
-// maxParsedKeys is the maximum number of keys for ParseKeyring.
-const maxParsedKeys = 1000
 
 // parseKeys returns at least one key, or an error.
 func parseKeys(content []byte) ([][]byte, error) {
@@ -135,8 +133,8 @@ func decodeKeys(text string) (keys [][]byte, err error) {
 				return nil, fmt.Errorf("line %d: text of %d characters is not a key: a key has 32, 48 or 64 hexadecimal digits, "+
 					"or 24, 32 or 44 characters in base64", number, len(word))
 			}
-			if keys = append(keys, key); len(keys) > maxParsedKeys {
-				return nil, fmt.Errorf("line %d: there are too many keys: the maximum is %d", number, maxParsedKeys)
+			if keys = append(keys, key); len(keys) > wire.MaxKeys {
+				return nil, fmt.Errorf("line %d: there are too many keys: the maximum is %d", number, wire.MaxKeys)
 			}
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // KeyChange is a change of the encryption keys of a member.
@@ -50,6 +52,10 @@ var keyQuery = Query[keyRequest, [][]byte]{Name: "\x00keys"}
 // it, after Options.TombstoneTTL, or when all members stop. A visitor that has
 // failed is not included.
 //
+// Members answer only if Config.GossipVerifyIncoming and GossipVerifyOutgoing are
+// set. So while encryption is being introduced, no node can read or change keys. A
+// member holds at most 1,000 keys, as many as memberlist.ParseKeyring reads.
+//
 // The key is raw bytes. InstallKey refuses text in hexadecimal or base64, because
 // members that decode their keys could not be reached any more:
 // memberlist.ParseKeyring decodes it.
@@ -73,12 +79,11 @@ func (n *Node) changeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 	}
 	results := make([]KeyResult, len(members))
 	forEach(members, func(i int, name string) {
-		keys, err := keyQuery.Call(ctx, n, name, keyRequest{change, key})
-		results[i] = KeyResult{Member: name, Keys: keys, Err: err}
+		results[i] = n.changeKeysOf(ctx, name, keyRequest{change, key})
 	})
-	holders := n.keyHolders()
-	results = slices.DeleteFunc(results, func(r KeyResult) bool { // it has left meanwhile, or was a visitor
-		return errors.Is(r.Err, ErrMemberGone) && !slices.Contains(holders, r.Member)
+	required := n.requiredKeyHolders()
+	results = slices.DeleteFunc(results, func(r KeyResult) bool {
+		return errors.Is(r.Err, ErrMemberGone) && !slices.Contains(required, r.Member)
 	})
 	var errs []error
 	for _, r := range results {
@@ -88,6 +93,18 @@ func (n *Node) changeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 	}
 	return results, errors.Join(errs...)
 }
+
+// changeKeysOf makes a KeyChange on one member. It sends no key in plain text.
+func (n *Node) changeKeysOf(ctx context.Context, member string, r keyRequest) KeyResult {
+	encrypts := n.conf.Keyring.GetPrimaryKey() != nil && n.conf.GossipVerifyOutgoing
+	if !encrypts {
+		return KeyResult{Member: member, Err: errPlainText}
+	}
+	keys, err := keyQuery.Call(ctx, n, member, r)
+	return KeyResult{Member: member, Keys: keys, Err: err}
+}
+
+var errPlainText = errors.New("cluster: this node does not encrypt messages, so it sends no keys: it needs a key and GossipVerifyOutgoing")
 
 // forEach calls f for all names at the same time, but for at most maxCalls at once.
 func forEach(names []string, f func(i int, name string)) {
@@ -152,8 +169,10 @@ func (n *Node) RotateKey(ctx context.Context, key []byte, gone ...string) ([]Key
 func (n *Node) installKey(ctx context.Context, key []byte) ([]KeyResult, error) {
 	for {
 		results, err := n.changeKeys(ctx, InstallKey, key)
-		isHolder := func(r KeyResult, name string) bool { return r.Member == name }
-		if err != nil || slices.EqualFunc(results, n.keyHolders(), isHolder) {
+		isMissing := func(name string) bool {
+			return !slices.ContainsFunc(results, func(r KeyResult) bool { return r.Member == name })
+		}
+		if err != nil || !slices.ContainsFunc(n.requiredKeyHolders(), isMissing) {
 			return results, err
 		}
 	}
@@ -171,13 +190,16 @@ func isKeyText(key []byte) bool {
 func otherKeys(results []KeyResult, key []byte) (others [][]byte) {
 	for _, r := range results {
 		for _, k := range r.Keys {
-			known := slices.ContainsFunc(others, func(other []byte) bool { return bytes.Equal(k, other) })
-			if !known && !bytes.Equal(k, key) {
+			if !containsKey(others, k) && !bytes.Equal(k, key) {
 				others = append(others, k)
 			}
 		}
 	}
 	return others
+}
+
+func containsKey(keys [][]byte, key []byte) bool {
+	return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
 // keyHolders returns the names of all members, and of those that have failed and
@@ -193,28 +215,76 @@ func (n *Node) keyHolders() []string {
 	return names
 }
 
+// requiredKeyHolders is keyHolders without visitors, for which nobody waits.
+func (n *Node) requiredKeyHolders() []string {
+	return slices.DeleteFunc(n.keyHolders(), func(name string) bool {
+		m, _ := n.Member(name)
+		return m.Status == Visiting
+	})
+}
+
 // changeOwnKeys is the handler of keyQuery.
 func (n *Node) changeOwnKeys(_ context.Context, _ string, r keyRequest) ([][]byte, error) {
 	n.keyChange.Lock()
 	defer n.keyChange.Unlock()
-	ring := n.conf.Keyring
-	if ring == nil || ring.GetPrimaryKey() == nil {
-		return nil, errors.New("the member does not encrypt messages")
-	}
-	changes := map[KeyChange]func([]byte) error{
-		ListKeys: func([]byte) error { return nil }, InstallKey: ring.AddKey, UseKey: ring.UseKey, RemoveKey: ring.RemoveKey,
-	}
-	change := changes[r.Change]
-	if change == nil {
-		return nil, fmt.Errorf("unknown change %q", r.Change)
-	}
-	if err := change(r.Key); err != nil {
+	if err := n.checkEncryption(); err != nil {
 		return nil, err
 	}
-	if n.opts.KeysChanged != nil && r.Change != ListKeys {
-		if err := n.opts.KeysChanged(ring.GetKeys()); err != nil {
-			return nil, fmt.Errorf("the keys were changed, but not stored: %w", err)
+	ring := n.conf.Keyring
+	if err := r.apply(ring); err != nil {
+		return nil, err
+	}
+	if r.Change != ListKeys {
+		if err := n.storeKeys(ring.GetKeys()); err != nil {
+			return nil, err
 		}
 	}
 	return ring.GetKeys(), nil
+}
+
+// checkEncryption returns an error unless only nodes with a key can talk to this
+// one. Otherwise any node could read and change its keys: a handler does not learn
+// whether its request was encrypted, and the name of the sender proves nothing.
+func (n *Node) checkEncryption() error {
+	switch conf := &n.conf; {
+	case conf.Keyring.GetPrimaryKey() == nil:
+		return errors.New("the member does not encrypt messages")
+	case !conf.GossipVerifyIncoming || !conf.GossipVerifyOutgoing:
+		return errors.New("the member talks to nodes without a key: its keys can be listed and changed " +
+			"only with GossipVerifyIncoming and GossipVerifyOutgoing")
+	}
+	return nil
+}
+
+// apply makes the change in a keyring.
+func (r keyRequest) apply(ring *memberlist.Keyring) error {
+	switch r.Change {
+	case ListKeys:
+		return nil
+	case InstallKey:
+		if keys := ring.GetKeys(); len(keys) >= wire.MaxKeys && !containsKey(keys, r.Key) {
+			return fmt.Errorf("the member has %d keys, and ParseKeyring reads at most %d: remove one first", len(keys), wire.MaxKeys)
+		}
+		return ring.AddKey(r.Key)
+	case UseKey:
+		return ring.UseKey(r.Key)
+	case RemoveKey:
+		return ring.RemoveKey(r.Key)
+	}
+	return fmt.Errorf("unknown change %q", r.Change)
+}
+
+// storeKeys calls Options.KeysChanged. Until a call succeeds, its error is a
+// problem of the node, whose next process may be unable to join.
+func (n *Node) storeKeys(keys [][]byte) error {
+	if n.opts.KeysChanged == nil {
+		return nil
+	}
+	if err := n.opts.KeysChanged(keys); err != nil {
+		n.problems.Set(diagnose.KeysNotStored, "", fmt.Sprintf(
+			"The encryption keys were changed, but not stored: %v. Repeat the change before the process restarts.", err))
+		return fmt.Errorf("the keys were changed, but not stored: %w", err)
+	}
+	n.problems.Clear(diagnose.KeysNotStored, "")
+	return nil
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,7 +13,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 var (
@@ -346,6 +349,10 @@ func TestChangeKeys(t *testing.T) {
 		if _, err := n.ChangeKeys(t.Context(), InstallKey, oldKey); err == nil || !strings.Contains(err.Error(), "read-only file") {
 			t.Errorf("the keys cannot be stored: %v", err)
 		}
+		wantProblem(t, n, diagnose.KeysNotStored, true)
+		storeErr = nil
+		change(InstallKey, oldKey, false, newKey, oldKey)
+		wantProblem(t, n, diagnose.KeysNotStored, false)
 	})
 }
 
@@ -380,6 +387,57 @@ func TestKeysWithoutEncryption(t *testing.T) {
 			if _, err := c.nodes[0].RotateKey(t.Context(), []byte(key)); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("rotate to %q: %v, want %q", key, err, want)
 			}
+		}
+	})
+}
+
+// In the first two steps of introducing encryption, a member accepts plain text.
+// So its handler must refuse everybody, whatever name a request has.
+func TestKeysAreHiddenFromNodesWithoutKey(t *testing.T) {
+	for _, encrypts := range []bool{false, true} {
+		run(t, 0, func(t *testing.T, c *testCluster) {
+			n := c.newWith("n0", func(conf *memberlist.Config) {
+				conf.SecretKey, conf.GossipVerifyIncoming, conf.GossipVerifyOutgoing = oldKey, false, encrypts
+			})
+			if err := n.Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for _, change := range []KeyChange{ListKeys, InstallKey} {
+				keys, err := n.changeOwnKeys(t.Context(), "n0", keyRequest{change, newKey})
+				if err == nil || !strings.Contains(err.Error(), "GossipVerifyIncoming") || len(keys) > 0 {
+					t.Errorf("%s: got %q, %v", change, keys, err)
+				}
+			}
+			if keys := n.conf.Keyring.GetKeys(); len(keys) != 1 {
+				t.Errorf("the member has the keys %q", keys)
+			}
+			if _, err := n.ChangeKeys(t.Context(), InstallKey, newKey); errors.Is(err, errPlainText) == encrypts {
+				t.Errorf("GossipVerifyOutgoing is %v, and ChangeKeys returns %v", encrypts, err)
+			}
+		})
+	}
+}
+
+func TestMemberAcceptsOnlyKeysThatItCanReadAgain(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		n := c.startEncrypted("n0")
+		for i := range wire.MaxKeys - 2 {
+			if err := n.conf.Keyring.AddKey(fmt.Appendf(nil, "key %12d", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 2 {
+			if _, err := n.ChangeKeys(t.Context(), InstallKey, newKey); err != nil {
+				t.Errorf("the last key that fits: %v", err)
+			}
+		}
+		results, err := n.ChangeKeys(t.Context(), InstallKey, []byte("one key too many"))
+		if err == nil || !strings.Contains(err.Error(), "1000") {
+			t.Errorf("a further key: %v, %v", results, err)
+		}
+		file, _ := json.Marshal(n.conf.Keyring.GetKeys())
+		if _, err := memberlist.ParseKeyring(file); err != nil {
+			t.Error(err)
 		}
 	})
 }

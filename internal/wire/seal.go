@@ -51,6 +51,10 @@ func endSeal(b []byte, start int, k *Key, aad []byte) []byte {
 	return k.secret().aead.Seal(b[:plain], nonce, b[plain:], aad)
 }
 
+// MaxKeys is the number of keys that a node reads from a file, or accepts from
+// other members. It tries all of them for a message that it cannot decrypt.
+const MaxKeys = 1000
+
 // sealedSize returns the size of an encrypted message with n bytes of
 // plaintext.
 func sealedSize(version uint8, n int) int {
