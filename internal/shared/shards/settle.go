@@ -7,8 +7,8 @@ import "time"
 // a round would prove nothing. So it must settle first, in one of three ways:
 //
 //   - It has the same view as a participant that has settled.
-//   - It has been a participant for SettleIntervals. By then, it and the others
-//     are assumed to know each other.
+//   - It has been a participant for SettleIntervals. By then, it is assumed to
+//     have heard of the others, and the observers of it.
 //   - It has been a member for that time, and concludes a round that includes
 //     the observers. So the first members need not wait again if they call Run
 //     late. They may do so at the same moment, and still regard each other as

@@ -1,0 +1,158 @@
+package shards
+
+import (
+	"flag"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+var deeper = flag.Int("deeper", 0, "number of actions that TestRuleExhaustively adds to each depth")
+
+// always is a member that stays in one phase.
+func always(name string, p phase) life { return life{name: name, phases: []phase{p}, initial: 1} }
+
+// from is a member that is in the first of its phases when the search begins.
+func from(name string, phases ...phase) life { return life{name: name, phases: phases, initial: 1} }
+
+// joins is a member that has not started when the search begins.
+func joins(name string, phases ...phase) life { return life{name: name, phases: phases} }
+
+func asOlder(l life) life {
+	l.older = true
+	return l
+}
+
+var allVoters = []string{"a", "b", "c"}
+
+// check is a system, and the number of actions up to which all their orders are
+// tried.
+type check struct {
+	depth int
+	setup
+}
+
+var checks = []check{
+	{10, setup{name: "two join", goal: 2, waits: 1,
+		lives: []life{always("a", serving), joins("b", serving), joins("c", serving)}}},
+	{11, setup{name: "two drain", goal: 0, waits: 1,
+		lives: []life{always("a", serving), from("b", serving, draining, left), from("c", serving, draining, left)}}},
+	{11, setup{name: "join and drain", goal: 2, waits: 1,
+		lives: []life{always("a", serving), from("b", serving, draining, left), joins("c", serving)}}},
+	{18, setup{name: "join and failure", goal: 2, waits: 1,
+		lives: []life{always("a", serving), from("b", serving, killed), joins("c", serving)}}},
+	{19, setup{name: "restart", goal: 3, waits: 1,
+		lives: []life{always("a", serving), always("b", serving), from("c", serving, killed), joins("c", serving)}}},
+	{8, setup{name: "cold start", goal: 2, waits: 1, timeouts: true,
+		lives: []life{joins("a", serving), joins("b", serving), joins("c", serving)}}},
+	{10, setup{name: "health and failure", goal: 0, waits: 1,
+		lives: []life{always("a", serving), from("b", serving, failing, serving), from("c", serving, killed)}}},
+	{11, setup{name: "back and forth", goal: 0, waits: 2,
+		lives: []life{always("a", serving), from("b", serving, failing, serving, failing)}}},
+
+	{8, setup{name: "observers call Run", goal: 2, waits: 1, timeouts: true,
+		lives: []life{always("a", observing), from("b", observing, serving), from("c", observing, serving)}}},
+	{9, setup{name: "observer and newcomers", goal: 2, timeouts: true,
+		lives: []life{joins("a", serving), joins("b", observing, serving), from("c", observing, serving)}}},
+	{9, setup{name: "observer misses a move", goal: 1,
+		lives: []life{from("a", serving, killed), joins("b", serving), from("c", observing, serving)}}},
+	{9, setup{name: "observer fails", goal: 1, waits: 1,
+		lives: []life{from("a", serving, draining, left), joins("b", observing, serving), from("c", observing, killed)}}},
+	{8, setup{name: "older member joins", goal: 1, waits: 1,
+		lives: []life{always("a", serving), from("b", observing, serving), asOlder(joins("c", serving))}}},
+	{7, setup{name: "older member leaves", goal: 1, waits: 1,
+		lives: []life{from("a", serving, killed), joins("b", serving), asOlder(from("c", observing, left))}}},
+
+	{9, setup{name: "one voter, removals", goal: 1, voters: []string{"a"}, waits: 2, removable: "bc",
+		lives: []life{always("a", observing), always("b", serving), always("c", serving)}}},
+	{10, setup{name: "one voter restarts", goal: 1, voters: []string{"a"}, waits: 2, removable: "c", timeouts: true,
+		lives: []life{from("a", observing, killed), joins("a", serving), always("c", serving)}}},
+	{12, setup{name: "one voter, first lease", goal: 1, voters: []string{"a"}, waits: 1, removable: "b",
+		lives: []life{always("a", serving), from("b", failing, serving)}}},
+	{12, setup{name: "one voter, join", goal: 2, voters: []string{"b"}, waits: 1,
+		lives: []life{always("a", observing), from("b", serving, draining), joins("c", serving)}}},
+	{9, setup{name: "three voters, removal", goal: 1, voters: allVoters, waits: 2, removable: "c",
+		lives: []life{always("a", observing), always("b", serving), always("c", serving)}}},
+	{8, setup{name: "three voters, drain and failure", goal: 1, voters: allVoters, waits: 2,
+		lives: []life{always("a", observing), always("b", serving), from("c", serving, draining, killed)}}},
+}
+
+// TestRuleExhaustively tries all orders of all that can happen, with the real
+// Machine. Each message can be lost, late or duplicated, and each member can
+// hear of each change at any time.
+// Each further action, with the flag -deeper, takes two to three times as long.
+func TestRuleExhaustively(t *testing.T) {
+	skipWithRaceDetector(t)
+	for _, c := range checks {
+		t.Run(c.name, func(t *testing.T) {
+			e := newExplorer(&c.setup, nil)
+			r := e.search(c.depth + *deeper)
+			t.Logf("depth %d: %d states", c.depth+*deeper, r.states)
+			if r.twice != nil {
+				t.Errorf("the shard runs twice:\n%s", e.formatAll(r.twice))
+			} else if !r.moved {
+				t.Error("the search is too short for the shard to move")
+			}
+		})
+	}
+}
+
+// Each part of the rule is needed, and the search notices if it is missing.
+func TestExhaustiveCheckFindsWeakenedRules(t *testing.T) {
+	skipWithRaceDetector(t)
+	for _, tc := range []struct {
+		name, setup string
+		weaken      weakening
+	}{
+		{"shards that run are ignored", "two join", func(_ *Machine, msg *Message) { msg.Shards = nil }},
+		{"claims are ignored", "health and failure", func(_ *Machine, msg *Message) { msg.Claims = nil }},
+		{"views may differ", "two join", func(m *Machine, msg *Message) { msg.View = m.viewHash }},
+		{"new members do not wait", "two join", func(m *Machine, _ *Message) { m.settle() }},
+		{"any report settles", "two join", func(_ *Machine, msg *Message) { msg.Settled = true }},
+		{"reports for earlier rounds count", "back and forth", func(m *Machine, msg *Message) {
+			if m.round != nil && msg.Kind == Report {
+				msg.Ref = m.round.ref
+			}
+		}},
+		{"observers settle", "observers call Run", func(m *Machine, _ *Message) { m.newcomer.observes = false }},
+		{"observers trust their view", "observer misses a move", func(m *Machine, _ *Message) { m.newcomer.missesOne = false }},
+		{"voters always vouch", "one voter, removals", func(_ *Machine, msg *Message) { msg.Vouches = true }},
+		{"voters forget after one lease", "one voter, removals", func(_ *Machine, msg *Message) {
+			if msg.Kind == Renew {
+				msg.Span /= 2
+			}
+		}},
+		{"restarted voters count", "one voter restarts", func(m *Machine, _ *Message) { m.created = -maxSpan }},
+		{"any confirmation is a lease", "one voter, first lease", func(m *Machine, msg *Message) {
+			if msg.Kind == Confirm {
+				msg.Ref = m.lease.key + uint64(m.now)
+			}
+		}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c := checks[slices.IndexFunc(checks, func(c check) bool { return c.name == tc.setup })]
+			e := newExplorer(&c.setup, tc.weaken)
+			r := e.search(c.depth + *deeper)
+			if r.twice == nil {
+				t.Fatalf("the shard runs twice in none of %d states", r.states)
+			}
+			t.Logf("the shard runs twice after %d actions:\n%s", len(r.twice), e.formatAll(r.twice))
+		})
+	}
+}
+
+func skipWithRaceDetector(t *testing.T) {
+	if longtest.Race() {
+		t.Skip("slow, and has only one goroutine")
+	}
+}
+
+func (e *explorer) formatAll(actions []action) string {
+	var lines []string
+	for _, a := range actions {
+		lines = append(lines, e.format(a))
+	}
+	return strings.Join(lines, "\n")
+}
