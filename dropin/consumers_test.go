@@ -26,9 +26,15 @@ type consumer struct {
 	defaultTests string
 }
 
+// The versions of modules that several tests use.
+const (
+	serfVersion  = "v0.11.0"
+	dskitVersion = "v0.0.0-20260909113722-8b24b9af5808"
+)
+
 var consumers = []consumer{
 	{
-		module: "github.com/hashicorp/serf", version: "v0.11.0",
+		module: "github.com/hashicorp/serf", version: serfVersion,
 		allPackages: []string{"./client/...", "./cmd/...", "./coordinate/...", "./serf/..."},
 		defaultTests: "^(TestSerf_(eventsFailed|eventsJoin|eventsLeave|eventsUser|forceLeaveLeft|join|joinLeave|Join_Cancel|" +
 			"PingDelegateVersioning|PingDelegateRogueCoordinate|role|state|update|reconnect)|TestKeyManager_.*|TestKeysCommandRun_.*)$",
@@ -39,7 +45,7 @@ var consumers = []consumer{
 		allPackages: []string{"./cluster/..."}, defaultTests: ".", defaultPackages: []string{"./cluster/..."},
 	},
 	{ // dskit needs a fork of hashicorp/memberlist. This fork is its reference.
-		module: "github.com/grafana/dskit", version: "v0.0.0-20260909113722-8b24b9af5808",
+		module: "github.com/grafana/dskit", version: dskitVersion,
 		allPackages: []string{"./kv/memberlist"},
 	},
 }

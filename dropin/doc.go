@@ -1,11 +1,24 @@
-// Package memberlist provides github.com/memberlist/memberlist under the
-// import path of github.com/hashicorp/memberlist. All its types are aliases.
-// The full documentation is in github.com/memberlist/memberlist.
+// Package memberlist lets programs that import github.com/hashicorp/memberlist
+// use github.com/memberlist/memberlist, without a change of their source. Add
+// this line to the go.mod of the program, and run go mod tidy:
 //
-// With this replace directive in its go.mod, a program uses this implementation
-// without a change of its source. So do the libraries that it imports:
+//	replace github.com/hashicorp/memberlist => github.com/memberlist/memberlist/dropin v0.3.0
 //
-//	replace github.com/hashicorp/memberlist => github.com/memberlist/memberlist/dropin v0.1.0
+// It also applies to the libraries that the program imports, such as Serf. All
+// types here are aliases, and are documented in
+// [github.com/memberlist/memberlist].
+//
+// # Switching reconnects off
+//
+// A node tries to reconnect to failed members for a day, so that partitions
+// heal. A program that does this itself may not want it: force-leave of Serf,
+// for example, does not end these attempts. Such a program sets
+// Config.ReconcileTimeout to 0. If it cannot be changed, build it with a tag:
+//
+//	go build -tags memberlist_noreconnect
+//
+// [DefaultLANConfig], [DefaultWANConfig] and [DefaultLocalConfig] then return
+// that value.
 package memberlist
 
 //go:generate go run ./internal/gen .. memberlist.go

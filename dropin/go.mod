@@ -2,7 +2,7 @@ module github.com/hashicorp/memberlist
 
 go 1.25.0
 
-require github.com/memberlist/memberlist v0.1.0
+require github.com/memberlist/memberlist v0.3.0
 
 require (
 	github.com/google/btree v1.1.3 // indirect

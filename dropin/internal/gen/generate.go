@@ -167,11 +167,20 @@ func (w *writer) addFunction(d *ast.FuncDecl) {
 		}
 	}
 	call := fmt.Sprintf("root.%s(%s)", d.Name.Name, strings.Join(arguments, ", "))
+	if isDefaultConfig(d.Name.Name) {
+		call = "withBuildTags(" + call + ")"
+	}
 	if d.Type.Results != nil {
 		call = "return " + call
 	}
 	signature := w.print(&ast.FuncDecl{Name: d.Name, Type: d.Type})
 	w.funcs = append(w.funcs, declaration{d.Name.Name, fmt.Sprintf("%s%s {\n%s\n}\n\n", comment(d.Doc), signature, call)})
+}
+
+// isDefaultConfig reports whether a function returns a default configuration,
+// which build tags of the module dropin may change.
+func isDefaultConfig(function string) bool {
+	return strings.HasPrefix(function, "Default") && strings.HasSuffix(function, "Config")
 }
 
 // addImports adds the imports that the signature of a function needs.

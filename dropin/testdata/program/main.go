@@ -20,6 +20,7 @@ func main() {
 		run  func()
 	}{
 		{"helpers", helpers},
+		{"errors", errorWords},
 		{"queue", queue},
 		{"delegates", delegates},
 		{"the mock network", mocked},

@@ -43,9 +43,7 @@ func copyModule(t *testing.T, src string, ours bool) moduleCopy {
 	}
 	edit := []string{"mod", "edit", "-require=github.com/hashicorp/memberlist@" + reference}
 	if ours {
-		edit = append(edit,
-			"-replace=github.com/hashicorp/memberlist="+absolute(t, "."), // the module dropin
-			"-replace=github.com/memberlist/memberlist="+absolute(t, ".."))
+		edit = append(edit, replaceFlags(t)...)
 		m.addChecksums(t)
 	}
 	if out, err := m.run("go", edit...); err != nil {
@@ -109,4 +107,40 @@ func absolute(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return abs
+}
+
+// newModule creates a module without source files. require is a module and its
+// version. ours is as for copyModule.
+func newModule(t *testing.T, ours bool, require string) moduleCopy {
+	t.Helper()
+	m := moduleCopy{dir: t.TempDir(), ours: ours}
+	m.write(t, "go.mod", "module program\n\ngo 1.25.0\n\nrequire "+require+"\n")
+	if ours {
+		m.mustRun(t, "go", append([]string{"mod", "edit"}, replaceFlags(t)...)...)
+	}
+	return m
+}
+
+// replaceFlags returns the flags of go mod edit that select this library.
+func replaceFlags(t *testing.T) []string {
+	return []string{
+		"-replace=github.com/hashicorp/memberlist=" + absolute(t, "."), // the module dropin
+		"-replace=github.com/memberlist/memberlist=" + absolute(t, ".."),
+	}
+}
+
+// write writes a file into the module.
+func (m moduleCopy) write(t *testing.T, name, content string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(m.dir, name), []byte(content), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// mustRun is run, but ends the test if the command fails.
+func (m moduleCopy) mustRun(t *testing.T, name string, args ...string) {
+	t.Helper()
+	if out, err := m.run(name, args...); err != nil {
+		t.Fatalf("%s %s with %s: %v\n%s", name, strings.Join(args, " "), m, err, out)
+	}
 }
