@@ -190,7 +190,7 @@ func (m *Member) discard(sp *Space) {
 // space, which may be nil. If this member has been absent, the other one may have
 // opened it only meanwhile.
 func (m *Member) noteHolder(sp *Space) {
-	if sp != nil && !sp.LacksData() && m.roster.holders[sp.ID] > 0 && !m.absence.isCutOff(m.now) {
+	if sp != nil && !sp.LacksData() && m.roster.AnyLists(sp.ID) && !m.absence.isCutOff(m.now) {
 		m.noteShared(sp)
 	}
 }

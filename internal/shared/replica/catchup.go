@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
 const (
@@ -77,8 +78,8 @@ func (m *Member) fetch(sp *Space) {
 
 // noteAnswer records that a member has sent a message of a comparison.
 func (m *Member) noteAnswer(name string) {
-	if p := m.roster.alive[name]; p != nil {
-		p.answeredAt, p.unanswered = m.now, 0
+	if p := m.roster.Alive[name]; p != nil {
+		p.AnsweredAt, p.Unanswered = m.now, 0
 	}
 }
 
@@ -117,12 +118,12 @@ func (m *Member) setComplete(sp *Space) {
 
 // stopWaitingFor is called when a member has left. If this member still needed
 // its entries, it asks all others again, because some may have received them.
-func (m *Member) stopWaitingFor(p *peer) {
+func (m *Member) stopWaitingFor(p *peers.Peer) {
 	for _, sp := range m.missing.spaces {
 		if sp.LacksData() && m.awaits(sp, p) {
 			sp.catchUp.heard = nil
 		}
-		sp.StopWaitingFor(p.name)
+		sp.StopWaitingFor(p.Name)
 	}
 	m.missing.hurry(m.now)
 	m.missing.noteMembers(m.now)
@@ -135,47 +136,47 @@ func (m *Member) hasDirectory() bool {
 
 // awaits reports whether a member may have entries of a space that this member
 // has not received.
-func (m *Member) awaits(sp *Space, p *peer) bool {
-	if _, heard := sp.catchUp.heard[p.name]; heard {
+func (m *Member) awaits(sp *Space, p *peers.Peer) bool {
+	if _, heard := sp.catchUp.heard[p.Name]; heard {
 		return false
 	}
-	if !p.shares() {
+	if !p.Shares() {
 		return m.awaitsStranger(p, m.hasDirectory() || m.older.replaces(sp))
 	}
-	answers := p.answeredAt >= sp.catchUp.since
-	return !sp.isDirectory && p.mayHave(sp.ID) && (answers || m.now-max(p.joinedAt, sp.catchUp.since) < answerTimeout)
+	answers := p.AnsweredAt >= sp.catchUp.since
+	return !sp.isDirectory && p.MayHave(sp.ID) && (answers || m.now-max(p.JoinedAt, sp.catchUp.since) < answerTimeout)
 }
 
 // awaitsStranger reports whether a member may be about to announce itself. If
 // hasDirectory is true, it had not done so before it joined.
-func (m *Member) awaitsStranger(p *peer, hasDirectory bool) bool {
+func (m *Member) awaitsStranger(p *peers.Peer, hasDirectory bool) bool {
 	if !m.hasShared(p) && (hasDirectory || m.closing) {
-		return m.now-p.joinedAt < JoinDelay
+		return m.now-p.JoinedAt < JoinDelay
 	}
-	return m.now-p.joinedAt < answerTimeout
+	return m.now-p.JoinedAt < answerTimeout
 }
 
 // hasShared reports whether a directory remembers a member, also as gone.
-func (m *Member) hasShared(p *peer) bool {
-	return slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return sp.Find(p.name) != nil })
+func (m *Member) hasShared(p *peers.Peer) bool {
+	return slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return sp.Find(p.Name) != nil })
 }
 
 // awaited yields the members that may have entries of a space that this member
 // has not received.
-func (m *Member) awaited(sp *Space) iter.Seq[*peer] {
-	return func(yield func(*peer) bool) {
+func (m *Member) awaited(sp *Space) iter.Seq[*peers.Peer] {
+	return func(yield func(*peers.Peer) bool) {
 		if !sp.LacksData() {
 			return
 		}
-		for _, p := range m.roster.strangers {
+		for _, p := range m.roster.Strangers {
 			if m.awaits(sp, p) && !yield(p) {
 				return
 			}
 		}
-		if sp.isDirectory || !m.roster.anyMayHave(sp) {
+		if sp.isDirectory || !m.anyMayHave(sp) {
 			return
 		}
-		for _, p := range m.roster.sharing {
+		for _, p := range m.roster.Sharing {
 			if m.awaits(sp, p) && !yield(p) {
 				return
 			}
@@ -192,7 +193,7 @@ func (m *Member) HasData(sp *Space) bool {
 // Found reports whether this member knows another one that shares data, and
 // whether it has all data of the others.
 func (m *Member) Found() (other, all bool) {
-	other = len(m.roster.sharing) > 0
+	other = len(m.roster.Sharing) > 0
 	return other, other && !slices.ContainsFunc(m.missing.spaces, (*Space).LacksData)
 }
 
@@ -212,7 +213,7 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 	}
 	switch {
 	case m.phase < searched:
-	case m.hasDirectory() || sp.isDirectory && len(m.roster.sharing) > 0:
+	case m.hasDirectory() || sp.isDirectory && len(m.roster.Sharing) > 0:
 		m.setComplete(sp)
 	case m.phase == settled && sp.Writes == entries.WriteDrafts: // this member is alone
 		sp.Writes = entries.WriteWeak
@@ -252,28 +253,28 @@ func (m *Member) tickCatchUp() {
 		s.pause, s.asked = 0, 0
 	} else if m.now >= s.requestAt {
 		s.pause = min(max(2*s.pause, minRequestPause), maxRequestPause)
-		s.requestAt, s.asked = m.now+s.pause, max(minAsked, min(8*s.asked, len(m.roster.alive)))
+		s.requestAt, s.asked = m.now+s.pause, max(minAsked, min(8*s.asked, len(m.roster.Alive)))
 		m.request(s.spaces, s.asked)
 	}
 }
 
 // request asks up to n awaited members for the digests of spaces.
 func (m *Member) request(spaces []*Space, n int) {
-	salt, ranks := m.Rand.Uint64(), make(map[*peer]uint64)
+	salt, ranks := m.Rand.Uint64(), make(map[*peers.Peer]uint64)
 	for _, sp := range spaces {
 		for p := range m.awaited(sp) {
-			ranks[p] = entries.Mix(entries.FNV64(p.name) + salt) // random, but independent of the order of a Go map
+			ranks[p] = entries.Mix(entries.FNV64(p.Name) + salt) // random, but independent of the order of a Go map
 		}
 	}
-	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peer) int { return cmp.Compare(ranks[a], ranks[b]) })
+	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peers.Peer) int { return cmp.Compare(ranks[a], ranks[b]) })
 	for _, p := range chosen[:min(n, len(chosen))] {
-		if !p.shares() {
+		if !p.Shares() {
 			m.greet(p)
 			continue
 		}
 		var list []format.Digest
 		for _, sp := range spaces {
-			if sp.isDirectory || p.mayHave(sp.ID) {
+			if sp.isDirectory || p.MayHave(sp.ID) {
 				list = append(list, sp.Describe())
 			}
 		}
@@ -283,7 +284,7 @@ func (m *Member) request(spaces []*Space, n int) {
 
 // greet introduces this member to one that has not announced itself. If that one
 // shares data, it answers with its digests.
-func (m *Member) greet(p *peer) {
+func (m *Member) greet(p *peers.Peer) {
 	to := m.ask(p)
 	m.sendAnnouncement(to)
 	m.sendSummary(to, format.WantsReply)

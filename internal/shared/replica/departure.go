@@ -12,12 +12,11 @@ package replica
 // another one, and which spaces that one had.
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
 const (
@@ -29,84 +28,19 @@ const (
 	// which is otherwise a whole number of seconds. A tombstone has no other
 	// field that members of version 0.2.0 pass on without reading it.
 	dismissalMark = time.Millisecond
-	// UnreachableTimeout is how long a member that has failed still counts as a
-	// holder of its spaces. It outlasts a job, but lets the last survivor of a
-	// cluster work again without an operator.
-	UnreachableTimeout = 5 * time.Minute
-	// maxDepartures limits the memory for members that never return. It is
-	// higher than the size of the largest cluster that is supported.
-	maxDepartures = 8192
 )
-
-// departure describes a member that has shared data, and is gone.
-type departure struct {
-	Announcement               // its latest one, without the profile
-	at           time.Duration // when it left or was declared dead
-	// unreachable is true if it may still run: it has not left, is not
-	// dismissed, and its process is not known to have ended.
-	unreachable bool
-	toDismiss   bool // it is dismissed, but the directory does not show that yet
-}
-
-// departures holds a departure until the member announces itself again.
-type departures struct {
-	byName    map[string]*departure
-	latest    time.Duration // the highest departure.at
-	dismissAt time.Duration // when tickDismissals is due
-}
-
-// add records that a peer is gone.
-func (s *departures) add(p *peer, now time.Duration) {
-	d := &departure{Announcement: p.Announcement, at: now, unreachable: true}
-	d.Profile = ""
-	s.byName[p.name], s.latest = d, now
-}
-
-// trim forgets the oldest departures beyond maxDepartures.
-func (s *departures) trim() {
-	excess := len(s.byName) - maxDepartures
-	if excess <= 0 {
-		return
-	}
-	names := slices.SortedFunc(maps.Keys(s.byName), func(a, b string) int {
-		return cmp.Or(cmp.Compare(s.byName[a].at, s.byName[b].at), cmp.Compare(a, b))
-	})
-	for _, name := range names[:excess] {
-		delete(s.byName, name)
-	}
-}
-
-// unreachable returns the sorted names of the selected members that have become
-// unreachable within UnreachableTimeout.
-func (s *departures) unreachable(now time.Duration, selected func(*departure) bool) (names []string) {
-	if now-s.latest >= UnreachableTimeout {
-		return nil
-	}
-	for name, d := range s.byName {
-		if d.unreachable && now-d.at < UnreachableTimeout && selected(d) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// unreachableHolders selects the members that may have a space.
-func (s *departures) unreachableHolders(sp *Space, now time.Duration) []string {
-	return s.unreachable(now, func(d *departure) bool { return d.Lists(sp.ID) })
-}
 
 // Unreachable returns the sorted names of the members that have failed within
 // UnreachableTimeout, and may still run.
 func (m *Member) Unreachable() []string {
-	return m.departures.unreachable(m.now, func(*departure) bool { return true })
+	return m.departures.Unreachable(m.now, func(*peers.Departure) bool { return true })
 }
 
 // Ended records that the process of a member that has failed is known to have
 // ended. The member remains absent, because it may be restarted.
 func (m *Member) Ended(name string) {
-	if d := m.departures.byName[name]; d != nil {
-		d.unreachable = false
+	if d := m.departures.ByName[name]; d != nil {
+		d.Unreachable = false
 	}
 }
 
@@ -119,13 +53,13 @@ func (m *Member) Dismiss(t Time, name string) (wasAbsent bool) {
 		return false
 	}
 	wasAbsent = slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return m.showsAbsent(sp.Find(name)) })
-	d := m.departures.byName[name]
+	d := m.departures.ByName[name]
 	if d == nil {
 		m.writeDismissal(name)
 		return wasAbsent
 	}
-	d.unreachable, d.toDismiss = false, true
-	m.departures.dismissAt = m.now
+	d.Unreachable, d.ToDismiss = false, true
+	m.dismissAt = m.now
 	m.tickDismissals()
 	return wasAbsent
 }
@@ -133,31 +67,31 @@ func (m *Member) Dismiss(t Time, name string) (wasAbsent bool) {
 // tickDismissals writes the dismissals whose delay is over.
 func (m *Member) tickDismissals() {
 	s := &m.departures
-	if m.now < s.dismissAt {
+	if m.now < m.dismissAt {
 		return
 	}
-	s.dismissAt = never
+	m.dismissAt = never
 	var due []string
-	for name, d := range s.byName {
-		switch at := d.at + dismissalDelay; {
-		case !d.toDismiss:
+	for name, d := range s.ByName {
+		switch at := d.At + dismissalDelay; {
+		case !d.ToDismiss:
 		case at > m.now:
-			s.dismissAt = min(s.dismissAt, at)
+			m.dismissAt = min(m.dismissAt, at)
 		default:
 			due = append(due, name)
 		}
 	}
 	slices.Sort(due)
 	for _, name := range due {
-		d := s.byName[name]
-		d.toDismiss = false
+		d := s.ByName[name]
+		d.ToDismiss = false
 		a, isAnnounced := m.Announcement(name)
 		hasRestarted := isAnnounced && a.Process != d.Process
 		if !hasRestarted && !m.isPresent(name) {
 			m.writeDismissal(name)
 		}
 		if d.Closing { // this process does not return
-			delete(s.byName, name)
+			delete(s.ByName, name)
 		}
 	}
 }
@@ -193,7 +127,7 @@ func isTombstoneOfAbsent(e *entries.Entry) bool {
 }
 
 // isPresent reports whether a member is alive.
-func (m *Member) isPresent(name string) bool { return name == m.Self || m.roster.alive[name] != nil }
+func (m *Member) isPresent(name string) bool { return name == m.Self || m.roster.Alive[name] != nil }
 
 // showsAbsent reports whether an entry of a directory, which may be nil, is that
 // of a member that is gone and expected back.
@@ -201,7 +135,7 @@ func (m *Member) showsAbsent(e *entries.Entry) bool {
 	if e == nil || m.isPresent(e.Key) {
 		return false
 	}
-	if d := m.departures.byName[e.Key]; d != nil && d.toDismiss {
+	if d := m.departures.ByName[e.Key]; d != nil && d.ToDismiss {
 		return false
 	}
 	if !e.IsValue() {
@@ -229,6 +163,6 @@ func (m *Member) Absent() (names []string) {
 // does not know. That includes dismissed members, because their folders may
 // still exist. The directory is not stored, so after a restart it may lack some.
 func (m *Member) isAnyoneAbsent() bool {
-	present := 1 + len(m.roster.sharing)
+	present := 1 + len(m.roster.Sharing)
 	return m.directory.Count() > present || m.older.wasInUse() || m.Store.Restored && m.now < m.TombstoneTTL
 }

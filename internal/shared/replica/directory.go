@@ -59,7 +59,7 @@ func (m *Member) SetProfile(t Time, profile string) {
 // TellAll sends this member's announcement to each other member at once. Its
 // broadcast may miss one, which then lacks it until a comparison.
 func (m *Member) TellAll() {
-	for _, p := range m.roster.sharing {
+	for _, p := range m.roster.Sharing {
 		m.sendAnnouncement(m.routeTo(p))
 	}
 }
@@ -101,16 +101,16 @@ func (m *Member) Announcement(name string) (a Announcement, ok bool) {
 // directory has changed.
 func (m *Member) noteAnnouncement(name string) {
 	m.out.Announced = append(m.out.Announced, name)
-	p := m.roster.alive[name]
+	p := m.roster.Alive[name]
 	if p == nil {
 		return
 	}
 	a, ok := m.Announcement(name)
-	m.roster.update(p, a, ok)
+	m.roster.Update(p, a, ok)
 	m.tree = nil
 	if ok {
 		m.noteReturn(name, a.Process)
-		delete(m.departures.byName, name)
+		delete(m.departures.ByName, name)
 	}
 	m.missing.noteMembers(m.now)
 	m.handovers.recheck = true
@@ -125,17 +125,17 @@ func (m *Member) noteAnnouncement(name string) {
 
 // Joined records that a member of the cluster is alive.
 func (m *Member) Joined(t Time, name string) {
-	if name == m.Self || m.roster.alive[name] != nil {
+	if name == m.Self || m.roster.Alive[name] != nil {
 		return
 	}
 	m.begin(t)
-	if len(m.roster.alive) == 0 {
+	if len(m.roster.Alive) == 0 {
 		m.noteFirstPeer()
 	}
-	m.roster.join(name, m.now)
+	m.roster.Join(name, m.now)
 	m.noteAnnouncement(name)
-	p := m.roster.alive[name]
-	p.hasClosed = p.Closing
+	p := m.roster.Alive[name]
+	p.HasClosed = p.Closing
 	m.missing.hurry(m.now)
 	m.planVisit(name)
 }
@@ -143,17 +143,17 @@ func (m *Member) Joined(t Time, name string) {
 // Left records that a member of the cluster has left or failed. It is expected
 // back, unless it was closing or Dismiss is called.
 func (m *Member) Left(t Time, name string) {
-	p := m.roster.alive[name]
+	p := m.roster.Alive[name]
 	if p == nil {
 		return
 	}
 	m.begin(t)
 	m.stopWaitingFor(p)
 	wasClosing := p.Closing
-	if p.shares() {
-		m.departures.add(p, m.now)
+	if p.Shares() {
+		m.departures.Add(p, m.now)
 	}
-	m.roster.leave(p)
+	m.roster.Leave(p)
 	m.tree = nil
 	m.older.noteMember(name)
 	m.retryHandovers(name, 0)
@@ -165,16 +165,21 @@ func (m *Member) Left(t Time, name string) {
 // Peer returns the announcement of another living member. ok is false if it is
 // not known to share data.
 func (m *Member) Peer(name string) (a Announcement, ok bool) {
-	if p := m.roster.alive[name]; p.shares() {
+	if p := m.roster.Alive[name]; p.Shares() {
 		return p.Announcement, true
 	}
 	return a, false
 }
 
+// anyMayHave reports whether another member may have a space.
+func (m *Member) anyMayHave(sp *Space) bool {
+	return m.roster.AnyMayHave(sp.ID) || sp.isDirectory && len(m.roster.Sharing) > 0
+}
+
 // Peers returns the sorted names of the other living members that share data.
 func (m *Member) Peers() (names []string) {
-	for _, p := range m.roster.sharing {
-		names = append(names, p.name)
+	for _, p := range m.roster.Sharing {
+		names = append(names, p.Name)
 	}
 	slices.Sort(names)
 	return names
@@ -208,7 +213,7 @@ func (m *Member) removeGone() {
 		m.set(value.space, e.Tombstone(m.now, m.goneTTL(value.space, e)))
 	}
 	m.directory.gone = gone
-	m.departures.trim()
+	m.departures.Trim()
 }
 
 // goneTTL returns how long the removal of a value from a member map is
@@ -229,14 +234,14 @@ func (m *Member) goneTTL(sp *Space, e *entries.Entry) time.Duration {
 // was restarted and does not open the map again, its value there is that of the
 // previous process.
 func (m *Member) maintains(name string, sp *Space) bool {
-	switch p := m.roster.alive[name]; {
+	switch p := m.roster.Alive[name]; {
 	case name == m.Self:
 		return true
-	case p == nil || p.hasClosed:
+	case p == nil || p.HasClosed:
 		return false
 	case sp.isDirectory:
 		return m.older.keepsEntry(p, sp)
 	default:
-		return p.mayHave(sp.ID)
+		return p.MayHave(sp.ID)
 	}
 }

@@ -157,7 +157,7 @@ func (m *Member) current(sp *Space) time.Duration {
 // originRecord returns the last record of a write of some maps.
 func (m *Member) originRecord(written []*Space) []byte {
 	cutOff := m.now - m.absence.comparedAt
-	if cutOff <= 2*contactInterval && len(m.roster.sharing) > 0 {
+	if cutOff <= 2*contactInterval && len(m.roster.Sharing) > 0 {
 		cutOff = 0 // the others have received the latest changes
 	}
 	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written))

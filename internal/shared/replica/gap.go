@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
 // maxSilence is the longest time without contact after which all messages still
@@ -18,15 +19,15 @@ const maxSilence = TopicTTL - SyncInterval
 
 // isLongGone reports whether messages of a member may have expired since the
 // last contact with it, which was before its failure was detected.
-func (m *Member) isLongGone(d *departure) bool {
-	return m.now-d.at+m.DetectionTime > maxSilence
+func (m *Member) isLongGone(d *peers.Departure) bool {
+	return m.now-d.At+m.DetectionTime > maxSilence
 }
 
 // noteReturn is called when a process of a member has announced itself or sent
 // a message. If it is the process that was gone for long, there is a gap in the
 // topics of all members that are: they may have been cut off together.
 func (m *Member) noteReturn(name string, process uint64) {
-	returned := m.departures.byName[name]
+	returned := m.departures.ByName[name]
 	if returned == nil || !m.isLongGone(returned) || !returned.Older() && returned.Process != process {
 		return
 	}
@@ -40,8 +41,8 @@ func (m *Member) noteFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
 // wasCutOffFrom reports whether a holder of a topic has been unreachable for
 // long, and was not yet the reason of a gap.
 func (m *Member) wasCutOffFrom(sp *Space) bool {
-	for _, d := range m.departures.byName {
-		if d.unreachable && d.Lists(sp.ID) && m.isLongGone(d) && d.at >= sp.gapAt {
+	for _, d := range m.departures.ByName {
+		if d.Unreachable && d.Lists(sp.ID) && m.isLongGone(d) && d.At >= sp.gapAt {
 			return true
 		}
 	}
@@ -52,7 +53,7 @@ func (m *Member) wasCutOffFrom(sp *Space) bool {
 // suspended has not noticed that it had no contact.
 func (m *Member) noteSuspension(pause time.Duration) {
 	if pause > maxSilence && m.phase >= started {
-		m.reportGaps(m.roster.anyMayHave)
+		m.reportGaps(m.anyMayHave)
 	}
 }
 
@@ -75,7 +76,7 @@ func (m *Member) reportGap(sp *Space) {
 // may overtake the announcement of a publisher that returns.
 func (m *Member) checkForGap(sp *Space, e *entries.Entry) {
 	sender, _ := entries.SplitKey(e.Key)
-	if d := m.departures.byName[e.Writer]; d != nil && d.at >= sp.gapAt {
+	if d := m.departures.ByName[e.Writer]; d != nil && d.At >= sp.gapAt {
 		m.noteReturn(e.Writer, sender)
 	}
 }

@@ -114,7 +114,7 @@ func (g *group) start(i int, stored *Restorer) {
 func (g *group) settle(i int) {
 	g.t.Helper()
 	m := g.members[i]
-	for begun := g.now; len(m.roster.alive) > 0; g.run(10 * time.Millisecond) {
+	for begun := g.now; len(m.roster.Alive) > 0; g.run(10 * time.Millisecond) {
 		if _, all := m.Found(); all {
 			break
 		}

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 	"github.com/memberlist/memberlist/internal/shared/repair"
 )
 
@@ -105,8 +106,8 @@ func (m *Member) updateUnconfirmed() {
 	}
 	s.unconfirmed = slices.DeleteFunc(s.unconfirmed, func(sp *Space) bool {
 		h := &sp.handover
-		h.listed = h.confirmed < h.changes && (h.excused < h.changes || m.roster.anyMayHave(sp) ||
-			len(m.departures.unreachableHolders(sp, m.now)) > 0)
+		h.listed = h.confirmed < h.changes && (h.excused < h.changes || m.anyMayHave(sp) ||
+			len(m.departures.UnreachableHolders(sp.ID, m.now)) > 0)
 		return !h.listed
 	})
 }
@@ -176,7 +177,7 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 		if mark.space.handover.confirmed >= mark.changes {
 			continue
 		}
-		if holders := m.departures.unreachableHolders(mark.space, m.now); len(holders) > 0 {
+		if holders := m.departures.UnreachableHolders(mark.space.ID, m.now); len(holders) > 0 {
 			return mark.space, holders
 		}
 	}
@@ -206,8 +207,8 @@ func (m *Member) tickHandovers() {
 		return
 	}
 	s.checkAt = never
-	var asked []*peer
-	lists, token := make(map[*peer][]format.Digest), m.newToken()
+	var asked []*peers.Peer
+	lists, token := make(map[*peers.Peer][]format.Digest), m.newToken()
 	for _, sp := range s.active {
 		r := sp.handover.round
 		if r.to.Token != 0 { // its messages may wait behind those of other rounds
@@ -232,7 +233,7 @@ func (m *Member) tickHandovers() {
 		return false
 	})
 	for _, p := range asked {
-		m.sendDigests(format.Route{To: p.name, Token: token}, format.WantsReply, lists[p])
+		m.sendDigests(format.Route{To: p.Name, Token: token}, format.WantsReply, lists[p])
 	}
 }
 
@@ -248,7 +249,7 @@ func (m *Member) newToken() uint64 {
 
 // beginRound selects the member that shall confirm a space. It returns nil if
 // there is none, or if the space must wait.
-func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
+func (m *Member) beginRound(sp *Space, preferred []*peers.Peer, token uint64) *peers.Peer {
 	r := sp.handover.round
 	delete(m.handovers.sending, r.to.Token)
 	previous := r.to.To
@@ -263,7 +264,7 @@ func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
 		if previous != "" {
 			r.timeout = min(2*r.timeout, maxRoundTimeout)
 		}
-		r.to, r.until = format.Route{To: p.name, Token: token}, m.now+r.timeout
+		r.to, r.until = format.Route{To: p.Name, Token: token}, m.now+r.timeout
 	case !m.awaitsAnyStranger():
 		sp.handover.excused = sp.handover.changes
 	}
@@ -272,26 +273,26 @@ func (m *Member) beginRound(sp *Space, preferred []*peer, token uint64) *peer {
 
 // chooseWitness returns a member that can confirm a space, or nil. previous has
 // not answered in time, so it is the last choice.
-func (m *Member) chooseWitness(sp *Space, preferred []*peer, previous string) *peer {
-	if !m.roster.anyMayHave(sp) {
+func (m *Member) chooseWitness(sp *Space, preferred []*peers.Peer, previous string) *peers.Peer {
+	if !m.anyMayHave(sp) {
 		return nil
 	}
-	suitable := func(p *peer) bool {
-		return p.mayHave(sp.ID) && !p.Closing && !slices.Contains(sp.handover.round.without, p.name)
+	suitable := func(p *peers.Peer) bool {
+		return p.MayHave(sp.ID) && !p.Closing && !slices.Contains(sp.handover.round.without, p.Name)
 	}
-	other := func(p *peer) bool { return suitable(p) && p.name != previous }
+	other := func(p *peers.Peer) bool { return suitable(p) && p.Name != previous }
 	if i := slices.IndexFunc(preferred, other); i >= 0 {
 		return preferred[i]
 	}
-	if p := m.roster.choose(m.Rand, other); p != nil {
+	if p := m.roster.Choose(m.Rand, other); p != nil {
 		return p
 	}
-	return m.roster.choose(m.Rand, suitable)
+	return m.roster.Choose(m.Rand, suitable)
 }
 
 // awaitsAnyStranger reports whether a member may be about to announce itself.
 func (m *Member) awaitsAnyStranger() bool {
-	for _, p := range m.roster.strangers {
+	for _, p := range m.roster.Strangers {
 		if m.awaitsStranger(p, m.hasDirectory()) {
 			return true
 		}
@@ -338,7 +339,7 @@ func (m *Member) confirm(sp *Space, changes uint64) {
 // noteEqual is called when another member has the same entries in a space.
 func (m *Member) noteEqual(sp *Space, name string) {
 	sp.NoteEqual()
-	if p := m.roster.alive[name]; !sp.HasDrafts() && p.shares() && !p.Closing {
+	if p := m.roster.Alive[name]; !sp.HasDrafts() && p.Shares() && !p.Closing {
 		m.confirm(sp, sp.handover.changes)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 	"github.com/memberlist/memberlist/internal/shared/repair"
 	"github.com/memberlist/memberlist/internal/shared/spread"
 )
@@ -58,8 +59,9 @@ type Member struct {
 	opened []*Space          // the same, without the directories
 
 	directory  directory
-	roster     roster
-	departures departures
+	roster     peers.Roster
+	departures peers.Departures
+	dismissAt  time.Duration // when tickDismissals is due
 	older      *edge
 
 	gossip      spread.Gossip
@@ -104,11 +106,11 @@ type Change struct {
 func NewMember(o Options) *Member {
 	o.TombstoneTTL = max(time.Minute, min(o.TombstoneTTL, MaxTTL)) // members compare their data every few seconds
 	m := &Member{
-		Options: o, Process: o.Rand.Uint64() | 1, spaces: make(map[uint32]*Space), roster: newRoster(),
-		absence:     absence{ttl: o.TombstoneTTL},
-		schedule:    schedule{summaryAt: never, changedAt: never},
-		directory:   directory{cleanAt: never},
-		departures:  departures{byName: make(map[string]*departure), dismissAt: never},
+		Options: o, Process: o.Rand.Uint64() | 1, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
+		absence:    absence{ttl: o.TombstoneTTL},
+		schedule:   schedule{summaryAt: never, changedAt: never},
+		directory:  directory{cleanAt: never},
+		departures: peers.NewDepartures(), dismissAt: never,
 		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
 		missing:     missing{checkAt: never},
 		handovers:   handovers{checkAt: never},
@@ -146,7 +148,7 @@ func (m *Member) Searched(t Time) {
 func (m *Member) Settle(t Time) {
 	m.Searched(t)
 	m.phase = settled
-	if len(m.roster.alive) == 0 {
+	if len(m.roster.Alive) == 0 {
 		m.absence.createOrigin(m.Rand)
 	}
 	m.advanceAll()
@@ -172,7 +174,7 @@ func (m *Member) advanceStore() {
 // necessary.
 func (m *Member) Next() (at time.Duration, ok bool) {
 	at = min(m.Store.Next(), m.burst.Next(), m.missing.checkAt, m.handovers.checkAt,
-		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.departures.dismissAt)
+		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.dismissAt)
 	return at, at != never
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
 // Receive handles a message from another member. msg does not contain Prefix.
@@ -61,19 +62,19 @@ func (m *Member) receive(msg *format.Message) error {
 }
 
 // routeTo returns the route of a message that begins a conversation with a member.
-func (m *Member) routeTo(p *peer) format.Route {
-	return format.Route{To: p.name, Stream: m.PacketsFail != nil && m.PacketsFail()}
+func (m *Member) routeTo(p *peers.Peer) format.Route {
+	return format.Route{To: p.Name, Stream: m.PacketsFail != nil && m.PacketsFail()}
 }
 
 // ask is routeTo for a message that the member must answer. If it has not answered
 // the previous one, every second one takes a stream: either path may be the
 // blocked one.
-func (m *Member) ask(p *peer) format.Route {
+func (m *Member) ask(p *peers.Peer) format.Route {
 	to := m.routeTo(p)
-	if p.unanswered%2 == 1 {
+	if p.Unanswered%2 == 1 {
 		to.Stream = true
 	}
-	p.unanswered++
+	p.Unanswered++
 	return to
 }
 

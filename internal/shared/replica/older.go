@@ -24,6 +24,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 	"github.com/memberlist/memberlist/internal/shared/spread"
 )
 
@@ -40,10 +41,10 @@ const (
 type edge struct {
 	*Member
 	olderDirectory *Space
-	members        map[string]*peer      // the older ones that are alive
-	asker          string                // the sender of the older message that is being handled, or ""
-	noticed        spread.Recent         // entries that were requested after a notice
-	published      map[*Space]topicUsage // by this member
+	members        map[string]*peers.Peer // the older ones that are alive
+	asker          string                 // the sender of the older message that is being handled, or ""
+	noticed        spread.Recent          // entries that were requested after a notice
+	published      map[*Space]topicUsage  // by this member
 }
 
 // topicUsage counts messages in a topic.
@@ -53,7 +54,7 @@ type topicUsage struct{ messages, bytes int }
 func newEdge(m *Member) *edge {
 	return &edge{
 		Member: m, olderDirectory: m.addDirectory(format.OlderDirectory),
-		members: make(map[string]*peer), published: make(map[*Space]topicUsage),
+		members: make(map[string]*peers.Peer), published: make(map[*Space]topicUsage),
 	}
 }
 
@@ -66,8 +67,8 @@ func (o *edge) wasInUse() bool { return o.olderDirectory.Count() > 0 }
 // noteMember is called when a member has left, or its announcement has changed.
 // The first older one makes this member write the older directory.
 func (o *edge) noteMember(name string) {
-	p := o.roster.alive[name]
-	if !p.shares() || !p.Older() {
+	p := o.roster.Alive[name]
+	if !p.Shares() || !p.Older() {
 		delete(o.members, name)
 		return
 	}
@@ -112,8 +113,8 @@ func (o *edge) withdraw() {
 
 // keepsEntry reports whether a living member keeps its entry in a directory up to
 // date.
-func (o *edge) keepsEntry(p *peer, directory *Space) bool {
-	return directory == o.olderDirectory || p.shares() && !p.Older()
+func (o *edge) keepsEntry(p *peers.Peer, directory *Space) bool {
+	return directory == o.olderDirectory || p.Shares() && !p.Older()
 }
 
 // replaces reports whether a space is the directory, and the older one shows all
@@ -194,8 +195,8 @@ func (o *edge) sendDigests(to format.Route, f format.Flags, isCopy bool) {
 }
 
 // greet repeats a greeting in the older format, if the member has stayed silent.
-func (o *edge) greet(p *peer, to format.Route) {
-	if p.unanswered > silentAfter {
+func (o *edge) greet(p *peers.Peer, to format.Route) {
+	if p.Unanswered > silentAfter {
 		o.sendDigests(to, format.WantsReply, true)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
 const (
@@ -39,7 +40,7 @@ func (m *Member) noteChanged(sp *Space) { m.planComparisons(sp, afterChange) }
 // planComparisons makes this member compare a space at least n more times.
 func (m *Member) planComparisons(sp *Space, n uint8) {
 	s := &m.schedule
-	if n <= sp.due || !m.roster.anyMayHave(sp) {
+	if n <= sp.due || !m.anyMayHave(sp) {
 		return
 	}
 	if sp.due == 0 {
@@ -53,7 +54,7 @@ func (m *Member) planComparisons(sp *Space, n uint8) {
 // planVisit is called when a member has joined. It may return from a partition
 // with other data, or have missed the announcements.
 func (m *Member) planVisit(name string) {
-	if s := &m.schedule; m.phase >= started && m.Rand.IntN(len(m.roster.alive)) < visitors {
+	if s := &m.schedule; m.phase >= started && m.Rand.IntN(len(m.roster.Alive)) < visitors {
 		s.visit, s.summaryAt = name, min(s.summaryAt, m.now+JoinDelay)
 	}
 }
@@ -75,16 +76,16 @@ func (m *Member) tickComparisons() {
 // compareAll begins a comparison of all spaces. The other member is one that has
 // joined, or a random one that has a random space.
 func (m *Member) compareAll() {
-	p := m.roster.alive[m.schedule.visit]
-	if m.schedule.visit = ""; p != nil && !p.shares() {
+	p := m.roster.Alive[m.schedule.visit]
+	if m.schedule.visit = ""; p != nil && !p.Shares() {
 		m.greet(p)
 	} else {
 		m.greetStrangers()
 	}
-	if !p.shares() && len(m.opened) > 0 {
+	if !p.Shares() && len(m.opened) > 0 {
 		p = m.chooseHolder(m.opened[m.Rand.IntN(len(m.opened))])
 	}
-	if !p.shares() {
+	if !p.Shares() {
 		p = m.chooseHolder(m.directory.Space)
 	}
 	if p == nil {
@@ -104,36 +105,30 @@ func (m *Member) compareAll() {
 // Silence does not show that a member shares no data, so the greetings never end.
 // They become rarer with the time since its join, unless it has shared data before.
 func (m *Member) greetStrangers() {
-	if len(m.roster.strangers) == 0 || m.Rand.IntN(len(m.roster.sharing)+1) >= visitors {
+	if len(m.roster.Strangers) == 0 || m.Rand.IntN(len(m.roster.Sharing)+1) >= visitors {
 		return
 	}
-	rank := func(p *peer) uint64 { return entries.Mix(entries.FNV64(p.name) + uint64(m.now)) } // random, whatever the order of the map
-	var due []*peer
-	for _, p := range m.roster.strangers {
-		isTurn := time.Duration(rank(p)%uint64(m.now-p.joinedAt+1)) < GoneTimeout
+	rank := func(p *peers.Peer) uint64 { return entries.Mix(entries.FNV64(p.Name) + uint64(m.now)) } // random, whatever the order of the map
+	var due []*peers.Peer
+	for _, p := range m.roster.Strangers {
+		isTurn := time.Duration(rank(p)%uint64(m.now-p.JoinedAt+1)) < GoneTimeout
 		if isTurn || m.hasShared(p) {
 			due = append(due, p)
 		}
 	}
-	slices.SortFunc(due, func(a, b *peer) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortFunc(due, func(a, b *peers.Peer) int { return cmp.Compare(rank(a), rank(b)) })
 	for _, p := range due[:min(len(due), visitors)] {
 		m.greet(p)
 	}
 }
 
-// chooseHolder returns a random member that may have a space, or nil. It is in
-// the zone of this member, except about once among all members of that zone.
-func (m *Member) chooseHolder(sp *Space) *peer {
-	if !m.roster.anyMayHave(sp) {
+// chooseHolder returns a random member that may have a space, or nil. It is
+// usually in the zone of this member.
+func (m *Member) chooseHolder(sp *Space) *peers.Peer {
+	if !m.anyMayHave(sp) {
 		return nil
 	}
-	holds := func(p *peer) bool { return sp.isDirectory || p.mayHave(sp.ID) }
-	if near := m.roster.inZone[m.Zone]; m.Rand.IntN(near+1) > 0 {
-		if p := m.roster.choose(m.Rand, func(p *peer) bool { return p.Zone == m.Zone && holds(p) }); p != nil {
-			return p
-		}
-	}
-	return m.roster.choose(m.Rand, holds)
+	return m.roster.ChooseNear(m.Rand, m.Zone, func(p *peers.Peer) bool { return sp.isDirectory || p.MayHave(sp.ID) })
 }
 
 // compareChanged begins a comparison of changed spaces with one member. Those
@@ -143,7 +138,7 @@ func (m *Member) compareChanged(changed []*Space) {
 	var list []format.Digest
 	for _, sp := range changed {
 		due := sp.due
-		if p != nil && (sp.isDirectory || p.mayHave(sp.ID)) && !sp.Burst.Lasts(m.now) {
+		if p != nil && (sp.isDirectory || p.MayHave(sp.ID)) && !sp.Burst.Lasts(m.now) {
 			list, due = append(list, sp.Describe()), due-1
 		}
 		sp.due = 0

@@ -27,7 +27,7 @@ func (m *Member) spread(sp *Space, e *entries.Entry) {
 // hasAudience reports whether there is a member to send an entry of a space to.
 // Those that are found later receive it in a comparison.
 func (m *Member) hasAudience(sp *Space) bool {
-	return len(m.roster.sharing) > 0 || sp.isDirectory && len(m.roster.alive) > 0
+	return len(m.roster.Sharing) > 0 || sp.isDirectory && len(m.roster.Alive) > 0
 }
 
 // IsSending reports whether changes wait to be sent.
@@ -40,7 +40,7 @@ func (m *Member) HasBroadcasts() bool { return m.gossip.Size() > 0 }
 // room.
 func (m *Member) Broadcasts(t Time, dst [][]byte, room *gossip.Room) [][]byte {
 	encode, reserve := m.older.broadcastFormat()
-	limit := gossip.TransmitLimit(max(1, m.RetransmitMult), 1+len(m.roster.alive))
+	limit := gossip.TransmitLimit(max(1, m.RetransmitMult), 1+len(m.roster.Alive))
 	list := m.gossip.Take(t.Now, limit, room.Longest(), reserve)
 	if list.Len() == 0 {
 		return dst
@@ -120,10 +120,10 @@ func (m *Member) audience(batch []spread.Item) (ids []uint32) {
 // currentTree returns the tree of the members that forward bursts.
 func (m *Member) currentTree() *spread.Tree {
 	if m.tree == nil {
-		receivers := make([]spread.Receiver, 0, len(m.roster.sharing))
-		for _, p := range m.roster.sharing {
+		receivers := make([]spread.Receiver, 0, len(m.roster.Sharing))
+		for _, p := range m.roster.Sharing {
 			if !p.Older() && !p.Closing {
-				receivers = append(receivers, spread.Receiver{Name: p.name, Announcement: &p.Announcement})
+				receivers = append(receivers, spread.Receiver{Name: p.Name, Announcement: &p.Announcement})
 			}
 		}
 		m.tree = spread.NewTree(m.Self, m.Zone, receivers)

@@ -9,7 +9,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/wire", "internal/shared/entries", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/wire", "internal/shared/entries", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/peers", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -80,7 +80,8 @@ var allowedImports = map[string][]string{
 	"shared/format":  {"shared/entries", "wire"},
 	"shared/spread":  {"shared/entries", "shared/format"},
 	"shared/repair":  {"shared/entries", "shared/format"},
-	"shared/replica": {"shared/entries", "shared/format", "gossip", "shared/repair", "shared/spread"},
+	"shared/peers":   {"shared/format"},
+	"shared/replica": {"shared/entries", "shared/format", "gossip", "shared/peers", "shared/repair", "shared/spread"},
 	"shared/shards":  {"shared/owners"},
 	"join":           {"address", "task", "text"},
 	"certs":          {"text"},
