@@ -107,7 +107,6 @@ func (m *Member) setComplete(sp *Space) {
 	sp.State, sp.catchUp, sp.Writes = format.Complete, catchUp{}, entries.WriteOrdinary
 	m.noteHolder(sp)
 	m.publishDrafts(sp, false)
-	m.retryHandover(sp)
 	if sp.isDirectory {
 		m.missing.noteMembers(m.now)
 	}
@@ -221,7 +220,6 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 			sp.Writes = entries.WriteOrdinary
 		}
 		m.publishDrafts(sp, true)
-		m.retryHandover(sp)
 	}
 	return false
 }

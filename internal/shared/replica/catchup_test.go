@@ -188,11 +188,15 @@ func TestLateAnswerInHandover(t *testing.T) {
 	g.put(0, "k", "v")
 	m := g.members[0]
 	m.Confirm(g.time(0))
-	witness := int(g.spaces[0].handover.round.to.To[1] - '0')
-	g.members[witness].sendDigests(format.Route{To: "m0"}, 0, []format.Digest{{Space: g.spaces[0].Ref, State: format.Absent}})
+	witness := 1
+	if g.spaces[0].handover.TokenFor("m1") == 0 {
+		witness = 2
+	}
+	token := g.spaces[0].handover.TokenFor(name(witness))
+	g.members[witness].sendDigests(format.Route{To: "m0", Token: token}, 0, []format.Digest{{Space: g.spaces[0].Ref, State: format.Complete}})
 	m.Left(g.time(0), name(witness))
 	g.must(m.Receive(g.time(0), g.members[witness].Take().Messages[0].Msg[len(Prefix):]))
-	if g.spaces[0].handover.round.to.Token != 0 {
+	if g.spaces[0].handover.TokenFor(name(witness)) != 0 {
 		t.Error("the round continues")
 	}
 }

@@ -75,6 +75,7 @@ func (m *Member) publish(sp *Space, e *entries.Entry) {
 func (m *Member) publishDrafts(sp *Space, weak bool) {
 	m.Store.PublishDrafts(&sp.Map, weak)
 	m.handleEvents()
+	m.handovers.NotePublished(m.now, sp.handover)
 }
 
 // handleEvents carries out what follows from the latest changes of the store.
@@ -116,7 +117,7 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 		}
 	case entries.Drafted:
 		m.noteUnsaved(sp, e.Key, erased)
-		m.noteUnconfirmed(sp)
+		m.handovers.NoteChange(sp.handover)
 	case entries.DraftIgnored:
 		m.noteUnsaved(sp, e.Key, erased)
 	case entries.Forgot:
@@ -127,6 +128,8 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 
 // published sends a change of this member to the others.
 func (m *Member) published(sp *Space, e *entries.Entry) {
-	m.noteUnconfirmed(sp)
+	if !sp.isDirectory {
+		m.handovers.NoteChange(sp.handover)
+	}
 	m.spread(sp, e)
 }

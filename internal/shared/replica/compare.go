@@ -46,7 +46,7 @@ func (m *Member) summarize(spaces []*Space) (sum uint64) {
 // sendSummary sends the summary of the spaces that another member may have.
 func (m *Member) sendSummary(to format.Route, f format.Flags) {
 	sum := m.summarize(m.sharedWith(to.To))
-	m.send(format.Message{Kind: format.Summary, Route: to, Flags: f, Age: m.absence.age(m.now), Sum: sum})
+	m.send(format.Message{Kind: format.Summary, Route: to, Flags: f, Sum: sum})
 }
 
 // receiveSummary answers with digests if the summary differs from that of this
@@ -76,7 +76,7 @@ func digestsOf(spaces []*Space) (list []format.Digest) {
 }
 
 func (m *Member) sendDigests(to format.Route, f format.Flags, list []format.Digest) {
-	m.send(format.Message{Kind: format.Digests, Route: to, Flags: f, Age: m.absence.age(m.now), Digests: list})
+	m.send(format.Message{Kind: format.Digests, Route: to, Flags: f, Digests: list})
 }
 
 // receiveDigests compares the digests of another member with those of this one. If
@@ -91,17 +91,30 @@ func (m *Member) receiveDigests(msg *format.Message) {
 			continue
 		}
 		differs := m.compareDigest(sp, msg.From, theirs)
-		switch {
-		case wantsReply:
-		case m.continueHandover(sp, msg.Back(), theirs):
-		case differs:
-			m.apply(sp, m.comparer().Begin(&sp.Copy, msg.Back().Plain(), theirs.State))
+		if !wantsReply {
+			m.continueComparison(sp, msg.Back(), theirs.State, differs)
 		}
 		reply[i] = sp.Describe()
 	}
 	if wantsReply {
 		m.sendDigests(msg.Back(), 0, reply)
 	}
+}
+
+// continueComparison takes the step after the digests: that of a handover if they
+// answer one.
+func (m *Member) continueComparison(sp *Space, to format.Route, theirs format.State, differs bool) {
+	result, isHandover := m.handovers.ReceiveDigest(m.comparer(), sp.handover, to, theirs)
+	if !isHandover && differs {
+		result = m.comparer().Begin(&sp.Copy, to.Plain(), theirs)
+	}
+	m.apply(sp, result)
+}
+
+// noteEqual is called when another member has the same entries in a space.
+func (m *Member) noteEqual(sp *Space, name string) {
+	sp.NoteEqual()
+	m.handovers.NoteEqual(m.now, sp.handover, name)
 }
 
 // compareDigest learns from the digest of another member, and reports whether
@@ -145,7 +158,7 @@ func (m *Member) receiveStep(msg *format.Message) {
 	case msg.Kind == format.Buckets:
 		m.apply(sp, m.comparer().ReceiveBuckets(&sp.Copy, msg))
 	case msg.Token != 0:
-		m.handOver(sp, msg)
+		m.receiveHandoverHashes(sp, msg)
 	default:
 		m.apply(sp, m.comparer().ReceiveHashes(&sp.Copy, msg))
 	}
@@ -186,7 +199,7 @@ func (m *Member) mergeRequested(sp *Space, e *entries.Entry) entries.Outcome {
 	outcome := m.merge(sp, e)
 	wasMissing, heard := sp.Arrive(m.now, e.Key)
 	if wasMissing && sp.LacksData() {
-		m.handovers.progress++ // drafts wait for it
+		m.handovers.NoteProgress()
 	}
 	m.apply(sp, repair.Result{Heard: heard})
 	return outcome

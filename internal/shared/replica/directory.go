@@ -113,12 +113,12 @@ func (m *Member) noteAnnouncement(name string) {
 		delete(m.departures.ByName, name)
 	}
 	m.missing.noteMembers(m.now)
-	m.handovers.recheck = true
+	m.handovers.NoteMembers()
 	for id := range a.SpaceIDs {
 		m.noteHolder(m.spaces[id])
 	}
 	if a.Closing {
-		m.retryHandovers(name, 0)
+		m.handovers.RetryWith(name, m.now)
 	}
 	m.older.noteMember(name)
 }
@@ -156,7 +156,7 @@ func (m *Member) Left(t Time, name string) {
 	m.roster.Leave(p)
 	m.tree = nil
 	m.older.noteMember(name)
-	m.retryHandovers(name, 0)
+	m.handovers.RetryWith(name, m.now)
 	if wasClosing {
 		m.Dismiss(t, name)
 	}

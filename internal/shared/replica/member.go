@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/handover"
 	"github.com/memberlist/memberlist/internal/shared/peers"
 	"github.com/memberlist/memberlist/internal/shared/repair"
 	"github.com/memberlist/memberlist/internal/shared/spread"
@@ -70,7 +71,7 @@ type Member struct {
 	comparisons repair.Comparer // see comparer
 	schedule    schedule
 	missing     missing
-	handovers   handovers
+	handovers   *handover.Tracker
 	absence     absence
 	journal     journal
 }
@@ -113,8 +114,8 @@ func NewMember(o Options) *Member {
 		departures: peers.NewDepartures(), dismissAt: never,
 		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
 		missing:     missing{checkAt: never},
-		handovers:   handovers{checkAt: never},
 	}
+	m.handovers = handover.NewTracker(&m.roster, &m.departures, o.Rand, m.Process)
 	m.Store.Options = entries.Options{Self: o.Self, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL}
 	m.directory.Space = m.addDirectory(directoryRef)
 	m.older = newEdge(m)
@@ -173,7 +174,7 @@ func (m *Member) advanceStore() {
 // Next returns when Tick has to be called next. ok is false if no call is
 // necessary.
 func (m *Member) Next() (at time.Duration, ok bool) {
-	at = min(m.Store.Next(), m.burst.Next(), m.missing.checkAt, m.handovers.checkAt,
+	at = min(m.Store.Next(), m.burst.Next(), m.missing.checkAt, m.handovers.Next(),
 		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.dismissAt)
 	return at, at != never
 }

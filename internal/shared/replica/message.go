@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/handover"
 	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
@@ -56,7 +57,7 @@ func (m *Member) receive(msg *format.Message) error {
 	case format.Buckets, format.Hashes, format.Want:
 		m.receiveStep(msg)
 	case format.Receipt:
-		m.receiveReceipt(msg.Back(), msg.Flags)
+		m.handovers.ReceiveReceipt(m.now, msg)
 	}
 	return nil
 }
@@ -80,7 +81,7 @@ func (m *Member) ask(p *peers.Peer) format.Route {
 
 // send adds a message for one member to the Output.
 func (m *Member) send(msg format.Message) {
-	msg.From, msg.FromProcess = m.Self, m.Process
+	msg.From, msg.FromProcess, msg.Age = m.Self, m.Process, m.absence.age(m.now)
 	if m.older.reads(msg.To) {
 		m.older.send(msg)
 		return
@@ -106,7 +107,7 @@ func (m *Member) Undelivered(t Time, msg Message) {
 	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {
 		m.sendAll(m.currentTree().Relay(&burst))
 	}
-	m.retryHandovers(msg.To, handoverPause)
+	m.handovers.RetryWith(msg.To, m.now+handover.Pause)
 }
 
 // Delayed returns a message that has waited before it is sent. If it contains

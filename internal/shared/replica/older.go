@@ -24,6 +24,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/handover"
 	"github.com/memberlist/memberlist/internal/shared/peers"
 	"github.com/memberlist/memberlist/internal/shared/spread"
 )
@@ -234,7 +235,7 @@ func (o *edge) sendBurst(batch []spread.Item) {
 func (o *edge) handOver(sp *Space, to format.Route) {
 	all := entries.Selection{Selected: []bool{true}}
 	o.send(o.comparer().Hashes(&sp.Copy, to, format.WantsReply, all))
-	o.endRound(sp.handover.round, minRoundTimeout/2)
+	o.handovers.Restart(sp.handover, to, o.now+handover.MinTimeout/2)
 }
 
 // Receiving.
@@ -292,7 +293,7 @@ func (o *edge) receiveDigests(msg *format.OlderMessage) {
 	}
 	for _, d := range msg.Digests { // each one answers the round that waits for it, if any
 		one := msg.Message
-		one.Digests, one.Token = []format.Digest{d}, o.roundWith(o.spaces[d.Space.ID], msg.From)
+		one.Digests, one.Token = []format.Digest{d}, o.spaces[d.Space.ID].handover.TokenFor(msg.From)
 		o.Member.receiveDigests(&one)
 	}
 }

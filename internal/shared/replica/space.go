@@ -7,6 +7,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/shared/handover"
 	"github.com/memberlist/memberlist/internal/shared/repair"
 )
 
@@ -19,7 +20,7 @@ type Space struct {
 
 	catchUp  catchUp
 	due      uint8 // comparisons after its latest change; not 0 while it is in schedule.changed
-	handover handover
+	handover *handover.Space
 	shared   bool                // another member has once had the space, so it may have deleted entries
 	gapAt    time.Duration       // when a gap was last reported: see gap.go
 	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in journal.spaces
@@ -63,6 +64,7 @@ func sameHashError(name, other string) error {
 func (m *Member) add(r entries.Ref) *Space {
 	sp := &Space{openedAt: m.now}
 	sp.Ref = r
+	sp.handover = m.handovers.Add(&sp.Copy)
 	m.spaces[r.ID], m.opened = sp, append(m.opened, sp)
 	if r.Kind == Map {
 		sp.Writes = entries.WriteDrafts
@@ -77,6 +79,7 @@ func (m *Member) add(r entries.Ref) *Space {
 func (m *Member) addDirectory(r entries.Ref) *Space {
 	sp := &Space{isDirectory: true}
 	sp.Ref, sp.Reserve = r, directoryReserve
+	sp.handover = m.handovers.Add(&sp.Copy) // it is never told of a change
 	m.spaces[r.ID], m.directory.all = sp, append(m.directory.all, sp)
 	m.restartCatchUp(sp, format.Fetching)
 	return sp

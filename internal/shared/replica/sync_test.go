@@ -27,7 +27,7 @@ func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
 	confirm := func() (spaces int) {
 		ticket := m.Confirm(g.time(0))
 		defer m.Release(ticket)
-		spaces = len(ticket.marks)
+		spaces = ticket.Spaces()
 		if !g.finish(ticket) {
 			t.Fatal("the handover does not end")
 		}
