@@ -10,6 +10,9 @@
 //	Requested: what it lacks   →
 //	                           ←    a Receipt for each message
 //
+// For [Tracker.Confirm], any member with the space will do. [Tracker.Deliver] names
+// one.
+//
 // A member that is closing confirms nothing, because its data is about to be lost,
 // too.
 package handover

@@ -60,16 +60,16 @@ func (t *Tracker) Tick(now time.Duration, moreMembers bool) (msgs []format.Messa
 		}
 		msgs[i].Digests = append(msgs[i].Digests, g.space.local.Describe())
 	}
-	t.removeReached()
+	t.removeNeedless()
 	return msgs
 }
 
-// removeReached ends the rounds that are not needed any more, and sets the timer
+// removeNeedless ends the rounds that are not needed any more, and sets the timer
 // for the others.
-func (t *Tracker) removeReached() {
+func (t *Tracker) removeNeedless() {
 	t.checkAt = entries.Never
 	t.active = slices.DeleteFunc(t.active, func(g *goal) bool {
-		if !g.isReached(g.changes) {
+		if g.tickets > 0 && !g.isReached(g.changes) {
 			t.checkAt = min(t.checkAt, g.round.until)
 			return false
 		}
@@ -102,7 +102,7 @@ func (t *Tracker) beginRound(now time.Duration, g *goal, preferred []*peers.Peer
 			r.timeout = min(2*r.timeout, maxTimeout)
 		}
 		r.to, r.until = format.Route{To: p.Name, Token: token}, now+r.timeout
-	case !moreMembers:
+	case !moreMembers || g.receiver != "":
 		g.excused = g.changes
 	}
 	return p
@@ -114,6 +114,12 @@ func (t *Tracker) chooseWitness(g *goal, preferred []*peers.Peer, previous strin
 	id := g.space.local.ID
 	suitable := func(p *peers.Peer) bool {
 		return p.MayHave(id) && !p.Closing && !slices.Contains(g.round.without, p.Name)
+	}
+	if g.receiver != "" {
+		if p := t.roster.Alive[g.receiver]; suitable(p) {
+			return p
+		}
+		return nil
 	}
 	if !t.roster.AnyMayHave(id) {
 		return nil
@@ -156,23 +162,29 @@ func (t *Tracker) RetryWith(name string, next time.Duration) {
 // NotePublished is called when the drafts of a space have been published. Its
 // rounds have waited for that.
 func (t *Tracker) NotePublished(now time.Duration, sp *Space) {
-	if r := sp.anyone.round; r != nil && r.to.To == "" {
-		t.endRound(r, now)
+	for g := range sp.goals {
+		if g.round != nil && g.round.to.To == "" {
+			t.endRound(g.round, now)
+		}
 	}
 }
 
 // find returns the goal to whose round a route belongs, or nil.
 func (sp *Space) find(route format.Route) *goal {
-	if r := sp.anyone.round; r != nil && r.to.Token != 0 && r.to.To == route.To && r.to.Token == route.Token {
-		return &sp.anyone
+	for g := range sp.goals {
+		if r := g.round; r != nil && r.to.Token != 0 && r.to.To == route.To && r.to.Token == route.Token {
+			return g
+		}
 	}
 	return nil
 }
 
 // TokenFor returns the token of a round with a member, or 0.
 func (sp *Space) TokenFor(name string) uint64 {
-	if r := sp.anyone.round; r != nil && r.to.To == name {
-		return r.to.Token
+	for g := range sp.goals {
+		if r := g.round; r != nil && r.to.To == name && r.to.Token != 0 {
+			return r.to.Token
+		}
 	}
 	return 0
 }
@@ -194,6 +206,8 @@ func (t *Tracker) ReceiveDigest(c *repair.Comparer, sp *Space, from format.Route
 	}
 	t.answeredAt = c.Now
 	switch r := g.round; {
+	case theirs == format.Absent && g.receiver != "": // it needs nothing
+		t.confirm(c.Now, g, g.changes)
 	case theirs == format.Absent: // it lists no spaces, has restarted, or has another name with the same hash
 		r.without = append(r.without, from.To)
 		t.endRound(r, c.Now)
@@ -239,6 +253,7 @@ func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
 		return
 	}
 	t.progress++
+	g.progress++
 	g.round.receipts--
 	if g.round.receipts == 0 {
 		t.finishRound(now, g)

@@ -23,7 +23,6 @@ type mark struct {
 // member may confirm them. The caller must Release the ticket.
 func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 	ticket := new(Ticket)
-	t.tickets++
 	t.updateUnconfirmed(now)
 	for _, sp := range t.unconfirmed {
 		if slices.Contains(kinds, sp.local.Kind) {
@@ -33,10 +32,26 @@ func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 	return ticket
 }
 
+// Deliver returns a ticket for all entries, whoever has written them, of some maps.
+// Only the receiver can confirm them. The caller must Release the ticket.
+func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ticket {
+	ticket := new(Ticket)
+	for _, sp := range maps {
+		i := slices.IndexFunc(sp.named, func(g *goal) bool { return g.receiver == receiver })
+		if i < 0 {
+			i, sp.named = len(sp.named), append(sp.named, &goal{space: sp, receiver: receiver})
+		}
+		sp.named[i].changes++
+		t.pursue(now, ticket, sp.named[i])
+	}
+	return ticket
+}
+
 // pursue adds a goal to a ticket, and makes its first round due.
 func (t *Tracker) pursue(now time.Duration, ticket *Ticket, g *goal) {
 	ticket.marks = append(ticket.marks, mark{g, g.changes})
 	g.excused = 0
+	g.tickets++
 	if g.round == nil {
 		g.round = new(round)
 		t.active = append(t.active, g)
@@ -44,17 +59,34 @@ func (t *Tracker) pursue(now time.Duration, ticket *Ticket, g *goal) {
 	}
 }
 
-// Release is called when nobody waits for a ticket any more.
-func (t *Tracker) Release(*Ticket) {
-	t.tickets--
-	if t.tickets > 0 {
-		return
+// Release is called once, when nobody waits for a ticket any more. It ends the
+// rounds that no other ticket needs.
+func (t *Tracker) Release(ticket *Ticket) {
+	for _, mark := range ticket.marks {
+		g := mark.goal
+		g.tickets--
+		if g.tickets == 0 {
+			g.space.named = slices.DeleteFunc(g.space.named, func(named *goal) bool { return named == g })
+		}
 	}
-	for _, g := range t.active {
-		g.round = nil
+	t.removeNeedless()
+}
+
+// Progress returns a number that grows whenever the ticket comes closer to its end.
+func (t *Ticket) Progress() (steps uint64) {
+	for _, mark := range t.marks {
+		steps += mark.goal.progress
 	}
-	clear(t.sending)
-	t.active, t.checkAt = nil, entries.Never
+	return steps
+}
+
+// IsConfirmed reports whether all changes of the ticket are confirmed. Otherwise it
+// is waiting, or there was no member for some of them.
+func (t *Ticket) IsConfirmed() bool {
+	for range t.Unconfirmed {
+		return false
+	}
+	return true
 }
 
 // Spaces returns the number of spaces that the ticket stands for.

@@ -13,17 +13,29 @@ import (
 // Space is a copy of a space, with the state of its handovers.
 type Space struct {
 	local    *repair.Copy
-	anyone   goal // for the changes of this member
-	isListed bool // it is in Tracker.unconfirmed
+	anyone   goal    // for the changes of this member
+	named    []*goal // deliveries for which a ticket waits; one for each receiver
+	isListed bool    // it is in Tracker.unconfirmed
 }
 
-// goal is that a member has the changes of a space. They are numbered from 1.
+// goal is that a member has the changes of a space. They are numbered from 1. For a
+// named receiver, each call of Deliver counts as one change.
 type goal struct {
 	space     *Space
+	receiver  string // "": any member
+	tickets   int    // number of those that wait for it, and are not released
 	changes   uint64 // the latest change
 	confirmed uint64 // the latest one that another member has had
 	excused   uint64 // the latest one for which there was no other member
+	progress  uint64 // number of steps that its rounds have made
 	round     *round // not nil while the goal is in Tracker.active
+}
+
+// goals yields all goals of a space.
+func (sp *Space) goals(yield func(*goal) bool) {
+	if yield(&sp.anyone) {
+		slices.Values(sp.named)(yield)
+	}
 }
 
 // isReached reports whether the changes up to some one need no further round.
@@ -39,7 +51,6 @@ type Tracker struct {
 	spaces      []*Space
 	unconfirmed []*Space // see updateUnconfirmed
 	recheck     bool     // members have changed since updateUnconfirmed
-	tickets     int      // number of those that are not released
 	progress    uint64   // see Progress
 
 	active     []*goal          // those for which a ticket waits
@@ -78,7 +89,11 @@ func (t *Tracker) NoteMembers() { t.recheck = true }
 // NoteEqual is called when a member has the same entries in a space.
 func (t *Tracker) NoteEqual(now time.Duration, sp *Space, name string) {
 	if p := t.roster.Alive[name]; !sp.local.HasDrafts() && p.Shares() && !p.Closing {
-		t.confirm(now, &sp.anyone, sp.anyone.changes)
+		for g := range sp.goals {
+			if g.receiver == "" || g.receiver == name {
+				t.confirm(now, g, g.changes)
+			}
+		}
 	}
 }
 
@@ -119,6 +134,7 @@ func (t *Tracker) updateUnconfirmed(now time.Duration) {
 func (t *Tracker) confirm(now time.Duration, g *goal, changes uint64) {
 	if changes > g.confirmed {
 		g.confirmed = changes
+		g.progress++
 		t.progress++
 	}
 	if g.round != nil {

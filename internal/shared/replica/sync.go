@@ -4,6 +4,8 @@ package replica
 // handover runs their rounds.
 
 import (
+	"slices"
+
 	"github.com/memberlist/memberlist/internal/shared/format"
 	"github.com/memberlist/memberlist/internal/shared/handover"
 	"github.com/memberlist/memberlist/internal/shared/repair"
@@ -18,6 +20,27 @@ func (m *Member) Confirm(t Time) *Ticket {
 	m.begin(t)
 	defer m.tickHandovers()
 	return m.handovers.Confirm(m.now, Map, MemberMap, Topic)
+}
+
+// Deliver begins to make sure that a member has all entries that this one has now in
+// the maps that both have. The ticket stops waiting when they are confirmed, or when
+// that member is gone or closing. The caller must Release it.
+func (m *Member) Deliver(t Time, to string) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	var maps []*handover.Space
+	for _, sp := range m.mapsSharedWith(to) {
+		maps = append(maps, sp.handover)
+	}
+	return m.handovers.Deliver(m.now, to, maps)
+}
+
+// MapsDigest returns a digest of the maps that another member may have as well. If
+// that one returns the same for this member, neither needs Deliver.
+func (m *Member) MapsDigest(with string) uint64 { return m.summarize(m.mapsSharedWith(with)) }
+
+func (m *Member) mapsSharedWith(name string) []*Space {
+	return slices.DeleteFunc(m.sharedWith(name), func(sp *Space) bool { return sp.Kind != Map })
 }
 
 // Close announces that this member is about to leave, and begins two handovers:

@@ -63,3 +63,43 @@ func TestHandoverOfExpiredValue(t *testing.T) {
 	}
 	g.want("key1", "")
 }
+
+// Only the rounds carry entries here. Member 0 delivers to two members at once, also
+// what it has not written.
+func TestDeliver(t *testing.T) {
+	g := newGroup(t, 4, Map)
+	g.lose = onlyHandovers
+	g.put(3, "third", "v")
+	g.finish(g.members[3].Deliver(g.time(3), "m0"))
+	g.fill(0, 3000, "value")
+	m := g.members[0]
+	if m.MapsDigest("m1") == g.members[1].MapsDigest("m0") {
+		t.Error("different maps have the same digest")
+	}
+	tickets := []*Ticket{m.Confirm(g.time(0)), m.Deliver(g.time(0), "m1"), m.Deliver(g.time(0), "m2"), m.Deliver(g.time(0), "m2")}
+	for i, ticket := range tickets {
+		if !g.finish(ticket) || !ticket.IsConfirmed() || ticket.Progress() == 0 {
+			t.Errorf("ticket %d is not confirmed", i)
+		}
+		m.Release(ticket)
+	}
+	for i := 1; i <= 2; i++ {
+		if n := g.spaces[i].Len(); n != 3001 || m.MapsDigest(name(i)) != g.members[i].MapsDigest("m0") {
+			t.Errorf("m%d has %d of 3001 keys, or another digest", i, n)
+		}
+	}
+}
+
+func TestDeliverNeedsItsReceiver(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.lose = func(_, to int, _ []byte) bool { return to == 1 }
+	g.put(0, "k", "v")
+	ticket := g.members[0].Deliver(g.time(0), "m1")
+	if g.finish(ticket) {
+		t.Fatal("another member has confirmed the delivery")
+	}
+	g.stop(1)
+	if !g.finish(ticket) || ticket.IsConfirmed() {
+		t.Errorf("after the receiver has failed, the ticket waits for %v, and is confirmed: %v", ticket.Waiting(), ticket.IsConfirmed())
+	}
+}
