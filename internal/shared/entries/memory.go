@@ -24,13 +24,17 @@ func (u *memory) add(m *Map, e *Entry, n int) {
 // Size returns the memory of all entries in bytes.
 func (s *Store) Size() int { return s.memory.all }
 
+// Used returns the part of Size that counts against MaxBytes: expired entries give
+// way to new ones.
+func (s *Store) Used() int { return s.memory.all - s.memory.expired }
+
 // makeRoom reports whether the entries may grow by so many bytes without
 // exceeding limit. Above MaxBytes, it removes expired entries.
 func (s *Store) makeRoom(growth, limit int) bool {
 	if growth <= 0 {
 		return true
 	}
-	if s.memory.all-s.memory.expired+growth > limit {
+	if s.Used()+growth > limit {
 		return false
 	}
 	for s.memory.all+growth > s.MaxBytes && len(s.quiet) > 0 {

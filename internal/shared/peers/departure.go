@@ -21,7 +21,7 @@ const (
 
 // Departure describes a member that has shared data, and is gone.
 type Departure struct {
-	format.Announcement               // its latest one, without the profile
+	format.Announcement               // its latest one
 	At                  time.Duration // when it left or was declared dead
 	// Unreachable is true if it may still run: it has not left, is not
 	// dismissed, and its process is not known to have ended.
@@ -38,7 +38,6 @@ type Departures struct {
 // Add records that a peer is gone.
 func (s *Departures) Add(p *Peer, now time.Duration) {
 	d := &Departure{Announcement: p.Announcement, At: now, Unreachable: true}
-	d.Profile = ""
 	s.ByName[p.Name], s.latest = d, now
 }
 

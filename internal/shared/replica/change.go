@@ -53,6 +53,9 @@ func (m *Member) HasRoomForMemo(size int) bool { return m.Store.HasRoomForMemo(s
 // Size returns the memory of all entries in bytes.
 func (m *Member) Size() int { return m.Store.Size() }
 
+// Used returns the memory that counts against MaxBytes.
+func (m *Member) Used() int { return m.Store.Used() }
+
 // merge stores a received entry if it is newer than the known one.
 func (m *Member) merge(sp *Space, e *entries.Entry) entries.Outcome {
 	defer m.handleEvents()

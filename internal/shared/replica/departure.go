@@ -36,6 +36,15 @@ func (m *Member) Unreachable() []string {
 	return m.departures.Unreachable(m.now, func(*peers.Departure) bool { return true })
 }
 
+// LastProfile returns the profile that a member had when it left or failed, or "" if
+// this member has not seen that.
+func (m *Member) LastProfile(name string) string {
+	if d := m.departures.ByName[name]; d != nil {
+		return d.Profile
+	}
+	return ""
+}
+
 // Ended records that the process of a member that has failed is known to have
 // ended. The member remains absent, because it may be restarted.
 func (m *Member) Ended(name string) {
