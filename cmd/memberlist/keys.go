@@ -8,23 +8,39 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/wire"
 )
+
+// rotate is the change that calls Node.RotateKey. The others are those of
+// cluster.KeyChange.
+const rotate cluster.KeyChange = "rotate"
+
+// rotationSteps is the usual number of times that RotateKey asks each member.
+const rotationSteps = 3
+
+// keyChange is what the arguments of the command keys ask for.
+type keyChange struct {
+	kind cluster.KeyChange
+	key  []byte   // nil for cluster.ListKeys
+	gone []string // for rotate: members that will not return
+}
 
 // keys lists or changes the encryption keys of all members, which must use package
 // cluster. For that, it joins the cluster for a moment. The arguments are the
-// address of a member, a cluster.KeyChange or "rotate", the file with the key, and
-// for "rotate" the names of members that will not return.
+// address of a member and those of parseKeyChange.
 func keys(ctx context.Context, r *request) error {
-	if r.filter != (filter{}) {
-		fmt.Fprintln(r.notes, "memberlist: keys ignores -name, -state and -meta: it applies to all members")
+	if r.conf.Keyring == nil {
+		return errors.New("the flag -key-file with the current key of the cluster is missing")
 	}
-	change, key, err := keyArguments(r)
+	change, err := parseKeyChange(r.args[1:])
 	if err != nil {
 		return err
 	}
@@ -33,38 +49,127 @@ func keys(ctx context.Context, r *request) error {
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	var results []cluster.KeyResult
-	if change == "rotate" {
-		results, err = node.RotateKey(ctx, key, r.args[3:]...)
-	} else {
-		results, err = node.ChangeKeys(ctx, cluster.KeyChange(change), key)
+	results, err := r.changeKeys(ctx, node, change)
+	if err != nil {
+		err = withHint(err, r.keysHint(ctx, node, err))
 	}
-	return errors.Join(err, printKeys(r, results, node.Memberlist().LocalNode().Name))
+	return errors.Join(err, printKeys(r, results, node.Self().Name))
 }
 
-// keyArguments returns the change, and the key in the file.
-func keyArguments(r *request) (change string, key []byte, err error) {
-	change = "list"
-	if len(r.args) > 1 {
-		change = r.args[1]
+// parseKeyChange reads the kind of a change, the file with its key, and for rotate
+// the names of members. Without arguments, the keys are listed.
+func parseKeyChange(args []string) (change keyChange, err error) {
+	if len(args) == 0 {
+		return keyChange{kind: cluster.ListKeys}, nil
 	}
-	needsKey := strings.Contains(" install use remove rotate ", " "+change+" ")
+	kinds := []cluster.KeyChange{cluster.ListKeys, cluster.InstallKey, cluster.UseKey, cluster.RemoveKey, rotate}
+	change.kind, args = cluster.KeyChange(args[0]), args[1:]
 	switch {
-	case r.conf.Keyring == nil:
-		return "", nil, errors.New("the flag -key-file with the current key of the cluster is missing")
-	case !needsKey && change != "list":
-		return "", nil, fmt.Errorf("unknown change %.100q: use list, install, use, remove or rotate", change)
-	case needsKey && len(r.args) < 3:
-		return "", nil, fmt.Errorf("%s needs a file with the key", change)
-	case !needsKey && len(r.args) > 2:
-		return "", nil, errors.New("list needs no file")
-	case !needsKey:
-		return change, nil, nil
+	case !slices.Contains(kinds, change.kind):
+		return change, fmt.Errorf("unknown change %.100q: use list, install, use, remove or rotate; memberlist keygen creates a key", change.kind)
+	case change.kind == cluster.ListKeys && len(args) > 0:
+		return change, errors.New("list needs no file")
+	case change.kind == cluster.ListKeys:
+		return change, nil
+	case len(args) == 0:
+		return change, fmt.Errorf("%s needs a file with the key", change.kind)
+	case len(args) > 1 && change.kind != rotate:
+		return change, fmt.Errorf("%s takes one file and applies to all members, but there is also %.100q", change.kind, args[1])
 	}
-	ring, err := readKeyring(r.args[2])
-	return change, ring.GetPrimaryKey(), err
+	ring, err := readKeyring(args[0])
+	if err != nil {
+		return change, err
+	}
+	if n := len(ring.GetKeys()); n > 1 {
+		return change, fmt.Errorf("%s takes one key, but %s has %d", change.kind, args[0], n)
+	}
+	change.key, change.gone = ring.GetPrimaryKey(), args[1:]
+	return change, nil
+}
+
+// changeKeys makes a change on all members.
+func (r *request) changeKeys(ctx context.Context, node *cluster.Node, change keyChange) ([]cluster.KeyResult, error) {
+	ask := func(kind cluster.KeyChange, key []byte) ([]cluster.KeyResult, error) {
+		ctx, cancel := context.WithTimeout(ctx, r.timeout)
+		defer cancel()
+		return node.ChangeKeys(ctx, kind, key)
+	}
+	listed, err := ask(cluster.ListKeys, nil)
+	if change.kind == cluster.ListKeys {
+		return listed, err
+	}
+	if err := errors.Join(checkGone(listed, change.gone), adoptKeys(r.conf.Keyring, listed, node.Self().Name)); err != nil {
+		return nil, err
+	}
+	if change.kind != rotate {
+		return ask(change.kind, change.key)
+	}
+	ctx, cancel := context.WithTimeout(ctx, rotationSteps*r.timeout)
+	defer cancel()
+	return node.RotateKey(ctx, change.key, change.gone...)
+}
+
+// checkGone returns an error if a member that is said to be gone has answered, or
+// if a name is that of a file: rotate would ignore both.
+func checkGone(listed []cluster.KeyResult, gone []string) error {
+	for _, name := range gone {
+		i := slices.IndexFunc(listed, func(r cluster.KeyResult) bool { return r.Member == name })
+		if i >= 0 && listed[i].Err == nil {
+			return fmt.Errorf("%.100q is a living member: rotate applies to all, and takes the names of those that will not return", name)
+		}
+		if _, err := os.Stat(text.Path(name)); i < 0 && err == nil {
+			return fmt.Errorf("%.100q is a file and no member: rotate takes one file", name)
+		}
+	}
+	return nil
+}
+
+// adoptKeys gives this program the keys of a member. It is a member itself, so each
+// change applies to it, too, and would fail for a key that -key-file lacks or that
+// it lists first.
+func adoptKeys(own *memberlist.Keyring, listed []cluster.KeyResult, self string) error {
+	i := slices.IndexFunc(listed, func(r cluster.KeyResult) bool { return r.Member != self && len(r.Keys) > 0 })
+	if i < 0 {
+		return nil
+	}
+	for _, key := range listed[i].Keys {
+		if err := own.AddKey(key); err != nil {
+			return err
+		}
+	}
+	return own.UseKey(listed[i].Keys[0])
+}
+
+// keysHint explains why members have not answered this program, although one has
+// accepted its connection. It returns "" for errors that need no explanation.
+func (r *request) keysHint(ctx context.Context, node *cluster.Node, failed error) string {
+	list := node.Memberlist()
+	silent := errors.Is(failed, cluster.ErrNoHandler) || errors.Is(failed, cluster.ErrNoResponse)
+	switch {
+	case silent && r.isUDPBlocked(ctx):
+		return fmt.Sprintf("UDP is blocked between this host and the node, so members must answer over TCP, at %s. "+
+			"Run the command on the host of a member, or raise -timeout.", list.LocalNode().Address())
+	case silent && len(node.Members(cluster.Filter{})) <= 1:
+		return fmt.Sprintf("No member has answered: they do not use package cluster, or do not reach this program at %s.", list.LocalNode().Address())
+	case errors.Is(failed, cluster.ErrNoHandler):
+		return "A member without a handler does not use package cluster. Change its keys in its own program."
+	case errors.Is(failed, cluster.ErrMemberGone):
+		return "A member that has failed may return with its old keys. If it will not, pass its name: rotate FILE MEMBER."
+	}
+	return ""
+}
+
+// isUDPBlocked reports whether the node, which answers over TCP, ignores pings.
+func (r *request) isUDPBlocked(ctx context.Context) bool {
+	addr, _, err := r.hostPort()
+	if err != nil || r.conf.Transport != nil {
+		return false
+	}
+	p, err := r.pinger()
+	if err == nil {
+		_, err = p.ping(ctx, addr, "", min(r.timeout, maxCheckTime))
+	}
+	return errors.Is(err, errNoAnswer) && ctx.Err() == nil
 }
 
 // readKeyring reads the encryption keys in a file.
@@ -83,6 +188,9 @@ func readKeyring(file string) (*memberlist.Keyring, error) {
 // joinCluster starts a member with a random name.
 func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 	members, err := r.fetch(ctx) // its errors name the cause
+	if errors.Is(err, wire.ErrNotSealed) {
+		return nil, errors.New("the node does not encrypt its messages: it has no key, or GossipVerifyOutgoing is off")
+	}
 	if err != nil {
 		return nil, err
 	}

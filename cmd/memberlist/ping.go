@@ -38,6 +38,9 @@ func ping(ctx context.Context, r *request) error {
 		return err
 	}
 	if len(r.args) > 1 {
+		if name != "" && r.args[1] != "" && name != r.args[1] {
+			return fmt.Errorf("ping has two names for the node: %.100q and %.100q", name, r.args[1])
+		}
 		name = cmp.Or(r.args[1], name)
 	}
 	p, err := r.pinger()

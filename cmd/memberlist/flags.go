@@ -1,0 +1,96 @@
+package main
+
+// This file has the flags, and refuses those that would have no effect.
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// The groups of flags. A command has some of them, and -json.
+var (
+	clusterFlags = []string{"label", "key-file", "tcp", "tls-ca", "tls-cert", "tls-key", "timeout"}
+	filterFlags  = []string{"state", "name", "meta"}
+)
+
+// flags returns the flags, which store their values in r.
+func (r *request) flags() *flag.FlagSet {
+	flags := flag.NewFlagSet("memberlist", flag.ContinueOnError)
+	flags.SetOutput(r.notes)
+	flags.Usage = func() { fmt.Fprint(r.notes, usage); flags.PrintDefaults() }
+	once := func(value *string, name, usage string) { flags.Var(onceFlag{value}, name, usage) }
+	once(&r.conf.Label, "label", "`label` of the cluster")
+	once(&r.keyFile, "key-file", "`file` with an encryption key on each line, in base64 or hex; the first one encrypts")
+	once(&r.tls.ca, "tls-ca", "`file` with the authorities that have signed the certificates of the members, in PEM or DER")
+	once(&r.tls.cert, "tls-cert", "`file` with a certificate that the members accept")
+	once(&r.tls.key, "tls-key", "`file` with the private key of that certificate")
+	flags.BoolVar(&r.tcp, "tcp", false, "the members use package tcptransport without TLS")
+	once(&r.filter.states, "state", "members, watch: only members in these `states`, such as suspect,dead")
+	once(&r.filter.name, "name", "members, watch: only members whose name matches this `pattern`, such as 'web-*'")
+	once(&r.filter.meta, "meta", "members, watch: only members whose metadata or tags contain this `text`")
+	once(&r.near, "near", "members: sort by the estimated round trip from the member with this `name`")
+	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer")
+	flags.BoolVar(&r.json, "json", false, "print JSON")
+	return flags
+}
+
+// onceFlag is a flag with a text. It refuses a second one, which would silently
+// replace the first.
+type onceFlag struct{ value *string }
+
+// String implements flag.Value.
+func (f onceFlag) String() string {
+	if f.value == nil {
+		return ""
+	}
+	return *f.value
+}
+
+// Set implements flag.Value.
+func (f onceFlag) Set(value string) error {
+	if *f.value != "" && *f.value != value {
+		return fmt.Errorf("the flag takes one value, and has %.100q already", *f.value)
+	}
+	*f.value = value
+	return nil
+}
+
+// givenFlags returns the names of the flags in the arguments.
+func givenFlags(flags *flag.FlagSet) (names []string) {
+	flags.Visit(func(f *flag.Flag) { names = append(names, f.Name) })
+	return names
+}
+
+// checkFlags returns an error if a flag was given that a command does not have.
+func checkFlags(name string, given []string) error {
+	for _, f := range given {
+		if f == "json" || slices.Contains(commands[name].flags, f) {
+			continue
+		}
+		if name == "keys" {
+			return fmt.Errorf("keys has no flag -%s: it applies to all members", f)
+		}
+		return fmt.Errorf("%s has no flag -%s", name, f)
+	}
+	return nil
+}
+
+// noteUnusedByPage says which flags have no effect on a status page. They are no
+// error, because scripts pass the same flags with an address and with a URL.
+func (r *request) noteUnusedByPage(given []string) {
+	var unused []string
+	for _, f := range given {
+		forPings := f == "label" || f == "key-file" || f == "tcp"
+		forHTTPS := strings.HasPrefix(f, "tls-") && r.page.url.Scheme != "https"
+		if (forPings || forHTTPS) && r.near == "" {
+			unused = append(unused, "-"+f)
+		}
+	}
+	if len(unused) > 0 {
+		fmt.Fprintln(r.notes, "memberlist: this status page is read without", strings.Join(unused, ", "))
+	}
+}
