@@ -5,6 +5,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -24,16 +25,27 @@ func detectionTime(conf *memberlist.Config) time.Duration {
 // failed is expected back, unless it was a visitor.
 func (n *Node) removeMember(m *memberlist.Node) {
 	n.mu.RLock()
-	last, _ := n.store.Announcement(m.Name)
+	wasVisitor := n.isVisitor(m.Name)
 	n.mu.RUnlock()
 	n.setMember(m.Name, nil)
 	switch {
-	case m.State == memberlist.StateLeft || decodeProfile(m.Name, last.Profile).status() == Visiting:
+	case m.State == memberlist.StateLeft || wasVisitor:
 		n.dismiss(m.Name)
 	case n.numMembers.Load() == 1: // the end of the others is no gap in a topic
 		n.tasks.start(func() { n.findEnded(n.stopping) })
 	}
 }
+
+// isVisitor reports whether the directory shows a member, which may be gone, as a
+// visitor. n.mu is held.
+func (n *Node) isVisitor(name string) bool {
+	a, _ := n.store.Announcement(name)
+	return decodeProfile(name, a.Profile).status() == Visiting
+}
+
+// absent returns the members that are expected back. A visitor is not, even if no
+// member has dismissed it yet. n.mu is held.
+func (n *Node) absent() []string { return slices.DeleteFunc(n.store.Absent(), n.isVisitor) }
 
 // dismiss records that a member is not expected back, and reports whether it was.
 func (n *Node) dismiss(name string) (wasAbsent bool) {

@@ -209,7 +209,7 @@ func (n *Node) keyHolders() []string {
 	defer n.mu.Unlock()
 	names := slices.Collect(maps.Keys(n.members))
 	if len(names) > 0 {
-		names = append(names, n.store.Absent()...)
+		names = append(names, n.absent()...)
 	}
 	slices.Sort(names)
 	return names
@@ -217,10 +217,10 @@ func (n *Node) keyHolders() []string {
 
 // requiredKeyHolders is keyHolders without visitors, for which nobody waits.
 func (n *Node) requiredKeyHolders() []string {
-	return slices.DeleteFunc(n.keyHolders(), func(name string) bool {
-		m, _ := n.Member(name)
-		return m.Status == Visiting
-	})
+	names := n.keyHolders()
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return slices.DeleteFunc(names, n.isVisitor)
 }
 
 // changeOwnKeys is the handler of keyQuery.

@@ -37,7 +37,7 @@ func (n *Node) absentForOlder(context.Context, string, struct{}) (map[string]tim
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	ages := make(map[string]time.Duration)
-	for _, name := range n.store.Absent() {
+	for _, name := range n.absent() {
 		ages[name] = 24*time.Hour - time.Minute
 	}
 	return ages, nil
