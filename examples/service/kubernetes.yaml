@@ -1,4 +1,11 @@
-# Runs three instances of the service: kubectl apply -f kubernetes.yaml
+# Runs three instances of the service. Build and push the image of the Dockerfile,
+# and put its name below. Then, in each namespace:
+#
+#   memberlist keygen gossip.key
+#   kubectl create secret generic cache-gossip --from-file=key=gossip.key
+#   kubectl apply -f kubernetes.yaml
+#
+# The pods meet the level "restricted" of the Pod Security Standards.
 #
 # The instances find each other through this headless service. It must also
 # list pods that are not ready, because a pod is ready only after it has joined.
@@ -31,6 +38,9 @@ metadata:
   name: cache
 spec:
   maxUnavailable: 1
+  # A pod that is not ready serves nobody. By default, it would block the
+  # maintenance of its node as long as another pod is not ready either.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app: cache}
 ---
@@ -41,6 +51,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: cache-members
+  # With the default, a pod that is not ready blocks a rollback and the replacement
+  # of lost pods. An update still replaces one pod at a time.
+  podManagementPolicy: Parallel
   selector:
     matchLabels: {app: cache}
   template:
@@ -50,10 +63,33 @@ spec:
       # preStop takes 5 seconds. After SIGTERM, an instance drains and completes
       # its requests within 15 seconds, and leaves the cluster within 10 seconds.
       terminationGracePeriodSeconds: 35
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: cache
           image: registry.example.com/cache:1
-          args: ["-http", ":8080", "-admin", ":8081", "cache-members"]
+          # Addresses are reused, and DNS answers can be outdated. The label keeps
+          # the pods of two namespaces from joining each other.
+          args: ["-label", "cache.$(NAMESPACE)", "-http", ":8080", "-admin", ":8081", "cache-members"]
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            # After "memberlist keys" has changed the key, put the new one into the
+            # secret: a pod reads it when it starts.
+            - name: GOSSIP_KEY
+              valueFrom:
+                secretKeyRef: {name: cache-gossip, key: key}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
           ports:
             - {name: http, containerPort: 8080}
             - {name: admin, containerPort: 8081}

@@ -155,6 +155,9 @@ func TestManifest(t *testing.T) {
 	if err := s.parse(args); err != nil {
 		t.Fatal(err)
 	}
+	if !strings.Contains(s.conf.Label, "$(NAMESPACE)") {
+		t.Errorf("the label %q is the same in all namespaces", s.conf.Label)
+	}
 	seeds, err := s.seeds(t.Context())
 	if err != nil || len(seeds) != 1 {
 		t.Fatalf("seeds %v, %v", seeds, err)
@@ -166,9 +169,42 @@ func TestManifest(t *testing.T) {
 		fmt.Sprintf("{name: gossip-udp, containerPort: %d, protocol: UDP}", s.conf.BindPort),
 		fmt.Sprintf("{name: gossip-tcp, containerPort: %d}", s.conf.BindPort),
 		"httpGet: {path: /ready, port: admin}",
+		"- name: " + keyVariable + "\n", "fieldPath: metadata.namespace",
+		"podManagementPolicy: Parallel", "unhealthyPodEvictionPolicy: AlwaysAllow",
+		// The level "restricted" of the Pod Security Standards requires these.
+		"runAsNonRoot: true", "seccompProfile: {type: RuntimeDefault}", "allowPrivilegeEscalation: false", "capabilities: {drop: [ALL]}",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the manifest does not contain %q", want)
 		}
+	}
+}
+
+// The image is built with the Go version of the module, and has the user of the
+// manifest.
+func TestDockerfile(t *testing.T) {
+	find := func(file, pattern string) string {
+		text, err := os.ReadFile(file)
+		match := regexp.MustCompile("(?m)" + pattern).FindSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s has no %s: %v", file, pattern, err)
+		}
+		return string(match[1])
+	}
+	if got, want := find("Dockerfile", `^FROM golang:([\d.]+)`), find("../../go.mod", `^go (\d+\.\d+)`); got != want {
+		t.Errorf("the image has Go %s, and the module needs %s", got, want)
+	}
+	if got, want := find("Dockerfile", `^USER (\d+)`), find("kubernetes.yaml", `runAsUser: (\d+)`); got != want {
+		t.Errorf("the image has the user %s, and the pod %s", got, want)
+	}
+}
+
+func TestKeyFromEnvironment(t *testing.T) {
+	s := settings{conf: memberlist.DefaultLANConfig()}
+	if err := s.setKeys("MDEyMzQ1Njc4OWFiY2RlZg==\n"); err != nil || !s.conf.EncryptionEnabled() {
+		t.Errorf("a key as keygen stores it: %v", err)
+	}
+	if err := s.setKeys("secret"); err == nil || !strings.Contains(err.Error(), keyVariable) {
+		t.Errorf("no key: %v", err)
 	}
 }
