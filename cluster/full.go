@@ -39,7 +39,7 @@ func (f *fullness) update(used, limit int) (changed bool) {
 // checkFull is called after each step of the store. n.mu is held.
 func (n *Node) checkFull() {
 	switch {
-	case !n.fullness.update(n.store.Size(), n.opts.MaxBytes):
+	case !n.fullness.update(n.store.Used(), n.opts.MaxBytes):
 	case n.fullness.isFull:
 		n.problems.Set(diagnose.StoreFull, "", fmt.Sprintf("Shared data has reached Options.MaxBytes, which is %d. "+
 			"Put fails for new keys and longer values. Delete keys, or raise the limit on all members.", n.opts.MaxBytes))
@@ -56,7 +56,7 @@ func (n *Node) reportRefusal(name string, err error) {
 		n.problems.SetFor(refusalMemory, diagnose.TopicsFull, name, fmt.Sprintf(
 			"Publish to the topic %q fails: too many messages were published within a minute.", name))
 	case errors.Is(err, replica.ErrFull):
-		n.updateStore(func(store *replica.Member, _ replica.Time) { n.fullness.refusedAt = store.Size() })
+		n.updateStore(func(store *replica.Member, _ replica.Time) { n.fullness.refusedAt = store.Used() })
 		// Programs compare ErrFull with ==, so only the log can have the details.
 		n.log.Warn("full", "no room for more shared data", slog.String("name", name), slog.Int("MaxBytes", n.opts.MaxBytes))
 	}

@@ -50,7 +50,7 @@ func TestFullStoreIsAProblemUntilThereIsRoom(t *testing.T) {
 						_ = carts.Delete(fmt.Sprint(i))
 					}
 				}
-				time.Sleep(80 * time.Second)
+				time.Sleep(20 * time.Second)
 				wantProblem(t, c.nodes[0], diagnose.StoreFull, false)
 				wantProblem(t, c.nodes[1], diagnose.StoreFull, false)
 			})
