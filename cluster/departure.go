@@ -1,7 +1,7 @@
 package cluster
 
-// This file tells the store why a member is gone. The store decides who is
-// absent and may return.
+// This file is about members that are gone. It tells the store why they are, and
+// the store decides who is absent and may return.
 
 import (
 	"context"
@@ -12,6 +12,18 @@ import (
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 )
+
+// LastTags returns the tags that a member had when this node saw it fail. They are
+// nil if the member has returned, or has failed before this node started. The map
+// must not be modified. Node.Member has the tags of living members.
+func (n *Node) LastTags(name string) map[string]string {
+	if !n.isCreated() {
+		return nil
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return decodeProfile(name, n.store.LastProfile(name)).Tags
+}
 
 // detectionTime returns the longest usual time from the failure of a member
 // until it is declared dead: a few probes, and a suspicion that lasts three times

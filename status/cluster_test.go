@@ -182,5 +182,8 @@ func TestLabelsOfFailedMember(t *testing.T) {
 		if text := get(h, "/json", "").Body.String(); !strings.Contains(text, `"code":"process_ended","tags":{"version":"b"},"zone":"b"`) {
 			t.Errorf("got %s", text)
 		}
+		if text := get(status.Handler(lists[0]), "/json", "").Body.String(); !strings.Contains(text, `"tags":{"version":"b"}`) {
+			t.Errorf("a page that has never seen the member alive has %s", text)
+		}
 	})
 }

@@ -60,7 +60,7 @@ func (t *memberTable) read() (all []member) {
 	for _, row := range t.list.MemberTable() {
 		m := newMember(&row, node)
 		m.Self = m.Name == self
-		if m.Status == 0 { // also if it has failed after the table was read
+		if m.Status == 0 && m.Tags == nil { // also if it has failed after the table was read
 			m.Tags = t.labels[m.Name].Tags
 		}
 		if row.Node.State > memberlist.StateSuspect {
@@ -91,6 +91,9 @@ func newMember(row *memberlist.MemberStatus, node *cluster.Node) member {
 	if node != nil {
 		own, _ := node.Member(m.Name)
 		m.Status, m.Check, m.Tags, m.Zone = own.Status, own.CheckError, own.Tags, cmp.Or(m.Zone, own.Zone)
+		if own.Status == 0 {
+			m.Tags = node.LastTags(m.Name)
+		}
 	}
 	return m
 }
