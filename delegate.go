@@ -70,7 +70,8 @@ type Delegate interface {
 	//     may have queued a broadcast;
 	//   - every Config.GossipInterval, unless the application has called
 	//     PollBroadcasts;
-	//   - sometimes when a ping or an ack is sent, to fill the packet.
+	//   - sometimes when a ping or an ack is sent, to fill the packet;
+	//   - by Leave, until it returns nothing.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one

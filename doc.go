@@ -3,23 +3,6 @@
 // exchange messages. There is no leader and no server: nodes probe each other
 // and gossip, as described in the papers on SWIM and Lifeguard.
 //
-// The API and the wire format are those of github.com/hashicorp/memberlist.
-// Nodes of both libraries can form one cluster, and a program migrates by
-// changing the import path.
-//
-// # Create or cluster.New
-//
-// Use [Create] if the program needs the list of members, or has its own protocol
-// on top of it, as programs written for hashicorp/memberlist do. The program
-// then joins and leaves, and implements a [Delegate] for its own data.
-//
-// Use New of package [github.com/memberlist/memberlist/cluster] if members
-// share data, send each other requests, or divide work into shards. It creates a
-// Memberlist, keeps it joined to its seeds, and needs no Delegate. Its method
-// Memberlist returns that Memberlist, so all of this package is available, too.
-//
-// # A node
-//
 // [Create] starts a node, and [Memberlist.Join] joins a cluster, given the
 // address of at least one member. [Memberlist.Members] then returns all
 // members, including the node itself:
@@ -40,6 +23,21 @@
 // [Memberlist.Leave] notifies the other members, so that they do not declare
 // the node dead. [Memberlist.Shutdown] stops the node. Methods that wait for
 // other nodes have a variant with a context.
+//
+// The API and the wire format are those of github.com/hashicorp/memberlist.
+// Nodes of both libraries can form one cluster, and a program migrates by
+// changing the import path.
+//
+// # Create or cluster.New
+//
+// Use [Create] if the program needs the list of members, or has its own
+// protocol on top of it, as programs written for hashicorp/memberlist do. The
+// program then joins and leaves, and implements a [Delegate] for its own data.
+//
+// Use New of package [github.com/memberlist/memberlist/cluster] if members
+// share data, send each other requests, or divide work into shards. It creates
+// a Memberlist, keeps it joined to its seeds, and needs no Delegate. Its method
+// Memberlist returns that Memberlist, so all of this package is available, too.
 //
 // # Which list of members
 //
@@ -89,8 +87,8 @@
 //     exchange repairs lost broadcasts.
 //
 // Delegates may call the methods of [Memberlist], with one exception: see
-// [Delegate]. A delegate method that blocks does not stop failure detection. The
-// documentation of each method says what the method delays.
+// [Delegate]. A delegate method that blocks does not stop failure detection.
+// The documentation of each method says what the method delays.
 //
 // # Security
 //

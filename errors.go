@@ -14,20 +14,20 @@ import (
 // Errors for errors.Is. They may be wrapped.
 var (
 	// ErrShutdown is returned after Shutdown.
-	ErrShutdown = stream.ErrClosed
+	ErrShutdown = errShutdown
 
 	// ErrLeft is returned by UpdateNode, UpdateMeta and JoinMissing after
 	// Leave, until the next Join.
-	ErrLeft = stream.ErrLeft
+	ErrLeft = errLeft
 
 	// ErrRefused is returned by WaitReady and by Start of package cluster if the
 	// seeds of a node refuse it, for example because of another key or label.
-	ErrRefused = join.ErrRefused
+	ErrRefused = errRefused
 
 	// ErrMessageTooLarge is returned for a message that is too large for a
 	// packet. SendReliable returns it for messages of more than 20 MiB, and
 	// TryQueueBroadcast for those longer than MaxMessageSize.
-	ErrMessageTooLarge = stream.ErrTooLarge
+	ErrMessageTooLarge = errTooLarge
 
 	// ErrMetaTooLarge is returned if the metadata exceeds MetaMaxSize, or if
 	// name and metadata together do not fit into a packet of
@@ -36,7 +36,17 @@ var (
 
 	// ErrNameRequired is returned for an address without a node name if
 	// Config.RequireNodeNames is set.
-	ErrNameRequired = errors.New("a node name is required (" + wordsNameRequired + ")")
+	ErrNameRequired = errNameRequired
+)
+
+// The values of the errors above. Most come from the packages that return them,
+// whose names the documentation should not show.
+var (
+	errShutdown     = stream.ErrClosed
+	errLeft         = stream.ErrLeft
+	errRefused      = join.ErrRefused
+	errTooLarge     = stream.ErrTooLarge
+	errNameRequired = errors.New("a node name is required (" + wordsNameRequired + ")")
 )
 
 // JoinError is the error for one address passed to Join. If Join reaches no

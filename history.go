@@ -14,16 +14,16 @@ type HistoryKind uint8
 
 // The kinds of history entries.
 const (
-	HistoryJoined      = HistoryKind(diagnose.Joined)      // the member is new or has returned
-	HistoryUpdated     = HistoryKind(diagnose.Updated)     // its metadata or address changed
-	HistoryProbeFailed = HistoryKind(diagnose.ProbeFailed) // it did not answer this node
-	HistorySuspected   = HistoryKind(diagnose.Suspected)   // some node reported that it does not answer
-	HistoryConfirmed   = HistoryKind(diagnose.Confirmed)   // another node reported the same
-	HistoryRefuted     = HistoryKind(diagnose.Refuted)     // it refuted the suspicion
-	HistoryDied        = HistoryKind(diagnose.Died)        // it did not refute the suspicion in time
-	HistoryLeft        = HistoryKind(diagnose.Left)        // it left, or was removed by ForceRemove
-	HistorySuppressed  = HistoryKind(diagnose.Suppressed)  // it failed too often, and must answer pings for some time before it is a member again
-	HistoryReconnected = HistoryKind(diagnose.Reconnected) // it answered this node again after it had failed
+	HistoryJoined      HistoryKind = iota // the member is new or has returned
+	HistoryUpdated                        // its metadata or address changed
+	HistoryProbeFailed                    // it did not answer this node
+	HistorySuspected                      // some node reported that it does not answer
+	HistoryConfirmed                      // another node reported the same
+	HistoryRefuted                        // it refuted the suspicion
+	HistoryDied                           // it did not refute the suspicion in time
+	HistoryLeft                           // it left, or was removed by ForceRemove
+	HistorySuppressed                     // it failed too often, and must answer pings for some time before it is a member again
+	HistoryReconnected                    // it answered this node again after it had failed
 )
 
 // String returns the kind in lower case, for example "probe failed".

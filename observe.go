@@ -12,7 +12,9 @@ import (
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// MemberStatus is a row of the member table.
+// MemberStatus is a row of [Memberlist.MemberTable]: what this node has observed
+// of a member. It is unrelated to Status of package cluster, with which a member
+// itself announces whether it takes work.
 type MemberStatus struct {
 	Node  *Node     // Node.State may have any value, not only StateAlive
 	Since time.Time // when this node learned of Node.State
@@ -31,9 +33,8 @@ type MemberStatus struct {
 	// just refuted a suspicion, such as "the process has ended". It is "" if it
 	// is not known. Explain may find it.
 	Cause string
-	// CauseCode names the Cause for programs, such as "process_ended".
-	// docs/monitoring.md lists the codes.
-	CauseCode string
+	// CauseCode names the Cause for programs, such as CodeProcessEnded.
+	CauseCode Code
 }
 
 // MemberTable returns, in no particular order, this node, the members, those

@@ -53,7 +53,8 @@ func (a *Address) String() string {
 // Transport.
 //
 // All methods must be safe for concurrent use. Package memberlisttest tests a
-// Transport.
+// Transport. A node also uses the methods of [NodeAwareTransport],
+// [BoundTransport] and [RejectingTransport], if the transport has them.
 type Transport interface {
 	// FinalAdvertiseAddr returns the address to advertise to other members.
 	// Create calls it once, with Config.AdvertiseAddr, which may be empty, and
@@ -100,6 +101,31 @@ type NodeAwareTransport interface {
 	// DialAddressTimeout is DialTimeout with the name of the node, which may be
 	// empty.
 	DialAddressTimeout(addr Address, timeout time.Duration) (net.Conn, error)
+}
+
+// BoundTransport is a Transport over TCP connections of this host, such as that
+// of package tcptransport. A node uses the additional method in two ways. If the
+// transport listens on all addresses and Config.AdvertiseAddr is empty, the node
+// advertises another address when the host loses the current one. And it can
+// tell a seed that refuses it from one that is down.
+type BoundTransport interface {
+	Transport
+
+	// BindAddr returns the address that the transport listens on. It is
+	// unspecified, such as 0.0.0.0, for all addresses of the host.
+	BindAddr() netip.Addr
+}
+
+// RejectingTransport is a Transport that rejects some connections itself, for
+// example because of their certificates. Memberlist.Problems and
+// Memberlist.Explain then show the reasons.
+type RejectingTransport interface {
+	Transport
+
+	// OnRejected is called once, by Create. The transport calls report for each
+	// connection that it rejects, from any goroutine. report does not block. It
+	// ignores an address that is not a *net.TCPAddr.
+	OnRejected(report func(from net.Addr, err error))
 }
 
 // IngestionAwareTransport is a Transport that accepts packets and streams from

@@ -77,7 +77,8 @@ type Config struct {
 }
 
 // Transport sends packets and streams over one TCP port. It implements
-// memberlist.NodeAwareTransport. All methods are safe for concurrent use.
+// [memberlist.NodeAwareTransport], [memberlist.BoundTransport] and
+// [memberlist.RejectingTransport]. All methods are safe for concurrent use.
 type Transport struct {
 	verifyNames bool
 	tls         *credentials // nil without TLS
@@ -103,7 +104,11 @@ type Transport struct {
 	byAddr     map[string]*packetConn // the latest packet connection to each address
 }
 
-var _ memberlist.NodeAwareTransport = (*Transport)(nil)
+var (
+	_ memberlist.NodeAwareTransport = (*Transport)(nil)
+	_ memberlist.BoundTransport     = (*Transport)(nil)
+	_ memberlist.RejectingTransport = (*Transport)(nil)
+)
 
 // New listens on one TCP port for packets and streams.
 //

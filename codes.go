@@ -1,0 +1,60 @@
+package memberlist
+
+// Code names the kind of a [Problem], or the cause in a [MemberStatus]. Programs
+// and alerts may rely on its text. Later versions add codes.
+type Code = string
+
+// Problems of this node and its network.
+const (
+	CodeNotMember    Code = "not_member"    // it has left, was not admitted, or has shut down
+	CodeCutOff       Code = "cut_off"       // it receives nothing
+	CodeNotHeard     Code = "not_heard"     // it receives, but nobody answers it
+	CodeNotReached   Code = "not_reached"   // members answer, but do not reach its advertised address
+	CodeUDPBlocked   Code = "udp_blocked"   // members answer only through others, or over TCP
+	CodeNameConflict Code = "name_conflict" // two nodes have the same name
+	CodeJoinFailed   Code = "join_failed"   // an address could not be joined
+	CodeJoinRefused  Code = "join_refused"  // a seed runs, but the join was refused
+)
+
+// Reasons why a message or a connection was refused.
+const (
+	CodeWrongKey           Code = "wrong_key"           // no key of this node decrypts the message
+	CodeSenderHasNoKey     Code = "sender_has_no_key"   // the sender does not encrypt, but must
+	CodeNodeHasNoKey       Code = "node_has_no_key"     // the sender encrypts, but this node has no key
+	CodeWrongLabel         Code = "wrong_label"         // the sender has another Config.Label
+	CodeWrongVersion       Code = "wrong_version"       // not all members understand its version
+	CodeWrongTransport     Code = "wrong_transport"     // it has another transport, or other TLS settings
+	CodeCertificateExpired Code = "certificate_expired" // its certificate has expired
+	CodeCertificateInvalid Code = "certificate_invalid" // its certificate is invalid for another reason
+	CodeCertificateRefused Code = "certificate_refused" // it does not accept the certificate of this node
+	CodeBadMessage         Code = "bad_message"         // any other reason
+)
+
+// Problems of a node of package cluster.
+const (
+	CodeDiskFull       Code = "disk_full"       // there is no space to store shared data
+	CodeDiskFailing    Code = "disk_failing"    // it cannot be stored for another reason
+	CodeStoreFull      Code = "store_full"      // shared data has reached its limit in memory
+	CodeTopicsFull     Code = "topics_full"     // messages of topics have reached their limit
+	CodeInvalidName    Code = "invalid_name"    // a map or topic could not be opened
+	CodeQueriesDropped Code = "queries_dropped" // too many queries arrive, or their handlers hang
+	CodeKeysNotStored  Code = "keys_not_stored" // changed keys could not be stored
+	CodeCheckFailing   Code = "check_failing"   // the health check of this node fails
+	CodeShardStuck     Code = "shard_stuck"     // shards cannot start or move, or return early
+	CodeShardsDiffer   Code = "shards_differ"   // members have opened different numbers of shards
+	CodeNoQuorum       Code = "no_quorum"       // no majority allows this node to run shards
+)
+
+// Causes of the failure of a member. CodeCutOff, CodeNameConflict and the reasons
+// for a refusal can be causes, too.
+const (
+	CodeProcessEnded  Code = "process_ended"  // its host refuses connections
+	CodeProcessPaused Code = "process_paused" // its host accepts connections, but nothing answers
+	CodeOverloaded    Code = "overloaded"     // the same, but it still sends pings
+	CodeHostDown      Code = "host_down"      // nothing answers any more; a partition looks the same
+	CodeOneWay        Code = "one_way"        // it sends pings, but answers nothing
+	CodeFirewall      Code = "firewall"       // it sends pings, but connections to it are refused
+	CodeWrongAddress  Code = "wrong_address"  // its pings come from another address than it advertises
+	CodeUnreachable   Code = "unreachable"    // several of these causes fit
+	CodeReturning     Code = "returning"      // it answers again
+)
