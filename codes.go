@@ -1,7 +1,7 @@
 package memberlist
 
-// Code names the kind of a [Problem], or the cause in a [MemberStatus]. Programs
-// and alerts may rely on its text. Later versions add codes.
+// Code names the kind of a [Problem], or the cause in a [MemberStatus].
+// Programs and alerts may rely on its text. Later versions add codes.
 type Code = string
 
 // Problems of this node and its network.
@@ -45,8 +45,8 @@ const (
 	CodeNoQuorum       Code = "no_quorum"       // no majority allows this node to run shards
 )
 
-// Causes of the failure of a member. CodeCutOff, CodeNameConflict and the reasons
-// for a refusal can be causes, too.
+// Causes of the failure of a member. CodeCutOff, CodeNameConflict and the
+// reasons for a refusal can be causes, too.
 const (
 	CodeProcessEnded  Code = "process_ended"  // its host refuses connections
 	CodeProcessPaused Code = "process_paused" // its host accepts connections, but nothing answers

@@ -20,8 +20,9 @@ var (
 	// Leave, until the next Join.
 	ErrLeft = errLeft
 
-	// ErrRefused is returned by WaitReady and by Start of package cluster if the
-	// seeds of a node refuse it, for example because of another key or label.
+	// ErrRefused is returned by WaitReady and by Start of package cluster if
+	// the seeds of a node refuse it, for example because of another key or
+	// label.
 	ErrRefused = errRefused
 
 	// ErrMessageTooLarge is returned for a message that is too large for a

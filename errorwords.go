@@ -12,9 +12,9 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// hashicorp/memberlist exports no errors, so programs recognize them by words in
-// their texts. The errors of this package contain these words, too, usually in
-// parentheses at the end. They were recorded from a running v0.7.0, and
+// hashicorp/memberlist exports no errors, so programs recognize them by words
+// in their texts. The errors of this package contain these words, too, usually
+// in parentheses at the end. They were recorded from a running v0.7.0, and
 // dropin/testdata/program checks them with both libraries.
 const (
 	wordsTwoLogs      = "cannot specify both LogOutput and Logger; please choose a single log configuration setting"

@@ -52,7 +52,8 @@ func ExampleValidate() {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.ProbeTimeout = "web-1", 2*time.Second
 	fmt.Println(memberlist.Validate(conf))
-	// Output: ProbeTimeout 2s leaves no time for indirect pings within ProbeInterval 1s
+	// Output: ProbeTimeout 2s leaves no time for indirect pings within
+	// ProbeInterval 1s
 }
 
 // One address that answers is enough.
@@ -212,8 +213,8 @@ func ExampleFetchMembers() {
 	// Output: [web-1]
 }
 
-// "openssl rand -base64 32" prints a new key. Programs read it from a file or an
-// environment variable.
+// "openssl rand -base64 32" prints a new key. Programs read it from a file or
+// an environment variable.
 func ExampleParseKeyring() {
 	keyring, err := memberlist.ParseKeyring([]byte("5+U9JAKfOsDybfqV7tl1qq1la4edJpZJedrjWDfihyA=\n"))
 	if err != nil {

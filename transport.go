@@ -104,10 +104,10 @@ type NodeAwareTransport interface {
 }
 
 // BoundTransport is a Transport over TCP connections of this host, such as that
-// of package tcptransport. A node uses the additional method in two ways. If the
-// transport listens on all addresses and Config.AdvertiseAddr is empty, the node
-// advertises another address when the host loses the current one. And it can
-// tell a seed that refuses it from one that is down.
+// of package tcptransport. A node uses the additional method in two ways. If
+// the transport listens on all addresses and Config.AdvertiseAddr is empty, the
+// node advertises another address when the host loses the current one. And it
+// can tell a seed that refuses it from one that is down.
 type BoundTransport interface {
 	Transport
 
@@ -201,7 +201,8 @@ func peerAt(a Address) swim.Peer {
 	return swim.Peer{Name: a.Name, Opaque: a.Addr}
 }
 
-// peer returns peerAt(n.FullAddress()), usually without the detour through text.
+// peer returns peerAt(n.FullAddress()), usually without the detour through
+// text.
 func (n *Node) peer() swim.Peer {
 	if addr := address.FromBytes(n.Addr, n.Port); addr.IsValid() {
 		return swim.Peer{Name: n.Name, Addr: addr}

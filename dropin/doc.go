@@ -1,6 +1,6 @@
 // Package memberlist lets programs that import github.com/hashicorp/memberlist
-// use github.com/memberlist/memberlist, without a change of their source. Add
-// this line to the go.mod of the program, and run go mod tidy:
+// use github.com/memberlist/memberlist, without a change of their source.
+// Add this line to the go.mod of the program, and run go mod tidy:
 //
 //	replace github.com/hashicorp/memberlist => github.com/memberlist/memberlist/dropin v0.3.0
 //

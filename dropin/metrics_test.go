@@ -22,8 +22,8 @@ func TestRequiredGoMetricsHasCompat(t *testing.T) {
 	}
 }
 
-// TestProgramsWithOldGoMetricsCompile follows the steps of docs/migration.md for
-// programs that import the package compat of go-metrics.
+// TestProgramsWithOldGoMetricsCompile follows the steps of docs/migration.md
+// for programs that import the package compat of go-metrics.
 func TestProgramsWithOldGoMetricsCompile(t *testing.T) {
 	if os.Getenv("DROPIN_CONSUMERS") != "all" {
 		t.Skip("runs only with DROPIN_CONSUMERS=all")

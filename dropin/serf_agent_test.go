@@ -18,8 +18,8 @@ import (
 
 // This file runs Serf agents as processes on loopback.
 
-// serfPrograms has the path of the program serf, by the library that it was built
-// with: withReference or withThisLibrary.
+// serfPrograms has the path of the program serf, by the library that it was
+// built with: withReference or withThisLibrary.
 type serfPrograms map[bool]string
 
 func buildSerf(t *testing.T) serfPrograms {

@@ -6,11 +6,12 @@
 // The names of the metrics begin with memberlist_. Package status serves the
 // same metrics at /metrics, so Prometheus should scrape only one of the two.
 //
-// If the program has configured go-metrics without a prefix, its Prometheus sink
-// exports memberlist_health_score, too. The series of this package then has the
-// label source="promcollector".
+// If the program has configured go-metrics without a prefix, its Prometheus
+// sink exports memberlist_health_score, too. The series of this package then
+// has the label source="promcollector".
 //
-// The folder alerts has alerting rules and a Grafana dashboard for these metrics.
+// The folder alerts has alerting rules and a Grafana dashboard for these
+// metrics.
 //
 // OpenTelemetry reads the metrics through its bridge for Prometheus:
 //
@@ -69,10 +70,10 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 
 // metrics returns the metrics of the node.
 //
-// The Prometheus sink of go-metrics exports the health score under the same name,
-// and uses this name as its help text. A Registry fails as a whole if two help
-// texts of a metric differ, or if two of its series have the same labels: see
-// Registry.Gather. Both names are in use, so neither can change.
+// The Prometheus sink of go-metrics exports the health score under the same
+// name, and uses this name as its help text. A Registry fails as a whole if two
+// help texts of a metric differ, or if two of its series have the same labels:
+// see Registry.Gather. Both names are in use, so neither can change.
 func (c *collector) metrics() []status.Metric {
 	all := status.Metrics(c.list)
 	for i := range all {
@@ -83,8 +84,8 @@ func (c *collector) metrics() []status.Metric {
 	return all
 }
 
-// sinkUsesSameNames reports whether the program has configured go-metrics so that
-// its gauges get no prefix. It cannot be asked for the kind of its sink.
+// sinkUsesSameNames reports whether the program has configured go-metrics so
+// that its gauges get no prefix. It cannot be asked for the kind of its sink.
 func sinkUsesSameNames() bool {
 	m := metrics.Default()
 	configured := m.TimerGranularity != 0 || m.FilterDefault

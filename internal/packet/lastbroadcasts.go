@@ -24,13 +24,13 @@ type userProgress struct {
 	lastAt   time.Time // when a message of the application was last sent; zero if never
 }
 
-// SendLastBroadcasts sends user broadcasts until there are none, and the last one
-// of the application is a gossip interval old. Without this pause the leave
+// SendLastBroadcasts sends user broadcasts until there are none, and the last
+// one of the application is a gossip interval old. Without this pause the leave
 // message could overtake it, because hashicorp/memberlist handles the newest
 // packets first. Serf would then report an orderly leave as a failure.
 //
-// SendLastBroadcasts returns at once if there are no recent broadcasts. It takes
-// at most maxLastIntervals, and half the time until the deadline of ctx.
+// SendLastBroadcasts returns at once if there are no recent broadcasts. It
+// takes at most maxLastIntervals, and half the time until the deadline of ctx.
 func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) {
 	u := e.queues.Load().app
 	if u == nil || interval <= 0 || currentSender() == u.sender { // GetBroadcasts cannot wait for itself
@@ -56,8 +56,8 @@ func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duratio
 	}
 }
 
-// requestLastSend makes run call lastSend, and waits for the result. ok is false
-// if ctx is done or the node shuts down first.
+// requestLastSend makes run call lastSend, and waits for the result. ok is
+// false if ctx is done or the node shuts down first.
 func (u *userBroadcasts) requestLastSend(ctx context.Context) (_ userProgress, ok bool) {
 	result := make(chan userProgress, 1)
 	request := u.lastSends
@@ -75,8 +75,8 @@ func (u *userBroadcasts) requestLastSend(ctx context.Context) (_ userProgress, o
 	}
 }
 
-// lastSend sends user broadcasts without the usual delay. It also finds those of
-// which the application has not notified the node.
+// lastSend sends user broadcasts without the usual delay. It also finds those
+// of which the application has not notified the node.
 func (u *userBroadcasts) lastSend() userProgress {
 	if !u.engine.SendUserNow() {
 		return userProgress{finished: true}

@@ -37,8 +37,8 @@ func gitSource(dir, clone, proxies string) source {
 }
 
 // zipSource gets the release and its dependencies as zips from the module cache
-// of a gitSource that has been tried. The go command has packed them there by the
-// rules that a proxy follows.
+// of a gitSource that has been tried. The go command has packed them there by
+// the rules that a proxy follows.
 func zipSource(dir string, git source) source {
 	return source{name: "module zips", dir: dir, env: append(isolated(dir),
 		"GOPROXY="+cacheAsProxy(moduleCache(git.dir)),
@@ -47,8 +47,8 @@ func zipSource(dir string, git source) source {
 	)}
 }
 
-// isolated returns the environment of a go command that writes only to dir. In the
-// usual module cache, the trial would take the place of the real release.
+// isolated returns the environment of a go command that writes only to dir. In
+// the usual module cache, the trial would take the place of the real release.
 func isolated(dir string) []string {
 	return []string{
 		"GOMODCACHE=" + moduleCache(dir), "GOBIN=" + dir, "GOWORK=off",
@@ -61,8 +61,8 @@ func isolated(dir string) []string {
 
 func moduleCache(dir string) string { return filepath.Join(dir, "modules") }
 
-// dependencyProxies returns a value for GOPROXY: the usual module cache, and then
-// the usual proxies.
+// dependencyProxies returns a value for GOPROXY: the usual module cache, and
+// then the usual proxies.
 func dependencyProxies(ctx context.Context) (string, error) {
 	values, err := command{}.run(ctx, "go", "env", "GOMODCACHE", "GOPROXY")
 	cache, proxies, _ := strings.Cut(values, "\n")
@@ -120,8 +120,8 @@ func (s source) tryCommand(ctx context.Context, version string) error {
 	return err
 }
 
-// tryProgram makes a new module of one of programs, and runs it. Its argument is
-// the path of the command memberlist.
+// tryProgram makes a new module of one of programs, and runs it. Its argument
+// is the path of the command memberlist.
 func (s source) tryProgram(ctx context.Context, name string, addModule []string, version string) error {
 	c := command{dir: filepath.Join(s.dir, name), env: s.env}
 	files, err := fs.Sub(programs, "testdata/"+name)

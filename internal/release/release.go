@@ -26,8 +26,8 @@ type release struct {
 // path would need a suffix (https://go.dev/ref/mod#major-version-suffixes).
 var validVersion = regexp.MustCompile(`^v[01]\.(0|[1-9]\d*)\.(0|[1-9]\d*)(-[0-9A-Za-z.-]+)?$`)
 
-// findRelease returns the latest commit of the repository that contains dir. The
-// error lists all reasons why it cannot get the version.
+// findRelease returns the latest commit of the repository that contains dir.
+// The error lists all reasons why it cannot get the version.
 func findRelease(ctx context.Context, dir, version string) (*release, error) {
 	r := &release{repo: command{dir: dir}, version: "v" + strings.TrimPrefix(strings.TrimSpace(version), "v")}
 	if !validVersion.MatchString(r.version) {
@@ -52,9 +52,9 @@ func (r *release) checkCommitted(ctx context.Context) error {
 	return err
 }
 
-// versionPlaces are the files that name the version. It is the group of the first
-// match. Other projects ignore the replace lines of a go.mod, so a wrong version
-// there shows only after the release.
+// versionPlaces are the files that name the version. It is the group of the
+// first match. Other projects ignore the replace lines of a go.mod, so a wrong
+// version there shows only after the release.
 var versionPlaces = []struct {
 	file    string
 	pattern *regexp.Regexp
@@ -66,7 +66,8 @@ var versionPlaces = []struct {
 	{"promcollector/go.mod", regexp.MustCompile(modulePath + ` v(\S+)`)},
 }
 
-// checkVersions returns an error for each of versionPlaces with another version.
+// checkVersions returns an error for each of versionPlaces with another
+// version.
 func (r *release) checkVersions(ctx context.Context) error {
 	var errs []error
 	for _, place := range versionPlaces {
@@ -132,8 +133,8 @@ type command struct {
 	env []string // in addition to the environment of this process
 }
 
-// run runs a program, and returns its output without spaces around it. The error
-// contains all that the program has printed.
+// run runs a program, and returns its output without spaces around it. The
+// error contains all that the program has printed.
 func (c command) run(ctx context.Context, name string, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, name, args...)

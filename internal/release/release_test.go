@@ -87,8 +87,8 @@ func TestObstaclesAreNamed(t *testing.T) {
 	}
 }
 
-// The repository has no command to install, so the check fails after it has tagged
-// its clone.
+// The repository has no command to install, so the check fails after it has
+// tagged its clone.
 func TestBrokenReleaseGetsNoTags(t *testing.T) {
 	t.Setenv("GOPROXY", "off")
 	repo := newTestRepo(t)

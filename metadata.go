@@ -114,7 +114,8 @@ func (m *Memberlist) update(ctx context.Context, u metaUpdate) (skipped bool, er
 		if left {
 			return false
 		}
-		if skipped = !u.confirm(); skipped {
+		skipped = !u.confirm()
+		if skipped {
 			return false
 		}
 		m.updates.announced.Store(u.number)
@@ -162,8 +163,9 @@ func (m *Memberlist) announceAssignedMeta(ctx context.Context) {
 	}
 }
 
-// keepAssignedMeta returns the metadata that was assigned to LocalNode().Meta last,
-// and stores it for nodeMeta. changed reports whether it must be announced.
+// keepAssignedMeta returns the metadata that was assigned to LocalNode().Meta
+// last, and stores it for nodeMeta. changed reports whether it must be
+// announced.
 func (m *Memberlist) keepAssignedMeta() (meta []byte, changed bool) {
 	kept := &m.assigned
 	if m.meta.Load() != nil { // nodeMeta then ignores m.assigned
@@ -176,137 +178,6 @@ func (m *Memberlist) keepAssignedMeta() (meta []byte, changed bool) {
 		meta = *p
 	}
 	return meta, meta != nil && !bytes.Equal(meta, m.self().Meta)
-}
-
-// Leave is LeaveContext with a timeout. 0 and negative values mean no timeout.
-func (m *Memberlist) Leave(timeout time.Duration) error {
-	ctx, cancel := withTimeout(timeout)
-	defer cancel()
-	return text.ExplainTimeout(m.LeaveContext(ctx), timeout)
-}
-
-// LeaveContext notifies the cluster that this node leaves, so that it is not
-// declared dead. It waits until some members have acknowledged the message and
-// one has applied it. If they do not, it returns nil after ten tries. With
-// Config.ProbeByStream or a Config.GossipInterval of 0, it only waits until the
-// message has been sent to enough members. Without other members it does not
-// wait. NotifyLeave for this node is called before LeaveContext returns.
-//
-// First it sends the broadcasts that the Delegate still has, and lets a
-// GossipInterval pass after the last one, so that they arrive before the news
-// of the leave. This takes up to five intervals, and at most half the time until
-// the deadline of ctx. Without recent broadcasts it takes no time.
-//
-// The node continues to answer other nodes until Shutdown, which should follow.
-// Further calls wait for the first one and return nil.
-//
-// A Join that runs concurrently or later makes the node a member again.
-//
-// Errors: ErrShutdown and the error of ctx. If ctx is done first, the message
-// continues to spread.
-func (m *Memberlist) LeaveContext(ctx context.Context) error {
-	select {
-	case m.leaving <- struct{}{}: // also if ctx is done already: the node must leave
-	default:
-		select {
-		case m.leaving <- struct{}{}:
-		case <-ctx.Done():
-			return fmt.Errorf("leave: another call is in progress: %w", ifTimeout(ctx.Err(), wordsLeaveTimeout))
-		}
-	}
-	defer func() { <-m.leaving }()
-	m.packets.SendLastBroadcasts(ctx, m.conf.GossipInterval)
-	acked := make(chan struct{})
-	err := m.announce(ctx, acked, func(c *swim.Machine, now time.Time, sent chan struct{}) bool {
-		return !c.HasLeft() && c.Leave(now, sent, acked)
-	})
-	if err != nil {
-		return fmt.Errorf("leave: %w", ifTimeout(err, wordsLeaveTimeout))
-	}
-	return nil
-}
-
-// announce calls change, which changes this node, and waits until the resulting
-// events are delivered. If change returns true, announce then waits until sent
-// is closed, because the change has been sent to enough members, or until acked
-// is closed. acked may be nil.
-func (m *Memberlist) announce(ctx context.Context, acked <-chan struct{}, change func(c *swim.Machine, now time.Time, sent chan struct{}) (wait bool)) error {
-	sent, wait := make(chan struct{}), false
-	if !m.engine.Step(func(c *swim.Machine, now time.Time) { wait = change(c, now, sent) }) {
-		return ErrShutdown
-	}
-	m.flushEvents(ctx)
-	if !wait {
-		return nil
-	}
-	return m.awaitSpread(ctx, sent, acked)
-}
-
-// awaitSpread waits until a change of this node has been sent to enough
-// members, which closes the channel sent, or until enough members have
-// acknowledged it, which closes the channel acked.
-func (m *Memberlist) awaitSpread(ctx context.Context, sent, acked <-chan struct{}) error {
-	select {
-	case <-sent:
-	case <-acked:
-	case <-m.calls.Closed():
-	case <-ctx.Done():
-	}
-	select { // if several channels are closed, acked takes precedence
-	case <-acked:
-		return nil
-	default:
-	}
-	if m.isShutdown() { // Shutdown closes sent even if the broadcast is not complete
-		return ErrShutdown
-	}
-	if acked != nil {
-		// The caller is Leave. Wait for the queued packets even if ctx is done,
-		// because the program usually calls Shutdown next, which discards them.
-		limit, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
-		defer cancel()
-		m.packets.Flush(acked, limit.Done())
-	}
-	select {
-	case <-sent:
-		return nil
-	default:
-		return fmt.Errorf("the broadcast is not complete: %w", ctx.Err())
-	}
-}
-
-// ForceRemove marks a member as left and notifies the cluster. A member that is
-// alive refutes this and becomes a member again. ForceRemove does not wait for
-// events, so NotifyLeave may call it. It returns an error if no other member,
-// living or failed, has the name.
-func (m *Memberlist) ForceRemove(name string) error {
-	found := false
-	if !m.engine.Step(func(c *swim.Machine, now time.Time) { found = c.ForceRemove(now, name) }) {
-		return ErrShutdown
-	}
-	if !found && !m.notifyRemoved(name) {
-		return fmt.Errorf("force remove: no other member is named %.200q", name)
-	}
-	return nil
-}
-
-// rejoin makes this node a member again if it has left, or if its Alive
-// delegate has refused it. The Alive delegate must accept the node now.
-func (m *Memberlist) rejoin(ctx context.Context) {
-	if self := m.self(); self.State == swim.Left && m.admitted(ctx, self.Identity) {
-		m.engine.Step(func(c *swim.Machine, now time.Time) { c.Rejoin(now) })
-	}
-}
-
-// admitted reports whether the Alive delegate accepts this node. If not, the
-// node sees the members, but is not one itself. Some programs refuse their own
-// node on purpose.
-func (m *Memberlist) admitted(ctx context.Context, self *swim.Identity) bool {
-	err := m.admission.notifyAlive(ctx, newNode(self, StateAlive))
-	if err != nil {
-		m.log.Warn("this node is not a member", "error", err)
-	}
-	return err == nil
 }
 
 // nodeMeta returns the metadata to announce. It is the first of these that is
@@ -333,27 +204,4 @@ func (m *Memberlist) nodeMeta() (meta []byte, err error) {
 		return *assigned, nil
 	}
 	return meta, nil
-}
-
-// hasLeft reports whether this node has left, or its Alive delegate has refused
-// it.
-func (m *Memberlist) hasLeft() (left bool) {
-	m.engine.View(func(c *swim.Machine) { left = c.HasLeft() })
-	return left
-}
-
-// self returns the row of this node in the member table.
-func (m *Memberlist) self() (row swim.Member) {
-	m.engine.View(func(c *swim.Machine) { row = c.Self() })
-	return row
-}
-
-// isShutdown reports whether Shutdown was called.
-func (m *Memberlist) isShutdown() bool {
-	select {
-	case <-m.calls.Closed():
-		return true
-	default:
-		return false
-	}
 }
