@@ -52,8 +52,8 @@ func ExampleValidate() {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.ProbeTimeout = "web-1", 2*time.Second
 	fmt.Println(memberlist.Validate(conf))
-	// Output: ProbeTimeout 2s leaves no time for indirect pings within
-	// ProbeInterval 1s
+	// Output:
+	// ProbeTimeout 2s leaves no time for indirect pings within ProbeInterval 1s
 }
 
 // One address that answers is enough.

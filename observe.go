@@ -33,8 +33,8 @@ type MemberStatus struct {
 	// just refuted a suspicion, such as "the process has ended". It is "" if it
 	// is not known. Explain may find it.
 	Cause string
-	// CauseCode names the Cause for programs, such as CodeProcessEnded.
-	CauseCode Code
+	// CauseCode is the Code of the Cause, such as CodeProcessEnded.
+	CauseCode string
 }
 
 // MemberTable returns, in no particular order, this node, the members, those

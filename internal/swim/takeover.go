@@ -29,20 +29,3 @@ func (r *rival) reject(now instant) { r.rejected, r.at = true, now }
 func (r *rival) justRejected(now instant) bool {
 	return r != nil && r.rejected && now < r.at.after(takeoverPause)
 }
-
-// askOwnRival pings the process that claims the name of this node. After a
-// restart at another address, the members still list the process that has
-// ended. That is no conflict, and must not be reported as one: Serf shuts down
-// if the members know its name at another address.
-func (m *Machine) askOwnRival(c *claim) {
-	id := c.identity()
-	m.emit(Event{Kind: NameClaimed, Other: id})
-	for _, a := range m.asks.bySeq {
-		if a.why == toFindRival && a.identity.Addr == id.Addr {
-			return
-		}
-	}
-	if m.asks.count(toFindRival) < maxOwnRivals {
-		m.asks.check(toFindRival, nil, id, nil, m.params.ProbeTimeout)
-	}
-}
