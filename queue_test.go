@@ -534,7 +534,7 @@ func TestQueueNotifiesNode(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			early += len(in.Take())
 		}
-		if early < 8 { // some messages are prefetched for the next ping, and wait for it
+		if early < 10 {
 			t.Errorf("%d of 10 messages arrived within 10 ms of QueueBroadcast", early)
 		}
 		time.Sleep(2 * time.Second)
@@ -545,4 +545,21 @@ func TestQueueNotifiesNode(t *testing.T) {
 			t.Errorf("%d messages arrived, want the one from elsewhere", n)
 		}
 	})
+}
+
+// Without gossip rounds, user broadcasts travel in the packets of probes.
+func TestBroadcastsArePiggybacked(t *testing.T) {
+	for _, interval := range []time.Duration{0, time.Hour} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			o := newPolledDelegate()
+			var in MessageRecorder
+			a := env.Create("a", func(c *Config) { c.Delegate, c.GossipInterval = o, interval })
+			env.Join(env.Create("b", in.Install), a)
+			o.put([]byte("new"))
+			time.Sleep(10 * time.Second)
+			if n := len(in.Take()); n != 1 {
+				t.Errorf("GossipInterval %v: %d messages arrived, want 1", interval, n)
+			}
+		})
+	}
 }

@@ -71,6 +71,7 @@ type Options struct {
 	Compress    bool
 	Algorithm   wire.Algorithm // compression algorithm
 	QueueDepth  int            // maximum number of messages that wait for the application
+	Piggyback   bool           // pings and acks carry user broadcasts, too
 	HasZone     bool           // user broadcasts are kept for Endpoint.Repeat
 	Keyring     bool           // keys may be added later
 	Keys        func() []*wire.Key
@@ -266,7 +267,7 @@ func (e *Endpoint) GossipRound(packets []swim.Packet) {
 	}
 	begun := time.Now()
 	for i := range packets {
-		e.gossip(&packets[i], e.prefetched)
+		e.gossip(&packets[i], nil)
 	}
 	e.Metrics.Gossip(time.Since(begun))
 }

@@ -82,11 +82,11 @@ func (e *Endpoint) maxUserMessage(checksum bool) int { return e.Room(checksum) -
 // checksum is not included.
 func (e *Endpoint) overhead() int { return e.Size - e.Room(false) }
 
-// Send sends a packet of the protocol, such as a ping or an ack, and adds user
-// messages to it.
+// Send sends a packet of the protocol, such as a ping or an ack. With
+// Options.Piggyback, it adds user messages to it.
 func (e *Endpoint) Send(p *swim.Packet) {
 	var user gossip.Source
-	if !p.NoPiggyback {
+	if e.Piggyback && !p.NoPiggyback {
 		user = e.prefetched
 	}
 	e.send(p, user)

@@ -1,9 +1,7 @@
 package packet
 
 import (
-	"bytes"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,9 +13,6 @@ const (
 	// userOverhead is the number of additional bytes of a user message in a
 	// packet: 2 for its length in the compound message, and 1 for its type.
 	userOverhead = 3
-	// pingReserve is the space in a packet that prefetched messages leave for a
-	// ping or an ack. It is enough for a ping with node names of usual length.
-	pingReserve = 200
 	// largePerRound is the maximum number of large broadcasts that a gossip
 	// round takes from the application.
 	largePerRound = 16
@@ -27,8 +22,8 @@ const (
 //
 //   - in gossip rounds, together with membership broadcasts;
 //   - in additional packets, when there may be new messages;
-//   - in protocol packets, such as pings. These must not wait for the
-//     application, so their messages are prefetched.
+//   - with Options.Piggyback, in protocol packets, such as pings. These must not
+//     wait for the application, so their messages are prefetched.
 //
 // While a call of GetBroadcasts is blocked, gossip rounds take place without
 // new user messages.
@@ -46,8 +41,6 @@ type userBroadcasts struct {
 	lastAt      time.Time // when GetBroadcasts last returned a message
 
 	// The state of the current send or round:
-	newOnly bool     // prefetched messages are sent only together with new ones
-	gotAny  bool     // GetBroadcasts has returned messages
 	drained bool     // GetBroadcasts has returned nothing although a whole packet was free
 	bytes   int      // size of all messages that GetBroadcasts has returned
 	latest  [][]byte // messages that GetBroadcasts has returned for the latest packet
@@ -87,9 +80,7 @@ func (u *userBroadcasts) run() {
 		case result := <-u.lastSends:
 			result <- u.lastSend()
 		case to := <-u.prefetched.requests:
-			if !u.requested { // otherwise the next send or round needs the messages
-				u.prefetch(to)
-			}
+			u.prefetch(to)
 		case <-u.Calls.Closed():
 			return
 		}
@@ -106,14 +97,12 @@ func (u *userBroadcasts) round(packets []swim.Packet) {
 		u.sendUnsent(packets[i].To)
 	}
 	u.Metrics.Gossip(time.Since(begun))
-	u.prefetchRest(packets[0].To)
 	u.finish(packets[0].To)
 }
 
 // send sends one packet of new messages to each target.
 func (u *userBroadcasts) send(targets []swim.Target, spare int) {
 	u.reset()
-	u.newOnly = true
 	select {
 	case <-u.sender.newMessages: // remove the token, because GetBroadcasts is called below
 	default:
@@ -134,7 +123,6 @@ func (u *userBroadcasts) send(targets []swim.Target, spare int) {
 		}
 	}
 	u.leaveOut(sentToAll, spare, targets[0])
-	u.prefetchRest(targets[0])
 	// An application that does not notify the node might return messages in
 	// every call.
 	more := !u.finish(targets[0]) && (u.appNotifies.Load() || u.sender.hasQueue.Load())
@@ -143,7 +131,7 @@ func (u *userBroadcasts) send(targets []swim.Target, spare int) {
 
 // reset begins a send or a round.
 func (u *userBroadcasts) reset() {
-	u.requested, u.newOnly, u.gotAny, u.drained, u.bytes = false, false, false, false, 0
+	u.requested, u.drained, u.bytes = false, false, 0
 }
 
 // finish ends a send or a round: it sends the large broadcasts. It reports
@@ -156,55 +144,14 @@ func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 	return drained
 }
 
-// prefetchRest calls prefetch after a send or a round if there may be more
-// messages.
-func (u *userBroadcasts) prefetchRest(to swim.Target) {
-	if u.gotAny && !u.drained {
-		u.prefetch(to)
-	}
-}
-
-// prefetch gets messages from the application for the next protocol packet,
-// unless some are prefetched already. Messages that would not fit into that
-// packet are sent to the given member at once.
-func (u *userBroadcasts) prefetch(to swim.Target) {
-	if u.prefetched.Waiting() {
-		return
-	}
-	whole := u.maxUserMessage(withChecksum)
-	room := gossip.PacketRoom(max(whole/2, whole-pingReserve))
-	for _, msg := range u.getFromApp(&room) {
-		u.prefetched.put(msg)
-	}
-	u.sendUnsent(to)
-}
-
 // Waiting implements gossip.Source. The application may have messages until
 // GetBroadcasts returns none.
-func (u *userBroadcasts) Waiting() bool { return !u.drained || u.prefetched.Waiting() }
+func (u *userBroadcasts) Waiting() bool { return !u.drained }
 
-// Take implements gossip.Source. It first calls GetBroadcasts with all the free
-// space of the packet, because the longest messages need it. Prefetched
-// messages use the space that remains, unless they may be copies of the others.
+// Take implements gossip.Source.
 func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
-	latest := u.getForPacket(room)
-	u.latest = latest
-	dst = append(dst, latest...)
-	if len(latest) == 0 && u.newOnly {
-		return dst
-	}
-	n := len(dst)
-	all := u.prefetched.Take(dst, room)
-	dst = all[:n]
-	for _, msg := range all[n:] {
-		isSame := func(b []byte) bool { return bytes.Equal(b, msg) }
-		if slices.ContainsFunc(latest, isSame) { // the packet contains the message already
-			u.prefetched.put(msg)
-		} else {
-			dst = append(dst, msg)
-		}
-	}
-	return dst
+	u.latest = u.getForPacket(room)
+	return append(dst, u.latest...)
 }
 
 // getForPacket returns new messages for a packet. If there are shared data, they
@@ -243,7 +190,6 @@ func (u *userBroadcasts) getFromApp(room *gossip.Room) (fit [][]byte) {
 		return nil
 	}
 	all := u.getBroadcasts(userOverhead, limit)
-	u.gotAny = u.gotAny || len(all) > 0
 	u.drained = len(all) == 0 && room.Longest() >= u.maxUserMessage(withChecksum)
 	for _, msg := range all {
 		u.bytes += len(msg) + userOverhead
@@ -320,57 +266,4 @@ func (u *userBroadcasts) sendLargeBroadcasts(to swim.Target) (drained bool) {
 		}
 	}
 	return false
-}
-
-// prefetched holds user messages for the next protocol packet, such as a ping.
-// It implements gossip.Source.
-type prefetched struct {
-	requests chan swim.Target // holds a value if more messages are needed: see userBroadcasts.prefetch
-
-	mu      sync.Mutex // no other lock is taken while it is held
-	stage   gossip.UserQueue
-	takenAt time.Time // when Take last returned a message
-}
-
-// requestMore makes userBroadcasts.run call prefetch(to) if there are no
-// messages. It never blocks.
-func (p *prefetched) requestMore(to swim.Target) {
-	if p.Waiting() {
-		return
-	}
-	select {
-	case p.requests <- to:
-	default:
-	}
-}
-
-func (p *prefetched) put(msg []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.stage.Put(msg)
-}
-
-// Waiting implements gossip.Source.
-func (p *prefetched) Waiting() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.stage.Waiting()
-}
-
-// Take implements gossip.Source.
-func (p *prefetched) Take(dst [][]byte, room *gossip.Room) [][]byte {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	all := p.stage.Take(dst, room)
-	if len(all) > len(dst) {
-		p.takenAt = time.Now()
-	}
-	return all
-}
-
-// lastTaken returns when a message was last put into a packet.
-func (p *prefetched) lastTaken() time.Time {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.takenAt
 }
