@@ -6,7 +6,7 @@ package hashing
 // The parameters of the 64-bit FNV-1a hash.
 const (
 	fnvOffset = 14695981039346656037
-	fnvPrime  = 1099511628211
+	FNVPrime  = 1099511628211
 )
 
 // String returns an evenly distributed hash of s.
@@ -19,7 +19,7 @@ func FNV(s string) uint64 { return ContinueFNV(fnvOffset, s) }
 // ContinueFNV returns the FNV of the text with the hash h, followed by s.
 func ContinueFNV(h uint64, s string) uint64 {
 	for i := range len(s) {
-		h = (h ^ uint64(s[i])) * fnvPrime
+		h = (h ^ uint64(s[i])) * FNVPrime
 	}
 	return h
 }

@@ -325,7 +325,8 @@ func (b *Broadcaster) isSlow(name string) bool {
 func (b *Broadcaster) countSlow(name string, n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.slow[name] += n; b.slow[name] == 0 {
+	b.slow[name] += n
+	if b.slow[name] == 0 {
 		delete(b.slow, name)
 	}
 }

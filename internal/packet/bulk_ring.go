@@ -1,10 +1,10 @@
 package packet
 
 import (
-	"hash/fnv"
 	"math/rand/v2"
 	"sync"
 
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
@@ -15,43 +15,32 @@ import (
 // use.
 type ring struct {
 	mu   sync.Mutex
-	left []place // the members that are not selected yet
+	left []candidate // the members that are not selected yet
 }
 
-// place is another member on a ring.
-type place struct {
+// candidate is another member on a ring.
+type candidate struct {
 	swim.Peer
 	distance uint64 // along the ring, from the local node
 }
 
 // newRing returns the ring of message id. self is the name of the local node.
 func newRing(members []swim.Peer, self string, id id) *ring {
-	r := &ring{left: make([]place, 0, len(members))}
+	r := &ring{left: make([]candidate, 0, len(members))}
 	own := position(self, id)
 	for _, m := range members {
 		if m.Name != self {
-			r.left = append(r.left, place{m, position(m.Name, id) - own}) // modulo 2^64
+			r.left = append(r.left, candidate{m, position(m.Name, id) - own}) // modulo 2^64
 		}
 	}
 	return r
 }
 
-// position returns the place of a member on the ring of a message. All members
-// must compute the same value, on every platform.
+// position returns the position of a member on the ring of a message. Members
+// with similar names must not be neighbors: they are often in the same rack, and
+// may fail together.
 func position(name string, id id) uint64 {
-	h := fnv.New64a()
-	h.Write(id[:])
-	h.Write([]byte(name))
-	return mix(h.Sum64())
-}
-
-// mix is the finalizer of MurmurHash3. With FNV-1a alone, members whose names
-// differ only in the last letters would be neighbors on the ring. Such members
-// are often in the same rack, and may fail together.
-func mix(x uint64) uint64 {
-	x = (x ^ x>>33) * 0xff51afd7ed558ccd
-	x = (x ^ x>>33) * 0xc4ceb9fe1a85ec53
-	return x ^ x>>33
+	return hashing.Mix(hashing.ContinueFNV(hashing.FNV(string(id[:])), name))
 }
 
 // next selects a member that was not selected before. If successor is true, it

@@ -67,8 +67,8 @@ func TestTooManyTransfers(t *testing.T) {
 		for range maxTransfers {
 			b.release(1)
 		}
-		if synctest.Wait(); sent() != 0 || b.transfers.Held() != 0 || len(b.seen.order) != 1 {
-			t.Errorf("%d sent, %d are being forwarded, %d identifiers stored: that of a broadcast that was not sent must not be stored, so that it can be sent later", sent(), b.transfers.Held(), len(b.seen.order))
+		if synctest.Wait(); sent() != 0 || b.transfers.Held() != 0 || b.seen.addedAt.Len() != 1 {
+			t.Errorf("%d sent, %d are being forwarded, %d identifiers stored: that of a broadcast that was not sent must not be stored, so that it can be sent later", sent(), b.transfers.Held(), b.seen.addedAt.Len())
 		}
 	})
 }
@@ -117,14 +117,14 @@ func TestSeenIsBounded(t *testing.T) {
 			t.Fatalf("identifier %d must be new exactly once", i)
 		}
 	}
-	if len(s.ids) != maxSeen || len(s.order) != maxSeen || cap(s.order) > 4*maxSeen {
-		t.Errorf("%d and %d identifiers are stored", len(s.ids), len(s.order))
+	if s.addedAt.Len() != maxSeen {
+		t.Errorf("%d identifiers are stored", s.addedAt.Len())
 	}
 	if !s.full(now.Add(minAge-1)) || s.full(now.Add(minAge)) {
 		t.Error("full must hold until the oldest identifier has reached minAge")
 	}
-	if !s.add(newID(0), now.Add(maxAge+1)) || s.full(now.Add(maxAge+1)) || len(s.ids) != 1 {
-		t.Errorf("%d identifiers are stored after maxAge", len(s.ids))
+	if !s.add(newID(0), now.Add(maxAge+1)) || s.full(now.Add(maxAge+1)) || s.addedAt.Len() != 1 {
+		t.Errorf("%d identifiers are stored after maxAge", s.addedAt.Len())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/recent"
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
@@ -22,32 +23,25 @@ const (
 // sentBroadcasts are the latest user broadcasts that this node has sent. The
 // zero value is empty. It is safe for concurrent use.
 type sentBroadcasts struct {
-	mu      sync.Mutex           // no other lock is taken while it is held
-	order   []string             // the keys of firstAt, the oldest first
-	firstAt map[string]time.Time // when each message was first sent
-	bytes   int                  // total length of the messages
+	mu      sync.Mutex                    // no other lock is taken while it is held
+	firstAt recent.Map[string, time.Time] // when each message was first sent
+	bytes   int                           // total length of the messages
 }
 
 // add keeps a copy of a message, unless there is one.
 func (s *sentBroadcasts) add(msg []byte, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, kept := s.firstAt[string(msg)]; kept {
+	if _, kept := s.firstAt.Get(string(msg)); kept {
 		return
 	}
-	if s.firstAt == nil {
-		s.firstAt = make(map[string]time.Time)
+	s.bytes += len(msg)
+	for s.firstAt.Len() >= maxRepeated || s.firstAt.Len() > 0 && s.bytes > maxRepeatedBytes {
+		oldest, _ := s.firstAt.Oldest()
+		s.bytes -= len(oldest)
+		s.firstAt.RemoveOldest()
 	}
-	key := string(msg)
-	s.firstAt[key] = now
-	s.order = append(s.order, key)
-	s.bytes += len(key)
-	for len(s.order) > maxRepeated || s.bytes > maxRepeatedBytes {
-		delete(s.firstAt, s.order[0])
-		s.bytes -= len(s.order[0])
-		s.order[0] = ""
-		s.order = s.order[1:]
-	}
+	s.firstAt.Add(string(msg), now, maxRepeated)
 }
 
 // since returns the messages that were first sent after the given time.
@@ -55,8 +49,8 @@ func (s *sentBroadcasts) since(t time.Time) *gossip.UserQueue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := new(gossip.UserQueue)
-	for _, msg := range s.order {
-		if s.firstAt[msg].After(t) {
+	for msg, at := range s.firstAt.All {
+		if at.After(t) {
 			found.Put([]byte(msg))
 		}
 	}

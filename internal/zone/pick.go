@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// distances are those on the ring between a member and its neighbors, which
-// always receive its new broadcasts. So every member has several senders, which
-// random receivers do not guarantee.
-var distances = [...]int{1, 3, 8, 21, 55, 144, 377}
+// neighborSteps are the distances on the ring between a member and its
+// neighbors, which always receive its new broadcasts. So every member has several
+// senders, which random receivers do not guarantee. Each step is about 2.6 times
+// the previous one, so that few hops reach the whole ring.
+var neighborSteps = [...]int{1, 3, 8, 21, 55, 144, 377}
 
 // The values of Request.Neighbors for new broadcasts.
 const (
@@ -16,7 +17,7 @@ const (
 	SomeNeighbors = 3
 	// AllNeighbors is for those that are not. If a third of the members has
 	// just failed, one of 2,000 others has no living sender.
-	AllNeighbors = len(distances)
+	AllNeighbors = len(neighborSteps)
 )
 
 // Request asks for the receivers of gossip.
@@ -41,8 +42,8 @@ func (t *Table[M]) Pick(dst []M, r Request[M]) []M {
 	z, end := t.zones[home], len(dst)+r.Count
 	at := z.search(r.From.rank())
 	dst = t.cross(dst, &r, home, at)
-	for _, distance := range distances[:r.Neighbors] {
-		if x, ok := r.next(dst, z.seats[:z.alive], at+distance); ok && len(dst) < end {
+	for _, step := range neighborSteps[:r.Neighbors] {
+		if x, ok := r.next(dst, z.seats[:z.alive], at+step); ok && len(dst) < end {
 			dst = append(dst, x)
 		}
 	}
@@ -68,7 +69,8 @@ func (t *Table[M]) cross(dst []M, r *Request[M], home, at int) []M {
 	if others == 0 {
 		return dst
 	}
-	turn := int(uint64(r.Second) % (1 << 20))
+	const turns = 1 << 20 // keeps the turn positive and small, also on 32-bit systems
+	turn := int(uint64(r.Second) % turns)
 	all := r.Limit - r.Fewer
 	first := (at + turn) % ring               // the sender has the duties first, first + ring, ...
 	duties := (all - first + ring - 1) / ring // that are below all

@@ -17,10 +17,11 @@ package zone
 
 import (
 	"cmp"
-	"hash/fnv"
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // MaxName is the maximum length of the name of a zone, in bytes.
@@ -29,7 +30,8 @@ const MaxName = 128
 // Clean returns the name of a zone as it is announced: without the spaces around
 // it, and with at most MaxName bytes.
 func Clean(name string) string {
-	if name = strings.TrimSpace(name); len(name) > MaxName {
+	name = strings.TrimSpace(name)
+	if len(name) > MaxName {
 		return strings.ToValidUTF8(name[:MaxName], "")
 	}
 	return name
@@ -64,11 +66,13 @@ type Entry struct {
 // rank returns the place of a member. It is a hash, because members with
 // similar names often fail together.
 func (e Entry) rank() uint64 {
-	h := fnv.New64a()
-	h.Write([]byte(e.Name))
-	rank := h.Sum64() * 0x9e3779b97f4a7c15 >> 1 // the factor spreads the last letters to the high bits
+	const (
+		golden   = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio: spreads the last letters to the high bits
+		notAlive = 1 << 63            // sorts a member behind the ring
+	)
+	rank := hashing.FNV(e.Name) * golden >> 1
 	if !e.Alive {
-		rank |= 1 << 63
+		rank |= notAlive
 	}
 	return rank
 }
