@@ -22,7 +22,8 @@ type failedJoin struct {
 func (l *History) RecordJoin(addr string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if addr = truncateName(addr); err == nil {
+	addr = truncateName(addr)
+	if err == nil {
 		l.failedJoins.remove(addr)
 	} else {
 		*l.failedJoins.use(addr) = failedJoin{time.Now(), CodeOf(err, JoinFailed), errorText(err)}

@@ -106,7 +106,8 @@ func (l *History) refusalProblems() (all []Problem) {
 		}
 	}
 	for code, r := range latest {
-		if r.count = counts[code]; code == WrongLabel {
+		r.count = counts[code]
+		if code == WrongLabel {
 			r.detail = enumerate(slices.Collect(maps.Keys(labels)))
 		}
 		all = append(all, newProblem(code, r.time, "%s. %v", r.from(enumerate(hosts[code])), r.cause()))

@@ -256,7 +256,8 @@ func (a *Monitor) change(to netip.Addr, reason string) {
 	changed := false
 	a.cluster.Step(func(m *swim.Machine, now time.Time) {
 		self := m.Self().Addr
-		if changed = self.Addr() != to; changed {
+		changed = self.Addr() != to
+		if changed {
 			m.Move(now, netip.AddrPortFrom(to, self.Port()))
 		}
 	})

@@ -423,7 +423,7 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 		return nil, 0
 	}
 	if b.delays() && !m.delayedUntil.IsZero() {
-		if wait = time.Until(m.delayedUntil); wait > 0 {
+		if wait := time.Until(m.delayedUntil); wait > 0 {
 			return nil, wait
 		}
 	}

@@ -6,7 +6,8 @@ import "github.com/memberlist/memberlist/internal/swim"
 // if the zones do not decide who receives gossip.
 func (e *Engine) Zones() (own string, members map[string][]swim.Peer) {
 	e.View(func(m *swim.Machine) {
-		if own = m.GossipZone(); own == "" {
+		own = m.GossipZone()
+		if own == "" {
 			return
 		}
 		members = make(map[string][]swim.Peer)

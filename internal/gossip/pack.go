@@ -183,7 +183,8 @@ func (b *Batch) Fill(size int, fillPacket func(dst [][]byte, room *Room) [][]byt
 	b.msgs = b.msgs[:0]
 	for range MaxBatch {
 		before, room := len(b.msgs), PacketRoom(size)
-		if b.msgs = fillPacket(b.msgs, &room); len(b.msgs) == before {
+		b.msgs = fillPacket(b.msgs, &room)
+		if len(b.msgs) == before {
 			return
 		}
 	}

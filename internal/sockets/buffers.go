@@ -36,7 +36,8 @@ func (s *Sockets) growReceiveBuffer(u *udpSocket, size int) {
 	for granted > minReceiveBuffer && u.conn.SetReadBuffer(granted) != nil {
 		granted /= 2
 	}
-	if granted = min(granted, actualReceiveBuffer(u.conn)); granted < size {
+	granted = min(granted, actualReceiveBuffer(u.conn))
+	if granted < size {
 		s.log.Warn("the system limits the UDP receive buffer: packets can be lost when many arrive at once",
 			"bytes", granted, "wanted", size, "setting", receiveBufferSetting)
 	}

@@ -36,9 +36,9 @@ type Sockets struct {
 	bindAddr netip.Addr // the first configured address
 	udp      []udpSocket
 	tcp      []*net.TCPListener
-	handler  atomic.Pointer[func() func(*Datagram)] // see Start
+	handler  atomic.Pointer[func() func(*Datagram)] // creates the handler of each reading goroutine; nil before Start
 	sources  sourcePorts                            // additional UDP sockets
-	zone     atomic.Pointer[string]                 // see WithZone
+	zone     atomic.Pointer[string]                 // the IPv6 zone for link-local addresses that have none
 
 	closing sync.Once
 	closed  chan struct{}

@@ -111,7 +111,8 @@ func (s *Sockets) Probed(member netip.AddrPort, direct bool) {
 		p = &path{pause: sourcePause}
 		src.paths[member] = p
 	}
-	if p.missed++; p.missed < maxMissed {
+	p.missed++
+	if p.missed < maxMissed {
 		return
 	}
 	switch {

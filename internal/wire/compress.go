@@ -139,7 +139,8 @@ func (c *Compressor) tryCompress(msg ...[]byte) (m Compressed, shorter bool) {
 		skip.remaining--
 		return m, false
 	}
-	if m, shorter = c.compress(msg...); shorter {
+	m, shorter = c.compress(msg...)
+	if shorter {
 		*skip = backoff{}
 		return m, true
 	}

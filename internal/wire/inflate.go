@@ -70,7 +70,7 @@ type output struct {
 	start  int             // position in dst where the decompressed data begins
 	input  int             // size of the compressed data
 	limit  int             // maximum size of the decompressed data
-	budget func(int) error // see extend
+	budget func(int) error // is asked before dst grows by so many bytes; may be nil
 }
 
 // appendInflated decompresses the LZW data in src and appends the result to

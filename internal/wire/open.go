@@ -209,7 +209,8 @@ func (o *Opener) unpackCompound(body []byte, depth int) error {
 		o.drop(1, errCompoundEmpty)
 		return nil
 	}
-	if o.parts += parts.left(); o.parts > maxTotalParts {
+	o.parts += parts.left()
+	if o.parts > maxTotalParts {
 		return errTooManyParts
 	}
 	for part, ok := parts.next(); ok; part, ok = parts.next() {
@@ -225,7 +226,8 @@ func (o *Opener) unpackCompound(body []byte, depth int) error {
 
 // unpackCompressed is unpack for the body of a compressed message.
 func (o *Opener) unpackCompressed(body []byte, depth int) error {
-	if o.compressed++; o.compressed > maxCompressions {
+	o.compressed++
+	if o.compressed > maxCompressions {
 		return errCompressions
 	}
 	var c Compressed

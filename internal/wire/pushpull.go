@@ -97,7 +97,7 @@ type Row struct {
 	Incarnation uint32
 	State       int    // 0 alive, 1 suspect, 2 dead, 3 left
 	Vsn         []byte // encoded Versions
-	Zone        string `codec:"-"` // see Alive.Zone
+	Zone        string `codec:"-"` // the zone of the member, or ""; other implementations drop it
 }
 
 // Append appends the encoded row, which has no type byte, and returns the

@@ -23,7 +23,7 @@ var (
 func valueSize(b []byte) (int, error) {
 	var s scanner
 	var stack [maxDepth + 1]uint64
-	stack[0] = 1 // see walk
+	stack[0] = 1 // one value remains to be read at the outermost level
 	_, err := s.walk(b, stack[:1])
 	return s.at, err
 }

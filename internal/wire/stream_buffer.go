@@ -25,8 +25,8 @@ var errStreamCut = &Error{Layer: LayerStream, Reason: "unexpected end", Err: io.
 // StreamReader.ReuseBuffer overwrites this data.
 type streamBuffer struct {
 	r      io.Reader       // nil if buf is complete
-	budget func(int) error // see NewStreamReader
-	ahead  func(int) bool  // see StreamReader.AllowAhead
+	budget func(int) error // is asked before buf grows by so many bytes; may be nil
+	ahead  func(int) bool  // allows buf to grow for data that has not arrived yet; may be nil
 	buf    []byte
 	pos    int   // position of the first unread byte
 	want   int   // number of unread bytes that the caller waits for
