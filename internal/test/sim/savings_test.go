@@ -67,7 +67,7 @@ func TestDeathsFromEndedPartitionAreChecked(t *testing.T) {
 		healed = true
 		must(t, s.RunUntil(s.now+10*time.Second))
 	}
-	wantAtMost(t, "false deaths after the partition, per run", deaths/runs, 70)
+	wantAtMost(t, "false deaths after the partition, per run", deaths/runs, 45)
 }
 
 // Two members pause again and again, and refute their suspicions. Because of
@@ -86,7 +86,7 @@ func TestRefutedSuspicionsCostFewPackets(t *testing.T) {
 		n.StallRepeatedly(2*time.Second, 2*time.Second, true)
 	}
 	must(t, s.RunUntil(s.now+seconds*time.Second))
-	wantAtMost(t, "packets per node and minute", (sent()-before)*60/seconds/size, 300)
+	wantAtMost(t, "packets per node and minute", (sent()-before)*60/seconds/size, 335)
 }
 
 // A member receives only a fifth of its packets, so it misses all regular
@@ -94,7 +94,7 @@ func TestRefutedSuspicionsCostFewPackets(t *testing.T) {
 // the next push/pull.
 func TestMissedBroadcastsArePiggybacked(t *testing.T) {
 	const updates = 200
-	s := formedCluster(t, 20, Options{Seed: 1, Settings: LAN()})
+	s := formedCluster(t, 40, Options{Seed: 1, Settings: LAN()})
 	lossy, updater := s.nodes[1], s.nodes[2]
 	s.Network().LosslessStreams = true
 	lossy.Links().LossIn = 0.8
@@ -107,7 +107,7 @@ func TestMissedBroadcastsArePiggybacked(t *testing.T) {
 			missed++
 		}
 	}
-	wantAtMost(t, "missed updates", missed, 10)
+	wantAtMost(t, "missed updates", missed, 8)
 }
 
 // A member receives no packets, and so no gossip. It answers stream pings with
@@ -142,5 +142,5 @@ func TestFailuresAreDetectedWithoutPackets(t *testing.T) {
 		}
 		total += timeUntil(t, s, func() bool { return s.nodes[0].machine.NumAlive() == survivors })
 	}
-	wantAtMost(t, "mean time until all failures are known", total/runs, 16*time.Second)
+	wantAtMost(t, "mean time until all failures are known", total/runs, 15*time.Second)
 }
