@@ -73,7 +73,7 @@ func TestRequestsAfterSuspension(t *testing.T) {
 			time.Sleep(time.Second)
 			n.sendEcho(messageID{"b", 10 + number})
 		}
-		if kept := len(n["a"].history.records); kept > 32 {
+		if kept := n["a"].history.records.Len(); kept > 32 {
 			t.Errorf("%d requests are remembered, want those of 30 seconds", kept)
 		}
 	})
@@ -159,7 +159,7 @@ func fuzzReceive(f *testing.F, kind byte) {
 			e.Receive(msg)
 			e.Receive(msg)
 			synctest.Wait()
-			requests := len(e.history.records)
+			requests := e.history.records.Len()
 			if requests > 1 || int(runs.Load()) != requests || kind == kindResponse && requests > 0 || kind == kindRequest && len(c.done) > 0 {
 				t.Errorf("%d requests are known, the handler ran %d times, %d responses were received", requests, runs.Load(), len(c.done))
 			}

@@ -1,6 +1,10 @@
 package rpc
 
-import "time"
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/recent"
+)
 
 const (
 	// RequestTTL is how long the receiver remembers a request and its response,
@@ -18,12 +22,11 @@ const (
 
 // history remembers the requests of other members. The zero value is empty.
 type history struct {
-	records       map[messageID]*record
-	order         []messageID // the keys of records, oldest first
-	answered      []*record   // in the order of their responses; some may have expired
-	responseBytes int         // total size of the responses
-	receivedAt    time.Time   // of the latest request, even if it was a copy
-	keepUntil     time.Time   // no record expires before
+	records       recent.Map[messageID, *record]
+	answered      []*record // in the order of their responses; some may have expired
+	responseBytes int       // total size of the responses
+	receivedAt    time.Time // of the latest request, even if it was a copy
+	keepUntil     time.Time // no record expires before
 }
 
 // record is a request for which the handler was called.
@@ -41,35 +44,31 @@ func (h *history) find(now time.Time, id messageID) *record {
 		h.keepUntil = now.Add(streamRetry)
 	}
 	h.receivedAt = now
-	return h.records[id]
+	r, _ := h.records.Get(id)
+	return r
 }
 
 // add remembers a new request. It returns nil if there is no room.
 func (h *history) add(now time.Time, id messageID) *record {
 	h.expire(now)
-	if len(h.records) >= maxRequests {
+	if h.records.Len() >= maxRequests {
 		return nil
 	}
-	if h.records == nil {
-		h.records = make(map[messageID]*record)
-	}
 	r := &record{receivedAt: now}
-	h.records[id] = r
-	h.order = append(h.order, id)
+	h.records.Add(id, r, maxRequests)
 	return r
 }
 
 // expire forgets the requests that are older than RequestTTL.
 func (h *history) expire(now time.Time) {
-	for len(h.order) > 0 && !now.Before(h.keepUntil) {
-		oldest := h.records[h.order[0]]
+	for h.records.Len() > 0 && !now.Before(h.keepUntil) {
+		_, oldest := h.records.Oldest()
 		if now.Sub(oldest.receivedAt) <= RequestTTL {
 			return
 		}
 		h.discardResponse(oldest)
 		oldest.receivedAt = time.Time{}
-		delete(h.records, h.order[0])
-		h.order = h.order[1:]
+		h.records.RemoveOldest()
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/wire", "internal/shared/entries", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/peers", "internal/shared/handover", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/shared/entries", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/peers", "internal/shared/handover", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -70,21 +70,24 @@ func TestPureClockAndRandom(t *testing.T) {
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
 	"engine":          {"address", "logging", "sockets", "swim", "task", "wire"},
-	"packet":          {"engine", "gossip", "logging", "swim", "task", "telemetry", "wire"},
+	"packet":          {"engine", "gossip", "hashing", "logging", "recent", "swim", "task", "telemetry", "wire"},
 	"stream":          {"address", "diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
 	"inspect":         {"engine", "packet", "stream", "telemetry"},
 	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
 	"swim":            {"address", "gossip", "vivaldi", "wire", "zone"},
 	"sockets":         {"address", "logging", "telemetry"},
-	"shared/rpc":      {"logging", "wire"},
+	"shared/rpc":      {"logging", "recent", "wire"},
 	"shared/format":   {"shared/entries", "wire"},
-	"shared/spread":   {"shared/entries", "shared/format"},
+	"shared/spread":   {"recent", "shared/entries", "shared/format"},
 	"shared/repair":   {"shared/entries", "shared/format"},
 	"shared/peers":    {"shared/format"},
 	"shared/handover": {"shared/entries", "shared/format", "shared/peers", "shared/repair"},
-	"shared/replica":  {"shared/entries", "shared/format", "gossip", "shared/handover", "shared/peers", "shared/repair", "shared/spread"},
-	"shared/shards":   {"shared/owners"},
+	"shared/replica":  {"gossip", "hashing", "shared/entries", "shared/format", "shared/handover", "shared/peers", "shared/repair", "shared/spread"},
+	"shared/shards":   {"hashing", "shared/owners"},
 	"join":            {"address", "task", "text"},
+	"zone":            {"hashing"},
+	"shared/entries":  {"hashing"},
+	"shared/owners":   {"hashing"},
 	"certs":           {"text"},
 	"memnet":          {"text"},
 }
