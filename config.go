@@ -418,6 +418,20 @@ type Config struct {
 	// Deprecated: DeadNodeReclaimTime describes how a restarted node with a new
 	// address gets its name back.
 	ReclaimUnreachable bool
+
+	// DisableFastCrashDetection leaves the detection of crashes to probes, which
+	// take some seconds. By default each node keeps an idle stream to two
+	// members. A member is declared dead within about a tenth of a second if
+	// that stream ends, its host refuses a new one, and it answers no pings.
+	// That is so after a panic or kill -9, but not if a host vanishes, and not
+	// after Shutdown. So a crash with a quick restart shows as a failure and a
+	// join. If a proxy or a firewall imitates all three signs, the member
+	// returns as soon as packets pass again.
+	//
+	// With this setting, a node neither watches other members nor is watched.
+	// The same applies with DisableTcpPings, ProbeByStream, a ProbeInterval of
+	// 0, and a custom Transport that is no WatchableTransport.
+	DisableFastCrashDetection bool
 }
 
 // CompressionAlgorithm is the name of a compression algorithm.

@@ -148,6 +148,24 @@ func (n *Network) Pause(name string) { n.net.Pause(name) }
 // Resume ends a pause and releases the data that was held back.
 func (n *Network) Resume(name string) { n.net.Resume(name) }
 
+// Crash simulates the end of a process whose host runs on, as after a panic or
+// kill -9. The streams of the node end without a goodbye, and new ones are
+// refused, so the other members know at once. In contrast, they need seconds
+// after Memberlist.Shutdown, and after a Partition, which simulates a host that
+// has vanished.
+//
+// The goroutines of the node continue to run, but reach nobody: shut it down
+// afterwards. A new node can then use its name. Crash has no effect if no node
+// with this name is attached.
+func (n *Network) Crash(name string) {
+	n.mu.Lock()
+	t := n.nodes[name]
+	n.mu.Unlock()
+	if t != nil {
+		_ = t.Shutdown() // never fails
+	}
+}
+
 // Break resets all open streams between two nodes. Both ends then return
 // errors, and data in transit is lost.
 func (n *Network) Break(a, b string) { n.net.Break(a, b) }

@@ -55,6 +55,9 @@ func (t *Transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	return conn, nil
 }
 
+// AllowsWatches implements memberlist.WatchableTransport. It returns true.
+func (t *Transport) AllowsWatches() bool { return true }
+
 // openStream opens a stream to a member. With TLS, it first opens a packet
 // connection if there is none. If the member has opened the packet connection,
 // openStream requests the stream from the member. Otherwise, or if the request

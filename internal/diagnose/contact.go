@@ -95,6 +95,9 @@ func (c *contact) noteFailure(e *Entry) {
 	}
 	c.answered = c.answered || e.Answered
 	c.health = max(c.health, e.Health)
+	if e.Crashed { // the watcher has had an answer, and then a refusal
+		c.answered, c.stream, c.streamAt = true, Refused, e.Time
+	}
 }
 
 // noteSignOfLife notes that the member has joined, refuted a suspicion or left.

@@ -235,6 +235,9 @@ func (e *Entry) Detail() string {
 		}
 		return text + streamDetails[e.Stream]
 	case Died:
+		if e.Crashed {
+			return "its connection ended, a new one was refused, and pings had no answer"
+		}
 		if e.For > 0 {
 			return "suspected for " + span(e.For)
 		}

@@ -88,6 +88,7 @@ type Entry struct {
 	// has answered a ping of the local node, or was alive for some time
 	// without a suspicion.
 	Answered bool
+	Crashed  bool       // Died: a watcher has seen the process end
 	Stream   StreamPing // result of the latest stream ping
 	Asked    uint8      // ProbeFailed: number of members that were asked to ping the target
 	Nacks    uint8      // ProbeFailed: number of these members that got no answer and reported that
@@ -148,7 +149,7 @@ func (l *History) Record(e *swim.Event) {
 		Time: time.Now(), Member: truncateName(e.Member.Name), By: truncateName(l.reporter(e)), Addr: e.Member.Addr,
 		For:  e.SuspectFor,
 		Kind: kind, Health: clamp(e.Health),
-		Answered: e.Answered, Asked: clamp(e.Asked), Nacks: clamp(e.Nacks),
+		Answered: e.Answered, Crashed: e.Crashed, Asked: clamp(e.Asked), Nacks: clamp(e.Nacks),
 	}
 	if kind == ProbeFailed {
 		entry.For = e.RTT

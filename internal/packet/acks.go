@@ -41,11 +41,11 @@ type queuedPing struct {
 	deadline time.Time // when the ack is sent without a payload
 }
 
-// put queues a ping. It returns false if the ping is for another node or the
-// queue is full. The caller must then handle the ping itself, without a
-// payload. put never blocks.
+// put queues a ping. It returns false if the ping is for another node, if
+// it comes from a watcher, which cannot wait, or if the queue is full. The caller
+// must then handle the ping itself, without a payload. put never blocks.
 func (q *ackQueue) put(p *wire.Ping, from swim.Source) bool {
-	if p.Node != "" && p.Node != q.Name {
+	if p.Node != "" && p.Node != q.Name || p.Watch {
 		return false
 	}
 	item := queuedPing{from: from, ping: *p, deadline: time.Now().Add(payloadTimeout)}

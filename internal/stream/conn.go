@@ -321,6 +321,9 @@ func (c *conn) answerPing() error {
 	if ping.Node != "" && ping.Node != c.server.Name {
 		return fmt.Errorf("ping for another node, %q", ping.Node)
 	}
+	if ping.Watch {
+		return c.answerWatch(ping.SeqNo)
+	}
 	host := address.Of(c.conn.RemoteAddr()).Addr()
 	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
 	ack := wire.Ack{SeqNo: ping.SeqNo}

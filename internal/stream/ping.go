@@ -17,12 +17,8 @@ import (
 // the outcome to the swim.Machine. A stream ping is a ping over a TCP
 // connection instead of UDP.
 func (s *Server) RunPing(p swim.StreamPing) {
-	if s.PingDisabled != nil {
-		disabled := false
-		called := s.Calls.Do(func() { disabled = s.PingDisabled(p.Name) })
-		if !called || disabled { // called is false after the node has shut down
-			return
-		}
+	if !s.mayPing(p.Name) {
+		return
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), p.Until)
 	defer cancel()
@@ -40,6 +36,17 @@ func (s *Server) RunPing(p swim.StreamPing) {
 		outcome = swim.OtherNode
 	}
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPingDone(now, p.Seq, outcome) })
+}
+
+// mayPing reports whether the application allows stream pings to a member. It is
+// not asked any more after the node has shut down.
+func (s *Server) mayPing(name string) bool {
+	if s.PingDisabled == nil {
+		return true
+	}
+	disabled := true
+	s.Calls.Do(func() { disabled = s.PingDisabled(name) })
+	return !disabled
 }
 
 // showsOtherNode reports whether the error of a stream ping, which has taken
@@ -114,30 +121,40 @@ func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connect
 	}
 	defer end()
 	connected()
+	if _, err := c.ping(ping); err != nil && !IsBusy(err) { // a busy member is alive
+		return err
+	}
+	return nil
+}
+
+// ping sends a ping as the first message of a stream, and returns its ack.
+func (c *conn) ping(ping wire.Ping) (ack wire.Ack, err error) {
+	s := c.server
 	s.Engine.View(func(m *swim.Machine) {
 		self := m.Self()
 		ping.SourceNode, ping.SourceAddr, ping.SourcePort = self.Name, self.AppendIP(nil), self.Addr.Port()
 	})
 	const first = true
 	if err := s.write(c.conn, c.label, ping.Append(nil), first, wire.AsConfigured); err != nil {
-		return err
+		return ack, err
 	}
 	kind, err := c.next()
 	if err != nil {
-		return err
+		return ack, err
 	}
-	if kind == wire.TypeError && IsBusy(c.readError()) {
-		return nil // the member is alive, but has no slot for the ping
+	if kind == wire.TypeError {
+		if err := c.readError(); IsBusy(err) {
+			return ack, err
+		}
 	}
 	if kind != wire.TypeAck {
-		return fmt.Errorf("%w of type %v", errUnexpected, kind)
+		return ack, fmt.Errorf("%w of type %v", errUnexpected, kind)
 	}
-	var ack wire.Ack
 	if err := c.in.Ack(&ack); err != nil {
-		return err
+		return ack, err
 	}
 	if ack.SeqNo != ping.SeqNo {
-		return fmt.Errorf("ack of ping %d for ping %d", ack.SeqNo, ping.SeqNo)
+		return ack, fmt.Errorf("ack of ping %d for ping %d", ack.SeqNo, ping.SeqNo)
 	}
-	return nil
+	return ack, nil
 }

@@ -153,6 +153,9 @@ type Server struct {
 	idle     idleConns // to other nodes
 	accepted accepted  // IDs of received user messages
 
+	watched  sync.Map // the net.Conn of each watch stream that this node has opened, by sequence number
+	watchers watchers
+
 	strangers strangers // the addresses that were logged
 
 	buffers   sync.Pool // of *[]byte, for messages that are written
@@ -295,10 +298,12 @@ func (s *Server) Open() int {
 	return len(s.open)
 }
 
-// Close closes all connections. Connections that are opened later are closed at
-// once. It does not wait: closing a TLS connection may take long if the peer
-// does not read.
+// Close says goodbye to the watchers, and closes all connections. Connections
+// that are opened later are closed at once. It does not wait for that: closing a
+// TLS connection may take long if the peer does not read.
 func (s *Server) Close() {
+	s.watchers.close()
+	s.SayGoodbye()
 	s.idle.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()

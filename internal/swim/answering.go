@@ -13,7 +13,7 @@ import (
 func (m *Machine) ack(from *Source, p *wire.Ping, payload []byte) Peer {
 	to := m.noteRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
 	var space [vivaldi.Size]byte
-	m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: m.appendCoordinate(space[:0])})
+	m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: m.appendCoordinate(space[:0]), Watch: p.Watch && m.Watchable()})
 	return to.Peer
 }
 

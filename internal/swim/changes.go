@@ -208,6 +208,9 @@ func (m *Machine) mayBeOutdated(x *member, d *wire.Dead) bool {
 		return false
 	}
 	accuser, r := m.table.find(d.From), m.records.find(d.From)
+	if d.Crashed && accuser != nil && accuser.state == Alive { // such a message is not queued for long
+		return r != nil && r.back > m.clock.now && m.clock.since(accuser.since) < m.params.intervals(resumeGrace)
+	}
 	return accuser != nil && accuser.state == Suspect || r != nil && (r.failed || r.back > m.clock.now)
 }
 
@@ -240,16 +243,20 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 	switch {
 	case d.From == d.Node:
 		to = Left
-	case d.From == m.self.Name && sus != nil:
+	case d.From == m.self.Name && sus != nil && !d.Crashed:
 		missing = max(0, sus.need-sus.confirmations())
 	}
+	crashed, watcher := d.Crashed && to == Dead, m.watches.covers(x)
 	x.incarnation = d.Incarnation
 	m.change(x, to)
-	m.announceDead(x, d.From, nil)
+	m.broadcast(x, bytes.Clone(d.Append(newBody())), nil)
+	if crashed {
+		m.expectRestart(x, watcher)
+	}
 	m.tellLost(x)
 	if was.present() {
 		m.emitFor(x, Event{Kind: Departed, From: m.nameOf(d.From), Confirmations: sus.confirmations(),
-			MissingConfirmations: missing, SuspectFor: sus.age(m.clock.now)})
+			MissingConfirmations: missing, SuspectFor: sus.age(m.clock.now), Crashed: crashed})
 	}
 }
 
@@ -282,6 +289,7 @@ func (m *Machine) change(x *member, to State) {
 	if was == Alive && to != Left {
 		m.noteFailureInZone(x)
 	}
+	m.neighborChanged(x)
 	switch to {
 	case Alive:
 		m.settleName(x)

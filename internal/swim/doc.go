@@ -51,6 +51,10 @@
 // GossipToTheDeadTime later. A node that receives a suspicion of itself refutes
 // it: it announces itself with a higher incarnation.
 //
+// A process that ends while its host runs on is found sooner. Each node keeps an
+// idle stream to two members. If one ends, a new one is refused, and pings stay
+// unanswered, the member is dead without a suspicion (watch.go, crash.go).
+//
 // # Dissemination
 //
 // Changes are broadcast. The machine owns the queue of broadcasts.
@@ -83,6 +87,8 @@
 //	returning  returntest, takeover, reconnect
 //	syncing    pushpull, antientropy, inquiry
 //	departure  leave, move
+//	watch_steps  watch
+//	crash_steps  crash
 //
 // # References
 //

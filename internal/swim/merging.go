@@ -50,10 +50,13 @@ func (n *node) belongs(theirs *wire.State) bool {
 
 // recognizes reports whether a former member that has refused a push/pull still
 // belongs to the cluster of this node: whether this node knows all living members
-// in its table, or one besides that former member.
+// in its table, or one besides that former member. A member that has just
+// crashed belongs to it in any case.
 func (n *node) recognizes(rows []wire.Row) bool {
 	known, strangers := n.countKnown(rows, 2)
-	return known > 1 || strangers == 0
+	return known > 1 || strangers == 0 || slices.ContainsFunc(rows, func(r wire.Row) bool {
+		return State(r.State).present() && n.records.find(r.Name).mayRestart(n.clock.now) && n.knows(&r)
+	})
 }
 
 // countKnown counts the living members in the table of another node that this

@@ -64,6 +64,23 @@ const (
 	OtherNode                // a node with another name, label or key has the address; only for StreamPing.Stranger
 )
 
+// Watch is a request to open a watch stream. Its progress goes to
+// Machine.WatchOpened and Machine.WatchEnded.
+type Watch struct {
+	Peer
+	Seq uint32
+}
+
+// WatchEnd is how a watch stream has ended.
+type WatchEnd uint8
+
+// The ends of a watch stream.
+const (
+	WatchClosed   WatchEnd = iota // with a goodbye, or before it was open
+	WatchDeclined                 // the member has not agreed, or must not be pinged by stream
+	WatchBroken                   // without a goodbye
+)
+
 // Broadcast is a message that was queued. It replaces a queued one with the same
 // name.
 type Broadcast struct {
@@ -94,6 +111,9 @@ type Output struct {
 	Repeats     []Repeat
 	PushPulls   []PushPull // start these push/pulls
 	StreamPings []StreamPing
+	Watches     []Watch
+	Unwatches   []uint32 // close the watch streams with these sequence numbers, if they are open
+	Goodbye     bool     // say goodbye on the watch streams that other nodes have opened
 	Events      []Event
 	Answers     []Answer
 	Removed     []string        // members that had failed, and have now left or were removed by force
@@ -123,6 +143,8 @@ func (o *Output) Reset() {
 	empty(&o.Repeats, maxKeptEntries)
 	empty(&o.PushPulls, maxKeptEntries)
 	empty(&o.StreamPings, maxKeptEntries)
+	empty(&o.Watches, maxKeptEntries)
+	empty(&o.Unwatches, maxKeptEntries)
 	empty(&o.Events, maxKeptEntries)
 	empty(&o.Answers, maxKeptEntries)
 	empty(&o.Removed, maxKeptEntries)
@@ -132,7 +154,7 @@ func (o *Output) Reset() {
 	if o.arena = o.arena[:0]; cap(o.arena) > maxKeptArena {
 		o.arena = nil
 	}
-	o.UserSpare, o.Dropped = 0, 0
+	o.UserSpare, o.Dropped, o.Goodbye = 0, 0, false
 }
 
 // empty removes the elements of a slice. It drops a slice with more than that

@@ -39,6 +39,8 @@ type record struct {
 	failedAt instant // when it was declared dead
 	search   search  // valid while failed is true
 
+	restartBy instant // until when a restart after its crash is expected, see crash.go
+
 	extraWait time.Duration // for its distance at the time of its failure, see node.extraWait
 
 	former     netip.AddrPort // its address before the latest move
@@ -57,7 +59,7 @@ type record struct {
 
 // expires returns the time at which a record is out of date.
 func (r *record) expires(reconcileTimeout time.Duration) instant {
-	until := max(r.alarm, r.back, r.formerTill)
+	until := max(r.alarm, r.back, r.formerTill, r.restartBy)
 	if r.failed {
 		until = max(until, r.failedAt.after(reconcileTimeout))
 	}
@@ -66,6 +68,10 @@ func (r *record) expires(reconcileTimeout time.Duration) instant {
 	}
 	return until
 }
+
+// mayRestart reports whether a member has crashed so recently that a process with
+// its name and address is trusted like a member. r may be nil.
+func (r *record) mayRestart(now instant) bool { return r != nil && r.failed && now < r.restartBy }
 
 // rival is the latest claim of another process to the name of a member.
 type rival struct {
@@ -132,7 +138,7 @@ func (rs *records) makeRoom(now instant, r *rand.Rand) {
 func (rs *records) dropExpired(now instant) {
 	for i := len(rs.list) - 1; i >= 0; i-- {
 		x := rs.list[i]
-		if x.failed && x.failedAt.after(rs.reconcileTimeout) <= now {
+		if x.failed && max(x.failedAt.after(rs.reconcileTimeout), x.restartBy) <= now {
 			rs.setFailed(x, false, 0)
 		}
 		if x.expires(rs.reconcileTimeout) <= now && (x.rival == nil || x.rival.rejected) && x.test == nil {

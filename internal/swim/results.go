@@ -27,6 +27,10 @@ func (m *Machine) due(owner any) {
 		m.repeatUserBroadcasts()
 	case *sweep:
 		m.runSweep()
+	case *watches:
+		m.watchesDue()
+	case *restartSearch:
+		m.searchRestart(t)
 	case *returnTest:
 		m.continueTest(t)
 	case *holdDown:
@@ -81,6 +85,8 @@ func (m *Machine) askDue(a *ask) {
 	switch {
 	case a.phase == delayed:
 		m.askSuspect(a)
+	case a.phase == repeating:
+		m.continueCrashCheck(a)
 	case a.why == toRelay:
 		if !m.relaySilent(a) {
 			m.asks.end(a)
@@ -122,6 +128,12 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 		if m.table.find(a.claim.Name) == nil && !m.testsReturn(a.claim) {
 			m.addMember(a.claim)
 		}
+	case toOfferWatch:
+		m.offerAnswered(a, at)
+	case toCheckCrash:
+		m.offerAgainLater(a)
+	case toWitness:
+		a.crash.witnessed = true
 	case toLeave:
 		m.leaveAcked(a.target)
 	case toRelay:
@@ -152,6 +164,10 @@ func (m *Machine) unanswered(a *ask) {
 		m.keepName(a.target)
 	case toReturn:
 		m.testAsked(a, false)
+	case toOfferWatch:
+		m.offerAgainLater(a)
+	case toCheckCrash:
+		m.crashCheckFailed(a)
 	case forUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user})
 	}
@@ -188,5 +204,7 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 	case how == Refused:
 		a.refused = true
 		m.endWait(a)
+	case a.why == toCheckCrash:
+		a.crash.dialing = false
 	}
 }

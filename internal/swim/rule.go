@@ -52,6 +52,9 @@ func (p *Params) disableUnusable() {
 			p.Without |= x.rules
 		}
 	}
+	if p.ProbeInterval <= 0 || p.ProbeByStream || p.DisableStreamPings { // a check needs both kinds of pings
+		p.Watches = NoWatches
+	}
 }
 
 // enabled reports whether a rule is enabled.

@@ -18,10 +18,10 @@ var layers = []string{
 	rules,
 	"node selection compatible precedence merging tell zones distance",
 	"ask",
-	"machine queries rows changes results exchange probing answering gossiping silence returning syncing departure reconnect_steps zoneloss",
+	"machine queries rows changes results exchange probing answering gossiping silence returning syncing departure reconnect_steps watch_steps crash_steps zoneloss",
 }
 
-const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry"
+const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry watch crash"
 
 func TestLayers(t *testing.T) {
 	layerOf := map[string]int{"doc": 0}

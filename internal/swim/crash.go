@@ -1,0 +1,68 @@
+package swim
+
+import "time"
+
+// Crashes. The end of a watch stream is a reason to ask, never a verdict:
+// proxies and firewalls end streams, too. A member is dead without a suspicion
+// only on three facts:
+//
+//  1. Its watch stream has ended without a goodbye.
+//  2. Its host refuses a new connection.
+//  3. It answers none of many direct and indirect pings for some round trips,
+//     while another member, the witness, answers this node.
+//
+// If a fact is missing, the ask goes on like a probe, and may begin a suspicion.
+//
+// A process that restarts after a crash may join nobody, as a seed does. While
+// it was listed, probes found it, and the members merged with whatever cluster it
+// had begun. So for restartIntervals its watchers ping its address, and all
+// members trust it as if it were listed.
+const (
+	// A check has checkRounds rounds, each with pingsPerRound direct pings and an
+	// indirect one. If 30 % of all packets are lost, a living member misses all of
+	// them once in 10^8 checks, and with 50 % once in 1,700.
+	checkRounds   = 8
+	pingsPerRound = 3
+	// So there are carefulFactor times as many rounds after signs of loss, or of a
+	// slow member.
+	carefulFactor = 4
+	// The rounds are ProbeTimeout/roundParts apart, which is 8 ms in a LAN. They
+	// are at least minRoundGap apart, because a busy host delays a process by some
+	// tens of milliseconds.
+	roundParts  = 64
+	minRoundGap = 7 * time.Millisecond
+
+	// restartIntervals is about as long as hashicorp/memberlist lists a member
+	// after a crash, in probe intervals.
+	restartIntervals = 10
+	// restartPings is the number of pings that a watcher sends to the address in
+	// each of these intervals. Probes would reach it about once.
+	restartPings = 2
+)
+
+// crashCheck is the progress of the pings to a member whose watch stream has
+// ended.
+type crashCheck struct {
+	rounds    int           // that remain
+	gap       time.Duration // between two rounds
+	dialing   bool          // a stream ping is in progress
+	witnessed bool          // another member has answered since the check began
+}
+
+// newCrashCheck returns the check of a member with that round-trip time. It
+// lasts for at least four round trips. careful is true after signs of loss, or
+// that the member is slow.
+func newCrashCheck(probeTimeout, rtt time.Duration, careful bool) *crashCheck {
+	c := &crashCheck{rounds: checkRounds, gap: max(minRoundGap, probeTimeout/roundParts, rtt/2)}
+	if careful {
+		c.rounds *= carefulFactor
+	}
+	return c
+}
+
+// restartSearch is the timer for the next ping to the address of a member that
+// has crashed.
+type restartSearch struct {
+	timer
+	name string
+}

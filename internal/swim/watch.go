@@ -1,0 +1,153 @@
+package swim
+
+import (
+	"cmp"
+	"hash/fnv"
+	"slices"
+	"time"
+)
+
+// Watches. When a process ends, its kernel closes its connections at once. So
+// each node keeps an idle stream to the next two members on a ring, which orders
+// the members by a hash of their names. If such a stream ends without a goodbye,
+// the node checks whether the member has crashed: see crash.go.
+//
+//	unwatched ──▶ offered ──ack with Watch──▶ opening ──ack──▶ watched
+//	    ▲            │                           │              │   │
+//	    ├────────────┴───────────────────────────┴───goodbye────┘   │ end
+//	    └───────────────────any answer─────────── checked ◀─────────┘
+//
+// The offer is a ping in a packet. It shows that packets pass between the two
+// nodes. And other implementations answer it like any ping, so they get no
+// stream.
+const (
+	// numWatched is the number of members that a node watches. With two, a
+	// member still has a watcher if it crashes together with one of them.
+	numWatched = 2
+	// numNeighbors is how far along the ring a node looks for members that can
+	// be watched. Together with maxOfferPause it limits the offers to members
+	// that never agree to one ping per ten probes.
+	numNeighbors  = 12
+	maxOfferPause = 120 // in probe intervals
+	// A node makes an offer 1/offerDelayParts of a probe interval after a change
+	// of its neighbors. By then, gossip has introduced a new member.
+	offerDelayParts = 10
+	// WatchLifetime is the time after which a watch stream is replaced. Nothing
+	// is sent on it, and firewalls forget an idle connection after four minutes
+	// or more.
+	WatchLifetime = 3 * time.Minute
+)
+
+// watchState is the state of the watch of one neighbor.
+type watchState uint8
+
+const (
+	unwatched watchState = iota // the next offer is made at neighbor.due
+	offered                     // the ask neighbor.seq is the offer
+	opening                     // the caller opens the stream neighbor.seq
+	watched                     // that stream is open, until neighbor.due at most
+	checked                     // it has ended, and the ask neighbor.seq checks for a crash
+)
+
+// neighbor is one of the next members on the ring. It is alive or suspect.
+type neighbor struct {
+	member   *member
+	distance uint64 // from this node, along the ring
+	state    watchState
+	seq      uint32        // of the ask or the stream, see watchState
+	due      instant       // see watchState
+	openedAt instant       // when the latest stream was opened
+	pause    time.Duration // the latest pause before an offer; 0: the next one is short
+	rtt      time.Duration // of the latest offer
+}
+
+// opened records that the stream is open.
+func (n *neighbor) opened(now instant) {
+	n.state, n.openedAt, n.due = watched, now, now.after(WatchLifetime)
+}
+
+// closed records that the stream has ended. One that has lasted longer than the
+// pause before it was a success.
+func (n *neighbor) closed(now instant) {
+	if now > n.openedAt.after(n.pause) {
+		n.pause = 0
+	}
+}
+
+// retry schedules the next offer. The pause doubles with each failure in a row.
+// unit is the probe interval.
+func (n *neighbor) retry(now instant, unit time.Duration) {
+	n.pause = min(max(unit/offerDelayParts, multiply(n.pause, 2, 1)), multiply(unit, maxOfferPause, 1))
+	n.state, n.due = unwatched, now.after(n.pause)
+}
+
+// decline schedules the next offer to a member that does not agree to a watch.
+// It may restart with another version.
+func (n *neighbor) decline(now instant, unit time.Duration) {
+	n.pause = multiply(unit, maxOfferPause, 1)
+	n.retry(now, unit)
+}
+
+// watches are the neighbors of this node.
+type watches struct {
+	timer                 // for the next offer, or the next replacement of a stream
+	neighbors []*neighbor // at most numNeighbors, the nearest first
+	outdated  bool        // another member may be among the nearest ones
+}
+
+// ringDistance returns how far along the ring one name is behind another one.
+func ringDistance(from, to string) uint64 { return ringPlace(to) - ringPlace(from) }
+
+func ringPlace(name string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(name))
+	return h.Sum64() * 0x9e3779b97f4a7c15 // the factor spreads the last letters to the high bits
+}
+
+// of returns the neighbor that a member is, or nil.
+func (w *watches) of(x *member) *neighbor {
+	return w.find(func(n *neighbor) bool { return n.member == x })
+}
+
+// covers reports whether this node watches a member, or checks it for a crash.
+func (w *watches) covers(x *member) bool {
+	n := w.of(x)
+	return n != nil && (n.state == watched || n.state == checked)
+}
+
+// bySeq returns the neighbor to which an ask or a stream belongs, or nil.
+func (w *watches) bySeq(seq uint32) *neighbor {
+	return w.find(func(n *neighbor) bool { return n.state != unwatched && n.seq == seq })
+}
+
+func (w *watches) find(match func(*neighbor) bool) *neighbor {
+	if i := slices.IndexFunc(w.neighbors, match); i >= 0 {
+		return w.neighbors[i]
+	}
+	return nil
+}
+
+// inReach reports whether a member at that distance is among the nearest ones.
+func (w *watches) inReach(distance uint64) bool {
+	return len(w.neighbors) < numNeighbors || distance <= w.neighbors[numNeighbors-1].distance
+}
+
+// add adds a member if it is among the nearest ones. It returns the neighbor
+// that is none any more, or nil.
+func (w *watches) add(x *member, distance uint64) (displaced *neighbor) {
+	if !w.inReach(distance) || w.of(x) != nil {
+		return nil
+	}
+	if len(w.neighbors) == numNeighbors {
+		displaced = w.neighbors[numNeighbors-1]
+		w.remove(displaced)
+	}
+	at, _ := slices.BinarySearchFunc(w.neighbors, distance, func(n *neighbor, d uint64) int { return cmp.Compare(n.distance, d) })
+	w.neighbors = slices.Insert(w.neighbors, at, &neighbor{member: x, distance: distance})
+	return displaced
+}
+
+// remove removes a neighbor.
+func (w *watches) remove(n *neighbor) {
+	w.neighbors = slices.DeleteFunc(w.neighbors, func(other *neighbor) bool { return other == n })
+}

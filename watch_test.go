@@ -1,0 +1,349 @@
+package memberlist_test
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// nearby is the link between two members of a watchedCluster.
+var nearby = memberlisttest.Conditions{Latency: 250 * time.Microsecond}
+
+// watchedCluster is a cluster with the default times, whose members are named
+// n0, n1 and so on. It records their failures.
+type watchedCluster struct {
+	*testing.T
+	net    *memberlisttest.Network
+	nodes  map[string]*memberlist.Memberlist // those that run
+	tweaks []func(*memberlist.Config)
+
+	mu       sync.Mutex
+	failures []string // "n1 at n0" if n0 has listed n1 as dead
+}
+
+// withWatchedCluster calls f in virtual time, as soon as all watches are open.
+func withWatchedCluster(t *testing.T, size int, f func(*watchedCluster), tweaks ...func(*memberlist.Config)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &watchedCluster{T: t, net: memberlisttest.NewNetwork(t), nodes: make(map[string]*memberlist.Memberlist), tweaks: tweaks}
+		c.net.SetAll(nearby)
+		for i := range size {
+			c.start(fmt.Sprint("n", i))
+			if i > 0 {
+				c.join(fmt.Sprint("n", i), "n0")
+			}
+		}
+		time.Sleep(2 * time.Second)
+		c.wantComplete()
+		f(c)
+	})
+}
+
+func (c *watchedCluster) start(name string, tweaks ...func(*memberlist.Config)) {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.Transport, conf.LogOutput = name, c.net.Transport(name), io.Discard
+	conf.Events = &nodetest.App{Leave: func(n *memberlist.Node) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if n.State == memberlist.StateDead {
+			c.failures = append(c.failures, n.Name+" at "+name)
+		}
+	}}
+	for _, tweak := range slices.Concat(c.tweaks, tweaks) {
+		tweak(conf)
+	}
+	m, err := memberlist.Create(conf)
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.Cleanup(func() { m.Shutdown() })
+	c.nodes[name] = m
+}
+
+func (c *watchedCluster) join(name, seed string) {
+	if _, err := c.nodes[name].Join([]string{c.net.Addr(seed)}); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c *watchedCluster) crash(names ...string) {
+	for _, name := range names {
+		c.net.Crash(name)
+	}
+	for _, name := range names {
+		c.shutDown(name)
+	}
+}
+
+func (c *watchedCluster) shutDown(name string) {
+	c.nodes[name].Shutdown()
+	delete(c.nodes, name)
+}
+
+// setLinks sets the conditions of all links from and to a member.
+func (c *watchedCluster) setLinks(name string, conditions memberlisttest.Conditions) {
+	for other := range c.nodes {
+		if other != name {
+			c.net.Link(name, other).Set(conditions)
+			c.net.Link(other, name).Set(conditions)
+		}
+	}
+}
+
+// reset resets all streams of a member.
+func (c *watchedCluster) reset(name string) {
+	for other := range c.nodes {
+		c.net.Break(name, other)
+	}
+}
+
+// isComplete reports whether each running node lists exactly the running ones.
+func (c *watchedCluster) isComplete() bool {
+	synctest.Wait()
+	for _, m := range c.nodes {
+		members := m.Members()
+		if len(members) != len(c.nodes) || slices.ContainsFunc(members, func(n *memberlist.Node) bool { return c.nodes[n.Name] == nil }) {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *watchedCluster) wantComplete() { c.Helper(); c.wantCompleteWithin(0) }
+
+func (c *watchedCluster) wantCompleteWithin(limit time.Duration) {
+	c.Helper()
+	for end := time.Now().Add(limit); !c.isComplete(); time.Sleep(10 * time.Millisecond) {
+		if !time.Now().Before(end) {
+			for name, m := range c.nodes {
+				c.Logf("%s lists %s", name, nodetest.Names(m))
+			}
+			c.Fatalf("the members do not list exactly the running ones within %v", limit)
+		}
+	}
+}
+
+// takeFailures returns the failures since the last call.
+func (c *watchedCluster) takeFailures() string {
+	synctest.Wait()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := strings.Join(c.failures, ", ")
+	c.failures = nil
+	return all
+}
+
+func (c *watchedCluster) wantNoFailureFor(d time.Duration) {
+	c.Helper()
+	time.Sleep(d)
+	if all := c.takeFailures(); all != "" {
+		c.Fatalf("declared dead: %s", all)
+	}
+}
+
+// crashTime is the time in which all members know of a crash.
+const crashTime = 100 * time.Millisecond
+
+func TestCrashIsKnownInATenthOfASecond(t *testing.T) {
+	for _, size := range []int{2, 3, 10} {
+		t.Run(fmt.Sprint(size, " members"), func(t *testing.T) {
+			withWatchedCluster(t, size, func(c *watchedCluster) {
+				c.crash("n1")
+				c.wantCompleteWithin(crashTime)
+				for name, m := range c.nodes {
+					problems := m.Problems()
+					if !slices.ContainsFunc(problems, func(p memberlist.Problem) bool { return p.Code == "process_ended" }) {
+						c.Errorf("the problems of %s are %v, want process_ended", name, problems)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Some of these pairs are neighbors on the ring.
+func TestTwoCrashesAtOnce(t *testing.T) {
+	for _, size := range []int{3, 6} {
+		for other := 1; other < size; other++ {
+			withWatchedCluster(t, size, func(c *watchedCluster) {
+				c.crash("n0", fmt.Sprint("n", other))
+				c.wantCompleteWithin(crashTime)
+			})
+		}
+	}
+}
+
+// A dead message from a member that has just returned is usually doubted.
+func TestEachMemberCrashesInTurn(t *testing.T) {
+	withWatchedCluster(t, 6, func(c *watchedCluster) {
+		for i := range 12 {
+			name, seed := fmt.Sprint("n", i%6), fmt.Sprint("n", (i+1)%6)
+			c.crash(name)
+			c.wantCompleteWithin(4 * crashTime) // the check is longer after a probe without an answer
+			c.start(name)
+			c.join(name, seed)
+			time.Sleep(3 * time.Second)
+			c.wantComplete()
+		}
+	})
+}
+
+func TestTroublesThatAreNoCrash(t *testing.T) {
+	refusing := memberlisttest.Conditions{Latency: nearby.Latency, Refuse: 1}
+	troubles := map[string]func(c *watchedCluster){
+		"reset": func(c *watchedCluster) { c.reset("n1") },
+		"refused while packets pass": func(c *watchedCluster) {
+			c.setLinks("n1", refusing)
+			c.reset("n1")
+			time.Sleep(5 * time.Second)
+		},
+		"refused while most packets pass": func(c *watchedCluster) {
+			c.setLinks("n1", memberlisttest.Conditions{Latency: nearby.Latency, Refuse: 1, Loss: 0.2})
+			c.reset("n1")
+			time.Sleep(time.Second)
+		},
+		"new traffic is rejected": func(c *watchedCluster) {
+			c.setLinks("n1", memberlisttest.Conditions{Refuse: 1, Loss: 0.999999}) // a Loss of 1 would hold the refusal back
+			time.Sleep(time.Second)
+		},
+		"reset while stopped": func(c *watchedCluster) {
+			c.net.Pause("n1")
+			c.reset("n1")
+			time.Sleep(time.Second)
+			c.net.Resume("n1")
+		},
+		"reset while cut off": func(c *watchedCluster) {
+			c.setLinks("n1", memberlisttest.Conditions{Cut: true})
+			c.reset("n1")
+			time.Sleep(time.Second)
+		},
+		"restart after Shutdown": func(c *watchedCluster) {
+			c.shutDown("n1")
+			time.Sleep(time.Second)
+			c.start("n1")
+			c.join("n1", "n0")
+		},
+		"exit after a Leave whose messages are lost": func(c *watchedCluster) {
+			c.setLinks("n1", memberlisttest.Conditions{Loss: 0.999999})
+			_ = c.nodes["n1"].Leave(time.Millisecond)
+			c.crash("n1")
+			time.Sleep(time.Second)
+			c.start("n1")
+			c.join("n1", "n0")
+		},
+	}
+	for name, trouble := range troubles {
+		for _, size := range []int{2, 5} {
+			t.Run(fmt.Sprintf("%s/%d members", name, size), func(t *testing.T) {
+				withWatchedCluster(t, size, func(c *watchedCluster) {
+					trouble(c)
+					c.net.SetAll(nearby)
+					c.wantNoFailureFor(20 * time.Second)
+					c.crash("n1") // it is watched again
+					c.wantCompleteWithin(crashTime)
+				})
+			})
+		}
+	}
+}
+
+// The member that is cut off sees the signs of a crash, too, but has no witness.
+func TestMemberReturnsFromAnImitatedCrash(t *testing.T) {
+	withWatchedCluster(t, 5, func(c *watchedCluster) {
+		c.setLinks("n1", memberlisttest.Conditions{Refuse: 1, Loss: 0.999999})
+		c.reset("n1")
+		time.Sleep(500 * time.Millisecond)
+		c.net.SetAll(nearby)
+		c.wantCompleteWithin(time.Second)
+		if all := c.takeFailures(); strings.Count(all, " at ") != 4 || strings.Count(all, "n1 at") != 4 {
+			c.Errorf("declared dead: %s; want n1 at the four others", all)
+		}
+	})
+}
+
+func TestSeedThatRestartsAfterACrashIsFound(t *testing.T) {
+	noReconnects := func(c *memberlist.Config) { c.ReconcileTimeout = 0 }
+	for _, down := range []time.Duration{200 * time.Millisecond, 3 * time.Second, 9 * time.Second} {
+		for name, tweaks := range map[string][]func(*memberlist.Config){"default": nil, "no reconnects": {noReconnects}} {
+			t.Run(fmt.Sprint(name, "/", down), func(t *testing.T) {
+				withWatchedCluster(t, 5, func(c *watchedCluster) {
+					c.crash("n0")
+					time.Sleep(down)
+					c.wantComplete()
+					c.start("n0")
+					c.start("worker")
+					c.join("worker", "n0")
+					c.wantCompleteWithin(time.Second)
+				}, tweaks...)
+			})
+		}
+	}
+}
+
+// watchableTransport hides the type of a transport, and allows watches as told.
+type watchableTransport struct {
+	memberlist.Transport
+	allows bool
+}
+
+func (s watchableTransport) AllowsWatches() bool { return s.allows }
+
+func TestWithoutWatches(t *testing.T) {
+	for name, tweak := range map[string]func(*memberlist.Config){
+		"DisableFastCrashDetection": func(c *memberlist.Config) { c.DisableFastCrashDetection = true },
+		"disabled on the member":    func(c *memberlist.Config) { c.DisableFastCrashDetection = c.Name == "n1" },
+		"DisableTcpPings":           func(c *memberlist.Config) { c.DisableTcpPings = true },
+		"DisableTcpPingsForNode":    func(c *memberlist.Config) { c.DisableTcpPingsForNode = func(string) bool { return true } },
+		"custom transport":          nodetest.TrustedTransport,
+		"transport that declines":   func(c *memberlist.Config) { c.Transport = watchableTransport{c.Transport, false} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWatchedCluster(t, 3, func(c *watchedCluster) {
+				if open := nodetest.Streams(c.nodes["n1"]).Open(); open != 0 {
+					c.Errorf("%d connections are open", open)
+				}
+				c.crash("n1")
+				c.wantNoFailureFor(2 * time.Second)
+				c.wantCompleteWithin(10 * time.Second)
+			}, tweak)
+		})
+	}
+}
+
+func TestCrashOnlyBeginsASuspicionWithoutASecondPath(t *testing.T) {
+	withWatchedCluster(t, 3, func(c *watchedCluster) {
+		c.crash("n1")
+		c.wantNoFailureFor(2 * time.Second)
+		c.wantCompleteWithin(crashTime)
+	}, func(c *memberlist.Config) { c.Transport = watchableTransport{c.Transport, true} })
+}
+
+// The nodes look further along the ring for members that can be watched.
+func TestCrashAmongMembersWithoutWatches(t *testing.T) {
+	withWatchedCluster(t, 10, func(c *watchedCluster) {
+		c.crash("n1")
+		c.wantCompleteWithin(crashTime)
+	}, func(c *memberlist.Config) { c.DisableFastCrashDetection = c.Name > "n1" })
+}
+
+func TestIdleMemberKeepsFourConnections(t *testing.T) {
+	withWatchedCluster(t, 16, func(c *watchedCluster) {
+		time.Sleep(7 * time.Minute) // longer than a stream is kept
+		synctest.Wait()
+		for name, m := range c.nodes {
+			if open := nodetest.Streams(m).Open(); open != 4 {
+				c.Errorf("%s has %d connections", name, open)
+			}
+		}
+		c.crash("n1")
+		c.wantCompleteWithin(crashTime)
+	}, func(c *memberlist.Config) { c.PushPullInterval = time.Hour })
+}
