@@ -42,3 +42,18 @@ func (n *Node) noteRefused(name string) {
 		row.refusedAt, row.wasRefused = n.sim.now, true
 	}
 }
+
+// noteBrokenWatch records that the node's watch stream to a member has ended
+// without a goodbye.
+func (n *Node) noteBrokenWatch(name string) {
+	if n.sim.checker != nil {
+		n.checked.row(name).brokenAt = n.sim.now
+	}
+}
+
+// checkCrash checks the facts of a crash that the node has found itself.
+func (c *checker) checkCrash(n *Node, e *swim.Event, row *rowState) {
+	if n.checked.byTimer && (row.brokenAt == 0 || row.refusedAt < row.brokenAt) {
+		c.sim.violate(n, e.Member.Name, invCrash, "its stream ended at %v, a connection was refused at %v", row.brokenAt, row.refusedAt)
+	}
+}

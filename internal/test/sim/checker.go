@@ -66,6 +66,7 @@ type rowState struct {
 	private         bool          // the state was not broadcast
 	refusedAt       time.Duration // when the member's host last refused a connection of the node
 	wasRefused      bool          // refusedAt is valid
+	brokenAt        time.Duration // when the watch stream to the member last ended without a goodbye; 0: never
 	leftIncarnation uint32        // highest incarnation of a leave message
 	leftAt          time.Duration // time of the latest leave message
 	doubted         uint32        // highest incarnation of a dead message or row that only made the member suspect
@@ -211,6 +212,10 @@ func (c *checker) checkSuspected(n *Node, e *swim.Event, row *rowState) {
 // the node declares the member dead. It ignores steps that no timer has
 // triggered: in these the node has received the death from another node.
 func (c *checker) checkDeath(n *Node, e *swim.Event, row *rowState) {
+	if e.Crashed {
+		c.checkCrash(n, e, row)
+		return
+	}
 	if !n.checked.byTimer || e.LocalOnly || e.Member.State != swim.Dead || !c.sim.opt.Settings.follows(n.index, swim.Takeover) {
 		return
 	}

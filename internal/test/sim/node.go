@@ -31,6 +31,8 @@ type Node struct {
 	whenLeft   func()    // called when the leave message was acknowledged or sent often enough
 	checked    nodeState // the state that the checker keeps
 	gossiped   gossipTraffic
+	watches    map[uint32]*watch // the open watch streams of this node, by sequence number
+	watchers   []*watch          // those of other nodes to this one
 	selector   selector
 	without    swim.Rule // disabled rules
 	shared     *shared   // nil: the node shares no data
@@ -85,6 +87,9 @@ func (s *Sim) startAt(hostNum int, name string, meta []byte) *Node {
 	if s.opt.Settings.classic(n.index) { // this node follows only the SWIM and Lifeguard papers
 		p.Without |= swim.NonPaperRules
 	}
+	if p.Without&swim.Verification != 0 { // nothing else shortens a suspicion either
+		p.Watches = swim.NoWatches
+	}
 	if s.opt.Settings.Label != "" {
 		p.Without |= swim.Separation
 	}
@@ -130,6 +135,7 @@ func (n *Node) act() {
 	if len(out.Done) > 0 { // only Leave passes channels to the machine
 		n.leaveEnded()
 	}
+	n.applyWatches(out)
 	for i := range out.StreamPings {
 		n.streamPing(&out.StreamPings[i])
 	}

@@ -1,12 +1,27 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
+)
 
 // Crash ends the process and its host. Connections to the host then time out.
 func (n *Node) Crash() { n.end(false) }
 
-// Kill ends the process. Its host still runs and refuses connections.
-func (n *Node) Kill() { n.end(true) }
+// Kill ends the process. Its host still runs and refuses connections, and ends
+// the watch streams without a goodbye.
+func (n *Node) Kill() {
+	n.endWatchers(swim.WatchBroken)
+	n.end(true)
+}
+
+// Shutdown is like Kill, but the process says goodbye to its watchers. So only
+// probes find that it has ended.
+func (n *Node) Shutdown() {
+	n.endWatchers(swim.WatchClosed)
+	n.end(true)
+}
 
 // end ends the process. If hostRuns is true, its host continues to run and
 // refuses connections.
@@ -24,6 +39,7 @@ func (n *Node) end(hostRuns bool) {
 			n.sim.recycle(p)
 		}
 	}
+	n.watches, n.watchers = nil, nil
 	n.stalls = stalls{}
 	n.messages = messages{}
 	n.received, n.machine, n.shared = nil, nil, nil

@@ -37,6 +37,7 @@ var allActions = []action{
 	{"remove", (*runner).remove},
 	{"burst", (*runner).burst},
 	{"isolate", (*runner).cutOff},
+	{"reset watches", (*runner).resetWatches},
 }
 
 // chooseFaults draws the actions of this run. An action that is in w.actions
@@ -98,17 +99,27 @@ func isMember(n *Node) bool { return !n.machine.HasLeft() }
 func hasLeft(n *Node) bool  { return n.machine.HasLeft() }
 
 // crash ends a process, unless only two are running. In half of the cases its
-// host fails, too.
+// host fails, too. Otherwise it is killed or shut down.
 func (w *runner) crash() {
 	running := w.Running()
 	if len(running) < 3 {
 		return
 	}
 	n := running[w.rand.IntN(len(running))]
-	if w.withProbability(0.5) {
-		n.Kill() // only the process; its host refuses connections
-	} else {
-		n.Crash() // the process and its host; connections time out
+	switch w.rand.IntN(4) {
+	case 0:
+		n.Kill()
+	case 1:
+		n.Shutdown()
+	default:
+		n.Crash()
+	}
+}
+
+// resetWatches resets the watch streams to a node that runs on.
+func (w *runner) resetWatches() {
+	if n := w.anyNode(isMember); n != nil {
+		n.ResetWatchers()
 	}
 }
 

@@ -64,7 +64,7 @@ func settingsOf(c *memberlist.Config) Settings {
 			SuspicionMult: c.SuspicionMult, SuspicionMaxTimeoutMult: c.SuspicionMaxTimeoutMult,
 			AwarenessMax: c.AwarenessMaxMultiplier, GossipInterval: c.GossipInterval, GossipNodes: c.GossipNodes,
 			PacketSize: c.UDPBufferSize, GossipToTheDeadTime: c.GossipToTheDeadTime, PushPullInterval: c.PushPullInterval,
-			ReconcileTimeout: c.ReconcileTimeout, BindPort: port, Distances: true,
+			ReconcileTimeout: c.ReconcileTimeout, BindPort: port, Distances: true, Watches: swim.WatchToDeclare,
 		},
 		RetransmitMult: c.RetransmitMult, StreamTimeout: c.TCPTimeout,
 		Versions: wire.Versions{PMin: v[0], PMax: v[1], PCur: v[2], DMin: v[3], DMax: v[4], DCur: v[5]},

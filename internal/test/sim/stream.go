@@ -14,6 +14,7 @@ type purpose uint8
 const (
 	toPing     purpose = iota // a stream ping
 	toPushPull                // a push/pull
+	toWatch                   // the stream ping that begins a watch
 	toSend                    // a message for the application
 )
 
@@ -44,6 +45,7 @@ type stream struct {
 	ended    bool                         // the dialer has the result
 	refused  bool                         // the host has refused the connection
 	err      error                        // the answer of a peer that has rejected the request
+	watch    *watch                       // that the peer has agreed to, or nil
 	done     func(learned int, err error) // learned: number of new members
 }
 
@@ -230,6 +232,11 @@ func (x *stream) asked(s *Sim) {
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
 		return
 	}
+	if x.purpose == toWatch {
+		x.watch = n.acceptWatch(x)
+		n.sendOrHold(x)
+		return
+	}
 	n.trace("answers the stream ping of %v", x.dialer)
 	if _, known := n.machine.Lookup(x.dialer.Name); known {
 		n.noteReceived()
@@ -306,7 +313,7 @@ func (x *stream) answered(s *Sim) {
 	case s.now > x.deadline:
 		x.end(s, 0, false)
 		return
-	case x.purpose == toPing:
+	case x.purpose == toPing, x.purpose == toWatch:
 		x.end(s, 0, true)
 		return
 	}
@@ -343,6 +350,10 @@ func (x *stream) end(s *Sim, learned int, ok bool) {
 		return
 	}
 	x.ended = true
+	if x.purpose == toWatch {
+		x.watchAnswered(s, ok)
+		return
+	}
 	if x.purpose == toPing {
 		result := x.outcome(ok)
 		if result == swim.Answered {
