@@ -149,8 +149,12 @@ func (c *watchedCluster) wantNoFailureFor(d time.Duration) {
 	}
 }
 
-// crashTime is the time in which all members know of a crash.
-const crashTime = 100 * time.Millisecond
+// The times in which all members know of a crash: usually, and after signs of
+// loss or of a slow member.
+const (
+	crashTime        = 100 * time.Millisecond
+	carefulCrashTime = 250 * time.Millisecond
+)
 
 func TestCrashIsKnownInATenthOfASecond(t *testing.T) {
 	for _, size := range []int{2, 3, 10} {
@@ -159,9 +163,10 @@ func TestCrashIsKnownInATenthOfASecond(t *testing.T) {
 				c.crash("n1")
 				c.wantCompleteWithin(crashTime)
 				for name, m := range c.nodes {
-					problems := m.Problems()
-					if !slices.ContainsFunc(problems, func(p memberlist.Problem) bool { return p.Code == "process_ended" }) {
-						c.Errorf("the problems of %s are %v, want process_ended", name, problems)
+					for _, row := range m.MemberTable() {
+						if row.Node.Name == "n1" && row.CauseCode != "process_ended" {
+							c.Errorf("at %s the cause is %q, want process_ended", name, row.CauseCode)
+						}
 					}
 				}
 			})
@@ -187,7 +192,7 @@ func TestEachMemberCrashesInTurn(t *testing.T) {
 		for i := range 12 {
 			name, seed := fmt.Sprint("n", i%6), fmt.Sprint("n", (i+1)%6)
 			c.crash(name)
-			c.wantCompleteWithin(4 * crashTime) // the check is longer after a probe without an answer
+			c.wantCompleteWithin(carefulCrashTime)
 			c.start(name)
 			c.join(name, seed)
 			time.Sleep(3 * time.Second)
@@ -248,7 +253,7 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 					c.net.SetAll(nearby)
 					c.wantNoFailureFor(20 * time.Second)
 					c.crash("n1") // it is watched again
-					c.wantCompleteWithin(crashTime)
+					c.wantCompleteWithin(carefulCrashTime)
 				})
 			})
 		}

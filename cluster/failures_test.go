@@ -14,6 +14,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -49,8 +50,18 @@ func (c *testCluster) startWithMap(name string) []*Map[price] {
 	return maps
 }
 
-// kill ends a node without Leave, as kill -9 does.
+// kill ends a node like crash, but its watchers get a goodbye. So it stays listed
+// for some seconds, as after a crash that no watcher has seen.
 func (c *testCluster) kill(name string) {
+	i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n.conf.Name == name })
+	if list := c.nodes[i].Memberlist(); list != nil {
+		nodetest.Streams(list).SayGoodbye()
+	}
+	c.crash(name)
+}
+
+// crash ends a node without Leave, as kill -9 does.
+func (c *testCluster) crash(name string) {
 	i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n.conf.Name == name })
 	_ = c.nodes[i].conf.Transport.Shutdown()
 	_ = c.nodes[i].Close()

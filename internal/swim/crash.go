@@ -25,7 +25,7 @@ const (
 	pingsPerRound = 3
 	// So there are carefulFactor times as many rounds after signs of loss, or of a
 	// slow member.
-	carefulFactor = 4
+	carefulFactor = 3
 	// The rounds are ProbeTimeout/roundParts apart, which is 8 ms in a LAN. They
 	// are at least minRoundGap apart, because a busy host delays a process by some
 	// tens of milliseconds.

@@ -202,6 +202,7 @@ var untestedInvariants = map[*Invariant]string{
 	invBounds:         "only a bug in package swim can violate it",
 	invReturn:         "only a bug in package swim can violate it",
 	invTombstone:      "only a bug in package swim can violate it",
+	invCrash:          "only a bug in package swim can violate it",
 	invHealth:         "only a bug in package swim can violate it",
 	invFaultsInjected: "see TestRunWithoutFaultsFails",
 }
