@@ -277,10 +277,10 @@ func (f *flow) closeRead() {
 
 // closeWrite closes the writing end. The mutex must be held.
 func (f *flow) closeWrite() {
-	if !f.writeClosed {
-		f.writeClosed = true
+	if !f.writeClosed && !f.broken { // after a reset, the reader must not wait for an end in transit
 		f.send(nil, true)
 	}
+	f.writeClosed = true
 }
 
 // bothClosed reports whether both ends are closed. It acquires the mutex.
