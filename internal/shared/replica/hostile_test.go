@@ -73,7 +73,10 @@ func FuzzReceive(f *testing.F) {
 		for _, sp := range m.spaces {
 			var digest uint64
 			for e := range sp.Entries {
-				size, digest = size+e.Size(), digest+flag(!e.Expired)*e.ComputeHash(entries.KeyHash(e.Key))
+				size += e.Size()
+				if !e.Expired {
+					digest += e.ComputeHash(entries.KeyHash(e.Key))
+				}
 			}
 			if digest != sp.Digest() {
 				t.Errorf("the digest of %q does not match its entries", sp.Name)

@@ -61,11 +61,3 @@ var (
 
 // never is the time of a timer that is not set.
 const never = entries.Never
-
-// flag returns 1 for true and 0 for false.
-func flag(b bool) uint64 {
-	if b {
-		return 1
-	}
-	return 0
-}

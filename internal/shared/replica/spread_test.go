@@ -68,7 +68,9 @@ func TestBurstEntersEachZoneOnce(t *testing.T) {
 	for writer := range 7 {
 		crossings := 0
 		g.lose = func(from, to int, msg []byte) bool {
-			crossings += int(flag(len(msg) > 5000 && zone(from) != zone(to)))
+			if len(msg) > 5000 && zone(from) != zone(to) {
+				crossings++
+			}
 			return false
 		}
 		g.put(writer, "large", strings.Repeat("x", 5000))

@@ -110,8 +110,11 @@ func (s *Subscriber) Add(now time.Duration, c Change) bool {
 		return false
 	}
 	_, seq := entries.SplitKey(e.Key)
-	s.unread = append(s.unread, Unread{From: e.Writer, Data: e.Value, Seq: seq, Missed: int(flag(s.gap)), arrived: now})
-	s.gap = false
+	m := Unread{From: e.Writer, Data: e.Value, Seq: seq, arrived: now}
+	if s.gap {
+		m.Missed, s.gap = 1, false
+	}
+	s.unread = append(s.unread, m)
 	s.size += unreadOverhead + len(e.Value)
 	s.shorten(now)
 	return true
