@@ -110,9 +110,6 @@ func (m *Member) setComplete(sp *Space) {
 	if sp.isDirectory {
 		m.missing.noteMembers(m.now)
 	}
-	if own := sp.Find(m.Self); sp == m.directory.Space && own != nil && len(own.Value) > m.MaxBroadcast/2 {
-		m.spread(sp, own) // it may be too large for gossip, and a burst needs the directory
-	}
 }
 
 // stopWaitingFor is called when a member has left. If this member still needed
