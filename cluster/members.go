@@ -13,16 +13,17 @@ import (
 )
 
 // Status says whether a member takes work. Each member decides its own status,
-// and all members know it.
+// and all members know it. Whether the others find it alive is another question,
+// which [memberlist.MemberStatus] answers.
 type Status uint8
 
 // The statuses. Their numbers are sent to other members.
 const (
-	Starting  Status = iota + 1 // Start has not returned yet
-	Serving                     // it takes work; also a member of version 499da43
-	Unhealthy                   // Options.Check fails
-	Draining                    // Drain was called
-	Visiting                    // Options.Visitor is set
+	Starting  Status = 1 // Start has not returned yet
+	Serving   Status = 2 // it takes work; also a member of version 0.1.0
+	Unhealthy Status = 3 // Options.Check fails
+	Draining  Status = 4 // Drain was called
+	Visiting  Status = 5 // Options.Visitor is set
 )
 
 var statusNames = []string{"unknown", "starting", "serving", "unhealthy", "draining", "visiting"}
@@ -52,7 +53,7 @@ func (s *Status) UnmarshalText(text []byte) error {
 type Member struct {
 	Name   string
 	Addr   netip.AddrPort // as advertised to other members
-	Zone   string         // see Options.Zone
+	Zone   string         // its Options.Zone, or else its Config.Zone
 	Status Status
 
 	// Serves is true if the member gets work. One that is Serving does. One that

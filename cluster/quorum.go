@@ -45,8 +45,11 @@ var errNoVoter = errors.New("cluster: the list of voters is empty or contains an
 // Quorum returns a Quorum of the members with the given names, the voters. It
 // begins without quorum. It gains quorum when more than half of the voters have
 // been present for the whole grace period, and loses it as soon as half or more
-// of them are missing, or when the node is closed. A grace period that is negative or below 1 ms, such as a
-// number without a unit, makes Start fail. After Start, it is logged.
+// of them are missing, or when the node is closed. A grace period that is
+// negative or below 1 ms, such as a number without a unit, makes Start fail. After
+// Start, it is logged.
+//
+// A Quorum has no effect on shards: for those, use [WithQuorum].
 func (n *Node) Quorum(voters []string, grace time.Duration) *Quorum {
 	q := &Quorum{node: n, voters: slices.Clone(voters), grace: grace, watches: make(map[chan struct{}]struct{}), ended: make(chan struct{})}
 	slices.Sort(q.voters)
