@@ -273,6 +273,9 @@ func (s *serving) close() error {
 	if err := s.awaitIdle(ctx); err != nil {
 		return fmt.Errorf("cluster: close: %w: %w", err, ctx.Err())
 	}
+	for _, sh := range s.opened() {
+		sh.awaitTransfers()
+	}
 	s.awaitCallers()
 	return nil
 }

@@ -35,7 +35,7 @@ type offer struct {
 	FewestMoves bool `json:"m,omitempty"` // it has the option WithFewestMoves
 
 	// These are set only with WithQuorum, and lag by up to a probe interval.
-	Busy  bool `json:"b,omitempty"` // shards run on the member
+	Idle  bool `json:"i,omitempty"` // no shard runs on the member
 	Young bool `json:"y,omitempty"` // it is a voter that does not count for moves yet
 }
 

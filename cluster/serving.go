@@ -26,7 +26,7 @@ type serving struct {
 	shards  atomic.Pointer[[]*Shards] // see opened
 	started bool                      // guarded by opening
 
-	announcing sync.Mutex              // orders the changes of own; taken before Node.mu
+	announcing sync.Mutex              // orders the changes of own; taken before Shards.mu and Node.mu
 	own        atomic.Pointer[profile] // nil unless New has created the node
 }
 

@@ -29,6 +29,41 @@ func newWorker(network *memberlisttest.Network, name string, tags map[string]str
 	return cluster.New(conf, cluster.Options{Seeds: discover.Static(network.Addr("a")), Tags: tags})
 }
 
+// A job that runs on one member continues at its position when that member stops.
+func ExampleShards_Run() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	started := make(chan string, 8)
+	run := func(name string) *cluster.Node {
+		node := newWorker(network, name, nil)
+		positions := cluster.OpenMap[int](node, "positions")
+		importer := cluster.OpenShards(node, "importer", 1)
+		start(node)
+		go importer.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
+			position, _ := positions.Get("orders")
+			started <- fmt.Sprint(name, " starts at ", position)
+			position += 100 // work until ctx ends
+			<-ctx.Done()
+			if err := positions.Put("orders", position); err != nil {
+				log.Print(err)
+			}
+		})
+		return node
+	}
+
+	a := run("a")
+	fmt.Println(<-started)
+	b := run("b")
+	defer b.Close()
+	if err := errors.Join(a.Drain(context.Background()), a.Close()); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(<-started)
+	// Output:
+	// a starts at 0
+	// b starts at 100
+}
+
 // A gateway sends each request to the member that has the state of its key.
 func ExampleShardQuery() {
 	network := memberlisttest.NewNetwork(nil)

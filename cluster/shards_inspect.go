@@ -126,19 +126,24 @@ func (s *Shards) reportProblems() {
 	}
 	s.record.leaseless = inARow(s.record.leaseless, !s.machine.HasLease())
 	s.record.waiting = inARow(s.record.waiting, s.machine.HasLease() && !s.machine.Waiting().Empty())
-	var texts []string
-	report := func(code diagnose.Code, text string) {
-		if text == "" {
-			s.node.problems.Clear(code, s.opts.Name)
-			return
-		}
-		texts = append(texts, fmt.Sprintf("Shards %q: %s.", s.opts.Name, text))
-		s.node.problems.Set(code, s.opts.Name, texts[len(texts)-1])
-	}
-	report(diagnose.NoQuorum, s.quorumProblem())
-	report(diagnose.ShardsDiffer, s.countProblem())
-	report(diagnose.ShardStuck, cmp.Or(s.jobProblem(), s.waitProblem()))
+	texts := slices.Concat(
+		s.setProblem(diagnose.NoQuorum, s.quorumProblem()),
+		s.setProblem(diagnose.ShardsDiffer, s.countProblem()),
+		s.setProblem(diagnose.ShardStuck, cmp.Or(s.jobProblem(), s.waitProblem())),
+		s.setProblem(diagnose.ShardStale, s.staleProblem()))
 	s.record.problem = strings.Join(texts, " ")
+}
+
+// setProblem shows a problem, or clears it if it has no description. It returns the
+// sentence that is shown, if any.
+func (s *Shards) setProblem(code diagnose.Code, description string) []string {
+	if description == "" {
+		s.node.problems.Clear(code, s.opts.Name)
+		return nil
+	}
+	sentence := fmt.Sprintf("Shards %q: %s.", s.opts.Name, description)
+	s.node.problems.Set(code, s.opts.Name, sentence)
+	return []string{sentence}
 }
 
 // The following methods describe a problem, or return "". s.mu is held.

@@ -25,14 +25,34 @@ const (
 	maxRequestWait = rpc.RequestTTL
 )
 
+// ErrShardLost is the cause of the context of a shard that ends without a planned
+// move: its lease has ended, its process was paused, or it has run elsewhere with a
+// higher epoch. Requests may still be in progress, and another member may run the
+// shard already. Its state in a [Map] may then be newer than that in memory:
+//
+//	<-ctx.Done()
+//	if !errors.Is(context.Cause(ctx), cluster.ErrShardLost) {
+//		positions.Put(key, position)
+//	}
+var ErrShardLost = errors.New("cluster: the shard was lost")
+
+// lostError is an ErrShardLost with a more exact text.
+type lostError string
+
+// Error implements error.
+func (e lostError) Error() string { return string(e) }
+
+// Is reports that the error is an ErrShardLost.
+func (lostError) Is(target error) bool { return target == ErrShardLost }
+
 // endCauses are the causes with which the contexts of shards end.
 var endCauses = [...]error{
 	shards.Moved:      errors.New("cluster: the shard moves to another member"),
 	shards.Unassigned: errors.New("cluster: the shard has no owner any more"),
-	shards.Superseded: errors.New("cluster: the shard has run with a higher epoch elsewhere"),
-	shards.LeaseEnded: errors.New("cluster: no majority of the voters has confirmed this member"),
-	shards.Paused:     errors.New("cluster: the process was paused"),
 	shards.Closed:     errors.New("cluster: the node is closed"),
+	shards.Superseded: lostError("cluster: the shard has run with a higher epoch elsewhere"),
+	shards.LeaseEnded: lostError("cluster: no majority of the voters has confirmed this member"),
+	shards.Paused:     lostError("cluster: the process was paused"),
 }
 
 // runner holds the arguments of Shards.Run.
@@ -78,6 +98,9 @@ func (s *Shards) startJob(start shards.Start) {
 			s.stopJob(j, context.Cause(j.runner.ctx))
 		}
 	})
+	if s.isIdle() && len(s.opts.Voters) > 0 {
+		go s.announceProgress()
+	}
 	s.jobs.running[start.Shard] = j
 	s.record.starts++
 	go s.work(j, j.shard)
@@ -87,7 +110,7 @@ func (s *Shards) startJob(start shards.Start) {
 // because the shards may run elsewhere soon. s.mu is held.
 func (s *Shards) endJobs(end shards.End) {
 	cause := endCauses[end.Reason]
-	isPlanned := end.Reason == shards.Moved || end.Reason == shards.Unassigned || end.Reason == shards.Closed
+	isPlanned := !errors.Is(cause, ErrShardLost)
 	hasInterrupted := false
 	for shard := range end.Shards.All {
 		j := s.jobs.running[shard]
@@ -221,6 +244,7 @@ func (s *Shards) finishJob(j *job) {
 	s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
 		returned := shards.SetOf(s.jobs.returned...)
 		s.jobs.returned = nil
+		s.transfers.addEnding(returned)
 		return m.Ended(t, returned)
 	})
 }

@@ -6,7 +6,6 @@ package cluster
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -115,32 +114,41 @@ func (s *Shards) takeObstacle() string {
 	return ""
 }
 
-// othersRun reports whether other members are known to run shards. s.mu is held.
+// othersRun reports whether other members run shards. Without a lease, this member
+// asks for no reports, so it also assumes that of each member that calls Run and
+// does not say otherwise. s.mu is held.
 func (s *Shards) othersRun() bool {
-	return len(s.sightings.recent()) > 0 || slices.ContainsFunc(s.view.members, func(m listed) bool {
-		return m.Name != s.opts.Self && m.profile.Shards[s.opts.Name].Busy
-	})
+	mayRun := func(m listed) bool {
+		o := m.profile.Shards[s.opts.Name]
+		return m.Name != s.opts.Self && m.Status != Starting && o.Runs && !o.Idle
+	}
+	return len(s.sightings.recent()) > 0 || len(s.opts.Voters) > 0 && slices.ContainsFunc(s.view.members, mayRun)
 }
 
-// shareProgress is called in each probe interval. With a quorum, it announces what
-// new members need for their readiness: they get no reports without a lease.
-func (s *Shards) shareProgress() {
+// updateReadiness is called in each probe interval. A member that waits with all
+// others for the first shards of the cluster counts as able to take them, so that it
+// stays ready when another one starts its shards a moment earlier.
+func (s *Shards) updateReadiness() {
 	s.mu.Lock()
 	s.record.intervals++
-	if slices.Contains(s.machine.Assignment().Members, s.opts.Self) && s.takeObstacle() == "" {
+	takesShards := slices.Contains(s.machine.Assignment().Members, s.opts.Self)
+	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.node.isDeaf()
+	if takesShards && (isColdStart || s.takeObstacle() == "") {
 		s.record.couldTake = true
 	}
-	busy := len(s.jobs.running) > 0
 	s.mu.Unlock()
-	if len(s.opts.Voters) == 0 {
-		return
+	if len(s.opts.Voters) > 0 {
+		s.announceProgress()
 	}
+}
+
+// announceProgress announces what the readiness of other members depends on.
+func (s *Shards) announceProgress() {
 	// An interval early, so that no voter is still called young when moves begin.
 	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
-	s.node.serving.announce(func(p *profile) {
-		o := p.Shards[s.opts.Name]
-		o.Busy, o.Young = busy, o.Young && young
-		p.Shards = maps.Clone(p.Shards)
-		p.Shards[s.opts.Name] = o
+	s.changeOffer(func(o *offer) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		o.Idle, o.Young = s.isIdle(), o.Young && young
 	})
 }

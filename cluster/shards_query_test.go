@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,7 +33,7 @@ func handleWhere(t *testing.T, loading time.Duration) func(*worker) {
 				case <-time.After(d):
 					return w.name, shardCtx.Err()
 				case <-ctx.Done():
-					return "", context.Cause(ctx)
+					return "", fmt.Errorf("%w; lost: %v", context.Cause(ctx), errors.Is(context.Cause(shardCtx), cluster.ErrShardLost))
 				}
 			})
 			if err != nil {
@@ -135,7 +134,7 @@ func TestLeaseEndsRequests(t *testing.T) {
 			}()
 			ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
 			defer cancel()
-			if _, err := where.Call(ctx, n1.jobs, key, time.Hour); err == nil || !strings.Contains(err.Error(), "voters") {
+			if _, err := where.Call(ctx, n1.jobs, key, time.Hour); err == nil || !strings.Contains(err.Error(), "confirmed this member; lost: true") {
 				t.Errorf("moving: %v: the request ends with %v, want the end of the lease", moving, err)
 			}
 			time.Sleep(30 * time.Second)
@@ -324,66 +323,4 @@ func TestShardQueryErrors(t *testing.T) {
 		cluster.Shard{}.Ready()
 		f.drain(n0) // the request that has panicked does not hold it up
 	})
-}
-
-// add counts the requests for a key.
-var add = cluster.ShardQuery[struct{}, int]{Name: "add"}
-
-// countRequests makes the shards of a worker count per key. They keep the counts in
-// memory, and store them in a map when they end, if they have changed.
-func countRequests(t *testing.T) func(*worker) {
-	return func(w *worker) {
-		work := w.work
-		if work == nil {
-			return
-		}
-		stored := cluster.OpenMap[map[string]int](w.Node, "counts")
-		w.work = func(ctx context.Context, shard cluster.Shard) {
-			var mu sync.Mutex
-			counts := make(map[string]int)
-			before, _ := stored.Get(fmt.Sprint(shard.Index))
-			maps.Copy(counts, before)
-			add.Handle(shard, func(_ context.Context, key string, _ struct{}) (int, error) {
-				time.Sleep(10 * time.Millisecond)
-				mu.Lock()
-				defer mu.Unlock()
-				counts[key]++
-				return counts[key], nil
-			})
-			<-ctx.Done()
-			mu.Lock()
-			if !maps.Equal(counts, before) {
-				stored.Put(fmt.Sprint(shard.Index), counts)
-			}
-			mu.Unlock()
-			work(ctx, shard)
-		}
-	}
-}
-
-// sendCounted calls add for some keys from a gateway, until the returned function is
-// called. Each request must succeed, and count once.
-func (f *fleet) sendCounted(keys int, pause time.Duration) (stop func()) {
-	gateway := f.startGateway("gateway")
-	f.mu.Lock()
-	delete(f.workers, gateway.name) // so that it takes no part in the changes
-	f.mu.Unlock()
-	var stopped atomic.Bool
-	var callers sync.WaitGroup
-	for key := range keys {
-		callers.Go(func() {
-			for want := 1; !stopped.Load(); want++ {
-				if got, err := add.Call(context.Background(), gateway.jobs, fmt.Sprint(key), struct{}{}); got != want || err != nil {
-					f.t.Errorf("%s: request %d for key %d returns %d, %v", time.Now().Format("04:05.000"), want, key, got, err)
-					return
-				}
-				time.Sleep(pause)
-			}
-		})
-	}
-	return func() {
-		stopped.Store(true)
-		callers.Wait()
-		f.remove(gateway)
-	}
 }

@@ -44,6 +44,7 @@ func (s *serving) receive(b []byte) {
 	} else if sh := s.find(name); sh != nil { // otherwise it is for an earlier process
 		sh.step(func(m *shards.Machine, t shards.Time) *shards.Output {
 			sh.noteSighting(&msg)
+			sh.receiveState(&msg)
 			return m.Receive(t, &msg)
 		})
 	}
@@ -53,6 +54,7 @@ func newShards(n *Node, opts shards.Options) *Shards {
 	s := &Shards{node: n, opts: opts, clock: newClock(), openedAt: time.Now(), sightings: make(sightings)}
 	s.machine = shards.New(s.now(), opts)
 	s.jobs.running = make(map[int]*job)
+	s.transfers.recipients = make(map[string]*recipient)
 	s.timer = time.AfterFunc(time.Hour, s.tick)
 	s.timer.Stop()
 	return s
@@ -81,7 +83,8 @@ func (s *Shards) follow() {
 		case <-ticker.C:
 			ticks++
 			s.reportProblems()
-			s.shareProgress()
+			s.updateReadiness()
+			s.expireTransfers()
 		case <-s.node.closing.Done():
 			return
 		}
@@ -180,9 +183,15 @@ func (s *Shards) apply(out *shards.Output) {
 		s.startJob(start)
 	}
 	for i := range out.Messages {
-		e := &out.Messages[i]
-		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message), e.Message.AlsoByStream})
+		s.enqueue(out.Messages[i].To, out.Messages[i].Message)
 	}
+}
+
+// enqueue completes a message of the machine, and adds it to the outbox. s.mu is
+// held.
+func (s *Shards) enqueue(to string, msg shards.Message) {
+	s.addState(to, &msg)
+	s.outbox = append(s.outbox, shardPacket{to, encodeShards(s.opts.Name, &msg), msg.AlsoByStream})
 }
 
 // await waits until a condition holds, and returns false if ctx ends before. The

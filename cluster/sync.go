@@ -115,8 +115,8 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 	defer n.release(own)
 	defer n.release(all)
 	if isMember {
-		if n.awaitTicket(own, n.opts.LeaveTimeout) {
-			n.awaitTicket(all, flushTimeout)
+		if n.awaitTicket(own, n.store.Progress, n.opts.LeaveTimeout) {
+			n.awaitTicket(all, n.store.Progress, flushTimeout)
 		}
 		n.flush()
 	}
@@ -130,14 +130,14 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 }
 
 // awaitTicket reports whether the changes of a ticket were confirmed before the
-// handover has stalled for timeout.
-func (n *Node) awaitTicket(ticket *replica.Ticket, timeout time.Duration) (confirmed bool) {
+// result of progress, which is called with n.mu held, has stayed the same for timeout.
+func (n *Node) awaitTicket(ticket *replica.Ticket, progress func() uint64, timeout time.Duration) (confirmed bool) {
 	var seen uint64
 	for err := error(nil); err == nil && !confirmed; {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		err = n.await(ctx, n.stopping, func() bool {
 			before := seen
-			seen, confirmed = n.store.Progress(), ticket.Waiting() == nil
+			seen, confirmed = progress(), ticket.Waiting() == nil
 			return confirmed || seen != before
 		})
 		cancel()

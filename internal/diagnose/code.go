@@ -48,6 +48,7 @@ const (
 	KeysNotStored  Code = "keys_not_stored"
 	CheckFailing   Code = "check_failing"
 	ShardStuck     Code = "shard_stuck"
+	ShardStale     Code = "shard_stale"
 	ShardsDiffer   Code = "shards_differ"
 	NoQuorum       Code = "no_quorum"
 )

@@ -178,10 +178,10 @@ func (s *snapshot) follow(in input, out *Output) {
 		s.canceled = s.canceled.minus(SetOf(in.shard))
 	}
 	for _, end := range out.Ends {
-		s.canceled = s.canceled.union(end.Shards)
+		s.canceled = s.canceled.Union(end.Shards)
 	}
 	for _, start := range out.Starts {
-		s.running = s.running.union(SetOf(start.Shard))
+		s.running = s.running.Union(SetOf(start.Shard))
 	}
 }
 
@@ -306,7 +306,7 @@ func (s *state) runsTwice() bool {
 			if !running.intersect(p.running).Empty() {
 				return true
 			}
-			running = running.union(p.running)
+			running = running.Union(p.running)
 		}
 	}
 	return false

@@ -314,14 +314,14 @@ func (m *Machine) start(shards Set) {
 	for shard := range shards.All {
 		m.out.Starts = append(m.out.Starts, Start{shard, m.epochs[shard]})
 	}
-	m.runs = m.runs.union(shards)
+	m.runs = m.runs.Union(shards)
 	m.setClaims(m.claims.minus(shards))
 }
 
 // end cancels those of the shards that run and are not canceled yet.
 func (m *Machine) end(shards Set, why Reason) {
 	if shards = shards.intersect(m.runs).minus(m.ending); !shards.Empty() {
-		m.ending = m.ending.union(shards)
+		m.ending = m.ending.Union(shards)
 		m.out.Ends = append(m.out.Ends, End{shards, why})
 	}
 }

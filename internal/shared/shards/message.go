@@ -39,6 +39,11 @@ type Message struct {
 	// answer are sent over a stream as well. Two members may be connected only
 	// by TCP.
 	AlsoByStream bool
+
+	// The caller of the Machine sets and reads these, so that the contents of
+	// maps follow a shard.
+	MapsDigest uint64 // in an Ask: of the maps that the sender shares with the receiver
+	Stale      bool   // in a Report: the receiver may lack changes of shards that have ended
 }
 
 // ErrInvalid is returned for a message that cannot be decoded.
@@ -49,15 +54,18 @@ const (
 	flagSettled = 1 << iota
 	flagVouches
 	flagAlsoByStream
+	flagStale
 )
 
 // Append appends the encoded message to b:
 //
-//	kind, flags, process, clock, ref, view, count, span, from, shards, claims
+//	kind, flags, process, clock, ref, view, count, span, from, shards, claims,
+//	[digest]
 //
 // Kind and flags have 1 byte, and the next four numbers 8, in little-endian
 // order. Count and span, in milliseconds, are varints. The rest are strings that
-// are preceded by their length; see appendSet. Later versions may append fields.
+// are preceded by their length; see appendSet. The digest has 8 bytes, and is
+// absent if it is 0. Later versions may append fields, after a digest.
 func (m *Message) Append(b []byte) []byte {
 	var flags byte
 	if m.Settled {
@@ -69,6 +77,9 @@ func (m *Message) Append(b []byte) []byte {
 	if m.AlsoByStream {
 		flags |= flagAlsoByStream
 	}
+	if m.Stale {
+		flags |= flagStale
+	}
 	b = append(b, byte(m.Kind), flags)
 	for _, n := range [...]uint64{m.Process, m.Clock, m.Ref, m.View} {
 		b = binary.LittleEndian.AppendUint64(b, n)
@@ -76,7 +87,11 @@ func (m *Message) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(m.Count))
 	b = binary.AppendUvarint(b, uint64(m.Span/time.Millisecond))
 	b = appendBytes(b, []byte(m.From))
-	return appendSet(appendSet(b, m.Shards), m.Claims)
+	b = appendSet(appendSet(b, m.Shards), m.Claims)
+	if m.MapsDigest != 0 {
+		b = binary.LittleEndian.AppendUint64(b, m.MapsDigest)
+	}
+	return b
 }
 
 func appendBytes(b, s []byte) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }
@@ -111,7 +126,10 @@ func Decode(b []byte) (m Message, err error) {
 	if len(b) < fixed {
 		return m, ErrInvalid
 	}
-	m.Kind, m.Settled, m.Vouches, m.AlsoByStream = Kind(b[0]), b[1]&flagSettled != 0, b[1]&flagVouches != 0, b[1]&flagAlsoByStream != 0
+	m.Kind = Kind(b[0])
+	has := func(flag byte) bool { return b[1]&flag != 0 }
+	m.Settled, m.Vouches = has(flagSettled), has(flagVouches)
+	m.AlsoByStream, m.Stale = has(flagAlsoByStream), has(flagStale)
 	for i, n := range [...]*uint64{&m.Process, &m.Clock, &m.Ref, &m.View} {
 		*n = binary.LittleEndian.Uint64(b[2+8*i:])
 	}
@@ -122,6 +140,9 @@ func Decode(b []byte) (m Message, err error) {
 	m.Shards, m.Claims = r.set(m.Count), r.set(m.Count)
 	if r.failed {
 		return Message{}, ErrInvalid
+	}
+	if len(r.b) >= 8 {
+		m.MapsDigest = binary.LittleEndian.Uint64(r.b)
 	}
 	return m, nil
 }

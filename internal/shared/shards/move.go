@@ -23,7 +23,7 @@ func sortedNames[T any](m map[string]T) []string {
 // grant records that a round has permitted claims. runs are the shards that run on
 // each participant. Nobody else can start a granted shard, because the claim stays.
 func (m *Machine) grant(granted Set, runs map[string]Set) {
-	m.granted = m.granted.union(granted)
+	m.granted = m.granted.Union(granted)
 	epoch := m.clock.next(m.now)
 	if len(m.awaited) == 0 {
 		m.told = m.clock.offset
@@ -34,7 +34,7 @@ func (m *Machine) grant(granted Set, runs map[string]Set) {
 	ref := m.newRef()
 	for name, theirs := range runs {
 		if shards := theirs.intersect(granted); !shards.Empty() {
-			m.awaited[name] = move{m.awaited[name].shards.union(shards), ref}
+			m.awaited[name] = move{m.awaited[name].shards.Union(shards), ref}
 			m.takeTimer = backoff{}
 		}
 	}

@@ -41,8 +41,8 @@ func (m *Machine) newRound() *round {
 func (r *round) add(report *Message, count int, vouches bool) {
 	delete(r.missing, report.From)
 	r.runs[report.From] = report.Shards
-	r.refused = r.refused.union(report.Claims)
-	if report.Count != count && !report.Shards.union(report.Claims).Empty() {
+	r.refused = r.refused.Union(report.Claims)
+	if report.Count != count && !report.Shards.Union(report.Claims).Empty() {
 		r.refused = r.shards // its shards have other keys
 	}
 	if vouches && !slices.Contains(r.vouched, report.From) {

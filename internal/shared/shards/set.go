@@ -49,7 +49,11 @@ func (s Set) word(i int) uint64 {
 	return 0
 }
 
-func (s Set) union(o Set) Set {
+// Overlaps reports whether two sets have a shard in common.
+func (s Set) Overlaps(o Set) bool { return !s.intersect(o).Empty() }
+
+// Union returns the shards that are in either set.
+func (s Set) Union(o Set) Set {
 	if s.Empty() {
 		return o
 	}

@@ -1,0 +1,201 @@
+package cluster
+
+// This file opens shards, and announces them to the other members.
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/shards"
+)
+
+// ShardOption is an option of OpenShards.
+type ShardOption struct {
+	voters      []string // nil unless the option is WithQuorum
+	lease       time.Duration
+	fewestMoves bool
+}
+
+// WithFewestMoves assigns shards by rendezvous hashing alone. When a member
+// comes or goes, only the shards move that it gains or loses. But the loads are
+// random: with 20 shards per member, most have 15 to 25, and with one per
+// member, about a third have none.
+//
+// Without this option, the loads differ by at most one, and some shards also
+// move between members that stay. The option applies to all members as long as
+// one that has called Run has it, or one of version 0.2.0 has opened the shards.
+func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
+
+// WithQuorum keeps shards from running twice in a partition, provided that their
+// functions return within the time lease after their context has ended. A member
+// runs shards only while more than half of the voters have confirmed, within that
+// time, that they list it. The others start its shards after twice that time. The
+// package documentation has the cases that remain. [Node.Quorum] only reports
+// whether a majority is present, and has no effect on shards.
+//
+// The voters are names of members that open these shards; they need not call Run.
+// A lease of 0 means 5 times Config.ProbeInterval. It must be between
+// Config.ProbeInterval and an hour. Both should be equal on all members.
+func WithQuorum(voters []string, lease time.Duration) ShardOption {
+	names := []string{}
+	for _, name := range voters {
+		names = append(names, strings.TrimSpace(name)) // as for Config.Name
+	}
+	slices.Sort(names)
+	return ShardOption{voters: slices.Compact(names), lease: lease}
+}
+
+// maxOpenShards limits the calls of OpenShards, because all members store the
+// names.
+const maxOpenShards = 32
+
+// leaseIntervals is the default of a lease, in probe intervals. It is about the time
+// that the detection of a failure takes.
+const leaseIntervals = 5
+
+// OpenShards opens count shards with this name, from 1, which is a singleton, to
+// 16,384. Opening them again with the same arguments returns the same value. A node
+// can open 32 names. If an argument is invalid, Start and Run return the error.
+//
+// count should be equal on all members. Otherwise the number of most members that
+// call Run applies, the other members run nothing, and Memberlist.Problems reports
+// it. Shards of different numbers never run at the same time.
+func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards {
+	if !n.isCreated() {
+		return &Shards{err: errNoNode}
+	}
+	opts := shards.Options{Name: name, Self: n.conf.Name, Count: count, ProbeInterval: n.probeInterval()}
+	for _, o := range options {
+		if o.fewestMoves {
+			opts.Method = shards.Rendezvous
+		}
+		if o.voters != nil {
+			opts.Voters = o.voters
+			opts.Lease = cmp.Or(o.lease, min(leaseIntervals*opts.ProbeInterval, shards.MaxLease))
+		}
+	}
+	s, err := n.serving.open(opts)
+	if err != nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.startErr = cmp.Or(n.startErr, err)
+		return &Shards{err: err}
+	}
+	return s
+}
+
+// probeInterval returns Config.ProbeInterval, or that of a LAN if it is 0 or invalid.
+func (n *Node) probeInterval() time.Duration {
+	if n.conf.ProbeInterval < time.Millisecond {
+		return time.Second
+	}
+	return n.conf.ProbeInterval
+}
+
+// checkShards returns an error if the arguments of OpenShards are invalid.
+func checkShards(o *shards.Options) error {
+	switch {
+	case o.Name == "" || len(o.Name) > replica.MaxName || !utf8.ValidString(o.Name):
+		return fmt.Errorf("%w: shards %.70q: a name has 1 to %d bytes of UTF-8", ErrInvalidName, o.Name, replica.MaxName)
+	case o.Count < 1 || o.Count > shards.MaxCount:
+		return fmt.Errorf("cluster: shards %q: the count is %d, but must be from 1 to %d", o.Name, o.Count, shards.MaxCount)
+	case o.Voters == nil:
+		return nil
+	case len(o.Voters) == 0 || o.Voters[0] == "":
+		return fmt.Errorf("%w: shards %q", errNoVoter, o.Name)
+	case o.Lease < o.ProbeInterval || o.Lease > shards.MaxLease:
+		return fmt.Errorf("cluster: shards %q: the lease is %v, but must be from %v (ProbeInterval) to %v", o.Name, o.Lease, o.ProbeInterval, shards.MaxLease)
+	}
+	return nil
+}
+
+// open implements OpenShards.
+func (s *serving) open(opts shards.Options) (*Shards, error) {
+	if err := checkShards(&opts); err != nil {
+		return nil, err
+	}
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	switch known := s.find(opts.Name); {
+	case known == nil && len(s.opened()) >= maxOpenShards:
+		return nil, fmt.Errorf("cluster: shards %q: a node can open at most %d names", opts.Name, maxOpenShards)
+	case known == nil:
+	case known.opts.Count != opts.Count || known.opts.Lease != opts.Lease || !slices.Equal(known.opts.Voters, opts.Voters):
+		return nil, fmt.Errorf("%w: shards %q were opened with another count or quorum", ErrInvalidName, opts.Name)
+	case known.opts.Method != opts.Method:
+		return nil, fmt.Errorf("%w: shards %q were opened with and without WithFewestMoves", ErrInvalidName, opts.Name)
+	default:
+		return known, nil
+	}
+	opts.Process = cmp.Or(s.profile().Process, rand.Uint64()|1) // the same for all shards of a node, and never 0
+	sh := newShards(s.node, opts)
+	all := append(slices.Clone(s.opened()), sh)
+	s.shards.Store(&all)
+	sh.announce(false)
+	if s.started {
+		sh.start()
+	}
+	return sh, nil
+}
+
+// startShards starts the Shards that were opened before Start.
+func (s *serving) startShards() {
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	s.started = true
+	for _, sh := range s.opened() {
+		sh.start()
+	}
+}
+
+// opened returns all Shards of the node. The slice must not be modified.
+func (s *serving) opened() []*Shards {
+	if all := s.shards.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// find returns the Shards with this name, or nil.
+func (s *serving) find(name string) *Shards {
+	for _, sh := range s.opened() {
+		if sh.opts.Name == name {
+			return sh
+		}
+	}
+	return nil
+}
+
+// announce tells the other members that this one has opened the shards, and
+// whether it runs them.
+func (s *Shards) announce(runs bool) {
+	s.changeOffer(func(o *offer) {
+		o.Runs = runs
+		o.Observes = o.Observes && !runs
+	})
+}
+
+// changeOffer changes what this member announces about the shards.
+func (s *Shards) changeOffer(change func(*offer)) {
+	s.node.serving.announce(func(p *profile) {
+		o, isOpen := p.Shards[s.opts.Name]
+		if !isOpen {
+			o = offer{
+				Count: s.opts.Count, FewestMoves: s.opts.Method == shards.Rendezvous, Observes: true,
+				Idle: len(s.opts.Voters) > 0, Young: slices.Contains(s.opts.Voters, s.opts.Self),
+			}
+		}
+		change(&o)
+		offers := make(map[string]offer) // the map of a profile is never modified
+		maps.Copy(offers, p.Shards)
+		offers[s.opts.Name] = o
+		p.Shards, p.Process = offers, s.opts.Process
+	})
+}
