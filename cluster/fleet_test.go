@@ -25,6 +25,7 @@ type fleet struct {
 	net     *memberlisttest.Network
 	count   int // of the shards; 0: the workers open none
 	options []cluster.ShardOption
+	service func(*worker) // unless nil, start calls it for each worker with shards
 
 	mu       sync.Mutex
 	workers  map[string]*worker
@@ -116,6 +117,9 @@ func (f *fleet) start(name string, opts cluster.Options, change ...func(*worker)
 	w := f.create(name, opts)
 	for _, c := range change {
 		c(w)
+	}
+	if f.service != nil && w.work != nil {
+		f.service(w)
 	}
 	if w.jobs == nil && w.work != nil && f.count > 0 {
 		w.jobs = cluster.OpenShards(w.Node, "jobs", f.count, f.options...)

@@ -28,8 +28,9 @@ func shardSeeds(brief, long int) int {
 
 // playPlanned starts up to largest workers at once, and makes bursts of planned
 // changes. Only the seed is restarted in its burst, because Start of the others
-// would wait for it.
+// would wait for it. Meanwhile, the shards count requests.
 func (f *fleet) playPlanned(r *rand.Rand, largest int) {
+	f.service = countRequests
 	var burst sync.WaitGroup
 	within := func(d time.Duration, do func()) {
 		delay := time.Duration(r.Int64N(int64(d)))
@@ -52,6 +53,7 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 	}
 	burst.Wait()
 	time.Sleep(7 * time.Second)
+	stopRequests := f.wantExactCounts()
 	for range 6 {
 		workers := f.all()
 		for _, i := range r.Perm(len(workers))[:min(len(workers), 1+r.IntN(4))] {
@@ -75,7 +77,9 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 		burst.Wait()
 		time.Sleep(time.Duration(r.Int64N(int64(3 * time.Second))))
 	}
-	time.Sleep(15 * time.Second)
+	time.Sleep(5 * time.Second) // the checks have changed the status
+	stopRequests()
+	time.Sleep(10 * time.Second)
 }
 
 func TestShardHistories(t *testing.T) {
@@ -106,12 +110,15 @@ func TestQuorumHistories(t *testing.T) {
 	for range shardSeeds(1, 8) {
 		seed := rand.Uint64()
 		r := rand.New(rand.NewPCG(seed, 0))
-		withFleet(t, 3+r.IntN(4), 32, func(t *testing.T, f *fleet) {
+		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {
 			defer func() {
 				if t.Failed() {
 					t.Logf("seed %d", seed)
 				}
 			}()
+			requests := &ledger{fleet: f}
+			f.startAll(3+r.IntN(4), requests.serve)
+			stopRequests := requests.wantAtMostOnce()
 			f.setLoss(0.05)
 			for range 8 {
 				sides := make([][]string, 3)
@@ -123,6 +130,7 @@ func TestQuorumHistories(t *testing.T) {
 				time.Sleep(time.Duration(r.Int64N(int64(30 * time.Second))))
 			}
 			f.net.Heal()
+			stopRequests()
 			time.Sleep(5 * time.Minute) // members that fail often are suppressed for a while
 			f.wantOnce()
 		}, cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0))

@@ -1,0 +1,316 @@
+//go:build unix
+
+package countertest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+const (
+	// patience only ends a test that fails.
+	patience = 2 * time.Minute
+	// numKeys is the number of clients, each with a key of its own. Most shards
+	// have one.
+	numKeys = 48
+)
+
+// The service grows from 1 to 6 members, replaces each, and shrinks to 1 again.
+func TestCountsAreExact(t *testing.T) {
+	longtest.Require(t)
+	t.Parallel()
+	s := newService(t, settings{ProbeInterval: time.Second})
+	s.start("0")
+	s.sendRequests(func(key, count, previous int, err error) {
+		if err != nil || count != previous+1 {
+			t.Errorf("key %d: the count after %d is %d: %v", key, previous, count, err)
+		}
+	})
+	s.awaitRequests()
+	for i := 1; i < 6; i++ {
+		s.start(strconv.Itoa(i))
+		s.awaitRequests()
+	}
+	for _, m := range s.all() {
+		s.stop(m)
+		s.start(m.name)
+		s.awaitRequests()
+	}
+	for _, m := range s.all()[1:] {
+		s.stop(m)
+		s.awaitRequests()
+	}
+}
+
+// Members are killed, paused or cut off until the others have all their shards.
+func TestStoreRefusesFormerOwners(t *testing.T) {
+	longtest.Require(t)
+	t.Parallel()
+	db := &store{t: t}
+	server := httptest.NewServer(db)
+	t.Cleanup(server.Close)
+	names := []string{"a", "b", "c"}
+	s := newService(t, settings{ProbeInterval: 100 * time.Millisecond, Voters: names, Store: server.URL})
+	for _, name := range names {
+		s.start(name)
+	}
+	s.sendRequests(func(key, count, previous int, err error) {
+		if err == nil && count <= previous {
+			t.Errorf("key %d: the count after %d is %d", key, previous, count)
+		}
+	})
+	s.awaitRequests()
+	for i, fault := range []func(*member) (repair func()){s.pause, s.kill, s.cutOff} {
+		for _, m := range s.all() {
+			s.awaitShards(m, db)
+		}
+		repair := fault(s.find(names[i]))
+		s.awaitRequests()
+		repair()
+	}
+	s.awaitRequests()
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	t.Logf("%d owners have written, and %d writes were refused", db.owners, db.refused)
+}
+
+// service is the members, and the load balancer in front of them.
+type service struct {
+	t         *testing.T
+	settings  settings
+	client    *http.Client
+	succeeded [numKeys]atomic.Int64
+
+	mu      sync.Mutex
+	members []*member // those that get requests
+}
+
+type member struct {
+	name           string
+	addr, httpAddr string
+	cmd            *exec.Cmd
+	log            bytes.Buffer
+	requests       sync.WaitGroup // that the load balancer has sent to it
+}
+
+func newService(t *testing.T, s settings) *service {
+	return &service{t: t, settings: s, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: numKeys}}}
+}
+
+func (s *service) all() []*member {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.members)
+}
+
+func (s *service) find(name string) *member {
+	all := s.all()
+	return all[slices.IndexFunc(all, func(m *member) bool { return m.name == name })]
+}
+
+// enter adds a member to the load balancer.
+func (s *service) enter(m *member) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.members = append(s.members, m)
+}
+
+// withdraw removes a member from the load balancer.
+func (s *service) withdraw(m *member) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.members = slices.DeleteFunc(s.members, func(other *member) bool { return other == m })
+}
+
+// start starts a process, with all others as its seeds.
+func (s *service) start(name string) {
+	settings := s.settings
+	settings.Name = name
+	for _, m := range s.all() {
+		settings.Seeds = append(settings.Seeds, m.addr)
+	}
+	encoded, err := json.Marshal(settings)
+	s.check(err)
+	m := &member{name: name, cmd: exec.Command(os.Args[0])}
+	m.cmd.Env, m.cmd.Stderr = append(os.Environ(), settingsEnv+"="+string(encoded)), &m.log
+	out, err := m.cmd.StdoutPipe()
+	s.check(err)
+	s.check(m.cmd.Start())
+	s.t.Cleanup(func() {
+		m.cmd.Process.Kill()
+		m.cmd.Wait()
+		if s.t.Failed() {
+			s.t.Logf("log of %s:\n%s", name, &m.log)
+		}
+	})
+	_, err = fmt.Fscan(out, &m.addr, &m.httpAddr)
+	s.check(err)
+	s.enter(m)
+}
+
+// stop ends a process as an orchestrator does.
+func (s *service) stop(m *member) {
+	s.withdraw(m)
+	m.requests.Wait()
+	s.client.CloseIdleConnections() // its server would wait for those that have never been used
+	s.check(m.cmd.Process.Signal(syscall.SIGTERM))
+	s.check(m.cmd.Wait())
+}
+
+func (s *service) kill(m *member) (repair func()) {
+	s.withdraw(m)
+	s.check(m.cmd.Process.Kill())
+	return func() { s.start(m.name) }
+}
+
+func (s *service) pause(m *member) (repair func()) {
+	s.withdraw(m)
+	s.check(m.cmd.Process.Signal(syscall.SIGSTOP))
+	return func() {
+		s.check(m.cmd.Process.Signal(syscall.SIGCONT))
+		s.enter(m)
+	}
+}
+
+// cutOff separates a member from the others. Clients and the store still reach it.
+func (s *service) cutOff(m *member) (repair func()) {
+	var others []string
+	for _, other := range s.all() {
+		if other != m {
+			others = append(others, other.addr)
+			s.block(other, m.addr)
+		}
+	}
+	s.block(m, others...)
+	return func() {
+		for _, m := range s.all() {
+			s.block(m)
+		}
+	}
+}
+
+func (s *service) block(m *member, addrs ...string) {
+	_, err := s.get(s.t.Context(), m, "/block?"+url.Values{"addr": addrs}.Encode())
+	s.check(err)
+}
+
+func (s *service) get(ctx context.Context, m *member, path string) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.httpAddr+path, nil)
+	if err != nil {
+		return "", err
+	}
+	response, err := s.client.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", m.name, body)
+	}
+	return string(body), err
+}
+
+// add sends a request to a random member. If members fail, it gives up soon.
+func (s *service) add(key int) (count int, err error) {
+	s.mu.Lock()
+	m := s.members[rand.IntN(len(s.members))]
+	m.requests.Add(1)
+	s.mu.Unlock()
+	defer m.requests.Done()
+	timeout := patience
+	if s.settings.Store != "" {
+		timeout = 5 * s.settings.ProbeInterval
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	body, err := s.get(ctx, m, fmt.Sprint("/add/", key))
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(body)
+}
+
+// sendRequests starts a client for each key, which sends one request after the other
+// until the test ends. check gets each result, and the previous count of the key.
+func (s *service) sendRequests(check func(key, count, previous int, err error)) {
+	var clients sync.WaitGroup
+	for key := range numKeys {
+		clients.Go(func() {
+			for previous := 0; s.t.Context().Err() == nil && !s.t.Failed(); time.Sleep(10 * time.Millisecond) {
+				count, err := s.add(key)
+				if s.t.Context().Err() != nil {
+					return // the members are being killed
+				}
+				check(key, count, previous, err)
+				if err == nil {
+					previous = count
+					s.succeeded[key].Add(1)
+				}
+			}
+		})
+	}
+	s.t.Cleanup(func() {
+		clients.Wait()
+		total := int64(0)
+		for key := range numKeys {
+			total += s.succeeded[key].Load()
+		}
+		s.t.Logf("%d requests have succeeded", total)
+	})
+}
+
+// awaitRequests waits until some further requests have succeeded for each key.
+func (s *service) awaitRequests() {
+	var goals [numKeys]int64
+	for key := range goals {
+		goals[key] = s.succeeded[key].Load() + 5
+	}
+	for key, goal := range goals {
+		s.await(fmt.Sprint("requests for key ", key), func() bool { return s.succeeded[key].Load() >= goal })
+	}
+}
+
+// awaitShards waits until a member is the owner of a shard in the store, and
+// requests succeed.
+func (s *service) awaitShards(m *member, db *store) {
+	s.await("a shard on "+m.name, func() bool {
+		db.mu.Lock()
+		defer db.mu.Unlock()
+		return slices.ContainsFunc(db.rows[:], func(r row) bool { return r.PID == m.cmd.Process.Pid })
+	})
+	s.awaitRequests()
+}
+
+func (s *service) await(what string, reached func() bool) {
+	for begun := time.Now(); !reached(); time.Sleep(10 * time.Millisecond) {
+		if s.t.Failed() || time.Since(begun) > patience {
+			s.t.Fatalf("gave up waiting for %s", what)
+		}
+	}
+}
+
+func (s *service) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
