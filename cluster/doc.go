@@ -1,5 +1,25 @@
-// Package cluster adds shared data, messages and requests to the membership of
-// package memberlist.
+// Package cluster lets the instances of a service share data and work, without a
+// database or a broker. It is built on the membership of package memberlist.
+//
+// Each instance runs the same program, with the same seeds:
+//
+//	node := cluster.New(memberlist.DefaultLANConfig(), cluster.Options{
+//		Seeds: discover.Static("10.0.0.1", "10.0.0.2"),
+//	})
+//	flags := cluster.OpenMap[bool](node, "flags")
+//	if err := node.Start(ctx); err != nil { // joins, and gets the data
+//		return err
+//	}
+//	defer node.Close() // hands its changes over, and leaves
+//
+//	if err := flags.Put("new checkout", true); err != nil {
+//		return err
+//	}
+//	for change := range flags.Watch(ctx) { // the entries, then each change
+//		log.Println(change.Key, "is", change.Value)
+//	}
+//
+// A [Node] offers these parts:
 //
 //   - A [Map] is a map that all members share.
 //   - A [MemberMap] holds one value for each member, such as its load.
@@ -14,60 +34,36 @@
 //     them over. A [ShardQuery] is a request to the member that runs a shard.
 //   - [Node.RotateKey] replaces the encryption key of all members.
 //
-// # Guarantees
+// Members trust each other: any member can change any data. Set SecretKey in the
+// [memberlist.Config], so that no other host can become a member.
 //
-// Map: Each Put and Delete gets a version once: the time on the clock of its
-// member, or a little more than the version that this member has of the key. All
-// members end with the change that has the highest version, whatever was lost,
-// separated or restarted in between. A lifetime ends at one moment, and then acts
-// as a Delete with the version of the value. So the later of two changes wins,
-// unless they are only milliseconds apart, or the clocks differ by more than the
-// time between them. Even then a member replaces every value that Get returns on
-// it. Against a value that has expired or that it has not received, only the clocks
-// decide. There are no transactions and no locks.
+// # Maps
 //
-// A change is safe when [Node.Sync] or [Node.Close] has returned nil: it is then on
-// the disk of its member, if [Options].Dir is set, and at another member, if one
-// that counts as alive has the map. Without them, it reaches other members within
-// milliseconds on a healthy network, and the disk within a second. The data of a
-// map exists as long as one member has it in its memory or folder.
+// All members end with the same value, whatever was lost, separated or restarted
+// in between. The last write wins, by the clocks of the writers, so run NTP. A
+// member can always replace the value that Get returns on it. There are no
+// transactions and no locks: of two simultaneous updates, one is lost.
 //
-// There are three exceptions:
+// A change reaches the others within milliseconds on a healthy network, and the
+// folder [Options].Dir within a second. It is safe when [Node.Sync] or
+// [Node.Close] has returned nil: it is then in that folder, and at another member
+// if one has the map. A map exists as long as one member has it in its memory or
+// folder.
 //
-//   - Without the data, a member replaces only what it has seen. A change before
-//     Start, or while the member waits for the data of the others, is a draft that
-//     only this member sees. The wait for a member that was killed ends when its
-//     failure is noticed. When the data has arrived, the draft is published with
-//     the time of its call, unless the key has a value that the member had not seen,
-//     or a later deletion: see [Map.Wait]. Members that do not answer do not count,
-//     so a draft can replace their value. If Start meets nobody, or the process ends
-//     first, a draft becomes weak: it loses to every other change that its member
-//     had not seen, even to an earlier deletion. If both values are weak, the member
-//     that put the key first normally wins. A member without a stored folder also
-//     puts weak values until it has met another one. Its deletions after Start are
-//     not weak, and neither are its later changes of those keys.
-//   - Deletions are remembered for [Options].TombstoneTTL. A member that returns
-//     after a longer time discards what may have been deleted. A cluster that
-//     first meets only such a member of an older cluster discards its own old
-//     entries, too. Deleted keys return if both sides of a partition keep running
-//     for that long, or can if the only two members both ran alone for hours. Keys
-//     that have expired, or were absent when they were deleted, are remembered for
-//     that long only while there is room, and if an older value is known to have
-//     existed or a member has failed or left that may return with one. Otherwise
-//     they are forgotten after one or two minutes.
-//   - Members measure lifetimes themselves. One ends later by the time that its
-//     message was in transit. While a member is stopped, its system clock counts: if
-//     that is set meanwhile, the end moves until another member corrects it.
+// Write after [Node.Start] has returned. Earlier writes are defaults: they fill
+// only keys without a value.
 //
-// MemberMap: Each member changes only its own value. The value of a member that
-// has left or failed is removed, and so is the value of a previous process of a
-// member. Use a Map to keep values.
+// In a [MemberMap], each member changes only its own value. The value is removed
+// when its process has left or failed. Use a Map to keep values.
 //
-// Topic: Each subscriber receives each message at most once. It misses messages
-// if it reads too slowly, if its member cannot be reached for a minute, or if
-// its member has no room for more data ([Options].MaxBytes). Messages can
-// arrive in any order. Message.Seq shows the order of the messages of one
-// sender. New subscribers receive no earlier messages.
+// # Topics
+//
+// Each subscriber receives each message at most once, in any order. New
+// subscribers receive no earlier messages. A subscriber misses messages if it
+// reads too slowly, if it is cut off from the publisher for a minute, or if its
+// member has no room for them. [Message].Missed and [Topic.Gaps] then tell it.
+//
+// # Queries, shards and quorums
 //
 // Query: The handler runs at most once for each request, even if its process
 // restarts. It may have run even if the caller receives no response.
@@ -88,18 +84,7 @@
 // has quorum. Do not use a Quorum as a leader election or a lock: both need
 // consensus.
 //
-// Members trust each other: any member can change any data. Set SecretKey
-// in the memberlist.Config, so that no other host can become a member.
-//
-// # Usage
-//
-//	node := cluster.New(memberlist.DefaultLANConfig(), cluster.Options{Seeds: discover.Static("10.0.0.1")})
-//	prices := cluster.OpenMap[Price](node, "prices")
-//	changes := prices.Watch(ctx)          // the current entries, then changes
-//	if err := node.Start(ctx); err != nil { // joins, and waits for the data of other members
-//		return err
-//	}
-//	defer node.Close() // leaves, then shuts down
+// # Values
 //
 // Values of type []byte and string are sent unchanged. Types with MarshalBinary
 // and UnmarshalBinary use these methods, all others are sent as JSON. Fields that
@@ -109,13 +94,53 @@
 // package json uses for it: a number in a Map[any] becomes a float64.
 //
 // If this program cannot decode a value, for example one that a newer version of
-// the program has written, it treats the key as absent, and Update returns an error.
-// The value remains stored for other members.
+// the program has written, it treats the key as absent, and Update returns an
+// error. The value remains stored for other members.
 //
-// The Delegate and Events that you set in the configuration still receive all
-// their calls.
+// # Other delegates and members
 //
-// Members that do not use package cluster can be in the same cluster. If they
-// run hashicorp/memberlist, their delegates receive the messages of package
-// cluster and must ignore them; see docs/cluster.md.
+// The Delegate and Events of the configuration still receive all their calls.
+//
+// Members that do not use this package can be in the same cluster. If they run
+// hashicorp/memberlist, their delegates receive the messages of this package, and
+// must ignore them.
+//
+// # Corner cases of maps
+//
+// Versions. Each Put and Delete gets a version once: the time on the clock of its
+// member, or a little more than the version that this member has of the key. The
+// highest version wins. So the earlier of two changes can win if they are only
+// milliseconds apart, or if the clocks differ by more than the time between them.
+// The end of a lifetime acts as a Delete with the version of the value. Against a
+// value that has expired or that a member has not received, only the clocks decide.
+//
+// Drafts. A change before Start, or while the member waits for the data of the
+// others, is a draft that only this member sees. When the data has arrived, the
+// draft is published with the time of its call, unless the key has a value that
+// the member had not seen, or a later deletion: see [Map.Wait]. The wait for a
+// member that was killed ends when its failure is noticed. Members that do not
+// answer do not count, so a draft can replace their value.
+//
+// Starting alone. If Start meets nobody, or the process ends first, a draft
+// becomes weak: it loses to every other change that its member had not seen, even
+// to an earlier deletion. If both values are weak, the member that put the key
+// first normally wins. A member without a stored folder also puts weak values
+// until it has met another one. Its deletions after Start are not weak, and
+// neither are its later changes of those keys. To refuse to start alone, set
+// [Options].MinMembers.
+//
+// Long absences. Deletions are remembered for [Options].TombstoneTTL. A member
+// that returns after a longer time discards what may have been deleted. A cluster
+// that first meets only such a member of an older cluster discards its own old
+// entries, too. Deleted keys return if both sides of a partition keep running for
+// that long, and can if the only two members both ran alone for hours.
+//
+// Keys that have expired, or were absent when they were deleted, are remembered
+// for that long only while there is room, and if an older value is known to have
+// existed or a member is gone that may return with one. Otherwise they are
+// forgotten after one or two minutes.
+//
+// Lifetimes. Members measure lifetimes themselves. One ends later by the time
+// that its message was in transit. While a member is stopped, its system clock
+// counts: if that is set meanwhile, the end moves until another member corrects it.
 package cluster

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -54,6 +55,89 @@ func ExampleMap() {
 	// Output: 250 true
 }
 
+func ExampleMap_Watch() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	a := newNode(network, "a")
+	b := newNode(network, "b", network.Addr("a"))
+	defer a.Close()
+	defer b.Close()
+
+	flags := cluster.OpenMap[bool](a, "flags")
+	changes := cluster.OpenMap[bool](b, "flags").Watch(context.Background())
+	start(a, b)
+	if err := flags.Put("new checkout", true); err != nil {
+		log.Fatal(err)
+	}
+	for c := range changes {
+		fmt.Println(c.Writer, "has set", c.Key, "to", c.Value)
+		break
+	}
+	// Output: a has set new checkout to true
+}
+
+// Update is safe against other goroutines of the same member, but not against other
+// members: let only one of them update a key.
+func ExampleMap_Update() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	node := newNode(network, "a")
+	defer node.Close()
+
+	visits := cluster.OpenMap[int](node, "visits")
+	start(node)
+	for range 2 {
+		err := visits.Update("a", func(old int, _ bool) (int, error) { return old + 1, nil })
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+	fmt.Println(visits.Get("a"))
+	// Output: 2 true
+}
+
+// A map that is opened after Start needs a moment to get its data.
+func ExampleMap_Wait() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	a := newNode(network, "a")
+	b := newNode(network, "b", network.Addr("a"))
+	defer a.Close()
+	defer b.Close()
+
+	if err := cluster.OpenMap[int](a, "prices").Put("tea", 250); err != nil {
+		log.Fatal(err)
+	}
+	start(a, b)
+	prices := cluster.OpenMap[int](b, "prices")
+	if _, err := prices.Wait(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(prices.Get("tea"))
+	// Output: 250 true
+}
+
+func ExampleNode_Sync() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	a := newNode(network, "a")
+	job := newNode(network, "job", network.Addr("a"))
+	defer a.Close()
+	defer job.Close()
+
+	pricesOnA := cluster.OpenMap[int](a, "prices")
+	prices := cluster.OpenMap[int](job, "prices")
+	start(a, job)
+	if err := prices.Put("tea", 250); err != nil {
+		log.Fatal(err)
+	}
+	if err := job.Sync(context.Background()); err != nil {
+		log.Fatal(err) // the price may be lost with this process
+	}
+	fmt.Println(pricesOnA.Get("tea"))
+	// Output: 250 true
+}
+
 func ExampleMemberMap() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
@@ -92,6 +176,63 @@ func ExampleTopic() {
 		break
 	}
 	// Output: a: hello
+}
+
+// A topic says which entries of a cache are outdated. After a gap, any of them may be.
+func ExampleTopic_Gaps() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	node := newNode(network, "a")
+	defer node.Close()
+
+	var cache sync.Map
+	outdated := cluster.OpenTopic[string](node, "outdated")
+	keys, gaps := outdated.Subscribe(context.Background()), outdated.Gaps(context.Background())
+	start(node)
+	go func() {
+		for range gaps {
+			cache.Clear()
+		}
+	}()
+
+	cache.Store("tea", 250)
+	if err := outdated.Publish("tea"); err != nil {
+		log.Fatal(err)
+	}
+	for m := range keys {
+		if m.Missed > 0 { // also if this loop was too slow
+			cache.Clear()
+		}
+		cache.Delete(m.Value)
+		break
+	}
+	fmt.Println(cache.Load("tea"))
+	// Output: <nil> false
+}
+
+func ExampleNode_RotateKey() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	conf := memberlist.DefaultLocalConfig()
+	conf.Name, conf.Transport, conf.LogOutput = "a", network.Transport("a"), io.Discard
+	conf.SecretKey = []byte("the old test key")
+	node := cluster.New(conf, cluster.Options{
+		KeysChanged: func(keys [][]byte) error {
+			fmt.Printf("store for the next start: %q\n", keys)
+			return nil
+		},
+	})
+	defer node.Close()
+	start(node)
+
+	newKey := []byte("the new test key") // in a program: 32 bytes of crypto/rand
+	if _, err := node.RotateKey(context.Background(), newKey); err != nil {
+		log.Fatal(err) // the cluster still works; call RotateKey again later
+	}
+	// Output:
+	// store for the next start: ["the old test key" "the new test key"]
+	// store for the next start: ["the new test key" "the old test key"]
+	// store for the next start: ["the new test key"]
 }
 
 func ExampleQuery() {

@@ -14,8 +14,9 @@ import (
 	"github.com/memberlist/memberlist/internal/text"
 )
 
-// Map is a map that all members share. The last writer of a key wins. All
-// methods are safe for concurrent use.
+// Map is a map that all members share. Open it with [OpenMap]. The last write of a
+// key wins. Each member has a copy, so reading sends nothing. All methods are safe
+// for concurrent use.
 type Map[T any] struct{ handle }
 
 // Change is a changed key of a Map or MemberMap.

@@ -13,7 +13,9 @@ import (
 // are safe for concurrent use.
 type MemberMap[T any] struct{ handle }
 
-// OpenMemberMap opens the member map with this name; see OpenMap.
+// OpenMemberMap opens the member map with this name, which has 1 to 64 bytes.
+// Opening it again with the same type returns the same data. If the name is
+// invalid, Start and Set return [ErrInvalidName].
 func OpenMemberMap[T any](n *Node, name string) *MemberMap[T] {
 	return &MemberMap[T]{open(n, replica.MemberMap, name, reflect.TypeFor[T]())}
 }

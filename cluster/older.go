@@ -1,7 +1,7 @@
 package cluster
 
-// This file gives members of commit 499da43 a status. What shared data needs for
-// them is in the file older.go of package replica.
+// This file gives members of version 0.1.0 a status, and tells those of 0.2.0 who
+// has failed. Package replica translates the shared data of older members.
 
 import (
 	"context"

@@ -9,8 +9,9 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
-// Topic delivers messages to all subscribers on all members. All methods are
-// safe for concurrent use.
+// Topic delivers messages to all subscribers on all members, each at most once.
+// Open it with [OpenTopic]. Use a [Map] for what must not be missed. All methods
+// are safe for concurrent use.
 type Topic[T any] struct{ handle }
 
 // Message is a message of a Topic.
@@ -26,7 +27,9 @@ type Message[T any] struct {
 	Value T
 }
 
-// OpenTopic opens the topic with this name; see OpenMap.
+// OpenTopic opens the topic with this name, which has 1 to 64 bytes. Opening it
+// again with the same type returns the same topic. If the name is invalid, Start
+// and Publish return [ErrInvalidName].
 func OpenTopic[T any](n *Node, name string) *Topic[T] {
 	return &Topic[T]{open(n, replica.Topic, name, reflect.TypeFor[T]())}
 }
@@ -37,7 +40,7 @@ func OpenTopic[T any](n *Node, name string) *Topic[T] {
 // this member has open, would take more than three quarters of Options.MaxBytes.
 // Each takes 176 bytes more than its value.
 //
-// While a member of commit 499da43 has the topic open, each member can publish
+// While a member of version 0.1.0 has the topic open, each member can publish
 // only 1,024 messages and 4 MiB in a minute, because that member drops the rest.
 func (t *Topic[T]) Publish(v T) error {
 	data, err := encode(v)
