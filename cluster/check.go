@@ -62,13 +62,21 @@ func (c *checker) call(ctx context.Context) error {
 	}
 }
 
+// checkResult is the result of a check, with times since the first one began.
+type checkResult struct {
+	owners.Result
+	err error
+}
+
 // repeat sends the result of a check at each interval, or less often if the
 // check is slow, until ctx is done.
-func (c *checker) repeat(ctx context.Context, results chan<- error) {
+func (c *checker) repeat(ctx context.Context, first time.Time, results chan<- checkResult) {
 	for ctx.Err() == nil {
 		next := time.After(c.interval)
+		begun := time.Since(first)
+		err := c.call(ctx)
 		select {
-		case results <- c.call(ctx):
+		case results <- checkResult{owners.Result{Begun: begun, Returned: time.Since(first), Failed: err != nil}, err}:
 		case <-ctx.Done():
 		}
 		select {
@@ -85,24 +93,24 @@ func (s *serving) keepChecking(checked func()) {
 	defer s.node.problems.Clear(diagnose.CheckFailing, "")
 	opts, ctx := &s.node.opts, s.draining
 	c := checker{check: opts.Check, interval: cmp.Or(opts.CheckInterval, time.Second), timeout: cmp.Or(opts.CheckTimeout, 2*time.Second)}
-	results := make(chan error)
+	first, results := time.Now(), make(chan checkResult)
 	var checking sync.WaitGroup
 	defer checking.Wait()
-	checking.Go(func() { c.repeat(ctx, results) })
+	checking.Go(func() { c.repeat(ctx, first, results) })
 
-	checks, begun := owners.NewChecks(c.interval, c.timeout), time.Now()
+	checks := owners.NewChecks(c.interval, c.timeout)
 	var cause string // the error that is announced
 	for {
-		var aged <-chan time.Time
+		var due <-chan time.Time
 		if at, ok := checks.Next(); ok {
-			aged = time.After(at - time.Since(begun))
+			due = time.After(at - time.Since(first))
 		}
 		select {
-		case err := <-results:
-			checks.Add(time.Since(begun), err != nil)
-			cause = nextCause(cause, checks, err)
-		case <-aged:
-			checks.Tick(time.Since(begun))
+		case r := <-results:
+			checks.Add(r.Result)
+			cause = nextCause(cause, checks, r.err)
+		case <-due:
+			checks.Tick(time.Since(first))
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {

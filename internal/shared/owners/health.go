@@ -7,7 +7,7 @@ import "slices"
 type Health struct {
 	Unhealthy bool
 	Age       Age  // of the value of Unhealthy
-	Wavers    bool // one of the latest results contradicts Unhealthy
+	Wavers    bool // one of the latest checks contradicts Unhealthy, or hangs
 }
 
 // Age says how long ago a member became unhealthy, or recovered.
