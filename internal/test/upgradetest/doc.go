@@ -1,3 +1,3 @@
-// Package upgradetest has a long test that upgrades a cluster of processes from
-// a released commit and back. It needs the history of the repository.
+// Package upgradetest has long tests that upgrade a cluster of processes from
+// a released commit and back. They need the history of the repository.
 package upgradetest

@@ -36,10 +36,11 @@ const (
 func TestUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
+	t.Parallel()
 	current := build(t, ".", "./testdata/member")
 	for _, release := range releases {
 		t.Run(release.version, func(t *testing.T) {
-			upgradeAndBack(t, build(t, checkOut(t, release.commit), "./member"), current)
+			upgradeAndBack(t, build(t, checkOut(t, release.commit), "./programs/member"), current)
 		})
 	}
 }
@@ -74,7 +75,8 @@ func upgradeAndBack(t *testing.T, old, current string) {
 	t.Logf("%d rounds of changes, %d keys", c.rounds, len(c.want))
 }
 
-// checkOut returns a folder with the files of a commit, and the program member.
+// checkOut returns a folder with the files of a commit. Its subfolder programs
+// is a copy of testdata.
 func checkOut(t *testing.T, commit string) string {
 	git := exec.Command("git", "archive", "--format=zip", "-0", commit)
 	git.Dir = "../../.."
@@ -87,7 +89,7 @@ func checkOut(t *testing.T, commit string) string {
 	check(t, err)
 	dir := t.TempDir()
 	check(t, os.CopyFS(dir, files))
-	check(t, os.CopyFS(filepath.Join(dir, "member"), os.DirFS("testdata/member")))
+	check(t, os.CopyFS(filepath.Join(dir, "programs"), os.DirFS("testdata")))
 	return dir
 }
 
@@ -109,7 +111,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// member is a process of testdata/member.
+// member is a process of a program in testdata.
 type member struct {
 	t       *testing.T
 	name    string

@@ -1,0 +1,78 @@
+package upgradetest
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+// TestShardsUpgradeAndBack replaces three workers and a gateway one by one by
+// the current version, and then by 0.2.0. A worker exits if it finds that a
+// shard runs twice. After each step, all members must name the same owners, and
+// these must run the shards.
+func TestShardsUpgradeAndBack(t *testing.T) {
+	longtest.Require(t)
+	longtest.RequireProgram(t, "git")
+	t.Parallel()
+	old, current := build(t, checkOut(t, "cccbd06"), "./programs/worker"), build(t, ".", "./testdata/worker")
+	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
+	for _, name := range []string{"a", "b", "c", "gateway"} {
+		c.start(old, name)
+	}
+	oldOwners := c.awaitShards()
+	replace := func(program string, names ...string) (owners map[string]string) {
+		for _, name := range names {
+			c.stop(name)
+			c.start(program, name)
+			owners = c.awaitShards()
+		}
+		return owners
+	}
+	wantOldOwners := func(when string, owners map[string]string) {
+		if !maps.Equal(owners, oldOwners) {
+			t.Errorf("the owners %s: %s", when, difference(owners, oldOwners))
+		}
+	}
+
+	wantOldOwners("while the gateway is old", replace(current, "a", "b", "c"))
+	loads := make(map[string]int)
+	for _, owner := range replace(current, "gateway") {
+		loads[owner]++
+	}
+	if loads["a"] != loads["b"] || loads["a"] != loads["c"] {
+		t.Errorf("the loads after the upgrade: %v", loads)
+	}
+	replace(current, "c") // without the reports of the gateway
+	wantOldOwners("with one old worker", replace(old, "a"))
+	wantOldOwners("after the way back", replace(old, "gateway", "b", "c"))
+}
+
+// awaitShards waits until all members name the same owners, each worker is among
+// them, and each shard runs on its owner. It returns the owners.
+func (c *cluster) awaitShards() map[string]string {
+	for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		running := make(map[string]string)
+		for shard := range c.members["a"].do("owners") {
+			member, _ := os.ReadFile(filepath.Join(c.dir, shard)) // missing while the shard moves
+			running[shard] = string(member)
+		}
+		problem := ""
+		for name, m := range c.members {
+			problem += difference(m.do("owners"), running)
+			if name != "gateway" && !slices.Contains(slices.Collect(maps.Values(running)), name) {
+				problem += "\n" + name + " runs nothing"
+			}
+		}
+		if problem == "" {
+			return running
+		}
+		if c.t.Failed() || time.Since(begun) > patience {
+			c.t.Fatalf("the shards do not run on their owners: %s", problem)
+		}
+	}
+}
