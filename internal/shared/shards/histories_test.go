@@ -361,8 +361,13 @@ func TestTraffic(t *testing.T) {
 
 func measureTraffic(t *testing.T, members, count int, method Method) {
 	w := newWorld(1, count)
-	w.method = method
-	w.startAll(members)
+	// While the members start, one of them asks for the method that takes less
+	// time to simulate.
+	first := w.start("first", 0, func(m *member) { m.Method = Rendezvous })
+	w.startAll(members - 1)
+	first.Method = method
+	w.announce(first)
+	w.sleep(5 * time.Second)
 	w.measure = true
 	measure := func(what string, limit int, change func()) {
 		w.packets, w.bytes, w.gaps = 0, 0, nil
@@ -384,5 +389,5 @@ func measureTraffic(t *testing.T, members, count int, method Method) {
 	}
 	measure("no change", 0, func() {})
 	measure("join", joinLimit, func() { w.start("new", 0) })
-	measure("drain", drainLimit, func() { w.drain(w.members[0], nil) })
+	measure("drain", drainLimit, func() { w.drain(w.members[1], nil) })
 }

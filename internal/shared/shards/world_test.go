@@ -20,7 +20,6 @@ type world struct {
 	serial int // of events and entries
 
 	count  int
-	method Method
 	voters []string
 	loss   float64
 	linger time.Duration                    // the longest time that a canceled function needs to return
@@ -132,7 +131,7 @@ func (w *world) run(m *member) {
 // start starts a willing member in a group.
 func (w *world) start(name string, group int, change ...func(*member)) *member {
 	m := &member{
-		Member: Member{Name: name, Process: w.rand.Uint64(), Count: w.count, Method: w.method, Willing: true}, group: group,
+		Member: Member{Name: name, Process: w.rand.Uint64(), Count: w.count, Willing: true}, group: group,
 		known: make(map[string]entry), failed: make(map[string]bool), jobs: make(map[int]uint64),
 	}
 	for _, f := range change {
