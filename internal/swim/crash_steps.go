@@ -103,7 +103,9 @@ func (m *Machine) concludeCrash(a *ask) {
 		m.offerAgainLater(a)
 		m.accuse(a)
 	default:
-		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name, Crashed: true})
+		d := &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name, Crashed: true}
+		m.markDead(x, d)
+		m.sendDirectly(d.Append(newBody())) // a member that the forwards miss would wait for a gossip round
 	}
 }
 

@@ -2,9 +2,10 @@ package swim
 
 import (
 	"cmp"
-	"hash/fnv"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // Watches. When a process ends, its kernel closes its connections at once. So
@@ -96,13 +97,7 @@ type watches struct {
 }
 
 // ringDistance returns how far along the ring one name is behind another one.
-func ringDistance(from, to string) uint64 { return ringPlace(to) - ringPlace(from) }
-
-func ringPlace(name string) uint64 {
-	h := fnv.New64a()
-	h.Write([]byte(name))
-	return h.Sum64() * 0x9e3779b97f4a7c15 // the factor spreads the last letters to the high bits
-}
+func ringDistance(from, to string) uint64 { return hashing.String(to) - hashing.String(from) }
 
 // of returns the neighbor that a member is, or nil.
 func (w *watches) of(x *member) *neighbor {
