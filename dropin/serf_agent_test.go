@@ -139,8 +139,9 @@ func (a *agent) count(format string, args ...any) int {
 func freeAddr(t *testing.T) string {
 	t.Helper()
 	const firstPort, ports = 20000, 10000
+	start := int64(os.Getpid()) * 100 // apart from other processes that run this test
 	for range ports {
-		addr := fmt.Sprint("127.0.0.1:", firstPort+portsTried.Add(1)%ports)
+		addr := fmt.Sprint("127.0.0.1:", firstPort+(start+portsTried.Add(1))%ports)
 		if l, err := net.Listen("tcp", addr); err == nil {
 			l.Close()
 			return addr
