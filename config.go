@@ -270,6 +270,9 @@ type Config struct {
 	// receive gossip. Applications must forward the broadcasts that they
 	// receive, as gossip always requires. A NodeSelection has priority. Only the
 	// first 128 bytes count. See docs/regions.md.
+	//
+	// Options.Zone of package cluster is the same setting, and has priority if
+	// both are set. That package also uses it to choose owners.
 	Zone string
 
 	// NodeSelection restricts gossip and periodic push/pulls to some of the

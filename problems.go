@@ -15,8 +15,8 @@ type Problem struct {
 	Time time.Time // when it began; for refusals, failed joins and conflicts, when it last occurred
 	Text string    // for people; it may change
 
-	// Code names the kind of problem for programs and alerts, such as
-	// "wrong_key" or "disk_full". docs/monitoring.md lists the codes.
+	// Code is the kind of problem for programs and alerts, such as
+	// CodeWrongKey. The type [Code] lists all values.
 	Code     string
 	Severity Severity
 }
@@ -26,9 +26,9 @@ type Severity string
 
 // The severities.
 const (
-	SeverityInfo     = Severity(diagnose.Info)     // it also occurs in a healthy cluster
-	SeverityWarning  = Severity(diagnose.Warning)  // somebody should look at it
-	SeverityCritical = Severity(diagnose.Critical) // this node cannot do its work
+	SeverityInfo     Severity = "info"     // it also occurs in a healthy cluster
+	SeverityWarning  Severity = "warning"  // somebody should look at it
+	SeverityCritical Severity = "critical" // this node cannot do its work
 )
 
 // Problems returns the current problems, the most severe first, and then the
