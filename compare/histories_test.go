@@ -13,15 +13,9 @@ var (
 	histories    = flag.Int("histories", 200, "number of histories that TestHistories plays")
 	firstHistory = flag.Uint64("first", 1, "seed of the first history")
 	control      = flag.Bool("control", false, "compare the reference with itself, to see what happens by chance")
+	once         = flag.Bool("once", false, "only count the worse histories, and do not repeat them")
 	logOf        = flag.String("log", "", `print the logs of a run of each history with "ours" or the "reference"`)
 )
-
-// knownWorse has the seeds in the default sample that are worse in most runs, with
-// the cause. They count as worse, but are not repeated.
-var knownWorse = map[uint64]string{
-	180: "a node of the reference gets no UDP. Our push/pulls tell it of short-lived workers, " +
-		"of which it hears nothing among its own kind, and it needs half a minute to drop them",
-}
 
 // TestHistories checks that no random history is worse with this library than
 // with the reference. Each subtest is named after its seed.
@@ -30,7 +24,7 @@ func TestHistories(t *testing.T) {
 		t.Skip("the reference has data races")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
-	numWorse := 0
+	numWorse, numWorseLists := 0, 0
 	for i := range uint64(*histories) {
 		h := history.Random(*firstHistory + i)
 		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
@@ -38,16 +32,17 @@ func TestHistories(t *testing.T) {
 				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", Log: t.Output()}))
 			} else if worse := worseThanReference(t, h); len(worse) > 0 {
 				numWorse++
-				if cause := knownWorse[h.Seed]; cause != "" {
-					t.Skipf("worse than the reference: %s\n%v", cause, worse)
+				if worse.AboutLists() {
+					numWorseLists++
 				}
-				if !*control {
-					repeat(t, h, worse)
+				if *control || *once {
+					t.Skipf("worse than the reference:\n%v", worse)
 				}
+				repeat(t, h, worse)
 			}
 		})
 	}
-	t.Logf("of %d histories, %d were worse in their first run", *histories, numWorse)
+	t.Logf("of %d histories, %d were worse in their first run, %d of them in their member lists", *histories, numWorse, numWorseLists)
 	if *histories >= 1000 && numWorse > *histories/100 { // in a smaller sample, this happens by chance
 		t.Error("that is more than 1 %")
 	}

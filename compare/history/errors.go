@@ -8,11 +8,15 @@ import (
 )
 
 // Pair is a process that has a member list, and another process.
-type Pair struct{ Observer, Subject *Process }
+type Pair struct {
+	Observer, Subject *Process
+	Broadcast         bool // the error is about the last broadcast of Subject, not about the list
+}
 
 // Errors has, for each pair, the total time in which the observer's list was
 // wrong: it lacked the subject although both ran and no outage separated them,
-// or it had the subject after its end.
+// or it had the subject after its end. Processes with Process.Reference are not
+// judged as observers.
 type Errors map[Pair]time.Duration
 
 // Tolerance is the time by which a pair may be wrong for longer than in another
@@ -31,11 +35,25 @@ func (e Errors) WorseThan(other Errors) Errors {
 	return worse
 }
 
+// AboutLists reports whether a member list was wrong.
+func (e Errors) AboutLists() bool {
+	for pair := range e {
+		if !pair.Broadcast {
+			return true
+		}
+	}
+	return false
+}
+
 // String returns one line for each pair.
 func (e Errors) String() string {
 	var lines []string
 	for pair, wrong := range e {
-		lines = append(lines, fmt.Sprintf("%v is wrong about %v for %v\n", pair.Observer, pair.Subject, wrong))
+		line := fmt.Sprintf("%v is wrong about %v for %v\n", pair.Observer, pair.Subject, wrong)
+		if pair.Broadcast {
+			line = fmt.Sprintf("%v has missed the last broadcast of %v\n", pair.Observer, pair.Subject)
+		}
+		lines = append(lines, line)
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "")

@@ -30,6 +30,12 @@ type History struct {
 	Defect    Defect
 	Processes []*Process
 	Outages   []Outage
+
+	// Discovery makes the processes of this library pass their contacts to
+	// discover.Run, instead of calling Join.
+	Discovery bool
+	// LastBroadcasts makes each process queue a broadcast just before Leave.
+	LastBroadcasts bool
 }
 
 // Host is a machine with one address. It runs one process at a time.
@@ -128,7 +134,8 @@ func (h *History) events() (all []event) {
 // String returns the settings, and one line for each event.
 func (h *History) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "history %d: key %v, label %v, loss %v\n", h.Seed, h.Key, h.Label, h.Loss)
+	fmt.Fprintf(&b, "history %d: key %v, label %v, loss %v, discovery %v, last broadcasts %v\n",
+		h.Seed, h.Key, h.Label, h.Loss, h.Discovery, h.LastBroadcasts)
 	switch d := h.Defect; d.Kind {
 	case "":
 	case BrokenLink:

@@ -1,11 +1,14 @@
 package history
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +16,7 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/ours"
 	"github.com/memberlist/memberlist/compare/adapter/reference"
 	"github.com/memberlist/memberlist/compare/harness"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/memnet"
 )
 
@@ -32,7 +36,7 @@ const (
 type Options struct {
 	Reference bool              // all processes run the reference
 	Enough    func(Errors) bool // if not nil, ends the run early by returning true
-	Hook      *harness.Hook     // if not nil, the delegates of all nodes
+	Hook      *harness.Hook     // if not nil, the delegates of all nodes, unless the history has LastBroadcasts
 	Log       io.Writer         // if not nil, gets the events and the logs of all nodes
 }
 
@@ -60,6 +64,8 @@ type run struct {
 	errors  Errors
 	nodes   []*node              // the latest one of each host
 	latest  map[listing]*Process // the latest process with each name and address
+
+	deliveries []delivery // last broadcasts that are on their way
 }
 
 // A listing is what a member list says about a process.
@@ -71,6 +77,13 @@ type node struct {
 	list  harness.Node
 	port  *memnet.Node
 	ended chan struct{}
+
+	created  atomic.Bool // list is set
+	joining  atomic.Bool // it calls Join or discover.Run
+	messages sync.Map    // the broadcasts that it has queued, as keys
+
+	known map[listing]*Process // all that it has listed, with the process that was meant last
+	peak  int                  // the most members that it has listed
 }
 
 func (r *run) now() time.Duration { return time.Since(r.began) }
@@ -86,7 +99,7 @@ func (r *run) play(events []event) {
 		}
 		time.Sleep(at - r.now())
 		synctest.Wait()
-		if r.sample() {
+		if listsRight := r.sample(); r.checkDeliveries() && listsRight {
 			continue
 		}
 		if lastWrong = max(lastWrong, at); r.Enough != nil && r.Enough(r.errors) {
@@ -110,7 +123,11 @@ func (r *run) carryOut(e event) {
 	case e.at == p.Start:
 		r.start(p)
 	default:
-		r.nodes[r.nodeOn(p.Host)].end()
+		n := r.nodes[r.nodeOn(p.Host)]
+		if r.history.LastBroadcasts && p.Ending == Leaves {
+			r.broadcastLast(n)
+		}
+		n.end()
 	}
 }
 
@@ -125,13 +142,17 @@ func (r *run) start(p *Process) {
 		r.nodes[i].disconnect() // it may still be leaving
 		r.nodes = slices.Delete(r.nodes, i, i+1)
 	}
-	n := &node{Process: p, ended: make(chan struct{})}
+	n := &node{Process: p, ended: make(chan struct{}), known: make(map[listing]*Process)}
 	create := ours.NewInMemory
 	if r.Reference || p.Reference {
 		create = reference.NewInMemory
 	}
+	settings := r.settings(p)
+	if r.history.LastBroadcasts {
+		settings.Hook = n.gossipHook()
+	}
 	var err error
-	n.list, err = create(r.settings(p), func(receive harness.Receive) *memnet.Node {
+	n.list, err = create(settings, func(receive harness.Receive) *memnet.Node {
 		n.port = r.network.Attach(p.Host.String(), net.UDPAddrFromAddrPort(p.Host.addr()), receive)
 		return n.port
 	})
@@ -140,7 +161,13 @@ func (r *run) start(p *Process) {
 	}
 	r.nodes = append(r.nodes, n)
 	r.latest[listing{p.Name, p.Host.addr().String()}] = p
-	go n.join()
+	n.created.Store(true)
+	n.joining.Store(true)
+	if r.history.Discovery && n.list.Kind() == harness.Ours {
+		go n.discover()
+	} else {
+		go n.join()
+	}
 }
 
 // settings returns the defaults of both libraries, except for compression. It
@@ -171,35 +198,73 @@ func (w timedWriter) Write(line []byte) (int, error) {
 	return len(line), err
 }
 
-// sample checks all member lists, and reports whether they are right.
+// sample checks the member lists of this library, and reports whether they are
+// right. In a run of the reference, it checks the same processes.
 func (r *run) sample() (right bool) {
-	right = true
+	var views []*view
 	for _, n := range r.nodes {
-		if n.runs(r.now()) && !r.network.paused[n.Host] {
-			for _, subject := range r.mistakes(n) {
-				r.errors[Pair{n.Process, subject}] += sampleInterval
-				right = false
-			}
+		if n.runs(r.now()) {
+			views = append(views, r.viewOf(n))
+		}
+	}
+	groups := groupsOf(views)
+	right = true
+	for _, v := range views {
+		if v.Reference || r.network.paused[v.Host] {
+			continue
+		}
+		for _, subject := range r.mistakes(v, groups) {
+			r.errors[Pair{Observer: v.Process, Subject: subject}] += sampleInterval
+			right = false
 		}
 	}
 	return right
 }
 
-// mistakes returns the processes about which the list of n is wrong.
-func (r *run) mistakes(n *node) (wrong []*Process) {
-	var listed []*Process
+// listedBy returns the processes that n lists.
+func (r *run) listedBy(n *node) (listed []*Process) {
 	for _, m := range n.list.Members() {
 		p := r.latest[listing{m.Name, m.Addr}]
 		if p == nil {
 			r.t.Fatalf("%v lists %s at %s, where it has never run", n.Process, m.Name, m.Addr)
 		}
-		if listed = append(listed, p); !p.runs(r.now()) {
+		listed = append(listed, p)
+	}
+	return listed
+}
+
+// viewOf reads the list of n, and adds it to what n has known.
+func (r *run) viewOf(n *node) *view {
+	v := &view{Process: n.Process, listed: r.listedBy(n), joins: n.joining.Load()}
+	for _, p := range v.listed {
+		n.known[listing{p.Name, p.Host.addr().String()}] = p
+	}
+	for l, p := range n.known {
+		if p.Ending == Leaves && !p.runs(r.now()) {
+			continue
+		}
+		v.remembered = append(v.remembered, r.latest[l])
+		if !slices.Contains(v.listed, p) {
+			v.failed++
+		}
+	}
+	n.peak = max(n.peak, len(v.listed))
+	v.peak = n.peak
+	return v
+}
+
+// mistakes returns the processes about which a list is wrong.
+func (r *run) mistakes(v *view, groups map[*Process]*group) (wrong []*Process) {
+	for _, p := range v.listed {
+		if !p.runs(r.now()) {
 			wrong = append(wrong, p)
 		}
 	}
-	for _, o := range r.nodes {
-		if o.runs(r.now()) && r.network.connects(n.Host, o.Host) && !slices.Contains(listed, o.Process) {
-			wrong = append(wrong, o.Process)
+	separates := !r.Reference && !r.history.Label
+	for p, theirs := range groups {
+		missed := r.network.connects(v.Host, p.Host) && !slices.Contains(v.listed, p)
+		if missed && !(separates && staysApart(groups[v.Process], theirs)) {
+			wrong = append(wrong, p)
 		}
 	}
 	return wrong
@@ -221,6 +286,7 @@ func (r *run) close() {
 
 // join joins the contacts in turn, until that succeeds or the process ends.
 func (n *node) join() {
+	defer n.joining.Store(false)
 	for i := 0; len(n.Contacts) > 0; i++ {
 		if _, err := n.list.Join(n.Contacts[i%len(n.Contacts)].addr().String()); err == nil {
 			return
@@ -231,6 +297,15 @@ func (n *node) join() {
 			return
 		}
 	}
+}
+
+// discover keeps the node joined to its contacts, until the process ends.
+func (n *node) discover() {
+	var seeds []string
+	for _, host := range n.Contacts {
+		seeds = append(seeds, host.addr().String())
+	}
+	_ = discover.Run(context.Background(), ours.List(n.list), discover.Static(seeds...)) // ErrLeft or ErrShutdown
 }
 
 // end ends the process.

@@ -27,6 +27,7 @@ func Random(seed uint64) *History {
 		}
 	}
 	g.addContacts()
+	g.Discovery, g.LastBroadcasts = g.chance(0.3), g.chance(0.4)
 	return g.History
 }
 

@@ -75,6 +75,9 @@ func (n *node) start(s harness.Settings, conf *memberlist.Config) error {
 	return nil
 }
 
+// List returns the Memberlist of a node that NewInMemory has started.
+func List(n harness.Node) *memberlist.Memberlist { return n.(*node).list }
+
 // configOf converts the settings to a configuration of the library.
 func configOf(s harness.Settings) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
