@@ -413,3 +413,40 @@ func TestSeedMovesToOtherCluster(t *testing.T) {
 		}
 	})
 }
+
+// Two members crash and are replaced, and then the cluster shrinks to two members.
+// The address of its seed goes to another cluster.
+func TestScaleDownMergesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		join := func(name, seed string) *memberlist.Memberlist {
+			m := s.create(name, lan)
+			if _, err := m.Join([]string{s.Addr(seed)}); err != nil {
+				t.Fatal(err)
+			}
+			return m
+		}
+		a, x := s.create("a", lan), s.create("x", lan)
+		b, _ := join("b", "a"), join("c", "a")
+		leavers := []*memberlist.Memberlist{a}
+		for i := range 2 {
+			crashed := join(fmt.Sprint("crashed", i), "a")
+			time.Sleep(20 * time.Second)
+			crashed.Shutdown()
+			time.Sleep(20 * time.Second)
+			leavers = append(leavers, join(fmt.Sprint("successor", i), "a"))
+		}
+		for _, m := range leavers {
+			time.Sleep(5 * time.Second)
+			if err := errors.Join(m.Leave(time.Second), m.Shutdown()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		join("a", "x")
+		time.Sleep(5 * time.Minute)
+		if got := fmt.Sprint(listed(b), listed(x)); got != "[b c] [a x]" {
+			t.Errorf("the clusters are %s", got)
+		}
+	})
+}

@@ -67,7 +67,7 @@ type table struct {
 	sorted   []*member // see sortedByName; nil after a member was added or removed
 	cursor   int
 	present  int                 // members alive or suspect
-	peak     int                 // the highest value of present
+	peak     int                 // the size that the cluster should have: the highest value of present, see shrink
 	answered int                 // members that have answered this node
 	joins    int                 // how often a dead, left or new member became alive
 	version  uint64              // grows with every visible change
@@ -157,6 +157,9 @@ func (t *table) setState(x *member, to State, now instant) bool {
 	case x.state.present() == to.present():
 	case x.state.present():
 		t.present--
+		if to == Left {
+			t.shrink()
+		}
 	default:
 		t.present++
 		t.peak = max(t.peak, t.present)
@@ -167,6 +170,17 @@ func (t *table) setState(x *member, to State, now instant) bool {
 	t.enterZone(x)
 	t.version++
 	return true
+}
+
+// shrink lowers peak after a member has left. A cluster that shrinks on purpose
+// does not miss the members that have failed before, unless they are half of it:
+// it may then be the smaller part of a partition.
+func (t *table) shrink() {
+	if before := t.present + 1; t.peak >= 2*before {
+		t.peak--
+	} else {
+		t.peak = t.present
+	}
 }
 
 // setIdentity replaces the identity of a member.
