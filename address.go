@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 
 	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/engine"
@@ -53,6 +54,7 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 func (m *Memberlist) notePing(sender string, from netip.AddrPort) {
 	if m.isOtherMember(sender, from) {
 		m.reach.Pinged()
+		m.joiner.Reached()
 		m.notifier.history.RecordReached()
 	}
 	m.notifier.history.RecordPing(sender, from)
@@ -76,10 +78,12 @@ func (m *Memberlist) isOtherMember(name string, from netip.AddrPort) (ok bool) {
 // them: the seeds, the streams, the sockets and the reachability.
 func (m *Memberlist) afterEvents(events []swim.Event) {
 	nt, _ := m.transport.(*NetTransport)
+	if slices.ContainsFunc(events, changesMembers) {
+		defer m.joiner.MembersChanged()
+	}
 	for i := range events {
-		if e := &events[i]; e.Member.Local && (e.Kind == swim.Departed || e.Kind == swim.Joined) {
+		if e := &events[i]; e.Member.Local && changesMembers(*e) {
 			m.reach.Restart()
-			m.ready.Store(false)
 		}
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:
@@ -100,3 +104,6 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		}
 	}
 }
+
+// changesMembers reports whether an event adds or removes a living member.
+func changesMembers(e swim.Event) bool { return e.Kind == swim.Joined || e.Kind == swim.Departed }

@@ -60,8 +60,7 @@ func (m *Memberlist) JoinContext(ctx context.Context, existing []string) (int, e
 	resumeMessages := m.engine.Inbox.DelayMessages(true) // during a first Join, user messages wait: see Delegate.NotifyMsg
 	defer resumeMessages()
 	result := m.joiner.Attempt(ctx, join.All, existing)
-	joined, err := result.Joined, joinError(result.Failures)
-	m.flushEvents(ctx)
+	joined, err := result.Joined, m.finishAttempt(ctx, result.Failures)
 	switch {
 	case joined == 0: // Join returns the error
 	case err != nil:
@@ -83,8 +82,8 @@ func (m *Memberlist) JoinContext(ctx context.Context, existing []string) (int, e
 // JoinMissing joins the nodes at those addresses that belong to no living
 // member, about three at a time. Addresses have the same form as for
 // JoinContext. If all belong to members, JoinMissing only resolves host names
-// and opens no connection. It is meant to be called repeatedly, as package
-// discover does. An address that no member advertises, such as that of a load
+// and opens no connection. It is meant to be called repeatedly; discover.Run
+// knows when. An address that no member advertises, such as that of a load
 // balancer, is joined again every hour.
 //
 // JoinMissing returns the number of addresses at which no node could be joined,
@@ -103,11 +102,11 @@ func (m *Memberlist) JoinMissing(ctx context.Context, addrs []string) (missing i
 		return 0, nil
 	}
 	failures := m.joiner.Attempt(ctx, join.Missing, addrs).Failures
-	m.flushEvents(ctx)
+	failed := m.finishAttempt(ctx, failures)
 	if err := m.checkMember(); err != nil {
 		return 0, err
 	}
-	return len(failures), joinError(failures)
+	return len(failures), failed
 }
 
 // checkMember returns ErrShutdown or ErrLeft if this node is no longer a
@@ -122,8 +121,10 @@ func (m *Memberlist) checkMember() error {
 	return nil
 }
 
-// joinError returns the error of an attempt, or nil if it has no failures.
-func joinError(failures []join.Failure) error {
+// finishAttempt waits until the events of an attempt are delivered. It returns
+// the error of the attempt, or nil if it has no failures.
+func (m *Memberlist) finishAttempt(ctx context.Context, failures []join.Failure) error {
+	m.flushEvents(ctx)
 	if len(failures) == 0 {
 		return nil
 	}

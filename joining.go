@@ -4,6 +4,7 @@ package memberlist
 // when, to the streams and the member table of the node.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,18 +31,20 @@ func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
 // newJoiner returns the Joiner of this node.
 func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 	return join.NewJoiner(join.Options{
-		Node: joining{m}, Resolver: m.resolver, Tasks: m.loops,
+		Node: joining{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt,
 		Slow:    func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
 		Labeled: m.conf.Label != "", LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
+		ProbeInterval: cmp.Or(max(m.conf.ProbeInterval, 0), time.Second), // as in package cluster
 	})
 }
+
+// joinable is embedded under this name, so that the field is not exported.
+type joinable = join.Handle
 
 // joining implements join.Node.
 type joining struct{ m *Memberlist }
 
-// PushPull implements join.Node. A refusal is always recorded as a problem, but
-// counts against readiness only if the node is not ready: otherwise old refusals
-// could keep it from becoming ready again after Leave.
+// PushPull implements join.Node.
 func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
 	if j.m.conf.RequireNodeNames && with.Name == "" {
 		return false, ErrNameRequired
@@ -56,7 +59,7 @@ func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (
 	if refused {
 		err = diagnose.WithCode(diagnose.CodeOf(err, diagnose.JoinRefused), err)
 	}
-	return refused && !j.m.ready.Load(), err
+	return refused, err
 }
 
 // pushPull does the push/pull of a mode.
@@ -67,8 +70,11 @@ func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) err
 		return streams.Join(ctx, to)
 	case join.Missing:
 		return streams.Discover(ctx, to)
+	case join.Verify:
+		_, err := streams.Members(ctx, to)
+		return err
 	}
-	if err := j.checkSeed(ctx, to); err != nil {
+	if isNew, err := j.checkSeed(ctx, to); !isNew {
 		return err
 	}
 	if mode == join.Follow {
@@ -77,29 +83,26 @@ func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) err
 	return streams.Reconnect(to)
 }
 
-// errNothingNew is the error for a seed that would bring no new member.
-var errNothingNew = errors.New("the node there lists only members that do not answer the pings of this one")
-
-// checkSeed returns an error unless the node at a seed has the expected name, if
-// any, and lists a new member. Failed members return by answering pings. If a
-// join added them, one that answers no probe would fail again and again.
-func (j joining) checkSeed(ctx context.Context, seed swim.Peer) error {
+// checkSeed reports whether the node at a seed has the expected name, if any,
+// and lists a new member. Without one, the error is nil only if this node has
+// nothing to gain from the seed, because all its members live here, too.
+func (j joining) checkSeed(ctx context.Context, seed swim.Peer) (isNew bool, err error) {
 	if seed.Name != "" { // a push/pull does not check the name
 		if err := j.m.streams.PingUnrecorded(ctx, swim.StreamPing{Peer: seed, Seq: rand.Uint32()}); err != nil {
-			return err
+			return false, err
 		}
 	}
 	rows, err := j.m.streams.Members(ctx, seed)
 	if err != nil {
-		return err
+		return false, err
 	}
 	return j.findNew(rowNodes(rows, j.m.conf))
 }
 
-// findNew returns errNothingNew unless one of the nodes is a living member that
-// this node does not know. With that error, it pings a living one that has failed
-// in our table.
-func (j joining) findNew(nodes []*Node) error {
+// findNew reports whether one of the nodes is a living member that this node
+// does not know. Otherwise, if some of the living ones have failed in our table,
+// it pings one of them and returns join.ErrNothingNew.
+func (j joining) findNew(nodes []*Node) (found bool, err error) {
 	known := make(map[string]swim.Member)
 	add := func(x swim.Member) bool {
 		known[x.Name] = x
@@ -111,21 +114,23 @@ func (j joining) findNew(nodes []*Node) error {
 		switch x, ok := known[n.Name]; {
 		case n.State > StateSuspect || n.Name == j.m.conf.Name:
 		case !ok || x.State == swim.Left || x.Addr.String() != n.Address():
-			return nil
+			return true, nil
 		case x.State == swim.Dead:
 			failed = append(failed, n.Name)
 		}
 	}
-	if len(failed) > 0 {
-		j.m.engine.Step(func(c *swim.Machine, now time.Time) { c.PingFailed(now, failed[rand.IntN(len(failed))]) })
+	if len(failed) == 0 {
+		return false, nil
 	}
-	return errNothingNew
+	j.m.engine.Step(func(c *swim.Machine, now time.Time) { c.PingFailed(now, failed[rand.IntN(len(failed))]) })
+	return false, join.ErrNothingNew
 }
 
 // isOwnRefusal reports whether another node has answered, but this one has not
 // accepted its members.
 func isOwnRefusal(err error) bool {
-	return errors.As(err, new(*VetoError)) || errors.As(err, new(*swim.VersionError)) || errors.Is(err, errNothingNew)
+	return errors.As(err, new(*VetoError)) || errors.As(err, new(*swim.VersionError)) ||
+		errors.Is(err, swim.ErrOtherCluster) || errors.Is(err, join.ErrNothingNew)
 }
 
 // Addresses implements join.Node.
@@ -137,10 +142,16 @@ func (j joining) Addresses() map[netip.AddrPort]bool {
 	return addrs
 }
 
-// Count implements join.Node.
-func (j joining) Count() (living int, lostHalf bool, err error) {
-	j.m.engine.View(func(c *swim.Machine) { living, lostHalf = c.NumAlive(), c.LostHalf() })
-	return living, lostHalf, j.m.checkMember()
+// Status implements join.Node.
+func (j joining) Status() (s join.Status) {
+	j.m.engine.View(func(c *swim.Machine) {
+		s = join.Status{
+			Stopped: j.m.isShutdown(), Left: c.HasLeft(), Since: c.Self().Since,
+			Living: c.NumAlive(), HadMembers: c.Len() > 1 || c.NumFailed() > 0,
+			HalfLost: c.LostHalf(), Received: c.LastReceived(),
+		}
+	})
+	return s
 }
 
 // Record implements join.Node: it keeps the result for Problems and Explain. A
@@ -148,6 +159,7 @@ func (j joining) Count() (living int, lostHalf bool, err error) {
 // this node alone. Otherwise the address may just be old.
 func (j joining) Record(mode join.Mode, addr string, err error) {
 	switch {
+	case mode == join.Verify:
 	case err == nil, mode == join.All, mode == join.Missing && j.m.NumMembers() <= 1:
 		j.m.notifier.history.RecordJoin(addr, err)
 	case mode != join.Missing:

@@ -3,61 +3,46 @@ package memberlist
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/swim"
-)
-
-const (
-	// firstNodeAfter is the time after which a node that has received nothing
-	// from other nodes is assumed to be the first node of its cluster.
-	firstNodeAfter = 10 * time.Second
-	// firstNodeInDoubt replaces firstNodeAfter if there are signs of other
-	// nodes. DNS servers store the answer that a name does not exist, often for
-	// 30 s ("cache 30" in "Customizing DNS Service" of Kubernetes), and the next
-	// attempt to join may take as long again.
-	firstNodeInDoubt = time.Minute
-	// readyRecheck is the maximum time between two checks in WaitReady.
-	readyRecheck = 100 * time.Millisecond
 )
 
 // WaitReady waits until the node is ready, and then returns nil. The node stays
-// ready until Leave. It becomes ready in one of two ways:
+// ready until Leave. It becomes ready in one of two ways, whether or not anybody
+// waits for that:
 //
 //   - A member has pinged it, which shows that members reach it. The result of
 //     Members does not show this: it contains other nodes even if this one
 //     cannot be reached.
 //   - It is the first node of its cluster: it is alone, and has received nothing
 //     for 10 seconds. This takes a minute if a host name in the latest join
-//     could not be resolved, or if it has lost all other members.
+//     could not be resolved, or if it has lost all other members. So call Join
+//     within 10 seconds after Create.
 //
-// A node is not ready while its seeds refuse it, for example because of another
-// key or label: while more addresses refuse its joins than it has other members.
-// A refusal counts until the address is joined, or for a minute if later joins
-// do not repeat it.
+// A node does not become ready while its seeds refuse it, for example because of
+// another key or label: while more addresses refuse its joins than it has other
+// members. A refusal ends when the address is joined. After a minute, it also
+// ends if no seed leads to the refusing node any more, which the node checks by
+// itself. If the node has other members, an IP address counts as a seed for more
+// than a minute only if joins repeat it.
 //
 // Errors: ErrShutdown, and the error of ctx, which is wrapped together with
 // ErrRefused and its cause if the seeds refuse the node. If ctx is already done,
 // WaitReady does not wait: it returns nil if the node is ready, and an error
-// otherwise.
+// otherwise. CheckReady names all reasons.
 func (m *Memberlist) WaitReady(ctx context.Context) error {
-	recheck := time.NewTicker(readyRecheck)
-	defer recheck.Stop()
 	for !m.isShutdown() {
-		_, pinged := m.reach.Reached()
-		ready, refusal := m.checkReady()
+		verdict, changed := m.joiner.Verdict()
 		switch {
-		case ready:
+		case verdict.Ready():
 			return nil
-		case ctx.Err() != nil && refusal != nil:
-			return fmt.Errorf("%w (%w)", refusal, ctx.Err())
+		case ctx.Err() != nil && verdict.State == join.Refused:
+			return fmt.Errorf("%w (%w)", verdict.Refusal, ctx.Err())
 		case ctx.Err() != nil:
 			return ctx.Err()
 		}
 		select {
-		case <-pinged:
-		case <-recheck.C:
+		case <-changed:
 		case <-m.calls.Closed():
 		case <-ctx.Done():
 		}
@@ -65,52 +50,21 @@ func (m *Memberlist) WaitReady(ctx context.Context) error {
 	return ErrShutdown
 }
 
-// isReady reports whether WaitReady would return nil at once.
-func (m *Memberlist) isReady() bool {
-	ready, _ := m.checkReady()
-	return ready && !m.isShutdown()
-}
-
-// checkReady reports whether the node is ready. If its seeds refuse it, refusal
-// is the latest of their errors.
-func (m *Memberlist) checkReady() (ready bool, refusal error) {
-	r, left := readiness{joins: m.joiner.Evidence()}, false
-	r.pinged, _ = m.reach.Reached()
-	m.engine.View(func(c *swim.Machine) {
-		left, r.others, r.departed = c.HasLeft(), c.NumAlive()-1, c.Len() > 1 || c.NumFailed() > 0
-		r.silence, r.age = time.Since(c.LastReceived()), time.Since(c.Self().Since)
-	})
-	switch {
-	case left:
-		return false, nil
-	case m.ready.Load():
-		return true, nil
-	case r.joins.Refusals > r.others:
-		return false, r.joins.Refusal
-	case r.joins.Awaited || !r.pinged && !r.isFirst():
-		return false, nil
+// CheckReady returns nil if the node is ready, as described at WaitReady. It
+// does not wait. Otherwise the error says why the node is not ready: it is or
+// wraps ErrRefused, ErrLeft or ErrShutdown, or has only a text for people.
+// Problems has the same reason. For a node of package cluster, see also
+// Node.CheckReady there.
+func (m *Memberlist) CheckReady() error {
+	if m.isShutdown() {
+		return ErrShutdown
 	}
-	m.ready.Store(true)
-	return true, nil
-}
-
-// readiness has the facts that decide whether a node is ready.
-type readiness struct {
-	joins    join.Evidence
-	pinged   bool          // by a member
-	others   int           // number of other living members
-	departed bool          // it knows members that have failed or left; valid only if others is 0
-	silence  time.Duration // since it has received anything
-	age      time.Duration // since it has started, or joined again after Leave
-}
-
-// isFirst reports whether the node is taken to be the first one of its cluster.
-func (r *readiness) isFirst() bool {
-	switch {
-	case r.others > 0:
-		return false
-	case r.departed: // the attempts to join them again may show that they live
-		return r.silence >= firstNodeInDoubt
+	verdict, _ := m.joiner.Verdict()
+	switch verdict.State {
+	case join.Stopped:
+		return ErrShutdown
+	case join.Left:
+		return ErrLeft
 	}
-	return r.age >= firstNodeInDoubt || r.silence >= firstNodeAfter && !r.joins.Unresolved
+	return verdict.Err()
 }

@@ -143,3 +143,43 @@ func TestUnreachableNodeIsNotFirst(t *testing.T) {
 		}
 	})
 }
+
+// A first node is alone for a while, and is then refused by a node with another
+// key.
+func TestReadingChangesNoVerdict(t *testing.T) {
+	for name, read := range map[string]func(*Memberlist){
+		"nothing":    func(*Memberlist) {},
+		"Stats":      func(m *Memberlist) { m.Stats() },
+		"CheckReady": func(m *Memberlist) { m.CheckReady() },
+	} {
+		for alone, want := range map[time.Duration]error{5 * time.Second: ErrRefused, 30 * time.Second: nil} {
+			InVirtualTime(t, func(t *testing.T, env *Env) {
+				m := env.Create("m", keyOf(1))
+				time.Sleep(alone)
+				read(m)
+				m.Join([]string{env.Create("other", keyOf(2)).LocalNode().Address()})
+				if err := waitReady(m, 5*time.Second); !errors.Is(err, want) {
+					t.Errorf("%s after %v: got %v, want %v", name, alone, err, want)
+				}
+			})
+		}
+	}
+}
+
+// The only Join of a node has an outdated DNS answer: two of its addresses belong
+// to another cluster now.
+func TestOutdatedAnswerDelaysReadiness(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		seeds := []string{env.Create("seed", labelOf("ours")).LocalNode().Address()}
+		for _, foreign := range env.Cluster(2, labelOf("theirs")) {
+			seeds = append(seeds, foreign.LocalNode().Address())
+		}
+		m := env.Create("m", labelOf("ours"))
+		if _, err := m.Join(seeds); err != nil || !errors.Is(m.CheckReady(), ErrRefused) {
+			t.Errorf("Join: %v, CheckReady: %v", err, m.CheckReady())
+		}
+		if err := waitReady(m, 65*time.Second); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -76,7 +76,7 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 func (m *Memberlist) Stats() Stats {
 	t := m.metrics.Totals()
 	s := Stats{
-		Start: m.started, Members: make(map[NodeStateType]int), Ready: m.isReady(),
+		Start: m.started, Members: make(map[NodeStateType]int), Ready: m.CheckReady() == nil,
 		Packets: TrafficStats{t.PacketsIn, t.PacketBytesIn, t.PacketsOut, t.PacketBytesOut},
 		Streams: TrafficStats{t.StreamsIn, t.StreamBytesIn, t.StreamsOut, t.StreamBytesOut},
 		Probes:  t.Probes, FailedProbes: t.FailedProbes, Suspicions: t.Suspicions, Refutations: t.Refutations,

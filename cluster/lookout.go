@@ -5,6 +5,9 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
 // numLookouts is the number of members that look for restarted seeds. If one or
@@ -12,13 +15,14 @@ import (
 const numLookouts = 3
 
 // lookout finds a restarted seed before it concludes that it is alone and starts
-// all shards, which takes shards.SettleIntervals. The usual attempts to join it
-// are up to minutes apart. So a few members with shards do two things:
+// all shards, which takes shards.SettleIntervals. A few members with shards do
+// two things for that:
 //
-//   - They join the seeds that are no members, every other probe interval.
-//   - A seed that was killed may still be listed. So they ping each member that has
-//     started alone, in every probe interval: a node joins an unknown one that pings
-//     it and lists it. Random probes may leave a member out for longer.
+//   - They tell package join to try missing seeds more often.
+//   - A seed whose host has restarted may still be listed. So they ping each
+//     member that has started alone, in every probe interval: a node joins an
+//     unknown one that pings it and lists it. Random probes may leave a member
+//     out for longer.
 type lookout struct {
 	node *Node
 	once sync.Once
@@ -26,27 +30,27 @@ type lookout struct {
 
 // start is called when the node has been started and has shards.
 func (l *lookout) start() {
-	l.once.Do(func() {
-		l.node.tasks.start(func() { l.repeat(l.node.probeInterval(), l.pingFirstMembers) })
-		l.node.tasks.start(func() { l.repeat(2*l.node.probeInterval(), l.joinSeeds) })
-	})
+	join.Of(l.node.Memberlist()).ShardsWait(shards.SettleIntervals * l.node.probeInterval())
+	l.once.Do(func() { l.node.tasks.start(l.run) })
 }
 
-// repeat calls f at an interval while this member is a lookout. The context of f
-// ends with the interval.
-func (l *lookout) repeat(interval time.Duration, f func(context.Context)) {
-	ticker := time.NewTicker(interval)
+// run checks in each probe interval whether this member is a lookout, and acts
+// as one if so. It returns when the node closes.
+func (l *lookout) run() {
+	joiner := join.Of(l.node.Memberlist())
+	ticker := time.NewTicker(l.node.probeInterval())
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
 		case <-l.node.closing.Done():
+			joiner.SetLookout(false)
 			return
 		}
-		if l.isOnDuty() {
-			ctx, cancel := context.WithTimeout(l.node.closing, interval)
-			f(ctx)
-			cancel()
+		onDuty := l.isOnDuty()
+		joiner.SetLookout(onDuty)
+		if onDuty {
+			l.pingFirstMembers()
 		}
 	}
 }
@@ -65,15 +69,11 @@ func (l *lookout) isOnDuty() bool {
 	return false
 }
 
-// joinSeeds uses the latest seeds, because asking for them may be expensive.
-func (l *lookout) joinSeeds(ctx context.Context) {
-	if seeds := l.node.serving.seeds.latest.Load(); seeds != nil {
-		_, _ = l.node.Memberlist().JoinMissing(ctx, *seeds) // keepJoined reports lasting errors
-	}
-}
-
-// pingFirstMembers pings the members that have started alone.
-func (l *lookout) pingFirstMembers(ctx context.Context) {
+// pingFirstMembers pings the members that have started alone. It takes at most a
+// probe interval.
+func (l *lookout) pingFirstMembers() {
+	ctx, cancel := context.WithTimeout(l.node.closing, l.node.probeInterval())
+	defer cancel()
 	var pings sync.WaitGroup
 	defer pings.Wait()
 	for _, m := range l.node.view().members {

@@ -146,9 +146,6 @@ func (o *Options) check() error {
 }
 
 func (o *Options) setDefaults() {
-	if o.BootstrapTimeout <= 0 {
-		o.BootstrapTimeout = 10 * time.Second
-	}
 	if o.LeaveTimeout <= 0 {
 		o.LeaveTimeout = 5 * time.Second
 	}
@@ -239,9 +236,7 @@ type Node struct {
 	disk    disk
 
 	numMembers atomic.Int64
-	sentBytes  atomic.Int64               // size of the messages to single members, without broadcasts
-	patient    bool                       // Options.BootstrapTimeout was not set
-	joined     atomic.Pointer[joinResult] // the latest attempt to join the seeds; nil before the first one
+	sentBytes  atomic.Int64 // size of the messages to single members, without broadcasts
 
 	namesake atomic.Pointer[memberlist.Node] // a process with the name of this node that was seen last, or nil
 
@@ -284,11 +279,10 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	}
 	opts.Zone = cmp.Or(zone.Clean(opts.Zone), zone.Clean(conf.Zone))
 	conf.Zone = opts.Zone
-	patient := opts.BootstrapTimeout == 0
 	opts.setDefaults()
 	n := &Node{
-		startErr: startErr, patient: patient,
-		conf: *conf, opts: opts, clock: newClock(),
+		startErr: startErr,
+		conf:     *conf, opts: opts, clock: newClock(),
 		log:          logging.NewLimiter(logging.New(logging.Options{Slog: conf.Slog, Logger: conf.Logger, Output: conf.LogOutput})),
 		timerChanged: make(chan struct{}, 1),
 		recheckStart: make(chan struct{}, 1),
@@ -352,7 +346,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.updateStore((*replica.Member).Start)
 	n.tasks.start(n.runTimers)
 	if n.opts.Seeds != nil {
-		n.tasks.start(func() { n.keepJoined(list) })
+		n.pollSeeds()
 	} else if n.opts.MinMembers <= 1 {
 		n.finishStart(ctx)
 		return nil
@@ -455,7 +449,7 @@ func (n *Node) Close() error {
 		notConfirmed = n.handOver(list)
 	}
 	n.stop()
-	n.tasks.wait() // otherwise keepJoined could join the cluster again after Leave
+	n.tasks.wait() // otherwise the seeds could be joined again after Leave
 	notStored := n.closeDisk()
 	err := list.Leave(n.opts.LeaveTimeout)
 	if errors.Is(err, memberlist.ErrShutdown) {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/journal"
 )
@@ -28,7 +30,6 @@ const (
 type seeds struct {
 	node   *Node
 	source func(context.Context) ([]string, error) // the application's; may be nil
-	latest atomic.Pointer[[]string]                // the latest result of source
 	stored []string                                // in membersFile at the start
 	found  atomic.Bool                             // the node has known another member
 }
@@ -41,14 +42,20 @@ func (s *seeds) init(n *Node) {
 	}
 }
 
+// pollSeeds keeps the node joined to Options.Seeds until it stops.
+func (n *Node) pollSeeds() {
+	remove := join.Of(n.Memberlist()).Poll(n.stopping, n.opts.Seeds)
+	n.tasks.start(func() {
+		<-n.stopping.Done()
+		remove()
+	})
+}
+
 // get returns the addresses to join. The stored ones are included only until the
 // node has found its cluster, because other nodes may get them later.
 func (s *seeds) get(ctx context.Context) (addresses []string, err error) {
 	if s.source != nil {
-		if addresses, err = s.source(ctx); err == nil {
-			latest := slices.Clone(addresses)
-			s.latest.Store(&latest)
-		}
+		addresses, err = s.source(ctx)
 	}
 	if len(s.stored) == 0 || s.found.Load() || s.node.Memberlist().NumMembers() > 1 {
 		return addresses, err
@@ -65,8 +72,8 @@ func (s *seeds) load(folder *journal.Folder) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	addresses, invalid := checkAddresses(strings.Split(string(content), "\n"))
-	if err := errors.Join(err, invalid); err != nil {
+	addresses, invalid := join.Check(strings.Split(string(content), "\n"))
+	if err := errors.Join(err, addressErrors(invalid)); err != nil {
 		s.node.log.Warn("stored members", "stored members cannot be read", logging.Error(err))
 	}
 	s.stored = addresses[:min(len(addresses), maxStoredMembers)]
@@ -127,4 +134,14 @@ func mergeAddresses(current, stored []string) []string {
 	rand.Shuffle(len(added), func(i, j int) { added[i], added[j] = added[j], added[i] })
 	all := slices.Concat(kept, added, gone)
 	return slices.Sorted(slices.Values(all[:min(len(all), maxStoredMembers)]))
+}
+
+// addressErrors joins the public forms of errors. It returns nil if there are
+// none.
+func addressErrors(invalid []*join.AddressError) error {
+	errs := make([]error, len(invalid))
+	for i, err := range invalid {
+		errs[i] = (*memberlist.AddressError)(err)
+	}
+	return errors.Join(errs...)
 }

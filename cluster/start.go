@@ -1,47 +1,55 @@
 package cluster
 
+// This file decides when Start returns. Package join says whether the node is
+// refused or may be the first one; the data of the other members is added here.
+
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
-// retryInterval is how often Start checks conditions that depend on the time.
-const retryInterval = 250 * time.Millisecond
+// recheckInterval is how often Start checks conditions that depend on the time.
+// It is short compared with the default of Options.BootstrapTimeout.
+const recheckInterval = 250 * time.Millisecond
 
 // waitForData waits until the node has the data of the other members, or until it
 // is clear that it is the first node. After Options.BootstrapTimeout, it returns
 // an error if another member has the name of this node, because the other
 // members do not answer this node then.
 func (n *Node) waitForData(ctx context.Context) error {
-	begun, bootstrap := time.Now(), time.NewTimer(n.opts.BootstrapTimeout)
+	begun := time.Now()
+	bootstrap := time.NewTimer(cmp.Or(n.opts.BootstrapTimeout, join.FirstAfter))
 	defer bootstrap.Stop()
-	retry := time.NewTicker(retryInterval)
-	defer retry.Stop()
+	recheck := time.NewTicker(recheckInterval)
+	defer recheck.Stop()
 	for searched, timedOut := false, false; ; {
-		if !searched && (n.joined.Load() != nil || n.opts.Seeds == nil && n.numMembers.Load() > 1) { // before, this node may not know all members
+		verdict, changed := join.Of(n.Memberlist()).Verdict()
+		if !searched && n.knowsMembers(verdict.Search) {
 			searched = true
-			n.updateStore((*replica.Member).Searched)
+			n.endSearch(verdict.Search)
 		}
-		if done, err := n.mayStart(time.Since(begun), timedOut); done || err != nil {
-			return err
-		}
-		select {
-		case <-n.recheckStart:
-		case <-retry.C:
-		case <-bootstrap.C:
-			if n.patient && n.unresolved() && time.Since(begun) < unresolvedTimeout {
-				bootstrap.Reset(time.Second) // the host name may be resolved in the meantime
-				continue
-			}
+		if !timedOut && verdict.TimedOut(time.Since(begun), n.opts.BootstrapTimeout) {
 			if n.nameInUse(ctx) {
 				return fmt.Errorf("%w: %q", ErrNameInUse, n.conf.Name)
 			}
 			timedOut = ctx.Err() == nil && n.closing.Err() == nil // these may have ended during the ping
+		}
+		if done, err := n.mayStart(verdict, timedOut); done || err != nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-n.recheckStart:
+		case <-recheck.C:
+		case <-bootstrap.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-n.closing.Done():
@@ -50,29 +58,45 @@ func (n *Node) waitForData(ctx context.Context) error {
 	}
 }
 
-// mayStart reports whether Start can return after it has waited for some
-// time. timedOut is true after Options.BootstrapTimeout.
-func (n *Node) mayStart(waited time.Duration, timedOut bool) (done bool, err error) {
-	if accepted, err := n.checkAccepted(waited, timedOut); !accepted {
-		return false, err
+// knowsMembers reports whether this node lists all members that it can find now.
+func (n *Node) knowsMembers(search join.Search) bool {
+	if n.opts.Seeds == nil {
+		return n.numMembers.Load() > 1
 	}
+	return search.Done
+}
+
+// endSearch is called when knowsMembers has become true.
+func (n *Node) endSearch(search join.Search) {
+	n.updateStore((*replica.Member).Searched)
+	if n.numMembers.Load() <= 1 && search.Err != nil { // at once, because Start may end before package join logs it
+		n.log.Warn("seeds", "no other member found", logging.Error(search.Err))
+	}
+}
+
+// mayStart reports whether Start can return. timedOut is true after
+// Options.BootstrapTimeout.
+func (n *Node) mayStart(verdict join.Verdict, timedOut bool) (done bool, err error) {
 	n.mu.Lock()
 	foundMember, haveAll := n.store.Found()
 	n.mu.Unlock()
-	var seeds joinResult
-	if latest := n.joined.Load(); latest != nil {
-		seeds = *latest
-	}
-	members := int(n.numMembers.Load())
+	search, members := verdict.Search, int(n.numMembers.Load())
+	invalid := addressErrors(search.Invalid)
 	switch {
-	case seeds.useless:
-		return false, fmt.Errorf("cluster: no seed is usable: %w", seeds.unusable)
+	case verdict.State == join.Refused && timedOut:
+		return false, fmt.Errorf("cluster: %w", verdict.Refusal)
+	case verdict.State == join.Refused, verdict.State == join.Awaiting:
+		return false, nil
+	case invalid != nil && !search.Usable:
+		return false, fmt.Errorf("cluster: no seed is usable: %w", invalid)
 	case members < n.opts.MinMembers && timedOut:
-		return false, errors.Join(fmt.Errorf("%w: %d of %d", ErrTooFewMembers, members, n.opts.MinMembers), seeds.err)
+		return false, errors.Join(fmt.Errorf("%w: %d of %d", ErrTooFewMembers, members, n.opts.MinMembers), search.Err)
 	case members < n.opts.MinMembers:
 		return false, nil
-	case !foundMember && timedOut && members <= 1 && seeds.unusable != nil:
-		return false, fmt.Errorf("cluster: no other member found, and some seeds are not usable: %w", seeds.unusable)
+	case foundMember:
+		return haveAll, nil
+	case timedOut && members <= 1 && invalid != nil:
+		return false, fmt.Errorf("cluster: no other member found, and some seeds are not usable: %w", invalid)
 	}
-	return haveAll || !foundMember && (timedOut || seeds.isFirst), nil
+	return timedOut || search.OnlySelf, nil
 }

@@ -100,10 +100,10 @@ func TestSlowLookup(t *testing.T) {
 	}}
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n := c.newWith("a", func(conf *memberlist.Config) { conf.DNSConfigPath = "" })
-		n.opts.Seeds, n.opts.BootstrapTimeout, n.patient = fixedSeeds("slow.test.:1"), time.Second, true
+		n.opts.Seeds, n.opts.BootstrapTimeout = fixedSeeds("slow.test.:1"), 0
 		begun := time.Now()
-		if err := n.Start(t.Context()); err != nil || time.Since(begun) < unresolvedTimeout {
-			t.Errorf("Start returned %v after %v, want at least %v", err, time.Since(begun), unresolvedTimeout)
+		if err := n.Start(t.Context()); err != nil || time.Since(begun) < time.Minute {
+			t.Errorf("Start returned %v after %v, want at least %v", err, time.Since(begun), time.Minute)
 		}
 	})
 }

@@ -13,8 +13,8 @@
 // into two parts, they merge again when the source of a node in one part
 // returns the address of a node in the other part.
 //
-// While all addresses belong to members, a node calls its source only every 5
-// minutes and opens no connections.
+// While all addresses belong to members, a node opens no connections. After its
+// first minutes, it then calls its source only every 5 minutes.
 //
 // # Kubernetes
 //

@@ -11,22 +11,30 @@ import (
 // Run keeps a node joined to the nodes at the addresses that source returns. It
 // connects only to addresses of no member, to about three at a time.
 //
-// Run calls source immediately and then repeatedly. The interval is 5 minutes
-// while the node knows other members and all addresses belong to members.
-// Otherwise it is 1, 2, 4, 8, 16 and then always 30 seconds. With more than 20
-// members, these intervals are longer, up to 5 minutes. Run extends each
-// interval by up to 50 % at random. If half of the members fail or leave, it
-// calls source within 5 seconds.
+// Run calls source immediately, and then after pauses of 1, 2, 4, 8, … seconds.
+// They begin again when the member at one of the addresses fails or leaves, or
+// half of all members. They grow up to these limits:
 //
-// Run returns the error of ctx when ctx is done, memberlist.ErrLeft after
-// Leave, and memberlist.ErrShutdown after Shutdown. It notices Leave and
-// Shutdown within 5 seconds, or within a minute if a call of source or an
-// attempt to join is in progress. Other errors do not end Run. After Leave, Run
+//   - 6 seconds in the 5 minutes after the member at an address has gone, while
+//     no node answers there. With more than 4 members, the limit is higher.
+//   - 30 seconds while the node is alone, source fails, or no node answers at an
+//     address.
+//   - Otherwise 5 minutes. Until the pauses are that long, an address that no
+//     member advertises, such as that of a load balancer, is joined each time.
+//
+// With more than 20 members, the pauses are longer, up to 5 minutes. Run extends
+// each by up to 50 % at random. Once the node is ready, it tries an address at
+// which another cluster answers less and less often, down to once in some hours.
+//
+// Run returns the error of ctx when ctx is done, memberlist.ErrLeft after Leave,
+// and memberlist.ErrShutdown after Shutdown. It cancels a call of source that is
+// in progress, and waits for it. Other errors do not end Run. After Leave, Run
 // never joins the cluster again.
 //
-// Run logs to the logger of the node: each invalid address once, and after five failed
-// attempts the host names that do not exist. If the node still has no other
-// members then, or if source has failed each time, it logs the latest error.
+// Run logs to the logger of the node: each invalid address once, and after five
+// failed attempts the host names that do not exist. If the node still has no
+// other members then, or if source has failed each time, it logs the latest
+// error.
 func Run(ctx context.Context, list *memberlist.Memberlist, source Source) error {
 	switch {
 	case list == nil:
@@ -34,6 +42,24 @@ func Run(ctx context.Context, list *memberlist.Memberlist, source Source) error 
 	case source == nil:
 		return errNoSource
 	}
-	keeper := join.Keeper{List: list, Source: source}
-	return keeper.Run(ctx)
+	joiner := join.Of(list)
+	if joiner == nil {
+		return errors.New("discover: the Memberlist was not created with Create")
+	}
+	remove := joiner.Poll(ctx, source)
+	defer remove()
+	for ctx.Err() == nil {
+		verdict, changed := joiner.Verdict()
+		switch verdict.State {
+		case join.Left:
+			return memberlist.ErrLeft
+		case join.Stopped:
+			return memberlist.ErrShutdown
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
 }

@@ -86,10 +86,17 @@ func (c *cluster) config(name string) *memberlist.Config {
 // start creates a node and calls Run with source in a goroutine.
 func (c *cluster) start(name string, source Source) *memberlist.Memberlist {
 	c.t.Helper()
-	m, err := memberlist.Create(c.config(name))
+	return c.startWith(c.config(name), source)
+}
+
+// startWith is start with another configuration.
+func (c *cluster) startWith(conf *memberlist.Config, source Source) *memberlist.Memberlist {
+	c.t.Helper()
+	m, err := memberlist.Create(conf)
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	name := conf.Name
 	c.nodes[name] = m
 	c.running.Go(func() {
 		if err := Run(context.Background(), m, source); !errors.Is(err, memberlist.ErrShutdown) && !errors.Is(err, memberlist.ErrLeft) {
@@ -482,4 +489,77 @@ func TestRunEndsWithContext(t *testing.T) {
 			c.t.Errorf("Run returned %v after %v", err, time.Since(begun))
 		}
 	})
+}
+
+// The first host has no seeds, and the others have only its address. After a
+// restart, it must be found before it takes itself for the first node.
+func TestFirstHostRestarts(t *testing.T) {
+	for _, down := range []time.Duration{2 * time.Second, 2 * time.Minute} {
+		run(t, func(c *cluster) {
+			a := c.start("a", Static())
+			c.start("b", Static(c.network.Addr("a")))
+			c.start("c", Static(c.network.Addr("a")))
+			time.Sleep(15 * time.Minute)
+			if err := errors.Join(a.Leave(time.Second), a.Shutdown()); err != nil {
+				c.t.Fatal(err)
+			}
+			time.Sleep(down)
+			a = c.start("a", Static())
+			if err := a.WaitReady(c.t.Context()); err != nil || a.NumMembers() != 3 {
+				c.t.Errorf("down for %v: a is ready with %d members, %v", down, a.NumMembers(), err)
+			}
+		})
+	}
+}
+
+// balanced is the transport of a node whose connections to one address go
+// elsewhere.
+type balanced struct {
+	memberlist.Transport
+	addr    string
+	forward func() string
+}
+
+func (b balanced) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	if addr == b.addr {
+		addr = b.forward()
+	}
+	return b.Transport.DialTimeout(addr, timeout)
+}
+
+// The only seed is a load balancer. For 10 seconds, it leads the nodes to each
+// other in pairs, and then all to the first one.
+func TestSeedIsLoadBalancer(t *testing.T) {
+	run(t, func(c *cluster) {
+		begun, balancer := time.Now(), c.network.Addr("balancer")
+		for name, partner := range map[string]string{"a": "b", "b": "a", "c": "d", "d": "c"} {
+			conf := c.config(name)
+			conf.Transport = balanced{conf.Transport, balancer, func() string {
+				if time.Since(begun) < 10*time.Second {
+					return c.network.Addr(partner)
+				}
+				return c.network.Addr("a")
+			}}
+			c.startWith(conf, Static(balancer))
+		}
+		c.wantAllJoined(time.Minute)
+	})
+}
+
+func TestRunEndsWithNode(t *testing.T) {
+	for want, end := range map[error]func(*memberlist.Memberlist) error{
+		memberlist.ErrLeft:     func(m *memberlist.Memberlist) error { return m.Leave(time.Second) },
+		memberlist.ErrShutdown: (*memberlist.Memberlist).Shutdown,
+	} {
+		run(t, func(c *cluster) {
+			m, begun := c.start("a", Static()), time.Now()
+			time.AfterFunc(time.Second, func() { end(m) })
+			hangs := func(ctx context.Context) ([]string, error) { <-ctx.Done(); return nil, ctx.Err() }
+			for range 2 { // also if the node has ended before
+				if err := Run(c.t.Context(), m, hangs); err != want || time.Since(begun) != time.Second {
+					c.t.Errorf("Run returned %v after %v, want %v after 1s", err, time.Since(begun), want)
+				}
+			}
+		})
+	}
 }

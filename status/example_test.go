@@ -36,7 +36,7 @@ func ExampleHandler() {
 	mux.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/debug/members/ready", nil))
 	fmt.Println(w.Code, w.Body)
 	// Output:
-	// 503 not ready
+	// 503 not ready: this node has just started
 }
 
 // The page also shows the maps and topics of package cluster.

@@ -380,7 +380,7 @@ func TestReadyPatterns(t *testing.T) {
 	withNodes(t, func(t *testing.T, _ []*memberlist.Memberlist, h http.Handler) {
 		exact := http.NewServeMux()
 		exact.Handle("/ready", h)
-		if text := get(exact, "/ready", "").Body.String(); text != "not ready\n" {
+		if text := get(exact, "/ready", "").Body.String(); !strings.HasPrefix(text, "not ready: ") {
 			t.Errorf("/ready: %.30q", text)
 		}
 		for _, mount := range []string{"/", "/nodes/{name}/"} {
@@ -539,7 +539,9 @@ func TestMetrics(t *testing.T) {
 				if !metricLine.MatchString(line) {
 					t.Errorf("invalid line %q", line)
 				}
-				names += line[:strings.LastIndex(line, " ")] + "\n"
+				if !strings.HasPrefix(line, "memberlist_problems") { // a new node is not ready
+					names += line[:strings.LastIndex(line, " ")] + "\n"
+				}
 			}
 			return names
 		}

@@ -37,14 +37,11 @@ type Reach struct {
 	pinged   bool           // a ping was received since the last probe that was answered only by stream
 	unpinged int            // probes answered only by stream since the last received ping
 	addrOK   bool           // the advertised address is right, because the node was pinged
-
-	reached   bool          // a member has pinged this node since it has joined
-	firstPing chan struct{} // closed when reached is set
 }
 
 // NewReach returns the Reach of a node that no member has pinged yet.
 func NewReach(limiter *logging.Limiter) *Reach {
-	return &Reach{limiter: limiter, firstPing: make(chan struct{})}
+	return &Reach{limiter: limiter}
 }
 
 // Pinged notes that a member has pinged this node.
@@ -52,21 +49,6 @@ func (r *Reach) Pinged() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pinged = true
-	if !r.reached {
-		r.reached = true
-		close(r.firstPing)
-	}
-}
-
-// Reached reports whether a member has pinged this node since it has joined. If
-// not, pinged is closed when one does.
-func (r *Reach) Reached() (ok bool, pinged <-chan struct{}) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.reached {
-		return true, nil
-	}
-	return false, r.firstPing
 }
 
 // Restart resets the state when this node has left or joined.
@@ -74,9 +56,6 @@ func (r *Reach) Restart() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pinged = false
-	if r.reached {
-		r.reached, r.firstPing = false, make(chan struct{})
-	}
 }
 
 // Answered notes that a member has answered the direct ping of a probe.

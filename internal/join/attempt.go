@@ -22,12 +22,14 @@ const (
 	All Mode = iota
 	// Missing joins the addresses that belong to no living member.
 	Missing
-	// Follow is Missing for the seeds of a node of which at least half of the
-	// members have failed. The node at a seed must list a new member, and have the
-	// name in the seed, if any.
+	// Follow is Missing for remembered seeds. It joins the node at a seed only
+	// if that lists a new member, and has the name in the seed, if any.
 	Follow
 	// Reconnect is Follow, but fails if the node belongs to another cluster.
 	Reconnect
+	// Verify joins nobody. It only checks whether the seeds still lead to the
+	// nodes that have refused this one.
+	Verify
 )
 
 const (
@@ -44,6 +46,11 @@ const (
 	// slowJoin is the time after which Options.Slow reports an address.
 	slowJoin = 2 * time.Second
 )
+
+// ErrNothingNew is the error of the modes Follow and Reconnect for a node that
+// lists no new member, but failed ones. These return by answering pings. If a
+// join added them, one that answers no probe would fail again and again.
+var ErrNothingNew = errors.New("the node there lists only members that do not answer the pings of this one")
 
 // Peer is a resolved address.
 type Peer struct {
@@ -74,70 +81,114 @@ type Result struct {
 // Attempt resolves texts, which have the form "[name/]host[:port]", and joins
 // the nodes at their addresses. Each is joined as soon as its address is known,
 // because the lookup of another one may take very long. Attempt returns early
-// when ctx is done or the node shuts down, even if a delegate blocks.
+// when ctx is done or the node shuts down, even if a delegate blocks. After a
+// success in mode All, the texts are remembered as seeds.
 func (j *Joiner) Attempt(ctx context.Context, mode Mode, texts []string) Result {
-	a := j.attempt(ctx, mode, texts)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if mode == All && a.result.Joined > 0 {
-		j.remember(texts, a.reached)
+	result, found := j.attempt(ctx, request{mode: mode, texts: texts})
+	if mode == All && result.Joined > 0 && j.LostTimeout > 0 {
+		j.change(func() {
+			for _, text := range texts {
+				j.remembered.seeds.remember(text, found.byText[text], found.begun)
+			}
+		})
 	}
-	return Result{a.result.Joined, slices.Clone(a.result.Failures)}
+	return result
 }
 
-// attempt is the state of one call of Attempt.
+// request describes an attempt.
+type request struct {
+	mode            Mode
+	texts           []string
+	timeout         time.Duration // 0: none
+	sparesStrangers bool          // the loop makes the attempt, and no user waits for it
+}
+
+// attempt is an attempt in progress. After an early return, its goroutines may
+// still change it.
 type attempt struct {
 	*Joiner
-	mode           Mode
+	request
+	begun          time.Time
 	lookups, joins *slots
 	forwarded      *forwarders // those at the beginning
 
-	mu      sync.Mutex // no other lock is acquired while it is held, except that of seeds
-	members map[netip.AddrPort]bool
-	tried   map[Peer]bool // different host names can have the same address
-	result  Result
-	// reached has the addresses of each text that were joined or belong to
-	// members. failed has the texts with other addresses, or with none.
-	reached map[string][]netip.AddrPort
-	failed  map[string]bool
+	mu       sync.Mutex // no other lock is acquired while it is held
+	members  map[netip.AddrPort]bool
+	tried    map[Peer]bool               // different host names can have the same address
+	resolved map[string][]netip.AddrPort // by text
+	outcomes map[netip.AddrPort]outcome  // member also stands for forwarder, see findings
+	result   Result
 }
 
-// attempt runs an attempt. After an early return, its goroutines may still
-// change it.
-func (j *Joiner) attempt(ctx context.Context, mode Mode, texts []string) *attempt {
-	a := &attempt{
-		Joiner: j, mode: mode, lookups: newSlots(atOnce), joins: newSlots(atOnce),
-		tried: make(map[Peer]bool), reached: make(map[string][]netip.AddrPort), failed: make(map[string]bool),
-	}
-	if mode != All {
-		a.joins, a.members = newSlots(missingAtOnce), j.Node.Addresses()
-		if len(a.members) <= 1 { // a forwarder may have led to this node itself
-			j.forgetForwarders()
-		}
-		texts = shuffled(texts) // otherwise all nodes would join the first address
-	}
-	a.forwarded = j.forwarders.Load()
+// attempt makes an attempt.
+func (j *Joiner) attempt(ctx context.Context, r request) (Result, findings) {
+	a := j.newAttempt(r)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	background := task.Caller{Group: j.Tasks}
-	if err := background.Call(ctx, func() { a.run(ctx, texts) }); err != nil {
-		a.fail("", fmt.Sprintf("%d addresses", len(texts)), err)
+	if r.timeout > 0 {
+		ctx, cancel = context.WithTimeout(ctx, r.timeout)
+		defer cancel()
 	}
+	background := task.Caller{Group: j.Tasks}
+	if err := background.Call(ctx, func() { a.run(ctx) }); err != nil {
+		a.fail(fmt.Sprintf("%d addresses", len(r.texts)), err)
+	}
+	if r.mode == All && j.Labeled { // see seed.mayReconnect
+		a.updateMembers()
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return Result{a.result.Joined, slices.Clone(a.result.Failures)}, a.findings()
+}
+
+func (j *Joiner) newAttempt(r request) *attempt {
+	a := &attempt{
+		Joiner: j, request: r, begun: time.Now(), lookups: newSlots(atOnce), joins: newSlots(atOnce),
+		tried:    make(map[Peer]bool),
+		resolved: make(map[string][]netip.AddrPort),
+		outcomes: make(map[netip.AddrPort]outcome),
+	}
+	if r.mode != All {
+		a.joins = newSlots(missingAtOnce)
+		a.texts = shuffled(r.texts) // otherwise all nodes would join the first address
+		if members := a.updateMembers(); len(members) <= 1 {
+			j.forgetForwarders() // one of them may have led to this node itself
+		}
+	}
+	a.forwarded = j.forwarders.Load()
 	return a
 }
 
 // run resolves and joins all texts.
-func (a *attempt) run(ctx context.Context, texts []string) {
-	begun := a.evidence.begin()
-	for _, text := range texts {
+func (a *attempt) run(ctx context.Context) {
+	a.change(func() {
+		a.readiness.expectAnswer(a.begun)
+		a.readiness.lookups++
+	})
+	for _, text := range a.texts {
 		a.lookups.Go(func() { a.resolve(ctx, text) })
 	}
 	a.lookups.Wait()
-	a.evidence.resolved(!a.lookupFailed())
+	failed := a.lookupFailed()
+	a.change(func() {
+		a.readiness.lookups--
+		a.readiness.unresolved = failed
+	})
 	a.joins.Wait()
-	if !errors.Is(ctx.Err(), context.Canceled) { // at a deadline, the remaining addresses were silent
-		a.evidence.end(begun, func(text string) bool { return a.mode == Missing || slices.Contains(texts, text) })
+	if errors.Is(ctx.Err(), context.Canceled) { // at a deadline, the remaining addresses were silent
+		return
 	}
+	a.change(func() {
+		a.readiness.answered()
+		a.readiness.refusals.outdate(a.begun, a.covers)
+	})
+}
+
+// covers reports whether a refusal at an address of text is outdated unless the
+// attempt has repeated it. In the modes Missing and Verify, a text that the
+// attempt lacks is no seed any more.
+func (a *attempt) covers(text string) bool {
+	return a.mode == Missing || a.mode == Verify || slices.Contains(a.texts, text)
 }
 
 // resolve resolves a text and starts the joins of its addresses.
@@ -151,17 +202,26 @@ func (a *attempt) resolve(ctx context.Context, text string) {
 	})
 	a.Node.Record(a.mode, Shorten(text), err)
 	if err != nil {
-		a.fail(text, text, err)
+		a.fail(text, err)
 		return
 	}
+	a.mu.Lock()
+	a.resolved[text] = addrs
+	a.mu.Unlock()
 	if a.mode != All {
 		addrs = shuffled(addrs)
 	}
 	for _, addr := range addrs {
-		if to := (Peer{name, addr}); a.isNeeded(to) && a.isFirstTry(to) {
+		switch to := (Peer{name, addr}); {
+		case !a.isNeeded(to):
+			a.record(addr, member)
+			a.succeed()
+		case a.isSpared(addr):
+			a.record(addr, stranger)
+		case a.isFirstTry(to):
 			a.joins.Go(func() { a.join(ctx, text, to) })
-		} else {
-			a.succeed(text, addr)
+		default:
+			a.succeed() // a failure counts only once
 		}
 	}
 }
@@ -172,38 +232,66 @@ func (a *attempt) join(ctx context.Context, text string, to Peer) {
 		if !a.isNeeded(to) { // the push/pull with an earlier address has added the member
 			return nil
 		}
+		if a.mode == Verify {
+			return a.verify(ctx, to)
+		}
 		defer a.reportSlow("an address to join has not answered yet: is it right?", to.Addr.String())()
 		return a.pushPull(ctx, text, to)
 	})
 	a.Node.Record(a.mode, to.Addr.String(), err)
 	if err != nil {
-		a.fail(text, to.String(), err)
+		a.fail(to.String(), err)
 		return
 	}
-	a.succeed(text, to.Addr)
+	a.record(to.Addr, member)
+	a.succeed()
 }
 
-// pushPull joins a node, and notes what this shows about its address.
+// verify confirms the refusal at an address if a node still runs there. It need
+// not refuse again: a veto shows only in a join.
+func (a *attempt) verify(ctx context.Context, to Peer) error {
+	refused, err := a.Node.PushPull(ctx, Verify, to)
+	if refused || err == nil {
+		a.change(func() { a.readiness.refusals.confirm(to.Addr, time.Now()) })
+	}
+	return err
+}
+
+// pushPull joins a node, and records what this shows about its address.
 func (a *attempt) pushPull(ctx context.Context, text string, to Peer) error {
 	refused, err := a.Node.PushPull(ctx, a.mode, to)
 	if refused {
-		a.evidence.refused(text, to.Addr, err)
-	}
-	if err != nil {
+		a.record(to.Addr, stranger)
+		a.change(func() {
+			a.readiness.refusals.add(text, to.Addr, err, time.Now())
+			if !errors.Is(err, ErrNothingNew) {
+				a.strangers.add(to.Addr, time.Now(), a.status.Living)
+			}
+		})
 		return err
 	}
-	a.evidence.accepted(to.Addr)
-	if a.mode == All {
-		return nil
+	a.change(func() {
+		delete(a.strangers, to.Addr)
+		if err == nil {
+			delete(a.readiness.refusals, to.Addr)
+		}
+	})
+	if err != nil || a.mode == All {
+		return err
 	}
-	members := a.Node.Addresses() // costs less than the push/pull
-	if !members[to.Addr] {
+	if members := a.updateMembers(); !members[to.Addr] { // costs less than the push/pull
 		a.forwarded.add(to.Addr)
 	}
+	return nil
+}
+
+// updateMembers reads the addresses of the members, and returns them.
+func (a *attempt) updateMembers() map[netip.AddrPort]bool {
+	members := a.Node.Addresses()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.members = members
-	return nil
+	return members
 }
 
 // isNeeded reports whether an address must be joined.
@@ -211,6 +299,15 @@ func (a *attempt) isNeeded(to Peer) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mode == All || !a.members[to.Addr] && !a.forwarded.has(to.Addr)
+}
+
+// isSpared reports whether an address is left out because a stranger runs there.
+// A node that is not ready spares nobody: it may be the stranger itself.
+func (a *attempt) isSpared(addr netip.AddrPort) bool {
+	j := a.Joiner
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return a.sparesStrangers && j.readiness.verdict.Ready() && j.strangers.spares(addr, time.Now())
 }
 
 // isFirstTry reports whether no other text has led to the same peer. Mode All
@@ -223,20 +320,45 @@ func (a *attempt) isFirstTry(to Peer) bool {
 	return !again || a.mode == All
 }
 
-// succeed records that an address of a text needs no further join.
-func (a *attempt) succeed(text string, addr netip.AddrPort) {
+// record records what was found at an address.
+func (a *attempt) record(addr netip.AddrPort, o outcome) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.outcomes[addr] = o
+}
+
+// succeed counts an address that needs no further join.
+func (a *attempt) succeed() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.result.Joined++
-	a.reached[text] = append(a.reached[text], addr)
 }
 
 // fail records the error of a text, or of one of its addresses.
-func (a *attempt) fail(text, addr string, err error) {
+func (a *attempt) fail(addr string, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.result.Failures = append(a.result.Failures, Failure{addr, err})
-	a.failed[text] = true
+}
+
+// findings returns what the attempt has shown so far. a.mu must be held.
+func (a *attempt) findings() findings {
+	found := findings{begun: a.begun, byText: make(map[string]finding, len(a.texts))}
+	for _, text := range a.texts {
+		f := finding{addrs: a.resolved[text]}
+		for i, addr := range f.addrs {
+			o := a.outcomes[addr]
+			if o == member && a.members != nil && !a.members[addr] {
+				o = forwarder
+			}
+			if i == 0 || o < f.outcome {
+				f.outcome = o
+			}
+			f.joined = f.joined || o >= forwarder
+		}
+		found.byText[text] = f
+	}
+	return found
 }
 
 // lookupFailed reports whether a DNS lookup has failed.

@@ -1,22 +1,26 @@
-// Package join finds the members that a node joins.
+// Package join finds the members that a node joins. It answers two questions
+// for the whole node:
 //
-// All joins are made of two parts. An attempt (Joiner.Attempt) resolves a list
-// of addresses and joins the nodes there. A loop (retry.go) repeats attempts
-// with one backoff.
+//   - When does the node try its seeds? One loop (loop.go) repeats attempts for
+//     all sources of seeds, and pace.go says when.
+//   - Is the node the first of its cluster, refused, or joined? verdict.go
+//     decides that. Events change the verdict, and reading it changes nothing.
 //
-//	caller                    addresses                   repeated
-//	Memberlist.Join           all                         no
-//	Memberlist.JoinMissing    those of no member          no
-//	discover.Run, cluster     JoinMissing of a source     Keeper.Run
-//	the node itself           seeds of an earlier Join    while a seed is lost
+// An attempt resolves a list of addresses and joins the nodes there. The
+// push/pull with one address is the job of a Node.
 //
-// Only the lookout of package cluster calls JoinMissing without this backoff: it
-// must find a restarted seed within seconds, before that starts all shards.
+//	caller                    addresses              repeated by the loop
+//	Memberlist.Join           all                    while a seed is lost
+//	Memberlist.JoinMissing    those of no member     no
+//	discover.Run, cluster     those of no member     always
 //
-// The push/pull with one address is the job of a Node. The files are:
+// The files are:
 //
 //	target, resolve, resolvconf    from a text to its IP addresses
-//	joiner, attempt                one attempt
-//	retry, keeper, report, seeds   repeated attempts
-//	evidence                       what attempts show about readiness
+//	attempt                        one attempt
+//	forwarders, strangers          addresses that an attempt leaves out
+//	joiner                         the state of a node, and its events
+//	loop, pace                     repeated attempts
+//	source, seeds, report          what is repeated, and what it has shown
+//	verdict, refusals              readiness
 package join

@@ -17,7 +17,7 @@ const (
 	maxMistakes = 10
 )
 
-// report logs why a Keeper finds no other members.
+// report logs why a polled source finds no other members.
 type report struct {
 	log *slog.Logger
 
@@ -29,19 +29,19 @@ type report struct {
 }
 
 // add logs what a user should know about a round.
-func (r *report) add(ctx context.Context, round *Round) {
-	err := round.Err()
-	r.incomplete = countIf(r.incomplete, err != nil || round.Alone)
-	r.useless = countIf(r.useless, round.SourceErr != nil || err != nil && round.Alone) // the addresses of a member may be old
+func (r *report) add(ctx context.Context, latest *round) {
+	err := latest.err()
+	r.incomplete = countIf(r.incomplete, err != nil || latest.alone)
+	r.useless = countIf(r.useless, latest.sourceErr != nil || err != nil && latest.alone) // the addresses of a member may be old
 	switch {
-	case r.useless == roundsUntilWarning && round.Alone:
+	case r.useless == roundsUntilWarning && latest.alone:
 		r.log.WarnContext(ctx, "no other member found yet", "error", err)
 	case r.useless == roundsUntilWarning:
 		r.log.WarnContext(ctx, "the source of addresses fails", "error", err)
 	case r.incomplete == roundsUntilWarning && err == nil: // normal for the first node of a cluster
 		r.log.InfoContext(ctx, "no other member found yet: the source returns no address of another node")
 	default:
-		r.addMistakes(ctx, round)
+		r.addMistakes(ctx, latest)
 	}
 }
 
@@ -55,12 +55,12 @@ func countIf(before int, holds bool) int {
 
 // addMistakes logs invalid addresses at once, and host names that do not exist
 // after roundsUntilWarning.
-func (r *report) addMistakes(ctx context.Context, round *Round) {
-	for _, invalid := range round.Invalid {
+func (r *report) addMistakes(ctx context.Context, latest *round) {
+	for _, invalid := range latest.invalid {
 		text := Shorten(invalid.Text)
 		r.addMistake(ctx, text, fmt.Errorf("join %s: %w", text, invalid))
 	}
-	all, ok := round.JoinErr.(interface{ Unwrap() []error })
+	all, ok := latest.joinErr.(interface{ Unwrap() []error })
 	if !ok || r.incomplete < roundsUntilWarning {
 		return
 	}

@@ -1,204 +1,179 @@
 package join
 
-// Seeds are the arguments of a Join that has succeeded. Failed members are
-// pinged by package swim, but only a process with the same name and address
-// answers. So a node tries its seeds again in two cases:
-//
-//   - At least half of its members have failed. They may all have been replaced
-//     while this node was cut off. It joins whoever runs at its seeds, as its
-//     user has asked.
-//   - A seed is lost: the member at one of its addresses has failed or left. A
-//     recreated container keeps its host name, but may have another address and
-//     node name, and may know no address to join. The node reconnects to it,
-//     unless it belongs to another cluster.
-
 import (
-	"context"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
-
-	"github.com/memberlist/memberlist/internal/task"
 )
+
+// maxRemembered is the maximum number of remembered seeds. Some programs call
+// Join for each member that they hear of.
+const maxRemembered = 64
+
+// outcome is what an attempt has found at an address. That of a seed is the
+// lowest one of its addresses.
+type outcome uint8
 
 const (
-	// maxSeeds is the maximum number of stored seeds. The oldest is removed
-	// first.
-	maxSeeds = 64
-	// maxAddrs is the maximum number of stored addresses per seed.
-	maxAddrs = 64
+	noNode    outcome = iota // nobody has answered, or the seed has no address
+	stranger                 // a node that does not accept this one, or that this one does not accept
+	forwarder                // a member that advertises another address
+	member
 )
 
-// remember stores the arguments of a Join. reached has the addresses at which
-// they were joined.
-func (j *Joiner) remember(texts []string, reached map[string][]netip.AddrPort) {
-	if j.LostTimeout <= 0 {
-		return
-	}
-	for _, text := range texts {
-		j.seeds.add(text, reached[text])
-	}
-	j.following.Do(func() { j.Tasks.Go(j.followSeeds) })
+// finding is what an attempt has shown about a seed.
+type finding struct {
+	addrs   []netip.AddrPort // empty if it could not be resolved
+	outcome outcome
+	joined  bool // one of addrs leads to a member
 }
 
-// followSeeds retries the seeds after each departure, until the node shuts down.
-func (j *Joiner) followSeeds() {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	background := task.Caller{Group: j.Tasks} // its calls return when the node shuts down
-	for {
-		select {
-		case <-j.departed:
-			_ = background.Call(ctx, func() { j.retryWhileDue(ctx) })
-		case <-j.Tasks.Closed():
-			return
-		}
-	}
+// findings is what an attempt has shown about its seeds.
+type findings struct {
+	begun  time.Time
+	byText map[string]finding
 }
 
-// retryWhileDue retries the seeds until none is due, or this node has left.
-func (j *Joiner) retryWhileDue(ctx context.Context) {
-	pace := backoff{members: func() (int, error) {
-		living, _, err := j.Node.Count()
-		return living, err
-	}}
-	const complete = false
-	for due := true; due; {
-		due = pace.wait(ctx, complete) == nil && j.retrySeeds(ctx)
-	}
-}
-
-// retrySeeds makes an attempt with the seeds that are due. It returns false if
-// there are none.
-func (j *Joiner) retrySeeds(ctx context.Context) bool {
-	mode, texts := Reconnect, j.seeds.lostSince(time.Now().Add(-j.LostTimeout))
-	if _, lostHalf, _ := j.Node.Count(); lostHalf {
-		mode, texts = Follow, j.seeds.all()
-	}
-	if len(texts) == 0 {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout+j.JoinTimeout)
-	defer cancel()
-	begun := time.Now()
-	a := j.attempt(ctx, mode, texts)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for text, addrs := range a.reached {
-		j.seeds.update(text, addrs)
-		if !a.failed[text] {
-			j.seeds.markFound(text, begun)
-		}
-	}
-	return true
-}
-
-// seeds is a list of seeds, oldest first. The zero value is empty.
-type seeds struct {
-	mu   sync.Mutex // no other lock is acquired while it is held
-	list []*seed
-}
-
-// seed is one argument of Join.
+// seed is an address that the user has given.
 type seed struct {
-	text   string           // [name/]host[:port]
-	named  bool             // text has a node name
-	onlyIP bool             // text has neither a node name nor a host name
-	addrs  []netip.AddrPort // where it was reached, oldest first
-	lost   time.Time        // when a member at one of addrs departed; zero if the seed is not lost
+	text    string           // [name/]host[:port]
+	addrs   []netip.AddrPort // the result of the latest successful lookup
+	outcome outcome
+	lost    loss // zero while no member at addrs has gone, and once all lead to members again
 }
 
-// add stores a valid text with the addresses at which it was joined. Without
-// addresses, it takes the place of no other seed.
-func (l *seeds) add(text string, addrs []netip.AddrPort) {
-	t, err := ParseTarget(text, 0)
-	if err != nil {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := l.find(text)
-	if s == nil {
-		if len(addrs) == 0 && len(l.list) == maxSeeds {
-			return
-		}
-		_, notIP := netip.ParseAddr(t.Host)
-		s = &seed{text: text, named: t.Name != "", onlyIP: t.Name == "" && notIP == nil}
-	}
-	s.addAddrs(addrs)
-	l.list = append(slices.DeleteFunc(l.list, func(other *seed) bool { return other == s }), s)
-	l.list = l.list[max(0, len(l.list)-maxSeeds):]
+// loss is the departure of the member at a seed.
+type loss struct {
+	at   time.Time
+	addr netip.AddrPort
+	left bool // it has left, and not failed
 }
 
-// update replaces the addresses of a seed.
-func (l *seeds) update(text string, addrs []netip.AddrPort) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if s := l.find(text); s != nil {
-		s.addrs = nil
-		s.addAddrs(addrs)
+// update records the finding of an attempt that has begun at the given time.
+func (s *seed) update(f finding, begun time.Time) {
+	if len(f.addrs) > 0 {
+		s.addrs = f.addrs
+	}
+	switch {
+	case !s.lost.at.Before(begun): // the loss is newer than the finding
+	case f.outcome == forwarder && slices.Contains(f.addrs, s.lost.addr): // the process has left, but still answers
+		s.outcome = noNode
+	case f.outcome >= forwarder:
+		s.outcome, s.lost = f.outcome, loss{}
+	default:
+		s.outcome = f.outcome
 	}
 }
 
-// addAddrs adds addresses up to maxAddrs.
-func (s *seed) addAddrs(addrs []netip.AddrPort) {
-	for _, addr := range addrs {
-		if len(s.addrs) < maxAddrs && !slices.Contains(s.addrs, addr) {
-			s.addrs = append(s.addrs, addr)
-		}
+// isAwaited reports whether a process may start at the seed at any moment. That
+// is not assumed of a host name that has never existed.
+func (s *seed) isAwaited() bool { return s.outcome == noNode && len(s.addrs) > 0 }
+
+// mayReconnect reports whether a remembered seed is tried in mode Reconnect.
+//
+// Package swim pings failed members, but only a process with the same name and
+// address answers. A recreated container keeps only its host name, and may know
+// no address to join. So a seed is tried if it was lost after the given time,
+// with two exceptions: without a label, an IP address alone may go to any other
+// host, and a node that the seed names has left on purpose.
+//
+// A forwarder may lead to several clusters, which merge if they have a label.
+func (s *seed) mayReconnect(lostAfter time.Time, labeled bool) bool {
+	if s.lost.at.IsZero() {
+		return labeled && s.outcome == forwarder
 	}
-}
-
-// find returns the seed with the given text, or nil. The lock must be held.
-func (l *seeds) find(text string) *seed {
-	for _, s := range l.list {
-		if s.text == text {
-			return s
-		}
+	t, _ := ParseTarget(s.text, 0) // only valid texts are stored
+	if t.Name != "" {
+		return s.lost.at.After(lostAfter) && !s.lost.left
 	}
-	return nil
+	return s.lost.at.After(lostAfter) && (labeled || hasHostName(s.text))
 }
 
-// markLost marks the seeds at the address of a member that has failed or left.
-// Without a label, an IP address alone is never lost, because it may go to any
-// other host. A seed with a node name is not lost if that node has left.
-func (l *seeds) markLost(addr netip.AddrPort, left, labeled bool, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.list {
-		if (labeled || !s.onlyIP) && !(left && s.named) && slices.Contains(s.addrs, addr) {
-			s.lost = now
-		}
+// hasHostName reports whether a text is valid, and must be resolved.
+func hasHostName(text string) bool {
+	t, invalid := ParseTarget(text, 0)
+	_, notIP := netip.ParseAddr(t.Host)
+	return invalid == nil && notIP != nil
+}
+
+// sumUp returns the facts of some seeds.
+func sumUp(list []*seed, now time.Time) (f seedFacts) {
+	for _, s := range list {
+		f.addresses += len(s.addrs)
+		f.missing = f.missing || s.outcome == noNode
+		f.awaited = f.awaited || s.isAwaited()
+		f.restarting = f.restarting || s.outcome == noNode && now.Before(s.lost.at.Add(restartTime))
+		f.foreign = f.foreign || s.outcome == stranger
+		f.forwarding = f.forwarding || s.outcome == forwarder
 	}
+	return f
 }
 
-// markFound records that all addresses of a seed belonged to members in an
-// attempt. The seed stays lost if one has departed since the attempt began.
-func (l *seeds) markFound(text string, begun time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if s := l.find(text); s != nil && s.lost.Before(begun) {
-		s.lost = time.Time{}
-	}
-}
-
-// lostSince returns the seeds that were lost after a time and not found since.
-func (l *seeds) lostSince(t time.Time) []string {
-	return l.texts(func(s *seed) bool { return !s.lost.IsZero() && s.lost.After(t) })
-}
-
-// all returns all seeds.
-func (l *seeds) all() []string { return l.texts(func(*seed) bool { return true }) }
-
-// texts returns the texts of the seeds for which wanted returns true.
-func (l *seeds) texts(wanted func(*seed) bool) (texts []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.list {
-		if wanted(s) {
-			texts = append(texts, s.text)
-		}
+// textsOf returns the texts of seeds.
+func textsOf(list []*seed) []string {
+	texts := make([]string, len(list))
+	for i, s := range list {
+		texts[i] = s.text
 	}
 	return texts
+}
+
+// seeds are the seeds of a source, oldest first. The zero value is empty.
+type seeds struct{ list []*seed }
+
+// remember adds an argument of Join, if it is valid. The oldest seed makes room
+// for it, but only if it has led to a member.
+func (l *seeds) remember(text string, f finding, begun time.Time) {
+	if _, err := ParseTarget(text, 0); err != nil {
+		return
+	}
+	s := &seed{text: text}
+	if i := slices.IndexFunc(l.list, func(s *seed) bool { return s.text == text }); i >= 0 {
+		s = l.list[i]
+		l.list = slices.Delete(l.list, i, i+1)
+	}
+	if len(l.list) == maxRemembered {
+		if !f.joined {
+			return
+		}
+		l.list = slices.Delete(l.list, 0, 1)
+	}
+	s.update(f, begun)
+	l.list = append(l.list, s)
+}
+
+// replace makes texts the seeds. What is known about them stays.
+func (l *seeds) replace(texts []string) {
+	known := make(map[string]*seed, len(l.list))
+	for _, s := range l.list {
+		known[s.text] = s
+	}
+	l.list = make([]*seed, len(texts))
+	for i, text := range texts {
+		if known[text] == nil {
+			known[text] = &seed{text: text}
+		}
+		l.list[i] = known[text]
+	}
+}
+
+// markLost records a departure, and reports whether it is that of a seed.
+func (l *seeds) markLost(lost loss) (isSeed bool) {
+	for _, s := range l.list {
+		if slices.Contains(s.addrs, lost.addr) {
+			s.outcome, s.lost = noNode, lost
+			isSeed = true
+		}
+	}
+	return isSeed
+}
+
+// where returns the seeds for which wanted returns true.
+func (l *seeds) where(wanted func(*seed) bool) (list []*seed) {
+	for _, s := range l.list {
+		if wanted(s) {
+			list = append(list, s)
+		}
+	}
+	return list
 }

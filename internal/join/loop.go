@@ -1,0 +1,233 @@
+package join
+
+// This file starts the attempts that pace.go asks for.
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// lookupTimeout limits the search for addresses in a repeated attempt. The
+// system resolver waits 5 s for each name server, and does so for each entry of
+// its search list (resolv.conf(5)).
+const lookupTimeout = 30 * time.Second
+
+// Run is the loop of a node. It returns when Options.Tasks is closed.
+func (j *Joiner) Run() {
+	timer := time.NewTimer(never)
+	defer timer.Stop()
+	for {
+		if next := j.step(); next.IsZero() {
+			timer.Stop()
+		} else {
+			timer.Reset(time.Until(next))
+		}
+		select {
+		case <-timer.C:
+		case <-j.wake:
+		case <-j.Tasks.Closed():
+			j.MembersChanged() // for those who wait for the verdict
+			return
+		}
+	}
+}
+
+// step starts the attempts that are due. It returns the time of the next step,
+// or the zero time if only an event can change anything.
+func (j *Joiner) step() (next time.Time) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	now := time.Now()
+	j.review(now)
+	next = j.readiness.recheck
+	for _, s := range j.sources {
+		if !j.status.isMember() || s.ctx.Err() != nil {
+			s.restart() // for the time after the next Join
+			continue
+		}
+		s.countMembers(j.status.Living)
+		f := j.factsOf(s, now)
+		j.stepRegular(s, f, now)
+		j.stepQuick(s, f, now)
+		next = earliest(next, earliest(s.regular.due, s.quick.due))
+	}
+	return next
+}
+
+// factsOf collects the facts for the pace of a source.
+func (j *Joiner) factsOf(s *source, now time.Time) *facts {
+	return &facts{
+		members:       j.status.Living,
+		halfLost:      j.status.HalfLost && len(s.seeds.list) > 0,
+		refused:       j.readiness.verdict.State == Refused,
+		polls:         slices.ContainsFunc(j.sources, (*source).hasAnswered),
+		shardsWait:    j.shardsStart.Sub(now),
+		lookout:       j.lookout,
+		probeInterval: j.ProbeInterval,
+
+		kind:      s.kind,
+		attempts:  s.attempts,
+		halved:    s.halved,
+		seedFacts: j.seedFactsOf(s, now),
+	}
+}
+
+// seedFactsOf sums up the seeds that a source repeats.
+func (j *Joiner) seedFactsOf(s *source, now time.Time) seedFacts {
+	f := sumUp(j.repeated(s, now), now)
+	f.missing = f.missing || s.round != nil && s.round.isFaulty()
+	return f
+}
+
+// repeated returns the seeds that a source tries while less than half of the
+// members are lost.
+func (j *Joiner) repeated(s *source, now time.Time) []*seed {
+	if s.kind == polled {
+		return s.seeds.list
+	}
+	return s.seeds.where(func(x *seed) bool { return x.mayReconnect(now.Add(-j.LostTimeout), j.Labeled) })
+}
+
+// stepRegular plans or starts the next regular attempt of a source. Its pause
+// begins when the previous one has ended.
+func (j *Joiner) stepRegular(s *source, f *facts, now time.Time) {
+	if s.trying {
+		return
+	}
+	s.regular.plan(now, f.pause())
+	if !s.regular.take(now) {
+		return
+	}
+	s.begin(f.members)
+	if f.forwarding && f.isYoung() {
+		j.forgetForwarders()
+	}
+	try := j.regularAttempt(s, f, now)
+	j.start(s, func() {
+		try()
+		j.change(func() { s.trying = false })
+	})
+}
+
+// regularAttempt returns the function that makes a regular attempt.
+func (j *Joiner) regularAttempt(s *source, f *facts, now time.Time) func() {
+	r := request{timeout: lookupTimeout + j.JoinTimeout, sparesStrangers: true}
+	switch {
+	case s.kind == polled:
+		return func() { j.poll(s) }
+	case s.kind == refused:
+		r.mode, r.texts = Verify, j.readiness.refusals.toVerify(f.members <= 1)
+	case f.halfLost:
+		r.mode, r.texts = Follow, textsOf(s.seeds.list)
+	default:
+		r.mode, r.texts = Reconnect, textsOf(j.repeated(s, now))
+	}
+	return func() { j.retry(s, r) }
+}
+
+// stepQuick plans or starts the next quick attempt of a source.
+func (j *Joiner) stepQuick(s *source, f *facts, now time.Time) {
+	s.quick.plan(now, f.quickPause())
+	if !s.quick.take(now) {
+		return
+	}
+	s.quick.plan(now, f.quickPause())
+	r := request{mode: Missing, timeout: f.quickTimeout(), sparesStrangers: true}
+	if s.kind == polled && f.shardsWait > 0 {
+		j.start(s, func() { j.pollQuickly(s, r) })
+		return
+	}
+	if s.kind == remembered {
+		r.mode = Reconnect
+	}
+	for _, x := range j.repeated(s, now) {
+		if x.isAwaited() {
+			r.texts = append(r.texts, x.text)
+		}
+	}
+	j.start(s, func() { j.retry(s, r) })
+}
+
+// start runs an attempt in the background. Shutdown does not wait for a polled
+// source, which is a function of the application; the caller of Poll does.
+func (j *Joiner) start(s *source, attempt func()) {
+	for _, x := range s.seeds.list {
+		if !x.lost.at.IsZero() { // a process that has left looks like a forwarder
+			j.forwarders.Load().remove(x.lost.addr)
+		}
+	}
+	if s.kind == polled {
+		s.running.Go(attempt)
+	} else {
+		j.Tasks.Go(attempt)
+	}
+}
+
+// retry makes an attempt with seeds that a source knows already.
+func (j *Joiner) retry(s *source, r request) {
+	_, found := j.attempt(s.ctx, r)
+	j.change(func() { s.update(found) })
+}
+
+// poll asks a source for its addresses, and joins those of no member.
+func (j *Joiner) poll(s *source) {
+	select {
+	case s.asking <- struct{}{}:
+	case <-s.ctx.Done():
+		return
+	}
+	round := s.ask()
+	if round.sourceErr == nil {
+		r := request{mode: Missing, texts: round.texts, timeout: lookupTimeout, sparesStrangers: true}
+		result, found := j.attempt(s.ctx, r)
+		round.joinErr = j.Finish(s.ctx, result.Failures)
+		round.found = found
+	}
+	status := j.Node.Status()
+	if s.ctx.Err() != nil || !status.isMember() {
+		return
+	}
+	round.alone = status.Living <= 1
+	j.change(func() {
+		s.finish(round)
+		j.readiness.answered()
+	})
+	s.report.add(s.ctx, round)
+}
+
+// pollQuickly is poll for a quick attempt. It does nothing while the source is
+// being asked, and leaves the conclusions to the regular attempts.
+func (j *Joiner) pollQuickly(s *source, r request) {
+	select {
+	case s.asking <- struct{}{}:
+	default:
+		return
+	}
+	if round := s.ask(); round.sourceErr == nil {
+		r.texts = round.texts
+		j.retry(s, r)
+	}
+}
+
+// Poll adds a source of seeds, which the loop asks at once and then repeatedly,
+// from one goroutine at a time. While the node has left, it is not asked. The
+// source ends with ctx, or with a call of remove, which waits until it is not in
+// use any more.
+func (j *Joiner) Poll(ctx context.Context, addresses func(context.Context) ([]string, error)) (remove func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	s := newSource(ctx, polled)
+	s.addresses, s.report.log = addresses, j.Log
+	s.regular.due = time.Now()
+	j.change(func() {
+		j.sources = append(j.sources, s)
+		j.readiness.expectAnswer(time.Now())
+	})
+	return func() {
+		cancel()
+		j.change(func() {
+			j.sources = slices.DeleteFunc(j.sources, func(other *source) bool { return other == s })
+		})
+		s.running.Wait()
+	}
+}

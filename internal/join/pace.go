@@ -1,0 +1,189 @@
+package join
+
+// This file decides when a node tries its seeds.
+
+import (
+	"math"
+	"math/rand/v2"
+	"time"
+)
+
+const (
+	// never is the pause while there is no reason for an attempt.
+	never = time.Duration(math.MaxInt64)
+
+	// firstPause is the pause after something has changed. A process that
+	// restarts needs about that long. Each further pause is twice as long, up
+	// to a limit that depends on the facts.
+	firstPause = time.Second
+	// restartPause is the limit in the first restartTime after the member at a
+	// seed has gone. With the random part, the new process there is found
+	// within FirstAfter, so it does not take itself for the first node.
+	restartPause = 6 * time.Second
+	// restartTime is enough for a host to reboot.
+	restartTime = 5 * time.Minute
+	// searchPause is the limit while a seed is missing. DNS servers store an
+	// answer about as long.
+	searchPause = 30 * time.Second
+	// restPause is the limit while nothing is missing. Only a change of the
+	// source can then lead to new members, and these usually join this node.
+	restPause = 5 * time.Minute
+	// youngAttempts is the number of attempts until the pause is restPause.
+	youngAttempts = 10
+
+	// In a cluster of more than fullRateMembers, the pauses grow with the
+	// number of members. This limits the attempts of all members together.
+	fullRateMembers = 20
+	// restartPausePerMember does the same for restartPause. One member is
+	// enough to find a seed, so all together try it about every two seconds.
+	restartPausePerMember = restartPause / 4
+
+	// verifyPause is the first pause for the sources of kind refused. With its
+	// random part, it is at most refusalKept.
+	verifyPause = refusalKept * 2 / 3
+)
+
+// facts is all that the pace of a source depends on.
+type facts struct {
+	// Of the node:
+	members       int           // living members, including this node
+	halfLost      bool          // see Status.HalfLost
+	refused       bool          // its verdict is Refused
+	polls         bool          // a source of kind polled has addresses
+	shardsWait    time.Duration // until its shards start without a running cluster; 0 or less if they do not wait
+	lookout       bool          // see Joiner.SetLookout
+	probeInterval time.Duration
+
+	// Of the source:
+	kind     kind
+	attempts int  // since it was added, or since its latest change: see source.restart
+	halved   bool // half of the members have failed or left since its latest attempt
+	seedFacts
+}
+
+// seedFacts is what the latest attempts have shown about the seeds of a source.
+type seedFacts struct {
+	addresses  int  // number of their addresses
+	missing    bool // a seed is invalid or leads to no node, or the source fails
+	awaited    bool // a seed that has or had an address leads to no node
+	restarting bool // the member at such a seed has gone less than restartTime ago
+	foreign    bool // a node at a seed refuses this one
+	forwarding bool // a seed is a forwarder
+}
+
+// pause returns the time until the next regular attempt, without its random
+// part.
+func (f *facts) pause() time.Duration {
+	limit := f.pauseLimit()
+	if limit == never {
+		return never
+	}
+	doublings := min(max(f.attempts-1, 0), youngAttempts)
+	return min(f.firstPause()<<doublings, limit)
+}
+
+// pauseLimit returns the longest pause that the facts permit.
+func (f *facts) pauseLimit() time.Duration {
+	search := scale(searchPause, f.members)
+	switch {
+	case f.kind == refused && f.refused && !f.polls: // polling repeats or ends all refusals
+		return restPause
+	case f.kind == refused:
+		return never
+	case f.restarting:
+		return min(max(restartPause, restartPausePerMember*time.Duration(f.members)), search)
+	case f.missing,
+		f.kind == polled && (f.members <= 1 || f.refused),
+		f.kind == remembered && f.halfLost:
+		return search
+	case f.kind == polled,
+		f.foreign,
+		f.forwarding && f.isYoung():
+		return restPause
+	}
+	return never
+}
+
+// firstPause returns the pause before any doubling.
+func (f *facts) firstPause() time.Duration {
+	switch {
+	case f.kind == refused:
+		return verifyPause
+	case f.halved:
+		return firstPause
+	}
+	pause := scale(searchPause, f.members) / (searchPause / firstPause)
+	// The more members a source leads to, the more departures restart it.
+	if f.forwarding {
+		return scale(pause, f.members)
+	}
+	return scale(pause, min(f.addresses, f.members))
+}
+
+// isYoung reports whether the pause has not grown to restPause yet. Nodes that
+// start together form several clusters at first, if their source is late or
+// their seed is a load balancer. So a young source is asked again although
+// nothing is missing, and its forwarders are joined again.
+func (f *facts) isYoung() bool { return f.attempts < youngAttempts }
+
+// quickPause returns the time until the next quick attempt. These keep shards
+// from running twice: a new process starts all shards if it has not met its
+// cluster after a few probe intervals. So they have no random part, and do not
+// wait for earlier attempts.
+func (f *facts) quickPause() time.Duration {
+	switch {
+	case f.kind == polled && f.shardsWait > 0: // the later an answer, the more members it has
+		return min(max(f.shardsWait/2, f.probeInterval/10), f.probeInterval)
+	case f.lookout && f.awaited:
+		return f.quickTimeout()
+	}
+	return never
+}
+
+// quickTimeout returns the time after which a quick attempt is given up. A new
+// process waits for more than two of them.
+func (f *facts) quickTimeout() time.Duration { return 2 * f.probeInterval }
+
+// scale extends a pause in proportion to a number of members above
+// fullRateMembers, up to restPause.
+func scale(pause time.Duration, members int) time.Duration {
+	return min(pause*time.Duration(max(members, fullRateMembers))/fullRateMembers, restPause)
+}
+
+// schedule is the time of the next attempt. The zero value has none.
+type schedule struct {
+	due   time.Time
+	extra float64 // the random part, as a fraction of the pause
+}
+
+// plan moves the next attempt to the end of a pause that begins now, if that is
+// earlier. So no series of events postpones an attempt.
+func (s *schedule) plan(now time.Time, pause time.Duration) {
+	if pause == never {
+		s.due = time.Time{}
+		return
+	}
+	random := time.Duration(float64(pause) * s.extra)
+	s.due = earliest(s.due, now.Add(pause+random))
+}
+
+// take reports whether an attempt is due, and removes it if so.
+func (s *schedule) take(now time.Time) bool {
+	if s.due.IsZero() || now.Before(s.due) {
+		return false
+	}
+	s.due = time.Time{}
+	return true
+}
+
+// randomize extends the following pauses by up to a half, because all members
+// notice a departure at the same time.
+func (s *schedule) randomize() { s.extra = rand.Float64() / 2 }
+
+// earliest returns the earlier one of two times. The zero time means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

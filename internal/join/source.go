@@ -1,0 +1,167 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"sync"
+)
+
+// kind says where the seeds of a source come from.
+type kind uint8
+
+const (
+	// polled is a function of the application: see Joiner.Poll. The node joins
+	// whoever runs at its addresses, as its user has asked.
+	polled kind = iota
+	// remembered are the arguments of the successful calls of Join. The user
+	// has asked only once, so see seed.mayReconnect for the conditions.
+	remembered
+	// refused are the addresses whose refusals keep the node from being ready.
+	// They are never joined: see Verify.
+	refused
+)
+
+// source is a list of seeds that the loop repeats at one pace.
+type source struct {
+	kind kind
+	ctx  context.Context // of its attempts
+
+	// Only for the kind polled:
+	addresses func(context.Context) ([]string, error)
+	asking    chan struct{}  // holds a token during a call of addresses
+	running   sync.WaitGroup // its attempts
+	report    report         // used by the regular attempt
+
+	// Guarded by Joiner.mu:
+	seeds    seeds
+	round    *round // the latest regular attempt of a polled source; nil before the first one has ended
+	regular  schedule
+	quick    schedule
+	trying   bool // a regular attempt is in progress
+	attempts int  // number of regular attempts since the latest restart
+	peak     int  // the most members since the latest regular attempt
+	halved   bool // there have been at most peak/2 since
+}
+
+func newSource(ctx context.Context, k kind) *source {
+	s := &source{kind: k, ctx: ctx, asking: make(chan struct{}, 1)}
+	s.regular.randomize()
+	return s
+}
+
+// restart begins again with the shortest pause. It is called when the member at
+// a seed has gone, when half of the members have, and when a polled source
+// becomes complete or incomplete.
+func (s *source) restart() { s.attempts = 0 }
+
+// countMembers records the number of living members.
+func (s *source) countMembers(living int) {
+	s.peak = max(s.peak, living)
+	if living <= s.peak/2 {
+		s.restart()
+		s.peak, s.halved = living, true
+	}
+}
+
+// begin records that a regular attempt begins.
+func (s *source) begin(living int) {
+	s.trying = true
+	s.attempts++
+	s.peak, s.halved = living, false
+	s.regular.randomize()
+}
+
+// finish records the result of a regular attempt of a polled source.
+func (s *source) finish(r *round) {
+	if s.round != nil && s.round.isComplete() != r.isComplete() {
+		s.restart()
+	}
+	s.round = r
+	if r.sourceErr == nil {
+		s.seeds.replace(r.valid)
+		s.update(r.found)
+	}
+}
+
+// update records what an attempt has shown about the seeds.
+func (s *source) update(found findings) {
+	for _, x := range s.seeds.list {
+		if f, ok := found.byText[x.text]; ok {
+			x.update(f, found.begun)
+		}
+	}
+}
+
+// hasAnswered reports whether the source is polled, and has not failed in its
+// latest round.
+func (s *source) hasAnswered() bool { return s.round != nil && s.round.sourceErr == nil }
+
+// ask calls the function of a polled source, and then removes the token that the
+// caller has put into s.asking. The call has a timeout of its own, because a
+// source that asks several others may use all its time.
+func (s *source) ask() *round {
+	defer func() { <-s.asking }()
+	ctx, cancel := context.WithTimeout(s.ctx, lookupTimeout)
+	defer cancel()
+	addrs, err := s.addresses(ctx)
+	if err != nil {
+		return &round{sourceErr: err}
+	}
+	valid, invalid := Check(addrs)
+	return &round{texts: SplitList(addrs), valid: valid, invalid: invalid}
+}
+
+// round is a regular attempt of a polled source.
+type round struct {
+	sourceErr error           // the error of the source; then nothing was joined
+	texts     []string        // the addresses that it has returned
+	valid     []string        // those with a valid form
+	invalid   []*AddressError // the errors of the others
+	joinErr   error           // the errors of all addresses, including the invalid ones
+	found     findings
+	alone     bool // the node knows no other member afterwards
+}
+
+// err returns the error of the round, or nil if all addresses belong to members.
+func (r *round) err() error {
+	if r.sourceErr != nil {
+		return r.sourceErr
+	}
+	return r.joinErr
+}
+
+// isComplete reports whether the round has left nothing to look for.
+func (r *round) isComplete() bool { return r.err() == nil && !r.alone }
+
+// isFaulty reports whether the source has failed, or returned invalid addresses.
+func (r *round) isFaulty() bool { return r.sourceErr != nil || len(r.invalid) > 0 }
+
+// Search is what the latest rounds of the polled sources have shown.
+type Search struct {
+	Done     bool            // there is a polled source, and each has had a round
+	OnlySelf bool            // Done, and they have no address except that of this node
+	Usable   bool            // they have a valid address
+	Invalid  []*AddressError // the errors of their invalid addresses
+	Err      error           // all errors
+}
+
+// searchOf sums up the latest rounds of the polled sources.
+func searchOf(sources []*source) (sum Search) {
+	waiting, alone := false, true
+	for _, s := range sources {
+		switch r := s.round; {
+		case s.kind != polled:
+		case r == nil:
+			waiting = true
+		default:
+			sum.Done = true
+			sum.Usable = sum.Usable || len(r.valid) > 0
+			sum.Invalid = append(sum.Invalid, r.invalid...)
+			sum.Err = errors.Join(sum.Err, r.err())
+			alone = alone && r.alone
+		}
+	}
+	sum.Done = sum.Done && !waiting
+	sum.OnlySelf = sum.Done && alone && sum.Err == nil
+	return sum
+}

@@ -1,0 +1,173 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// stateAfter waits, and returns the state of the verdict.
+func stateAfter(j *Joiner, d time.Duration) State {
+	time.Sleep(d)
+	v, _ := j.Verdict()
+	return v.State
+}
+
+func TestWhenLoneNodeIsFirst(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		begin  func(*Joiner, *fakeNode)
+		before State
+		after  time.Duration
+	}{
+		{"no seeds", func(*Joiner, *fakeNode) {}, Searching, FirstAfter},
+		{"silent seed", func(j *Joiner, n *fakeNode) { n.answerJoin(j, errNoAnswer, "some") }, Searching, FirstAfter},
+		{"unknown host", func(j *Joiner, n *fakeNode) { n.answerJoin(j, nil, "unknown") }, Searching, FirstInDoubt},
+		{"lost members", func(j *Joiner, n *fakeNode) { n.change(j, func() { n.status.HadMembers = true }) }, Deserted, FirstInDoubt},
+		{"a message", func(_ *Joiner, n *fakeNode) {
+			time.AfterFunc(5*time.Second, func() { n.set(func() { n.status.Received = time.Now() }) })
+		}, Searching, 5*time.Second + FirstAfter},
+	} {
+		withJoiner(t, func(j *Joiner, n *fakeNode) {
+			test.begin(j, n)
+			if before, after := stateAfter(j, test.after-1), stateAfter(j, 1); before != test.before || after != First {
+				t.Errorf("%s: state %d before %v, and then %d", test.name, before, test.after, after)
+			}
+		})
+	}
+}
+
+// Nobody reads the verdict before the refusal.
+func TestReadyNodeStaysReadyUntilItLeaves(t *testing.T) {
+	withJoiner(t, func(j *Joiner, n *fakeNode) {
+		time.Sleep(30 * time.Second)
+		n.answerJoin(j, errRefusing, "some")
+		if got := stateAfter(j, 0); got != First {
+			t.Errorf("state %d after a refusal", got)
+		}
+		n.change(j, func() { n.status.Left = true })
+		j.Reached()
+		if got := stateAfter(j, 0); got != Left {
+			t.Errorf("state %d after Leave", got)
+		}
+		n.change(j, func() { n.status.Left, n.members[seedAt] = false, true })
+		if got := stateAfter(j, time.Hour); got != Unreached {
+			t.Errorf("state %d after the next Join", got)
+		}
+		j.Reached()
+		if got := stateAfter(j, 0); got != Joined {
+			t.Errorf("state %d after a ping", got)
+		}
+	})
+}
+
+// Another new node with a wrong key may join this one first.
+func TestPingBeforeFirstAttempt(t *testing.T) {
+	withJoiner(t, func(j *Joiner, n *fakeNode) {
+		n.change(j, func() { n.members[otherAt] = true })
+		j.Reached()
+		time.Sleep(answerTime / 2)
+		n.answerJoin(j, errRefusing, "some", "some:10")
+		if got := stateAfter(j, 0); got != Refused {
+			t.Errorf("state %d", got)
+		}
+	})
+}
+
+func TestEachStateHasReason(t *testing.T) {
+	for state := range Joined + 1 {
+		if v := (Verdict{State: state, Refusal: errRefusing}); (v.Err() == nil) != v.Ready() {
+			t.Errorf("state %d: ready: %v, reason: %v", state, v.Ready(), v.Err())
+		}
+	}
+}
+
+// Two addresses refuse the only Join of a node.
+func TestHowLongRefusalsCount(t *testing.T) {
+	hosts, ips := []string{"some", "some:10"}, []string{"10.0.0.7", "10.0.0.7:10"}
+	nothing := func(*Joiner, *fakeNode) {}
+	for _, test := range []struct {
+		name         string
+		seeds        []string
+		hasMember    bool
+		then         func(*Joiner, *fakeNode)
+		soon, always bool // whether the node is refused at once, and after two minutes and a day
+	}{
+		{"nothing changes", hosts, true, nothing, true, true},
+		{"IP addresses of a lone node", ips, false, nothing, true, true},
+		{"IP addresses of a member", ips, true, nothing, true, false},
+		{"IP addresses that are polled", ips, true, func(j *Joiner, _ *fakeNode) { poll(j, ips...) }, true, true},
+		{"the source has other addresses", ips, false, func(j *Joiner, _ *fakeNode) { poll(j) }, true, false},
+		{"joined", hosts, false, func(j *Joiner, n *fakeNode) { n.answerJoin(j, nil, hosts...) }, false, false},
+		{"Join of another address", hosts, false, func(j *Joiner, n *fakeNode) { n.answerJoin(j, errRefusing, "unknown") }, true, true},
+		{"the nodes are gone", hosts, false, func(_ *Joiner, n *fakeNode) { n.set(func() { n.answer = errNoAnswer }) }, true, false},
+		{"only a join is refused", hosts, false, func(_ *Joiner, n *fakeNode) { n.set(func() { n.answer = nil }) }, true, true},
+		{"the DNS answer was outdated", hosts, false, func(_ *Joiner, n *fakeNode) {
+			n.set(func() { n.host = netip.MustParseAddr("10.0.0.99") })
+		}, true, false},
+	} {
+		withJoiner(t, func(j *Joiner, n *fakeNode) {
+			if test.hasMember {
+				n.change(j, func() { n.members[otherAt] = true })
+				j.Reached()
+			}
+			n.answerJoin(j, errRefusing, test.seeds...)
+			time.Sleep(time.Second)
+			test.then(j, n)
+			v, _ := j.Verdict()
+			if soon := errors.Is(v.Err(), ErrRefused) && errors.Is(v.Err(), errRefusing); soon != test.soon {
+				t.Errorf("%s: at first: %v", test.name, v.Err())
+			}
+			for _, d := range []time.Duration{2 * time.Minute, 24 * time.Hour} {
+				if got := stateAfter(j, d); (got == Refused) != test.always {
+					t.Errorf("%s: state %d after %v", test.name, got, d)
+				}
+			}
+		})
+	}
+}
+
+// A Join that has failed must not succeed later behind the back of the user.
+func TestRefusalsAreVerifiedWithoutJoin(t *testing.T) {
+	withJoiner(t, func(j *Joiner, n *fakeNode) {
+		n.answerJoin(j, errRefusing, "some")
+		n.joinsDuring(0)
+		joins := n.joinsDuring(time.Hour)
+		if len(joins) == 0 || len(joins) > 15 {
+			t.Errorf("%d attempts in an hour", len(joins))
+		}
+		for _, join := range joins {
+			if join.mode != Verify {
+				t.Fatalf("an attempt in mode %d", join.mode)
+			}
+		}
+	})
+}
+
+func TestSearchSumsUpAllSources(t *testing.T) {
+	withJoiner(t, func(j *Joiner, _ *fakeNode) {
+		search := func() Search {
+			time.Sleep(time.Millisecond)
+			v, _ := j.Verdict()
+			return v.Search
+		}
+		poll(j, self.String())
+		if s := search(); !s.Done || !s.OnlySelf || !s.Usable {
+			t.Errorf("only the own address: %+v", s)
+		}
+		remove := j.Poll(context.Background(), func(ctx context.Context) ([]string, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		if s := search(); s.Done || s.OnlySelf {
+			t.Errorf("a second source has not answered: %+v", s)
+		}
+		remove()
+		poll(j, "not valid")
+		if s := search(); !s.Done || s.OnlySelf || len(s.Invalid) != 1 || s.Err == nil {
+			t.Errorf("a second source has an invalid address: %+v", s)
+		}
+	})
+}
