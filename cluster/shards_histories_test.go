@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,13 +18,22 @@ import (
 // These histories use real nodes. Package internal/shared/shards plays many more
 // with the state machine alone.
 
-var shardHistories = flag.Int("shard-histories", 0, "number of random histories in the tests of shards")
+var (
+	shardHistories = flag.Int("shard-histories", 0, "number of random histories in the tests of shards")
+	shardSeed      = flag.Uint64("shard-seed", 0, "seed of the only history in the tests of shards")
+)
 
-func shardSeeds(brief, long int) int {
-	if *shardHistories > 0 {
-		return *shardHistories
+// forEachShardSeed plays a number of random histories, each in a subtest that is
+// named after its seed.
+func forEachShardSeed(t *testing.T, brief, long int, play func(*testing.T, *rand.Rand)) {
+	n := cmp.Or(*shardHistories, longtest.Pick(brief, long))
+	if *shardSeed != 0 {
+		n = 1
 	}
-	return longtest.Pick(brief, long)
+	for range n {
+		seed := cmp.Or(*shardSeed, rand.Uint64())
+		t.Run(fmt.Sprint("shard-seed=", seed), func(t *testing.T) { play(t, rand.New(rand.NewPCG(seed, 0))) })
+	}
 }
 
 // playPlanned starts up to largest workers at once, and makes bursts of planned
@@ -38,11 +48,14 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 	}
 	names := 0
 	join := func(d time.Duration) {
-		name, withoutShards := fmt.Sprint("n", names), names > 1 && r.IntN(5) == 0
+		name, withoutShards := fmt.Sprint("n", names), names > 1 && r.IntN(4) == 0
+		isGateway := withoutShards && r.IntN(2) == 0
 		names++
 		within(d, func() {
 			f.start(name, cluster.Options{}, func(w *worker) {
-				if withoutShards {
+				if isGateway {
+					f.asGateway(w)
+				} else if withoutShards {
 					w.work = nil
 				}
 			})
@@ -85,21 +98,16 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 func TestShardHistories(t *testing.T) {
 	for _, loss := range []float64{0, 0.05} {
 		var gaps []time.Duration
-		for range shardSeeds(2, 15) {
-			seed := rand.Uint64()
+		forEachShardSeed(t, 2, 15, func(t *testing.T, r *rand.Rand) {
 			withFleet(t, 0, 64, func(t *testing.T, f *fleet) {
-				defer func() {
-					if t.Failed() {
-						t.Logf("seed %d, loss %v", seed, loss)
-					}
-				}()
-				r := rand.New(rand.NewPCG(seed, 0))
+				t.Logf("loss %v", loss)
 				f.setLoss(loss)
 				f.playPlanned(r, []int{4, 4, 8, 8, 12, 12, 12, longtest.Pick(12, 50)}[r.IntN(8)])
 				f.wantOnce()
+				f.wantEvenLoads()
 				gaps = append(gaps, f.gaps...)
 			})
-		}
+		})
 		if slices.Sort(gaps); len(gaps) > 0 {
 			t.Logf("loss %v: %d moves, gap: median %v, p99 %v, longest %v", loss, len(gaps), gaps[len(gaps)/2], gaps[len(gaps)*99/100], gaps[len(gaps)-1])
 		}
@@ -107,15 +115,8 @@ func TestShardHistories(t *testing.T) {
 }
 
 func TestQuorumHistories(t *testing.T) {
-	for range shardSeeds(1, 8) {
-		seed := rand.Uint64()
-		r := rand.New(rand.NewPCG(seed, 0))
+	forEachShardSeed(t, 1, 8, func(t *testing.T, r *rand.Rand) {
 		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {
-			defer func() {
-				if t.Failed() {
-					t.Logf("seed %d", seed)
-				}
-			}()
 			requests := &ledger{fleet: f}
 			f.startAll(3+r.IntN(4), requests.serve)
 			stopRequests := requests.wantAtMostOnce()
@@ -134,7 +135,7 @@ func TestQuorumHistories(t *testing.T) {
 			time.Sleep(5 * time.Minute) // members that fail often are suppressed for a while
 			f.wantOnce()
 		}, cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0))
-	}
+	})
 }
 
 var largeFleet = flag.Bool("large-fleet", false, "run TestLargeFleet")
