@@ -69,7 +69,7 @@ type conn struct {
 	ackedAt     time.Time       // when that message was acknowledged
 	pending     delivery        // the received message or state, until it is passed to the application
 	delivered   <-chan struct{} // closed when the application has handled the previous message; nil: it has
-	spare       handover        // one that has not taken place
+	spare       goroutineSwitch // one that has not taken place
 
 	received int // bytes received; set to 0 before each further user message
 	preface  int // bytes of the label header before the message; MaxInt until the header is read

@@ -58,7 +58,7 @@ func (c *conn) run(err error) {
 func (c *conn) deliverInTime() bool {
 	message, previous := c.pending, c.delivered
 	c.pending, c.delivered = delivery{}, nil
-	h := c.scheduleHandover()
+	h := c.scheduleSwitch()
 	if previous != nil {
 		select {
 		case <-previous:
@@ -74,22 +74,22 @@ func (c *conn) deliverInTime() bool {
 	return true
 }
 
-// A handover passes a stream to another goroutine when its timer fires. Until
+// A goroutineSwitch passes a stream to another goroutine when its timer fires. Until
 // then it can be used for any number of messages.
-type handover struct {
+type goroutineSwitch struct {
 	timer     *time.Timer
 	delivered chan struct{} // becomes conn.delivered
 }
 
-// scheduleHandover schedules a handover after maxDelivery.
-func (c *conn) scheduleHandover() handover {
+// scheduleSwitch schedules a goroutineSwitch after maxDelivery.
+func (c *conn) scheduleSwitch() goroutineSwitch {
 	if h := c.spare; h.timer != nil {
-		c.spare = handover{}
+		c.spare = goroutineSwitch{}
 		h.timer.Reset(maxDelivery)
 		return h
 	}
 	delivered := make(chan struct{})
-	return handover{time.AfterFunc(maxDelivery, func() {
+	return goroutineSwitch{time.AfterFunc(maxDelivery, func() {
 		c.server.Tasks.Go(func() {
 			c.delivered = delivered
 			c.run(c.serveNext())

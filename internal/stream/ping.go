@@ -23,7 +23,7 @@ func (s *Server) RunPing(p swim.StreamPing) {
 	ctx, cancel := context.WithDeadline(context.Background(), p.Until)
 	defer cancel()
 	ping := s.Ping
-	if p.Stranger {
+	if p.NonMember {
 		ping = s.PingUnrecorded
 	}
 	begun := time.Now()
@@ -32,7 +32,7 @@ func (s *Server) RunPing(p swim.StreamPing) {
 		s.Log.Debug("stream ping failed", "member", p.Name, logging.Error(err))
 	}
 	outcome := OutcomeOf(err)
-	if p.Stranger && s.showsOtherNode(p.Peer, err, time.Since(begun)) {
+	if p.NonMember && s.showsOtherNode(p.Peer, err, time.Since(begun)) {
 		outcome = swim.OtherNode
 	}
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPingDone(now, p.Seq, outcome) })

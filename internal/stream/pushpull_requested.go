@@ -85,7 +85,7 @@ func (s *Server) logPushPull(x swim.PushPull, r result, err error) {
 	case x.Purpose == swim.Inquiry && err != nil: // the ping may have come from anybody
 		s.Log.Debug("no push/pull with an unknown node that has sent a ping", "address", x.Addr.String(), logging.Error(err))
 	case errors.Is(err, swim.ErrOtherCluster):
-		if s.strangers.add(x.Peer) {
+		if s.otherClusters.add(x.Peer) {
 			s.Log.Warn("the address of a former member belongs to another cluster now: call Join to merge the clusters, or set a Label to separate them",
 				"member", x.Name, "address", x.Addr.String())
 		}

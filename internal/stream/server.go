@@ -156,7 +156,7 @@ type Server struct {
 	watched  sync.Map // the net.Conn of each watch stream that this node has opened, by sequence number
 	watchers watchers
 
-	strangers strangers // the addresses that were logged
+	otherClusters otherClusters // the addresses that were logged
 
 	buffers   sync.Pool // of *[]byte, for messages that are written
 	pool      pool

@@ -5,10 +5,10 @@ import "time"
 // Anti-entropy. When many nodes join at once, each of them misses some of the
 // others: the table that it receives is outdated on arrival, and early
 // broadcasts reach only the few members that know each other already. So after
-// a join, and after churn, a node does a round of push/pulls with random
+// a join, and after churn, a node does a series of push/pulls with random
 // members until they bring no new members.
 const (
-	// maxPushPulls is the maximum number of push/pulls in a round. A round ends
+	// maxPushPulls is the maximum number of push/pulls in a series. A series ends
 	// earlier after maxIdlePushPulls push/pulls in a row that brought no new
 	// member. One such push/pull is not enough: the other node may know as few
 	// members as this one.
@@ -22,25 +22,25 @@ const (
 	// The limits of the random delay between churn and the first push/pull.
 	minChurnDelay = 500 * time.Millisecond
 	maxChurnDelay = 1500 * time.Millisecond
-	// While churn continues, each further round begins after a longer delay.
+	// While churn continues, each further series begins after a longer delay.
 	// maxChurnBackoff is the maximum of the additional delay.
 	maxChurnBackoff = 8 * churnGap
 )
 
-// antiEntropy is the current round of push/pulls, and the detection of churn.
+// antiEntropy is the current series of push/pulls, and the detection of churn.
 type antiEntropy struct {
 	timer
 	pause time.Duration // the latest delay between two push/pulls
-	left  int           // remaining push/pulls; 0: there is no round
+	left  int           // remaining push/pulls; 0: there is no series
 	idle  int           // push/pulls in a row without a new member
 	with  Peer          // after a reconnect: the member that the first push/pulls are with
 
 	changedAt instant       // time of the latest change: a member has joined, left or failed
-	changes   int           // number of such changes since the latest round, or since a pause of churnGap
-	backoff   time.Duration // additional delay of the next round if the churn continues
+	changes   int           // number of such changes since the latest series, or since a pause of churnGap
+	backoff   time.Duration // additional delay of the next series if the churn continues
 }
 
-// start starts a round, or restarts the current one. The first push/pull follows
+// start starts a series, or restarts the current one. The first push/pull follows
 // after wait.
 //
 // After a reconnect, with is the member that has answered again, and the first
@@ -53,42 +53,46 @@ func (a *antiEntropy) start(wait time.Duration, with Peer) {
 }
 
 // noteChange counts a member that has joined, left or failed. It reports whether
-// a round is to start because there are many, and its additional delay.
+// a series is to start because there are many, and its additional delay.
 func (a *antiEntropy) noteChange(now instant, many int) (backoff time.Duration, churn bool) {
 	if now >= a.changedAt.after(churnGap) {
 		a.changes, a.backoff = 0, 0
 	}
 	a.changedAt = now
-	if a.changes++; a.changes < many || a.left > 0 {
+	a.changes++
+	if a.changes < many || a.left > 0 {
 		return 0, false
 	}
-	backoff, a.backoff = a.backoff, min(max(2*a.backoff, churnGap), maxChurnBackoff)
+	backoff = a.backoff
+	a.backoff = min(max(2*a.backoff, churnGap), maxChurnBackoff)
 	return backoff, true
 }
 
-// next counts the next push/pull of the round. It returns the reconnected member
+// next counts the next push/pull of the series. It returns the reconnected member
 // if it is still its turn, and whether this is the first push/pull.
 func (a *antiEntropy) next() (with Peer, first bool) {
 	a.pause += a.pause / 2
-	if a.left--; a.left >= maxPushPulls-repeats {
+	a.left--
+	if a.left >= maxPushPulls-repeats {
 		with = a.with
 	}
 	return with, a.left == maxPushPulls-1
 }
 
 // done handles a successful push/pull, which has brought so many new members. It
-// reports whether the round is over.
+// reports whether the series is over.
 func (a *antiEntropy) done(learned int) (over bool) {
-	if learned >= backlog { // more than gossip can carry, so the next delay does not grow
+	if learned >= congestionSize { // more than gossip can carry, so the next delay does not grow
 		a.pause = a.pause * 2 / 3
 	}
-	if a.idle++; learned > 0 {
+	a.idle++
+	if learned > 0 {
 		a.idle = 0
 	}
 	return a.idle >= maxIdlePushPulls
 }
 
-// stop ends the round.
+// stop ends the series.
 func (a *antiEntropy) stop(ts *timers) {
 	ts.clear(&a.timer)
 	a.left, a.idle, a.changes = 0, 0, 0

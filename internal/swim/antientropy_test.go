@@ -87,7 +87,7 @@ func TestPushPullsAfterJoin(t *testing.T) {
 	}
 }
 
-// A response that arrives in two parts must cause only one round of push/pulls.
+// A response that arrives in two parts must cause only one series of push/pulls.
 func TestJoinResponseInParts(t *testing.T) {
 	m := newAntiEntropyMachine(t)
 	m.mergeJoinResponse(3)
@@ -119,7 +119,7 @@ func (m *testMachine) churn(n int, pause time.Duration) {
 }
 
 // Churn means that at least minChurn members join, leave or fail, each less
-// than churnGap after the previous one. It causes a round of push/pulls, which
+// than churnGap after the previous one. It causes a series of push/pulls, which
 // here ends after two because they bring no new members.
 func TestPushPullsAfterChurn(t *testing.T) {
 	for _, c := range []struct {
@@ -141,7 +141,7 @@ func TestPushPullsAfterChurn(t *testing.T) {
 	}
 }
 
-// The failures of minChurn members must cause a round of two push/pulls, like
+// The failures of minChurn members must cause a series of two push/pulls, like
 // the joins in TestPushPullsAfterChurn.
 func TestFailuresAreChurn(t *testing.T) {
 	m := newAntiEntropyMachine(t)
@@ -240,9 +240,9 @@ func TestFirstJoinIsNotBroadcast(t *testing.T) {
 	}
 }
 
-// While churn continues, each further round of push/pulls begins after a longer
-// delay. So in ten minutes there are about 25 rounds, with two push/pulls each.
-// Without the longer delays there would be about 60 rounds.
+// While churn continues, each further series of push/pulls begins after a longer
+// delay. So in ten minutes there are about 25 series, with two push/pulls each.
+// Without the longer delays there would be about 60 series.
 func TestContinuingChurnBacksOff(t *testing.T) {
 	m := newAntiEntropyMachine(t)
 	total := 0
@@ -260,7 +260,7 @@ func TestContinuingChurnBacksOff(t *testing.T) {
 	}
 }
 
-// A round ends after two push/pulls in a row that bring no member.
+// A series ends after two push/pulls in a row that bring no member.
 func TestRoundEndsWhenIdle(t *testing.T) {
 	var a antiEntropy
 	a.start(time.Second, Peer{})

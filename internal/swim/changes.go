@@ -7,7 +7,7 @@ import (
 )
 
 // receiveAlive handles an alive claim.
-func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
+func (m *Machine) receiveAlive(a *wire.Alive, via carrier) {
 	known := m.table.find(a.Node)
 	err := checkProtocol(a.Vsn)
 	if err == nil && known != m.self { // this node must refute other invalid claims about itself
@@ -19,7 +19,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via origin) {
 	}
 	c := m.params.read(a)
 	if known == nil {
-		if via != fromGossip || !m.fromStranger(a) {
+		if via != fromGossip || !m.fromOtherCluster(a) {
 			m.receiveUnknown(&c)
 		}
 		return
@@ -63,7 +63,7 @@ func (m *Machine) receiveUnknown(c *claim) {
 		}
 	case m.told.allow(c.Name, m.clock.now):
 		kept := c.kept()
-		m.asks.check(toAdd, nil, &kept.Identity, m.encodeDead(c.Name, r.incarnation), m.params.ProbeTimeout).claim = kept
+		m.asks.check(pingRemoved, nil, &kept.Identity, m.encodeDead(c.Name, r.incarnation), m.params.ProbeTimeout).claim = kept
 	}
 }
 
@@ -139,7 +139,7 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 	from := m.nameOf(s.From)
 	x.incarnation = s.Incarnation
 	m.change(x, Suspect)
-	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, quorum: m.quorum(x)}
+	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, enough: m.accusersNeeded(x)}
 	x.suspicion.min, x.suspicion.max, x.suspicion.need = m.params.suspicionBounds(len(m.table.order))
 	m.scheduleDeath(x)
 	m.announceSuspect(x, s)
@@ -190,7 +190,7 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		}
 	case x != m.self && m.mayBeOutdated(x, d):
 		m.receiveSuspect(d.Suspicion())
-		m.confirmDeath(x, d.From)
+		m.askBeforeDeath(x, d.From)
 	case x != m.self:
 		m.markDead(x, d)
 	case !m.holdsDown(d.Incarnation, d.From, false):
@@ -284,16 +284,16 @@ func (m *Machine) change(x *member, to State) {
 		x.removal = nil
 	}
 	if was.present() != to.present() {
-		m.noteChurn()
+		m.countChurn()
 	}
 	if was == Alive && to != Left {
-		m.noteFailureInZone(x)
+		m.scheduleZoneRepeats(x)
 	}
 	m.neighborChanged(x)
 	switch to {
 	case Alive:
-		m.settleName(x)
-		m.noteReturn(x, was == Suspect && !ended)
+		m.endNameDispute(x)
+		m.markReturned(x, was == Suspect && !ended)
 	case Dead:
 		r := m.record(x)
 		r.extraWait = m.extraWait(x)
@@ -302,15 +302,15 @@ func (m *Machine) change(x *member, to State) {
 		}
 		m.beginSearch(x, r)
 	case Left:
-		m.settleName(x)
+		m.endNameDispute(x)
 		m.forget(m.records.find(x.Name))
 	}
 }
 
-// noteReturn records that a member is alive. It was a false alarm if the member
+// markReturned records that a member is alive. It was a false alarm if the member
 // has refuted a suspicion. A return after a death or a refused connection is
 // none, because it is usually a restart.
-func (m *Machine) noteReturn(x *member, falseAlarm bool) {
+func (m *Machine) markReturned(x *member, falseAlarm bool) {
 	if falseAlarm {
 		m.record(x).alarm = m.clock.now.after(alarmTime)
 	}
@@ -351,11 +351,15 @@ func (m *Machine) refute(accused uint32, from string) {
 	m.addHealth(1)
 }
 
-// sendAlive sends our alive message directly to five members that have answered.
+// aliveCopies is the number of members to which sendAlive sends: as many as a
+// forward reaches with the default settings.
+const aliveCopies = 5
+
+// sendAlive sends our alive message directly to a few members that have answered.
 // Gossip alone does not suffice if an attacker has added many forged members.
 func (m *Machine) sendAlive() {
 	body := m.out.keep(m.appendAlive(m.out.arena, m.self))
-	for _, x := range m.sample(5, nil, hasAnswered) {
+	for _, x := range m.sample(aliveCopies, nil, hasAnswered) {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: body, NoPiggyback: true})
 	}
 }

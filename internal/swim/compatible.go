@@ -33,9 +33,9 @@ func (n *node) omits(x *member) bool {
 // those of living members with incompatible versions. from is the address of the
 // other node; only its IP address is known if the port is 0. Check returns a
 // *VersionError if the other node itself is incompatible, or if its table has no
-// compatible living member. doubtful is true if it is unclear which row is that
+// compatible living member. senderUnclear is true if it is unclear which row is that
 // of the other node. Then the application state must not be merged.
-func (n *node) Check(rows []wire.Row, from netip.AddrPort) (kept []wire.Row, doubtful bool, err error) {
+func (n *node) Check(rows []wire.Row, from netip.AddrPort) (kept []wire.Row, senderUnclear bool, err error) {
 	if n.self == nil {
 		return rows, false, nil
 	}
@@ -56,7 +56,8 @@ func (n *node) Check(rows []wire.Row, from netip.AddrPort) (kept []wire.Row, dou
 				continue
 			}
 		}
-		living, kept = living || counts, append(kept, *r)
+		living = living || counts
+		kept = append(kept, *r)
 	}
 	if misfit == nil {
 		return kept, false, nil

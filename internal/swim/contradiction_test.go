@@ -110,3 +110,21 @@ func TestAccusationDestination(t *testing.T) {
 		}
 	}
 }
+
+// This node receives an outdated alive message about b. If c has declared b
+// dead, b must be sent the dead message, so that it can refute. If b has left,
+// it must be sent nothing.
+func TestLeftMemberIsNotContradicted(t *testing.T) {
+	for from, want := range map[string]int{"b": 0, "c": 1} { // a dead message from b about itself means that b has left
+		m := newTestMachine(t)
+		m.addMembers("b", "c")
+		m.Dead(m.now, &wire.Dead{Incarnation: 3, Node: "b", From: from})
+		m.takeOutput()
+		claim := aliveOf("b", 2, 2)
+		claim.Meta = []byte("other")
+		m.Alive(m.now, claim)
+		if got := len(m.takeOutput().Packets); got != want {
+			t.Errorf("dead message from %s: b is informed %d times, want %d", from, got, want)
+		}
+	}
+}

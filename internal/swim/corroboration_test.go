@@ -178,3 +178,33 @@ func TestLastAskWithoutPackets(t *testing.T) {
 		t.Errorf("b is %s and c is %s after %d tests, want both dead after one", m.state("b"), m.state("c"), tests)
 	}
 }
+
+// All others have failed, but a node of another cluster still pings a former
+// member at the address of this node.
+func TestPingsOfOtherClustersAreNoContact(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d", "e", "f", "g")
+	for range 20 * 60 {
+		m.run(time.Second, func(*Output) {})
+		p := pingFrom("z", addrOf(200))
+		p.Node = "other"
+		m.Ping(m.now, Source{Peer: Peer{Addr: addrOf(200)}}, &p, nil)
+	}
+	if n := m.NumAlive(); n != 1 {
+		t.Errorf("after 20 minutes, %d members are listed as alive, want only this node", n)
+	}
+}
+
+// All packets of this node are lost, but it receives those of others. It must not
+// list them for ever.
+func TestOutgoingPacketsAreLost(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d", "e")
+	for range 90 {
+		m.run(time.Second, func(*Output) {})
+		m.receivePing("b", 2)
+	}
+	if m.NumAlive() != 1 {
+		t.Errorf("%d members are listed, although none has answered for 90 seconds", m.NumAlive())
+	}
+}

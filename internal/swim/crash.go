@@ -18,19 +18,19 @@ import "time"
 // had begun. So for restartIntervals its watchers ping its address, and all
 // members trust it as if it were listed.
 const (
-	// A check has checkRounds rounds, each with pingsPerRound direct pings and an
+	// A check has checkBursts bursts, each with pingsPerBurst direct pings and an
 	// indirect one. If 30 % of all packets are lost, a living member misses all of
 	// them once in 10^8 checks, and with 50 % once in 1,700.
-	checkRounds   = 8
-	pingsPerRound = 3
-	// So there are carefulFactor times as many rounds after signs of loss, or of a
+	checkBursts   = 8
+	pingsPerBurst = 3
+	// So there are carefulFactor times as many bursts after signs of loss, or of a
 	// slow member.
 	carefulFactor = 3
-	// The rounds are ProbeTimeout/roundParts apart, which is 8 ms in a LAN. They
-	// are at least minRoundGap apart, because a busy host delays a process by some
+	// The bursts are ProbeTimeout/burstGapParts apart, which is 8 ms in a LAN. They
+	// are at least minBurstGap apart, because a busy host delays a process by some
 	// tens of milliseconds.
-	roundParts  = 64
-	minRoundGap = 7 * time.Millisecond
+	burstGapParts = 64
+	minBurstGap   = 7 * time.Millisecond
 
 	// restartIntervals is about as long as hashicorp/memberlist lists a member
 	// after a crash, in probe intervals.
@@ -43,8 +43,8 @@ const (
 // crashCheck is the progress of the pings to a member whose watch stream has
 // ended.
 type crashCheck struct {
-	rounds    int           // that remain
-	gap       time.Duration // between two rounds
+	bursts    int           // that remain
+	gap       time.Duration // between two bursts
 	dialing   bool          // a stream ping is in progress
 	witnessed bool          // another member has answered since the check began
 }
@@ -53,9 +53,9 @@ type crashCheck struct {
 // lasts for at least four round trips. careful is true after signs of loss, or
 // that the member is slow.
 func newCrashCheck(probeTimeout, rtt time.Duration, careful bool) *crashCheck {
-	c := &crashCheck{rounds: checkRounds, gap: max(minRoundGap, probeTimeout/roundParts, rtt/2)}
+	c := &crashCheck{bursts: checkBursts, gap: max(minBurstGap, probeTimeout/burstGapParts, rtt/2)}
 	if careful {
-		c.rounds *= carefulFactor
+		c.bursts *= carefulFactor
 	}
 	return c
 }

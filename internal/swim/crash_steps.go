@@ -2,7 +2,7 @@ package swim
 
 import "github.com/memberlist/memberlist/internal/wire"
 
-// The machine's side of crash.go.
+// This file carries out the checks that crash.go decides.
 
 // beginCrashCheck asks a neighbor whose watch stream has ended.
 func (m *Machine) beginCrashCheck(n *neighbor) {
@@ -12,18 +12,18 @@ func (m *Machine) beginCrashCheck(n *neighbor) {
 	}
 	r := m.records.find(x.Name)
 	careful := m.link.probes.missed != 0 || r != nil && r.alarm > m.clock.now
-	a := m.asks.add(toCheckCrash, x, x.Identity, m.params.searchTime())
+	a := m.asks.add(pingCrashed, x, x.Identity, m.params.searchTime())
 	a.phase, a.crash = repeating, newCrashCheck(m.params.ProbeTimeout, rtt, careful)
 	n.state, n.seq = checked, a.seq
-	m.pingRound(a)
+	m.sendBurst(a)
 }
 
-// continueCrashCheck sends the next round of pings. After the last one it
+// continueCrashCheck sends the next burst of pings. After the last one it
 // decides, or continues like a probe.
 func (m *Machine) continueCrashCheck(a *ask) {
 	switch {
-	case a.crash.rounds > 0:
-		m.pingRound(a)
+	case a.crash.bursts > 0:
+		m.sendBurst(a)
 	case a.refused && m.packetsPass(a):
 		m.asks.end(a)
 		m.concludeCrash(a)
@@ -32,12 +32,12 @@ func (m *Machine) continueCrashCheck(a *ask) {
 	}
 }
 
-// pingRound asks the member once in all ways. The stream ping is repeated,
+// sendBurst asks the member once in all ways. The stream ping is repeated,
 // because a process that is ending may accept a last connection.
-func (m *Machine) pingRound(a *ask) {
+func (m *Machine) sendBurst(a *ask) {
 	c := a.crash
-	c.rounds--
-	for range pingsPerRound {
+	c.bursts--
+	for range pingsPerBurst {
 		m.asks.pingNeighbor(a)
 	}
 	if !a.refused && !c.dialing {
@@ -68,7 +68,7 @@ func (m *Machine) witness() *member {
 
 // askWitness pings a member, to see whether packets of this node pass.
 func (m *Machine) askWitness(x *member, c *crashCheck) {
-	a := m.asks.add(toWitness, x, x.Identity, 0)
+	a := m.asks.add(pingWitness, x, x.Identity, 0)
 	a.phase, a.crash = direct, c
 	m.asks.pingNeighbor(a)
 	m.timers.set(&a.timer, a, m.clock.now.after(m.params.ProbeTimeout).after(a.extra))
@@ -133,7 +133,7 @@ func (m *Machine) searchRestart(s *restartSearch) {
 		return
 	}
 	if r.mayPing(m.clock.now) && !m.table.hasAddress(r.Addr, m.table.find(r.Name)) {
-		m.asks.ping(m.asks.add(toReconnect, nil, r.Identity, 0), nil, m.params.ProbeTimeout)
+		m.asks.ping(m.asks.add(pingFailed, nil, r.Identity, 0), nil, m.params.ProbeTimeout)
 	}
 	m.scheduleRestartSearch(s)
 }

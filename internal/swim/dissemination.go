@@ -118,16 +118,16 @@ func (d *dissemination) limit(p *Params, rows int) int {
 		return gossip.TransmitLimit(p.RetransmitMult, rows)
 	}
 	limit := gossip.MembershipLimit(p.RetransmitMult, rows)
-	if d.hasBacklog(p) && limit/2 >= backlogLimit {
+	if d.congested(p) && limit/2 >= minCongestedLimit {
 		return limit / 2
 	}
 	return limit
 }
 
-// hasBacklog reports whether there are more broadcasts than gossip can send in a
+// congested reports whether there are more broadcasts than gossip can send in a
 // few seconds.
-func (d *dissemination) hasBacklog(p *Params) bool {
-	return d.queue.Len() >= backlog && p.enabled(JoinExchanges)
+func (d *dissemination) congested(p *Params) bool {
+	return d.queue.Len() >= congestionSize && p.enabled(JoinExchanges)
 }
 
 // scheduleForward sets the time of the next forward, unless it is set.

@@ -72,7 +72,7 @@ func TestTimeoutOfZoneAppliesToNewMembers(t *testing.T) {
 	}
 }
 
-// The coordinate is the first thing that an ack to a stranger goes without.
+// The coordinate is the first thing that an ack to an unknown node goes without.
 func TestCoordinateDoesNotAmplify(t *testing.T) {
 	m := newZonedMachine(t, 1)
 	m.answerProbe(time.Millisecond, fromTarget)

@@ -70,25 +70,23 @@
 //   - What is known: table (the members), place (their zones and distances),
 //     record (what outlives their rows), link (our own network connection).
 //   - What the senders of messages share: node. Its methods are also in
-//     precedence (which claim wins), merging (who belongs to the cluster), tell
-//     (a member its state), compatible, selection, zones and distance.
+//     precedence (which claim wins), separation (who belongs to the cluster),
+//     contradiction (telling a member its state), compatible, selection, zones
+//     and distance.
 //   - All pings of this node: ask.
-//   - The machine: machine (inputs), queries, rows, exchange (the steps of a
-//     push/pull), changes (what follows from a claim), results (what follows
-//     from a timer, an answer or silence).
+//   - The machine: machine (inputs), getters, probe, rows, exchange (the requests
+//     of a push/pull), changes (what follows from a claim), results (what follows
+//     from a timer or an ask), link_steps (while nothing is received), zoneloss.
 //
-// The rules are plain values. They get facts as arguments, and know neither the
-// machine nor each other. These files carry out what they decide:
+// All other files come in pairs. The first one decides: it has plain values that
+// get facts as arguments, and know neither the machine nor each other. The one
+// with the suffix _steps carries out the decisions:
 //
-//	probing    verification
-//	answering  reply
-//	gossiping  dissemination, userbroadcasts
-//	silence    holddown
-//	returning  returntest, takeover, reconnect
-//	syncing    pushpull, antientropy, inquiry
-//	departure  leave, move
-//	watch_steps  watch
-//	crash_steps  crash
+//   - Failures: verification, watch, crash, reply.
+//   - Broadcasts: dissemination, userbroadcasts.
+//   - Returns: reconnect, returntest, holddown, takeover.
+//   - Push/pulls: pushpull, antientropy, inquiry.
+//   - This node: leave, move.
 //
 // # References
 //

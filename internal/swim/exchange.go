@@ -27,7 +27,7 @@ import (
 var (
 	// ErrOtherCluster is sent to the other node, which recognizes it by its text.
 	ErrOtherCluster = errors.New("this node belongs to another cluster")
-	// ErrNewNode ends a reconnect that may succeed later, see settleTime.
+	// ErrNewNode ends a reconnect that may succeed later, see minAloneTime.
 	ErrNewNode = errors.New("the node has just started, and may be about to join another cluster")
 )
 
@@ -94,9 +94,9 @@ func (m *Machine) Receive(now time.Time, theirs *wire.State, from netip.AddrPort
 // keepCompatible removes from a state what comes, or may come, from members with
 // incompatible versions.
 func (m *Machine) keepCompatible(theirs *wire.State, from netip.AddrPort) error {
-	rows, doubtful, err := m.Check(theirs.Rows, from)
+	rows, senderUnclear, err := m.Check(theirs.Rows, from)
 	theirs.Rows = rows
-	if doubtful {
+	if senderUnclear {
 		theirs.User = nil
 	}
 	return err

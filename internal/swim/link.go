@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"math/bits"
 	"net/netip"
 	"time"
 )
@@ -23,8 +24,8 @@ type link struct {
 	recent   [2]heard // the members that have sent the latest messages, the latest first
 	probes   outcomes
 
-	streamTested instant    // see Machine.testLinkByStream
-	pingedBy     netip.Addr // see Machine.PingedBy
+	streamTested instant    // when the link was last tested by a stream ping
+	pingedBy     netip.Addr // a member on another host that has pinged our present address
 }
 
 // heard is a member and the time of its latest message.
@@ -57,25 +58,39 @@ func (l *link) lastActive(t *table, excluded *member, now instant, within time.D
 	return nil
 }
 
-// outcomes are the results of the last eight probes, one bit each. The lowest
-// bit is that of the latest probe.
+// probeBits has one bit for each of the last eight probes. The lowest bit is that
+// of the latest probe.
+type probeBits uint8
+
+// setLatest sets the bit of the latest probe.
+func (b *probeBits) setLatest() { *b |= 1 }
+
+// any reports whether the bit of one of the last n probes is set.
+func (b probeBits) any(n int) bool { return bits.TrailingZeros8(uint8(b)) < n }
+
+// all reports whether the bits of the last n probes are all set.
+func (b probeBits) all(n int) bool { return !(^b).any(n) }
+
+// outcomes are the results of the last eight probes.
 type outcomes struct {
-	missed   uint8 // there was no direct ack in time
-	packets  uint8 // another packet arrived: a late ack, an ack through a helper, or a nack
-	streamed uint8 // a stream ping was answered meanwhile
+	missed   probeBits // there was no direct ack in time
+	packets  probeBits // another packet arrived: a late ack, an ack through a helper, or a nack
+	streamed probeBits // a stream ping was answered meanwhile
 }
 
 // next begins the record of a new probe.
 func (o *outcomes) next(missed bool) {
-	o.missed, o.packets, o.streamed = o.missed<<1, o.packets<<1, o.streamed<<1
+	o.missed <<= 1
+	o.packets <<= 1
+	o.streamed <<= 1
 	if missed {
-		o.missed |= 1
+		o.missed.setLatest()
 	}
 }
 
 // noPackets reports whether the last two probes brought no packet.
-func (o *outcomes) noPackets() bool { return o.missed&3 == 3 && o.packets&3 == 0 }
+func (o *outcomes) noPackets() bool { return o.missed.all(2) && !o.packets.any(2) }
 
-// deaf reports whether packets seem to be blocked, but the stream pings of this
-// node work: one was answered during the last four probes.
-func (o *outcomes) deaf() bool { return o.noPackets() && o.streamed&15 != 0 }
+// udpBlocked reports whether packets seem to be blocked, but the stream pings of
+// this node work: one was answered during the last four probes.
+func (o *outcomes) udpBlocked() bool { return o.noPackets() && o.streamed.any(4) }

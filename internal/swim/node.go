@@ -16,7 +16,7 @@ type node struct {
 	table   table
 	records records
 	link    link
-	health  int // see addHealth
+	health  int // the health score of Lifeguard: from 0, healthy, to AwarenessMax-1
 	out     Output
 	merging merging
 	told    rateLimiter // the members that were told their state recently

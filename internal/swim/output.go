@@ -48,9 +48,9 @@ type StreamPing struct {
 	Peer
 	Seq   uint32
 	Until time.Time // the time limit
-	// Stranger is true if the node is not a member at this address. The result
+	// NonMember is true if the node is not a member at this address. The result
 	// does not show why a member is missing.
-	Stranger bool
+	NonMember bool
 }
 
 // Outcome is the result of a stream ping.
@@ -61,7 +61,7 @@ const (
 	NoAnswer  Outcome = iota // no ack, or a wrong one
 	Answered                 // the member has sent an ack
 	Refused                  // the host has refused the connection: no process listens there
-	OtherNode                // a node with another name, label or key has the address; only for StreamPing.Stranger
+	OtherNode                // a node with another name, label or key has the address; only for StreamPing.NonMember
 )
 
 // Watch is a request to open a watch stream. Its progress goes to
@@ -131,7 +131,7 @@ type Output struct {
 const (
 	maxKeptArena      = 64 << 10
 	maxKeptEntries    = 64
-	maxKeptBroadcasts = 1024 // a forward or a gossip round in a backlog
+	maxKeptBroadcasts = 1024 // a forward or a gossip round during congestion
 )
 
 // Reset empties the output. It keeps memory for the next use, but no
@@ -151,7 +151,8 @@ func (o *Output) Reset() {
 	empty(&o.Done, maxKeptEntries)
 	empty(&o.Queued, maxKeptEntries)
 	empty(&o.broadcasts, maxKeptBroadcasts)
-	if o.arena = o.arena[:0]; cap(o.arena) > maxKeptArena {
+	o.arena = o.arena[:0]
+	if cap(o.arena) > maxKeptArena {
 		o.arena = nil
 	}
 	o.UserSpare, o.Dropped, o.Goodbye = 0, 0, false

@@ -13,12 +13,12 @@ const (
 	accept                   // it is applied
 )
 
-// origin is how a claim was received.
-type origin uint8
+// carrier is how a claim was received.
+type carrier uint8
 
 const (
-	fromGossip   origin = iota
-	fromPushPull        // a row of another node's table
+	fromGossip   carrier = iota
+	fromPushPull         // a row of another node's table
 )
 
 // judgeAlive decides about a valid alive claim about a member in the table, or
@@ -32,7 +32,9 @@ func (n *node) judgeAlive(known *member, c *claim) verdict {
 		return refuse
 	case known.Addr != c.Addr:
 		return n.judgeMove(known, c)
-	case us && (c.incarnation < known.incarnation || c.incarnation == known.incarnation && c.hasIdentity(known.Identity) && c.allowsZone(known.zone())):
+	case us && c.incarnation < known.incarnation:
+		return skip
+	case us && c.incarnation == known.incarnation && c.hasIdentity(known.Identity) && c.allowsZone(known.zone()):
 		return skip
 	case us:
 		return wrong

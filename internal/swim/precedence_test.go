@@ -343,3 +343,27 @@ func TestNewMemberAtIncarnationZero(t *testing.T) {
 		t.Error("the row is never removed")
 	}
 }
+
+// A process takes the name of a member that has left, with a lower incarnation. A
+// repeated leave message must not remove it.
+func TestRepeatedLeave(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d")
+	leave := &wire.Dead{Incarnation: 5, Node: "b", From: "b"}
+	m.Dead(m.now, leave)
+	m.takeOutput()
+	m.Alive(m.now, aliveOf("b", 99, 1))
+	var told wire.Dead
+	for _, p := range m.takeOutput().Packets {
+		if p.To.Addr == addrOf(99) && wire.Type(p.Body[0]) == wire.TypeDead {
+			if err := told.Decode(p.Body[1:]); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	m.Alive(m.now, aliveOf("b", 99, told.Incarnation+1)) // the refutation
+	m.Dead(m.now, leave)
+	if got := m.state("b"); got != "alive" {
+		t.Errorf("b is %s after a repeated leave message", got)
+	}
+}

@@ -400,3 +400,33 @@ func TestWithoutBuddy(t *testing.T) {
 		t.Error("the suspect was not probed")
 	}
 }
+
+// If an ack arrives later than ProbeTimeout, there must be no Pinged event,
+// which states the round-trip time.
+func TestLateAckIsNoRTT(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		m := newTestMachine(t)
+		m.addMembers("b")
+		var ping *Packet
+		m.run(2*time.Second, func(out *Output) {
+			if ping == nil && len(out.Packets) > 0 {
+				p := out.Packets[0]
+				ping = &p
+				var msg wire.Ping
+				if err := msg.Decode(p.Body[1:]); err != nil {
+					t.Fatal(err)
+				}
+				if late { // the timer has not fired yet, because the process was paused
+					m.advance(defaultParams().ProbeTimeout + 1)
+				}
+				m.Ack(m.now, &wire.Ack{SeqNo: msg.SeqNo})
+				if got := len(eventsOf(m.takeOutput(), Pinged)); (got == 1) == late {
+					t.Errorf("late %v: %d Pinged events, want one only if the ack was in time", late, got)
+				}
+			}
+		})
+		if ping == nil {
+			t.Fatal("b was not probed")
+		}
+	}
+}

@@ -85,3 +85,22 @@ func TestPingFailedOutOfTurn(t *testing.T) {
 		}
 	}
 }
+
+// Member b is dead, but stays in the table for the whole test. All push/pulls
+// must be with c.
+func TestPushPullWithLivingMembers(t *testing.T) {
+	m := newTestMachine(t, withoutExtensions, func(p *Params) { p.ProbeInterval, p.GossipToTheDeadTime = 0, time.Hour })
+	m.addMembers("b", "c")
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "c"})
+	pushPulls := 0
+	m.run(time.Hour, func(out *Output) {
+		for _, s := range out.PushPulls {
+			if pushPulls++; s.Name != "c" {
+				t.Errorf("push/pull with %s, want c", s.Name)
+			}
+		}
+	})
+	if pushPulls < 50 {
+		t.Errorf("%d push/pulls in an hour, want at least 50", pushPulls)
+	}
+}

@@ -68,9 +68,9 @@ type search struct {
 	streamed bool    // a stream ping has ended, so they are allowed for this member
 	outcome  Outcome // of the latest stream ping
 
-	split    bool // it failed when this node lost half of the members, so it may be behind a partition
-	passive  bool // it runs hashicorp/memberlist, and so does not look for this node
-	doubtful bool // an attacker may have forged it, with the address of a victim
+	split       bool // it failed when this node lost half of the members, so it may be behind a partition
+	passive     bool // it runs hashicorp/memberlist, and so does not look for this node
+	mayBeForged bool // an attacker may have forged it, with the address of a victim
 }
 
 // reconnectInterval returns the mean time between two pings of a node to failed
@@ -121,7 +121,7 @@ func (s *search) pause(now instant) time.Duration {
 		return multiply(age, 2, 1)
 	case age < fullPaceTime:
 		return 0
-	case s.doubtful:
+	case s.mayBeForged:
 		return age / 2
 	case s.split, s.passive:
 		return 0
@@ -174,7 +174,7 @@ func (rs *records) markSplit(now instant) {
 func (rs *records) pingsPerInterval(living int) int {
 	failed, split := 0, 0
 	for s := range rs.searches {
-		if s.doubtful {
+		if s.mayBeForged {
 			continue
 		}
 		failed++

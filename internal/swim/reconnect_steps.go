@@ -13,7 +13,7 @@ import (
 // beginSearch records that a member has failed, and schedules the pings to it.
 func (m *Machine) beginSearch(x *member, r *record) {
 	m.records.setFailed(r, true, m.clock.now)
-	r.search.doubtful = !x.answered && x.proof == noProof
+	r.search.mayBeForged = !x.answered && x.proof == noProof
 	r.search.passive = x.sendsNoCoordinate()
 	m.scheduleReconnects()
 }
@@ -52,9 +52,9 @@ func (m *Machine) scheduleReconnects() {
 	m.timers.set(&rs.timer, rs, rs.due(m.clock.now, interval, m.rand))
 }
 
-// pingFailed pings failed members, unless a push/pull with one is in progress.
+// searchFailed pings failed members, unless a push/pull with one is in progress.
 // A member whose address a living member has now is given up instead.
-func (m *Machine) pingFailed() {
+func (m *Machine) searchFailed() {
 	now, living := m.clock.now, max(1, m.table.present)
 	m.records.dropExpired(now)
 	m.restartSearchesForNewKeys()
@@ -105,7 +105,7 @@ func (m *Machine) PingFailed(now time.Time, name string) {
 
 // askFailed pings a failed member by all paths of a probe.
 func (m *Machine) askFailed(r *record) {
-	r.search.seq = m.asks.check(toReconnect, nil, r.Identity, nil, m.params.ProbeTimeout).seq
+	r.search.seq = m.asks.check(pingFailed, nil, r.Identity, nil, m.params.ProbeTimeout).seq
 }
 
 // askFailedOnce sends a single ping to a failed member, so that it causes at
@@ -115,13 +115,13 @@ func (m *Machine) askFailedOnce(r *record) {
 	wait := m.params.intervals(lateAck)
 	switch {
 	case r.search.streamed:
-		a := m.asks.add(toReconnect, nil, r.Identity, 0)
+		a := m.asks.add(pingFailed, nil, r.Identity, 0)
 		a.phase, r.search.seq = awaitingAck, a.seq
 		until := m.clock.now.after(wait).after(2 * a.extra) // a stream ping takes two round trips
 		m.pingStream(r.Identity, a.seq, until, true)
 		m.timers.set(&a.timer, a, until)
 	case m.params.DisableStreamPings && !m.params.ProbeByStream:
-		m.asks.ping(m.asks.add(toReconnect, nil, r.Identity, 0), nil, wait)
+		m.asks.ping(m.asks.add(pingFailed, nil, r.Identity, 0), nil, wait)
 	default: // it is not known yet whether the application allows a stream ping
 		m.askFailed(r)
 	}
@@ -160,7 +160,7 @@ func (m *Machine) reconnected(with Peer, err error) {
 	if err != nil {
 		return
 	}
-	m.startRound(minJoinDelay, maxJoinDelay, with)
+	m.startSeries(minJoinDelay, maxJoinDelay, with)
 	if x := m.table.find(with.Name); x != nil {
 		m.emitFor(x, Event{Kind: Reconnected})
 	}

@@ -313,7 +313,7 @@ func TestOneReconnectAtATime(t *testing.T) {
 	}
 }
 
-// After a reconnect, the first push/pulls of the round that follows are with the
+// After a reconnect, the first push/pulls of the series that follows are with the
 // same member, to transfer refutations.
 func TestReconnectIsRepeated(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.GossipInterval, p.PushPullInterval = 0, 0, time.Hour })

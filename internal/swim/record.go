@@ -85,7 +85,7 @@ type returnTest struct {
 	timer
 	claim  *claim // the latest claim that it is alive
 	seq    uint32 // sequence number of the latest ping
-	score  int    // see passScore
+	score  int    // answers raise it and misses lower it; the member passes at passScore
 	missed int    // number of pings without an answer
 }
 

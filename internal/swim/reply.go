@@ -45,7 +45,7 @@ func (s *Source) requester(stated netip.AddrPort, known *member) requester {
 // zero value allows any length.
 type replyLimit struct {
 	room     int // maximum length of the next one in bytes; 0: any length
-	overhead int // see Source.Overhead
+	overhead int // bytes that each further packet uses up besides its length
 }
 
 // replyLimit returns the limit for packets that may go to a victim.

@@ -36,13 +36,13 @@ func (m *Machine) due(owner any) {
 	case *holdDown:
 		m.holdDownDue()
 	case *reconnects:
-		m.pingFailed()
+		m.searchFailed()
 	case *leaving:
 		m.sendLeaveNotices()
 	case *relocation:
 		m.arrive()
 	case *antiEntropy:
-		m.continueRound()
+		m.continueSeries()
 	default:
 		panic(fmt.Sprintf("swim: no action for a timer of %T", owner))
 	}
@@ -75,7 +75,7 @@ func (m *Machine) suspicionDue(x *member) {
 	case x.suspicion.expired(m.clock.now, m.self.Name):
 		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name})
 	default:
-		m.confirmDeath(x, m.self.Name)
+		m.askBeforeDeath(x, m.self.Name)
 		m.scheduleDeath(x)
 	}
 }
@@ -87,7 +87,7 @@ func (m *Machine) askDue(a *ask) {
 		m.askSuspect(a)
 	case a.phase == repeating:
 		m.continueCrashCheck(a)
-	case a.why == toRelay:
+	case a.why == pingForOther:
 		if !m.relaySilent(a) {
 			m.asks.end(a)
 		}
@@ -103,42 +103,42 @@ func (m *Machine) askDue(a *ask) {
 // it has arrived.
 func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	m.asks.end(a)
-	if x := a.target; x != nil && a.why != toTakeName && a.why != forUser && m.table.find(x.Name) == x {
+	if x := a.target; x != nil && a.why != pingRival && a.why != pingForUser && m.table.find(x.Name) == x {
 		m.table.setAnswered(x, true)
 		if a.phase == direct {
 			m.link.note(x, m.clock.now)
 		}
 	}
 	switch a.why {
-	case toProbe:
+	case pingAsProbe:
 		m.probeAnswered(a, at, payload)
-	case toConfirm:
+	case pingBeforeDeath:
 		m.deathAsked(a, true)
-	case toKeepName:
+	case pingHolder:
 		m.keepName(a.target)
-	case toTakeName:
+	case pingRival:
 		m.transferName(a)
-	case toFindRival:
+	case pingOwnRival:
 		m.emit(Event{Kind: Conflict, Other: a.identity})
-	case toReturn:
+	case pingReturning:
 		m.testAsked(a, true)
-	case toReconnect:
+	case pingFailed:
 		m.reconnect(a.identity)
-	case toAdd:
+	case pingRemoved:
 		if m.table.find(a.claim.Name) == nil && !m.testsReturn(a.claim) {
 			m.addMember(a.claim)
 		}
-	case toOfferWatch:
+	case pingWithOffer:
 		m.offerAnswered(a, at)
-	case toCheckCrash:
+	case pingCrashed:
 		m.offerAgainLater(a)
-	case toWitness:
+	case pingWitness:
 		a.crash.witnessed = true
-	case toLeave:
+	case pingWithLeave:
 		m.leaveAcked(a.target)
-	case toRelay:
+	case pingForOther:
 		m.sendAck(&a.relay.to, wire.Ack{SeqNo: a.relay.seq})
-	case forUser:
+	case pingForUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user, OK: true, RTT: m.clock.between(a.began, at)})
 	}
 }
@@ -146,9 +146,9 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 // unanswered lists what follows if there was no answer to an ask.
 func (m *Machine) unanswered(a *ask) {
 	switch a.why {
-	case toProbe:
+	case pingAsProbe:
 		m.probeFailed(a)
-	case toVerify:
+	case pingSuspect:
 		if a.sweeps {
 			m.sweep.missed++
 		}
@@ -156,27 +156,27 @@ func (m *Machine) unanswered(a *ask) {
 			m.sweep.accused++
 			m.accuse(a)
 		}
-	case toConfirm:
+	case pingBeforeDeath:
 		m.deathAsked(a, false)
-	case toKeepName:
+	case pingHolder:
 		m.askRival(a.target)
-	case toTakeName:
+	case pingRival:
 		m.keepName(a.target)
-	case toReturn:
+	case pingReturning:
 		m.testAsked(a, false)
-	case toOfferWatch:
+	case pingWithOffer:
 		m.offerAgainLater(a)
-	case toCheckCrash:
+	case pingCrashed:
 		m.crashCheckFailed(a)
-	case forUser:
+	case pingForUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user})
 	}
 }
 
 // nacked handles a nack, which shows that our own network works.
 func (m *Machine) nacked(a *ask) {
-	if a.why == toProbe {
-		m.link.probes.packets |= 1 // the lowest bit is that of the latest probe
+	if a.why == pingAsProbe {
+		m.link.probes.packets.setLatest()
 	}
 	a.nacks = min(a.nacks+1, a.helpers)
 	m.endWait(a)
@@ -193,10 +193,10 @@ func (m *Machine) endWait(a *ask) {
 // packets, it does not end yet: an ack may still show that packets get through.
 func (m *Machine) streamPinged(a *ask, how Outcome) {
 	if how == Answered {
-		m.link.probes.streamed |= 1 // the lowest bit is that of the latest probe
+		m.link.probes.streamed.setLatest()
 	}
 	switch {
-	case how == Answered && (a.why != toProbe || m.params.ProbeByStream):
+	case how == Answered && (a.why != pingAsProbe || m.params.ProbeByStream):
 		m.answered(a, m.clock.now, nil)
 	case how == Answered:
 		a.streamed = true
@@ -204,7 +204,7 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 	case how == Refused:
 		a.refused = true
 		m.endWait(a)
-	case a.why == toCheckCrash:
+	case a.why == pingCrashed:
 		a.crash.dialing = false
 	}
 }

@@ -28,7 +28,7 @@ const (
 	// papers: all except Buddy.
 	NonPaperRules = AllRules &^ Buddy
 
-	// Separation is the rule in merging.go, by which separate clusters stay
+	// Separation is the rule in separation.go, by which separate clusters stay
 	// separate. It is not in AllRules, because it concerns several clusters.
 	// Nodes with a label do without it.
 	Separation = Takeover << 1

@@ -168,7 +168,7 @@ func TestAntiEntropyObeysSelection(t *testing.T) {
 	m := newTestMachine(t)
 	m.addMembers("b", "c", "d", "e")
 	m.Select(m.now, Selection{Members: []string{"b", "c"}, Preferred: "e"})
-	m.startRound(minJoinDelay, maxJoinDelay, Peer{})
+	m.startSeries(minJoinDelay, maxJoinDelay, Peer{})
 	var with []string
 	m.run(25*time.Second, func(out *Output) {
 		for _, x := range out.PushPulls {

@@ -20,10 +20,10 @@ type suspicion struct {
 	// If this node has asked the suspect itself, and there are enough accusers,
 	// the timeout is at most checked.
 	checked time.Duration // 0: this node has not asked it, or its answer is no reason for a shorter timeout
-	quorum  int           // number of accusers that this requires, including this node; 0: checked is never set
+	enough  int           // number of accusers that this requires, including this node; 0: checked is never set
 
 	refused    bool   // the host of the suspect has refused a connection: its process has ended
-	declaredBy string // who takes it for dead, while this node asks it (see Machine.confirmDeath)
+	declaredBy string // who takes it for dead, while this node asks it (see Machine.askBeforeDeath)
 }
 
 // timeout returns the total time of the suspicion for the current accusers. self
@@ -39,7 +39,7 @@ func (s *suspicion) timeout(self string) time.Duration {
 	if !slices.Contains(s.accusers, self) {
 		accusers++
 	}
-	if s.checked > 0 && accusers >= s.quorum {
+	if s.checked > 0 && accusers >= s.enough {
 		return min(limit, s.checked)
 	}
 	return limit
@@ -71,7 +71,7 @@ func (s *suspicion) confirmations() int {
 // accepts reports whether an accuser is a new one that can still shorten the
 // suspicion.
 func (s *suspicion) accepts(accuser string) bool {
-	return s.confirmations() < max(s.need, s.quorum-1) && !slices.Contains(s.accusers, accuser)
+	return s.confirmations() < max(s.need, s.enough-1) && !slices.Contains(s.accusers, accuser)
 }
 
 // age returns how long the suspicion has lasted, or 0 for nil.

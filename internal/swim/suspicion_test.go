@@ -193,3 +193,33 @@ func TestEndedSuspicionHasNoTimer(t *testing.T) {
 		})
 	}
 }
+
+// A row of a push/pull lists a suspect. This does not show that another node has
+// asked it, so the suspicion must not become shorter.
+func TestRowDoesNotConfirm(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+	m.addMembers("b", "c", "d", "e", "f")
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "c"})
+	row := m.rowOf("b", 2, 1)
+	for _, state := range []State{Suspect, Dead} {
+		row.State = int(state)
+		m.Merge(m.now, []wire.Row{row})
+	}
+	if n := m.table.find("b").suspicion.confirmations(); n != 0 {
+		t.Errorf("%d confirmations", n)
+	}
+}
+
+// A member has refuted a suspicion, which this node has missed, and is accused
+// again. The time of the new suspicion must not count from the first one.
+func TestSecondSuspicionGetsFullTime(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+	m.addMembers("b", "c", "d", "e", "f")
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "c"})
+	m.run(20*time.Second, nil)
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 2, Node: "b", From: "d"})
+	m.run(10*time.Second, nil)
+	if got := m.state("b"); got != "suspect" {
+		t.Errorf("b is %s ten seconds after the second suspicion", got)
+	}
+}

@@ -89,3 +89,22 @@ func TestRebootedMemberIsAsked(t *testing.T) {
 		t.Errorf("b is %q, want alive", p.state("b"))
 	}
 }
+
+// Forged members with long metadata fail. Their records must stay small.
+func TestRecordsAreSmall(t *testing.T) {
+	m := newTestMachine(t)
+	for i := range 100 {
+		a := aliveOf(fmt.Sprint("x", i), 9, 1)
+		a.Meta = make([]byte, 60_000)
+		m.Alive(m.now, a)
+		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: a.Node, From: "q"})
+	}
+	m.run(time.Hour, func(*Output) {})
+	size := 0
+	for _, r := range m.records.list {
+		size += len(r.Meta)
+	}
+	if len(m.records.list) != 100 || size > 100*maxRecordedMeta {
+		t.Errorf("%d records with %d bytes of metadata", len(m.records.list), size)
+	}
+}

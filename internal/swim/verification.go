@@ -22,15 +22,15 @@ import "time"
 // answers the sweep becomes a helper for those that do not. As long as most
 // members do not answer, the next sweep asks twice as many.
 const (
-	// maxChecks is the maximum number of suspects that this node asks at the
+	// maxAskedSuspects is the maximum number of suspects that this node asks at the
 	// same time. Further ones are not asked, to save packets.
-	maxChecks = 8
-	// maxConfirms is the same for suspects that are about to be declared dead.
-	maxConfirms = 256
-	// quorum is the number of accusers, including this node, that a shorter
+	maxAskedSuspects = 8
+	// maxAsksBeforeDeath is the same for suspects that are about to be declared dead.
+	maxAsksBeforeDeath = 256
+	// enoughAccusers is the number of accusers, including this node, that a shorter
 	// suspicion requires. In a cluster with fewer possible accusers, all of
 	// them are required.
-	quorum = 3
+	enoughAccusers = 3
 	// A suspect is asked ProbeTimeout/checkDelayParts after the suspicion. A
 	// suspect that is alive has usually refuted by then.
 	checkDelayParts = 10
@@ -47,15 +47,15 @@ type sweep struct {
 	accused    int     // number of these that are suspected now
 }
 
-// quorumFor returns the number of accusers that can shorten a suspicion in a
+// accusersNeededAmong returns the number of accusers that can shorten a suspicion in a
 // cluster with so many members; 0 means that it must not be shortened.
 // recentAlarm is true if the suspect has refuted a suspicion recently.
-func quorumFor(present int, recentAlarm bool) int {
+func accusersNeededAmong(present int, recentAlarm bool) int {
 	accusers := present - 1 // all members except the suspect may become accusers
 	if accusers < 2 || recentAlarm {
 		return 0
 	}
-	return min(quorum, accusers)
+	return min(enoughAccusers, accusers)
 }
 
 // noteSuspicion counts a new suspicion, and reports whether there are many.
@@ -98,7 +98,7 @@ func (s *suspicion) shorten(p *Params, refused bool) {
 	if restart := multiply(p.unit(), max(4, p.SuspicionMult), 2); refused && (limit <= 0 || restart < limit) {
 		limit = restart
 	}
-	if s.quorum > 0 && limit > 0 && (s.checked == 0 || limit < s.checked) {
+	if s.enough > 0 && limit > 0 && (s.checked == 0 || limit < s.checked) {
 		s.checked = limit
 	}
 }

@@ -18,7 +18,7 @@ func newSuspect(t *testing.T, change ...func(*Params)) (*testMachine, *ask) {
 	m.takeOutput()
 	m.tickAfter(50 * time.Millisecond)
 	for _, a := range m.asks.bySeq {
-		if a.why == toVerify {
+		if a.why == pingSuspect {
 			return m, a
 		}
 	}
@@ -110,21 +110,21 @@ func TestMaxChecks(t *testing.T) {
 	for _, name := range []string{"b", "c", "d", "e", "f", "g", "h", "i", "j", "k"} {
 		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: name, From: "m"})
 	}
-	if n := len(m.asks.bySeq); n > maxChecks {
-		t.Errorf("%d checks at the same time, want %d at most", n, maxChecks)
+	if n := len(m.asks.bySeq); n > maxAskedSuspects {
+		t.Errorf("%d checks at the same time, want %d at most", n, maxAskedSuspects)
 	}
 }
 
 func TestWithoutVerification(t *testing.T) {
 	m, check := newSuspect(t, func(p *Params) { p.Without = Verification })
-	if check != nil || m.table.find("b").suspicion.quorum != 0 {
+	if check != nil || m.table.find("b").suspicion.enough != 0 {
 		t.Error("a check was created")
 	}
 }
 
 func TestQuorumFor(t *testing.T) {
 	for present, want := range map[int]int{2: 0, 3: 2, 4: 3, 100: 3} {
-		if got, alarmed := quorumFor(present, false), quorumFor(present, true); got != want || alarmed != 0 {
+		if got, alarmed := accusersNeededAmong(present, false), accusersNeededAmong(present, true); got != want || alarmed != 0 {
 			t.Errorf("%d members: %d, want %d; after a false alarm %d, want 0", present, got, want, alarmed)
 		}
 	}

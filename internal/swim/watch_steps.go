@@ -2,7 +2,7 @@ package swim
 
 import "time"
 
-// The machine's side of watch.go.
+// This file carries out the watches that watch.go decides.
 
 // Watchable reports whether this node agrees to be watched.
 func (n *node) Watchable() bool { return n.params.Watches != NoWatches && !n.HasLeft() }
@@ -143,7 +143,7 @@ func (m *Machine) unwatch(n *neighbor) {
 
 // offerWatch asks a neighbor whether it can be watched.
 func (m *Machine) offerWatch(n *neighbor) {
-	a := m.asks.add(toOfferWatch, n.member, n.member.Identity, 0)
+	a := m.asks.add(pingWithOffer, n.member, n.member.Identity, 0)
 	a.phase = direct
 	n.state, n.seq = offered, a.seq
 	m.asks.pingNeighbor(a)

@@ -22,10 +22,10 @@ type zoneLoss struct {
 	repeats int // number of the remaining ones
 }
 
-// noteFailureInZone is called when a living member has become suspect or dead.
+// scheduleZoneRepeats is called when a living member has become suspect or dead.
 // The repetitions begin a probe interval after the last such failure, so that
 // they go to members that are really alive.
-func (m *Machine) noteFailureInZone(x *member) {
+func (m *Machine) scheduleZoneRepeats(x *member) {
 	if x.zone() == "" || !m.usesZones() || !m.lostHalfOfZone(x.zone()) {
 		return
 	}

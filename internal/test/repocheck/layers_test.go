@@ -16,9 +16,9 @@ var layers = []string{
 	"clock timers ratelimit params rule versions member event output claim suspicion",
 	"table place record link",
 	rules,
-	"node selection compatible precedence merging tell zones distance",
+	"node selection compatible precedence separation contradiction zones distance",
 	"ask",
-	"machine queries rows changes results exchange probing answering gossiping silence returning syncing departure reconnect_steps watch_steps crash_steps zoneloss",
+	"machine getters probe rows changes results exchange link_steps zoneloss " + strings.ReplaceAll(rules+" ", " ", "_steps "),
 }
 
 const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry watch crash"

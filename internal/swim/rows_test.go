@@ -293,3 +293,23 @@ func TestRowsAreSortedByName(t *testing.T) {
 	m.run(m.params.GossipToTheDeadTime, nil)
 	check("abcef")
 }
+
+// A row of another node's table has a higher incarnation of b, and is otherwise
+// the same as in our table. The incarnation must be stored and broadcast. Then
+// a suspicion with a lower one must have no effect.
+func TestRowWithHigherIncarnation(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b")
+	row := m.rowOf("b", 2, 5)
+	m.Merge(m.now, []wire.Row{row})
+	if x, _ := m.Lookup("b"); x.Incarnation != 5 {
+		t.Errorf("b has incarnation %d, want 5", x.Incarnation)
+	}
+	if out := m.takeOutput(); len(out.Queued) != 1 {
+		t.Errorf("%d messages are broadcast, want one", len(out.Queued))
+	}
+	m.Suspect(m.now, &wire.Suspect{Incarnation: 4, Node: "b", From: "c"})
+	if got := m.state("b"); got != "alive" {
+		t.Errorf("b is %s because of an accusation that it has refuted", got)
+	}
+}

@@ -6,23 +6,23 @@ import (
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// maxStrangers is the maximum number of addresses in strangers.
-const maxStrangers = 1024
+// maxOtherClusters is the maximum number of addresses in otherClusters.
+const maxOtherClusters = 1024
 
-// strangers are former addresses of members that belong to another cluster now.
+// otherClusters are former addresses of members that belong to another cluster now.
 // Each is logged once. The zero value is empty.
-type strangers struct {
+type otherClusters struct {
 	mu   sync.Mutex // no other lock is taken while it is held
 	seen map[swim.Peer]struct{}
 }
 
 // add adds an address. It returns false if the address was added before, or if
 // there are too many.
-func (l *strangers) add(peer swim.Peer) bool {
+func (l *otherClusters) add(peer swim.Peer) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	key := addressKey(peer)
-	if _, known := l.seen[key]; known || len(l.seen) >= maxStrangers {
+	if _, known := l.seen[key]; known || len(l.seen) >= maxOtherClusters {
 		return false
 	}
 	if l.seen == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// Merging. The address of a former member may belong to a member of another
+// Separation. The address of a former member may belong to a member of another
 // cluster now. Contact with it must not merge the two clusters, unless a user
 // has requested a join. But the parts of a split cluster must merge without one.
 // Nodes with the same label belong together, so this file does not apply to
@@ -20,16 +20,16 @@ import (
 //     is how hashicorp/memberlist finds a process that has restarted.
 //   - One lists or remembers a living member of the other. The member to which
 //     a node reconnects does not count: that is the one in question.
-//   - One is alone. For a reconnect, it must have run for settleTime.
+//   - One is alone. For a reconnect, it must have run for minAloneTime.
 //
 // Gossip reaches a former address, too. So each alive message contains the
 // address of another member of the cluster (wire.Alive.Via). A node ignores an
 // alive message about an unknown member if it does not know that address either.
 const (
-	// settleTime is how long a new node must be alone before a cluster that
+	// minAloneTime is how long a new node must be alone before a cluster that
 	// does not know it may take it in. The cluster has resolved the host name
 	// of a former member, and the node may be the first one of a new cluster.
-	settleTime = 10 * time.Second
+	minAloneTime = 10 * time.Second
 )
 
 // merging is what this node knows about the cluster to which it belongs.
@@ -43,9 +43,9 @@ func (n *node) belongs(theirs *wire.State) bool {
 	if theirs.Join && theirs.Features&wire.FeatureReconnect == 0 || !n.params.enabled(Separation) { // a user has requested the join
 		return true
 	}
-	known, strangers := n.countKnown(theirs.Rows, 1)
-	settled := !theirs.Join || n.clock.since(n.self.since) >= settleTime
-	return known > 0 || strangers == 0 || n.isAlone() && settled
+	known, unknown := n.countKnown(theirs.Rows, 1)
+	aloneForLong := !theirs.Join || n.clock.since(n.self.since) >= minAloneTime
+	return known > 0 || unknown == 0 || n.isAlone() && aloneForLong
 }
 
 // recognizes reports whether a former member that has refused a push/pull still
@@ -53,25 +53,25 @@ func (n *node) belongs(theirs *wire.State) bool {
 // in its table, or one besides that former member. A member that has just
 // crashed belongs to it in any case.
 func (n *node) recognizes(rows []wire.Row) bool {
-	known, strangers := n.countKnown(rows, 2)
-	return known > 1 || strangers == 0 || slices.ContainsFunc(rows, func(r wire.Row) bool {
+	known, unknown := n.countKnown(rows, 2)
+	return known > 1 || unknown == 0 || slices.ContainsFunc(rows, func(r wire.Row) bool {
 		return State(r.State).present() && n.records.find(r.Name).mayRestart(n.clock.now) && n.knows(&r)
 	})
 }
 
 // countKnown counts the living members in the table of another node that this
 // node knows, and those that it does not. It stops when enough are known.
-func (n *node) countKnown(rows []wire.Row, enough int) (known, strangers int) {
+func (n *node) countKnown(rows []wire.Row, enough int) (known, unknown int) {
 	for i := 0; i < len(rows) && known < enough; i++ {
 		switch r := &rows[i]; {
 		case !State(r.State).present():
 		case n.knows(r):
 			known++
 		default:
-			strangers++
+			unknown++
 		}
 	}
-	return known, strangers
+	return known, unknown
 }
 
 // listedIn reports whether the table of another node lists this node, at its
@@ -129,10 +129,10 @@ func parseVia(via []byte) netip.AddrPort {
 	return address.FromBytes(via[:port], binary.BigEndian.Uint16(via[port:]))
 }
 
-// fromStranger reports whether an alive message about an unknown member comes
+// fromOtherCluster reports whether an alive message about an unknown member comes
 // from another cluster. The address of this node shows nothing, because it may
 // have belonged to a member of that cluster.
-func (n *node) fromStranger(a *wire.Alive) bool {
+func (n *node) fromOtherCluster(a *wire.Alive) bool {
 	via := parseVia(a.Via)
 	if !via.IsValid() || !n.params.enabled(Separation) {
 		return false

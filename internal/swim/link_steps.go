@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// What a node does while it receives nothing, and afterwards: the machine's side
-// of link.go and holddown.go.
+// This file has what a node does while it receives nothing, and afterwards.
+// link.go has what it knows about its link.
 
 // received records that a message was received, and handles the end of a
 // silence.
@@ -87,33 +87,5 @@ func (m *Machine) testLinkByStream(excluded *member) {
 	if x != nil && m.link.probes.noPackets() && m.link.streamTested < m.clock.now {
 		m.link.streamTested = m.clock.now
 		m.pingStream(x.Identity, m.nextSeq(), m.clock.now.after(m.params.unit()), false)
-	}
-}
-
-// holdsDown reports whether the refutation of a death or a suspicion must wait,
-// and remembers the claim if so.
-func (m *Machine) holdsDown(accused uint32, accuser string, suspected bool) bool {
-	h := &m.holdDown
-	shortest, _, _ := m.params.suspicionBounds(len(m.table.order))
-	if !h.lasts(m.clock.now, m.silent()) || suspected && !h.coversSuspicions(shortest) {
-		return false
-	}
-	if h.postpone(accused, m.nameOf(accuser)) {
-		m.timers.set(&h.timer, h, m.clock.now.after(m.params.unit()))
-	}
-	return true
-}
-
-// holdDownDue sends the pending refutation if the hold-down is over. It is dropped
-// if this node has left, or has already announced a higher incarnation.
-func (m *Machine) holdDownDue() {
-	switch h := &m.holdDown; {
-	case m.HasLeft() || m.self.incarnation > h.accused:
-		h.pending = false
-	case h.lasts(m.clock.now, m.silent()):
-		m.timers.set(&h.timer, h, m.clock.now.after(m.params.unit()))
-	default:
-		h.pending = false
-		m.refute(h.accused, h.from)
 	}
 }

@@ -11,15 +11,15 @@ import (
 
 // ack answers a ping, and returns the node that gets the answer.
 func (m *Machine) ack(from *Source, p *wire.Ping, payload []byte) Peer {
-	to := m.noteRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
+	to := m.identifyRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
 	var space [vivaldi.Size]byte
 	m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: m.appendCoordinate(space[:0]), Watch: p.Watch && m.Watchable()})
 	return to.Peer
 }
 
-// noteRequester returns the requester of a ping that states this source. If it
+// identifyRequester returns the requester of a ping that states this source. If it
 // is another member, the link records that it has sent a message.
-func (m *Machine) noteRequester(from *Source, addr []byte, port uint16, name string) requester {
+func (m *Machine) identifyRequester(from *Source, addr []byte, port uint16, name string) requester {
 	known := m.named(name)
 	to := from.requester(address.FromBytes(addr, port), known)
 	if from.Authenticated && to.Name == "" { // some transports require a name, even that of a node that is not a member yet
@@ -86,7 +86,7 @@ func (m *Machine) answerIndirectPing(from *Source, p *wire.IndirectPing) {
 		m.ignore(p.Node, ReasonInvalid, nil)
 		return
 	}
-	to := m.noteRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
+	to := m.identifyRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
 	switch ours := addr == m.self.Addr; {
 	case ours && (p.Node == "" || p.Node == m.self.Name): // the requester does not know that it has asked the target itself
 		m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo})
@@ -105,7 +105,7 @@ func (m *Machine) answerIndirectPing(from *Source, p *wire.IndirectPing) {
 // send packets to a victim. So the packets that may go to a victim are together
 // not longer than the request.
 func (m *Machine) relayPing(from *Source, target Peer, r *relay) {
-	a := m.asks.add(toRelay, nil, &Identity{Name: target.Name, Addr: target.Addr}, 0)
+	a := m.asks.add(pingForOther, nil, &Identity{Name: target.Name, Addr: target.Addr}, 0)
 	x := m.memberAt(target)
 	ping := Packet{To: Target{Peer: target}, NoPiggyback: !m.reservePiggyback(x)}
 	if x != nil {
@@ -137,7 +137,8 @@ func (m *Machine) relayPing(from *Source, target Peer, r *relay) {
 // ack is still expected, which is relayed, too.
 func (m *Machine) relaySilent(a *ask) (more bool) {
 	r := a.relay
-	if more = m.clock.now < r.until; more {
+	more = m.clock.now < r.until
+	if more {
 		m.timers.set(&a.timer, a, r.until)
 	}
 	if r.nack {

@@ -8,13 +8,13 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// This file encodes broadcasts, and puts them into packets. dissemination.go and
-// userbroadcasts.go have the queue, the schedule and the limits.
+// This file encodes broadcasts, and puts them into packets. dissemination.go has
+// the queue, the schedule and the limits.
 
 // announce broadcasts an alive message with the identity of a member.
-// During a backlog it leaves out the joins of unknown members.
+// During congestion it leaves out the joins of unknown members.
 func (m *Machine) announce(x *member, done chan struct{}) {
-	if m.dissemination.hasBacklog(&m.params) && x != m.self && !x.state.present() && m.records.find(x.Name) == nil {
+	if m.dissemination.congested(&m.params) && x != m.self && !x.state.present() && m.records.find(x.Name) == nil {
 		return
 	}
 	m.broadcast(x, bytes.Clone(m.appendAlive(newBody(), x)), done)
@@ -158,8 +158,8 @@ func (m *Machine) gossip() {
 func (m *Machine) gossipTo(x *member) {
 	p := Packet{To: x.target()}
 	m.dissemination.packets++
-	forUser := m.userSends.polled && m.dissemination.packets%userTurn == 0 && m.dissemination.queue.Load().Bytes > m.params.PacketSize
-	if !forUser && m.dissemination.queue.NeedsPacket(m.transmitLimit()) {
+	leftToUser := m.userSends.polled && m.dissemination.packets%userTurn == 0 && m.dissemination.queue.Load().Bytes > m.params.PacketSize
+	if !leftToUser && m.dissemination.queue.NeedsPacket(m.transmitLimit()) {
 		m.fill(&p)
 	}
 	if len(p.Broadcasts) > 0 || m.userSends.polled {
@@ -174,23 +174,4 @@ func (m *Machine) transmitLimit() int { return m.dissemination.limit(&m.params, 
 func (m *Machine) needsGossip() bool {
 	return m.Queued() > 0 && m.dissemination.queue.NeedsPacket(m.transmitLimit()) ||
 		m.userSends.polled && m.Len() > 1 // the table includes this node
-}
-
-// sendUser selects the members that receive user broadcasts now. It prefers
-// members that were not selected recently, so that few members receive the same
-// broadcast twice.
-func (m *Machine) sendUser() {
-	u := &m.userSends
-	if !u.begin(&m.timers, m.clock.now, m.params.GossipNodes) {
-		return
-	}
-	var to []*member
-	if m.usesZones() {
-		to, m.out.UserSpare = m.sampleUserZones(u.count)
-	} else {
-		to = u.complete(m.sampleGossip(u.count, true, u.isFresh), m.isSelected)
-	}
-	for _, x := range to {
-		m.out.User = append(m.out.User, x.target())
-	}
 }

@@ -20,7 +20,7 @@ import "github.com/memberlist/memberlist/internal/wire"
 // If the claim is a row of a push/pull, the member is told its state only if the
 // metadata or versions differ at the same incarnation. Two runs of a process may
 // have used that incarnation, and only the process itself can resolve this.
-func (n *node) contradict(x *member, c *claim, via origin) {
+func (n *node) contradict(x *member, c *claim, via carrier) {
 	differs := !c.hasIdentity(x.Identity)
 	send := differs // whether to tell the member its state
 	switch {
