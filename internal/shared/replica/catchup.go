@@ -186,11 +186,13 @@ func (m *Member) HasData(sp *Space) bool {
 	return !sp.LacksData() || m.phase == settled && !m.advance(sp)
 }
 
-// Found reports whether this member knows another one that shares data, and
-// whether it has all data of the others.
+// Found reports whether this member knows another one that shares data, or may be
+// about to, and whether it has all data of the others.
 func (m *Member) Found() (other, all bool) {
-	other = len(m.roster.Sharing) > 0
-	return other, other && !slices.ContainsFunc(m.missing.spaces, (*Space).LacksData)
+	if len(m.roster.Sharing) == 0 {
+		return m.older.isSearching(), false
+	}
+	return true, !slices.ContainsFunc(m.missing.spaces, (*Space).LacksData)
 }
 
 // advance draws the conclusion if a space lacks data, but no member is awaited.

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -58,5 +59,28 @@ func TestCurrentMembersUseCurrentFormat(t *testing.T) {
 		if g.wantEqual(); silence > 0 && older == 0 {
 			t.Error("a silent member is not greeted in the older format")
 		}
+	}
+}
+
+// Start must not give up before an older member was asked in its format, but must
+// give up on one that shares no data.
+func TestSearchIncludesOlderMembers(t *testing.T) {
+	m := NewMember(Options{Self: "self", MaxBytes: 1 << 20, MaxBroadcast: 900, Rand: rand.New(rand.NewPCG(1, 2))})
+	m.Start(Time{})
+	m.Joined(Time{}, "silent")
+	m.Searched(Time{})
+	wasAsked := false
+	for now := time.Duration(0); ; now += 50 * time.Millisecond {
+		m.Tick(Time{Now: now})
+		if other, _ := m.Found(); !other {
+			break
+		}
+		if now > 5*time.Second {
+			t.Fatal("the search does not end")
+		}
+		wasAsked = wasAsked || slices.ContainsFunc(m.Take().Messages, func(x Message) bool { return kindOf(x.Msg) == olderDigests })
+	}
+	if !wasAsked {
+		t.Error("the search ends without a greeting in the older format")
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
@@ -33,6 +34,9 @@ const (
 	// silentAfter is the number of unanswered greetings after which a member may be
 	// an older one. The first one may have been lost in a packet.
 	silentAfter = 2
+	// searchTime is enough for three greetings, and for the comparison of the
+	// directories that follows the last one.
+	searchTime = 2 * time.Second
 	// The limits of older members for the messages of one sender in a topic.
 	olderTopicMessages = 1024
 	olderTopicBytes    = 4 << 20
@@ -43,6 +47,7 @@ type edge struct {
 	*Member
 	olderDirectory *Space
 	members        map[string]*peers.Peer // the older ones that are alive
+	searchUntil    time.Duration          // searchTime after the first member has joined; 0 before
 	asker          string                 // the sender of the older message that is being handled, or ""
 	noticed        spread.Recent          // entries that were requested after a notice
 	published      map[*Space]topicUsage  // by this member
@@ -65,10 +70,17 @@ func (o *edge) isInUse() bool { return len(o.members) > 0 }
 // wasInUse reports whether an older member was alive within TombstoneTTL.
 func (o *edge) wasInUse() bool { return o.olderDirectory.Count() > 0 }
 
-// noteMember is called when a member has left, or its announcement has changed.
+// isSearching reports whether a member that has joined may still turn out to be an
+// older one. It is not asked in its format at once.
+func (o *edge) isSearching() bool { return len(o.roster.Strangers) > 0 && o.now < o.searchUntil }
+
+// noteMember is called when a member has joined or left, or its announcement has changed.
 // The first older one makes this member write the older directory.
 func (o *edge) noteMember(name string) {
 	p := o.roster.Alive[name]
+	if o.searchUntil == 0 {
+		o.searchUntil = o.now + searchTime
+	}
 	if !p.Shares() || !p.Older() {
 		delete(o.members, name)
 		return
