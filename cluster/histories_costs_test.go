@@ -1,7 +1,8 @@
 package cluster_test
 
 // This file has the networks of TestHistories, and its bounds on traffic and
-// delay. The model would also accept members that agree slowly and at great cost.
+// delay. The model would also accept members that agree slowly and at great
+// cost.
 
 import (
 	"fmt"
@@ -57,7 +58,8 @@ func (n narrowTransport) WriteTo(packet []byte, addr string) (time.Time, error) 
 const (
 	// entryBytes is about what a change takes in a message besides its value.
 	entryBytes = 40
-	// transmissions is how often each of fewer than ten members gossips a change.
+	// transmissions is how often each of fewer than ten members gossips a
+	// change.
 	transmissions = 4
 	// idleBytes is a generous bound for what a member sends in a second while
 	// nothing changes, including the membership protocol.
@@ -96,8 +98,8 @@ func (h *history) checkTraffic() {
 	}
 }
 
-// checkSmallChanges checks the delay and the traffic of changes that are gossiped
-// in a healthy cluster.
+// checkSmallChanges checks the delay and the traffic of changes that are
+// gossiped in a healthy cluster.
 func (h *history) checkSmallChanges() {
 	const changes, size = 50, 200
 	writer, begun, before := pick(h, h.hosts...), time.Now(), h.costs.sent()

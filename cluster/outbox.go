@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// minOutbox is the least total size of the messages that may wait to be sent.
-	// It is twice Options.MaxBytes if that is more. Half of it may be for one
-	// member, which is enough for the longest response to a message.
+	// minOutbox is the least total size of the messages that may wait to be
+	// sent. It is twice Options.MaxBytes if that is more. Half of it may be for
+	// one member, which is enough for the longest response to a message.
 	minOutbox = 32 << 20
 	// minDelay is the time in the outbox from which the ages of entries are
 	// corrected, which needs a copy of the message.
@@ -26,11 +26,11 @@ type outbox struct {
 	size  atomic.Int64 // of all waiting messages in bytes
 
 	mu      sync.Mutex
-	waiting map[string]*backlog // by member; an entry exists while its goroutine runs
+	waiting map[string]*queue // by member; an entry exists while its goroutine runs
 }
 
-// backlog holds the messages that wait for one member.
-type backlog struct {
+// queue holds the messages that wait for one member.
+type queue struct {
 	msgs []waitingMessage
 	size int64
 }
@@ -52,7 +52,7 @@ func (m waitingMessage) delayed() replica.Message {
 }
 
 func (o *outbox) init(n *Node) {
-	o.node, o.waiting = n, make(map[string]*backlog)
+	o.node, o.waiting = n, make(map[string]*queue)
 	o.limit = max(minOutbox, 2*min(int64(n.opts.MaxBytes), 1<<40))
 }
 
@@ -67,7 +67,7 @@ func (o *outbox) add(msg replica.Message) {
 		return
 	}
 	if b == nil {
-		b = new(backlog)
+		b = new(queue)
 		if !o.node.tasks.start(func() { o.drain(msg.To, b) }) {
 			return
 		}
@@ -79,7 +79,7 @@ func (o *outbox) add(msg replica.Message) {
 
 // drain sends the messages for one member. If one cannot be sent, it gives up
 // all that wait for the member.
-func (o *outbox) drain(to string, b *backlog) {
+func (o *outbox) drain(to string, b *queue) {
 	for {
 		msgs := o.peek(to, b)
 		if len(msgs) == 0 {
@@ -100,8 +100,8 @@ func (o *outbox) drain(to string, b *backlog) {
 	}
 }
 
-// peek returns the waiting messages. If there are none, it removes the backlog.
-func (o *outbox) peek(to string, b *backlog) []waitingMessage {
+// peek returns the waiting messages. If there are none, it removes the queue.
+func (o *outbox) peek(to string, b *queue) []waitingMessage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(b.msgs) == 0 {
@@ -111,7 +111,7 @@ func (o *outbox) peek(to string, b *backlog) []waitingMessage {
 }
 
 // remove removes the first n messages.
-func (o *outbox) remove(b *backlog, n int) {
+func (o *outbox) remove(b *queue, n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, m := range b.msgs[:n] {

@@ -1,10 +1,10 @@
 package cluster
 
 // This file sends the messages for single members: those of shared data, of
-// queries and of shards. It alone decides between packet and stream. A packet is
-// cheaper, but the network may drop all of them, or all long ones. So a message
-// takes a stream if it is too long, or if its protocol repeats it or needs to
-// know that it has failed.
+// queries and of shards. It alone decides between packet and stream. A packet
+// is cheaper, but the network may drop all of them, or all long ones. So a
+// message takes a stream if it is too long, or if its protocol repeats it or
+// needs to know that it has failed.
 
 import (
 	"cmp"
@@ -23,9 +23,9 @@ func (n *Node) takesPacket(msg []byte, reliable bool) bool {
 	return !reliable && len(msg) <= n.host.Load().maxPacket
 }
 
-// send sends a message to one member, without waiting for a stream. Messages may
-// be lost. That does no harm, because members compare their data regularly and
-// repeat their requests.
+// send sends a message to one member, without waiting for a stream. Messages
+// may be lost. That does no harm, because members compare their data regularly
+// and repeat their requests.
 func (n *Node) send(to string, msg []byte) { n.sendMessage(replica.Message{To: to, Msg: msg}) }
 
 // sendMessage is send for a message that may need a stream.
@@ -47,8 +47,9 @@ func (n *Node) sendBothWays(to string, msg []byte) {
 	n.sendMessage(replica.Message{To: to, Msg: msg, Stream: true})
 }
 
-// sendOverStream sends a message and waits for its acknowledgement. Queries within
-// a zone are not compressed: that would take more CPU time than the whole call.
+// sendOverStream sends a message and waits for its acknowledgement. Queries
+// within a zone are not compressed: that would take more CPU time than the
+// whole call.
 func (n *Node) sendOverStream(ctx context.Context, to *memberlist.Node, msg []byte) error {
 	how := wire.WithSnappy
 	if rpc.IsMessage(msg[len(prefix):]) && n.isInZone(to.Name) {
@@ -77,8 +78,8 @@ func (n *Node) memberNode(name string) *memberlist.Node {
 }
 
 // ackSilence is the number of probe intervals without a direct ack after which
-// packets count as blocked. One probe may fail by chance, and a second one may be
-// that of a failed member.
+// packets count as blocked. One probe may fail by chance, and a second one may
+// be that of a failed member.
 const ackSilence = 3
 
 // ackWatch records when the number of direct acks was last seen to grow.
@@ -87,8 +88,8 @@ type ackWatch struct {
 	grewAt time.Time
 }
 
-// packetsFail reports whether the probes of this node get no answers in packets.
-// n.mu is held.
+// packetsFail reports whether the probes of this node get no answers in
+// packets. n.mu is held.
 func (n *Node) packetsFail() bool {
 	var count uint64
 	for _, acks := range n.host.Load().metrics.Totals().RTT {

@@ -1,7 +1,7 @@
 package cluster
 
-// The tests of this file show what a user would lose without the mechanisms that
-// only save time or traffic on the way of a change.
+// The tests of this file show what a user would lose without the mechanisms
+// that only save time or traffic on the way of a change.
 
 import (
 	"bytes"
@@ -116,7 +116,8 @@ func TestBurstOverSlowLink(t *testing.T) {
 	})
 }
 
-// The time for which a message waits for its stream counts as part of a lifetime.
+// The time for which a message waits for its stream counts as part of a
+// lifetime.
 func TestLifetimeOverSlowLink(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(2, withSlowStreams)
@@ -157,8 +158,8 @@ func TestCloseAfterValueHasExpired(t *testing.T) {
 	})
 }
 
-// Gossip misses a member now and then, and moves of shards would wait for it. So a
-// member also tells each other one about a change of its status or tags.
+// Gossip misses a member now and then, and moves of shards would wait for it.
+// So a member also tells each other one about a change of its status or tags.
 func TestAllLearnOfStatusAtOnce(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(9, asUsual)
@@ -232,8 +233,8 @@ func TestLostPackets(t *testing.T) {
 	}
 }
 
-// Changes are gossiped even if the application always has a broadcast that fills
-// the packet.
+// Changes are gossiped even if the application always has a broadcast that
+// fills the packet.
 func TestBusyApplicationLeavesRoom(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		var copies atomic.Int32

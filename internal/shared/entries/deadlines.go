@@ -53,7 +53,8 @@ func (d *deadlines) Push(x any) { *d = append(*d, x.(deadline)) }
 func (d *deadlines) Pop() any {
 	last := len(*d) - 1
 	(*d)[last] = deadline{}
-	if *d = (*d)[:last]; last == 0 {
+	*d = (*d)[:last]
+	if last == 0 {
 		*d = nil
 	}
 	return nil

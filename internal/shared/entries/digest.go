@@ -20,8 +20,8 @@ func (m *Map) Digests(bits int) []uint64 { return m.table.digests(bits) }
 // BucketOf returns the number of the bucket of a key among 2^bits buckets.
 func BucketOf(keyHash uint64, bits int) int { return int(keyHash >> (64 - bits)) }
 
-// Select yields the entries in the selected buckets with the hashes of their keys,
-// in the order of these hashes.
+// Select yields the entries in the selected buckets with the hashes of their
+// keys, in the order of these hashes.
 func (m *Map) Select(buckets Selection) iter.Seq2[uint64, *Entry] {
 	return func(yield func(uint64, *Entry) bool) {
 		for s := range m.table.selection(buckets.Bits, buckets.Selected) {

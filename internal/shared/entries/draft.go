@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// A draft is a change of a map whose data this member is still waiting for. Only
-// its own member sees it. When the data has arrived, the draft is published with
-// the time of its call, unless the key has a value that the application has not
-// seen, or a later deletion. So a program can put default values at any time.
+// A draft is a change of a map whose data this member is still waiting for.
+// Only its own member sees it. When the data has arrived, the draft is
+// published with the time of its call, unless the key has a value that the
+// application has not seen, or a later deletion. So a program can put default
+// values at any time.
 type draft struct {
 	*Entry        // its version is the time of the call
 	seen   uint64 // hash of the stored entry at the first call for this key, or 0
@@ -20,7 +21,8 @@ func (s *Store) setDraft(m *Map, e *Entry) {
 	if d != nil {
 		s.release(m, d.Entry)
 	} else {
-		if d = new(draft); before != nil {
+		d = new(draft)
+		if before != nil {
 			d.seen = before.Hash
 		}
 		if m.drafts == nil {
@@ -30,7 +32,7 @@ func (s *Store) setDraft(m *Map, e *Entry) {
 	}
 	d.Entry, e.isDraft = e, true
 	s.retain(m, e)
-	s.noteVisible(m, e.Key, before, e)
+	s.reportVisible(m, e.Key, before, e)
 	s.report(Event{Kind: Drafted, Map: m, Key: e.Key, Before: before, After: e})
 }
 
@@ -55,8 +57,8 @@ func (d *draft) published(stored *Entry, weak bool) *Entry {
 // HasDrafts reports whether changes of the application wait for PublishDrafts.
 func (m *Map) HasDrafts() bool { return len(m.drafts) > 0 }
 
-// PublishDrafts publishes or ignores all drafts of a map. weak is true if the data
-// of the others has not arrived.
+// PublishDrafts publishes or ignores all drafts of a map. weak is true if the
+// data of the others has not arrived.
 func (s *Store) PublishDrafts(m *Map, weak bool) {
 	for _, key := range slices.Sorted(maps.Keys(m.drafts)) {
 		d, stored := m.drafts[key], m.table.find(key)
@@ -71,7 +73,7 @@ func (s *Store) PublishDrafts(m *Map, weak bool) {
 		if d.IsValue() || stored.IsValue() {
 			m.ignore(key)
 		}
-		s.noteVisible(m, key, d.Entry, stored)
+		s.reportVisible(m, key, d.Entry, stored)
 		s.report(Event{Kind: DraftIgnored, Map: m, Key: key, Before: d.Entry})
 	}
 	m.drafts = nil
@@ -105,8 +107,8 @@ func (m *Map) ToSave(key string) *Entry {
 	return e
 }
 
-// AllToSave returns the results of ToSave for all keys. Later changes of the map
-// do not affect what is stored of them.
+// AllToSave returns the results of ToSave for all keys. Later changes of the
+// map do not affect what is stored of them.
 func (m *Map) AllToSave() []*Entry {
 	all := make([]*Entry, 0, m.table.stored)
 	for e := range m.table.all {

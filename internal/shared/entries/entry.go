@@ -21,24 +21,25 @@ const (
 	Overhead = 160
 )
 
-// Entry is the latest known version of a key: a value or a tombstone. The
-// fields in the first group never change while the entry is stored.
+// Entry is the latest known version of a key: a value or a tombstone. While it
+// is stored, only its Store changes it, and never the fields in the first
+// group.
 type Entry struct {
-	Key, Value, Writer string
-	Version            uint64
-	Hash               uint64        // see computeHash; it stays when the entry expires
-	TTL                time.Duration // its lifetime; 0: does not expire
+	Key, Value, Writer string        // Value is empty if it is Deleted or Expired
+	Version            uint64        // below MaxVersion: see order.go
+	Hash               uint64        // of key, value, writer and version; it stays when the entry expires
+	TTL                time.Duration // its lifetime; 0: does not expire, and is no tombstone
 	Written            time.Duration // when it was written, as Time.Now; 0 if it was received without its age
 	Deleted            bool          // it is a tombstone
-	Expired            bool          // its lifetime is over: it has no value, and is neither sent nor counted in digests
+	Expired            bool          // its lifetime is over: it is not offered to others, nor counted in digests
 	Estimated          bool          // its age contains a time measured by the system clock, which may be wrong
 
-	Covers   bool  // an older value of the key may outlive it: see expire.go
-	isDraft  bool  // see draft.go
+	Covers   bool  // an older value of the key may outlive it, so the key is remembered for longer
+	isDraft  bool  // it is in Map.drafts, not in the table, and Version is the time of the call
 	Replaced bool  // it is not stored any more
-	deadline int32 // 1 + its position in a deadlines heap, or 0
-	memoSize int32
-	memo     any // see Store.SetMemo
+	deadline int32 // 1 + its position in Store.ends or Store.forgets, or 0
+	memoSize int32 // the memory of memo in bytes
+	memo     any   // the decoded value, or nil
 }
 
 // Size returns the memory that the entry takes, in bytes. e may be nil.

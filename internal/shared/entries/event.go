@@ -27,8 +27,9 @@ const (
 	Dropped                       // data was discarded
 )
 
-// maxReusedEvents is the capacity above which the queue of events is not reused.
-// Only thousands of lifetimes that end at once, or of drafts, exceed it.
+// maxReusedEvents is the capacity above which the queue of events is not
+// reused. Only thousands of lifetimes that end at once, or of drafts, exceed
+// it.
 const maxReusedEvents = 1024
 
 // events is a queue.

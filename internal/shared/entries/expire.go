@@ -9,10 +9,10 @@ package entries
 // may have written one. Otherwise the key is remembered for a minute, which
 // is enough for messages on their way.
 //
-// A key is remembered in one of two forms. A tombstone is compared and sent like
-// a value, so new members learn of it. An expired entry is known only to its
-// member, so it can be removed when memory is scarce. If it meets an older value,
-// it becomes a tombstone again: see Store.defend and Store.Revive.
+// A key is remembered in one of two forms. A tombstone is compared and sent
+// like a value, so new members learn of it. An expired entry is known only to
+// its member, so it can be removed when memory is scarce. If it meets an older
+// value, it becomes a tombstone again: see Store.defend and Store.Revive.
 
 import "time"
 
@@ -47,8 +47,8 @@ func (e *Entry) absentSince() time.Duration {
 	return e.End()
 }
 
-// retention returns how long an entry is kept after its lifetime, to reject older
-// versions that arrive late.
+// retention returns how long an entry is kept after its lifetime, to reject
+// older versions that arrive late.
 func retention(e *Entry) time.Duration {
 	if e.Deleted {
 		return max(ShortTTL, e.TTL/8)
@@ -80,8 +80,8 @@ func (s *Store) expire() {
 			s.setExpired(m, e)
 		}
 	}
-	for s.quiet.next() <= s.now {
-		if m, e := s.quiet[0].owner, s.quiet[0].entry; s.mustRemember(m, e) {
+	for s.forgets.next() <= s.now {
+		if m, e := s.forgets[0].owner, s.forgets[0].entry; s.mustRemember(m, e) {
 			s.remember(m, e)
 		} else {
 			s.forget(m, e)
@@ -107,15 +107,15 @@ func (s *Store) remember(m *Map, e *Entry) {
 		e = s.setExpired(m, e)
 	}
 	e.Covers = true
-	s.quiet.remove(e)
-	s.quiet.add(e.absentSince()+s.TombstoneTTL, m, e)
+	s.forgets.remove(e)
+	s.forgets.add(e.absentSince()+s.TombstoneTTL, m, e)
 }
 
 // Tombstone returns a tombstone with the version of e. So all members make the
 // same one.
 //
-// If the age of a value is estimated, the tombstone has no writer. So it replaces
-// older versions, but not the same value on members that know its age.
+// If the age of a value is estimated, the tombstone has no writer. So it
+// replaces older versions, but not the same value on members that know its age.
 func (e *Entry) Tombstone(since, ttl time.Duration) *Entry {
 	t := &Entry{Key: e.Key, Writer: e.Writer, Version: e.Version, Deleted: true, TTL: ttl, Written: since}
 	if e.Estimated {
@@ -124,7 +124,8 @@ func (e *Entry) Tombstone(since, ttl time.Duration) *Entry {
 	return t
 }
 
-// setExpired replaces an entry by one without a value that is not sent any more.
+// setExpired replaces an entry by one without a value that is not sent any
+// more.
 func (s *Store) setExpired(m *Map, e *Entry) *Entry {
 	if e.Deleted && e.TTL >= s.TombstoneTTL {
 		s.NoteForgotten(m, e.Version)
@@ -137,8 +138,9 @@ func (s *Store) setExpired(m *Map, e *Entry) *Entry {
 	return expired
 }
 
-// Revive turns the expired changes of this member into tombstones if another member
-// has other entries for their keys. Otherwise a handover would leave them out.
+// Revive turns the expired changes of this member into tombstones if another
+// member has other entries for their keys. Otherwise a handover would leave
+// them out.
 func (s *Store) Revive(m *Map, theirs []Hashes) {
 	for _, h := range theirs {
 		for e := range m.WithKeyHash(h.Key) {
@@ -158,8 +160,8 @@ func (s *Store) forget(m *Map, e *Entry) {
 }
 
 // RestoreLifetime corrects the age of a restored entry. shift turns the running
-// time of the records into Time.Now. stopped is how long no process of this member
-// was running.
+// time of the records into Time.Now. stopped is how long no process of this
+// member was running.
 func (e *Entry) RestoreLifetime(shift, now, stopped time.Duration) {
 	if e.TTL == 0 {
 		return
@@ -176,9 +178,13 @@ func (e *Entry) RestoreLifetime(shift, now, stopped time.Duration) {
 	}
 }
 
-// Forgotten returns the highest version of a deletion that this or another member
-// has forgotten. An entry up to this version may have been deleted.
+// Forgotten returns the highest version of a deletion that this or another
+// member has forgotten. An entry up to this version may have been deleted.
 func (m *Map) Forgotten() uint64 { return m.forgotten }
+
+// RestoreForgotten sets the result of Forgotten to what a previous process has
+// stored.
+func (m *Map) RestoreForgotten(version uint64) { m.forgotten = version }
 
 // NoteForgotten records that a member has forgotten a deletion.
 func (s *Store) NoteForgotten(m *Map, version uint64) {

@@ -75,9 +75,9 @@ func (m *Map) Lookup(key string) (v Value, deleted bool) {
 	return e.export(), !e.IsValue()
 }
 
-// SetMemo stores v.Memo with the value of a key, if that is still v.Data. Get returns
-// it until the key changes. Package cluster keeps decoded values there. All memos
-// together take up to MaxBytes; size is the memory of this one.
+// SetMemo stores v.Memo with the value of a key, if that is still v.Data. Get
+// returns it until the key changes. Package cluster keeps decoded values there.
+// All memos together take up to MaxBytes; size is the memory of this one.
 func (s *Store) SetMemo(m *Map, key string, v Value, size int) {
 	if e := m.visible(key); s.HasRoomForMemo(size) && e.IsValue() && e.memo == nil && e.Value == v.Data {
 		e.memo, e.memoSize = v.Memo, int32(size)

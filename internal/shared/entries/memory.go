@@ -24,8 +24,8 @@ func (u *memory) add(m *Map, e *Entry, n int) {
 // Size returns the memory of all entries in bytes.
 func (s *Store) Size() int { return s.memory.all }
 
-// Used returns the part of Size that counts against MaxBytes: expired entries give
-// way to new ones.
+// Used returns the part of Size that counts against MaxBytes: expired entries
+// give way to new ones.
 func (s *Store) Used() int { return s.memory.all - s.memory.expired }
 
 // makeRoom reports whether the entries may grow by so many bytes without
@@ -37,8 +37,8 @@ func (s *Store) makeRoom(growth, limit int) bool {
 	if s.Used()+growth > limit {
 		return false
 	}
-	for s.memory.all+growth > s.MaxBytes && len(s.quiet) > 0 {
-		oldest := s.quiet[0]
+	for s.memory.all+growth > s.MaxBytes && len(s.forgets) > 0 {
+		oldest := s.forgets[0]
 		if oldest.entry.Covers {
 			s.drop("tombstone of an expired key: the store is full")
 		}

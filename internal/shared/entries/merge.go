@@ -2,11 +2,9 @@ package entries
 
 import "time"
 
-const (
-	// MaxSkew is how much later a lifetime may end on another member: an age
-	// does not include the time in transit.
-	MaxSkew = 5 * time.Second
-)
+// MaxSkew is how much later a lifetime may end on another member: an age does
+// not include the time in transit.
+const MaxSkew = 5 * time.Second
 
 // Outcome is what has become of a received entry.
 type Outcome uint8
@@ -19,8 +17,8 @@ const (
 )
 
 // Merge stores a received entry if it is newer than the known one. Received
-// entries may fill twice MaxBytes, because several members may use the last room
-// at the same time.
+// entries may fill twice MaxBytes, because several members may use the last
+// room at the same time.
 func (s *Store) Merge(m *Map, e *Entry) Outcome {
 	old := m.table.find(e.Key)
 	switch {
@@ -46,7 +44,7 @@ func (s *Store) Merge(m *Map, e *Entry) Outcome {
 	case m.Kind == KindTopic:
 		s.report(Event{Kind: Arriving, Map: m, Key: e.Key, After: e})
 	}
-	if old.IsValue() && old.IsWeak() && old.Writer == s.Self && m.Writes != WriteOrdinary && !s.Restored && m.drafts[e.Key] == nil {
+	if s.isOwnWeakValue(m, old) && m.drafts[e.Key] == nil {
 		m.ignore(e.Key)
 	}
 	s.Set(m, e)
@@ -57,8 +55,14 @@ func (s *Store) Merge(m *Map, e *Entry) Outcome {
 	return Stored
 }
 
-// hasEndedTooEarly reports whether old has expired by an estimated age, although
-// it is still the value e on another member.
+// isOwnWeakValue reports whether an entry, which may be nil, is a value that
+// this process has written while it was alone and had no data.
+func (s *Store) isOwnWeakValue(m *Map, e *Entry) bool {
+	return e.IsValue() && e.IsWeak() && e.Writer == s.Self && m.Writes != WriteOrdinary && !s.Restored
+}
+
+// hasEndedTooEarly reports whether old has expired by an estimated age,
+// although it is still the value e on another member.
 func (old *Entry) hasEndedTooEarly(e *Entry) bool {
 	return old.Expired && old.Estimated && !e.Deleted && e.Version == old.Version && e.Writer == old.Writer
 }
@@ -83,8 +87,9 @@ func (s *Store) defend(m *Map, old, received *Entry) Outcome {
 
 // reassert overrides a received entry about this member in a member map. Either
 // a previous process with the same name has written it, or others have deleted
-// the value because they considered this member dead. reassert writes the current
-// value again with a higher version, or deletes the key if there is none.
+// the value because they considered this member dead. reassert writes the
+// current value again with a higher version, or deletes the key if there is
+// none.
 func (s *Store) reassert(m *Map, own, received *Entry) {
 	e := &Entry{Key: s.Self, Writer: s.Self, Version: OrdinaryVersion(s.wall, s.Self, received), Written: s.now}
 	if own.IsValue() {

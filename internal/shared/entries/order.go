@@ -17,11 +17,12 @@ const (
 	// MaxAhead is how far a received version may be ahead of the local clock:
 	// 100 years. A member whose clock was reset to 1970 therefore still accepts
 	// the versions of others. A forged version within this limit is far below
-	// maxVersion, so it can be replaced by a higher one.
+	// MaxVersion, so it can be replaced by a higher one.
 	MaxAhead = 100 * 365 * 24 * 3600 * 1e6
 	// seenStep is the least difference between the versions of an ordinary
 	// change and of another member's entry that it replaces. So the change wins
-	// over weak changes of that entry, even if the clock of its writer is behind.
+	// over weak changes of that entry, even if the clock of its writer is
+	// behind.
 	seenStep = 1000
 )
 
@@ -58,8 +59,8 @@ func OrdinaryVersion(wall uint64, writer string, old *Entry) uint64 {
 }
 
 // weakVersion returns the version of a change that must replace old, which may
-// be nil, but no ordinary change that its writer has not seen. Of two weak values
-// the older one wins, because it is more likely to be in use.
+// be nil, but no ordinary change that its writer has not seen. Of two weak
+// values the older one wins, because it is more likely to be in use.
 func weakVersion(wall uint64, old *Entry) uint64 {
 	if old != nil {
 		return min(old.Version+1, MaxVersion-1)

@@ -20,7 +20,8 @@ func (p *preview) add(key string) {
 		return
 	}
 	i, _ := slices.BinarySearch(p.keys, key)
-	if p.keys = slices.Insert(p.keys, i, key); len(p.keys) > p.capacity {
+	p.keys = slices.Insert(p.keys, i, key)
+	if len(p.keys) > p.capacity {
 		p.keys, p.isAll = p.keys[:p.capacity], false
 	}
 }
@@ -33,8 +34,8 @@ func (p *preview) remove(key string) {
 }
 
 // FirstKeys returns the n lowest keys, sorted. They are valid until the next
-// input. It visits all keys only in its first call, when more than half of
-// the keys that it knew were deleted, or for thousands of keys. FirstKeys changes
+// input. It visits all keys only in its first call, when more than half of the
+// keys that it knew were deleted, or for thousands of keys. FirstKeys changes
 // the map.
 func (m *Map) FirstKeys(n int) []string {
 	n = min(max(n, 0), m.values)
@@ -56,7 +57,8 @@ func (m *Map) lowestKeys(n int) (keys []string) {
 		if sorted && key > keys[n-1] {
 			continue
 		}
-		if keys = append(keys, key); len(keys) == 2*n {
+		keys = append(keys, key)
+		if len(keys) == 2*n {
 			slices.Sort(keys)
 			keys, sorted = keys[:n], true
 		}

@@ -11,8 +11,9 @@ const Never = time.Duration(math.MaxInt64)
 // Time is the time of an input, such as a call of the application or a message
 // of another member.
 type Time struct {
-	// Now is the time since the Member was created, including the time for which
-	// the computer was suspended. Changes of the system clock do not affect it.
+	// Now is the time since the member has started, including the time for
+	// which the computer was suspended. Changes of the system clock do not
+	// affect it.
 	Now time.Duration
 	// Wall is the system clock, in microseconds since 1970. It may be wrong.
 	Wall uint64
@@ -38,20 +39,20 @@ type Store struct {
 	caution Caution       // of the latest Advance
 	memory  memory
 	ends    deadlines // of the lifetimes of all entries that have not expired
-	quiet   deadlines // until which the expired entries are kept
+	forgets deadlines // until which the expired entries are kept
 	seq     uint64    // of the latest topic message of the application
 	events  events
 }
 
-// Advance sets the time for the following calls, and ends the lifetimes that are
-// over.
+// Advance sets the time for the following calls, and ends the lifetimes that
+// are over.
 func (s *Store) Advance(t Time, c Caution) {
 	s.now, s.wall, s.caution = t.Now, t.Wall, c
 	s.expire()
 }
 
 // Next returns when Advance must be called next, or Never.
-func (s *Store) Next() time.Duration { return min(s.ends.next(), s.quiet.next()) }
+func (s *Store) Next() time.Duration { return min(s.ends.next(), s.forgets.next()) }
 
 // publish stores a change that the others must receive.
 func (s *Store) publish(m *Map, e *Entry) {
@@ -72,14 +73,14 @@ func (s *Store) Set(m *Map, e *Entry) {
 		s.release(m, old)
 	}
 	s.retain(m, e)
-	s.noteStored(m, e.Key, old, e)
+	s.reportStored(m, e.Key, old, e)
 }
 
 // Remove removes an entry without leaving a tombstone.
 func (s *Store) Remove(m *Map, e *Entry) {
 	s.release(m, e)
 	m.table.remove(KeyHash(e.Key), e.Key)
-	s.noteStored(m, e.Key, e, nil)
+	s.reportStored(m, e.Key, e, nil)
 }
 
 // retain counts the memory of a new entry, and sets its timer.
@@ -87,7 +88,7 @@ func (s *Store) retain(m *Map, e *Entry) {
 	s.memory.add(m, e, 1)
 	switch {
 	case e.Expired:
-		s.quiet.add(e.End()+retention(e), m, e)
+		s.forgets.add(e.End()+retention(e), m, e)
 	case e.TTL > 0:
 		s.ends.add(e.End(), m, e)
 	}
@@ -98,24 +99,24 @@ func (s *Store) release(m *Map, e *Entry) {
 	s.memory.add(m, e, -1)
 	e.Replaced = true
 	if e.Expired {
-		s.quiet.remove(e)
+		s.forgets.remove(e)
 	} else {
 		s.ends.remove(e)
 	}
 }
 
-// noteStored is called when the entry of a key has changed. before or after may
-// be nil.
-func (s *Store) noteStored(m *Map, key string, before, after *Entry) {
+// reportStored is called when the entry of a key has changed. before or after
+// may be nil.
+func (s *Store) reportStored(m *Map, key string, before, after *Entry) {
 	s.report(Event{Kind: Changed, Map: m, Key: key, Before: before, After: after})
 	if m.drafts[key] == nil {
-		s.noteVisible(m, key, before, after)
+		s.reportVisible(m, key, before, after)
 	}
 }
 
-// noteVisible is called when the entry that the application sees has changed.
+// reportVisible is called when the entry that the application sees has changed.
 // before or after may be nil.
-func (s *Store) noteVisible(m *Map, key string, before, after *Entry) {
+func (s *Store) reportVisible(m *Map, key string, before, after *Entry) {
 	had, has := before.IsValue(), after.IsValue()
 	if had {
 		m.values, m.bytes = m.values-1, m.bytes-len(key)-len(before.Value)

@@ -10,8 +10,8 @@ import (
 const BucketSize = 16
 
 // table holds the entries of a map, ordered by the hashes of their keys. It
-// keeps a digest of each bucket up to date, so that a comparison visits only the
-// entries in buckets that differ. The zero value is an empty table.
+// keeps a digest of each bucket up to date, so that a comparison visits only
+// the entries in buckets that differ. The zero value is an empty table.
 type table struct {
 	buckets []bucket // 2^bits, by the first bits of the hash of the key
 	bits    int
@@ -90,7 +90,7 @@ func (t *table) withHash(keyHash uint64) []slot {
 }
 
 // put stores an entry in the place of that with the same key, which it returns.
-// keyHash is the Hash of the key.
+// keyHash is the KeyHash of the key.
 func (t *table) put(keyHash uint64, e *Entry) (old *Entry) {
 	if t.buckets == nil {
 		t.buckets = make([]bucket, 1)
@@ -102,7 +102,8 @@ func (t *table) put(keyHash uint64, e *Entry) (old *Entry) {
 	} else {
 		b.slots = slices.Insert(b.slots, i, slot{keyHash, e})
 	}
-	if t.add(b, e, 1); t.stored > BucketSize*len(t.buckets) {
+	t.add(b, e, 1)
+	if t.stored > BucketSize*len(t.buckets) {
 		t.resize(t.bits + 1)
 	}
 	return old
@@ -122,7 +123,9 @@ func (t *table) remove(keyHash uint64, key string) {
 // add adds an entry to the totals if n is 1, or subtracts it if n is -1.
 func (t *table) add(b *bucket, e *Entry, n int) {
 	t.stored += n
-	t.count += n * int(flag(!e.Expired))
+	if !e.Expired {
+		t.count += n
+	}
 	t.digest += uint64(n) * e.share()
 	b.digest += uint64(n) * e.share()
 }
@@ -170,8 +173,8 @@ func (t *table) digests(k int) []uint64 {
 	return digests
 }
 
-// selection yields the entries in the selected ones of 2^k buckets, in the order
-// of the hashes of their keys. It leaves out those that have expired.
+// selection yields the entries in the selected ones of 2^k buckets, in the
+// order of the hashes of their keys. It leaves out those that have expired.
 func (t *table) selection(k int, selected []bool) iter.Seq[slot] {
 	return func(yield func(slot) bool) {
 		for i, b := range t.buckets {

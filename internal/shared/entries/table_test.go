@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // TestTable compares a table that grows and shrinks with a Go map. Every three
@@ -14,7 +16,7 @@ func TestTable(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	var got table
 	want := make(map[int]*Entry)
-	hash := func(i int) uint64 { return Mix(uint64(i / 3)) }
+	hash := func(i int) uint64 { return hashing.Mix(uint64(i / 3)) }
 	for step := range 20_000 {
 		i := random.IntN(3000)
 		if step < 5000 || random.IntN(50) == 0 {

@@ -10,10 +10,11 @@ import (
 const (
 	// TopicTTL is how long topic messages are kept.
 	TopicTTL = time.Minute
-	// senderTTL is how long the latest expired message of a sender is remembered.
+	// senderTTL is how long the latest expired message of a sender is
+	// remembered.
 	senderTTL = time.Hour
-	// messageKeySize is the length of the key of a message: 8 bytes that identify
-	// the sending process, and 8 bytes with the sequence number.
+	// messageKeySize is the length of the key of a message: 8 bytes that
+	// identify the sending process, and 8 bytes with the sequence number.
 	messageKeySize = 16
 )
 
@@ -38,9 +39,10 @@ func SplitKey(key string) (sender, seq uint64) {
 	return binary.BigEndian.Uint64([]byte(key[:8])), binary.BigEndian.Uint64([]byte(key[8:]))
 }
 
-// Publish adds a message to a topic, and returns its sequence number. That is at
-// least the time in microseconds, so it still increases after a restart. All
-// topics together may use three quarters of MaxBytes, so that maps keep some room.
+// Publish adds a message to a topic, and returns its sequence number. That is
+// at least the time in microseconds, so it still increases after a restart. All
+// topics together may use three quarters of MaxBytes, so that maps keep some
+// room.
 func (s *Store) Publish(m *Map, process uint64, value string) (seq uint64, err error) {
 	isFull := s.memory.topics > 0 && s.memory.topics+Overhead+messageKeySize+len(value) > s.MaxBytes/4*3
 	if len(value) <= MaxValue && isFull {

@@ -15,7 +15,8 @@ var (
 	ErrTooLarge = errors.New("too large")
 )
 
-// WriteMode says what becomes of the changes that the application makes in a map.
+// WriteMode says what becomes of the changes that the application makes in a
+// map.
 type WriteMode uint8
 
 // The modes of writing.
@@ -36,9 +37,10 @@ func (s *Store) Put(m *Map, key, value string, ttl time.Duration) error {
 	return s.write(m, &Entry{Key: strings.Clone(key), Value: value, TTL: min(ttl, MaxTTL)}, s.MaxBytes)
 }
 
-// Delete removes a key. It leaves a tombstone even if the key is absent, because
-// an older value may be on its way. Only such a tombstone needs further memory,
-// for which there is a reserve. When that is used up, Delete returns ErrFull.
+// Delete removes a key. It leaves a tombstone even if the key is absent,
+// because an older value may be on its way. Only such a tombstone needs further
+// memory, for which there is a reserve. When that is used up, Delete returns
+// ErrFull.
 func (s *Store) Delete(m *Map, key string) error {
 	if len(key) > MaxKey {
 		return nil // no member can have it

@@ -39,8 +39,8 @@ func Encode(m *Message) []byte {
 	return b
 }
 
-// Decode decodes a message without its Prefix. The result refers to b. Its entries
-// are checked only when they are read.
+// Decode decodes a message without its Prefix. The result refers to b. Its
+// entries are checked only when they are read.
 func Decode(b []byte) (m Message, err error) {
 	r := &reader{b: b}
 	m.Kind = Kind(r.byte())
@@ -224,7 +224,8 @@ func Delayed(msg []byte, waited time.Duration) []byte {
 func (r *reader) waited() time.Duration { return time.Duration(r.uint32()) * time.Millisecond }
 
 func appendRef(b []byte, space entries.Ref) []byte {
-	if b = appendString(append(b, byte(space.Kind)), space.Name); space.Name == "" {
+	b = appendString(append(b, byte(space.Kind)), space.Name)
+	if space.Name == "" {
 		b = binary.LittleEndian.AppendUint32(b, space.ID)
 	}
 	return b

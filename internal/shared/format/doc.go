@@ -1,5 +1,5 @@
-// Package format encodes and decodes the messages and the stored records of shared
-// data. It has only bytes and plain structs, and decides nothing.
+// Package format encodes and decodes the messages and the stored records of
+// shared data. It has only bytes and plain structs, and decides nothing.
 //
 // # Messages
 //
@@ -24,38 +24,40 @@
 //
 // An item before … can occur several times, and flags say whether one in
 // brackets is present. An entry without a space belongs to that of the entry
-// before. waited, ttl and the age of an entry are in milliseconds. The keys of a
-// space are divided into 2^k buckets.
+// before. waited, ttl and the age of an entry are in milliseconds. The keys of
+// a space are divided into 2^k buckets.
 //
 // Strings are preceded by their length. Flags, kinds, states and k have 1 byte,
-// n and the numbers of buckets 2, waited, origins and identifiers 4, and digests,
-// hashes and processes 8, in little-endian order. All other numbers are varints.
+// n and the numbers of buckets 2, waited, origins and identifiers 4, and
+// digests, hashes and processes 8, in little-endian order. All other numbers
+// are varints.
 //
-// The kinds 1 to 7 are those of version 0.1.0: see older.go. Package cluster uses
-// 8, 9, and those from 32 on.
+// The kinds 1 to 7 are those of version 0.1.0: see older.go. Package cluster
+// uses 8, 9, and those from 32 on.
 //
 // # Records
 //
-// Records are what a member stores on disk: the entries of its maps. It does not
-// store member maps and topics, because their values belong to running
+// Records are what a member stores on disk: the entries of its maps. It does
+// not store member maps and topics, because their values belong to running
 // processes. Each record has changes of one map:
 //
 //	record  = running, wall, current, space, change…
 //	change  = entry | removed, space, key
 //	entry   = flags, space, version, [ttl, age], writer, key, value
 //
-// running is how long processes have been running with this data, and wall is the
-// system clock. The ages of the entries are valid at these times. current is
-// Age.Contact, 0 if the map is outdated, or NeverShared. space is the identifier of
-// the map. removed is a byte with the value flagRemoved. The entry of that key is
-// not stored any more. running and current are in milliseconds, and wall is in
-// microseconds since 1970. All three are varints.
+// running is how long processes have been running with this data, and wall is
+// the system clock. The ages of the entries are valid at these times. current
+// is Age.Contact, 0 if the map is outdated, or NeverShared. space is the
+// identifier of the map. removed is a byte with the value flagRemoved. The
+// entry of that key is not stored any more. running and current are in
+// milliseconds, and wall is in microseconds since 1970. All three are varints.
 //
-// The space originID has a single entry. Its value consists of the origin of the
-// data, the time since the latest contact with another member, and the difference
-// between the two times in Age, as varints. The times are in milliseconds. Then
-// follow the identifier and Map.Forgotten of each map in the same write. This
-// record is the last one of each write, so that it is never newer than the entries.
+// The space originID has a single entry. Its value consists of the origin of
+// the data, the time since the latest contact with another member, and the
+// difference between the two times in Age, as varints. The times are in
+// milliseconds. Then follow the identifier and Map.Forgotten of each map in the
+// same write. This record is the last one of each write, so that it is never
+// newer than the entries.
 //
 // Later records replace earlier ones. Records are never sent to other members.
 package format

@@ -7,14 +7,15 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
-// maxEntryHeader is an upper bound for the length of a broadcast with one entry,
-// without its strings.
+// maxEntryHeader is an upper bound for the length of a broadcast with one
+// entry, without its strings.
 const maxEntryHeader = 40
 
 // BroadcastHead is the length of a Broadcast without its entries.
 const BroadcastHead = len(Prefix) + 1
 
-// MaxLength returns an upper bound for the length of a Broadcast with one entry.
+// MaxLength returns an upper bound for the length of a Broadcast with one
+// entry.
 func MaxLength(space entries.Ref, e *entries.Entry) int {
 	return maxEntryHeader + len(space.Name) + len(e.Writer) + len(e.Key) + len(e.Value)
 }
@@ -83,8 +84,8 @@ func appendEntryBody(b []byte, e *entries.Entry, now time.Duration) []byte {
 	return appendString(appendString(appendString(b, e.Writer), e.Key), e.Value)
 }
 
-// entryBody is the reverse of appendEntryBody. If the entry is invalid, r.failed
-// is true afterwards.
+// entryBody is the reverse of appendEntryBody. If the entry is invalid,
+// r.failed is true afterwards.
 func (r *reader) entryBody(flags byte, now time.Duration) *entries.Entry {
 	e := &entries.Entry{Version: r.uvarint(), Deleted: flags&flagDeleted != 0}
 	if flags&flagTTL != 0 {

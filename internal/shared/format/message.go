@@ -29,18 +29,19 @@ const (
 
 // The limits of messages.
 const (
-	// MaxBatch is the size in bytes at which a message with entries is full. It is
-	// large enough for a stream to be efficient, and takes little time to merge.
+	// MaxBatch is the size in bytes at which a message with entries is full. It
+	// is large enough for a stream to be efficient, and takes little time to
+	// merge.
 	MaxBatch = 128 << 10
 	// MaxBucketBits limits the digests of buckets in a message to 32 KiB.
 	MaxBucketBits = 12
 	// MaxHashes limits the hashes of entries in a message to 8 MiB.
 	MaxHashes = 1 << 19
-	// MaxAudience is the highest number of spaces that a burst lists to select its
-	// receivers. One with more is for all members.
+	// MaxAudience is the highest number of spaces that a burst lists to select
+	// its receivers. One with more is for all members.
 	MaxAudience = 8
-	// MaxMessage is the maximum size of a received message in bytes. The longest
-	// one that a member sends has MaxHashes pairs of hashes.
+	// MaxMessage is the maximum size of a received message in bytes. The
+	// longest one that a member sends has MaxHashes pairs of hashes.
 	MaxMessage = 16*MaxHashes + 1<<16
 )
 
@@ -73,14 +74,15 @@ type Message struct {
 // answer has the same route in the other direction: see Message.Back.
 type Route struct {
 	To string // the name of the receiver; it is not encoded
-	// Stream is true if the message and its answers take streams, because packets
-	// may be lost.
+	// Stream is true if the message and its answers take streams, because
+	// packets may be lost.
 	Stream bool
-	// Token, unless 0, identifies a round of a handover. Its messages take streams.
+	// Token, unless 0, identifies a round of a handover. Its messages take
+	// streams.
 	Token uint64
 	// ToProcess, unless 0, is the only process that may use the message. Hashes
-	// cover only the buckets in which two processes differ. A restarted one would
-	// take them for all that it lacks.
+	// cover only the buckets in which two processes differ. A restarted one
+	// would take them for all that it lacks.
 	ToProcess uint64
 }
 
@@ -89,12 +91,12 @@ func (m *Message) Back() Route {
 	return Route{To: m.From, Stream: m.Stream, Token: m.Token, ToProcess: m.FromProcess}
 }
 
-// Plain returns the route for a message to the same member that is no step of the
-// same conversation.
+// Plain returns the route for a message to the same member that is no step of
+// the same conversation.
 func (r Route) Plain() Route { return Route{To: r.To, Stream: r.Stream} }
 
-// NeedsStream reports whether a packet is not good enough for the message, even if
-// it is short.
+// NeedsStream reports whether a packet is not good enough for the message, even
+// if it is short.
 func (m *Message) NeedsStream() bool { return m.Stream || m.Token != 0 || m.Kind == Burst }
 
 // Flags are those in the head of a message.
@@ -109,14 +111,14 @@ const (
 	IsComplete Flags = 0x01
 	// IsRefused in a receipt means that the sender could not store all entries.
 	IsRefused Flags = 0x10
-	// IsPartial means that these hashes, or those that they answer, leave out some
-	// entries, because there are more than MaxHashes.
+	// IsPartial means that these hashes, or those that they answer, leave out
+	// some entries, because there are more than MaxHashes.
 	IsPartial Flags = 0x20
-	// IsReply means that these hashes answer other hashes. The receiver then only
-	// requests entries and sends none.
+	// IsReply means that these hashes answer other hashes. The receiver then
+	// only requests entries and sends none.
 	IsReply Flags = 0x40
-	// WantsReply asks for the summary, digests or hashes of the receiver, even if
-	// they are equal. The receiver leaves the next step to the sender.
+	// WantsReply asks for the summary, digests or hashes of the receiver, even
+	// if they are equal. The receiver leaves the next step to the sender.
 	WantsReply Flags = 0x80
 )
 
@@ -132,8 +134,8 @@ type Range struct {
 // Age says how current the data of a member is.
 type Age struct {
 	// Origin is a random number that identifies the cluster from which the data
-	// comes. Clusters that never met cannot have deleted each other's entries. It
-	// is 0 in a new member, which adopts that of the first other one.
+	// comes. Clusters that never met cannot have deleted each other's entries.
+	// It is 0 in a new member, which adopts that of the first other one.
 	Origin  uint32
 	Contact time.Duration // how long the cluster had been running when the member was last in contact with another one
 	Total   time.Duration // how long members have been running with the data, even if each of them was alone

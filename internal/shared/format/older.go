@@ -38,9 +38,9 @@ const (
 	olderStateBits = 0x1f
 )
 
-// In digests, these identifiers stand in the place of those of spaces, with other
-// numbers in the place of digests. So does originID, with Age.Origin in the upper
-// half, and Age.Contact in seconds in the lower one.
+// In digests, these identifiers stand in the place of those of spaces, with
+// other numbers in the place of digests. So does originID, with Age.Origin in
+// the upper half, and Age.Contact in seconds in the lower one.
 var (
 	aloneID      = entries.FNV32("\x00alone")      // Age.Total − Age.Contact in seconds, unless it is small
 	incompleteID = entries.FNV32("\x00incomplete") // 0 or alsoCurrent; precedes the spaces that are not complete
@@ -51,7 +51,8 @@ var (
 // older members answer it.
 const alsoCurrent = 1
 
-// IsOlderField reports whether older members do not take id for that of a space.
+// IsOlderField reports whether older members do not take id for that of a
+// space.
 func IsOlderField(id uint32) bool {
 	return id == originID || id == aloneID || id == incompleteID || id == forgottenID
 }
@@ -87,8 +88,8 @@ const OlderEntryGrowth = 4
 // Notice is the Kind of an OlderMessage that announces a large value.
 const Notice Kind = olderNotice
 
-// OlderMessage is a Message with what only the older format has. Its spaces have
-// no names, and it has no token and no processes.
+// OlderMessage is a Message with what only the older format has. Its spaces
+// have no names, and it has no token and no processes.
 type OlderMessage struct {
 	Message
 	IsCutOff bool // the sender has compared no data for TombstoneTTL
@@ -111,8 +112,8 @@ var olderKinds = [...]Kind{
 	olderBuckets: Buckets, olderHashes: Hashes, olderWant: Want, olderNotice: Notice,
 }
 
-// EncodeOlder returns the bytes of a Broadcast, Requested, Digests, Buckets, Hashes
-// or Want in the older format, beginning with Prefix.
+// EncodeOlder returns the bytes of a Broadcast, Requested, Digests, Buckets,
+// Hashes or Want in the older format, beginning with Prefix.
 func EncodeOlder(m *OlderMessage) []byte {
 	b := append([]byte(Prefix), byte(slices.Index(olderKinds[:], m.Kind)))
 	if m.Kind == Broadcast || m.Kind == Requested {

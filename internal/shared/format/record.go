@@ -13,8 +13,8 @@ const (
 	flagRemoved = 0x80
 	// MaxRecord is the size in bytes at which a new record begins.
 	MaxRecord = 1 << 20
-	// NeverShared replaces the time in the records of a map that no other member
-	// has had.
+	// NeverShared replaces the time in the records of a map that no other
+	// member has had.
 	NeverShared = entries.MaxTTL
 )
 
@@ -40,9 +40,9 @@ type MapChanges struct {
 	Removed []string // keys that have no entry any more
 }
 
-// Map yields at least one record. An entry that this member has written is stored
-// with its age, as if it had the longest lifetime. After a long absence, the age
-// shows whether others can have known it.
+// Map yields at least one record. An entry that this member has written is
+// stored with its age, as if it had the longest lifetime. After a long absence,
+// the age shows whether others can have known it.
 func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		record := w.header(c.Space, c.Current)
@@ -66,9 +66,9 @@ func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 	}
 }
 
-// Origin returns the last record of a write. cutOff is the time since the latest
-// contact with another member. Of the digests of the maps in this write, it stores
-// only Forgotten.
+// Origin returns the last record of a write. cutOff is the time since the
+// latest contact with another member. Of the digests of the maps in this write,
+// it stores only Forgotten.
 func (w Recorder) Origin(own Age, cutOff time.Duration, written []Digest) []byte {
 	value := binary.AppendUvarint(nil, uint64(own.Origin))
 	value = binary.AppendUvarint(value, uint64(cutOff/time.Millisecond))

@@ -10,8 +10,9 @@ import (
 type Restorer struct {
 	Running time.Duration // of the latest record
 	Wall    uint64        // of the latest record
-	Maps    map[uint32]*StoredMap
-	Names   map[uint32]string
+	// Maps, Names and Forgotten are by the identifiers of the maps.
+	Maps  map[uint32]*StoredMap
+	Names map[uint32]string
 
 	HasOrigin bool          // false if a version before 0.1.0 has written the records
 	Age       Age           // of the latest record of originID

@@ -1,6 +1,7 @@
 // Package handover makes sure that another member has the changes of this one.
-// They are confirmed whenever a member turns out to have the same digest. While a
-// [Ticket] waits for that, a [Tracker] runs rounds of a comparison over a stream:
+// They are confirmed whenever a member turns out to have the same digest. While
+// a [Ticket] waits for that, a [Tracker] runs rounds of a comparison over a
+// stream:
 //
 //	this member                     the other member
 //	Digests, with a token      →
@@ -10,9 +11,9 @@
 //	Requested: what it lacks   →
 //	                           ←    a Receipt for each message
 //
-// For [Tracker.Confirm], any member with the space will do. [Tracker.Deliver] names
-// one.
+// For [Tracker.Confirm], any member with the space will do. [Tracker.Deliver]
+// names one.
 //
-// A member that is closing confirms nothing, because its data is about to be lost,
-// too.
+// A member that is closing confirms nothing, because its data is about to be
+// lost, too.
 package handover

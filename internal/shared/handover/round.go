@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// MinTimeout is how long a round first waits for an answer: more than a round
-	// trip between continents. It doubles with each attempt, up to maxTimeout,
-	// because the link may be slow.
+	// MinTimeout is how long a round first waits for an answer: more than a
+	// round trip between continents. It doubles with each attempt, up to
+	// maxTimeout, because the link may be slow.
 	MinTimeout = 500 * time.Millisecond
 	maxTimeout = 16 * time.Second
-	// Pause is the time after which a round that has failed is repeated. Somebody
-	// waits for it, so it only keeps a lasting failure from becoming a busy loop.
+	// Pause is the time after which a round that has failed is repeated.
+	// Somebody waits for it, so it only keeps a lasting failure from becoming a
+	// busy loop.
 	Pause = 100 * time.Millisecond
 )
 
@@ -36,8 +37,9 @@ type round struct {
 // Next returns when Tick is due, or entries.Never.
 func (t *Tracker) Next() time.Duration { return t.checkAt }
 
-// Tick begins the rounds that are due. It asks the same member about as many spaces
-// as possible. moreMembers is true if a member may be about to announce itself.
+// Tick begins the rounds that are due. It asks the same member about as many
+// spaces as possible. moreMembers is true if a member may be about to announce
+// itself.
 func (t *Tracker) Tick(now time.Duration, moreMembers bool) (msgs []format.Message) {
 	var asked []*peers.Peer // the receivers of msgs
 	token := t.newToken()
@@ -64,8 +66,8 @@ func (t *Tracker) Tick(now time.Duration, moreMembers bool) (msgs []format.Messa
 	return msgs
 }
 
-// removeNeedless ends the rounds that are not needed any more, and sets the timer
-// for the others.
+// removeNeedless ends the rounds that are not needed any more, and sets the
+// timer for the others.
 func (t *Tracker) removeNeedless() {
 	t.checkAt = entries.Never
 	t.active = slices.DeleteFunc(t.active, func(g *goal) bool {
@@ -84,8 +86,8 @@ func (t *Tracker) newToken() uint64 {
 	return t.token
 }
 
-// beginRound selects the member that shall confirm a goal. It returns nil if there
-// is none, or if the goal must wait.
+// beginRound selects the member that shall confirm a goal. It returns nil if
+// there is none, or if the goal must wait.
 func (t *Tracker) beginRound(now time.Duration, g *goal, preferred []*peers.Peer, token uint64, moreMembers bool) *peers.Peer {
 	r := g.round
 	delete(t.sending, r.to.Token)
@@ -108,8 +110,8 @@ func (t *Tracker) beginRound(now time.Duration, g *goal, preferred []*peers.Peer
 	return p
 }
 
-// chooseWitness returns a member that can confirm a goal, or nil. previous has not
-// answered in time, so it is the last choice.
+// chooseWitness returns a member that can confirm a goal, or nil. previous has
+// not answered in time, so it is the last choice.
 func (t *Tracker) chooseWitness(g *goal, preferred []*peers.Peer, previous string) *peers.Peer {
 	id := g.space.local.ID
 	suitable := func(p *peers.Peer) bool {
@@ -148,8 +150,8 @@ func (t *Tracker) failRound(r *round, next time.Duration) {
 	r.to.To = name
 }
 
-// RetryWith ends the rounds with a member that is gone or cannot be reached. The
-// next ones begin at the given time.
+// RetryWith ends the rounds with a member that is gone or cannot be reached.
+// The next ones begin at the given time.
 func (t *Tracker) RetryWith(name string, next time.Duration) {
 	for _, g := range t.active {
 		if g.round.to.To == name {
@@ -189,16 +191,16 @@ func (sp *Space) TokenFor(name string) uint64 {
 	return 0
 }
 
-// Restart ends the round that a route belongs to. The next one begins at the given
-// time.
+// Restart ends the round that a route belongs to. The next one begins at the
+// given time.
 func (t *Tracker) Restart(sp *Space, route format.Route, next time.Duration) {
 	if g := sp.find(route); g != nil {
 		t.endRound(g.round, next)
 	}
 }
 
-// ReceiveDigest takes the step after the digest of another member. ok is false if
-// that does not belong to a round.
+// ReceiveDigest takes the step after the digest of another member. ok is false
+// if that does not belong to a round.
 func (t *Tracker) ReceiveDigest(c *repair.Comparer, sp *Space, from format.Route, theirs format.State) (result repair.Result, ok bool) {
 	g := sp.find(from)
 	if g == nil {

@@ -19,8 +19,8 @@ type mark struct {
 	changes uint64
 }
 
-// Confirm returns a ticket for the unconfirmed changes in spaces of some kinds. Any
-// member may confirm them. The caller must Release the ticket.
+// Confirm returns a ticket for the unconfirmed changes in spaces of some kinds.
+// Any member may confirm them. The caller must Release the ticket.
 func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 	ticket := new(Ticket)
 	t.updateUnconfirmed(now)
@@ -32,8 +32,8 @@ func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 	return ticket
 }
 
-// Deliver returns a ticket for all entries, whoever has written them, of some maps.
-// Only the receiver can confirm them. The caller must Release the ticket.
+// Deliver returns a ticket for all entries, whoever has written them, of some
+// maps. Only the receiver can confirm them. The caller must Release the ticket.
 func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ticket {
 	ticket := new(Ticket)
 	for _, sp := range maps {
@@ -72,7 +72,8 @@ func (t *Tracker) Release(ticket *Ticket) {
 	t.removeNeedless()
 }
 
-// Progress returns a number that grows whenever the ticket comes closer to its end.
+// Progress returns a number that grows whenever the ticket comes closer to its
+// end.
 func (t *Ticket) Progress() (steps uint64) {
 	for _, mark := range t.marks {
 		steps += mark.goal.progress
@@ -80,8 +81,8 @@ func (t *Ticket) Progress() (steps uint64) {
 	return steps
 }
 
-// IsConfirmed reports whether all changes of the ticket are confirmed. Otherwise it
-// is waiting, or there was no member for some of them.
+// IsConfirmed reports whether all changes of the ticket are confirmed.
+// Otherwise it is waiting, or there was no member for some of them.
 func (t *Ticket) IsConfirmed() bool {
 	for range t.Unconfirmed {
 		return false
@@ -92,8 +93,8 @@ func (t *Ticket) IsConfirmed() bool {
 // Spaces returns the number of spaces that the ticket stands for.
 func (t *Ticket) Spaces() int { return len(t.marks) }
 
-// Waiting returns a space in which changes of the ticket are not confirmed although
-// there is a member for them, or nil.
+// Waiting returns a space in which changes of the ticket are not confirmed
+// although there is a member for them, or nil.
 func (t *Ticket) Waiting() *entries.Ref {
 	for ; t.done < len(t.marks); t.done++ {
 		if first := t.marks[t.done]; !first.goal.isReached(first.changes) {
@@ -103,8 +104,8 @@ func (t *Ticket) Waiting() *entries.Ref {
 	return nil
 }
 
-// Unconfirmed yields the spaces in which changes of the ticket are not confirmed,
-// whether or not there is a member for them.
+// Unconfirmed yields the spaces in which changes of the ticket are not
+// confirmed, whether or not there is a member for them.
 func (t *Ticket) Unconfirmed(yield func(*entries.Ref) bool) {
 	for _, mark := range t.marks {
 		if mark.goal.confirmed < mark.changes && !yield(&mark.goal.space.local.Ref) {

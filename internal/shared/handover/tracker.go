@@ -18,8 +18,8 @@ type Space struct {
 	isListed bool    // it is in Tracker.unconfirmed
 }
 
-// goal is that a member has the changes of a space. They are numbered from 1. For a
-// named receiver, each call of Deliver counts as one change.
+// goal is that a member has the changes of a space. They are numbered from 1.
+// For a named receiver, each call of Deliver counts as one change.
 type goal struct {
 	space     *Space
 	receiver  string // "": any member
@@ -41,8 +41,8 @@ func (sp *Space) goals(yield func(*goal) bool) {
 // isReached reports whether the changes up to some one need no further round.
 func (g *goal) isReached(changes uint64) bool { return max(g.confirmed, g.excused) >= changes }
 
-// Tracker knows which changes are confirmed, and runs the rounds for the others.
-// Its methods return the messages to send.
+// Tracker knows which changes are confirmed, and runs the rounds for the
+// others. Its methods return the messages to send.
 type Tracker struct {
 	roster     *peers.Roster
 	departures *peers.Departures
@@ -60,8 +60,9 @@ type Tracker struct {
 	answeredAt time.Duration    // when a round has last made a step
 }
 
-// NewTracker returns a tracker without spaces. It only reads roster and departures.
-// process is a random number, so that answers to a previous process do not count.
+// NewTracker returns a tracker without spaces. It only reads roster and
+// departures. process is a random number, so that answers to a previous process
+// do not count.
 func NewTracker(roster *peers.Roster, departures *peers.Departures, random *rand.Rand, process uint64) *Tracker {
 	return &Tracker{
 		roster: roster, departures: departures, random: random,
@@ -100,7 +101,8 @@ func (t *Tracker) NoteEqual(now time.Duration, sp *Space, name string) {
 // NoteProgress is called for a step that drafts wait for.
 func (t *Tracker) NoteProgress() { t.progress++ }
 
-// Progress returns a number that grows whenever a handover comes closer to its end.
+// Progress returns a number that grows whenever a handover comes closer to its
+// end.
 func (t *Tracker) Progress() uint64 { return t.progress }
 
 // list adds a space to the unconfirmed ones, unless it is among them.
@@ -111,9 +113,9 @@ func (t *Tracker) list(sp *Space) {
 	}
 }
 
-// updateUnconfirmed removes the spaces that need no handover from the list: those
-// that are confirmed, and, until the members change, those that nobody else has.
-// So the cost of a ticket does not grow with their number.
+// updateUnconfirmed removes the spaces that need no handover from the list:
+// those that are confirmed, and, until the members change, those that nobody
+// else has. So the cost of a ticket does not grow with their number.
 func (t *Tracker) updateUnconfirmed(now time.Duration) {
 	if t.recheck {
 		t.recheck = false

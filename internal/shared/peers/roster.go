@@ -31,7 +31,7 @@ func (p *Peer) MayHave(id uint32) bool { return p.Shares() && p.Lists(id) }
 type Roster struct {
 	Alive     map[string]*Peer
 	Strangers map[string]*Peer
-	Sharing   []*Peer        // in an order that depends only on the inputs
+	Sharing   []*Peer        // the other living ones, in an order that depends only on the inputs
 	holders   map[uint32]int // by space: how many of them list it
 	withMany  int            // how many of them list no spaces because they have too many
 	inZone    map[string]int // how many of them are in each zone
@@ -75,8 +75,8 @@ func (r *Roster) Update(p *Peer, a format.Announcement, ok bool) {
 	}
 }
 
-// count adds the spaces of a member to the totals if n is 1, or subtracts them if
-// n is -1.
+// count adds the spaces of a member to the totals if n is 1, or subtracts them
+// if n is -1.
 func (r *Roster) count(p *Peer, n int) {
 	if p.HasMany {
 		r.withMany += n
@@ -124,8 +124,8 @@ func (r *Roster) Choose(random *rand.Rand, suitable func(*Peer) bool) *Peer {
 	return nil
 }
 
-// ChooseNear is like Choose, but the member is in the given zone, except about once
-// among all members of that zone.
+// ChooseNear is like Choose, but the member is in the given zone, except about
+// once among all members of that zone.
 func (r *Roster) ChooseNear(random *rand.Rand, zone string, suitable func(*Peer) bool) *Peer {
 	if near := r.inZone[zone]; random.IntN(near+1) > 0 {
 		if p := r.Choose(random, func(p *Peer) bool { return p.Zone == zone && suitable(p) }); p != nil {

@@ -10,12 +10,13 @@ import (
 )
 
 // MaxWork is the number of entries and buckets that comparisons may visit in a
-// second. It limits the load that misbehaving members can cause to a fraction of
-// one processor.
+// second. It limits the load that misbehaving members can cause to a fraction
+// of one processor.
 const MaxWork = 4 << 20
 
-// MaxAnswer returns the size in bytes at which a member stops sending entries in
-// response to one message. The remaining entries follow in the next comparison.
+// MaxAnswer returns the size in bytes at which a member stops sending entries
+// in response to one message. The remaining entries follow in the next
+// comparison.
 func MaxAnswer(maxBytes int) int { return min(max(maxBytes/4, entries.MaxValue), 16<<20) }
 
 // Copy is this member's copy of a space, with the state of its comparisons.
@@ -48,7 +49,8 @@ func (local *Copy) message(kind format.Kind, to format.Route, f format.Flags) fo
 }
 
 // isReceivingBurst reports whether a comparison with a member would only find
-// entries that are on their way. isComplete is true if that member has the data.
+// entries that are on their way. isComplete is true if that member has the
+// data.
 func (local *Copy) isReceivingBurst(now time.Duration, isComplete bool) bool {
 	return !local.LacksData() && isComplete && local.Burst.delaysComparison(now)
 }
@@ -59,8 +61,8 @@ type Comparer struct {
 	Self      string
 	MaxAnswer int // see the function of this name
 	Now       time.Duration
-	// OnlyOwn is true while the entries that others have written must not be sent,
-	// because they may have been deleted long ago.
+	// OnlyOwn is true while the entries that others have written must not be
+	// sent, because they may have been deleted long ago.
 	OnlyOwn bool
 
 	work      int           // done since workSince: see MaxWork
@@ -118,7 +120,8 @@ func (c *Comparer) Buckets(local *Copy, to format.Route) Result {
 	return Result{Messages: []format.Message{msg}}
 }
 
-// ReceiveBuckets answers with the hashes of the entries in the buckets that differ.
+// ReceiveBuckets answers with the hashes of the entries in the buckets that
+// differ.
 func (c *Comparer) ReceiveBuckets(local *Copy, msg *format.Message) Result {
 	if !c.MayWork() {
 		return Result{Overloaded: true}
@@ -144,9 +147,9 @@ func (c *Comparer) ReceiveBuckets(local *Copy, msg *format.Message) Result {
 	return r
 }
 
-// Hashes returns a message with the hashes of the entries in the selected buckets.
-// If they are more than format.MaxHashes, it leaves out the last ones. If that cuts
-// a bucket, the other member may send entries that this one has.
+// Hashes returns a message with the hashes of the entries in the selected
+// buckets. If they are more than format.MaxHashes, it leaves out the last ones.
+// If that cuts a bucket, the other member may send entries that this one has.
 func (c *Comparer) Hashes(local *Copy, to format.Route, f format.Flags, buckets entries.Selection) format.Message {
 	msg := local.message(format.Hashes, to, f)
 	msg.Selection = buckets
@@ -163,8 +166,8 @@ func (c *Comparer) Hashes(local *Copy, to format.Route, f format.Flags, buckets 
 	return msg
 }
 
-// ReceiveHashes offers the entries that the sender lacks or has in another version,
-// and requests those that this member does. It changes msg.Hashes.
+// ReceiveHashes offers the entries that the sender lacks or has in another
+// version, and requests those that this member does. It changes msg.Hashes.
 func (c *Comparer) ReceiveHashes(local *Copy, msg *format.Message) Result {
 	if !c.MayWork() {
 		return Result{Overloaded: true}
@@ -179,8 +182,8 @@ func (c *Comparer) ReceiveHashes(local *Copy, msg *format.Message) Result {
 	return r
 }
 
-// offer returns the entries that the sender of hashes lacks, or only the hashes of
-// this member if they are many.
+// offer returns the entries that the sender of hashes lacks, or only the hashes
+// of this member if they are many.
 func (c *Comparer) offer(local *Copy, msg *format.Message) []format.Message {
 	lacking := c.Lacking(local, msg, largePull+1)
 	if msg.Flags.Has(format.WantsReply) || len(lacking) > largePull {
@@ -190,8 +193,8 @@ func (c *Comparer) offer(local *Copy, msg *format.Message) []format.Message {
 	return msgs
 }
 
-// Lacking returns up to limit entries in the selected buckets of a message that are
-// not among its hashes.
+// Lacking returns up to limit entries in the selected buckets of a message that
+// are not among its hashes.
 func (c *Comparer) Lacking(local *Copy, msg *format.Message, limit int) (lacking []*entries.Entry) {
 	c.work += local.NumBuckets()
 	theirs := msg.Hashes // both sides are sorted by the hashes of their keys

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// If this member lacks more than largePull entries, it requests them from one
-	// member at a time, so that they are not sent several times.
+	// If this member lacks more than largePull entries, it requests them from
+	// one member at a time, so that they are not sent several times.
 	largePull = 256
-	// pullTimeout is how long this member waits for hashes, or for the next of many
-	// requested entries. After that, it may ask another member. It is several round
-	// trips between continents.
+	// pullTimeout is how long this member waits for hashes, or for the next of
+	// many requested entries. After that, it may ask another member. It is
+	// several round trips between continents.
 	pullTimeout = time.Second
-	// maxPullTimeout limits the additional time that this member waits if the link
-	// is slow. Package cluster sends a value in at most 10 seconds.
+	// maxPullTimeout limits the additional time that this member waits if the
+	// link is slow. Package cluster sends a value in at most 10 seconds.
 	maxPullTimeout = 20 * time.Second
 )
 
@@ -50,8 +50,8 @@ func (p *pull) expect(now time.Duration, from string, complete bool) {
 func (p *pull) isRunning(now time.Duration) bool { return p.missing > 0 && now < p.until }
 
 // isWaiting reports whether this member should wait instead of asking other. If
-// other is complete, it is preferred to a member that is not, unless that one is
-// sending many entries.
+// other is complete, it is preferred to a member that is not, unless that one
+// is sending many entries.
 func (p *pull) isWaiting(now time.Duration, other string, complete, lacksData bool) bool {
 	if p.isRunning(now) {
 		return p.complete || !complete || p.from == other || p.missing > largePull
@@ -115,8 +115,9 @@ func (c *Comparer) want(local *Copy, msg *format.Message, wanted []entries.Hashe
 	return Result{Messages: []format.Message{request}}
 }
 
-// ReceiveWant sends the entries that another member requests. If one has expired
-// meanwhile, that member does not store it, but need not wait for it either.
+// ReceiveWant sends the entries that another member requests. If one has
+// expired meanwhile, that member does not store it, but need not wait for it
+// either.
 func (c *Comparer) ReceiveWant(local *Copy, msg *format.Message) (r Result) {
 	r.Messages, _ = c.Batches(local, msg.Back(), func(yield func(*entries.Entry) bool) {
 		for _, keyHash := range msg.Keys {
@@ -130,8 +131,8 @@ func (c *Comparer) ReceiveWant(local *Copy, msg *format.Message) (r Result) {
 	return r
 }
 
-// Batches returns messages of about format.MaxBatch bytes with entries for another
-// member. all is false if some were left out.
+// Batches returns messages of about format.MaxBatch bytes with entries for
+// another member. all is false if some were left out.
 func (c *Comparer) Batches(local *Copy, to format.Route, list iter.Seq[*entries.Entry]) (msgs []format.Message, all bool) {
 	var batch format.Entries
 	left, all := c.MaxAnswer, true
@@ -159,8 +160,9 @@ func (c *Comparer) Batches(local *Copy, to format.Route, list iter.Seq[*entries.
 	return msgs, all
 }
 
-// Arrive records that an entry has arrived, and reports whether it was a missing
-// one. After the last one, this member may have all entries of their sender.
+// Arrive records that an entry has arrived, and reports whether it was a
+// missing one. After the last one, this member may have all entries of their
+// sender.
 func (local *Copy) Arrive(now time.Duration, key string) (wasMissing bool, heard *Heard) {
 	p := &local.pull
 	if p.missing == 0 || !p.arrive(now, entries.KeyHash(key)) {
@@ -178,8 +180,8 @@ func (local *Copy) Arrive(now time.Duration, key string) (wasMissing bool, heard
 // IsPulling reports whether requested entries are arriving.
 func (local *Copy) IsPulling(now time.Duration) bool { return local.pull.isRunning(now) }
 
-// StopWaitingFor is called when a member has left. The entries that were requested
-// from it may be requested from another one at once.
+// StopWaitingFor is called when a member has left. The entries that were
+// requested from it may be requested from another one at once.
 func (local *Copy) StopWaitingFor(name string) {
 	if local.pull.from == name {
 		local.pull = pull{}

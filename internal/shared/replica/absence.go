@@ -1,16 +1,18 @@
 package replica
 
 // This file has the rule for long absences. Members forget deletions after
-// TombstoneTTL, so the entries of a member that was stopped or cut off for longer
-// may have been deleted.
+// TombstoneTTL, so the entries of a member that was stopped or cut off for
+// longer may have been deleted.
 //
-// The invariant: a member whose data is older than that of its own cluster by more
-// than TombstoneTTL passes on no entry that a forgotten deletion could have
-// replaced, unless it has written this entry itself after its last contact.
+// The invariant: a member whose data is older than that of its own cluster by
+// more than TombstoneTTL passes on no entry that a forgotten deletion could
+// have replaced, unless it has written this entry itself after its last
+// contact.
 //
-// To notice such an absence, members store the age of their data, and send it with
-// each summary and digests. The outdated member then discards these entries, and
-// receives those that still exist. Its folder keeps a copy: see Unsaved.
+// To notice such an absence, members store the age of their data, and send it
+// with each summary and digests. The outdated member then discards these
+// entries, and receives those that still exist. Its folder keeps a copy: see
+// Unsaved.
 
 import (
 	"math/rand/v2"
@@ -34,8 +36,8 @@ const (
 )
 
 // isOutdated reports whether a member with the age other may have forgotten
-// deletions that a member with the age a does not know. If both were alone, that
-// is the one that was stopped meanwhile.
+// deletions that a member with the age a does not know. If both were alone,
+// that is the one that was stopped meanwhile.
 func isOutdated(a, other format.Age, ttl time.Duration) bool {
 	ahead := other.Contact - a.Contact
 	return isRelated(a, other) && (ahead > ttl || ahead > -time.Minute && other.Total-a.Total > ttl)
@@ -66,7 +68,8 @@ func (a *absence) age(now time.Duration) format.Age {
 // isCutOff reports whether this member has compared no data for TombstoneTTL.
 func (a *absence) isCutOff(now time.Duration) bool { return now-a.comparedAt > a.ttl }
 
-// needsContact reports whether this member does not know if its data is current.
+// needsContact reports whether this member does not know if its data is
+// current.
 func (a *absence) needsContact(now time.Duration) bool {
 	return a.suspended || now-a.comparedAt > contactInterval
 }
@@ -116,17 +119,18 @@ func (a *absence) meet(now time.Duration, theirs format.Age, random *rand.Rand) 
 		remaining, ending = theirs, own
 	}
 	if !related && ending.Contact-remaining.Contact > time.Minute {
-		// The other members with the remaining origin would seem outdated. To lower
-		// the contact instead is not safe, because older members keep the higher one.
+		// The other members with the remaining origin would seem outdated. To
+		// lower the contact instead is not safe, because older members keep the
+		// higher one.
 		own.Origin = random.Uint32() | 1
 	}
 	a.atStart = format.Age{Origin: own.Origin, Contact: max(own.Contact, theirs.Contact), Total: max(own.Total, theirs.Total) - now}
 	a.comparedAt, a.suspended = now, false
 }
 
-// meet is called with the age of another member's data. It returns false if that
-// member is outdated. It must discard entries before the data is compared, so it
-// receives the age of this member's data.
+// meet is called with the age of another member's data. It returns false if
+// that member is outdated. It must discard entries before the data is compared,
+// so it receives the age of this member's data.
 func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 	own := m.absence.age(m.now)
 	if isOutdated(theirs, own, m.TombstoneTTL) {
@@ -138,7 +142,8 @@ func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 	}
 	m.absence.meet(m.now, theirs, m.Rand)
 	if m.absence.atStart.Contact-own.Contact > time.Minute {
-		// Beside the new age, restoreMap would take the stored maps for outdated.
+		// Beside the new age, restoreMap would take the stored maps for
+		// outdated.
 		for _, sp := range m.opened {
 			m.noteUnsavedSpace(sp)
 		}
@@ -150,7 +155,7 @@ func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 // The entries of topics expire, and those of member maps are removed with their
 // writers.
 func (m *Member) setOutdated() {
-	m.advanceAll() // removes the complete spaces from m.missing
+	m.concludeAll() // removes the complete spaces from m.missing
 	for _, sp := range m.opened {
 		switch {
 		case sp.Kind != Map:
@@ -187,8 +192,8 @@ func (m *Member) discard(sp *Space) {
 }
 
 // noteHolder is called when the directory may show that another member has a
-// space, which may be nil. If this member has been absent, the other one may have
-// opened it only meanwhile.
+// space, which may be nil. If this member has been absent, the other one may
+// have opened it only meanwhile.
 func (m *Member) noteHolder(sp *Space) {
 	if sp != nil && !sp.LacksData() && m.roster.AnyLists(sp.ID) && !m.absence.isCutOff(m.now) {
 		m.noteShared(sp)
@@ -210,8 +215,8 @@ func (m *Member) noteForgotten(sp *Space, version uint64) {
 }
 
 // countMaybeDeleted counts a received value that is older than TombstoneTTL and
-// missing here, although this member has the data. Probably both sides of a long
-// partition have kept running, and this side has deleted it.
+// missing here, although this member has the data. Probably both sides of a
+// long partition have kept running, and this side has deleted it.
 func (m *Member) countMaybeDeleted(sp *Space, e *entries.Entry) {
 	age := m.wall - min(m.wall, e.Version) // in microseconds, because the version is usually the time of writing
 	isOld := !e.IsWeak() && age > uint64(m.TombstoneTTL.Microseconds())

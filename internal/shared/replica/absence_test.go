@@ -20,9 +20,9 @@ func newForgetfulGroup(t *testing.T, n int, seed uint64) *group {
 	return newGroup(t, n, Map, withSeed(seed), withTombstoneTTL(testTTL))
 }
 
-// TestAbsences separates member 0 from the others several times. Meanwhile it runs,
-// is restarted, or is stopped at the beginning or later. Afterwards, each member
-// must have all keys that were written, and none that was deleted.
+// TestAbsences separates member 0 from the others several times. Meanwhile it
+// runs, is restarted, or is stopped at the beginning or later. Afterwards, each
+// member must have all keys that were written, and none that was deleted.
 func TestAbsences(t *testing.T) {
 	for seed := range uint64(longtest.Pick(10, 300)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playAbsences(newForgetfulGroup(t, 2+int(seed%2), seed)) })
@@ -47,7 +47,8 @@ func playAbsences(g *group) {
 		g.run(time.Minute)
 		put(1, fmt.Sprint("without m0 ", step))
 		for _, key := range keys {
-			// If each of two members runs alone, nobody knows which one is outdated.
+			// If each of two members runs alone, nobody knows which one is
+			// outdated.
 			if (len(g.members) > 2 || kind >= 2) && g.rand.IntN(3) == 0 {
 				g.delete(1, key)
 				want[key] = ""
@@ -117,8 +118,8 @@ func TestFirstMemberForgetsDeletion(t *testing.T) {
 	g.want("key", "")
 }
 
-// The members are upgraded while one of them is stopped. Their records do not say
-// which deletions they had forgotten.
+// The members are upgraded while one of them is stopped. Their records do not
+// say which deletions they had forgotten.
 func TestDeletedBeforeUpgrade(t *testing.T) {
 	g := newForgetfulGroup(t, 3, 1)
 	g.put(0, "deleted", "v")
@@ -159,8 +160,8 @@ func TestOnlySurvivorKeepsData(t *testing.T) {
 	}
 }
 
-// Members 0 and 1 are cut off, each alone. The deleted keys must not return, even
-// if the two meet each other and a new member first.
+// Members 0 and 1 are cut off, each alone. The deleted keys must not return,
+// even if the two meet each other and a new member first.
 func TestDeletedWhileCutOff(t *testing.T) {
 	for _, restart := range []string{"never", "at the beginning", "at the end", "stopped"} {
 		t.Run(restart, func(t *testing.T) {
@@ -202,8 +203,8 @@ func TestDeletedWhileCutOff(t *testing.T) {
 	}
 }
 
-// The only member with a map is stopped, and another one opens it meanwhile. That
-// one cannot have deleted the old entries.
+// The only member with a map is stopped, and another one opens it meanwhile.
+// That one cannot have deleted the old entries.
 func TestMapThatWasNotShared(t *testing.T) {
 	g := newForgetfulGroup(t, 2, 1)
 	open := func(i int) {
@@ -223,7 +224,8 @@ func TestMapThatWasNotShared(t *testing.T) {
 	g.want("old", "v")
 }
 
-// The folder of a young cluster is restored in an older one, which it has never met.
+// The folder of a young cluster is restored in an older one, which it has never
+// met.
 func TestRestartInOlderCluster(t *testing.T) {
 	young := newForgetfulGroup(t, 2, 2)
 	young.put(1, "young", "v")
@@ -240,8 +242,8 @@ func TestRestartInOlderCluster(t *testing.T) {
 	g.want("young", "v")
 }
 
-// newSeparateClusters returns n clusters that have never met. Cluster c consists of
-// the members 2c and 2c+1, which have not started yet.
+// newSeparateClusters returns n clusters that have never met. Cluster c
+// consists of the members 2c and 2c+1, which have not started yet.
 func newSeparateClusters(t *testing.T, n int, seed uint64) *group {
 	g := newForgetfulGroup(t, 2*n, seed)
 	for i := range g.members {
@@ -251,8 +253,9 @@ func newSeparateClusters(t *testing.T, n int, seed uint64) *group {
 	return g
 }
 
-// TestMerges starts the members of up to four clusters at random times, and merges
-// the clusters in random order. No member is absent, so none may discard anything.
+// TestMerges starts the members of up to four clusters at random times, and
+// merges the clusters in random order. No member is absent, so none may discard
+// anything.
 func TestMerges(t *testing.T) {
 	for seed := range uint64(longtest.Pick(20, 300)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playMerges(newSeparateClusters(t, 2+int(seed%3), seed)) })
@@ -301,9 +304,9 @@ func playMerges(g *group) {
 	g.want(name(0), "")
 }
 
-// A member of the older cluster is stopped during a merge. If the younger cluster
-// has had two members for longer, the origin changes, and that member discards
-// nothing. Otherwise the merge does not change whether it is outdated.
+// A member of the older cluster is stopped during a merge. If the younger
+// cluster has had two members for longer, the origin changes, and that member
+// discards nothing. Otherwise the merge does not change whether it is outdated.
 func TestAbsenceDuringMerge(t *testing.T) {
 	for _, wasAlone := range []bool{false, true} {
 		for _, absence := range []time.Duration{time.Minute, tooLong} {
@@ -337,8 +340,9 @@ func TestAbsenceDuringMerge(t *testing.T) {
 	}
 }
 
-// A new member is alone for longer than the cluster has had two members. That is
-// no merge of two clusters, so a member that returns too late is still outdated.
+// A new member is alone for longer than the cluster has had two members. That
+// is no merge of two clusters, so a member that returns too late is still
+// outdated.
 func TestAbsenceWhileLonerJoins(t *testing.T) {
 	g := newGroup(t, 3, Map, withTombstoneTTL(testTTL))
 	for i := range g.members {
@@ -361,8 +365,8 @@ func TestAbsenceWhileLonerJoins(t *testing.T) {
 	g.want("deleted", "")
 }
 
-// useOlderRule makes members treat the age of another cluster as those of commit
-// 499da43 do: they take the older origin, and always the higher age.
+// useOlderRule makes members treat the age of another cluster as those of
+// commit 499da43 do: they take the older origin, and always the higher age.
 func (g *group) useOlderRule(members []int) {
 	g.lose = func(from, to int, msg []byte) bool {
 		a, now := &g.members[to].absence, g.time(to).Now
@@ -379,7 +383,8 @@ func (g *group) useOlderRule(members []int) {
 }
 
 // Members 0 and 1 merge with a younger cluster that has had several members for
-// longer. That one must keep its entries, whichever members are of commit 499da43.
+// longer. That one must keep its entries, whichever members are of commit
+// 499da43.
 func TestMergeWithOlderMembers(t *testing.T) {
 	for _, older := range [][]int{{0}, {1}, {0, 1}, {1, 4}} {
 		for seed := range uint64(longtest.Pick(10, 200)) {
@@ -407,8 +412,9 @@ func TestMergeWithOlderMembers(t *testing.T) {
 	}
 }
 
-// A cluster merges with a much older one, and then stops. Its map has not changed
-// in the merge, and must not seem outdated beside the new age in the same folder.
+// A cluster merges with a much older one, and then stops. Its map has not
+// changed in the merge, and must not seem outdated beside the new age in the
+// same folder.
 func TestRestartAfterMerge(t *testing.T) {
 	g := newSeparateClusters(t, 2, 1)
 	g.start(0, nil)
@@ -439,8 +445,9 @@ func TestRestartAfterMerge(t *testing.T) {
 	g.want("k", "v")
 }
 
-// Two members are separated from the others, and later from each other. What they
-// have written since the forgotten deletion must remain, on whichever of them it is.
+// Two members are separated from the others, and later from each other. What
+// they have written since the forgotten deletion must remain, on whichever of
+// them it is.
 func TestCutOffTogether(t *testing.T) {
 	g := newForgetfulGroup(t, 5, 1)
 	g.put(0, "deleted", "v")
@@ -458,8 +465,8 @@ func TestCutOffTogether(t *testing.T) {
 	g.want("by m0", "v")
 }
 
-// Both sides of a long partition keep running. The deleted key returns, which must
-// be counted.
+// Both sides of a long partition keep running. The deleted key returns, which
+// must be counted.
 func TestReturnedValuesAreCounted(t *testing.T) {
 	g := newForgetfulGroup(t, 4, 1)
 	g.put(0, "k", "v")

@@ -1,8 +1,9 @@
 package replica
 
-// This file decides when a member has the data of a space, and asks for it until
-// then. It has the data when it has received the entries of a member that has
-// it. If there is none, because all members are new, it needs the entries of all.
+// This file decides when a member has the data of a space, and asks for it
+// until then. It has the data when it has received the entries of a member that
+// has it. If there is none, because all members are new, it needs the entries
+// of all.
 
 import (
 	"cmp"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
 	"github.com/memberlist/memberlist/internal/shared/peers"
@@ -18,14 +20,17 @@ import (
 
 const (
 	// minRequestPause and maxRequestPause are the first and the longest pause
-	// between two requests for missing data.
+	// between two requests for missing data. The first is about a round trip
+	// between continents.
 	minRequestPause = 250 * time.Millisecond
 	maxRequestPause = 4 * time.Second
 	// minAsked is the number of members that are asked first. If they lack
-	// entries, too, more are asked.
-	minAsked = 16
-	// answerTimeout is how long a member waits for another one that is alive, but
-	// does not answer. That member may share no data.
+	// entries, too, askedGrowth times as many are asked, so that the third
+	// request reaches 1,000 members.
+	minAsked    = 16
+	askedGrowth = 8
+	// answerTimeout is how long a member waits for another one that is alive,
+	// but does not answer. That member may share no data.
 	answerTimeout = 10 * time.Second
 )
 
@@ -38,7 +43,7 @@ type catchUp struct {
 // missing holds the spaces that are not complete, and the timer for requests.
 type missing struct {
 	spaces  []*Space // may contain some that are complete by now
-	recheck bool     // members have changed, so advanceAll must be called before the next change
+	recheck bool     // members have changed, so concludeAll must be called before the next change
 
 	checkAt   time.Duration // when tickCatchUp is due
 	requestAt time.Duration // when it may ask again
@@ -67,9 +72,10 @@ func (m *Member) restartCatchUp(sp *Space, s format.State) {
 	sp.State, sp.catchUp = s, catchUp{since: m.now}
 }
 
-// fetch asks for the data of a space that was just opened, if a member may have it.
+// fetch asks for the data of a space that was just opened, if a member may have
+// it.
 func (m *Member) fetch(sp *Space) {
-	if m.advance(sp) {
+	if m.conclude(sp) {
 		m.request([]*Space{sp}, minAsked)
 		m.missing.hurry(m.now)
 		m.missing.checkAt = min(m.missing.checkAt, m.now+minRequestPause)
@@ -83,9 +89,9 @@ func (m *Member) noteAnswer(name string) {
 	}
 }
 
-// noteHeard records that this member has all entries of another one. If that one
-// is complete, so is this one.
-func (m *Member) noteHeard(sp *Space, from string, isComplete bool) {
+// finishFetchFrom is called when this member has all entries of another one. If
+// that one is complete, so is this one.
+func (m *Member) finishFetchFrom(sp *Space, from string, isComplete bool) {
 	c := &sp.catchUp
 	switch {
 	case !sp.LacksData():
@@ -96,10 +102,11 @@ func (m *Member) noteHeard(sp *Space, from string, isComplete bool) {
 			c.heard = make(map[string]struct{})
 		}
 		c.heard[from] = struct{}{}
-		m.advance(sp)
+		m.conclude(sp)
 	}
 }
 
+// setComplete ends the catching up of a space, and publishes its drafts.
 func (m *Member) setComplete(sp *Space) {
 	if sp.State == format.Outdated { // no member that answers has newer entries
 		m.noteUnsavedSpace(sp)
@@ -183,11 +190,11 @@ func (m *Member) awaited(sp *Space) iter.Seq[*peers.Peer] {
 // HasData reports whether this member has the entries of a space that the other
 // members have, except those that do not answer. Its drafts are then published.
 func (m *Member) HasData(sp *Space) bool {
-	return !sp.LacksData() || m.phase == settled && !m.advance(sp)
+	return !sp.LacksData() || m.phase == settled && !m.conclude(sp)
 }
 
-// Found reports whether this member knows another one that shares data, or may be
-// about to, and whether it has all data of the others.
+// Found reports whether this member knows another one that shares data, or may
+// be about to, and whether it has all data of the others.
 func (m *Member) Found() (other, all bool) {
 	if len(m.roster.Sharing) == 0 {
 		return m.older.isSearching(), false
@@ -195,11 +202,11 @@ func (m *Member) Found() (other, all bool) {
 	return true, !slices.ContainsFunc(m.missing.spaces, (*Space).LacksData)
 }
 
-// advance draws the conclusion if a space lacks data, but no member is awaited.
-// It reports whether one is. During the search, further members may be found, so
-// there is no conclusion. The known ones are asked nevertheless, because their time
-// to answer is running.
-func (m *Member) advance(sp *Space) (waiting bool) {
+// conclude draws the conclusion if a space lacks data, but no member is
+// awaited. It reports whether one is. During the search, further members may be
+// found, so there is no conclusion. The known ones are asked nevertheless,
+// because their time to answer is running.
+func (m *Member) conclude(sp *Space) (waiting bool) {
 	if m.phase < started || !sp.LacksData() {
 		return false
 	}
@@ -223,11 +230,11 @@ func (m *Member) advance(sp *Space) (waiting bool) {
 	return false
 }
 
-// advanceAll calls advance for all spaces that lack data. It reports whether a
-// member is awaited.
-func (m *Member) advanceAll() (waiting bool) {
+// concludeAll calls conclude for all spaces that lack data. It reports whether
+// a member is awaited.
+func (m *Member) concludeAll() (waiting bool) {
 	for _, sp := range m.missing.spaces { // the directories come first
-		waiting = m.advance(sp) || waiting
+		waiting = m.conclude(sp) || waiting
 	}
 	m.missing.recheck = false
 	m.missing.spaces = slices.DeleteFunc(m.missing.spaces, func(sp *Space) bool { return !sp.LacksData() })
@@ -241,7 +248,7 @@ func (m *Member) tickCatchUp() {
 	if m.now < s.checkAt {
 		return
 	}
-	if waiting := m.advanceAll(); !waiting {
+	if waiting := m.concludeAll(); !waiting {
 		s.checkAt, s.asked = never, 0
 		return
 	}
@@ -250,7 +257,8 @@ func (m *Member) tickCatchUp() {
 		s.pause, s.asked = 0, 0
 	} else if m.now >= s.requestAt {
 		s.pause = min(max(2*s.pause, minRequestPause), maxRequestPause)
-		s.requestAt, s.asked = m.now+s.pause, max(minAsked, min(8*s.asked, len(m.roster.Alive)))
+		s.requestAt = m.now + s.pause
+		s.asked = max(minAsked, min(askedGrowth*s.asked, len(m.roster.Alive)))
 		m.request(s.spaces, s.asked)
 	}
 }
@@ -260,7 +268,7 @@ func (m *Member) request(spaces []*Space, n int) {
 	salt, ranks := m.Rand.Uint64(), make(map[*peers.Peer]uint64)
 	for _, sp := range spaces {
 		for p := range m.awaited(sp) {
-			ranks[p] = entries.Mix(entries.FNV64(p.Name) + salt) // random, but independent of the order of a Go map
+			ranks[p] = hashing.Mix(hashing.FNV(p.Name) + salt) // random, but independent of the order of a Go map
 		}
 	}
 	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peers.Peer) int { return cmp.Compare(ranks[a], ranks[b]) })
@@ -279,8 +287,8 @@ func (m *Member) request(spaces []*Space, n int) {
 	}
 }
 
-// greet introduces this member to one that has not announced itself. If that one
-// shares data, it answers with its digests.
+// greet introduces this member to one that has not announced itself. If that
+// one shares data, it answers with its digests.
 func (m *Member) greet(p *peers.Peer) {
 	to := m.ask(p)
 	m.sendAnnouncement(to)

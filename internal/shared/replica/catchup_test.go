@@ -11,8 +11,8 @@ import (
 )
 
 // Two new members have equal, empty maps. Neither may conclude that the map of
-// the cluster is empty, not even when the member with the data leaves after it has
-// served only the other one.
+// the cluster is empty, not even when the member with the data leaves after it
+// has served only the other one.
 func TestNewMembersWaitForData(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	g.put(0, "key", "value")
@@ -37,7 +37,8 @@ func TestNewMembersWaitForData(t *testing.T) {
 	g.want("key", "value")
 }
 
-// slowLink delays the long messages for member 1. They arrive one after the other.
+// slowLink delays the long messages for member 1. They arrive one after the
+// other.
 func (g *group) slowLink(perMessage time.Duration) {
 	var link [][]byte
 	delay := func(_, to int, msg []byte) bool {
@@ -134,7 +135,8 @@ func (g *group) finish(ticket *Ticket) bool {
 	return ticket.Waiting() == nil
 }
 
-// onlyHandovers loses everything except the messages of handovers and announcements.
+// onlyHandovers loses everything except the messages of handovers and
+// announcements.
 func onlyHandovers(_, _ int, encoded []byte) (lose bool) {
 	msg, _ := format.Decode(encoded[len(Prefix):])
 	if msg.Kind != format.Broadcast {
@@ -240,8 +242,8 @@ func TestClosingMembers(t *testing.T) {
 	}
 }
 
-// A silent seed delays the end of the search by more than answerTimeout. Members
-// that were never asked in that time must not count as silent.
+// A silent seed delays the end of the search by more than answerTimeout.
+// Members that were never asked in that time must not count as silent.
 func TestSlowSearch(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	g.put(0, "k", "v")
@@ -260,8 +262,9 @@ func TestSlowSearch(t *testing.T) {
 	}
 }
 
-// Hashes cover only the buckets that differed in the process that asked for them.
-// They can reach the next one, because a stream is tried again after a reset.
+// Hashes cover only the buckets that differed in the process that asked for
+// them. They can reach the next one, because a stream is tried again after a
+// reset.
 func TestHashesForPreviousProcess(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	g.fill(0, 1000, "value")

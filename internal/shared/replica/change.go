@@ -1,7 +1,7 @@
 package replica
 
-// This file passes changes to the entries.Store, and carries out what follows from
-// its events.
+// This file passes changes to the entries.Store, and carries out what follows
+// from its events.
 
 import (
 	"time"
@@ -38,7 +38,7 @@ func (m *Member) Publish(t Time, sp *Space, value string) (seq uint64, err error
 func (m *Member) beginChange(t Time) {
 	m.begin(t)
 	if m.missing.recheck {
-		m.advanceAll()
+		m.concludeAll()
 	}
 }
 
@@ -99,10 +99,10 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 	case entries.Changed:
 		m.noteUnsaved(sp, e.Key, erased)
 		if e.After != nil && !e.After.Expired {
-			m.noteChanged(sp)
+			m.compareSoon(sp)
 		}
 		if sp.isDirectory {
-			m.noteAnnouncement(e.Key)
+			m.updatePeer(e.Key)
 		}
 	case entries.Shown:
 		if !sp.isDirectory {
@@ -126,7 +126,7 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 	case entries.Forgot:
 		m.noteUnsavedSpace(sp)
 	}
-	m.older.noteEvent(sp, e)
+	m.older.handleEvent(sp, e)
 }
 
 // published sends a change of this member to the others.

@@ -1,7 +1,7 @@
 package replica
 
-// This file finds the spaces in which two members differ. Each step is taken only
-// if the one before has found a difference:
+// This file finds the spaces in which two members differ. Each step is taken
+// only if the one before has found a difference:
 //
 //	summary  one digest of all spaces that both have
 //	digests  one for each space
@@ -11,6 +11,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
 	"github.com/memberlist/memberlist/internal/shared/repair"
@@ -38,7 +39,7 @@ func (m *Member) summarize(spaces []*Space) (sum uint64) {
 		if sp.LacksData() {
 			sum += m.Process
 		}
-		sum += entries.Mix(sp.Digest()) * (entries.Mix(uint64(sp.ID)) | 1)
+		sum += hashing.Mix(sp.Digest()) * (hashing.Mix(uint64(sp.ID)) | 1)
 	}
 	return sum
 }
@@ -60,7 +61,7 @@ func (m *Member) receiveSummary(msg *format.Message) {
 	for _, sp := range spaces {
 		if sp.Count() > 0 { // otherwise the summary does not show that the sender has it
 			m.noteShared(sp)
-			m.noteEqual(sp, msg.From)
+			m.confirmEqual(sp, msg.From)
 		}
 	}
 	if msg.Flags.Has(format.WantsReply) {
@@ -79,8 +80,8 @@ func (m *Member) sendDigests(to format.Route, f format.Flags, list []format.Dige
 	m.send(format.Message{Kind: format.Digests, Route: to, Flags: f, Digests: list})
 }
 
-// receiveDigests compares the digests of another member with those of this one. If
-// the sender wants a reply, the next step is left to it.
+// receiveDigests compares the digests of another member with those of this one.
+// If the sender wants a reply, the next step is left to it.
 func (m *Member) receiveDigests(msg *format.Message) {
 	wantsReply := msg.Flags.Has(format.WantsReply)
 	reply := make([]format.Digest, len(msg.Digests))
@@ -101,8 +102,8 @@ func (m *Member) receiveDigests(msg *format.Message) {
 	}
 }
 
-// continueComparison takes the step after the digests: that of a handover if they
-// answer one.
+// continueComparison takes the step after the digests: that of a handover if
+// they answer one.
 func (m *Member) continueComparison(sp *Space, to format.Route, theirs format.State, differs bool) {
 	result, isHandover := m.handovers.ReceiveDigest(m.comparer(), sp.handover, to, theirs)
 	if !isHandover && differs {
@@ -111,8 +112,8 @@ func (m *Member) continueComparison(sp *Space, to format.Route, theirs format.St
 	m.apply(sp, result)
 }
 
-// noteEqual is called when another member has the same entries in a space.
-func (m *Member) noteEqual(sp *Space, name string) {
+// confirmEqual is called when another member has the same entries in a space.
+func (m *Member) confirmEqual(sp *Space, name string) {
 	sp.NoteEqual()
 	m.handovers.NoteEqual(m.now, sp.handover, name)
 }
@@ -121,7 +122,7 @@ func (m *Member) noteEqual(sp *Space, name string) {
 // their entries should be compared.
 func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (differs bool) {
 	if theirs.State == format.Absent || theirs.State == format.Outdated {
-		m.noteHeard(sp, from, false)
+		m.finishFetchFrom(sp, from, false)
 		return false
 	}
 	m.noteShared(sp)
@@ -133,11 +134,11 @@ func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (di
 		m.discard(sp)
 	}
 	if sp.Digest() != theirs.Sum {
-		m.noteChanged(sp)
+		m.compareSoon(sp)
 		return true
 	}
-	m.noteEqual(sp, from)
-	m.noteHeard(sp, from, theirs.State == format.Complete)
+	m.confirmEqual(sp, from)
+	m.finishFetchFrom(sp, from, theirs.State == format.Complete)
 	return false
 }
 
@@ -171,10 +172,10 @@ func (m *Member) apply(sp *Space, r repair.Result) {
 		m.drop("too many comparisons")
 	}
 	if r.Differs {
-		m.noteChanged(sp)
+		m.compareSoon(sp)
 	}
 	if r.Heard != nil {
-		m.noteHeard(sp, r.Heard.From, r.Heard.IsComplete)
+		m.finishFetchFrom(sp, r.Heard.From, r.Heard.IsComplete)
 	}
 }
 

@@ -36,8 +36,8 @@ func (m *Member) Unreachable() []string {
 	return m.departures.Unreachable(m.now, func(*peers.Departure) bool { return true })
 }
 
-// LastProfile returns the profile that a member had when it left or failed, or "" if
-// this member has not seen that.
+// LastProfile returns the profile that a member had when it left or failed, or
+// "" if this member has not seen that.
 func (m *Member) LastProfile(name string) string {
 	if d := m.departures.ByName[name]; d != nil {
 		return d.Profile
@@ -129,8 +129,8 @@ func dismissedTTL(ttl time.Duration) time.Duration {
 	return ttl.Truncate(time.Second) + dismissalMark
 }
 
-// isTombstoneOfAbsent reports whether an entry of a directory, which may be nil,
-// is the tombstone of a member that is expected back.
+// isTombstoneOfAbsent reports whether an entry of a directory, which may be
+// nil, is the tombstone of a member that is expected back.
 func isTombstoneOfAbsent(e *entries.Entry) bool {
 	return e != nil && e.Deleted && !e.Expired && e.TTL > entries.ShortTTL && e.TTL%time.Second != dismissalMark
 }
@@ -138,8 +138,8 @@ func isTombstoneOfAbsent(e *entries.Entry) bool {
 // isPresent reports whether a member is alive.
 func (m *Member) isPresent(name string) bool { return name == m.Self || m.roster.Alive[name] != nil }
 
-// showsAbsent reports whether an entry of a directory, which may be nil, is that
-// of a member that is gone and expected back.
+// showsAbsent reports whether an entry of a directory, which may be nil, is
+// that of a member that is gone and expected back.
 func (m *Member) showsAbsent(e *entries.Entry) bool {
 	if e == nil || m.isPresent(e.Key) {
 		return false
@@ -170,7 +170,8 @@ func (m *Member) Absent() (names []string) {
 
 // isAnyoneAbsent reports whether a member may return with changes that this one
 // does not know. That includes dismissed members, because their folders may
-// still exist. The directory is not stored, so after a restart it may lack some.
+// still exist. The directory is not stored, so after a restart it may lack
+// some.
 func (m *Member) isAnyoneAbsent() bool {
 	present := 1 + len(m.roster.Sharing)
 	return m.directory.Count() > present || m.older.wasInUse() || m.Store.Restored && m.now < m.TombstoneTTL

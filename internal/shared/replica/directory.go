@@ -10,10 +10,10 @@ import (
 
 const (
 	// JoinDelay is how long other members wait for a new member to announce
-	// itself in the directory.
+	// itself in the directory. Gossip usually needs a tenth of that.
 	JoinDelay = time.Second
 	// GoneTimeout is how long the values of a member that is gone remain in
-	// member maps.
+	// member maps. They outlast a restart or a short partition.
 	GoneTimeout = time.Minute
 	// directoryReserve is memory in bytes that only the directory may use.
 	// Without it, no member could join when the store is full.
@@ -48,8 +48,8 @@ func spaceIDs(spaces []*Space) string {
 	return string(ids)
 }
 
-// SetProfile sets a part of this member's announcement that only package cluster
-// interprets.
+// SetProfile sets a part of this member's announcement that only package
+// cluster interprets.
 func (m *Member) SetProfile(t Time, profile string) {
 	m.begin(t)
 	m.directory.profile = profile
@@ -83,7 +83,8 @@ func (m *Member) announce() {
 // setOwn sets this member's value in a directory, unless it has this value.
 func (m *Member) setOwn(sp *Space, value string) {
 	if old := sp.Find(m.Self); !old.IsValue() || old.Value != value {
-		m.publish(sp, &entries.Entry{Key: m.Self, Value: value, Writer: m.Self, Version: entries.OrdinaryVersion(m.wall, m.Self, old), Written: m.now})
+		version := entries.OrdinaryVersion(m.wall, m.Self, old)
+		m.publish(sp, &entries.Entry{Key: m.Self, Value: value, Writer: m.Self, Version: version, Written: m.now})
 	}
 }
 
@@ -97,9 +98,9 @@ func (m *Member) Announcement(name string) (a Announcement, ok bool) {
 	return a, ok
 }
 
-// noteAnnouncement is called when a member has joined, or its entry in a
+// updatePeer is called when a member has joined, or its entry in a
 // directory has changed.
-func (m *Member) noteAnnouncement(name string) {
+func (m *Member) updatePeer(name string) {
 	m.out.Announced = append(m.out.Announced, name)
 	p := m.roster.Alive[name]
 	if p == nil {
@@ -109,7 +110,7 @@ func (m *Member) noteAnnouncement(name string) {
 	m.roster.Update(p, a, ok)
 	m.tree = nil
 	if ok {
-		m.noteReturn(name, a.Process)
+		m.checkReturn(name, a.Process)
 		delete(m.departures.ByName, name)
 	}
 	m.missing.noteMembers(m.now)
@@ -120,7 +121,7 @@ func (m *Member) noteAnnouncement(name string) {
 	if a.Closing {
 		m.handovers.RetryWith(name, m.now)
 	}
-	m.older.noteMember(name)
+	m.older.updateMember(name)
 }
 
 // Joined records that a member of the cluster is alive.
@@ -130,14 +131,14 @@ func (m *Member) Joined(t Time, name string) {
 	}
 	m.begin(t)
 	if len(m.roster.Alive) == 0 {
-		m.noteFirstPeer()
+		m.checkFirstPeer()
 	}
 	m.roster.Join(name, m.now)
-	m.noteAnnouncement(name)
+	m.updatePeer(name)
 	p := m.roster.Alive[name]
 	p.HasClosed = p.Closing
 	m.missing.hurry(m.now)
-	m.planVisit(name)
+	m.planGreeting(name)
 }
 
 // Left records that a member of the cluster has left or failed. It is expected
@@ -155,7 +156,7 @@ func (m *Member) Left(t Time, name string) {
 	}
 	m.roster.Leave(p)
 	m.tree = nil
-	m.older.noteMember(name)
+	m.older.updateMember(name)
 	m.handovers.RetryWith(name, m.now)
 	if wasClosing {
 		m.Dismiss(t, name)
@@ -186,8 +187,9 @@ func (m *Member) Peers() (names []string) {
 }
 
 // removeGone removes values from the member maps if the processes that wrote
-// them have been gone for GoneTimeout. The tombstone has the version of the value,
-// so it is equal on all members. If the owner returns, it overrides the tombstone.
+// them have been gone for GoneTimeout. The tombstone has the version of the
+// value, so it is equal on all members. If the owner returns, it overrides the
+// tombstone.
 func (m *Member) removeGone() {
 	gone := make(map[owned]time.Duration)
 	var due []owned // removed at the end, because a change of a directory affects maintains
@@ -203,7 +205,8 @@ func (m *Member) removeGone() {
 			if !known {
 				since = m.now
 			}
-			if gone[owned{sp, e.Key}] = since; m.now-since >= GoneTimeout {
+			gone[owned{sp, e.Key}] = since
+			if m.now-since >= GoneTimeout {
 				due = append(due, owned{sp, e.Key})
 			}
 		}

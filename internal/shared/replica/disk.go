@@ -1,7 +1,7 @@
 package replica
 
-// This file decides what a member stores on disk, and restore.go what it makes of
-// that after a restart. Package format has the records.
+// This file decides what a member stores on disk, and restore.go what it makes
+// of that after a restart. Package format has the records.
 
 import (
 	"iter"
@@ -13,8 +13,8 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
-// journal holds what must be stored on disk.
-type journal struct {
+// pendingSave holds what must be stored on disk.
+type pendingSave struct {
 	restoring bool          // the entries that are being set are on the disk already
 	uptime    time.Duration // how long previous processes have run, without the time before now
 	spaces    []*Space      // with changes
@@ -24,16 +24,16 @@ type journal struct {
 
 // Unsaved is what has changed since the last call of Member.Unsaved.
 type Unsaved struct {
-	// Records must be appended to the earlier ones. They leave out the maps that
-	// have not changed, which count as outdated after TombstoneTTL. So All must
-	// replace the records before that.
+	// Records must be appended to the earlier ones. They leave out the maps
+	// that have not changed, which count as outdated after TombstoneTTL. So All
+	// must replace the records before that.
 	Records [][]byte
 	// Names are those of maps that were opened. They must be stored first: see
 	// Restorer.Name.
 	Names []string
-	// Discarded are records of the entries that were removed after a long absence.
-	// They should be kept in another file. If a member starts with it, the
-	// entries exist again.
+	// Discarded are records of the entries that were removed after a long
+	// absence. They should be kept in another file. If a member starts with it,
+	// the entries exist again.
 	Discarded [][]byte
 	// Erased is true if a value was deleted or has expired.
 	Erased bool
@@ -45,7 +45,7 @@ type Unsaved struct {
 // noteName records that a space has got its name.
 func (m *Member) noteName(sp *Space) {
 	if m.noteUnsavedSpace(sp) {
-		m.journal.next.Names = append(m.journal.next.Names, sp.Name)
+		m.toSave.next.Names = append(m.toSave.next.Names, sp.Name)
 	}
 }
 
@@ -56,15 +56,15 @@ func (m *Member) noteUnsavedSpace(sp *Space) bool {
 		return false
 	}
 	if sp.unsaved == nil {
-		sp.unsaved, m.journal.spaces = make(map[string]struct{}), append(m.journal.spaces, sp)
+		sp.unsaved, m.toSave.spaces = make(map[string]struct{}), append(m.toSave.spaces, sp)
 	}
 	return true
 }
 
-// noteUnsaved records that a key must be stored. erased is true if it had a value,
-// and has none now.
+// noteUnsaved records that a key must be stored. erased is true if it had a
+// value, and has none now.
 func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
-	j := &m.journal
+	j := &m.toSave
 	if j.restoring || !m.noteUnsavedSpace(sp) {
 		return
 	}
@@ -83,17 +83,18 @@ func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 func (m *Member) noteDiscarded(sp *Space, discarded []*entries.Entry) {
 	if m.Persistent {
 		records := m.recorder().Map(format.MapChanges{Space: sp.ID, Current: format.NeverShared, Entries: discarded})
-		m.journal.next.Discarded = slices.AppendSeq(m.journal.next.Discarded, records)
+		m.toSave.next.Discarded = slices.AppendSeq(m.toSave.next.Discarded, records)
 	}
 }
 
-// HasUnsaved reports whether anything has changed since the last call of Unsaved.
-func (m *Member) HasUnsaved() bool { return len(m.journal.spaces) > 0 }
+// HasUnsaved reports whether anything has changed since the last call of
+// Unsaved.
+func (m *Member) HasUnsaved() bool { return len(m.toSave.spaces) > 0 }
 
 // Unsaved returns what has changed since the last call.
 func (m *Member) Unsaved(t Time) Unsaved {
 	m.begin(t)
-	j := &m.journal
+	j := &m.toSave
 	u := j.next
 	for _, sp := range j.spaces {
 		changes := format.MapChanges{Space: sp.ID, Current: m.current(sp)}
@@ -140,7 +141,7 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 
 // recorder returns the encoder for records of the current time.
 func (m *Member) recorder() format.Recorder {
-	return format.Recorder{Self: m.Self, Now: m.now, Wall: m.wall, Running: m.journal.uptime + m.now}
+	return format.Recorder{Self: m.Self, Now: m.now, Wall: m.wall, Running: m.toSave.uptime + m.now}
 }
 
 // current returns format.MapChanges.Current for a map.

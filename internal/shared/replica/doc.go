@@ -4,39 +4,45 @@
 //
 // A [Member] is a state machine like the one of package swim. Inputs are calls
 // of the application, messages of other members and the passing of time. Each
-// input carries the time at which it happens. What has to be sent, and which keys
-// have changed, is collected in an [Output]. A Member reads no clock, takes no
-// lock and starts no goroutine, so package cluster and the simulator run the same
-// code.
+// input carries the time at which it happens. What has to be sent, and which
+// keys have changed, is collected in an [Output]. A Member reads no clock,
+// takes no lock and starts no goroutine, so package cluster and the simulator
+// run the same code.
 //
-// # One order
+// This package has the inputs and the timers, and decides what follows from
+// what. The packages below it return what has happened as values, and never
+// call back:
 //
-// Each change gets a version once, and the entry with the higher version replaces
-// the other one. The version is the writer's clock in microseconds since 1970, or
-// a little more than the version that it replaces, whichever is higher. So a
-// member can always replace a value that it has received. This is a hybrid logical
-// clock (Kulkarni et al., "Logical Physical Clocks", 2014) for each key: a wrong
-// clock affects only the keys that were written with it.
+//	entries   one map: which change wins, and when a key is forgotten
+//	format    messages and records as plain structs
+//	peers     which members are alive and have which spaces
+//	spread    gossip and the tree
+//	repair    the comparison of one space with one member
+//	handover  makes sure that another member has the changes
 //
-// The only other versions are weak ones, below all ordinary ones. They are for
-// values that must not replace what their writer has not seen.
+// # The three ways of a change
 //
-// Entries with a lifetime are sent with their age, so clocks need not agree.
+// change.go stores a change. A small one is then gossiped, and large or many
+// ones go over streams along a tree (spread.go). Both may lose it. The
+// comparison repairs that: schedule.go decides when it begins, and compare.go
+// finds the spaces that differ. All messages pass through message.go. The
+// folder testdata shows each of them for a change, a join and a Sync.
 //
-// # The way of a change
+// # A new member
 //
-//	change.go     gives it a version and stores it, in a table (table.go)
-//	draft.go      holds it back while the member waits for the data
-//	broadcast.go  gossips it, or burst.go relays it over streams; both may lose it
-//	merge.go      stores it on the other members
-//	compare.go    finds what was lost, and pull.go fetches it
-//	handover.go   makes sure that another member has it
-//	disk.go       stores it, and restore.go reads it after a restart
-//	expire.go     ends its lifetime, and decides how long the key is remembered
+// The directory (directory.go) is a member map with the announcement of each
+// member, which lists its spaces. A living member without one is a stranger. A
+// new member greets some strangers, and compares the directory and its spaces
+// with them until it has the data (catchup.go). Until then, its changes are
+// drafts.
 //
-// directory.go and roster.go know the other members, and departure.go those that
-// are gone. catchup.go fetches their data. gap.go notices lost topic messages.
-// absence.go has the rule for members that were away for longer than
-// deletions are remembered. message.go has the format of messages, and older.go
-// all that exists for earlier versions.
+// # Further files
+//
+//	sync.go       waits until changes are safe on another member
+//	disk.go       what is stored, and restore.go what is read after a restart
+//	departure.go  who is absent, and may return
+//	absence.go    members that were away for longer than deletions are remembered
+//	gap.go        notices that messages of a topic were lost
+//	unread.go     the changes that the application has not read yet
+//	older.go      the edge to members of version 0.1.0
 package replica

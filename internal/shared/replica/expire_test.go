@@ -30,8 +30,8 @@ func TestLifetimeEndsOnce(t *testing.T) {
 	g.want("k", "")
 }
 
-// A member whose clock has jumped ahead must not shorten lifetimes on the others,
-// whichever form its tombstone has.
+// A member whose clock has jumped ahead must not shorten lifetimes on the
+// others, whichever form its tombstone has.
 func TestRestartWithWrongClock(t *testing.T) {
 	for _, maxBytes := range []int{1 << 20, 1500} {
 		g := newGroup(t, 3, Map, withMaxBytes(maxBytes))
@@ -63,8 +63,9 @@ func TestExpiredKeysAreForgotten(t *testing.T) {
 	}
 }
 
-// Member 2 is absent with an older value. That must not return after the newer one
-// has expired or a Delete has found no value, even if the store is nearly full.
+// Member 2 is absent with an older value. That must not return after the newer
+// one has expired or a Delete has found no value, even if the store is nearly
+// full.
 func TestOlderValueStaysReplaced(t *testing.T) {
 	for _, keys := range []int{0, 40} {
 		g := newGroup(t, 3, Map, withMaxBytes(20_000))
@@ -89,7 +90,8 @@ func TestOlderValueStaysReplaced(t *testing.T) {
 	}
 }
 
-// While a member has failed, expired keys are remembered, but give way to values.
+// While a member has failed, expired keys are remembered, but give way to
+// values.
 func TestExpiredKeysGiveWay(t *testing.T) {
 	g := newGroup(t, 3, Map, withMaxBytes(50_000))
 	g.stop(2)

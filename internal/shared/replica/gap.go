@@ -2,9 +2,9 @@ package replica
 
 // This file decides when messages of a topic may have been missed. A message
 // lives for TopicTTL, and a comparison brings it within that time. So messages
-// are lost if their publisher and this member have no contact for about as long.
-// That is reported when the contact is back: a cache that was emptied earlier
-// could become outdated again.
+// are lost if their publisher and this member have no contact for about as
+// long. That is reported when the contact is back: a cache that was emptied
+// earlier could become outdated again.
 
 import (
 	"time"
@@ -23,10 +23,10 @@ func (m *Member) isLongGone(d *peers.Departure) bool {
 	return m.now-d.At+m.DetectionTime > maxSilence
 }
 
-// noteReturn is called when a process of a member has announced itself or sent
+// checkReturn is called when a process of a member has announced itself or sent
 // a message. If it is the process that was gone for long, there is a gap in the
 // topics of all members that are: they may have been cut off together.
-func (m *Member) noteReturn(name string, process uint64) {
+func (m *Member) checkReturn(name string, process uint64) {
 	returned := m.departures.ByName[name]
 	if returned == nil || !m.isLongGone(returned) || !returned.Older() && returned.Process != process {
 		return
@@ -34,9 +34,9 @@ func (m *Member) noteReturn(name string, process uint64) {
 	m.reportGaps(func(sp *Space) bool { return returned.Lists(sp.ID) || m.wasCutOffFrom(sp) })
 }
 
-// noteFirstPeer is called when this member is no longer alone. The members that
-// it has lost may have been replaced while it was cut off.
-func (m *Member) noteFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
+// checkFirstPeer is called when this member is no longer alone. The members
+// that it has lost may have been replaced while it was cut off.
+func (m *Member) checkFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
 
 // wasCutOffFrom reports whether a holder of a topic has been unreachable for
 // long, and was not yet the reason of a gap.
@@ -49,9 +49,9 @@ func (m *Member) wasCutOffFrom(sp *Space) bool {
 	return false
 }
 
-// noteSuspension is called with the time between two inputs. A process that was
-// suspended has not noticed that it had no contact.
-func (m *Member) noteSuspension(pause time.Duration) {
+// checkSuspension is called with the time between two inputs. A process that
+// was suspended has not noticed that it had no contact.
+func (m *Member) checkSuspension(pause time.Duration) {
 	if pause > maxSilence && m.phase >= started {
 		m.reportGaps(m.anyMayHave)
 	}
@@ -66,7 +66,8 @@ func (m *Member) reportGaps(selected func(*Space) bool) {
 	}
 }
 
-// reportGap tells the subscribers of a topic that they may have missed messages.
+// reportGap tells the subscribers of a topic that they may have missed
+// messages.
 func (m *Member) reportGap(sp *Space) {
 	sp.gapAt = m.now
 	m.out.Changes = append(m.out.Changes, Change{Space: sp, Gap: true})
@@ -77,6 +78,6 @@ func (m *Member) reportGap(sp *Space) {
 func (m *Member) checkForGap(sp *Space, e *entries.Entry) {
 	sender, _ := entries.SplitKey(e.Key)
 	if d := m.departures.ByName[e.Writer]; d != nil && d.At >= sp.gapAt {
-		m.noteReturn(e.Writer, sender)
+		m.checkReturn(e.Writer, sender)
 	}
 }

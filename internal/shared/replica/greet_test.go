@@ -9,8 +9,8 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/format"
 )
 
-// Two members join, and the later one fails at once. The other one must still be
-// asked whether it shares data, later less and less often.
+// Two members join, and the later one fails at once. The other one must still
+// be asked whether it shares data, later less and less often.
 func TestStrangerIsGreeted(t *testing.T) {
 	m := NewMember(Options{Self: "self", MaxBytes: 1 << 20, MaxBroadcast: 900, Rand: rand.New(rand.NewPCG(1, 2))})
 	m.Start(Time{})
@@ -34,8 +34,8 @@ func TestStrangerIsGreeted(t *testing.T) {
 	}
 }
 
-// Only a member that has stayed silent is also greeted in the older format, and a
-// current one does not answer in it.
+// Only a member that has stayed silent is also greeted in the older format, and
+// a current one does not answer in it.
 func TestCurrentMembersUseCurrentFormat(t *testing.T) {
 	for _, silence := range []time.Duration{0, 3 * time.Second} {
 		g := newGroup(t, 3, Map)
@@ -62,8 +62,8 @@ func TestCurrentMembersUseCurrentFormat(t *testing.T) {
 	}
 }
 
-// Start must not give up before an older member was asked in its format, but must
-// give up on one that shares no data.
+// Start must not give up before an older member was asked in its format, but
+// must give up on one that shares no data.
 func TestSearchIncludesOlderMembers(t *testing.T) {
 	m := NewMember(Options{Self: "self", MaxBytes: 1 << 20, MaxBroadcast: 900, Rand: rand.New(rand.NewPCG(1, 2))})
 	m.Start(Time{})

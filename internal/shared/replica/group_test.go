@@ -125,7 +125,8 @@ func (g *group) settle(i int) {
 	m.Settle(g.time(i))
 }
 
-// stop ends the process of a member, if it runs, and returns what it has stored.
+// stop ends the process of a member, if it runs, and returns what it has
+// stored.
 func (g *group) stop(i int) (stored *Restorer) {
 	if g.members[i] != nil {
 		stored, g.members[i] = g.stored(i), nil
@@ -149,7 +150,8 @@ func (g *group) read(records [][]byte) *Restorer {
 	return r
 }
 
-// partition puts each member on a side. Without arguments, it ends the partition.
+// partition puts each member on a side. Without arguments, it ends the
+// partition.
 func (g *group) partition(sides ...int) {
 	clear(g.side)
 	copy(g.side, sides)

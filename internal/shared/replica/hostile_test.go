@@ -48,8 +48,9 @@ func sampleMessages(t testing.TB) (msgs [][]byte) {
 	return append(msgs, append([]byte{byte(format.Notice), 2, 'm', '0'}, make([]byte, 22)...))
 }
 
-// FuzzReceive passes arbitrary messages to a member. Afterwards, its totals must
-// match its entries, and the response must not be much longer than the message.
+// FuzzReceive passes arbitrary messages to a member. Afterwards, its totals
+// must match its entries, and the response must not be much longer than the
+// message.
 func FuzzReceive(f *testing.F) {
 	for _, msg := range sampleMessages(f) {
 		f.Add(msg)

@@ -18,12 +18,12 @@ type Options struct {
 	MaxBytes       int           // maximum memory of all entries; received data may use twice as much
 	TombstoneTTL   time.Duration // how long deletions are remembered; equal on all members
 	DetectionTime  time.Duration // the longest usual time from a failure to the call of Left
-	MaxBroadcast   int           // longest message that is broadcast
+	MaxBroadcast   int           // longest message that is gossiped; longer ones take the tree
 	RetransmitMult int           // see gossip.TransmitLimit
 	Rand           *rand.Rand
 	Persistent     bool // the member stores the data on disk: see Unsaved
-	// Backlog, unless nil, returns the size of the messages that wait to be sent
-	// over streams.
+	// Backlog, unless nil, returns the size of the messages that wait to be
+	// sent over streams.
 	Backlog func() int64
 	// PacketsFail, unless nil, reports whether packets seem to be blocked. All
 	// comparisons that this member begins then take streams.
@@ -53,7 +53,7 @@ type Member struct {
 	now     time.Duration // Time.Now of the latest input
 	wall    uint64        // Time.Wall of the latest input
 	phase   phase
-	closing bool // see Close
+	closing bool // Close was called
 	out     Output
 
 	spaces map[uint32]*Space // by identifier
@@ -73,7 +73,7 @@ type Member struct {
 	missing     missing
 	handovers   *handover.Tracker
 	absence     absence
-	journal     journal
+	toSave      pendingSave
 }
 
 // Output is what inputs have caused. Each slice is in chronological order.
@@ -108,10 +108,11 @@ func NewMember(o Options) *Member {
 	o.TombstoneTTL = max(time.Minute, min(o.TombstoneTTL, MaxTTL)) // members compare their data every few seconds
 	m := &Member{
 		Options: o, Process: o.Rand.Uint64() | 1, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
-		absence:    absence{ttl: o.TombstoneTTL},
-		schedule:   schedule{summaryAt: never, changedAt: never},
-		directory:  directory{cleanAt: never},
-		departures: peers.NewDepartures(), dismissAt: never,
+		absence:     absence{ttl: o.TombstoneTTL},
+		schedule:    schedule{summaryAt: never, changedAt: never},
+		directory:   directory{cleanAt: never},
+		departures:  peers.NewDepartures(),
+		dismissAt:   never,
 		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
 		missing:     missing{checkAt: never},
 	}
@@ -152,7 +153,7 @@ func (m *Member) Settle(t Time) {
 	if len(m.roster.Alive) == 0 {
 		m.absence.createOrigin(m.Rand)
 	}
-	m.advanceAll()
+	m.concludeAll()
 }
 
 // begin records the time of an input and ends the lifetimes that are over.
@@ -160,7 +161,7 @@ func (m *Member) begin(t Time) {
 	m.absence.notePause(m.now, t.Now)
 	pause := t.Now - m.now
 	m.now, m.wall = max(m.now, t.Now), t.Wall
-	m.noteSuspension(pause)
+	m.checkSuspension(pause)
 	m.advanceStore()
 }
 

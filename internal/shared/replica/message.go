@@ -1,7 +1,7 @@
 package replica
 
-// This file is where all messages enter and leave a Member, except the broadcasts
-// that it gossips.
+// This file is where all messages enter and leave a Member, except the
+// broadcasts that it gossips.
 
 import (
 	"time"
@@ -12,8 +12,8 @@ import (
 )
 
 // Receive handles a message from another member. msg does not contain Prefix.
-// Receive returns ErrInvalid if the message cannot be decoded. Entries before the
-// invalid part may be stored nevertheless.
+// Receive returns ErrInvalid if the message cannot be decoded. Entries before
+// the invalid part may be stored nevertheless.
 func (m *Member) Receive(t Time, msg []byte) (err error) {
 	m.begin(t)
 	switch {
@@ -27,7 +27,7 @@ func (m *Member) Receive(t Time, msg []byte) (err error) {
 		}
 	}
 	if m.missing.recheck {
-		m.advanceAll()
+		m.concludeAll()
 	}
 	return err
 }
@@ -62,14 +62,15 @@ func (m *Member) receive(msg *format.Message) error {
 	return nil
 }
 
-// routeTo returns the route of a message that begins a conversation with a member.
+// routeTo returns the route of a message that begins a conversation with a
+// member.
 func (m *Member) routeTo(p *peers.Peer) format.Route {
 	return format.Route{To: p.Name, Stream: m.PacketsFail != nil && m.PacketsFail()}
 }
 
-// ask is routeTo for a message that the member must answer. If it has not answered
-// the previous one, every second one takes a stream: either path may be the
-// blocked one.
+// ask is routeTo for a message that the member must answer. If it has not
+// answered the previous one, every second one takes a stream: either path may
+// be the blocked one.
 func (m *Member) ask(p *peers.Peer) format.Route {
 	to := m.routeTo(p)
 	if p.Unanswered%2 == 1 {
@@ -100,8 +101,9 @@ func (m *Member) post(msg *format.Message, encoded []byte) {
 	m.out.Messages = append(m.out.Messages, Message{To: msg.To, Msg: encoded, Stream: msg.NeedsStream()})
 }
 
-// Undelivered is called if a Message could not be sent over a stream. The members
-// to which its receiver should have forwarded it get it from another one.
+// Undelivered is called if a Message could not be sent over a stream. The
+// members to which its receiver should have forwarded it get it from another
+// one.
 func (m *Member) Undelivered(t Time, msg Message) {
 	m.begin(t)
 	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {

@@ -1,9 +1,9 @@
 package replica
 
-// This file is the edge to older members: those of version 0.1.0 and before. With
-// the file older.go of package format, it is all that exists for them. The other
-// files speak only the current format, and call the methods of Member.older. They
-// would work the same without these calls.
+// This file is the edge to older members: those of version 0.1.0 and before.
+// With the file older.go of package format, it is all that exists for them. The
+// other files speak only the current format, and call the methods of
+// Member.older. They would work the same without these calls.
 //
 // Older members differ in these points:
 //
@@ -14,8 +14,8 @@ package replica
 //   - They drop the messages of a sender in a topic above a limit.
 //   - They keep the tombstone of every expired value for TombstoneTTL.
 //
-// Members of version 0.2.0 read the current format. But they use the older one to
-// gossip the directory and to greet a member, and are answered in it.
+// Members of version 0.2.0 read the current format. But they use the older one
+// to gossip the directory and to greet a member, and are answered in it.
 
 import (
 	"maps"
@@ -31,8 +31,8 @@ import (
 )
 
 const (
-	// silentAfter is the number of unanswered greetings after which a member may be
-	// an older one. The first one may have been lost in a packet.
+	// silentAfter is the number of unanswered greetings after which a member
+	// may be an older one. The first one may have been lost in a packet.
 	silentAfter = 2
 	// searchTime is enough for three greetings, and for the comparison of the
 	// directories that follows the last one.
@@ -44,13 +44,13 @@ const (
 
 // edge translates between a Member and older members.
 type edge struct {
-	*Member
-	olderDirectory *Space
-	members        map[string]*peers.Peer // the older ones that are alive
-	searchUntil    time.Duration          // searchTime after the first member has joined; 0 before
-	asker          string                 // the sender of the older message that is being handled, or ""
-	noticed        spread.Recent          // entries that were requested after a notice
-	published      map[*Space]topicUsage  // by this member
+	m           *Member
+	directory   *Space
+	members     map[string]*peers.Peer // the older ones that are alive
+	searchUntil time.Duration          // searchTime after the first member has joined; 0 before
+	asker       string                 // the sender of the older message that is being handled, or ""
+	noticed     spread.Recent          // entries that were requested after a notice
+	published   map[*Space]topicUsage  // by this member
 }
 
 // topicUsage counts messages in a topic.
@@ -59,7 +59,7 @@ type topicUsage struct{ messages, bytes int }
 // newEdge returns the edge of a new member.
 func newEdge(m *Member) *edge {
 	return &edge{
-		Member: m, olderDirectory: m.addDirectory(format.OlderDirectory),
+		m: m, directory: m.addDirectory(format.OlderDirectory),
 		members: make(map[string]*peers.Peer), published: make(map[*Space]topicUsage),
 	}
 }
@@ -68,18 +68,18 @@ func newEdge(m *Member) *edge {
 func (o *edge) isInUse() bool { return len(o.members) > 0 }
 
 // wasInUse reports whether an older member was alive within TombstoneTTL.
-func (o *edge) wasInUse() bool { return o.olderDirectory.Count() > 0 }
+func (o *edge) wasInUse() bool { return o.directory.Count() > 0 }
 
-// isSearching reports whether a member that has joined may still turn out to be an
-// older one. It is not asked in its format at once.
-func (o *edge) isSearching() bool { return len(o.roster.Strangers) > 0 && o.now < o.searchUntil }
+// isSearching reports whether a member that has joined may still turn out to be
+// an older one. It is not asked in its format at once.
+func (o *edge) isSearching() bool { return len(o.m.roster.Strangers) > 0 && o.m.now < o.searchUntil }
 
-// noteMember is called when a member has joined or left, or its announcement has changed.
-// The first older one makes this member write the older directory.
-func (o *edge) noteMember(name string) {
-	p := o.roster.Alive[name]
+// updateMember is called when a member has joined or left, or its announcement
+// has changed. The first older one makes this member write the older directory.
+func (o *edge) updateMember(name string) {
+	p := o.m.roster.Alive[name]
 	if o.searchUntil == 0 {
-		o.searchUntil = o.now + searchTime
+		o.searchUntil = o.m.now + searchTime
 	}
 	if !p.Shares() || !p.Older() {
 		delete(o.members, name)
@@ -87,72 +87,72 @@ func (o *edge) noteMember(name string) {
 	}
 	o.members[name] = p
 	if len(o.members) == 1 {
-		o.Member.announce()
+		o.m.announce()
 	}
 }
 
 // The directory.
 
-// announcement returns the entry of a member in the older directory, if an older
-// process has written it. current is its other announcement, if any.
+// announcement returns the entry of a member in the older directory, if an
+// older process has written it. current is its other announcement, if any.
 func (o *edge) announcement(name string, current Announcement) (a Announcement, ok bool) {
-	e := o.olderDirectory.Find(name)
-	if !e.IsValue() || e.Version <= current.OlderVersion || name == o.Self {
+	e := o.directory.Find(name)
+	if !e.IsValue() || e.Version <= current.OlderVersion || name == o.m.Self {
 		return a, false
 	}
 	return format.DecodeOlderAnnouncement(e.Value), true
 }
 
-// announce writes this member's entry in the older directory while there are older
-// members. It returns the version of the entry, or 0. By this version, others know
-// that the entry does not come from an older process.
+// announce writes this member's entry in the older directory while there are
+// older members. It returns the version of the entry, or 0. By this version,
+// others know that the entry does not come from an older process.
 func (o *edge) announce() (version uint64) {
 	if o.isInUse() {
-		o.setOwn(o.olderDirectory, format.EncodeOlderAnnouncement(spaceIDs(o.opened), o.Zone))
+		o.m.setOwn(o.directory, format.EncodeOlderAnnouncement(spaceIDs(o.m.opened), o.m.Zone))
 	}
-	if e := o.olderDirectory.Find(o.Self); e.IsValue() {
+	if e := o.directory.Find(o.m.Self); e.IsValue() {
 		return e.Version
 	}
 	return 0
 }
 
-// withdraw deletes this member's entry in the older directory when no older member
-// is left.
+// withdraw deletes this member's entry in the older directory when no older
+// member is left.
 func (o *edge) withdraw() {
-	if e := o.olderDirectory.Find(o.Self); e.IsValue() && !o.isInUse() {
-		o.publish(o.olderDirectory, e.Tombstone(o.now, o.TombstoneTTL))
+	if e := o.directory.Find(o.m.Self); e.IsValue() && !o.isInUse() {
+		o.m.publish(o.directory, e.Tombstone(o.m.now, o.m.TombstoneTTL))
 	}
 }
 
-// keepsEntry reports whether a living member keeps its entry in a directory up to
-// date.
+// keepsEntry reports whether a living member keeps its entry in a directory up
+// to date.
 func (o *edge) keepsEntry(p *peers.Peer, directory *Space) bool {
-	return directory == o.olderDirectory || p.Shares() && !p.Older()
+	return directory == o.directory || p.Shares() && !p.Older()
 }
 
-// replaces reports whether a space is the directory, and the older one shows all
-// members that share data.
+// replaces reports whether a space is the directory, and the older one shows
+// all members that share data.
 func (o *edge) replaces(sp *Space) bool {
-	return sp == o.directory.Space && o.isInUse() && !o.olderDirectory.LacksData()
+	return sp == o.m.directory.Space && o.isInUse() && !o.directory.LacksData()
 }
 
-// noteEvent is called for each event of the store.
-func (o *edge) noteEvent(sp *Space, e *entries.Event) {
+// handleEvent is called for each event of the store.
+func (o *edge) handleEvent(sp *Space, e *entries.Event) {
 	switch {
 	case e.Kind == entries.Changed && sp.Kind == Topic:
 		o.countMessage(sp, e.Before, -1)
 		o.countMessage(sp, e.After, 1)
-	case e.Kind == entries.Published && sp == o.olderDirectory: // the announcement has the version of this entry
-		o.Member.announce()
+	case e.Kind == entries.Published && sp == o.directory: // the announcement has the version of this entry
+		o.m.announce()
 	}
 }
 
 // Topics.
 
-// countMessage adds an entry, which may be nil, to the messages of this member if n
-// is 1, or subtracts it if n is -1.
+// countMessage adds an entry, which may be nil, to the messages of this member
+// if n is 1, or subtracts it if n is -1.
 func (o *edge) countMessage(sp *Space, e *entries.Entry, n int) {
-	if e != nil && e.Writer == o.Self {
+	if e != nil && e.Writer == o.m.Self {
 		used := o.published[sp]
 		o.published[sp] = topicUsage{used.messages + n, used.bytes + n*len(e.Value)}
 	}
@@ -185,38 +185,39 @@ func (o *edge) send(msg format.Message) {
 	case msg.Kind == format.Summary || msg.Kind == format.Digests:
 		o.sendDigests(msg.Route, msg.Flags, false)
 	case msg.Kind == format.Buckets && msg.Token != 0:
-		o.handOver(o.spaces[msg.Space.ID], msg.Route)
+		o.handOver(o.m.spaces[msg.Space.ID], msg.Route)
 	default:
 		o.post(format.OlderMessage{Message: msg})
 	}
 }
 
 func (o *edge) post(msg format.OlderMessage) {
-	msg.From, msg.IsCutOff = o.Self, o.absence.isCutOff(o.now)
-	o.Member.post(&msg.Message, format.EncodeOlder(&msg))
+	msg.From, msg.IsCutOff = o.m.Self, o.m.absence.isCutOff(o.m.now)
+	o.m.post(&msg.Message, format.EncodeOlder(&msg))
 }
 
-// sendDigests sends the digests of all spaces: an older member takes a space that
-// is not listed for absent.
+// sendDigests sends the digests of all spaces: an older member takes a space
+// that is not listed for absent.
 func (o *edge) sendDigests(to format.Route, f format.Flags, isCopy bool) {
-	if o.hasDirectory() {
+	if o.m.hasDirectory() {
 		f |= format.IsComplete
 	}
-	all := digestsOf(slices.Concat(o.directory.all, o.opened))
-	msg := format.Message{Kind: format.Digests, Route: to, Flags: f, Age: o.absence.age(o.now), Digests: all}
+	all := digestsOf(slices.Concat(o.m.directory.all, o.m.opened))
+	msg := format.Message{Kind: format.Digests, Route: to, Flags: f, Age: o.m.absence.age(o.m.now), Digests: all}
 	o.post(format.OlderMessage{Message: msg, IsCopy: isCopy})
 }
 
-// greet repeats a greeting in the older format, if the member has stayed silent.
+// greet repeats a greeting in the older format, if the member has stayed
+// silent.
 func (o *edge) greet(p *peers.Peer, to format.Route) {
 	if p.Unanswered > silentAfter {
 		o.sendDigests(to, format.WantsReply, true)
 	}
 }
 
-// broadcastFormat returns the encoder of broadcasts, and by how much it may make an
-// entry longer. A broadcast can go to any member, and each must be able to forward
-// it.
+// broadcastFormat returns the encoder of broadcasts, and by how much it may
+// make an entry longer. A broadcast can go to any member, and each must be able
+// to forward it.
 func (o *edge) broadcastFormat() (encode func(*format.Message) []byte, growth int) {
 	if !o.isInUse() {
 		return format.Encode, 0
@@ -229,10 +230,10 @@ func (o *edge) broadcastFormat() (encode func(*format.Message) []byte, growth in
 // sendBurst sends changes to each older member directly.
 func (o *edge) sendBurst(batch []spread.Item) {
 	for _, name := range slices.Sorted(maps.Keys(o.members)) {
-		msg := format.Message{Kind: format.Requested, Route: o.routeTo(o.members[name])}
+		msg := format.Message{Kind: format.Requested, Route: o.m.routeTo(o.members[name])}
 		for _, item := range batch {
 			if item.Space == format.OlderDirectory || o.members[name].Lists(item.Space.ID) {
-				msg.Entries.Add(item.Space, item.Entry, o.now)
+				msg.Entries.Add(item.Space, item.Entry, o.m.now)
 			}
 		}
 		if msg.Entries.Len() > 0 {
@@ -241,18 +242,19 @@ func (o *edge) sendBurst(batch []spread.Item) {
 	}
 }
 
-// handOver replaces the rest of a round of a handover. It sends the hashes of all
-// entries. The older member requests what it lacks, and answers with all its
-// hashes: see confirm.
+// handOver replaces the rest of a round of a handover. It sends the hashes of
+// all entries. The older member requests what it lacks, and answers with all
+// its hashes: see confirm.
 func (o *edge) handOver(sp *Space, to format.Route) {
 	all := entries.Selection{Selected: []bool{true}}
-	o.send(o.comparer().Hashes(&sp.Copy, to, format.WantsReply, all))
-	o.handovers.Restart(sp.handover, to, o.now+handover.MinTimeout/2)
+	o.send(o.m.comparer().Hashes(&sp.Copy, to, format.WantsReply, all))
+	o.m.handovers.Restart(sp.handover, to, o.m.now+handover.MinTimeout/2)
 }
 
 // Receiving.
 
-// receive handles a message in the older format. The answers have the same format.
+// receive handles a message in the older format. The answers have the same
+// format.
 func (o *edge) receive(b []byte) error {
 	msg, err := format.DecodeOlder(b)
 	if err != nil {
@@ -262,7 +264,7 @@ func (o *edge) receive(b []byte) error {
 	defer func() { o.asker = "" }()
 	switch msg.Kind {
 	case format.Broadcast:
-		return msg.Entries.Each(o.now, o.receiveBroadcast)
+		return msg.Entries.Each(o.m.now, o.receiveBroadcast)
 	case format.Digests:
 		o.receiveDigests(&msg)
 		return nil
@@ -272,14 +274,14 @@ func (o *edge) receive(b []byte) error {
 	case format.Hashes:
 		o.confirm(&msg.Message)
 	}
-	return o.Member.receive(&msg.Message)
+	return o.m.receive(&msg.Message)
 }
 
-// receiveBroadcast ignores an entry without the name of its space if nobody needs
-// to send it so: the identifier may be that of another name.
+// receiveBroadcast ignores an entry without the name of its space if nobody
+// needs to send it so: the identifier may be that of another name.
 func (o *edge) receiveBroadcast(space entries.Ref, e *entries.Entry) {
 	if o.isInUse() || space.ID == directoryRef.ID || space.ID == format.OlderDirectory.ID {
-		o.Member.receiveBroadcast(space, e)
+		o.m.receiveBroadcast(space, e)
 	}
 }
 
@@ -288,46 +290,46 @@ func (o *edge) receiveDigests(msg *format.OlderMessage) {
 	if msg.IsCopy {
 		return
 	}
-	o.noteAnswer(msg.From)
+	o.m.noteAnswer(msg.From)
 	if !msg.HasAge {
-		msg.Age = o.absence.age(o.now)
-		if msg.Flags.Has(format.IsComplete) && !msg.IsCutOff && o.absence.isCutOff(o.now) {
-			o.setOutdated()
+		msg.Age = o.m.absence.age(o.m.now)
+		if msg.Flags.Has(format.IsComplete) && !msg.IsCutOff && o.m.absence.isCutOff(o.m.now) {
+			o.m.setOutdated()
 		}
 	}
-	if !o.meet(msg.Back(), msg.Age) {
+	if !o.m.meet(msg.Back(), msg.Age) {
 		return
 	}
 	msg.Digests = o.nameDigests(msg)
 	if msg.Flags.Has(format.WantsReply) {
-		o.Member.receiveDigests(&msg.Message)
+		o.m.receiveDigests(&msg.Message)
 		return
 	}
 	for _, d := range msg.Digests { // each one answers the round that waits for it, if any
 		one := msg.Message
-		one.Digests, one.Token = []format.Digest{d}, o.spaces[d.Space.ID].handover.TokenFor(msg.From)
-		o.Member.receiveDigests(&one)
+		one.Digests, one.Token = []format.Digest{d}, o.m.spaces[d.Space.ID].handover.TokenFor(msg.From)
+		o.m.receiveDigests(&one)
 	}
 }
 
 // nameDigests returns the digests of a message for the spaces of this member.
-// Unless the sender is an older member, these are only the directories. Then the
-// two know each other, and compare the rest by name.
+// Unless the sender is an older member, these are only the directories. Then
+// the two know each other, and compare the rest by name.
 func (o *edge) nameDigests(msg *format.OlderMessage) (list []format.Digest) {
 	byID := make(map[uint32]format.Digest)
 	for _, d := range msg.Digests {
 		byID[d.Space.ID] = d
 	}
-	spaces := o.directory.all
-	if a, isKnown := o.Announcement(msg.From); isKnown && a.Older() {
-		spaces = slices.Concat(spaces, o.opened)
+	spaces := o.m.directory.all
+	if a, isKnown := o.m.Announcement(msg.From); isKnown && a.Older() {
+		spaces = slices.Concat(spaces, o.m.opened)
 	}
 	for _, sp := range spaces {
 		d, listed := byID[sp.ID]
 		if !listed {
 			d.State = format.Absent
 		} else if !msg.HasAge && d.Sum != 0 && sp.State == format.Outdated {
-			d.Forgotten = o.wall // it does not say which deletions it has forgotten
+			d.Forgotten = o.m.wall // it does not say which deletions it has forgotten
 		}
 		d.Space = sp.Ref
 		list = append(list, d)
@@ -335,25 +337,26 @@ func (o *edge) nameDigests(msg *format.OlderMessage) (list []format.Digest) {
 	return list
 }
 
-// confirm reads the hashes of an older member. If they are all that it has, they
-// show whether it lacks a change of this member.
+// confirm reads the hashes of an older member. If they are all that it has,
+// they show whether it lacks a change of this member.
 func (o *edge) confirm(msg *format.Message) {
-	sp := o.resolve(msg.Space)
+	sp := o.m.resolve(msg.Space)
 	isAll := msg.Selection.Bits == 0 && msg.Selection.Selected[0] && !msg.Flags.Has(format.IsPartial)
-	if sp == nil || sp.State == format.Outdated || !isAll || !o.comparer().MayWork() {
+	if sp == nil || sp.State == format.Outdated || !isAll || !o.m.comparer().MayWork() {
 		return
 	}
-	isOwn := func(e *entries.Entry) bool { return e.Writer == o.Self && e.End() > o.now+entries.MaxSkew }
-	if !slices.ContainsFunc(o.comparer().Lacking(&sp.Copy, msg, math.MaxInt), isOwn) {
-		o.noteEqual(sp, msg.From)
+	isOwn := func(e *entries.Entry) bool { return e.Writer == o.m.Self && e.End() > o.m.now+entries.MaxSkew }
+	if !slices.ContainsFunc(o.m.comparer().Lacking(&sp.Copy, msg, math.MaxInt), isOwn) {
+		o.m.confirmEqual(sp, msg.From)
 	}
 }
 
-// receiveNotice requests a large value, unless this member has it or a newer one,
-// or has requested it before. If it does not arrive, a comparison brings it.
+// receiveNotice requests a large value, unless this member has it or a newer
+// one, or has requested it before. If it does not arrive, a comparison brings
+// it.
 func (o *edge) receiveNotice(msg *format.OlderMessage) {
-	o.noteAnswer(msg.From)
-	sp := o.spaces[msg.Space.ID]
+	o.m.noteAnswer(msg.From)
+	sp := o.m.spaces[msg.Space.ID]
 	if sp == nil {
 		return
 	}
@@ -362,7 +365,7 @@ func (o *edge) receiveNotice(msg *format.OlderMessage) {
 			return
 		}
 	}
-	if o.noticed.Add(msg.Noticed.Entry + uint64(o.now/SyncInterval)) {
+	if o.noticed.Add(msg.Noticed.Entry + uint64(o.m.now/SyncInterval)) {
 		o.send(format.Message{Kind: format.Want, Route: msg.Back(), Space: sp.Ref, Keys: []uint64{msg.Noticed.Key}})
 	}
 }

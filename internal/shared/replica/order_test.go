@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // TestLatestChangeWins changes keys while members are stopped, restarted and
-// separated, and messages are lost. In the end, all must have the latest change of
-// each key. Members compare their data before they stop, like Node.Close.
+// separated, and messages are lost. In the end, all must have the latest change
+// of each key. Members compare their data before they stop, like Node.Close.
 func TestLatestChangeWins(t *testing.T) {
 	for seed := range uint64(longtest.Pick(60, 3000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playHistory(newGroup(t, 2+int(seed%4), Map, withSeed(seed))) })
@@ -73,8 +74,8 @@ func playHistory(g *group) {
 	}
 }
 
-// Two sides of a partition list each other again, but all their messages are lost
-// for some more minutes.
+// Two sides of a partition list each other again, but all their messages are
+// lost for some more minutes.
 func TestSidesMeetAfterLostGreetings(t *testing.T) {
 	g := newGroup(t, 8, Map)
 	g.partition(0, 0, 0, 0, 1, 1, 1, 1)
@@ -141,8 +142,8 @@ func TestDrafts(t *testing.T) {
 	}
 }
 
-// A process is killed while it waits for the data. Its drafts must be on the disk,
-// and still replace nothing that it has not seen.
+// A process is killed while it waits for the data. Its drafts must be on the
+// disk, and still replace nothing that it has not seen.
 func TestStoredDrafts(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	g.stop(1)
@@ -222,7 +223,7 @@ func TestMemberMap(t *testing.T) {
 var collidingNames = func() [2]string {
 	seen := make(map[uint32]string)
 	for i := uint64(0); ; i++ {
-		r := entries.NewRef(Map, fmt.Sprintf("%x", entries.Mix(i)))
+		r := entries.NewRef(Map, fmt.Sprintf("%x", hashing.Mix(i)))
 		if other, ok := seen[r.ID]; ok {
 			return [2]string{other, r.Name}
 		}

@@ -19,7 +19,7 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 			return sameHashError(sp.Name, r.Names[id])
 		}
 	}
-	m.Store.Restored, m.journal.uptime = r.Maps != nil, r.Running-m.now
+	m.Store.Restored, m.toSave.uptime = r.Maps != nil, r.Running-m.now
 	m.restoreAge(r)
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.Wall && r.Wall > 0 {
@@ -56,20 +56,21 @@ func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {
 		forgotten = r.Wall
 	}
 	sp.shared = from.Current < format.NeverShared
-	m.Store.NoteForgotten(&sp.Map, forgotten)
+	sp.RestoreForgotten(forgotten)
 	if contact := m.absence.atStart.Contact; from.Current == 0 && contact > 0 || contact-from.Current > m.TombstoneTTL {
 		sp.State = format.Outdated
 	}
 	var estimated []string
-	m.journal.restoring = true
+	m.toSave.restoring = true
 	for _, key := range slices.Sorted(maps.Keys(from.Entries)) {
 		e := from.Entries[key]
-		if e.RestoreLifetime(m.now-r.Running, m.now, stopped); e.Estimated {
+		e.RestoreLifetime(m.now-r.Running, m.now, stopped)
+		if e.Estimated {
 			estimated = append(estimated, key)
 		}
 		m.set(sp, e)
 	}
-	m.journal.restoring = false
+	m.toSave.restoring = false
 	for _, key := range estimated { // the next process cannot see this stop in the records
 		m.noteUnsaved(sp, key, false)
 	}

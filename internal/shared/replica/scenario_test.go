@@ -17,9 +17,10 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
 
-// TestScenarios runs the scenarios in testdata. A scenario is a list of steps: some
-// commands, a line "----", each message that is sent then, and an empty line. Lines
-// that begin with # are comments. The commands are those of scenario.do.
+// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
+// some commands, a line "----", each message that is sent then, and an empty
+// line. Lines that begin with # are comments. The commands are those of
+// scenario.do.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

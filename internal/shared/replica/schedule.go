@@ -7,35 +7,38 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/shared/format"
 	"github.com/memberlist/memberlist/internal/shared/peers"
 )
 
 const (
-	// SyncInterval is the average time between the summaries that a member sends.
+	// SyncInterval is the average time between the summaries that a member
+	// sends. It keeps idle traffic at a few bytes per second.
 	SyncInterval = 10 * time.Second
-	// changedInterval is the average time after which a space is compared that has
-	// changed, or in which a difference was found: messages may have been lost.
+	// changedInterval is the average time after which a space is compared that
+	// has changed, or in which a difference was found: messages may have been
+	// lost.
 	changedInterval = 2 * time.Second
-	// afterChange is the number of these comparisons, which may be lost as well.
+	// afterChange is the number of these comparisons, which may be lost as
+	// well.
 	afterChange = 2
-	// visitors is about how many members compare their data with one that has
-	// joined.
-	visitors = 3
+	// greeters is about how many members compare their data with one that has
+	// joined. One would do, but its messages may be lost.
+	greeters = 3
 )
 
 // schedule says when this member begins comparisons.
 type schedule struct {
-	summaryAt time.Duration
-	visit     string // a member that has joined, and receives the next summary
+	summaryAt time.Duration // when compareAll is due
+	newcomer  string        // a member that has joined, and receives the next summary
 
-	changedAt time.Duration
-	changed   []*Space
+	changedAt time.Duration // when compareChanged is due; never if no space has changed
+	changed   []*Space      // those whose Space.due is not 0
 }
 
-// noteChanged makes this member compare a space soon.
-func (m *Member) noteChanged(sp *Space) { m.planComparisons(sp, afterChange) }
+// compareSoon makes this member compare a space soon.
+func (m *Member) compareSoon(sp *Space) { m.planComparisons(sp, afterChange) }
 
 // planComparisons makes this member compare a space at least n more times.
 func (m *Member) planComparisons(sp *Space, n uint8) {
@@ -46,16 +49,17 @@ func (m *Member) planComparisons(sp *Space, n uint8) {
 	if sp.due == 0 {
 		s.changed = append(s.changed, sp)
 	}
-	if sp.due = n; s.changedAt == never {
+	sp.due = n
+	if s.changedAt == never {
 		s.changedAt = m.now + changedInterval/2 + m.random(changedInterval)
 	}
 }
 
-// planVisit is called when a member has joined. It may return from a partition
-// with other data, or have missed the announcements.
-func (m *Member) planVisit(name string) {
-	if s := &m.schedule; m.phase >= started && m.Rand.IntN(len(m.roster.Alive)) < visitors {
-		s.visit, s.summaryAt = name, min(s.summaryAt, m.now+JoinDelay)
+// planGreeting is called when a member has joined. It may return from a
+// partition with other data, or have missed the announcements.
+func (m *Member) planGreeting(name string) {
+	if s := &m.schedule; m.phase >= started && m.Rand.IntN(len(m.roster.Alive)) < greeters {
+		s.newcomer, s.summaryAt = name, min(s.summaryAt, m.now+JoinDelay)
 	}
 }
 
@@ -73,11 +77,12 @@ func (m *Member) tickComparisons() {
 	}
 }
 
-// compareAll begins a comparison of all spaces. The other member is one that has
-// joined, or a random one that has a random space.
+// compareAll begins a comparison of all spaces. The other member is one that
+// has joined, or a random one that has a random space.
 func (m *Member) compareAll() {
-	p := m.roster.Alive[m.schedule.visit]
-	if m.schedule.visit = ""; p != nil && !p.Shares() {
+	p := m.roster.Alive[m.schedule.newcomer]
+	m.schedule.newcomer = ""
+	if p != nil && !p.Shares() {
 		m.greet(p)
 	} else {
 		m.greetStrangers()
@@ -99,16 +104,18 @@ func (m *Member) compareAll() {
 }
 
 // greetStrangers introduces this member to some that have not announced
-// themselves. All planned visits may have failed, and then nothing else connects
-// two sides of a partition. About as many members do this as visit a new one.
+// themselves. All planned greetings may have failed, and then nothing else
+// connects two sides of a partition. About as many members do this as greet a
+// new one.
 //
-// Silence does not show that a member shares no data, so the greetings never end.
-// They become rarer with the time since its join, unless it has shared data before.
+// Silence does not show that a member shares no data, so the greetings never
+// end. They become rarer with the time since its join, unless it has shared
+// data before.
 func (m *Member) greetStrangers() {
-	if len(m.roster.Strangers) == 0 || m.Rand.IntN(len(m.roster.Sharing)+1) >= visitors {
+	if len(m.roster.Strangers) == 0 || m.Rand.IntN(len(m.roster.Sharing)+1) >= greeters {
 		return
 	}
-	rank := func(p *peers.Peer) uint64 { return entries.Mix(entries.FNV64(p.Name) + uint64(m.now)) } // random, whatever the order of the map
+	rank := func(p *peers.Peer) uint64 { return hashing.Mix(hashing.FNV(p.Name) + uint64(m.now)) } // random, whatever the order of the map
 	var due []*peers.Peer
 	for _, p := range m.roster.Strangers {
 		isTurn := time.Duration(rank(p)%uint64(m.now-p.JoinedAt+1)) < GoneTimeout
@@ -117,7 +124,7 @@ func (m *Member) greetStrangers() {
 		}
 	}
 	slices.SortFunc(due, func(a, b *peers.Peer) int { return cmp.Compare(rank(a), rank(b)) })
-	for _, p := range due[:min(len(due), visitors)] {
+	for _, p := range due[:min(len(due), greeters)] {
 		m.greet(p)
 	}
 }
@@ -139,7 +146,8 @@ func (m *Member) compareChanged(changed []*Space) {
 	for _, sp := range changed {
 		due := sp.due
 		if p != nil && (sp.isDirectory || p.MayHave(sp.ID)) && !sp.Burst.Lasts(m.now) {
-			list, due = append(list, sp.Describe()), due-1
+			list = append(list, sp.Describe())
+			due--
 		}
 		sp.due = 0
 		m.planComparisons(sp, due)

@@ -23,7 +23,7 @@ type Space struct {
 	handover *handover.Space
 	shared   bool                // another member has once had the space, so it may have deleted entries
 	gapAt    time.Duration       // when a gap was last reported: see gap.go
-	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in journal.spaces
+	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in Member.toSave.spaces
 }
 
 // ErrName is returned for names that cannot be opened.
@@ -54,8 +54,8 @@ func (m *Member) Open(t Time, kind Kind, name string) (*Space, error) {
 	return sp, nil
 }
 
-// sameHashError is the error for two names of which one member can use only one,
-// because its records contain only the hash.
+// sameHashError is the error for two names of which one member can use only
+// one, because its records contain only the hash.
 func sameHashError(name, other string) error {
 	return fmt.Errorf("%w %q: it has the same hash as %q, which this member has opened or stores", ErrName, name, other)
 }
@@ -65,7 +65,8 @@ func (m *Member) add(r entries.Ref) *Space {
 	sp := &Space{openedAt: m.now}
 	sp.Ref = r
 	sp.handover = m.handovers.Add(&sp.Copy)
-	m.spaces[r.ID], m.opened = sp, append(m.opened, sp)
+	m.spaces[r.ID] = sp
+	m.opened = append(m.opened, sp)
 	if r.Kind == Map {
 		sp.Writes = entries.WriteDrafts
 	}
@@ -80,7 +81,8 @@ func (m *Member) addDirectory(r entries.Ref) *Space {
 	sp := &Space{isDirectory: true}
 	sp.Ref, sp.Reserve = r, directoryReserve
 	sp.handover = m.handovers.Add(&sp.Copy) // it is never told of a change
-	m.spaces[r.ID], m.directory.all = sp, append(m.directory.all, sp)
+	m.spaces[r.ID] = sp
+	m.directory.all = append(m.directory.all, sp)
 	m.restartCatchUp(sp, format.Fetching)
 	return sp
 }

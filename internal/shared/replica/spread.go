@@ -1,7 +1,7 @@
 package replica
 
-// This file chooses the way of a change: gossip if it is small, and the tree if it
-// is large or one of many. Package spread has both.
+// This file chooses the way of a change: gossip if it is small, and the tree if
+// it is large or one of many. Package spread has both.
 
 import (
 	"slices"
@@ -36,8 +36,8 @@ func (m *Member) IsSending() bool { return m.HasBroadcasts() || m.burst.Next() !
 // HasBroadcasts reports whether Broadcasts may return a message.
 func (m *Member) HasBroadcasts() bool { return m.gossip.Size() > 0 }
 
-// Broadcasts appends the message for the next packet to dst, if entries fit into
-// room.
+// Broadcasts appends the message for the next packet to dst, if entries fit
+// into room.
 func (m *Member) Broadcasts(t Time, dst [][]byte, room *gossip.Room) [][]byte {
 	encode, reserve := m.older.broadcastFormat()
 	limit := gossip.TransmitLimit(max(1, m.RetransmitMult), 1+len(m.roster.Alive))

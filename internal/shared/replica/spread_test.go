@@ -81,7 +81,8 @@ func TestBurstEntersEachZoneOnce(t *testing.T) {
 	}
 }
 
-// Nothing takes the broadcasts of a member, which receives and makes many changes.
+// Nothing takes the broadcasts of a member, which receives and makes many
+// changes.
 func TestQueueIsBounded(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	for i := range 2000 {
@@ -218,8 +219,8 @@ func TestWatcherForgetsKeysThatCameAndWent(t *testing.T) {
 	}
 }
 
-// A member misses the last change, and the comparisons that follow are lost, too.
-// It must not have to wait for a summary.
+// A member misses the last change, and the comparisons that follow are lost,
+// too. It must not have to wait for a summary.
 func TestChangedSpaceIsComparedTwice(t *testing.T) {
 	g := newGroup(t, 2, Map)
 	for _, m := range g.members {

@@ -22,9 +22,10 @@ func (m *Member) Confirm(t Time) *Ticket {
 	return m.handovers.Confirm(m.now, Map, MemberMap, Topic)
 }
 
-// Deliver begins to make sure that a member has all entries that this one has now in
-// the maps that both have. The ticket stops waiting when they are confirmed, or when
-// that member is gone or closing. The caller must Release it.
+// Deliver begins to make sure that a member has all entries that this one has
+// now in the maps that both have. The ticket stops waiting when they are
+// confirmed, or when that member is gone or closing. The caller must Release
+// it.
 func (m *Member) Deliver(t Time, to string) *Ticket {
 	m.begin(t)
 	defer m.tickHandovers()
@@ -35,8 +36,8 @@ func (m *Member) Deliver(t Time, to string) *Ticket {
 	return m.handovers.Deliver(m.now, to, maps)
 }
 
-// MapsDigest returns a digest of the maps that another member may have as well. If
-// that one returns the same for this member, neither needs Deliver.
+// MapsDigest returns a digest of the maps that another member may have as well.
+// If that one returns the same for this member, neither needs Deliver.
 func (m *Member) MapsDigest(with string) uint64 { return m.summarize(m.mapsSharedWith(with)) }
 
 func (m *Member) mapsSharedWith(name string) []*Space {
@@ -44,13 +45,13 @@ func (m *Member) mapsSharedWith(name string) []*Space {
 }
 
 // Close announces that this member is about to leave, and begins two handovers:
-// own for its changes in maps and topics, and all also for everything else in its
-// maps, of which it may have the only copy.
+// own for its changes in maps and topics, and all also for everything else in
+// its maps, of which it may have the only copy.
 func (m *Member) Close(t Time) (own, all *Ticket) {
 	m.begin(t)
 	m.closing = true
 	m.announce()
-	m.advanceAll()
+	m.concludeAll()
 	defer m.tickHandovers()
 	own = m.handovers.Confirm(m.now, Map, Topic)
 	for _, sp := range m.opened {
@@ -61,9 +62,10 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	return own, m.handovers.Confirm(m.now, Map, MemberMap, Topic)
 }
 
-// Unreached returns a space in which changes of a ticket are not confirmed, with
-// the members that had it and have become unreachable within UnreachableTimeout.
-// It returns nil if there is none, or if this member stores its changes.
+// Unreached returns a space in which changes of a ticket are not confirmed,
+// with the members that had it and have become unreachable within
+// UnreachableTimeout. It returns nil if there is none, or if this member stores
+// its changes.
 func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 	if m.Persistent {
 		return nil, nil
@@ -79,7 +81,8 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 // Release is called when nobody waits for a ticket any more.
 func (m *Member) Release(t *Ticket) { m.handovers.Release(t) }
 
-// Progress returns a number that grows whenever a handover comes closer to its end.
+// Progress returns a number that grows whenever a handover comes closer to its
+// end.
 func (m *Member) Progress() uint64 { return m.handovers.Progress() }
 
 // tickHandovers begins the rounds that are due.
@@ -99,8 +102,9 @@ func (m *Member) awaitsAnyStranger() bool {
 	return false
 }
 
-// receiveHandoverHashes sends the entries that the other member of a round lacks.
-// These include changes that have expired here, and whose older values it has.
+// receiveHandoverHashes sends the entries that the other member of a round
+// lacks. These include changes that have expired here, and whose older values
+// it has.
 func (m *Member) receiveHandoverHashes(sp *Space, msg *format.Message) {
 	if !m.comparer().MayWork() {
 		m.apply(sp, repair.Result{Overloaded: true})
@@ -111,8 +115,9 @@ func (m *Member) receiveHandoverHashes(sp *Space, msg *format.Message) {
 	m.sendAll(m.handovers.ReceiveHashes(m.comparer(), sp.handover, msg))
 }
 
-// declineHandover reports whether a message asks this member to confirm something
-// although it is closing. It then sends its announcement, which says so.
+// declineHandover reports whether a message asks this member to confirm
+// something although it is closing. It then sends its announcement, which says
+// so.
 func (m *Member) declineHandover(msg *format.Message) bool {
 	if !m.closing || !handover.AsksToConfirm(msg) {
 		return false

@@ -49,8 +49,8 @@ func TestHandoverSkipsMapsThatNobodyElseHas(t *testing.T) {
 	g.want("k", "written alone")
 }
 
-// The store is too full for tombstones, and no message with the short-lived value
-// has arrived. It must replace the previous value nevertheless.
+// The store is too full for tombstones, and no message with the short-lived
+// value has arrived. It must replace the previous value nevertheless.
 func TestHandoverOfExpiredValue(t *testing.T) {
 	g := newGroup(t, 2, Map, withMaxBytes(64<<10))
 	g.fill(0, 200, "v")
@@ -64,8 +64,8 @@ func TestHandoverOfExpiredValue(t *testing.T) {
 	g.want("key1", "")
 }
 
-// Only the rounds carry entries here. Member 0 delivers to two members at once, also
-// what it has not written.
+// Only the rounds carry entries here. Member 0 delivers to two members at once,
+// also what it has not written.
 func TestDeliver(t *testing.T) {
 	g := newGroup(t, 4, Map)
 	g.lose = onlyHandovers

@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// Every burstInterval, a member sends up to burstPortion bytes of changes. That
-	// is 50 MiB per second, which leaves a link of 1 Gbit/s room for other traffic.
+	// Every burstInterval, a member sends up to burstPortion bytes of changes.
+	// That is 50 MiB per second, which leaves a link of 1 Gbit/s room for other
+	// traffic.
 	burstInterval = 20 * time.Millisecond
 	burstPortion  = 1 << 20
-	// While earlier messages wait to be sent, a member sends a portion only every
-	// slowBurstInterval, because fewer and longer messages are cheaper. Above
-	// maxBacklog bytes, it sends none.
+	// While earlier messages wait to be sent, a member sends a portion only
+	// every slowBurstInterval, because fewer and longer messages are cheaper.
+	// Above maxBacklog bytes, it sends none.
 	slowBurstInterval = 250 * time.Millisecond
 	maxBacklog        = 8 << 20
 )
@@ -30,8 +31,8 @@ type Burst struct {
 	sentAt  time.Duration
 }
 
-// Add appends a change. Entries that were replaced while they waited are removed
-// whenever the size has grown by a quarter.
+// Add appends a change. Entries that were replaced while they waited are
+// removed whenever the size has grown by a quarter.
 func (b *Burst) Add(now time.Duration, i Item) {
 	b.sendAt = min(b.Next(), max(now, b.sentAt+burstInterval))
 	if b.size > b.kept+b.kept/4+format.MaxBatch {
@@ -51,7 +52,8 @@ func (b *Burst) removeReplaced() {
 	b.kept = b.size
 }
 
-// Next returns when Take must be called, or entries.Never if nothing is pending.
+// Next returns when Take must be called, or entries.Never if nothing is
+// pending.
 func (b *Burst) Next() time.Duration {
 	if len(b.pending) == 0 {
 		return entries.Never
@@ -65,8 +67,8 @@ type Batch struct {
 	Encoded format.Entries
 }
 
-// Take removes and returns the next portion. backlog is the size of the messages
-// that still wait for their streams.
+// Take removes and returns the next portion. backlog is the size of the
+// messages that still wait for their streams.
 func (b *Burst) Take(now time.Duration, backlog int64) (portion []Batch) {
 	b.sendAt = now + burstInterval
 	if backlog > maxBacklog || backlog > 0 && now-b.sentAt < slowBurstInterval {
@@ -85,7 +87,8 @@ func (b *Burst) Take(now time.Duration, backlog int64) (portion []Batch) {
 	return portion
 }
 
-// nextBatch removes about format.MaxBatch bytes of changes from the pending ones.
+// nextBatch removes about format.MaxBatch bytes of changes from the pending
+// ones.
 func (b *Burst) nextBatch(now time.Duration) (batch Batch) {
 	for size := 0; len(b.pending) > 0 && size < format.MaxBatch; {
 		i := b.pending[0]

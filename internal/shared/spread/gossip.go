@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// gossipRate is how many bytes of its changes a member gossips in a second, and
-	// also at once. Each member sends each of them several times, so more are cheaper
-	// in a burst.
+	// gossipRate is how many bytes of its changes a member gossips in a second,
+	// and also at once. Each member sends each of them several times, so more
+	// are cheaper in a burst.
 	gossipRate = 16 << 10
-	// busyQueuedBytes is the size of the queue above which a member gossips none of
-	// its own changes: they would wait for several rounds.
+	// busyQueuedBytes is the size of the queue above which a member gossips
+	// none of its own changes: they would wait for several rounds.
 	busyQueuedBytes = 32 << 10
 )
 
-// Item is an entry with its space. It is not sent if the entry is replaced first.
+// Item is an entry with its space. It is not sent if the entry is replaced
+// first.
 type Item struct {
 	Space entries.Ref
 	Entry *entries.Entry
@@ -26,8 +27,8 @@ type Item struct {
 // Length returns an upper bound for the length of a broadcast with the item.
 func (i Item) Length() int { return format.MaxLength(i.Space, i.Entry) }
 
-// Gossip holds what a member gossips: its own small changes, and those of others
-// that were new to it. The zero value is empty.
+// Gossip holds what a member gossips: its own small changes, and those of
+// others that were new to it. The zero value is empty.
 type Gossip struct {
 	queue     queue
 	allowance allowance
@@ -35,8 +36,9 @@ type Gossip struct {
 	unknown   Recent        // entries of spaces that this member does not have
 }
 
-// Admit reports whether a small change of this member may be gossiped, and counts
-// it. Otherwise it is one of many, and so are those that follow it closely.
+// Admit reports whether a small change of this member may be gossiped, and
+// counts it. Otherwise it is one of many, and so are those that follow it
+// closely.
 func (g *Gossip) Admit(now time.Duration, i Item) bool {
 	if now >= g.manyUntil && g.queue.size <= busyQueuedBytes && g.allowance.take(now, i.Length()) {
 		return true

@@ -2,17 +2,18 @@ package spread
 
 import "time"
 
-// A broadcast is only a hint. What it does not reach arrives in a comparison. So
-// the queue drops what exceeds its limits.
+// A broadcast is only a hint. What it does not reach arrives in a comparison.
+// So the queue drops what exceeds its limits.
 const (
 	// MaxQueuedBytes is about what gossip sends in MaxQueuedAge.
 	MaxQueuedBytes = 256 << 10
-	// MaxQueuedAge is the time within which a comparison has probably taken place.
+	// MaxQueuedAge is the time within which a comparison has probably taken
+	// place.
 	MaxQueuedAge = 10 * time.Second
 )
 
-// queue holds the entries that wait to be gossiped. They are encoded when they are
-// sent, so that their ages are right.
+// queue holds the entries that wait to be gossiped. They are encoded when they
+// are sent, so that their ages are right.
 type queue struct {
 	bySent [][]queued // by number of transmissions, oldest first
 	size   int        // of all of them in bytes
@@ -78,7 +79,8 @@ func (b *queue) take(now time.Duration, limit int, send func(queued) bool) {
 		for _, q := range again {
 			b.push(sent, q)
 		}
-		if again = taken; len(again) > 0 && sent+1 == len(b.bySent) {
+		again = taken
+		if len(again) > 0 && sent+1 == len(b.bySent) {
 			b.bySent = append(b.bySent, nil)
 		}
 	}

@@ -23,10 +23,10 @@ type Receiver struct {
 // position orders members by zone, and then by name.
 func position(zone, name string) string { return zone + "\x00" + name }
 
-// Tree sends a burst to each member once, even if the members do not agree on who
-// is alive. The sender divides the members into a few ranges, and sends the burst
-// to the first member of each. That one does the same with the rest of its range.
-// The members are ordered by zone, so a burst enters each zone once.
+// Tree sends a burst to each member once, even if the members do not agree on
+// who is alive. The sender divides the members into a few ranges, and sends the
+// burst to the first member of each. That one does the same with the rest of
+// its range. The members are ordered by zone, so a burst enters each zone once.
 type Tree struct {
 	self, zone string
 	receivers  []Receiver // sorted by position
@@ -42,11 +42,11 @@ func NewTree(self, zone string, receivers []Receiver) *Tree {
 	return &Tree{self, zone, receivers}
 }
 
-// Begin returns the messages that bring changes of this member to all others that
-// may have a space of the audience. If that is nil, they go to all.
+// Begin returns the messages that bring changes of this member to all others
+// that may have a space of the audience. If that is nil, they go to all.
 func (t *Tree) Begin(changes format.Entries, audience []uint32) (msgs []format.Message) {
-	// The ranges are the zones before that of this member, its own zone before and
-	// after itself, and the zones after it.
+	// The ranges are the zones before that of this member, its own zone before
+	// and after itself, and the zones after it.
 	limits := []string{"", position(t.zone, ""), position(t.zone, t.self), t.zone + "\x01", ""}
 	for i := range len(limits) - 1 {
 		members := format.Range{After: limits[i], Before: limits[i+1], Audience: audience}
@@ -89,8 +89,8 @@ func (t *Tree) within(r format.Range) []Receiver {
 	return all
 }
 
-// firstPart returns the length of the first of up to n parts. Only the zone of the
-// sender is divided.
+// firstPart returns the length of the first of up to n parts. Only the zone of
+// the sender is divided.
 func firstPart(all []Receiver, n int, ownZone string) int {
 	even, isOneZone := (len(all)+n-1)/n, all[0].Zone == all[len(all)-1].Zone
 	switch {
