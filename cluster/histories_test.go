@@ -234,7 +234,7 @@ func (h *history) observe() {
 func (h *history) change(x *host) *change {
 	key, value, ttl := pick(h, historyKeys[:4]...), "", time.Duration(0)
 	if !h.oneIn(3) {
-		value = fmt.Sprint("v", h.model.count, strings.Repeat(" ", pick(h, 0, 0, 0, 0, 0, 2000)))
+		value = fmt.Sprint("v", h.model.count, strings.Repeat(" ", pick(h, 0, 0, 0, 0, 700, 2000)))
 		ttl = pick(h, 0, 0, 0, 0, 2*time.Second, 15*time.Second, time.Hour, 24*time.Hour)
 	}
 	time.Sleep(5 * justAbove)
