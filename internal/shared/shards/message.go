@@ -14,7 +14,7 @@ type Kind uint8
 const (
 	Ask     Kind = iota + 1 // requests a Report, and that the receiver ends Shards; Ref
 	Report                  // Shards that run, Claims, View, Settled, Vouches, Span (the uptime); the Ref of the Ask
-	Notice                  // Shards that run on the sender but belong to the receiver; Ref is their highest epoch
+	Notice                  // Shards that run on the sender but belong to the receiver; Ref is their epoch (from 0.2.0: the highest)
 	Renew                   // requests a Confirm; Span is how long the voter must remember it; Ref
 	Confirm                 // the voter lists the receiver; the Ref of the Renew
 	Release                 // the sender will never run a shard again

@@ -1,21 +1,26 @@
 package shards
 
+import "slices"
+
 // After a partition without voters, a shard can run on two members. Notices end
 // that, and leave the owner with the highest epoch.
 
 // sendNotices tells the owners of shards that these still run here. An owner that
-// runs them as well, after a partition, would never ask.
+// runs them as well, after a partition, would never ask. Each notice is about
+// one epoch, so that the owner can tell exactly whose is higher.
 func (m *Machine) sendNotices() {
-	notices := make(map[string]Message)
+	var notices []Envelope
 	for shard := range m.runs.minus(m.own).minus(m.ending).All {
-		owner := m.assignment.Owner(shard)
-		msg := notices[owner]
-		msg.Kind, msg.Ref, msg.AlsoByStream = Notice, max(msg.Ref, m.epochs[shard]), true
-		msg.Shards.add(shard)
-		notices[owner] = msg
+		owner, epoch := m.assignment.Owner(shard), m.epochs[shard]
+		i := slices.IndexFunc(notices, func(e Envelope) bool { return e.To == owner && e.Message.Ref == epoch })
+		if i < 0 {
+			i = len(notices)
+			notices = append(notices, Envelope{owner, Message{Kind: Notice, Ref: epoch, AlsoByStream: true}})
+		}
+		notices[i].Message.Shards.add(shard)
 	}
-	for _, owner := range sortedNames(notices) {
-		m.send(owner, notices[owner])
+	for _, e := range notices {
+		m.send(e.To, e.Message)
 	}
 }
 

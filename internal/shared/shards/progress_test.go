@@ -104,25 +104,25 @@ func TestCrashLoopWithVoters(t *testing.T) {
 		limit     time.Duration // for a drain
 	}{
 		"it gets no shards": {true, time.Second},
-		// Voters wait for two leases whenever it may have started some.
-		"it gets shards": {false, 12 * time.Second},
+		// Voters wait for two leases whenever it may have started some. Now and
+		// then, it does so and crashes again before the others have asked.
+		"it gets shards": {false, 35 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range seeds() {
 				w := newWorld(seed, 64)
 				w.voters = []string{"n0", "n1", "n2"}
 				w.startAll(5)
-				period := 2*time.Second + w.upTo(6*time.Second)
-				w.every(period, 2*time.Minute, func() {
-					if m := w.byName["looper"]; m != nil {
-						w.kill(m)
-					}
-					w.start("looper", 0, func(m *member) { m.Health.Unhealthy = tc.unhealthy })
-				})
+				var loop func()
+				loop = func() {
+					m := w.start("looper", 0, func(m *member) { m.Health.Unhealthy = tc.unhealthy })
+					w.after(2*time.Second+w.upTo(6*time.Second), func() { w.kill(m); loop() })
+				}
+				loop()
 				w.sleep(10*time.Second + w.upTo(20*time.Second))
 				drainer := w.byName["n4"]
 				w.drain(drainer, nil)
-				w.sleep(tc.limit + w.gossipDelay())
+				w.sleep(tc.limit)
 				if len(drainer.jobs) > 0 || w.overlaps > 0 || tc.unhealthy && slices.Contains(w.running, 0) {
 					t.Fatalf("seed %d: %d shards have not moved, %d ran twice, and they run %v times", seed, len(drainer.jobs), w.overlaps, w.running)
 				}
