@@ -33,8 +33,8 @@ type checker struct {
 	running  atomic.Int32 // number of calls that have not returned
 }
 
-// call calls the check once. It returns after the timeout even if the check does
-// not.
+// call calls the check once. It returns after the timeout even if the check
+// does not.
 func (c *checker) call(ctx context.Context) error {
 	if c.running.Load() >= maxHangingChecks {
 		return fmt.Errorf("%d calls of the check have not returned", maxHangingChecks)

@@ -46,8 +46,8 @@ var errNoVoter = errors.New("cluster: the list of voters is empty or contains an
 // begins without quorum. It gains quorum when more than half of the voters have
 // been present for the whole grace period, and loses it as soon as half or more
 // of them are missing, or when the node is closed. A grace period that is
-// negative or below 1 ms, such as a number without a unit, makes Start fail. After
-// Start, it is logged.
+// negative or below 1 ms, such as a number without a unit, makes Start fail.
+// After Start, it is logged.
 //
 // A Quorum has no effect on shards: for those, use [WithQuorum].
 func (n *Node) Quorum(voters []string, grace time.Duration) *Quorum {
@@ -78,8 +78,8 @@ func (n *Node) Quorum(voters []string, grace time.Duration) *Quorum {
 }
 
 // eachQuorum calls f for each Quorum that is in use, and forgets the others. A
-// Quorum is in use while the program has a reference to it or ranges over Watch.
-// Node.mu is held.
+// Quorum is in use while the program has a reference to it or ranges over
+// Watch. Node.mu is held.
 func (n *Node) eachQuorum(f func(*Quorum)) {
 	n.quorums = slices.DeleteFunc(n.quorums, func(p weak.Pointer[Quorum]) bool {
 		q := p.Value()

@@ -18,7 +18,7 @@ import (
 // program that never does pays little for changes. The zero value is ready for
 // use.
 type roster struct {
-	self    string
+	self    string               // the name of this node
 	current atomic.Pointer[view] // nil after a change
 
 	mu      sync.Mutex // no other lock is taken while it is held
@@ -27,9 +27,10 @@ type roster struct {
 
 // rosterEntry is what is known about a member.
 type rosterEntry struct {
-	node          *memberlist.Node
-	zone, encoded string
-	profile       *profile // decoded by the first view that needs it
+	node    *memberlist.Node
+	zone    string
+	encoded string   // the profile as it was announced
+	profile *profile // decoded by the first view that needs it
 }
 
 // view is the roster at one moment. It is empty unless this node is a member.
@@ -47,8 +48,8 @@ type listed struct {
 	health  owners.Health // as far as all members understand it
 }
 
-// noteMember updates the roster when a member has joined, changed or left, or its
-// entry in the directory has changed. n.mu is held.
+// noteMember updates the roster when a member has joined, changed or left, or
+// its entry in the directory has changed. n.mu is held.
 func (n *Node) noteMember(name string) {
 	a, announced := n.store.Announcement(name)
 	if name == n.conf.Name { // the entry may still be that of an earlier process
@@ -100,7 +101,8 @@ func (r *roster) view() *view {
 // emptyView is the view of a node that is closed.
 var emptyView = &view{owners: owners.NewTable(nil)}
 
-// view returns the view for the application, which is empty when Close has begun.
+// view returns the view for the application, which is empty when Close has
+// begun.
 func (n *Node) view() *view {
 	if !n.isCreated() || n.closing.Err() != nil {
 		return emptyView

@@ -20,7 +20,8 @@ func (f *fleet) asGateway(w *worker) {
 	w.jobs, w.work = cluster.OpenShards(w.Node, "jobs", f.count, f.options...), nil
 }
 
-// wantEvenLoads checks that the workers which run shards run about equally many.
+// wantEvenLoads checks that the workers which run shards run about equally
+// many.
 func (f *fleet) wantEvenLoads() {
 	f.t.Helper()
 	var loads []int

@@ -10,8 +10,8 @@ import (
 
 // This file connects a shards.Machine to the roster, the network and the clock.
 
-// kindShards is the kind of the messages about shards. It is followed by the name
-// of the shards, preceded by its length, and a shards.Message.
+// kindShards is the kind of the messages about shards. It is followed by the
+// name of the shards, preceded by its length, and a shards.Message.
 const kindShards = 32
 
 // shardPacket is an encoded message and its receiver.
@@ -23,8 +23,11 @@ type shardPacket struct {
 
 // encodeShards returns a message about the shards with this name.
 func encodeShards(name string, msg *shards.Message) []byte {
-	b := append(make([]byte, 0, 128), replica.Prefix...)
-	return msg.Append(append(append(b, kindShards, byte(len(name))), name...))
+	b := make([]byte, 0, 128) // enough for most messages
+	b = append(b, replica.Prefix...)
+	b = append(b, kindShards, byte(len(name)))
+	b = append(b, name...)
+	return msg.Append(b)
 }
 
 // decodeShards decodes what follows kindShards.
@@ -32,8 +35,9 @@ func decodeShards(b []byte) (name string, msg shards.Message, err error) {
 	if len(b) == 0 || int(b[0]) >= len(b) {
 		return "", msg, shards.ErrInvalid
 	}
-	msg, err = shards.Decode(b[1:][b[0]:])
-	return string(b[1:][:b[0]]), msg, err
+	nameEnd := 1 + int(b[0])
+	msg, err = shards.Decode(b[nameEnd:])
+	return string(b[1:nameEnd]), msg, err
 }
 
 // receive handles a message of kindShards.
@@ -67,8 +71,8 @@ func (s *Shards) start() {
 	s.node.serving.lookout.start()
 }
 
-// follow passes changes of members to the machine and reports problems, until the
-// node is closed.
+// follow passes changes of members to the machine and reports problems, until
+// the node is closed.
 func (s *Shards) follow() {
 	ticker := time.NewTicker(s.opts.ProbeInterval)
 	defer ticker.Stop()
@@ -91,8 +95,8 @@ func (s *Shards) follow() {
 	}
 }
 
-// afterDeafness is how long a node that was deaf has to learn who runs shards. A
-// comparison of its data, which tells it, is due about every 10 seconds.
+// afterDeafness is how long a node that was deaf has to learn who runs shards.
+// A comparison of its data, which tells it, is due about every 10 seconds.
 const afterDeafness = 30 * time.Second
 
 // isDeaf reports whether this node has other members, but has not received any
@@ -187,15 +191,15 @@ func (s *Shards) apply(out *shards.Output) {
 	}
 }
 
-// enqueue completes a message of the machine, and adds it to the outbox. s.mu is
-// held.
+// enqueue completes a message of the machine, and adds it to the outbox. s.mu
+// is held.
 func (s *Shards) enqueue(to string, msg shards.Message) {
 	s.addState(to, &msg)
 	s.outbox = append(s.outbox, shardPacket{to, encodeShards(s.opts.Name, &msg), msg.AlsoByStream})
 }
 
-// await waits until a condition holds, and returns false if ctx ends before. The
-// condition is checked after each input, with s.mu held.
+// await waits until a condition holds, and returns false if ctx ends before.
+// The condition is checked after each input, with s.mu held.
 func (s *Shards) await(ctx context.Context, condition func() bool) bool {
 	s.tick() // the machine must know the current members
 	for {

@@ -113,9 +113,9 @@ func (c *Checks) freshUntil() time.Duration {
 	return c.changedAt + fresh
 }
 
-// overdueAt returns when the next check of a healthy member takes so much longer
-// than the latest one that it probably hangs. If the checks of other members
-// fail at once, its timeout would tell them too late.
+// overdueAt returns when the next check of a healthy member takes so much
+// longer than the latest one that it probably hangs. If the checks of other
+// members fail at once, its timeout would tell them too late.
 func (c *Checks) overdueAt() time.Duration {
 	if c.streak == 0 || c.health.Unhealthy || c.health.Wavers {
 		return never

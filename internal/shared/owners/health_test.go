@@ -2,6 +2,7 @@ package owners
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -171,4 +172,36 @@ func TestMemberThatStaysUnhealthyLosesItsWork(t *testing.T) {
 			t.Fatalf("at %v, %v are at work: %+v", now, atWork, health)
 		}
 	})
+}
+
+// The database of two members fails at 10 s. It returns at 30 s, but only for
+// member 0. Each line is an announcement.
+func ExampleAtWork() {
+	members := []checked{
+		{from: 10 * time.Second, to: 30 * time.Second},
+		{first: 500 * time.Millisecond, from: 10 * time.Second, to: historyLength},
+	}
+	announced := make([]Health, len(members))
+	play(members, func(now time.Duration, health []Health, atWork []int) {
+		for i, h := range health {
+			if h != announced[i] {
+				age := [...]string{"old", "recent", "fresh"}[h.Age]
+				fmt.Printf("%4.1fs  member %d: unhealthy %-5v %-6s wavers %-5v  at work: %v\n", now.Seconds(), i, h.Unhealthy, age, h.Wavers, atWork)
+			}
+		}
+		copy(announced, health)
+	})
+	// Output:
+	// 10.0s  member 0: unhealthy false old    wavers true   at work: [0 1]
+	// 10.5s  member 1: unhealthy false old    wavers true   at work: [0 1]
+	// 12.0s  member 0: unhealthy true  fresh  wavers false  at work: [0 1]
+	// 12.5s  member 1: unhealthy true  fresh  wavers false  at work: [0 1]
+	// 13.9s  member 0: unhealthy true  recent wavers false  at work: [0 1]
+	// 14.4s  member 1: unhealthy true  recent wavers false  at work: [0 1]
+	// 22.0s  member 0: unhealthy true  old    wavers false  at work: [0 1]
+	// 22.5s  member 1: unhealthy true  old    wavers false  at work: [0 1]
+	// 30.0s  member 0: unhealthy true  old    wavers true   at work: [0 1]
+	// 31.0s  member 0: unhealthy false fresh  wavers false  at work: [0 1]
+	// 32.9s  member 0: unhealthy false recent wavers false  at work: [0]
+	// 41.0s  member 0: unhealthy false old    wavers false  at work: [0]
 }

@@ -4,13 +4,19 @@
 // members with the highest ranks own the key. So if a member joins or leaves,
 // only its own keys get new owners.
 //
-// All members must compute the same ranks, so the hash function must not change.
+// All members must compute the same ranks, so the hash function must not
+// change.
+//
+// [AtWork] decides which members of a group get keys or shards if the checks of
+// some fail, and [Checks] what a member announces for that.
 package owners
 
 import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // Member is a member that can own keys.
@@ -34,7 +40,7 @@ func NewTable(members []Member) *Table {
 		if _, known := zones[m.Zone]; !known {
 			zones[m.Zone] = len(zones)
 		}
-		t.prefixes = append(t.prefixes, fnv(fnv(fnvOffset, m.Name), "\x00"))
+		t.prefixes = append(t.prefixes, hashing.FNV(m.Name+"\x00"))
 		t.zones = append(t.zones, zones[m.Zone])
 	}
 	t.numZones = len(zones)
@@ -70,20 +76,20 @@ func (t *Table) Owners(key string, count int) []string {
 // each owner costs less than sorting them.
 const maxScans = 8
 
-// appendRanks appends the rank of each member: the Hash of its name, a zero byte
-// and the key.
+// appendRanks appends the rank of each member: the hash of its name, a zero
+// byte and the key.
 func (t *Table) appendRanks(ranks []uint64, key string) []uint64 {
 	rest := t.prefixes
 	for ; len(rest) >= 4; rest = rest[4:] { // the processor overlaps four independent multiplications
 		a, b, c, d := rest[0], rest[1], rest[2], rest[3]
 		for i := range len(key) {
 			k := uint64(key[i])
-			a, b, c, d = (a^k)*fnvPrime, (b^k)*fnvPrime, (c^k)*fnvPrime, (d^k)*fnvPrime
+			a, b, c, d = (a^k)*hashing.FNVPrime, (b^k)*hashing.FNVPrime, (c^k)*hashing.FNVPrime, (d^k)*hashing.FNVPrime
 		}
-		ranks = append(ranks, Mix(a), Mix(b), Mix(c), Mix(d))
+		ranks = append(ranks, hashing.Mix(a), hashing.Mix(b), hashing.Mix(c), hashing.Mix(d))
 	}
 	for _, prefix := range rest {
-		ranks = append(ranks, Mix(fnv(prefix, key)))
+		ranks = append(ranks, hashing.Mix(hashing.ContinueFNV(prefix, key)))
 	}
 	return ranks
 }
@@ -91,19 +97,20 @@ func (t *Table) appendRanks(ranks []uint64, key string) []uint64 {
 // next returns the owner that follows the chosen ones: the member with the
 // highest rank in the zones that have the fewest owners.
 func (t *Table) next(ranks []uint64, chosen []int) int {
-	best, bestRank, bestRound := -1, uint64(0), len(chosen)+1
+	best, bestRank, fewest := -1, uint64(0), len(chosen)+1
 	for i, rank := range ranks {
-		if bestRound == 0 && rank <= bestRank || slices.Contains(chosen, i) {
+		cannotWin := fewest == 0 && rank <= bestRank
+		if cannotWin || slices.Contains(chosen, i) {
 			continue
 		}
-		round := 0 // number of owners in the zone of this member
+		inZone := 0 // number of owners in the zone of this member
 		for _, owner := range chosen {
 			if t.zones[i] != 0 && t.zones[owner] == t.zones[i] {
-				round++
+				inZone++
 			}
 		}
-		if round < bestRound || round == bestRound && rank > bestRank {
-			best, bestRank, bestRound = i, rank, round
+		if inZone < fewest || inZone == fewest && rank > bestRank {
+			best, bestRank, fewest = i, rank, inZone
 		}
 	}
 	return best
@@ -116,13 +123,14 @@ func (t *Table) sorted(ranks []uint64) []int {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(ranks[b], ranks[a]), a-b) })
-	rounds, inZone := make([]int, len(order)), make([]int, t.numZones)
+	ahead := make([]int, len(order)) // for each member, those of its zone with a higher rank
+	inZone := make([]int, t.numZones)
 	for _, i := range order {
 		if zone := t.zones[i]; zone != 0 {
-			rounds[i] = inZone[zone]
+			ahead[i] = inZone[zone]
 			inZone[zone]++
 		}
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return rounds[a] - rounds[b] })
+	slices.SortStableFunc(order, func(a, b int) int { return ahead[a] - ahead[b] })
 	return order
 }

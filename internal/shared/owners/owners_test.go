@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
-// releasedOwners selects all owners as 499da43 does.
+// releasedOwners selects all owners as version 0.1.0 does.
 func releasedOwners(members []Member, key string) (names []string) {
 	rank := func(m Member) uint64 {
 		f := stdfnv.New64a()
@@ -38,9 +40,8 @@ func releasedOwners(members []Member, key string) (names []string) {
 
 // During an upgrade, old and new members must agree on the owners.
 func TestSameOwnersAsReleased(t *testing.T) {
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 0))
-	for range 300 {
+	for seed := range longtest.Pick[uint64](300, 3000) {
+		r := rand.New(rand.NewPCG(seed, 0))
 		var members []Member
 		zones := []string{"", "a", "b", "c", "d"}[r.IntN(2):][:1+r.IntN(4)]
 		for _, i := range r.Perm(r.IntN([]int{5, 30, 300}[r.IntN(3)])) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/shared/owners"
 )
 
@@ -74,13 +75,13 @@ func (s *setup) step() time.Duration {
 var exploredName = func() string {
 	for i := 0; ; i++ {
 		name := fmt.Sprint("jobs", i)
-		if r := newRanking([]string{"a", "b", "c"}, owners.Hash(name)); r.rank(0, 0) < r.rank(0, 1) && r.rank(0, 1) < r.rank(0, 2) {
+		if r := newRanking([]string{"a", "b", "c"}, hashing.String(name)); r.rank(0, 0) < r.rank(0, 1) && r.rank(0, 1) < r.rank(0, 2) {
 			return name
 		}
 	}
 }()
 
-func processID(process int) uint64 { return owners.Mix(uint64(process + 1)) }
+func processID(process int) uint64 { return hashing.Mix(uint64(process + 1)) }
 
 func (s *setup) options(process int) Options {
 	return Options{
@@ -202,7 +203,8 @@ func (e *explorer) appendInputs(actions []action, s *state, i uint8) []action {
 }
 
 // hasNewsArrived is the one assumption about the speed of news: when a member
-// stops waiting, it has heard of all others, and the observers have heard of it.
+// stops waiting, it has heard of all others, and the observers have heard of
+// it.
 func (e *explorer) hasNewsArrived(s *state, i int) bool {
 	for j := range e.lives {
 		observes := e.phase(j, s.knows[j][j]) == observing

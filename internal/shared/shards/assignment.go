@@ -3,11 +3,14 @@ package shards
 import (
 	"slices"
 
-	"github.com/memberlist/memberlist/internal/shared/owners"
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // Index returns the shard of a key.
-func Index(key string, count int) int { return int(owners.Hash(key) >> 32 * uint64(count) >> 32) }
+func Index(key string, count int) int {
+	fraction := hashing.String(key) >> 32 // in units of 2^-32
+	return int(fraction * uint64(count) >> 32)
+}
 
 // Method is a way to assign shards to members. With each method, the result
 // depends only on the set of members, so they need not agree on anything else.
@@ -103,7 +106,7 @@ type ranking struct {
 func newRanking(members []string, salt uint64) ranking {
 	r := ranking{make([]uint64, len(members)), salt}
 	for i, name := range members {
-		r.hashes[i] = owners.Hash(name)
+		r.hashes[i] = hashing.String(name)
 	}
 	return r
 }
@@ -118,7 +121,7 @@ func (r ranking) all() []int32 {
 }
 
 func (r ranking) rank(shard int, member int32) uint64 {
-	return owners.Mix(r.hashes[member] ^ owners.Mix(r.salt+uint64(shard)))
+	return hashing.Mix(r.hashes[member] ^ hashing.Mix(r.salt+uint64(shard)))
 }
 
 // highest returns the member with the highest rank for a shard, among best and

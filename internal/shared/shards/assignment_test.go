@@ -120,7 +120,8 @@ func TestMovesWhenMemberLeaves(t *testing.T) {
 	}
 }
 
-// BenchmarkAssignment measures the work of each member when one leaves or joins.
+// BenchmarkAssignment measures the work of each member when one leaves or
+// joins.
 func BenchmarkAssignment(b *testing.B) {
 	for name, method := range map[string]Method{"even": Even, "rendezvous": Rendezvous} {
 		b.Run(name, func(b *testing.B) {

@@ -15,10 +15,10 @@
 //
 // Of two members that list each other, the one that claims later learns of the
 // other's claim. If two members do not list each other, a participant that both
-// ask lists them both by its second report, which then does not match. So a shard
-// runs twice only if a member has removed another one that still runs it, or if
-// two groups have no member in common. This is no consensus: there is no leader,
-// and nothing is stored.
+// ask lists them both by its second report, which then does not match. So a
+// shard runs twice only if a member has removed another one that still runs it,
+// or if two groups have no participant in common. This is no consensus: there
+// is no leader, and nothing is stored.
 //
 // A shard moves in three steps. The new owner asks all participants for their
 // reports (round.go). Only when nothing else is in the way, it tells the member

@@ -2,8 +2,8 @@ package shards
 
 import "time"
 
-// MaxEpoch limits the epochs that a member adopts, so that its own ones fit into
-// an int64.
+// MaxEpoch limits the epochs that a member adopts, so that its own ones fit
+// into an int64.
 const MaxEpoch = 1 << 62
 
 // epochClock is the source of epochs. It counts microseconds, never goes back,

@@ -29,9 +29,9 @@ func (w *world) pick() *member {
 	return nil
 }
 
-// plannedHistory starts 2 to largest members at once, and makes bursts of planned
-// changes. n0 is the only seed: when it restarts, it is alone until the others have
-// found it, and new members join it there.
+// plannedHistory starts 2 to largest members at once, and makes bursts of
+// planned changes. n0 is the only seed: when it restarts, it is alone until the
+// others have found it, and new members join it there.
 func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member, *Message)) *world {
 	w := newWorld(seed, []int{1, 7, 64, 256}[seed%4])
 	w.loss, w.tamper = loss, tamper
@@ -302,7 +302,8 @@ func TestMajorityContinues(t *testing.T) {
 	}
 }
 
-// A member that has left has released its lease, so the next change need not wait.
+// A member that has left has released its lease, so the next change need not
+// wait.
 func TestDrainsWithVoters(t *testing.T) {
 	w := newWorld(1, 32)
 	w.voters = []string{"n0", "n1", "n2"}

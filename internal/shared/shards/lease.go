@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/owners"
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // With voters, a member starts and runs shards only while it has a lease: more
@@ -24,7 +24,8 @@ import (
 // asks for confirmations that the voters do not remember. They tell it that it
 // could get a lease.
 
-// MaxLease is the maximum of Options.Lease.
+// MaxLease is the maximum of Options.Lease. It limits how long one message can
+// make a voter hold up all moves.
 const MaxLease = time.Hour
 
 // renewals is the number of times that a lease is renewed within its duration.
@@ -126,7 +127,7 @@ func (m *Machine) needsVoters() bool {
 // answers to earlier Renews invalid, because the voters do not remember those.
 func (m *Machine) requestLease() {
 	l := &m.lease
-	l.state, l.key, l.renewAt = leaseRequested, owners.Mix(l.key+1), m.now
+	l.state, l.key, l.renewAt = leaseRequested, hashing.Mix(l.key+1), m.now
 	clear(l.ends)
 	m.renewLease()
 }

@@ -5,10 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/owners"
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
-// MaxCount is the maximum number of shards.
+// MaxCount is the maximum number of shards. A set of them then has at most 2
+// KiB in a message.
 const MaxCount = 16384
 
 // pauseIntervals is the number of probe intervals without an input after which
@@ -21,7 +22,7 @@ type Options struct {
 	Self          string
 	Process       uint64 // random; another one after a restart
 	Count         int
-	Method        Method        // what this member announces; that of all participants decides
+	Method        Method        // the wish of this member, for its entry in SetMembers
 	ProbeInterval time.Duration // all times but Lease are multiples of it
 	Voters        []string      // different names, or none
 	Lease         time.Duration
@@ -99,11 +100,11 @@ type Machine struct {
 	round    *round // nil if there is none
 	askTimer backoff
 
-	awaited   map[string]move // granted shards, by the participant on which they run
-	takers    map[string]move // ending shards, by the participant that waits for them
-	told      uint64          // clock.offset at the oldest grant that still waits; the participants know it
-	takeTimer backoff
-	tickAt    time.Duration // for notices, and to notice a pause
+	awaited     map[string]move // granted shards, by the participant on which they run
+	takers      map[string]move // ending shards, by the participant that waits for them
+	grantOffset uint64          // clock.offset at the oldest grant in awaited; the participants know it
+	takeTimer   backoff
+	tickAt      time.Duration // for notices, and to notice a pause
 
 	lease   lease
 	holders holders // if this member is a voter
@@ -150,11 +151,13 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	if !m.settled {
 		m.updateNewcomer(before)
 	}
+	m.revokeAwaited(before)
 	if hash := m.participants.hash(); hash != m.viewHash {
 		m.viewHash, m.round = hash, nil
-		m.revokeAwaited(before)
 		m.holders.forget(m.now)
-		m.tickAt = min(m.tickAt, m.now+m.opts.ProbeInterval/10) // two groups may have merged
+		// Two groups may have merged, so notices are due as soon as the views
+		// have had a moment to agree.
+		m.tickAt = min(m.tickAt, m.now+m.opts.ProbeInterval/10)
 	}
 	m.assign()
 	return m.finish()
@@ -163,7 +166,7 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 // assign computes the owners of the shards.
 func (m *Machine) assign() {
 	names, count := m.participants.candidates()
-	next := m.assignment.next(names, count, m.participants.method(), owners.Hash(m.opts.Name))
+	next := m.assignment.next(names, count, m.participants.method(), hashing.String(m.opts.Name))
 	if next != m.assignment {
 		m.assignment, m.own = next, next.shardsOf(m.opts.Self)
 	}
@@ -207,8 +210,8 @@ func (m *Machine) Ended(t Time, shards Set) *Output {
 	return m.finish()
 }
 
-// Supersede records that a shard has run with an epoch, which is at most MaxEpoch.
-// If it runs here with one that is not higher, it starts again.
+// Supersede records that a shard has run with an epoch, which is at most
+// MaxEpoch. If it runs here with one that is not higher, it starts again.
 func (m *Machine) Supersede(t Time, shard int, epoch uint64) *Output {
 	m.begin(t)
 	m.clock.observe(m.now, epoch)
@@ -320,14 +323,16 @@ func (m *Machine) start(shards Set) {
 
 // end cancels those of the shards that run and are not canceled yet.
 func (m *Machine) end(shards Set, why Reason) {
-	if shards = shards.intersect(m.runs).minus(m.ending); !shards.Empty() {
+	shards = shards.intersect(m.runs).minus(m.ending)
+	if !shards.Empty() {
 		m.ending = m.ending.Union(shards)
 		m.out.Ends = append(m.out.Ends, End{shards, why})
 	}
 }
 
 func (m *Machine) send(to string, msg Message) {
-	msg.From, msg.Process, msg.Count, msg.Clock = m.opts.Self, m.opts.Process, m.opts.Count, m.clock.read(m.now)
+	msg.From, msg.Process = m.opts.Self, m.opts.Process
+	msg.Count, msg.Clock = m.opts.Count, m.clock.read(m.now)
 	m.out.Messages = append(m.out.Messages, Envelope{to, msg})
 }
 
@@ -342,7 +347,8 @@ func (m *Machine) newRef() uint64 {
 // changes only if they may have changed.
 func (m *Machine) Assignment() *Assignment { return m.assignment }
 
-// Waiting returns the shards that are assigned to this member, but do not run here.
+// Waiting returns the shards that are assigned to this member, but do not run
+// here.
 func (m *Machine) Waiting() Set { return m.own.minus(m.runs) }
 
 // HasLease reports whether this member has a lease, could get one, or needs
@@ -355,8 +361,8 @@ func (m *Machine) Awaits(name string) bool {
 	return !m.ungranted().Empty() || !m.awaited[name].shards.Empty()
 }
 
-// Obstacles returns the participants on which granted shards still run, and those
-// from which a round needs a report.
+// Obstacles returns the participants on which granted shards still run, and
+// those from which a round needs a report.
 func (m *Machine) Obstacles() (running, late []string) {
 	if m.round != nil {
 		late = slices.Collect(m.late)

@@ -63,9 +63,9 @@ const (
 //	[digest]
 //
 // Kind and flags have 1 byte, and the next four numbers 8, in little-endian
-// order. Count and span, in milliseconds, are varints. The rest are strings that
-// are preceded by their length; see appendSet. The digest has 8 bytes, and is
-// absent if it is 0. Later versions may append fields, after a digest.
+// order. Count and span, in milliseconds, are varints. The rest are strings
+// that are preceded by their length; see appendSet. The digest has 8 bytes, and
+// is absent if it is 0. Later versions may append fields, after a digest.
 func (m *Message) Append(b []byte) []byte {
 	var flags byte
 	if m.Settled {
@@ -147,7 +147,7 @@ func Decode(b []byte) (m Message, err error) {
 	return m, nil
 }
 
-// maxSpan is the longest Span of a message.
+// maxSpan is the longest Span of a message: no voter remembers a holder longer.
 const maxSpan = 2 * MaxLease
 
 // reader decodes the fields of a message. After an error, failed is true.
@@ -182,9 +182,11 @@ func (r *reader) bytes() (b []byte) {
 func (r *reader) set(count int) (s Set) {
 	b := r.bytes()
 	add := func(shard int) {
-		if r.failed = r.failed || shard >= count; !r.failed {
-			s.add(shard)
+		if shard >= count {
+			r.failed = true
+			return
 		}
+		s.add(shard)
 	}
 	switch {
 	case len(b) == 0:

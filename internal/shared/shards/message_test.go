@@ -26,9 +26,8 @@ func TestFormat(t *testing.T) {
 }
 
 func TestMessagesAreDecoded(t *testing.T) {
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 0))
-	for range 200 {
+	for seed := range 10 * seeds() {
+		r := rand.New(rand.NewPCG(seed, 0))
 		count := 1 + r.IntN(4096)
 		msg := Message{Kind: Report, From: "node", Process: r.Uint64(), Count: count, Settled: r.IntN(2) == 0,
 			Shards: SetOf(r.Perm(count)[:r.IntN(count+1)]...), Claims: SetOf(r.Perm(count)[:r.IntN(min(count, 30))]...)}

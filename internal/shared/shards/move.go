@@ -5,6 +5,11 @@ import (
 	"slices"
 )
 
+// A granted shard that still runs on another member moves in three steps: the
+// new owner asks that member to end it, the member cancels the function, and it
+// reports when the function has returned. The new owner repeats its Ask until
+// then, and keeps its claim, so that nobody else can start the shard.
+
 // move is what a new owner and a previous one remember about each other: the
 // shards that the previous one shall end, and the Ref of the Ask that says so.
 type move struct {
@@ -20,13 +25,14 @@ func sortedNames[T any](m map[string]T) []string {
 	return slices.Sorted(maps.Keys(m))
 }
 
-// grant records that a round has permitted claims. runs are the shards that run on
-// each participant. Nobody else can start a granted shard, because the claim stays.
+// grant records that a round has permitted claims. runs are the shards that run
+// on each participant. Nobody else can start a granted shard, because the claim
+// stays.
 func (m *Machine) grant(granted Set, runs map[string]Set) {
 	m.granted = m.granted.Union(granted)
 	epoch := m.clock.next(m.now)
 	if len(m.awaited) == 0 {
-		m.told = m.clock.offset
+		m.grantOffset = m.clock.offset
 	}
 	for shard := range granted.All {
 		m.epochs[shard] = epoch
@@ -62,29 +68,32 @@ func (m *Machine) pursueMoves() {
 	}
 }
 
-// advanceMove records which awaited shards have ended on the sender of a report.
-// If the sender has declared this member dead since the grant, it may have started
-// them again. So their epochs rise to the time of the report, but no further: a
-// late report must not put this member above an owner that has started since.
+// advanceMove records which awaited shards have ended on the sender of a
+// report. If the sender has declared this member dead since the grant, it may
+// have started them again. So their epochs rise to the time of the report, but
+// no further: a late report must not put this member above an owner that has
+// started since.
 func (m *Machine) advanceMove(report *Message) {
-	if mv, ok := m.awaited[report.From]; ok && report.Ref == mv.ref {
-		ended := mv.shards.minus(report.Shards)
-		if m.hasJumped(m.told) { // a new round tells the participants of it
-			m.granted = m.granted.minus(ended)
-		}
-		reported := min(report.Clock, m.clock.read(m.now)) // see MaxEpoch
-		for shard := range ended.All {
-			m.epochs[shard] = max(m.epochs[shard], reported)
-		}
-		m.awaited[report.From] = move{mv.shards.intersect(report.Shards), mv.ref}
+	mv, ok := m.awaited[report.From]
+	if !ok || report.Ref != mv.ref {
+		return
 	}
+	ended := mv.shards.minus(report.Shards)
+	if m.hasJumped(m.grantOffset) { // a new round tells the participants of it
+		m.granted = m.granted.minus(ended)
+	}
+	reported := min(report.Clock, m.clock.read(m.now)) // the own clock ignores one above MaxEpoch
+	for shard := range ended.All {
+		m.epochs[shard] = max(m.epochs[shard], reported)
+	}
+	m.awaited[report.From] = move{mv.shards.intersect(report.Shards), mv.ref}
 }
 
 // revokeAwaited sends shards back to a round if the member that runs them is no
 // longer in the view: it may have failed, or be cut off.
 func (m *Machine) revokeAwaited(before view) {
 	for name, mv := range m.awaited {
-		if !m.participants.lists(name, before.find(name).Process) {
+		if !m.members.lists(name, before.find(name).Process) {
 			m.granted = m.granted.minus(mv.shards)
 			delete(m.awaited, name)
 		}

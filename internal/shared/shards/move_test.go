@@ -40,8 +40,8 @@ func TestEpochAfterInterruptedMove(t *testing.T) {
 	}
 }
 
-// The clock of the previous owner jumps during a move. All participants must learn
-// that before the shard starts, or a later owner could get a lower epoch.
+// The clock of the previous owner jumps during a move. All participants must
+// learn that before the shard starts, or a later owner could get a lower epoch.
 func TestClockJumpDuringMove(t *testing.T) {
 	const jumped = 60_000_000
 	m := New(Time{}, Options{Name: "jobs", Self: "new", Process: 1, Count: 1, ProbeInterval: time.Second})

@@ -5,9 +5,9 @@ import "slices"
 // After a partition without voters, a shard can run on two members. Notices end
 // that, and leave the owner with the highest epoch.
 
-// sendNotices tells the owners of shards that these still run here. An owner that
-// runs them as well, after a partition, would never ask. Each notice is about
-// one epoch, so that the owner can tell exactly whose is higher.
+// sendNotices tells the owners of shards that these still run here. An owner
+// that runs them as well, after a partition, would never ask. Each notice is
+// about one epoch, so that the owner can tell exactly whose is higher.
 func (m *Machine) sendNotices() {
 	var notices []Envelope
 	for shard := range m.runs.minus(m.own).minus(m.ending).All {
@@ -25,8 +25,8 @@ func (m *Machine) sendNotices() {
 }
 
 // receiveNotice resolves shards that run both here and on the sender. If the
-// epoch here is higher, the sender ends the shard. Otherwise a database may refuse
-// this member, so it ends the shard, and claims it anew.
+// epoch here is higher, the sender ends the shard. Otherwise a database may
+// refuse this member, so it ends the shard, and claims it anew.
 func (m *Machine) receiveNotice(msg *Message) {
 	if msg.Count != m.opts.Count {
 		return

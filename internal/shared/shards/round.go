@@ -97,8 +97,8 @@ func (m *Machine) pursueClaims() {
 
 // isOutdated reports whether a round must begin again.
 func (m *Machine) isOutdated(r *round) bool {
-	// Voters vouch only for the holders of the moment, so their reports must be
-	// well within a lease of each other.
+	// A voter vouches only for the holders of the moment, so a round must be
+	// much shorter than a lease.
 	tooOld := m.lease.hasVoters() && m.now-r.began > m.lease.duration/2
 	return r.shards.Empty() || tooOld || m.hasJumped(r.offset)
 }

@@ -70,7 +70,8 @@ func (s Set) combine(o Set, op func(a, b uint64) uint64) Set {
 	length, same := 0, true
 	for i := range max(len(s), len(o)) {
 		word := op(s.word(i), o.word(i))
-		if same = same && word == s.word(i); word != 0 {
+		same = same && word == s.word(i)
+		if word != 0 {
 			length = i + 1
 		}
 	}

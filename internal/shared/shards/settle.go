@@ -18,7 +18,8 @@ import "time"
 // sure that it knows who runs them.
 
 // SettleIntervals is the number of probe intervals after which a new member
-// concludes that it knows all others.
+// concludes that it knows all others. That is enough for a cluster to find a
+// seed that has restarted alone.
 const SettleIntervals = 5
 
 // newcomer is the state of a member that has not settled.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/memberlist/memberlist/internal/hashing"
 	"github.com/memberlist/memberlist/internal/shared/owners"
 )
 
@@ -59,7 +60,7 @@ func (v view) participants() view {
 // members that disagree on it claim different shards, or the rule stops them.
 func (v view) hash() (sum uint64) {
 	for _, m := range v {
-		sum += owners.Mix(owners.Hash(m.Name) ^ m.Process)
+		sum += hashing.Mix(hashing.String(m.Name) ^ m.Process)
 	}
 	return sum
 }

@@ -12,7 +12,8 @@ import (
 const ms = time.Millisecond
 
 // world simulates members in virtual time. In the place of the membership
-// protocol, each change of a member reaches each other one after a random delay.
+// protocol, each change of a member reaches each other one after a random
+// delay.
 type world struct {
 	rand   *rand.Rand
 	now    time.Duration
@@ -151,8 +152,8 @@ func (w *world) start(name string, group int, change ...func(*member)) *member {
 	return m
 }
 
-// gossipDelay is the time in which a change reaches a member. If all its packets
-// are lost, a comparison brings it.
+// gossipDelay is the time in which a change reaches a member. If all its
+// packets are lost, a comparison brings it.
 func (w *world) gossipDelay() time.Duration {
 	if w.rand.Float64() < w.loss/25 {
 		return w.upTo(2 * time.Second)
@@ -238,7 +239,8 @@ func (w *world) traceOutput(m *member, out *Output) {
 	}
 }
 
-// merge joins a group to group 0. Members of both learn all changes of the other.
+// merge joins a group to group 0. Members of both learn all changes of the
+// other.
 func (w *world) merge(group int) {
 	latest := make(map[string]entry)
 	for _, m := range w.members {
@@ -397,8 +399,8 @@ func (w *world) setFailed(m *member, name string, failed bool) {
 	}
 }
 
-// partition cuts the links between two sides. Each member notices that after some
-// seconds.
+// partition cuts the links between two sides. Each member notices that after
+// some seconds.
 func (w *world) partition(side func(*member) bool) {
 	for _, a := range w.members {
 		detected := 2*time.Second + w.upTo(5*time.Second)

@@ -52,8 +52,8 @@ func TestShardsUpgradeAndBack(t *testing.T) {
 	wantOldOwners("after the way back", replace(old, "gateway", "b", "c"))
 }
 
-// awaitShards waits until all members name the same owners, each worker is among
-// them, and each shard runs on its owner. It returns the owners.
+// awaitShards waits until all members name the same owners, each worker is
+// among them, and each shard runs on its owner. It returns the owners.
 func (c *cluster) awaitShards() map[string]string {
 	for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		running := make(map[string]string)
