@@ -6,6 +6,6 @@ import "slices"
 func benchmarks() []benchmark {
 	return slices.Concat(
 		codecBenchmarks(), packetBenchmarks(), pushPullBenchmarks(), memberBenchmarks(), queueBenchmarks(),
-		processBenchmarks(), reliableBenchmarks(), clusterBenchmarks(),
+		processBenchmarks(), crashBenchmarks(), reliableBenchmarks(), clusterBenchmarks(),
 	)
 }

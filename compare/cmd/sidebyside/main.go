@@ -3,7 +3,7 @@
 //
 //	go run ./cmd/sidebyside -o table.md
 //
-// It takes about 45 minutes. Use -only to run some of the benchmarks. No
+// It takes about 55 minutes. Use -only to run some of the benchmarks. No
 // other programs should run at the same time.
 //
 // The table shows the median of both libraries, the median of the ratios of all
@@ -42,6 +42,8 @@
 //
 //   - broadcast of an application: 100 bytes, which each receiver broadcasts
 //     again. A node that does not receive it counts as 4 s.
+//   - kill -9: the time until the last member has called NotifyLeave for all
+//     killed ones. Of two neighbors, one watches the other in this library.
 //   - reliable message: the CPU time of both processes. The message is JSON,
 //     which LZW compresses to a third.
 //   - join with state: two nodes send each other 15 MB. The peak memory is that

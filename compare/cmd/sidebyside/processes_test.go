@@ -54,3 +54,9 @@ func TestWorkers(t *testing.T) {
 		})
 	}
 }
+
+func TestKillIsMeasured(t *testing.T) {
+	if took, err := killProcesses(harness.Ours, 3, ringNeighbors(3, 2)); err != nil || took <= 0 {
+		t.Errorf("all knew after %v, %v", took, err)
+	}
+}

@@ -5,10 +5,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/rpc"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,8 +44,9 @@ type Worker struct {
 	broadcasts bool             // all messages are broadcasts
 	lastSent   []byte           // the last message sent by Send
 
-	mu     sync.Mutex
-	delays map[uint64]time.Duration // time until the node received each broadcast, by number of the broadcast
+	mu       sync.Mutex
+	delays   map[uint64]time.Duration // time until the node received each broadcast, by number of the broadcast
+	departed map[string]time.Time     // when each member has failed or left
 }
 
 // Setup is the configuration of a Worker's node. All other settings have their
@@ -53,8 +56,9 @@ type Setup struct {
 	Name        string
 	Key         []byte
 	Compress    bool
-	StateSize   int // size of the application state in bytes
-	ClusterSize int // number of nodes in the cluster; 0 disables broadcasts
+	StateSize   int  // size of the application state in bytes
+	ClusterSize int  // number of nodes in the cluster; 0 disables broadcasts
+	Departures  bool // record them, for WaitForDepartures
 }
 
 // Nothing is the argument or the result of methods that have none. net/rpc
@@ -68,6 +72,9 @@ func (w *Worker) Start(s Setup, addr *string) error {
 		c.Name, c.Key, c.Compress = s.Name, s.Key, s.Compress
 		c.Hook = &harness.Hook{
 			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
+		}
+		if s.Departures {
+			w.departed, c.Hook.Departed = make(map[string]time.Time), w.noteDeparture
 		}
 	})
 	if err != nil {
@@ -96,6 +103,32 @@ func (w *Worker) Join(addr string, _ *Nothing) error { return joinWithRetry(w.no
 func (w *Worker) Members(_ Nothing, n *int) error {
 	*n = w.node.NumMembers()
 	return nil
+}
+
+func (w *Worker) noteDeparture(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.departed[name] = time.Now()
+}
+
+// WaitForDepartures waits until the given members have failed or left, and returns
+// when the last one did. It fails if another member has departed.
+func (w *Worker) WaitForDepartures(names []string, last *time.Time) error {
+	for limit := time.Now().Add(clusterTimeout); time.Now().Before(limit); time.Sleep(20 * time.Millisecond) {
+		w.mu.Lock()
+		departed := maps.Clone(w.departed)
+		w.mu.Unlock()
+		for name := range departed {
+			if !slices.Contains(names, name) {
+				return fmt.Errorf("the running member %s was declared dead", name)
+			}
+		}
+		if len(departed) == len(names) {
+			*last = slices.MaxFunc(slices.Collect(maps.Values(departed)), time.Time.Compare)
+			return nil
+		}
+	}
+	return fmt.Errorf("%v are still members after %v", names, clusterTimeout)
 }
 
 // Usage is the CPU time and the memory that a process has used.

@@ -35,8 +35,8 @@ func (s *site) start(flags ...string) *os.Process {
 
 // startWell starts the node c, and waits until it has answered the probes of the
 // others.
-func (s *site) startWell() *os.Process {
-	process := s.start()
+func (s *site) startWell(flags ...string) *os.Process {
+	process := s.start(flags...)
 	answered := regexp.MustCompile(`"name":"c"[^}]*"rtt":[1-9]`)
 	s.eventually("the start", func() (string, bool) {
 		return "", answered.Match(s.get(s.a, "json")) && answered.Match(s.get(s.b, "json"))
@@ -116,11 +116,12 @@ func TestCauses(t *testing.T) {
 	tests.Wait()
 }
 
-func newSite(t *testing.T) *site {
+// newSite starts the nodes a and b, with flags that replace the right ones.
+func newSite(t *testing.T, flags ...string) *site {
 	lan := NewLAN(t)
 	s := &site{t, lan, lan.Host(1), lan.Host(2), lan.Host(3), lan.Host(4)}
-	s.a.StartNode(append(right, "-name", "a", "-advertise", s.a.Addr)...)
-	s.b.StartNode(append(right, "-name", "b", "-advertise", s.b.Addr, s.a.Addr)...)
+	s.a.StartNode(slices.Concat(right, []string{"-name", "a", "-advertise", s.a.Addr}, flags)...)
+	s.b.StartNode(slices.Concat(right, []string{"-name", "b", "-advertise", s.b.Addr}, flags, []string{s.a.Addr})...)
 	return s
 }
 
