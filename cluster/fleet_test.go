@@ -195,11 +195,18 @@ func (f *fleet) remove(w *worker) error {
 	return w.Close()
 }
 
-// kill ends a worker without a message.
-func (f *fleet) kill(w *worker) {
+// kill ends a worker without Leave. It stays listed for some seconds.
+func (f *fleet) kill(w *worker) { f.abort(w, func() {}) }
+
+// crash ends a worker as kill -9 does, so that its watchers notice it at once.
+func (f *fleet) crash(w *worker) { f.abort(w, func() { f.net.Crash(w.name) }) }
+
+// abort calls disconnect, and then ends a worker without Leave.
+func (f *fleet) abort(w *worker, disconnect func()) {
 	f.mu.Lock()
 	w.killed = true
 	f.mu.Unlock()
+	disconnect()
 	if list := w.Memberlist(); list != nil {
 		list.Shutdown()
 	}

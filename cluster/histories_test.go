@@ -333,6 +333,10 @@ func (h *history) kill(x *host) {
 	if h.oneIn(2) {
 		x.folder.files = x.folder.files.AfterPowerFailure(rand.New(rand.NewPCG(h.r.Uint64(), 0)))
 	}
+	if h.oneIn(2) {
+		h.logf("%s: its watchers get no goodbye", x.name)
+		h.net.Crash(x.name)
+	}
 	node := x.node
 	if list := node.Memberlist(); list != nil {
 		_ = list.Shutdown()

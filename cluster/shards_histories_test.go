@@ -114,6 +114,30 @@ func TestShardHistories(t *testing.T) {
 	}
 }
 
+// Workers crash and restart. n0 is the seed and joins nobody, so the others must
+// find it before it starts shards, alone or with a new worker.
+func TestCrashHistories(t *testing.T) {
+	forEachShardSeed(t, 2, 15, func(t *testing.T, r *rand.Rand) {
+		withFleet(t, 3+r.IntN(4), 32, func(t *testing.T, f *fleet) {
+			for i := range 4 {
+				w := f.get([]string{"n0", "n1", "n2"}[r.IntN(3)])
+				f.crash(w)
+				if down := time.Duration(r.Int64N(int64(9 * time.Second))); r.IntN(3) > 0 {
+					time.Sleep(500 * time.Millisecond)
+					f.wantOnce()
+					time.Sleep(down)
+				}
+				var starts sync.WaitGroup
+				starts.Go(func() { f.start(w.name, cluster.Options{}) })
+				starts.Go(func() { f.start(fmt.Sprint("new", i), cluster.Options{}) })
+				starts.Wait()
+				time.Sleep(10 * time.Second)
+				f.wantOnce()
+			}
+		})
+	})
+}
+
 func TestQuorumHistories(t *testing.T) {
 	forEachShardSeed(t, 1, 8, func(t *testing.T, r *rand.Rand) {
 		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {

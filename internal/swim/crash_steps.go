@@ -109,9 +109,12 @@ func (m *Machine) concludeCrash(a *ask) {
 	}
 }
 
-// expectRestart is called when a member is dead because it has crashed. watcher
+// noteCrash is called when a member is dead because it has crashed. watcher
 // is true if this node has watched it.
-func (m *Machine) expectRestart(x *member, watcher bool) {
+func (m *Machine) noteCrash(x *member, watcher bool) {
+	if m.sweep.noteSuspicion(m.clock.now, m.table.churnSize()) { // some may have crashed with both of their watchers
+		m.scheduleSweep()
+	}
 	r := m.record(x)
 	r.alarm = 0 // the false alarms were not about the next process
 	r.restartBy = m.clock.now.after(m.params.intervals(restartIntervals))
