@@ -40,7 +40,7 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 	switch t := t.(type) {
 	case *NetTransport:
 		host = t.sockets
-	case interface{ BindAddr() netip.Addr }: // package tcptransport
+	case BoundTransport:
 		host = sockets.OfHost(t.BindAddr())
 	}
 	if host == nil || conf.AdvertiseAddr != "" || !host.BindAddr().IsUnspecified() {

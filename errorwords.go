@@ -23,6 +23,7 @@ const (
 	wordsTransport    = "could not set up network transport: failed to obtain an address: "
 	wordsListener     = "failed to start %s listener on %.300q port %d"
 	wordsNoBindAddr   = "at least one bind address is required"
+	wordsAdvertise    = "failed to get final advertise address"
 	wordsBadAdvertise = "failed to parse advertise address %.300q"
 
 	wordsKeySize       = "key size must be 16, 24 or 32 bytes"

@@ -53,7 +53,7 @@ func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (
 	if err = j.pushPull(ctx, mode, to); err == nil {
 		return false, nil
 	}
-	_, overTCP := j.m.transport.(interface{ BindAddr() netip.Addr }) // package tcptransport
+	_, overTCP := j.m.conf.Transport.(BoundTransport)
 	refused = isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun), overTCP)
 	err = fmt.Errorf("push/pull: %w", publicError(err))
 	if refused {

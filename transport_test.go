@@ -79,3 +79,22 @@ func (l *slowShutdown) Shutdown() error {
 	time.Sleep(400 * time.Millisecond)
 	return errors.Join(l.MockTransport.Shutdown(), errors.New("listener already closed"))
 }
+
+// rejectingTransport is a RejectingTransport that is not a NodeAwareTransport.
+type rejectingTransport struct {
+	Transport
+	report func(from net.Addr, err error)
+}
+
+func (t *rejectingTransport) OnRejected(report func(from net.Addr, err error)) { t.report = report }
+
+func TestRejectionsOfTransportAreExplained(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		transport := new(rejectingTransport)
+		m := env.Create("m", func(c *Config) { transport.Transport, c.Transport = c.Transport, transport })
+		transport.report(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 7), Port: 50000}, errors.New("unknown badge"))
+		if got := m.Explain("10.0.0.7"); !strings.Contains(got, "unknown badge") {
+			t.Errorf("Explain does not show the reason: %s", got)
+		}
+	})
+}

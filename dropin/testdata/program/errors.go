@@ -89,7 +89,7 @@ func createErrors() {
 		{"invalid port", func(c *memberlist.Config) { c.BindPort = 99999 },
 			[]string{transport + `failed to start TCP listener on "127.0.0.1" port 99999`}},
 		{"invalid address to advertise", func(c *memberlist.Config) { c.AdvertiseAddr = "no address" },
-			[]string{`failed to parse advertise address "no address"`}},
+			[]string{"failed to get final advertise address", `failed to parse advertise address "no address"`}},
 	} {
 		_, err := createSlow(c.change)
 		wantWords(c.what, err, c.words...)
