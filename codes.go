@@ -41,6 +41,7 @@ const (
 	CodeKeysNotStored  Code = "keys_not_stored" // changed keys could not be stored
 	CodeCheckFailing   Code = "check_failing"   // the health check of this node fails
 	CodeShardStuck     Code = "shard_stuck"     // shards cannot start or move, or return early
+	CodeShardStale     Code = "shard_stale"     // shards have moved without the latest changes of maps
 	CodeShardsDiffer   Code = "shards_differ"   // members have opened different numbers of shards
 	CodeNoQuorum       Code = "no_quorum"       // no majority allows this node to run shards
 )
