@@ -14,8 +14,10 @@ import (
 // same, and Memberlist.Problems has the reason.
 //
 // The node must be ready as described at Memberlist.WaitReady, and it must
-// serve: see Member.Serves. The errors are those of Memberlist.CheckReady, or
-// have only a text for people, such as "draining".
+// serve: see Member.Serves. While other members run shards that it has opened
+// and cannot take, for example with misspelt voters, it is not ready either. So a
+// rolling update stops before the shards do. The errors are those of
+// Memberlist.CheckReady, or have only a text for people, such as "draining".
 func (n *Node) CheckReady() error {
 	list := n.Memberlist()
 	if list == nil {
@@ -42,7 +44,7 @@ func (n *Node) checkServes() error {
 	case self.Status == Unhealthy && n.awaitsStatuses(): // it serves only if no other member is healthy
 		return errors.New(status)
 	}
-	return nil
+	return n.serving.checkTakesShards()
 }
 
 // statusWithin is the time after which a member that has told no status is

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
 // startObstacle says why the shards that wait have not started. It is never "".
@@ -79,76 +78,4 @@ func someNames(names []string) string {
 		text += fmt.Sprintf(" and %d more", len(names)-maxNamed)
 	}
 	return text
-}
-
-// whyNoShards says why this node cannot take shards that other members run, or
-// returns "". A rolling update must not stop those members then. While nobody runs
-// the shards, the node may be what they lack, so there is no reason to wait.
-func (s *serving) whyNoShards() string {
-	for _, sh := range s.opened() {
-		sh.lockCurrent()
-		obstacle, othersRun := sh.takeObstacle(), sh.othersRun()
-		sh.mu.Unlock()
-		if obstacle != "" && othersRun {
-			return fmt.Sprintf("it cannot take the shards %q, because %s", sh.opts.Name, obstacle)
-		}
-	}
-	return ""
-}
-
-// takeObstacle says why this member could not take over a shard now. Once it could,
-// only a lasting lack of its lease counts: what else stops moves, such as a failed
-// member, stops them everywhere, and must not make all members unready.
-func (s *Shards) takeObstacle() string {
-	running, _ := s.machine.Obstacles()
-	switch {
-	case s.record.leaseless >= leaselessIntervals:
-		return s.startObstacle()
-	case s.record.couldTake || s.record.starts > 0 || len(running) > 0:
-		return ""
-	case s.runner == nil && s.record.intervals > 0: // it has had the time to call Run
-		return ""
-	case s.voterObstacle() != "" || !s.machine.HasLease() || !s.machine.Waiting().Empty():
-		return s.startObstacle()
-	}
-	return ""
-}
-
-// othersRun reports whether other members run shards. Without a lease, this member
-// asks for no reports, so it also assumes that of each member that calls Run and
-// does not say otherwise. s.mu is held.
-func (s *Shards) othersRun() bool {
-	mayRun := func(m listed) bool {
-		o := m.profile.Shards[s.opts.Name]
-		return m.Name != s.opts.Self && m.Status != Starting && o.Runs && !o.Idle
-	}
-	return len(s.sightings.recent()) > 0 || len(s.opts.Voters) > 0 && slices.ContainsFunc(s.view.members, mayRun)
-}
-
-// updateReadiness is called in each probe interval. A member that waits with all
-// others for the first shards of the cluster counts as able to take them, so that it
-// stays ready when another one starts its shards a moment earlier.
-func (s *Shards) updateReadiness() {
-	s.mu.Lock()
-	s.record.intervals++
-	takesShards := slices.Contains(s.machine.Assignment().Members, s.opts.Self)
-	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.node.isDeaf()
-	if takesShards && (isColdStart || s.takeObstacle() == "") {
-		s.record.couldTake = true
-	}
-	s.mu.Unlock()
-	if len(s.opts.Voters) > 0 {
-		s.announceProgress()
-	}
-}
-
-// announceProgress announces what the readiness of other members depends on.
-func (s *Shards) announceProgress() {
-	// An interval early, so that no voter is still called young when moves begin.
-	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
-	s.changeOffer(func(o *offer) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		o.Idle, o.Young = s.isIdle(), o.Young && young
-	})
 }
