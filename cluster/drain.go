@@ -118,7 +118,11 @@ func (d *drainer) awaitEnd(ctx context.Context) error {
 		}
 		takers := d.requests()
 		maps.DeleteFunc(takers, func(_ string, r drainRequest) bool { return len(r.Takes) == 0 })
+		previous := d.obstacles
 		d.ask(ctx, takers, 2*d.serving.usualMove())
+		if ctx.Err() != nil && previous != nil { // the members have had no time to answer
+			d.obstacles = previous
+		}
 		switch {
 		case d.serving.node.closing.Err() != nil:
 			return memberlist.ErrShutdown

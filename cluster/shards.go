@@ -50,7 +50,7 @@ type Shards struct {
 	transfers transfers // of the state of shards that have ended here
 
 	gateOpened notifier // a shard begins to admit requests
-	isCalled   bool     // a request of a ShardQuery has reached this member
+	isCalled   bool     // this member has had a handler or a request of a ShardQuery
 	routes     routes
 	sightings  sightings
 }

@@ -63,6 +63,7 @@ func (s Shard) register(query string, h shardHandler) bool {
 		s.gate.handlers = make(map[string]shardHandler)
 	}
 	s.gate.handlers[query] = h
+	s.shards.isCalled = true
 	return true
 }
 

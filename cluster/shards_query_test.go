@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // where returns the name of the member that has handled it, after sleeping for the
@@ -111,6 +113,33 @@ func TestPlannedMoveWaitsForRequests(t *testing.T) {
 				calls.Wait()
 				f.wantOnce()
 			})
+		})
+	}
+}
+
+// A request that is on its way to a member must be answered before that leaves.
+func TestLostRequestIsAnswered(t *testing.T) {
+	for _, drains := range []bool{false, true} {
+		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+			f.startAll(3, handleWhere(t, 0))
+			n0, n1 := f.get("n0"), f.get("n1")
+			key, result := n0.keyOn("n1"), make(chan error)
+			f.net.Link("n0", "n1").Set(memberlisttest.Conditions{Loss: 1}) // the request is repeated after 250 ms
+			go func() {
+				_, err := where.Call(t.Context(), n0.jobs, key, 0)
+				result <- err
+			}()
+			time.Sleep(time.Millisecond)
+			f.net.Link("n0", "n1").Set(memberlisttest.Conditions{Latency: time.Millisecond})
+			if drains {
+				f.drain(n1)
+				f.kill(n1)
+			} else {
+				f.remove(n1)
+			}
+			if err := <-result; err != nil {
+				t.Errorf("with Drain: %v: %v", drains, err)
+			}
 		})
 	}
 }
@@ -322,5 +351,33 @@ func TestShardQueryErrors(t *testing.T) {
 		}
 		cluster.Shard{}.Ready()
 		f.drain(n0) // the request that has panicked does not hold it up
+	})
+}
+
+// The queries of this package must survive whatever another member sends.
+func TestInvalidInternalRequests(t *testing.T) {
+	seed := rand.Uint64()
+	r := rand.New(rand.NewPCG(seed, 0))
+	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+		f.startAll(2, countRequests)
+		f.drain(f.get("n1"))
+		for name, valid := range map[string]string{
+			"\x00shard":  "\x04jobs\x03add\x03key{}",
+			"\x00survey": `{"s":"jobs","q":"add"}`,
+			"\x00drain":  `{"t":{"jobs":[0,-1,99999999999]}}`,
+		} {
+			for i := range 200 {
+				request := []byte(valid)
+				if i > 0 {
+					request[r.IntN(len(request))] = byte(r.Uint32())
+					request = request[:len(request)-r.IntN(2)*r.IntN(len(request))]
+				}
+				_, err := cluster.Query[[]byte, []byte]{Name: name}.Call(t.Context(), f.get("n1").Node, "n0", request)
+				var remote *memberlist.RemoteError
+				if err != nil && (i == 0 || !errors.As(err, &remote) || strings.Contains(remote.Text, "panic")) {
+					t.Fatalf("seed %d: %q with %q: %v", seed, name, request, err)
+				}
+			}
+		}
 	})
 }

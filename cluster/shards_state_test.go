@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // positions checks that each function of a shard reads what the previous one has
@@ -99,6 +100,24 @@ func TestStateFollowsShard(t *testing.T) {
 			})
 		}
 	}
+}
+
+// No stream reaches the next owner for a while, so Close must wait for it.
+func TestStateOutlivesClose(t *testing.T) {
+	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
+		p := &positions{padding: 100_000}
+		f.startAll(4, p.keep)
+		setLinks := func(c memberlisttest.Conditions) {
+			for _, other := range []string{"n1", "n2", "n3"} {
+				f.net.Link("n0", other).Set(c)
+			}
+		}
+		setLinks(memberlisttest.Conditions{Latency: time.Millisecond, Refuse: 1, BreakAfter: 1})
+		time.AfterFunc(3*time.Second, func() { setLinks(memberlisttest.Conditions{Latency: time.Millisecond}) })
+		f.remove(f.get("n3"))
+		time.Sleep(10 * time.Second)
+		p.wantCurrent(t)
+	})
 }
 
 // The shards of the new number start with what those of the old one have written.
