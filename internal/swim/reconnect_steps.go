@@ -15,6 +15,9 @@ func (m *Machine) beginSearch(x *member, r *record) {
 	m.records.setFailed(r, true, m.clock.now)
 	r.search.mayBeForged = !x.answered && x.proof == noProof
 	r.search.passive = x.sendsNoCoordinate()
+	if m.LostHalf() {
+		m.records.markSplit(m.clock.now)
+	}
 	m.scheduleReconnects()
 }
 
@@ -58,9 +61,6 @@ func (m *Machine) searchFailed() {
 	now, living := m.clock.now, max(1, m.table.present)
 	m.records.dropExpired(now)
 	m.restartSearchesForNewKeys()
-	if m.LostHalf() {
-		m.records.markSplit(now)
-	}
 	fullPace := reconnectInterval(m.params.ProbeInterval, living) / time.Duration(living)
 	for n := m.records.pingsPerInterval(living); n > 0 && m.reconnects.connecting == ""; n-- {
 		switch r := m.records.chooseFailed(now, fullPace, m.rand); {

@@ -108,7 +108,6 @@ func TestReconnectOrder(t *testing.T) {
 		m.table.find(name).proof = aliveForLong
 		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: name, From: "x"})
 	}
-	m.run(time.Minute, nil)
 	m.advance(time.Hour)
 	m.addMembers("l")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "l", From: "x"})
