@@ -44,7 +44,7 @@ func (l *History) causeOf(c *contact, s Surroundings) Cause {
 }
 
 // recently is how long a message of another node explains the state of a
-// member.
+// member. It leaves an operator the time to look after an alert.
 const recently = 5 * time.Minute
 
 // maxPingGap is how long a ping of a failed member shows that its process runs.

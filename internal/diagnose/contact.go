@@ -27,7 +27,8 @@ const (
 )
 
 // maxPingAge is the maximum age of a stream ping whose result is still used to
-// explain a new failure.
+// explain a new failure. With the default settings, that is longer than a
+// suspicion in a small cluster.
 const maxPingAge = 30 * time.Second
 
 // contact is what the local node knows about its latest contacts with a member.

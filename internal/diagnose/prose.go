@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// maxNames is the maximum number of names in an enumeration.
+// maxNames is the maximum number of names in an enumeration. The text must fit
+// into a line of a log or a table.
 const maxNames = 5
 
 // enumerate returns the sorted names for a sentence, such as "b, c and d".

@@ -55,7 +55,8 @@ func (l *History) recordRefusal(host netip.Addr, packet netip.AddrPort, err erro
 	*list = addRefusal(*list, latest)
 }
 
-// maxErr is the length in bytes to which longer errors are truncated.
+// maxErr is the length in bytes to which longer errors are truncated. Other
+// nodes influence these texts, and thousands may be stored.
 const maxErr = 300
 
 // errorText returns the beginning of the text of an error.
@@ -180,8 +181,8 @@ func (l *History) ExplainAddress(text string, host netip.Addr) string {
 	return strings.Join(says, " ")
 }
 
-// maxRefusals is the maximum number of refusals in the explanation of an unknown
-// name.
+// maxRefusals is the maximum number of refusals in the explanation of an
+// unknown name. They are only guesses, so more would not help.
 const maxRefusals = 3
 
 // ExplainUnknown describes why a name may be unknown to this node. Perhaps a

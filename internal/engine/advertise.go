@@ -16,18 +16,20 @@ import (
 )
 
 const (
-	// checkInterval is the time between two checks of the advertised
-	// address.
+	// checkInterval is the time between two checks of the advertised address. A
+	// changed address is then usually announced before a suspicion expires.
 	checkInterval = time.Second
 	// changePause is the minimum time between two changes of the address, so
 	// that other members receive each change. It does not apply if the host has
 	// lost the address.
 	changePause = 5 * time.Second
 	// downSilence is the time without messages after which a check looks at the
-	// state of the interfaces.
+	// state of the interfaces. With the default settings a member receives
+	// about two packets per second.
 	downSilence = 2 * time.Second
 	// sampledMembers is the number of other members that a check looks at: it
-	// determines from which local address this node reaches them.
+	// determines from which local address this node reaches them. Most members
+	// share a route, and each one costs system calls.
 	sampledMembers = 8
 )
 

@@ -21,10 +21,12 @@ const (
 	// maxMinor is the maximum number of queued conflicts and ping results.
 	// Without a limit, peers could cause any number of them.
 	maxMinor = 128
-	// maxMessageWait is the longest time that events wait for user messages.
+	// maxMessageWait is the longest time that events wait for user messages. An
+	// application that is blocked in NotifyMsg then hardly delays them.
 	maxMessageWait = 100 * time.Millisecond
 	// maxJoinDelay is the longest time that a message waits for a Join: see
-	// Inbox.DelayMessages.
+	// Inbox.DelayMessages. A join usually takes milliseconds, but one that
+	// hangs must not stop all messages.
 	maxJoinDelay = time.Second
 )
 

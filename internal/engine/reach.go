@@ -19,8 +19,9 @@ const (
 	// no ping in the meantime. If the address is right, a node receives about
 	// as many pings as it sends.
 	unpingedInRow = 5
-	// maxStreamOnly is the maximum number of members in Reach.byMember.
-	// When it is reached, all counts start again at 0.
+	// maxStreamOnly is the maximum number of members in Reach.byMember. When it
+	// is reached, all counts start again at 0. Members come and go, so the map
+	// would otherwise grow for ever.
 	maxStreamOnly = 1024
 )
 

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// selectionInterval is the maximum time between two selections.
+	// selectionInterval is the maximum time between two selections. The
+	// delegate may change its choice without any event.
 	selectionInterval = time.Second
 	// SelectionPause is the minimum time between two selections. It limits the cost when
 	// many members change.

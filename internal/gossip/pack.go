@@ -172,7 +172,9 @@ type Batch struct {
 	rest [][]byte // messages that were not yet sent to the current receiver
 }
 
-// MaxBatch is the maximum number of packets that [Batch.Fill] fills.
+// MaxBatch is the maximum number of packets that [Batch.Fill] fills. Each
+// receiver gets them in one burst, so they are few; the rest waits for the next
+// forward.
 const MaxBatch = 4
 
 // Fill replaces the messages of the batch. Each call of fillPacket appends the

@@ -79,10 +79,11 @@ type Load struct {
 func packedSize(body []byte) int { return len(body) + partHeader }
 
 const (
-	// chunk is the number of items that are allocated at once.
+	// chunk is the number of items that are allocated at once. One allocation
+	// for each would dominate the cost of adding.
 	chunk = 64
-	// spareChunks is the maximum number of chunks that an empty queue
-	// keeps.
+	// spareChunks is the maximum number of chunks that an empty queue keeps. A
+	// burst of a thousand broadcasts then allocates nothing.
 	spareChunks = 16
 )
 

@@ -27,18 +27,23 @@ const (
 	mark = "\x00\xf1large\xb7"
 
 	// maxHeld is the maximum total size of the messages that are being
-	// forwarded. If 4*BroadcasterOptions.MaxSize is more, that is the maximum instead.
+	// forwarded. If 4*BroadcasterOptions.MaxSize is more, that is the maximum
+	// instead. So several of the longest messages always fit.
 	maxHeld = 32 << 20
 	// maxTransfers is the maximum number of messages that are being forwarded.
+	// Each takes a few goroutines, however short it is.
 	maxTransfers = 256
 	// maxSends is the maximum number of concurrent sends. Slow sends do not
-	// count.
+	// count. Each holds a connection, and the process may be limited to 1,024
+	// files.
 	maxSends = 64
 	// maxSlow is the maximum number of slow sends to one member. Further
-	// messages are not sent to that member.
+	// messages are not sent to that member. One slow send may be chance; more
+	// would hold the memory of messages that the member does not read.
 	maxSlow = 2
 	// maxTries is how many members transfer.deliver tries. It stops at the
-	// first one that accepts the message.
+	// first one that accepts the message. Even if a third of the members has
+	// failed, all tries fail only once in 27 times.
 	maxTries = 3
 	// A send counts as slow when it takes longer than slowTransferAfter, plus one
 	// second for each slowRate bytes.
@@ -333,6 +338,7 @@ func (b *Broadcaster) countSlow(name string, n int) {
 
 // successors is the number of receivers that are the next members after the
 // sender on the ring of the message: see ring. The other receivers are random.
+// With two, the ring stays closed when one member fails.
 const successors = 2
 
 // fanOut returns the number of members to which each member sends a message, in

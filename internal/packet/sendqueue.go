@@ -12,7 +12,8 @@ import (
 
 const (
 	// maxWaiting is the maximum number of queued packets for one destination.
-	// Above it, the oldest packet is dropped.
+	// Above it, the oldest packet is dropped. A burst of gossip fits, and older
+	// packets are probably outdated.
 	maxWaiting = 64
 	// maxDestinations is the maximum number of destinations with queued
 	// packets. Each has a goroutine. Non-members may use only half of them,

@@ -14,7 +14,8 @@ const (
 	// packet: 2 for its length in the compound message, and 1 for its type.
 	userOverhead = 3
 	// largePerRound is the maximum number of large broadcasts that a gossip
-	// round takes from the application.
+	// round takes from the application. Other messages wait meanwhile, and each
+	// call may return megabytes.
 	largePerRound = 16
 )
 

@@ -24,7 +24,8 @@ const (
 	// firstUserPort is the first port that needs no privileges (ip(7)).
 	firstUserPort = 1024
 
-	// bindLookupTimeout is the timeout for the DNS lookup of a bind address.
+	// bindLookupTimeout is the timeout for the DNS lookup of a bind address. It
+	// is the default of resolv.conf for one query.
 	bindLookupTimeout = 5 * time.Second
 )
 

@@ -24,7 +24,8 @@ const (
 	// packet besides its content, in bytes.
 	packetOverhead = 768
 	// recheckInterval is the time between two checks of a send buffer that
-	// contains too much.
+	// contains too much. Each check costs system calls, so not every packet may
+	// cause one.
 	recheckInterval = 100 * time.Millisecond
 )
 

@@ -23,6 +23,7 @@ const (
 	// can share one. More are needed only if members are recreated repeatedly.
 	maxSourcePorts = 4
 	// maxRerouted is the maximum number of members in sourcePorts.paths.
+	// Members come and go, so the map would otherwise grow for ever.
 	maxRerouted = 1024
 	// maxMissed is the number of consecutive probes without a direct ack after
 	// which the source port is changed. A single missing ack may be due to

@@ -3,7 +3,8 @@ package stream
 import "sync"
 
 // maxEnded is the maximum number of ended connections for which the ID of the
-// last message is stored.
+// last message is stored. That is four times MaxStreams, and senders repeat a
+// message at once.
 const maxEnded = 4096
 
 // accepted contains the IDs of received user messages, to recognize messages

@@ -20,7 +20,8 @@ import (
 
 const (
 	// maxDiscard is the maximum number of bytes that are read and ignored after
-	// a refusal.
+	// a refusal. The longest valid message fits, so its sender can finish
+	// writing and read the refusal.
 	maxDiscard = 40 << 20
 	// A peer may pause in the middle of a message for Timeout/idleShare, but at
 	// least for minIdle. In this time, TCP can retransmit a lost segment

@@ -15,7 +15,8 @@ const (
 	// because a node can restart with another release of this library before
 	// other nodes notice that it has failed.
 	featuresKept = 10 * time.Minute
-	// maxFeatures is the maximum number of nodes whose features are stored.
+	// maxFeatures is the maximum number of nodes whose features are stored. It
+	// exceeds the size of the largest clusters.
 	maxFeatures = 1 << 14
 )
 

@@ -10,7 +10,8 @@ import (
 
 const (
 	// IdleTimeout is how long a connection to another node is kept for the next
-	// user message.
+	// user message. It is half the default TCPTimeout, after which the other
+	// node closes the connection.
 	IdleTimeout = 5 * time.Second
 	// idleGrace is how much longer the receiver keeps the connection, so that
 	// the receiver does not close it while the sender uses it again.

@@ -33,7 +33,8 @@ const (
 	// BusyTimeout is how long a "busy" answer may take.
 	BusyTimeout = time.Second
 	// maxBusyReads is the number of streams that are read after they were
-	// answered with "busy". Further streams are closed at once.
+	// answered with "busy". Further streams are closed at once. So a flood
+	// holds only a quarter more sockets than MaxStreams.
 	maxBusyReads = 256
 )
 

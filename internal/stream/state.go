@@ -37,7 +37,7 @@ type LocalState struct {
 func (s *LocalState) size() int { return len(s.Members) + len(s.User) }
 
 // minSeparate is the size in bytes from which the application's state is not
-// copied.
+// copied. For shorter ones, a second write costs more than the copy.
 const minSeparate = 64 << 10
 
 // State returns this node's state for a push/pull. The state announces the

@@ -16,10 +16,13 @@ const (
 	maxIdlePushPulls = 2
 	repeats          = 3 // number of push/pulls with a member after a reconnect
 	// The limits of the random delay between a join and the first push/pull.
-	// Each further delay is 50 % longer.
+	// Each further delay is 50 % longer. The first is about the time in which
+	// gossip spreads the joins that happen at the same moment.
 	minJoinDelay = 250 * time.Millisecond
 	maxJoinDelay = 750 * time.Millisecond
 	// The limits of the random delay between churn and the first push/pull.
+	// Gossip spreads most changes in this time, and the nodes do not all begin
+	// at once.
 	minChurnDelay = 500 * time.Millisecond
 	maxChurnDelay = 1500 * time.Millisecond
 	// While churn continues, each further series begins after a longer delay.

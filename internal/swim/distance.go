@@ -15,8 +15,11 @@ import (
 
 const (
 	// maxExtraWait limits the extension of a timeout, in probe intervals.
+	// Otherwise a member could delay its acks until its failure is never
+	// detected.
 	maxExtraWait = 4
-	// maxFarZones limits the size of distances.farZones.
+	// maxFarZones limits the size of distances.farZones. Real clusters have
+	// fewer zones, but their names can be forged.
 	maxFarZones = 64
 )
 

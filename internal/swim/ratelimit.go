@@ -7,7 +7,7 @@ import (
 
 const (
 	// tellInterval is the minimum time between two contradictions to the same
-	// member.
+	// member. Its refutation needs less time to spread.
 	tellInterval = time.Second
 	// maxTells is the maximum number of contradictions per tellInterval. Further
 	// ones are sent when the claim is repeated.

@@ -58,21 +58,6 @@ type reconnects struct {
 	keys       []*wire.Key // the result of Params.Keys in the previous interval
 }
 
-// search is what this node knows about its pings to one failed member.
-type search struct {
-	began   instant // the failure, or a later change of our keys
-	next    instant // earliest time of the next ping
-	answers int     // number of pings that the member has answered
-
-	seq      uint32  // sequence number of the latest ping
-	streamed bool    // a stream ping has ended, so they are allowed for this member
-	outcome  Outcome // of the latest stream ping
-
-	split       bool // it failed when this node lost half of the members, so it may be behind a partition
-	passive     bool // it runs hashicorp/memberlist, and so does not look for this node
-	mayBeForged bool // an attacker may have forged it, with the address of a victim
-}
-
 // reconnectInterval returns the mean time between two pings of a node to failed
 // members at the full pace, in a cluster with so many living members.
 func reconnectInterval(probeInterval time.Duration, members int) time.Duration {

@@ -10,7 +10,8 @@ import (
 // nodes may still list them as alive, and because they may return.
 const (
 	// maxRecords is the maximum number of records. If there are more, one that
-	// is out of date is dropped, or else a random one.
+	// is out of date is dropped, or else a random one. It suffices for a
+	// partition in a cluster of several thousand members.
 	maxRecords = 8192
 	// maxRecordedName is the maximum length of a name that is recorded. It
 	// limits the memory that forged names can take.
@@ -22,7 +23,8 @@ const (
 	// remembered. After that an outdated claim brings the member back, until its
 	// failure is detected again.
 	removalTime = time.Hour
-	// alarmTime is how long a false alarm counts.
+	// alarmTime is how long a false alarm counts. A member with a bad link
+	// fails again sooner than that.
 	alarmTime = 10 * time.Minute
 	// backTime is how long messages from the time of a partition may be queued
 	// somewhere after its end.
@@ -72,6 +74,21 @@ func (r *record) expires(reconcileTimeout time.Duration) instant {
 // mayRestart reports whether a member has crashed so recently that a process with
 // its name and address is trusted like a member. r may be nil.
 func (r *record) mayRestart(now instant) bool { return r != nil && r.failed && now < r.restartBy }
+
+// search is what this node knows about its pings to one failed member.
+type search struct {
+	began   instant // the failure, or a later change of our keys
+	next    instant // earliest time of the next ping
+	answers int     // number of pings that the member has answered
+
+	seq      uint32  // sequence number of the latest ping
+	streamed bool    // a stream ping has ended, so they are allowed for this member
+	outcome  Outcome // of the latest stream ping
+
+	split       bool // it failed when this node lost half of the members, so it may be behind a partition
+	passive     bool // it runs hashicorp/memberlist, and so does not look for this node
+	mayBeForged bool // an attacker may have forged it, with the address of a victim
+}
 
 // rival is the latest claim of another process to the name of a member.
 type rival struct {

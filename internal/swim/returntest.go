@@ -29,7 +29,8 @@ const (
 	testSpread     = 250 * time.Microsecond
 	testSpreadMost = time.Second
 	// maxMissed is the number of pings without an answer after which the member
-	// stays dead.
+	// stays dead. With the pauses between them, they take more than five
+	// minutes.
 	maxMissed = 60
 	// maxTests is the maximum number of members that are tested at the same
 	// time. Further members return without a test: if so many return together,

@@ -15,19 +15,22 @@ import (
 // memory, the data that few members need is allocated separately. The fields
 // that are compared with every claim come first, because neighboring fields are
 // often in the same cache line.
+//
+// Only table.setState changes state, and only table.setIdentity the Identity, so
+// that the counters and indexes of the table always agree with its rows.
 type member struct {
-	*Identity
-	incarnation uint32
-	slot        int32  // position in table.order
-	mark        uint32 // number of the latest call of sample that returned this member
-	state       State
-	answered    bool       // it has answered this node
+	*Identity              // never nil; its Name never changes
+	incarnation uint32     // of the latest claim that was applied; for this node, the latest that it has announced
+	slot        int32      // table.order[slot] is this member
+	mark        uint32     // number of the latest call of sample that returned this member
+	state       State      // for this node, Alive or Left
+	answered    bool       // it has answered a ping of this node at its present address
 	proof       proof      // that it is not forged, besides answered
 	selected    bool       // by the latest call of Select
 	since       instant    // time of the latest change of state
 	carried     instant    // time of the latest reply to it that could carry broadcasts
-	suspicion   *suspicion // nil unless suspect
-	removal     *timer     // when a dead or left member is removed from the table; nil: it stays
+	suspicion   *suspicion // not nil exactly while the state is Suspect
+	removal     *timer     // not nil exactly while another member is Dead or Left; ends its row
 	place       *place     // its zone and distance, or nil
 }
 
@@ -59,7 +62,7 @@ func receivesGossip(x *member) bool { return x.state != Left }
 
 // table is the member table: a map for lookups and a slice for everything that
 // depends on an order. The slice is also the probe order: members before cursor
-// have been probed in this round.
+// have been probed in this pass.
 type table struct {
 	byName   map[string]*member
 	order    []*member
@@ -109,7 +112,7 @@ func digest(addr netip.AddrPort) uint32 {
 }
 
 // add adds a row for a new member, which is dead at first. It gets a random
-// position among the members that are still to be probed in this round.
+// position among the members that are still to be probed in this pass.
 func (t *table) add(id *Identity, now instant, r *rand.Rand) *member {
 	x := &member{Identity: id, state: Dead, since: now, slot: int32(len(t.order))}
 	t.byName[id.Name], t.sorted = x, nil
@@ -120,7 +123,7 @@ func (t *table) add(id *Identity, now instant, r *rand.Rand) *member {
 }
 
 // remove removes a member. It moves other members in the probe order so that
-// none of them is skipped or probed twice in the current round.
+// none of them is skipped or probed twice in the current pass.
 func (t *table) remove(x *member) {
 	if x.state.present() {
 		t.present--
@@ -130,7 +133,7 @@ func (t *table) remove(x *member) {
 	delete(t.byName, x.Name)
 	t.sorted = nil
 	hole, last := int(x.slot), len(t.order)-1
-	if hole < t.cursor { // x was probed in this round: fill the hole with another such member
+	if hole < t.cursor { // x was probed in this pass: fill the hole with another such member
 		t.cursor--
 		t.swap(hole, t.cursor)
 		hole = t.cursor
@@ -207,12 +210,12 @@ func (t *table) setAnswered(x *member, yes bool) {
 
 // nextToProbe returns the next member in the probe order that is alive or
 // suspect. It skips this node, and returns nil if there is no other such
-// member. At the end of a round the order is shuffled.
+// member. At the end of a pass the order is shuffled.
 func (t *table) nextToProbe(self *member, r *rand.Rand) *member {
 	if t.present == 0 || t.present == 1 && self.state.present() {
 		return nil
 	}
-	for range 2 * len(t.order) { // the rest of this round, and a new one
+	for range 2 * len(t.order) { // the rest of this pass, and a new one
 		if t.cursor >= len(t.order) {
 			t.cursor = 0
 			r.Shuffle(len(t.order), t.swap)

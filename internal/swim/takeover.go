@@ -8,10 +8,12 @@ import "time"
 // it is the same member, restarted at another address as in Kubernetes.
 const (
 	// takeoverPause is the time after a rejected takeover in which further
-	// claims to the name are rejected without a check.
+	// claims to the name are rejected without a check. Gossip delivers several
+	// copies of one claim within this time.
 	takeoverPause = time.Second
 	// maxTakeovers is the maximum number of members that are asked at the same
-	// time.
+	// time. A rolling restart needs fewer, and forged claims must not cause a
+	// flood of pings.
 	maxTakeovers = 256
 	// maxOwnRivals is the maximum number of processes with the name of this node
 	// that are asked at the same time. There is rarely more than one, and the

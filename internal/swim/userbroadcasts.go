@@ -19,7 +19,8 @@ const (
 	maxUserTargets = 16
 	// User broadcasts may use userRate times as many bytes per second as the
 	// forwards of membership broadcasts, see extraBytesPerSecond. This is 576
-	// KiB/s.
+	// KiB/s. An application may broadcast all the time, while membership
+	// changes come in bursts.
 	userRate = 3
 )
 

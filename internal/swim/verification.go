@@ -25,11 +25,13 @@ const (
 	// maxAskedSuspects is the maximum number of suspects that this node asks at the
 	// same time. Further ones are not asked, to save packets.
 	maxAskedSuspects = 8
-	// maxAsksBeforeDeath is the same for suspects that are about to be declared dead.
+	// maxAsksBeforeDeath is the same for suspects that are about to be declared
+	// dead. It is much higher, because a whole rack may fail, and a suspect
+	// that is not asked waits for a long timeout.
 	maxAsksBeforeDeath = 256
-	// enoughAccusers is the number of accusers, including this node, that a shorter
-	// suspicion requires. In a cluster with fewer possible accusers, all of
-	// them are required.
+	// enoughAccusers is the number of accusers, including this node, that a
+	// shorter suspicion requires. In a cluster with fewer possible accusers,
+	// all of them are required. Two might share a faulty switch.
 	enoughAccusers = 3
 	// A suspect is asked ProbeTimeout/checkDelayParts after the suspicion. A
 	// suspect that is alive has usually refuted by then.

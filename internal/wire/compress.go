@@ -49,13 +49,16 @@ const (
 	// short messages shorter.
 	minCompress = 96
 	// maxSkip is the maximum number of messages that are skipped after a
-	// message that compression did not make shorter: see Compressor.
+	// message that compression did not make shorter: see Compressor. So little
+	// time is wasted on random data, and compression resumes soon if the data
+	// change.
 	maxSkip = 32
 	// trialSize is the number of bytes of a long message that are
 	// compressed first. If they do not become shorter, the message is sent
 	// uncompressed.
 	trialSize = 16 << 10
 	// maxRetained is the maximum size of a buffer that is kept for reuse.
+	// Longer messages are rare, and must not hold their memory for ever.
 	maxRetained = 1 << 20
 )
 

@@ -23,8 +23,9 @@ const (
 	// packet. Members send one.
 	maxCompressions = 16
 
-	// maxScratch is the maximum size of the scratch buffer that is kept for
-	// the next packet.
+	// maxScratch is the maximum size of the scratch buffer that is kept for the
+	// next packet. Longer contents are rare, and must not hold their memory for
+	// ever.
 	maxScratch = 256 << 10
 )
 

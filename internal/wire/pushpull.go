@@ -151,7 +151,8 @@ func (x *Row) decodeCanonical(b []byte) (rest []byte, ok bool) {
 }
 
 const (
-	// maxRows is the maximum number of members in a push/pull message.
+	// maxRows is the maximum number of members in a push/pull message. It is
+	// far above any real cluster, and only bounds the work for a forged count.
 	maxRows = 1 << 20
 
 	// initialRows is the initial capacity of the slice of received rows.

@@ -3,13 +3,14 @@ package wire
 import "io"
 
 const (
-	// firstChunk is the initial buffer size of a stream.
+	// firstChunk is the initial buffer size of a stream. Pings and most user
+	// messages fit.
 	firstChunk = 4 << 10
 	// maxChunk is the size up to which the buffer doubles. It becomes
 	// larger only for a single value that is larger.
 	maxChunk = 256 << 10
-	// idleReads is the maximum number of consecutive reads that return
-	// neither data nor an error.
+	// idleReads is the maximum number of consecutive reads that return neither
+	// data nor an error. Package bufio has the same limit.
 	idleReads = 100
 
 	// When 1/aheadShare of a long value, or aheadBytes, have arrived, the

@@ -150,7 +150,14 @@ func TestRepetitionsRarelyCross(t *testing.T) {
 }
 
 func TestRandomHistories(t *testing.T) {
-	seed := rand.Uint64()
+	for seed := range uint64(3) {
+		checkRandomHistory(t, seed)
+	}
+}
+
+// checkRandomHistory adds and removes members, and picks receivers after each
+// change.
+func checkRandomHistory(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	c := newCluster(1)
 	self := c.members[0]

@@ -30,6 +30,7 @@ type cluster struct {
 	setup
 	network  *memberlisttest.Network
 	members  []*member
+	rand     *rand.Rand     // for the load; the nodes have their own sources
 	regionAt map[string]int // by address
 
 	bytes, crossing, streams atomic.Int64 // crossing: bytes to other regions
@@ -54,7 +55,7 @@ func newCluster(s setup) (*cluster, []counting) {
 	if s.region == nil {
 		s.region = func(int) int { return 0 }
 	}
-	c := &cluster{setup: s, network: memberlisttest.NewNetwork(nil), regionAt: map[string]int{}, arrivals: map[uint32][]time.Time{}}
+	c := &cluster{setup: s, rand: rand.New(rand.NewPCG(1, 2)), network: memberlisttest.NewNetwork(nil), regionAt: map[string]int{}, arrivals: map[uint32][]time.Time{}}
 	var transports []counting
 	for i := range s.size {
 		transports = append(transports, counting{c.network.Transport(name(i)), c, s.region(i)})
@@ -132,9 +133,9 @@ func (c *cluster) load(t *testing.T, count, size int) (r result) {
 	c.bytes.Store(0)
 	c.crossing.Store(0)
 	for range count {
-		id := rand.Uint32()
+		id := c.rand.Uint32()
 		began[id] = time.Now()
-		m, msg := living[rand.IntN(len(living))], binary.BigEndian.AppendUint32(make([]byte, 0, size), id)[:size]
+		m, msg := living[c.rand.IntN(len(living))], binary.BigEndian.AppendUint32(make([]byte, 0, size), id)[:size]
 		m.NotifyMsg(msg)
 		if size > maxForwarded {
 			m.queue.QueueBroadcast(broadcast(msg))

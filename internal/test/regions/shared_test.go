@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -72,10 +71,10 @@ func (s *sharing) load(t *testing.T) result {
 	s.bytes.Store(0)
 	s.crossing.Store(0)
 	for range 600 {
-		key, a := fmt.Sprintf("%08x", rand.Uint64()), &arrival{written: time.Now()}
+		key, a := fmt.Sprintf("%08x", s.rand.Uint64()), &arrival{written: time.Now()}
 		s.arrived.Store(key, a)
 		values = append(values, a)
-		if err := s.maps[living[rand.IntN(len(living))]].Put(key, fmt.Sprintf("%96s", key)); err != nil {
+		if err := s.maps[living[s.rand.IntN(len(living))]].Put(key, fmt.Sprintf("%96s", key)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(50 * time.Millisecond)

@@ -74,7 +74,7 @@ var allowedImports = map[string][]string{
 	"stream":          {"address", "diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
 	"inspect":         {"engine", "packet", "stream", "telemetry"},
 	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
-	"swim":            {"address", "gossip", "vivaldi", "wire", "zone"},
+	"swim":            {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
 	"sockets":         {"address", "logging", "telemetry"},
 	"shared/rpc":      {"logging", "recent", "wire"},
 	"shared/format":   {"shared/entries", "wire"},
