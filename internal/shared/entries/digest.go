@@ -53,9 +53,10 @@ type Selection struct {
 // Hashes identify an entry in a comparison.
 type Hashes struct {
 	Key   uint64 // hash of the key
-	Entry uint64 // entry.hash
+	Entry uint64 // Entry.Hash
 }
 
+// Compare orders hashes by Key, and then by Entry.
 func (h Hashes) Compare(other Hashes) int {
 	if h.Key != other.Key { // nearly always
 		return cmp.Compare(h.Key, other.Key)

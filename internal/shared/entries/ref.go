@@ -23,6 +23,7 @@ type Ref struct {
 	ID   uint32 // the hash of kind and name
 }
 
+// NewRef returns the Ref of the map with a kind and a name.
 func NewRef(kind Kind, name string) Ref { return Ref{kind, name, FNV32(kindNames[kind] + name)} }
 
 // Matches reports whether other, which has the same identifier, can mean the

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// TopicTTL is how long topic messages are kept.
+	// TopicTTL is how long topic messages are kept: for several comparisons.
 	TopicTTL = time.Minute
 	// senderTTL is how long the latest expired message of a sender is
 	// remembered.
@@ -22,7 +22,7 @@ const (
 // until earlier ones have expired.
 var ErrTopicLimit = errors.New("too many messages")
 
-// topicState is what a space needs only if it is a topic.
+// topicState is what a Map needs only if it is a topic.
 type topicState struct {
 	// expired has the latest expired message of each sender. A copy of it or of
 	// an earlier one may still arrive, and must not be delivered again.

@@ -27,14 +27,15 @@ func (p *Peer) Shares() bool { return p != nil && p.index >= 0 }
 func (p *Peer) MayHave(id uint32) bool { return p.Shares() && p.Lists(id) }
 
 // Roster holds the other living members. Nothing that is needed for a single
-// change takes a time that grows with their number. Only its methods change it.
+// change takes a time that grows with their number. Only its methods add and
+// remove members.
 type Roster struct {
-	Alive     map[string]*Peer
-	Strangers map[string]*Peer
-	Sharing   []*Peer        // the other living ones, in an order that depends only on the inputs
-	holders   map[uint32]int // by space: how many of them list it
-	withMany  int            // how many of them list no spaces because they have too many
-	inZone    map[string]int // how many of them are in each zone
+	Alive     map[string]*Peer // all of them, by name
+	Strangers map[string]*Peer // those without an announcement
+	Sharing   []*Peer          // the rest, in an order that depends only on the inputs
+	holders   map[uint32]int   // by space: how many of them list it
+	withMany  int              // how many of them list no spaces because they have too many
+	inZone    map[string]int   // how many of them are in each zone
 }
 
 // NewRoster returns an empty roster.

@@ -2,14 +2,16 @@ package repair
 
 import "time"
 
+// A comparison would find the changes that are on their way, and send them
+// again. Over a slow link, that nearly doubles the traffic of a burst.
 const (
-	// A comparison would find the changes that are on their way, and send them
-	// again. So it waits until nothing has arrived for BurstPause, and longer
-	// after a long burst. After MaxBurstWait, summaries are answered
-	// nevertheless.
+	// BurstPause is how long a comparison waits after the latest change of a
+	// burst. After a long burst it waits longer, up to maxBurstPause.
 	BurstPause    = time.Second
 	maxBurstPause = 5 * time.Second
-	MaxBurstWait  = 20 * time.Second
+	// MaxBurstWait is the time after which summaries are answered nevertheless,
+	// so that a lasting burst does not prevent all repairs.
+	MaxBurstWait = 20 * time.Second
 )
 
 // Period is the time in which changes of a space arrive in a burst.

@@ -3,7 +3,7 @@ package replica
 // This file is the edge to older members: those of version 0.1.0 and before.
 // With the file older.go of package format, it is all that exists for them. The
 // other files speak only the current format, and call the methods of
-// Member.older. They would work the same without these calls.
+// Member.older. Without older members, these calls have no effect.
 //
 // Older members differ in these points:
 //
