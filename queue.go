@@ -23,7 +23,7 @@ import (
 // with a RetransmitMult of 4, they reach all members of a cluster of 5, but
 // only 12 % of a cluster of 100. A broadcast reaches all members with high
 // probability if each member queues it again when it receives it for the first
-// time. docs/guide.md has the code for that.
+// time. docs/delegates.md has the code for that.
 //
 // The zero value with NumNodes and RetransmitMult set is ready for use. All
 // methods are safe for concurrent use, and may be called from the methods of a

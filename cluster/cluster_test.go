@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -569,22 +568,4 @@ func TestFirstNode(t *testing.T) {
 			t.Errorf("Start returned after %v: %v", time.Since(begun), err)
 		}
 	})
-}
-
-// TestSerfPage checks that the code in docs/serf.md is part of Example_serf, so
-// that the compiler checks it.
-func TestSerfPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/serf.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	example, err := os.ReadFile("example_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, code, _ := strings.Cut(string(page), "```go\n")
-	code, _, _ = strings.Cut(code, "```")
-	if code == "" || !strings.Contains(string(example), code) {
-		t.Errorf("the example does not contain the code of the page:\n%s", code)
-	}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // The benchmarks in this file report the ratio of two CPU times. The figures are
-// in docs/cluster.md.
+// in docs/measurements.md.
 
 func cpuTime() time.Duration {
 	var usage syscall.Rusage

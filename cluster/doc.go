@@ -105,42 +105,9 @@
 // hashicorp/memberlist, their delegates receive the messages of this package, and
 // must ignore them.
 //
-// # Corner cases of maps
+// # Corner cases
 //
-// Versions. Each Put and Delete gets a version once: the time on the clock of its
-// member, or a little more than the version that this member has of the key. The
-// highest version wins. So the earlier of two changes can win if they are only
-// milliseconds apart, or if the clocks differ by more than the time between them.
-// The end of a lifetime acts as a Delete with the version of the value. Against a
-// value that has expired or that a member has not received, only the clocks decide.
-//
-// Drafts. A change before Start, or while the member waits for the data of the
-// others, is a draft that only this member sees. When the data has arrived, the
-// draft is published with the time of its call, unless the key has a value that
-// the member had not seen, or a later deletion: see [Map.Wait]. The wait for a
-// member that was killed ends when its failure is noticed. Members that do not
-// answer do not count, so a draft can replace their value.
-//
-// Starting alone. If Start meets nobody, or the process ends first, a draft
-// becomes weak: it loses to every other change that its member had not seen, even
-// to an earlier deletion. If both values are weak, the member that put the key
-// first normally wins. A member without a stored folder also puts weak values
-// until it has met another one. Its deletions after Start are not weak, and
-// neither are its later changes of those keys. To refuse to start alone, set
-// [Options].MinMembers.
-//
-// Long absences. Deletions are remembered for [Options].TombstoneTTL. A member
-// that returns after a longer time discards what may have been deleted. A cluster
-// that first meets only such a member of an older cluster discards its own old
-// entries, too. Deleted keys return if both sides of a partition keep running for
-// that long, and can if the only two members both ran alone for hours.
-//
-// Keys that have expired, or were absent when they were deleted, are remembered
-// for that long only while there is room, and if an older value is known to have
-// existed or a member is gone that may return with one. Otherwise they are
-// forgotten after one or two minutes.
-//
-// Lifetimes. Members measure lifetimes themselves. One ends later by the time
-// that its message was in transit. While a member is stopped, its system clock
-// counts: if that is set meanwhile, the end moves until another member corrects it.
+// The manual has the rare exceptions to these guarantees, in docs/corner-cases.md:
+// for example clocks that differ, a member that starts alone, or one that returns
+// after more than [Options].TombstoneTTL.
 package cluster

@@ -254,8 +254,6 @@ func ExampleQuery() {
 	// Output: 144 <nil>
 }
 
-// docs/serf.md shows the lines that open the topic, the member map and the
-// query.
 func Example_serf() {
 	type Deploy struct{ Version string }
 	measure := func(disk string) (float64, error) { return 0.25, nil }

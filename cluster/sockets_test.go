@@ -96,7 +96,7 @@ func (c *socketCluster) waitUntilEqual(limit time.Duration) time.Duration {
 }
 
 // TestSockets measures 30 nodes with real sockets. The figures are in
-// docs/cluster.md.
+// docs/measurements.md.
 func TestSockets(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skipf("takes a minute; set %s", longtest.Env)

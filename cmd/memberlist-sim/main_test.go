@@ -238,7 +238,7 @@ func TestWithoutBuddy(t *testing.T) {
 // documents have valid arguments.
 func TestDocumentedCommands(t *testing.T) {
 	command := regexp.MustCompile("-scenario [^`#\n]*")
-	for _, name := range []string{"docs/guide.md", "docs/experiments.md"} {
+	for _, name := range []string{"docs/testing.md", "docs/experiments.md"} {
 		text, err := os.ReadFile(filepath.Join("../..", name))
 		if err != nil {
 			t.Fatal(err)

@@ -70,14 +70,14 @@ func TestPartitionMerges(t *testing.T) {
 }
 
 // The cluster has two seconds, which is less than it needs to detect that a
-// node was killed.
+// node is paused.
 func TestMissedChangeIsReported(t *testing.T) {
-	_, err := runScript(t, 3, 2*time.Second, "10ms kill 2; 1h restart 2")
+	_, err := runScript(t, 3, 2*time.Second, "10ms pause 2; 1h continue 2")
 	if err == nil {
 		t.Fatal("no error")
 	}
-	wantLines(t, err.Error(), `^node2 was killed .* ago, .*: node1 and node3 must see it as dead`,
-		`^the script did not reach "1h restart 2"`)
+	wantLines(t, err.Error(), `^node2 was paused .* ago, .*: node1 and node3 must see it as dead`,
+		`^the script did not reach "1h continue 2"`)
 }
 
 func TestTypedCommands(t *testing.T) {

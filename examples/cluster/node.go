@@ -122,6 +122,7 @@ func (n *node) color() string {
 // kill stops the node without notice to the others, like a crash.
 func (n *node) kill() error {
 	n.setStatus(killed, "was killed", memberlist.StateDead.String())
+	n.net.Crash(n.name)
 	return n.stop()
 }
 
@@ -148,7 +149,7 @@ func (n *node) resume() error {
 	return nil
 }
 
-// stop shuts the node down without notice to the others.
+// stop shuts the node down without leaving.
 func (n *node) stop() error {
 	err, node := n.list.Shutdown(), n.shared
 	n.list, n.shared = nil, nil

@@ -1,6 +1,6 @@
 # Alerting rules for the metrics of the packages promcollector and status. Each
 # cluster must be a job of its own, in which all members are scraped. Load this
-# file with rule_files in the configuration of Prometheus. docs/monitoring.md
+# file with rule_files in the configuration of Prometheus. docs/codes.md
 # explains the labels code and cause.
 groups:
   - name: memberlist

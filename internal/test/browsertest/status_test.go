@@ -376,7 +376,7 @@ func TestPageOfLargeCluster(t *testing.T) {
 		return
 	}
 	openInvented(t, b, h, 45)
-	b.screenshot("status", 1180, 1108, "light") // docs/status.png
+	b.screenshot("status", 1180, 1108, "light") // docs/img/status.png
 	for _, size := range []int{5, 2000} {
 		openInvented(t, b, h, size)
 		for _, scheme := range []string{"light", "dark"} {

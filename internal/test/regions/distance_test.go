@@ -12,7 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/test/regions"
 )
 
-// docs/regions.md has the figure that this test logs. Package vivaldi checks the
+// docs/measurements.md has the figure that this test logs. Package vivaldi checks the
 // limit of 15 %, with a fixed seed.
 func TestDistancesBetweenRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -93,7 +93,7 @@ func (s *sharing) load(t *testing.T) result {
 	return r.withTimes(t, times)
 }
 
-// docs/regions.md has the figures that this test logs.
+// docs/measurements.md has the figures that this test logs.
 func TestSharedDataInThreeRegions(t *testing.T) {
 	longtest.Require(t)
 	// 499da43, which gossips without regard to zones, sends so many bytes for

@@ -31,7 +31,7 @@ func cutOuterRegions(a, b int, link *memberlisttest.Conditions) {
 	link.Cut = a%3 != b%3 && a%3+b%3 == 2
 }
 
-// docs/regions.md has the figures that this test logs.
+// docs/measurements.md has the figures that this test logs.
 func TestThreeRegions(t *testing.T) {
 	longtest.Require(t)
 	const count, size = 150, 130

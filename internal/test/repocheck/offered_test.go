@@ -84,7 +84,13 @@ func compiledPackages(t *testing.T) (public []string, imports types.Importer) {
 			public = append(public, path)
 		}
 	}
-	cmd := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, public...)...)
+	return public, importerOf(t, public)
+}
+
+// importerOf returns an importer of some packages and all that they use.
+func importerOf(t *testing.T, paths []string) types.Importer {
+	t.Helper()
+	cmd := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -95,7 +101,7 @@ func compiledPackages(t *testing.T) (public []string, imports types.Importer) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exportFiles[path] = file
 	}
-	return public, importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
+	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(exportFiles[path])
 	})
 }

@@ -15,16 +15,33 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// docs/guide.md contains a copy of NotifyMsg and of TestPartition.
-// TestREADMECode checks that the copies are equal to the code here.
+// The pages docs/delegates.md and docs/testing.md contain copies of the following
+// code, so it is not only compiled but also run.
 
+// service is a part of a Delegate.
+type service struct {
+	seen  sync.Map
+	queue memberlist.TransmitLimitedQueue // with NumNodes and RetransmitMult
+}
+
+func (s *service) GetBroadcasts(overhead, limit int) [][]byte {
+	return s.queue.GetBroadcasts(overhead, limit)
+}
+
+// NotifyMsg receives a broadcast. To send one, a node calls it itself.
 func (s *service) NotifyMsg(msg []byte) {
-	if _, known := s.seen.LoadOrStore(string(msg), true); known { // a sync.Map
+	if _, known := s.seen.LoadOrStore(string(msg), true); known {
 		return
 	}
 	time.AfterFunc(time.Minute, func() { s.seen.Delete(string(msg)) })
-	s.queue.QueueBroadcast(broadcast(msg)) // as the first sender did
+	s.queue.QueueBroadcast(broadcast(msg))
 }
+
+type broadcast []byte
+
+func (b broadcast) Message() []byte                       { return b }
+func (b broadcast) Invalidates(memberlist.Broadcast) bool { return false }
+func (b broadcast) Finished()                             {}
 
 func TestPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -58,16 +75,9 @@ func TestPartition(t *testing.T) {
 	})
 }
 
-// service is the Delegate of the guide, which broadcasts user messages.
-type service struct {
-	seen  sync.Map
-	queue memberlist.TransmitLimitedQueue
-}
-
-func (s *service) NodeMeta(int) []byte             { return nil }
-func (s *service) LocalState(bool) []byte          { return nil }
-func (s *service) MergeRemoteState([]byte, bool)   {}
-func (s *service) GetBroadcasts(o, l int) [][]byte { return s.queue.GetBroadcasts(o, l) }
+func (s *service) NodeMeta(int) []byte           { return nil }
+func (s *service) LocalState(bool) []byte        { return nil }
+func (s *service) MergeRemoteState([]byte, bool) {}
 
 // optionalForwarder is a service that forwards received messages only if
 // forward is set.
@@ -83,13 +93,6 @@ func (r *optionalForwarder) NotifyMsg(msg []byte) {
 		r.service.NotifyMsg(msg)
 	}
 }
-
-// broadcast is a user message in a queue.
-type broadcast []byte
-
-func (b broadcast) Message() []byte                       { return b }
-func (b broadcast) Invalidates(memberlist.Broadcast) bool { return false }
-func (b broadcast) Finished()                             {}
 
 // TestBroadcastReach counts the members that receive a user broadcast. The
 // first sender transmits it 16 times. So without forwarding, at most 16 members
@@ -139,34 +142,21 @@ func broadcastReach(t *testing.T, nodes, retransmitMult int, forward bool) (reac
 	return reached
 }
 
-// TestREADMECode checks that the code of the README and the guide is compiled
-// and tested.
-func TestREADMECode(t *testing.T) {
-	readme, err := os.ReadFile("README.md")
+// TestPagesShowThisCode compares the last block of code of each page with this file.
+func TestPagesShowThisCode(t *testing.T) {
+	source, err := os.ReadFile("manual_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	guide, err := os.ReadFile("docs/guide.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	readme = append(readme, guide...)
-	var tested []byte
-	for _, file := range []string{"readme_test.go", "examples/quickstart/main.go", "examples/state/main.go"} {
-		source, err := os.ReadFile(file)
+	for _, name := range []string{"docs/delegates.md", "docs/testing.md"} {
+		page, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		tested = append(tested, source...)
-	}
-	blocks := strings.Split(string(readme), "```go\n")[1:]
-	if len(blocks) == 0 {
-		t.Error("found no code")
-	}
-	for _, b := range blocks {
-		code, _, _ := strings.Cut(b, "```")
-		if !strings.Contains(string(tested), code) {
-			t.Errorf("this code of the README is neither in readme_test.go nor in examples/quickstart or examples/state:\n%s", code)
+		blocks := strings.Split(string(page), "```go\n")
+		code, _, _ := strings.Cut(blocks[len(blocks)-1], "```")
+		if !strings.Contains(string(source), code) {
+			t.Errorf("this code of %s is not in this file:\n%s", name, code)
 		}
 	}
 }

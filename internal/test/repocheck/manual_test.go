@@ -1,0 +1,152 @@
+package repocheck
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/types"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// codeBlock matches a block of a page. Its groups are the language and the code.
+var codeBlock = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
+
+// pages returns the text of each Markdown file, by its path from the root.
+func pages(t *testing.T) map[string]string {
+	t.Helper()
+	all := make(map[string]string)
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".md" {
+			return err
+		}
+		text, err := os.ReadFile(filepath.Join(root, name))
+		all[name] = string(text)
+		return err
+	})
+	if err != nil || len(all) < 20 {
+		t.Fatalf("found %d pages: %v", len(all), err)
+	}
+	return all
+}
+
+// snippetImports are the packages that a snippet may use without an import.
+var snippetImports = []string{
+	"context", "database/sql", "errors", "fmt", "log", "maps", "net/http", "os", "strconv", "sync", "testing",
+	"testing/synctest", "time", modulePath, modulePath + "/cluster", modulePath + "/discover",
+	modulePath + "/memberlisttest", modulePath + "/status", modulePath + "/tcptransport",
+}
+
+// snippetVariables are the variables that a snippet may use without a
+// declaration. Each name has the same meaning on all pages.
+const snippetVariables = `var (
+	ctx    context.Context
+	conf   *memberlist.Config
+	list   *memberlist.Memberlist
+	node   *cluster.Node
+	seeds  []string
+	db     *sql.DB
+	server *http.Server
+)
+`
+
+// TestManualCompiles checks the types of all Go code in the pages. A block with a
+// package clause is a whole program. The other blocks of a page are snippets,
+// which may use what earlier ones have declared.
+func TestManualCompiles(t *testing.T) {
+	imports := importerOf(t, append(snippetImports, "bufio", "flag", "io", "os/signal"))
+	for name, text := range pages(t) {
+		programs, snippets := goCode(name, text)
+		for _, program := range programs {
+			for _, err := range typeErrors(program, imports) {
+				t.Error(err)
+			}
+		}
+		for _, err := range typeErrors(snippets, imports) {
+			if !strings.Contains(err.Error(), "and not used") {
+				t.Error(err)
+			}
+		}
+	}
+}
+
+// goCode returns the programs of a page, and a file with its snippets. Line
+// directives make errors name the lines of the page.
+func goCode(name, text string) (programs []string, snippets string) {
+	var declarations, statements, ends string
+	for _, at := range codeBlock.FindAllStringSubmatchIndex(text, -1) {
+		language, code := text[at[2]:at[3]], text[at[4]:at[5]]
+		directive := fmt.Sprintf("//line %s:%d\n", name, 1+strings.Count(text[:at[4]], "\n"))
+		switch {
+		case language != "go":
+		case regexp.MustCompile(`(?m)^package `).MatchString(code):
+			programs = append(programs, directive+code)
+		case regexp.MustCompile(`(?m)^func `).MatchString(code):
+			declarations += directive + code
+		default:
+			statements += "{\n" + directive + code
+			ends += "}\n"
+		}
+	}
+	snippets = "package page\n"
+	for _, path := range snippetImports {
+		snippets += fmt.Sprintf("import %q\n", path)
+	}
+	return programs, snippets + snippetVariables + declarations + "func _() error {\n" + statements + ends + "return nil\n}\n"
+}
+
+// typeErrors returns what the compiler would say about a file.
+func typeErrors(source string, imports types.Importer) (errs []error) {
+	tree, err := parser.ParseFile(positions, "", source, 0)
+	if err != nil {
+		return []error{err}
+	}
+	config := types.Config{Importer: imports, Error: func(err error) { errs = append(errs, err) }}
+	_, _ = config.Check("page", positions, []*ast.File{tree}, nil) // config.Error gets each error
+	return errs
+}
+
+// TestManualLinks checks that each link of a page leads to a file and a heading,
+// and that each page which a comment names exists.
+func TestManualLinks(t *testing.T) {
+	all := pages(t)
+	link := regexp.MustCompile(`\]\(([^):#]*)#?([^):]*)\)`)
+	for name, text := range all {
+		for _, match := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
+			target, anchor := path.Join(path.Dir(name), match[1]), match[2]
+			if match[1] == "" {
+				target = name
+			}
+			if _, err := os.Stat(filepath.Join(root, target)); err != nil {
+				t.Errorf("%s: there is no %s", name, target)
+			} else if anchor != "" && !anchorsOf(all[target])[anchor] {
+				t.Errorf("%s: %s has no heading %s", name, target, anchor)
+			}
+		}
+	}
+	pageName := regexp.MustCompile(`docs/[\w/-]+\.md`)
+	for _, f := range sources(t) {
+		for _, comment := range f.tree.Comments {
+			for _, name := range pageName.FindAllString(comment.Text(), -1) {
+				if all[name] == "" {
+					t.Errorf("%s: there is no %s", f.at(comment), name)
+				}
+			}
+		}
+	}
+}
+
+// anchorsOf returns the names by which links refer to the headings of a page.
+func anchorsOf(text string) map[string]bool {
+	anchors := make(map[string]bool)
+	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)`).FindAllStringSubmatch(text, -1) {
+		plain := regexp.MustCompile(`[^\w -]`).ReplaceAllString(strings.ToLower(heading[1]), "")
+		anchors[strings.ReplaceAll(plain, " ", "-")] = true
+	}
+	return anchors
+}
