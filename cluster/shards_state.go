@@ -1,7 +1,7 @@
 package cluster
 
-// This file makes the contents of maps follow a shard. The report that a shard has
-// ended would overtake what its function has written. So this member keeps
+// This file makes the contents of maps follow a shard. The report that a shard
+// has ended would overtake what its function has written. So this member keeps
 // reporting the shard as running to each member that may lack these changes:
 //
 //	next owner                           this member
@@ -11,8 +11,9 @@ package cluster
 //	receipts                        →
 //	                                ←    Report: the shard has ended
 //
-// If the digests are equal, the first report says that the shard has ended. To report
-// too many shards only delays their start, so the rule of package shards holds.
+// If the digests are equal, the first report says that the shard has ended. To
+// report too many shards only delays their start, so the rule of package shards
+// holds.
 
 import (
 	"fmt"
@@ -27,27 +28,27 @@ import (
 )
 
 const (
-	// endingTTL is how long a shard that has ended here waits for its state. By then,
-	// the regular comparisons have spread the changes to all members.
+	// endingTTL is how long a shard that has ended here waits for its state. By
+	// then, the regular comparisons have spread the changes to all members.
 	endingTTL = 3 * replica.SyncInterval
-	// staleProblemTTL is how long a transfer that has stalled is a problem. It is
-	// long enough for an alert to fire.
+	// staleProblemTTL is how long a transfer that has stalled is a problem. It
+	// is long enough for an alert to fire.
 	staleProblemTTL = 10 * time.Minute
 )
 
-// transfers is the state of this file. Shards.mu guards it.
+// transfers records which members may lack the state of shards that have ended
+// here. Shards.mu guards it.
 type transfers struct {
 	endings    []ending              // those that have not expired, oldest first
 	lastEnding uint64                // the number of the latest one
 	recipients map[string]*recipient // by name; only members of the view
-	active     int                   // the number of recipients with isReceiving
 
 	staleText  string // describes the latest transfer that has stalled
 	staleUntil time.Time
 }
 
-// ending says that the functions of some shards have returned. Endings are numbered
-// from 1.
+// ending says that the functions of some shards have returned. Endings are
+// numbered from 1.
 type ending struct {
 	shards shards.Set
 	number uint64
@@ -82,13 +83,24 @@ func (t *transfers) endedAfter(number uint64) (ended shards.Set) {
 	return ended
 }
 
-// expireTransfers is called in each probe interval. It forgets old endings, unless a
-// transfer still needs them, and the recipients that are gone.
+// isAwaited reports whether a transfer is in progress that its recipient still
+// needs.
+func (t *transfers) isAwaited() bool {
+	for _, r := range t.recipients {
+		if r.isReceiving && r.has < t.lastEnding {
+			return true
+		}
+	}
+	return false
+}
+
+// expireTransfers is called in each probe interval. It forgets old endings,
+// unless a transfer still needs them, and the recipients that are gone.
 func (s *Shards) expireTransfers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := &s.transfers
-	if t.active == 0 {
+	if !t.isAwaited() {
 		t.endings = slices.DeleteFunc(t.endings, func(e ending) bool { return time.Since(e.at) > endingTTL })
 	}
 	maps.DeleteFunc(t.recipients, func(name string, _ *recipient) bool { return s.view.find(name) == nil })
@@ -144,8 +156,10 @@ func (s *Shards) withhold(to string, r *recipient, report *shards.Message) {
 	if lacking.Empty() {
 		return
 	}
-	// A member with another number of shards needs all to end, and asks for none.
-	if lacking.Overlaps(r.takes) || s.view.find(to).profile.Shards[s.opts.Name].Count != s.opts.Count {
+	// A member with another number of shards needs all to end, and asks for
+	// none.
+	hasOtherCount := s.view.find(to).profile.Shards[s.opts.Name].Count != s.opts.Count
+	if hasOtherCount || lacking.Overlaps(r.takes) {
 		s.beginTransfer(to, r)
 	}
 	if r.isReceiving {
@@ -154,8 +168,8 @@ func (s *Shards) withhold(to string, r *recipient, report *shards.Message) {
 	report.Shards = report.Shards.Union(lacking)
 }
 
-// lackingAt returns the shards that have ended here, and whose state a recipient may
-// lack. s.mu is held.
+// lackingAt returns the shards that have ended here, and whose state a
+// recipient may lack. s.mu is held.
 func (s *Shards) lackingAt(name string, r *recipient) shards.Set {
 	ended := s.transfers.endedAfter(r.has)
 	if !ended.Empty() && r.digest == s.node.mapsDigest(name) {
@@ -172,7 +186,6 @@ func (s *Shards) beginTransfer(to string, r *recipient) {
 		return
 	}
 	r.isReceiving, r.withheld = true, make(map[uint64]shards.Message)
-	s.transfers.active++
 	covered := s.transfers.lastEnding
 	go func() {
 		stalled := s.node.deliverMaps(to)
@@ -187,28 +200,31 @@ func (s *Shards) beginTransfer(to string, r *recipient) {
 // transfer has stalled. s.mu is held.
 func (s *Shards) endTransfer(to string, r *recipient, covered uint64, stalled bool) {
 	withheld := r.withheld
-	r.isReceiving, r.withheld, r.has = false, nil, max(r.has, covered)
-	s.transfers.active--
-	if stalled {
+	r.isReceiving, r.withheld = false, nil
+	switch {
+	case r.has >= covered: // its digest has shown that gossip was faster
+	case stalled:
 		// Shards that have ended meanwhile would only stall in the same way.
 		r.has, r.stalledAt = s.transfers.lastEnding, time.Now()
 		s.noteStale(s.opts.Self, to)
+	default:
+		r.has = covered
 	}
 	for _, report := range withheld {
 		s.enqueue(to, report)
 	}
 }
 
-// mapsDigest returns a number that another member computes as well if their maps have
-// the same entries.
+// mapsDigest returns a number that another member computes as well if their
+// maps have the same entries.
 func (n *Node) mapsDigest(member string) uint64 {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.store.MapsDigest(member)
 }
 
-// deliverMaps waits until a member has all entries of the maps that both have open,
-// or is gone. It gives up if that makes no progress for LeaveTimeout.
+// deliverMaps waits until a member has all entries of the maps that both have
+// open, or is gone. It gives up if that makes no progress for LeaveTimeout.
 func (n *Node) deliverMaps(member string) (stalled bool) {
 	var ticket *replica.Ticket
 	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Deliver(t, member) })
@@ -217,8 +233,8 @@ func (n *Node) deliverMaps(member string) (stalled bool) {
 	return !isOver && !isClosed(n.Memberlist().Done())
 }
 
-// awaitTransfers is for a member that closes, and so may be gone before the next
-// owners ask. It waits until those have the state of its shards.
+// awaitTransfers is for a member that closes, and so may be gone before the
+// next owners ask. It waits until those have the state of its shards.
 func (s *Shards) awaitTransfers() {
 	s.await(s.node.closing, func() bool {
 		a := s.machine.Assignment()
@@ -227,7 +243,7 @@ func (s *Shards) awaitTransfers() {
 				s.beginTransfer(name, r)
 			}
 		}
-		return s.transfers.active == 0
+		return !s.transfers.isAwaited()
 	})
 }
 
@@ -252,8 +268,8 @@ func (s *Shards) noteStale(from, to string) {
 		slog.String("shards", s.opts.Name), slog.String("from", from), slog.String("to", to))
 }
 
-// staleProblem describes a recent transfer that has stalled, or returns "". s.mu is
-// held.
+// staleProblem describes a recent transfer that has stalled, or returns "".
+// s.mu is held.
 func (s *Shards) staleProblem() string {
 	if time.Now().After(s.transfers.staleUntil) {
 		return ""

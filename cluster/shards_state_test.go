@@ -14,8 +14,8 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// positions checks that each function of a shard reads what the previous one has
-// written to a map.
+// positions checks that each function of a shard reads what the previous one
+// has written to a map.
 type positions struct {
 	padding int // bytes after each position
 
@@ -25,8 +25,8 @@ type positions struct {
 	stale   int
 }
 
-// keep makes the shards of a worker read their position, and store the next one when
-// they end.
+// keep makes the shards of a worker read their position, and store the next one
+// when they end.
 func (p *positions) keep(w *worker) {
 	stored, work := cluster.OpenMap[string](w.Node, "positions"), w.work
 	w.work = func(ctx context.Context, shard cluster.Shard) {
@@ -120,7 +120,8 @@ func TestStateOutlivesClose(t *testing.T) {
 	})
 }
 
-// The shards of the new number start with what those of the old one have written.
+// The shards of the new number start with what those of the old one have
+// written.
 func TestStateFollowsNewCount(t *testing.T) {
 	withFleet(t, 0, 0, func(t *testing.T, f *fleet) {
 		seen := make(chan int, 8)
@@ -155,6 +156,24 @@ func TestMoveWithoutStateIsNotDelayed(t *testing.T) {
 		f.drain(f.get("n2"))
 		if longest := slices.Max(f.gaps); longest > 2*time.Millisecond {
 			t.Errorf("a shard pauses for %v, want the time of one packet", longest)
+		}
+	})
+}
+
+// If gossip has brought the state, nothing waits for the stream.
+func TestStateArrivesWithoutStreams(t *testing.T) {
+	withFleet(t, 0, 4, func(t *testing.T, f *fleet) {
+		p := new(positions)
+		f.startAll(2, p.keep)
+		f.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Refuse: 1, BreakAfter: 1})
+		f.drain(f.get("n1"))
+		time.Sleep(10 * time.Second)
+		p.wantCurrent(t)
+		if longest := slices.Max(f.gaps); longest > time.Second {
+			t.Errorf("a shard pauses for %v", longest)
+		}
+		for _, w := range f.all() {
+			f.wantProblem(w, "shard_stale", "")
 		}
 	})
 }
