@@ -1,7 +1,7 @@
 package cluster
 
-// This file has the side of the member that drains or closes. drain_answer.go has
-// that of the others.
+// This file has the side of the member that drains or closes. drain_answer.go
+// has that of the others.
 
 import (
 	"context"
@@ -19,15 +19,15 @@ import (
 
 // Drain hands the work of this node over to other members. The node becomes
 // [Draining], for good: it owns no keys any more, and its shards move. Drain
-// returns nil when they run on other members, and all members know the status. If
-// no other member takes these shards, they only end. The node still answers
+// returns nil when they run on other members, and all members know the status.
+// If no other member takes these shards, they only end. The node still answers
 // queries. Call Close next, also after an error.
 //
-// If a member has failed, Drain waits until that is detected. If ctx ends first,
-// the error wraps that of ctx, and names the members or voters for which Drain
-// waits. The shards continue to move. If they have ended and cannot start elsewhere
-// because no majority of their voters is left, Drain returns an error without
-// waiting. After Close, the error is memberlist.ErrShutdown.
+// If a member has failed, Drain waits until that is detected. If ctx ends
+// first, the error wraps that of ctx, and names the members or voters for which
+// Drain waits. The shards continue to move. If they have ended and cannot start
+// elsewhere because no majority of their voters is left, Drain returns an error
+// without waiting. After Close, the error is memberlist.ErrShutdown.
 func (n *Node) Drain(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
@@ -63,8 +63,8 @@ func (s *serving) beginDrain() {
 func (s *Shards) noteLeaving() {
 	s.lockCurrent()
 	defer s.mu.Unlock()
-	s.leaving = shards.SetOf(slices.Concat(
-		slices.Collect(s.leaving.All), slices.Collect(s.machine.Waiting().All), slices.Collect(maps.Keys(s.jobs.running)))...)
+	running := shards.SetOf(slices.Collect(maps.Keys(s.jobs.running))...)
+	s.leaving = s.leaving.Union(running).Union(s.machine.Waiting())
 }
 
 // successors returns the shards that leave this member, by their next owner. If
@@ -106,8 +106,8 @@ func newDrainer(s *serving, shards []*Shards) *drainer {
 	return &drainer{serving: s, shards: shards, confirmed: make(map[string]drainRequest)}
 }
 
-// awaitEnd waits until no shard runs on this node. If that takes long, it asks the
-// next owners why, so that the error can say it.
+// awaitEnd waits until no shard runs on this node. If that takes long, it asks
+// the next owners why, so that the error can say it.
 func (d *drainer) awaitEnd(ctx context.Context) error {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, d.serving.usualMove())
@@ -143,7 +143,7 @@ func (d *drainer) awaitTakeover(ctx context.Context) error {
 		if len(missing) == 0 {
 			return nil
 		}
-		d.ask(ctx, missing, callTimeout) // a longer call would not be repeated for all its time
+		d.ask(ctx, missing, callTimeout) // a request is not repeated for ever
 		for name, r := range missing {
 			if d.obstacles[name] == "" {
 				d.confirmed[name] = r
@@ -157,8 +157,8 @@ func (d *drainer) awaitTakeover(ctx context.Context) error {
 	}
 }
 
-// pause lets news spread before members are asked again. It returns false if the
-// drain must give up.
+// pause lets news spread before members are asked again. It returns false if
+// the drain must give up.
 func (d *drainer) pause(ctx context.Context) bool {
 	select {
 	case <-time.After(d.serving.usualMove() / 10):
@@ -190,8 +190,8 @@ func (d *drainer) requests() map[string]drainRequest {
 // noAnswer is the obstacle of a member that has not answered.
 const noAnswer = "no answer yet"
 
-// ask sends each member its request, and replaces d.obstacles. If ctx ends before
-// an answer, the previous one says more.
+// ask sends each member its request, and replaces d.obstacles. If ctx ends
+// before an answer, the previous one says more.
 func (d *drainer) ask(ctx context.Context, requests map[string]drainRequest, timeout time.Duration) {
 	asking, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -238,7 +238,8 @@ func (s *serving) askDrained(ctx context.Context, member string, r drainRequest)
 	return ""
 }
 
-// checkVoters returns an error if shards of a request lack a majority of voters.
+// checkVoters returns an error if shards of a request lack a majority of
+// voters.
 func (s *serving) checkVoters(r drainRequest) error {
 	for _, name := range slices.Sorted(maps.Keys(r.Takes)) {
 		if text := s.find(name).absentVoters(s.roster.view()); text != "" {
@@ -248,8 +249,8 @@ func (s *serving) checkVoters(r drainRequest) error {
 	return nil
 }
 
-// describe says for whom the drain waits. Members with the same obstacle are named
-// together.
+// describe says for whom the drain waits. Members with the same obstacle are
+// named together.
 func (d *drainer) describe() string {
 	byObstacle := make(map[string][]string)
 	for _, name := range slices.Sorted(maps.Keys(d.obstacles)) {
@@ -284,8 +285,8 @@ func (s *serving) close() error {
 	return nil
 }
 
-// awaitCallers gives the requests that are on their way to this node the time to
-// be turned away. Their callers could not repeat them after it has left.
+// awaitCallers gives the requests that are on their way to this node the time
+// to be turned away. Their callers could not repeat them after it has left.
 func (s *serving) awaitCallers() {
 	isCalled := slices.ContainsFunc(s.opened(), func(sh *Shards) bool {
 		sh.mu.Lock()

@@ -9,13 +9,14 @@ import (
 	"slices"
 )
 
-// drainQuery asks a member to confirm that it knows that the caller drains, has no
-// call of a ShardQuery to it in progress, and runs the shards that it takes over.
+// drainQuery asks a member to confirm that it knows that the caller drains, has
+// no call of a ShardQuery to it in progress, and runs the shards that it takes
+// over.
 var drainQuery = Query[drainRequest, drainAnswer]{Name: "\x00drain"}
 
 type drainRequest struct {
-	// Takes has the shards that the member must run, by their name. It is nil only
-	// in requests of version 0.2.0.
+	// Takes has the shards that the member must run, by their name. It is nil
+	// only in requests of version 0.2.0.
 	Takes map[string][]int `json:"t"`
 }
 
@@ -25,13 +26,14 @@ func (r drainRequest) equal(other drainRequest) bool {
 }
 
 type drainAnswer struct {
-	// Obstacle says what the member cannot confirm yet, or is "". It is nil only in
-	// answers of version 0.2.0, which come when that has nothing left to wait for.
+	// Obstacle says what the member cannot confirm yet, or is "". It is nil
+	// only in answers of version 0.2.0, which come when that has nothing left
+	// to wait for.
 	Obstacle *string `json:"o"`
 }
 
-// answerDrain handles drainQuery. It waits only as long as a move usually takes, so
-// that the caller learns of an obstacle before it gives up.
+// answerDrain handles drainQuery. It waits only as long as a move usually
+// takes, so that the caller learns of an obstacle before it gives up.
 func (s *serving) answerDrain(ctx context.Context, from string, r drainRequest) (drainAnswer, error) {
 	if r.Takes == nil {
 		return drainAnswer{}, s.awaitOlderDrain(ctx, from)
@@ -76,8 +78,8 @@ func (s *serving) awaitDraining(ctx context.Context, name string) bool {
 	return s.node.closing.Err() != nil
 }
 
-// awaitRunning waits until shards run here. If they do not before ctx ends, or are
-// not about to, it returns why.
+// awaitRunning waits until shards run here. If they do not before ctx ends, or
+// are not about to, it returns why.
 func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string) {
 	isMissing := func(shard int) bool { return s.jobs.running[shard] == nil }
 	s.await(ctx, func() bool {
@@ -96,9 +98,9 @@ func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string)
 	return obstacle
 }
 
-// awaitOlderDrain answers a member of version 0.2.0, which does not say what it has
-// run, and takes each answer as a confirmation. If this node closes, the caller need
-// not wait for it.
+// awaitOlderDrain answers a member of version 0.2.0, which does not say what it
+// has run, and takes each answer as a confirmation. If this node closes, the
+// caller need not wait for it.
 func (s *serving) awaitOlderDrain(ctx context.Context, from string) error {
 	s.awaitDraining(ctx, from)
 	for _, sh := range s.opened() {

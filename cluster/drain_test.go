@@ -18,7 +18,8 @@ func (f *fleet) misspeltVoters(w *worker) {
 	w.jobs = cluster.OpenShards(w.Node, "jobs", f.count, cluster.WithQuorum([]string{"n-0", "n-1", "n-2"}, 0))
 }
 
-// wantDrainError drains a worker, which must fail with an error that has all texts.
+// wantDrainError drains a worker, which must fail with an error that has all
+// texts.
 func (f *fleet) wantDrainError(w *worker, timeout time.Duration, texts ...string) error {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)

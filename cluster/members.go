@@ -13,8 +13,8 @@ import (
 )
 
 // Status says whether a member takes work. Each member decides its own status,
-// and all members know it. Whether the others find it alive is another question,
-// which [memberlist.MemberStatus] answers.
+// and all members know it. Whether the others find it alive is another
+// question, which [memberlist.MemberStatus] answers.
 type Status uint8
 
 // The statuses. Their numbers are sent to other members.
@@ -56,11 +56,11 @@ type Member struct {
 	Zone   string         // its Options.Zone, or else its Config.Zone
 	Status Status
 
-	// Serves is true if the member gets work. One that is Serving does. One that
-	// is Unhealthy does while no member is Serving, for example because all use
-	// one database. It also does while the others may be about to fail as well,
-	// or it may be about to recover as they have: normally for two times
-	// Options.CheckInterval.
+	// Serves is true if the member gets work. One that is Serving does. One
+	// that is Unhealthy does while no member is Serving, for example because
+	// all use one database. It also does while the others may be about to fail
+	// as well, or it may be about to recover as they have: normally for two
+	// times Options.CheckInterval.
 	Serves bool
 
 	CheckError string            // the first 200 bytes of the error of Options.Check, while the member is Unhealthy
@@ -120,7 +120,8 @@ type MemberChange struct {
 
 // WatchMembers returns the members that match a filter, and then each change of
 // them. If a member changes several times before the loop reads it, only its
-// latest state is returned. The loop ends when ctx is done or the node is closed.
+// latest state is returned. The loop ends when ctx is done or the node is
+// closed.
 func (n *Node) WatchMembers(ctx context.Context, f Filter) iter.Seq[MemberChange] {
 	f.Tags = maps.Clone(f.Tags)
 	return func(yield func(MemberChange) bool) {
@@ -158,9 +159,9 @@ func memberChanges(before, after []Member) (changes []MemberChange) {
 // maxTagBytes limits the tags of a member, which all members store.
 const maxTagBytes = 512
 
-// SetTags replaces the tags of this node, and announces them. Keys and values are
-// UTF-8, and have at most 512 bytes together. No key is empty. The map is copied.
-// After Close, the error is memberlist.ErrShutdown.
+// SetTags replaces the tags of this node, and announces them. Keys and values
+// are UTF-8, and have at most 512 bytes together. No key is empty. The map is
+// copied. After Close, the error is memberlist.ErrShutdown.
 func (n *Node) SetTags(tags map[string]string) error {
 	if !n.isCreated() {
 		return errNoNode

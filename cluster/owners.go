@@ -9,8 +9,8 @@ import (
 
 // Owners returns the names of the members that are responsible for a key, for
 // example to cache it. There are count names, or fewer if fewer members serve:
-// see Member.Serves. The first one is the main owner, and the others can replace
-// it. Owners does not wait for the lock of the shared data.
+// see Member.Serves. The first one is the main owner, and the others can
+// replace it. Owners does not wait for the lock of the shared data.
 //
 // All members that know the same members return the same names. When a member
 // joins, leaves or fails, only keys change their owner that it owns then or has
@@ -19,8 +19,8 @@ import (
 //
 // While members change, two of them can return different names for about a
 // second, and on a faulty network for as long as that lasts. So a member can
-// receive requests for a key that it does not own: it should answer them. Shards
-// runs work on only one member at a time.
+// receive requests for a key that it does not own: it should answer them.
+// Shards runs work on only one member at a time.
 //
 // A member of version 0.1.0 knows no status. While the cluster has one, all
 // members except visitors are owners, so that old and new members agree.
@@ -31,14 +31,14 @@ func (n *Node) Owners(key string, count int) []string {
 	return n.view().owners.Owners(key, count)
 }
 
-// OwnersWithTags is like [Node.Owners], but selects among the members that have all
-// these tags, with exactly these values. So a gateway can find the owners of a key
-// without owning any:
+// OwnersWithTags is like [Node.Owners], but selects among the members that have
+// all these tags, with exactly these values. So a gateway can find the owners
+// of a key without owning any:
 //
 //	node.OwnersWithTags(key, 2, map[string]string{"role": "cache"})
 //
-// The health of the other members does not matter: if no member with the tags is
-// healthy, those that are Unhealthy own the keys.
+// The health of the other members does not matter: if no member with the tags
+// is healthy, those that are Unhealthy own the keys.
 func (n *Node) OwnersWithTags(key string, count int, tags map[string]string) []string {
 	return n.view().ownersWith(tags).Owners(key, count)
 }
@@ -49,8 +49,8 @@ type taggedOwners struct {
 	table *owners.Table
 }
 
-// maxTaggedOwners is the number of these tables that a view keeps. Programs have a
-// few roles, and each call searches the list.
+// maxTaggedOwners is the number of these tables that a view keeps. Programs
+// have a few roles, and each call searches the list.
 const maxTaggedOwners = 16
 
 // ownersWith returns the table of the members that have these tags.

@@ -19,8 +19,8 @@ import (
 // A member accepts at most 262,144 requests of other members within 30 seconds,
 // for all queries together: 8,738 per second on average. It remembers each for
 // that time, so that no handler runs twice. Further requests are dropped, and
-// counted in Dropped of Memberlist.Stats. Their callers repeat them for up to 15
-// seconds, so Call takes longer, or returns ErrNoResponse.
+// counted in Dropped of Memberlist.Stats. Their callers repeat them for up to
+// 15 seconds, so Call takes longer, or returns ErrNoResponse.
 type Query[Req, Resp any] struct{ Name string }
 
 // Response is the result of a call to one member.
@@ -75,8 +75,8 @@ func checkQueryName(name string) error {
 	return nil
 }
 
-// encodedHandler returns a handler that decodes the request for f, and encodes its
-// response. It passes the string on: the caller or the key of the request.
+// encodedHandler returns a handler that decodes the request for f, and encodes
+// its response. It passes the string on: the caller or the key of the request.
 func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, error)) func(context.Context, string, []byte) ([]byte, error) {
 	return func(ctx context.Context, s string, data []byte) ([]byte, error) {
 		req, err := decodeBytes[Req](data)
@@ -93,8 +93,8 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 
 // Call sends a request to a member and waits for the response. The handler runs
 // at most once, even if its process restarts. It may have run if Call returns
-// ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to 10
-// seconds. Long requests and responses are compressed only if the member has
+// ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to
+// 10 seconds. Long requests and responses are compressed only if the member has
 // another Options.Zone.
 //
 // Call returns ErrNoResponse, ErrMemberGone, ErrNoHandler,

@@ -1,7 +1,7 @@
 package cluster
 
-// This file connects the calls of package rpc to the members, the network and the
-// errors of this package.
+// This file connects the calls of package rpc to the members, the network and
+// the errors of this package.
 
 import (
 	"context"
@@ -20,7 +20,8 @@ import (
 // the usual detection of a failure.
 const callTimeout = 10 * time.Second
 
-// newEndpoint returns the endpoint for the queries of a node that has its store.
+// newEndpoint returns the endpoint for the queries of a node that has its
+// store.
 func newEndpoint(n *Node) *rpc.Endpoint {
 	return rpc.New(rpc.Options{
 		Self: n.conf.Name, Process: n.store.Process, Closing: n.closing, Log: n.log,
@@ -59,17 +60,18 @@ func (q queryNetwork) Stream(ctx context.Context, to string, msg []byte) error {
 }
 
 const (
-	// checkPings is the number of pings that a member must miss to count as gone.
-	// If 30 % of all packets are lost, one that runs misses them once in 3,000
-	// times.
+	// checkPings is the number of pings that a member must miss to count as
+	// gone. If 30 % of all packets are lost, one that runs misses them once in
+	// 3,000 times.
 	checkPings = 12
 	// checkPingGap is the least time between two of them. Together with the
 	// packets before the stream, a call to an ended process takes a second.
 	checkPingGap = 20 * time.Millisecond
 )
 
-// answersPings reports whether a member answers packets although its host refuses
-// connections, as a firewall may do. roundTrip is how long the refusal has taken.
+// answersPings reports whether a member answers packets although its host
+// refuses connections, as a firewall may do. roundTrip is how long the refusal
+// has taken.
 func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node, roundTrip time.Duration) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,8 +108,8 @@ func checkRequest(request []byte) error {
 	return nil
 }
 
-// call sends an encoded request to a member, which may be this one, and waits for
-// the response. The errors are those of package rpc: see callError.
+// call sends an encoded request to a member, which may be this one, and waits
+// for the response. The errors are those of package rpc: see callError.
 func (n *Node) call(ctx context.Context, member, query string, request []byte) ([]byte, error) {
 	if member == n.conf.Name {
 		return n.rpc.CallSelf(ctx, query, request)

@@ -90,8 +90,8 @@ func (s *serving) profile() *profile {
 }
 
 // announce changes the profile of this node, and sends it to the other members.
-// Work waits for all of them to have it, so each gets a message of its own, except
-// for the end of a start without shards.
+// Work waits for all of them to have it, so each gets a message of its own,
+// except for the end of a start without shards.
 func (s *serving) announce(change func(*profile)) {
 	s.announcing.Lock()
 	defer s.announcing.Unlock()

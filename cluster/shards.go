@@ -11,15 +11,15 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
-// Shards divides work into a fixed number of parts, and runs each on one member.
-// [OpenShards] opens them, and [Shards.Run] takes part in the work. A
+// Shards divides work into a fixed number of parts, and runs each on one
+// member. [OpenShards] opens them, and [Shards.Run] takes part in the work. A
 // [ShardQuery] or [Shards.Do] brings a request to the shard of its key.
 //
 // A move is planned if a member starts, drains, closes, ends Run or becomes
-// unhealthy. The next owner then starts the shard only after the function of the
-// previous one has returned, and it sees all that this has written to a [Map]
-// which both members have open. After a failure, the shard moves when that is
-// detected.
+// unhealthy. The next owner then starts the shard only after the function of
+// the previous one has returned, and it sees all that this has written to a
+// [Map] which both members have open. After a failure, the shard moves when
+// that is detected.
 //
 // A member that is declared dead may still run, for example in a partition. Its
 // shards then run twice, unless [WithQuorum] is used. [Shard].Epoch lets a
@@ -47,6 +47,7 @@ type Shards struct {
 	leaving shards.Set // what was assigned here or ran here when Drain began
 	record  shardRecord
 
+	readiness readiness
 	transfers transfers // of the state of shards that have ended here
 
 	gateOpened notifier // a shard begins to admit requests
@@ -61,9 +62,9 @@ type Shard struct {
 	Count int // the number of shards
 
 	// Epoch is higher than for earlier owners of this shard, except after some
-	// failures: see [Shard.RestartAbove]. Store it with each write, and
-	// refuse writes with a lower one. It is about the time in microseconds since
-	// 1970, and fits into an int64.
+	// failures: see [Shard.RestartAbove]. Store it with each write, and refuse
+	// writes with a lower one. It is about the time in microseconds since 1970,
+	// and fits into an int64.
 	Epoch uint64
 
 	shards *Shards // nil unless the value is from Run
@@ -90,24 +91,26 @@ func (s Shard) RestartAbove(epoch uint64) error {
 	return nil
 }
 
-// Run makes this member take shards while it serves. For each of them it calls f
-// on a goroutine of its own. f must work until its context ends, and then return
-// soon: the next owner waits for that. context.Cause says why the context has
-// ended, and is [ErrShardLost] unless the move is planned.
+// Run makes this member take shards while it serves. For each of them it calls
+// f on a goroutine of its own. f must work until its context ends, and then
+// return soon: the next owner waits for that. context.Cause says why the
+// context has ended, and is [ErrShardLost] unless the move is planned.
 //
-// In a planned move, the next owner also waits for the changes that f has made to
-// maps. If their transfer stalls for Options.LeaveTimeout, the shard starts
+// In a planned move, the next owner also waits for the changes that f has made
+// to maps. If their transfer stalls for Options.LeaveTimeout, the shard starts
 // without them. If f returns earlier or panics, that is logged and counted, the
 // shard stays on this member, and f is called again after 1 to 30 seconds. If f
 // never returns, its shard runs nowhere else until this member is gone.
 // Memberlist.Problems reports all three.
 //
 // Run returns when ctx is done or the node drains or closes, and all calls of f
-// have returned. The error is that of ctx in the first case, and otherwise nil. It
-// returns at once with the error of OpenShards, with memberlist.ErrShutdown after
-// Close, or if another call of Run is in progress. Run may be called before Start.
+// have returned. The error is that of ctx in the first case, and otherwise nil.
+// It returns at once with the error of OpenShards, with memberlist.ErrShutdown
+// after Close, or if another call of Run is in progress. Run may be called
+// before Start.
 //
-// The first members of a cluster start their shards 5 probe intervals after Start.
+// The first members of a cluster start their shards 5 probe intervals after
+// Start.
 func (s *Shards) Run(ctx context.Context, f func(ctx context.Context, shard Shard)) error {
 	switch err := s.check(); {
 	case err != nil:
@@ -139,18 +142,19 @@ func (s *Shards) setRunner(r *runner) bool {
 	return true
 }
 
-// Index returns the shard of a key. It depends only on the key and on the number
-// of shards, also in later versions.
+// Index returns the shard of a key. It depends only on the key and on the
+// number of shards, also in later versions.
 func (s *Shards) Index(key string) int { return shards.Index(key, s.opts.Count) }
 
-// Owner returns the member to which the shard of a key is assigned. ok is false if
-// no member takes shards. This member need not call Run. Owner does not wait for a
-// lock.
+// Owner returns the member to which the shard of a key is assigned. ok is false
+// if no member takes shards. This member need not call Run. Owner does not wait
+// for a lock.
 //
-// Owner can name a member that does not run the shard: for a moment in a planned
-// move, and as long as a move is held up. After a failure, that is until it is
-// detected, and with a quorum for up to two leases more. Members can disagree
-// meanwhile. A [ShardQuery] finds the member that runs the shard, or waits for one.
+// Owner can name a member that does not run the shard: for a moment in a
+// planned move, and as long as a move is held up. After a failure, that is
+// until it is detected, and with a quorum for up to two leases more. Members
+// can disagree meanwhile. A [ShardQuery] finds the member that runs the shard,
+// or waits for one.
 func (s *Shards) Owner(key string) (owner Member, ok bool) {
 	t := s.table.Load()
 	if t == nil || s.node.closing.Err() != nil {
@@ -165,8 +169,8 @@ type ownerTable struct {
 	members []*Member
 }
 
-// newOwnerTable returns the table for an assignment that was computed from a view,
-// or nil if there are no owners.
+// newOwnerTable returns the table for an assignment that was computed from a
+// view, or nil if there are no owners.
 func newOwnerTable(a *shards.Assignment, v *view) *ownerTable {
 	if len(a.Owners) == 0 {
 		return nil

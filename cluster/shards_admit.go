@@ -13,9 +13,9 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
-// ErrNotAdmitted is returned by [ShardQuery.Call] and [Shards.Do] if their context
-// has ended while the request waited for its shard. The request has not run, and
-// never will. The error also wraps that of the context.
+// ErrNotAdmitted is returned by [ShardQuery.Call] and [Shards.Do] if their
+// context has ended while the request waited for its shard. The request has not
+// run, and never will. The error also wraps that of the context.
 var ErrNotAdmitted = errors.New("cluster: the shard has not admitted the request")
 
 // NotOwnerError is returned by [Shards.Do] if the request belongs to another
@@ -29,8 +29,8 @@ func (e *NotOwnerError) Error() string {
 	return fmt.Sprintf("cluster: the shard belongs to %q", e.Owner.Name)
 }
 
-// gate admits the requests for one call of the function of a shard. It opens and
-// closes at most once. Shards.mu guards it.
+// gate admits the requests for one call of the function of a shard. It opens
+// and closes at most once. Shards.mu guards it.
 type gate struct {
 	opened   bool                    // the function has loaded its state
 	closed   bool                    // the shard ends, or the function has returned
@@ -41,7 +41,8 @@ type gate struct {
 
 func newGate() *gate { return &gate{emptied: make(chan struct{})} }
 
-// admits reports whether the gate admits a query, or for "" a call of Shards.Do.
+// admits reports whether the gate admits a query, or for "" a call of
+// Shards.Do.
 func (g *gate) admits(query string) bool {
 	return g.opened && !g.closed && (query == "" || g.handlers[query] != nil)
 }
@@ -75,13 +76,14 @@ func (s Shard) Ready() {
 	s.shards.gateOpened.notify()
 }
 
-// Do calls f if this member runs the shard of a key, and its function has called
-// [Shard.Ready]. It is for requests that do not come from [ShardQuery], such as
-// those of HTTP. A planned move waits until f has returned. If the shard must end
-// at once, for example for lack of a quorum, the context of f ends.
+// Do calls f if this member runs the shard of a key, and its function has
+// called [Shard.Ready]. It is for requests that do not come from [ShardQuery],
+// such as those of HTTP. A planned move waits until f has returned. If the
+// shard must end at once, for example for lack of a quorum, the context of f
+// ends.
 //
-// If the shard is about to start here, or has no owner, Do waits: until ctx ends,
-// or for 10 seconds if it has no deadline.
+// If the shard is about to start here, or has no owner, Do waits: until ctx
+// ends, or for 10 seconds if it has no deadline.
 //
 // Do returns nil if it has called f. Otherwise the error is a [*NotOwnerError],
 // [ErrNotAdmitted], memberlist.ErrShutdown, or that of [OpenShards].
@@ -145,7 +147,8 @@ func (p pass) use(ctx context.Context, f func(context.Context)) {
 }
 
 // lockCurrent locks s.mu when the machine knows the current members and time. A
-// process that wakes from a pause thus ends its shards before it admits a request.
+// process that wakes from a pause thus ends its shards before it admits a
+// request.
 func (s *Shards) lockCurrent() {
 	s.mu.Lock()
 	at, hasTimer := s.machine.Next()
@@ -160,7 +163,8 @@ func (s *Shards) lockCurrent() {
 func (s *Shards) awaitPass(ctx context.Context, key string) (pass, error) {
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
-	for isHeldUp := false; ; {
+	isHeldUp := false
+	for {
 		s.lockCurrent()
 		if p, ok := s.admit("", key); ok {
 			s.mu.Unlock()
@@ -190,8 +194,8 @@ func (s *Shards) awaitPass(ctx context.Context, key string) (pass, error) {
 func (s *serving) usualMove() time.Duration { return s.node.probeInterval() / 4 }
 
 // redirection returns the other member that should get a request which was not
-// admitted here, or nil. That is the owner. If a move to this member is held up,
-// it is the member that keeps running the shard meanwhile. s.mu is held.
+// admitted here, or nil. That is the owner. If a move to this member is held
+// up, it is the member that keeps running the shard meanwhile. s.mu is held.
 func (s *Shards) redirection(key string, isHeldUp bool) *Member {
 	owner, ok := s.Owner(key)
 	switch {

@@ -20,8 +20,8 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// newWorker creates a node on an in-memory network, whose seed is "a". Programs use
-// memberlist.DefaultLANConfig as it is, and the addresses of some members.
+// newWorker creates a node on an in-memory network, whose seed is "a". Programs
+// use memberlist.DefaultLANConfig as it is, and the addresses of some members.
 func newWorker(network *memberlisttest.Network, name string, tags map[string]string) *cluster.Node {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, network.Transport(name), io.Discard
@@ -29,7 +29,8 @@ func newWorker(network *memberlisttest.Network, name string, tags map[string]str
 	return cluster.New(conf, cluster.Options{Seeds: discover.Static(network.Addr("a")), Tags: tags})
 }
 
-// A job that runs on one member continues at its position when that member stops.
+// A job that runs on one member continues at its position when that member
+// stops.
 func ExampleShards_Run() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
@@ -119,6 +120,33 @@ func ExampleShards_Do() {
 	handler(response, httptest.NewRequest("GET", "/?cart=17", nil))
 	fmt.Println(response.Code, response.Body)
 	// Output: 200 42
+}
+
+func ExampleNode_Owners() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	a, b := newWorker(network, "a", nil), newWorker(network, "b", nil)
+	defer a.Close()
+	defer b.Close()
+	start(a, b)
+	fmt.Println(b.Owners("customer-17", 2)) // the main owner, and its substitute
+	// Output: [a b]
+}
+
+func ExampleNode_Drain() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	a, b := newWorker(network, "a", nil), newWorker(network, "b", nil)
+	defer a.Close()
+	defer b.Close()
+	start(a, b)
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
+	defer cancel()
+	if err := b.Drain(ctx); err != nil {
+		log.Print(err) // close the node in any case
+	}
+	fmt.Println(a.Owners("customer-17", 2))
+	// Output: [a]
 }
 
 func ExampleNode_OwnersWithTags() {

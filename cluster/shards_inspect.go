@@ -36,8 +36,8 @@ type ShardMove struct {
 	Shards   int    // their number
 }
 
-// InspectShards describes all Shards that are open on this node, sorted by name.
-// The status page uses it.
+// InspectShards describes all Shards that are open on this node, sorted by
+// name. The status page uses it.
 func (n *Node) InspectShards() (all []ShardsInfo) {
 	for _, s := range n.serving.opened() {
 		all = append(all, s.inspect())
@@ -68,10 +68,12 @@ func (s *Shards) inspect() ShardsInfo {
 	return info
 }
 
-// maxMoves is the length of ShardsInfo.Moves.
+// maxMoves is the length of ShardsInfo.Moves. It is enough for a member that
+// joins or leaves a cluster of that size.
 const maxMoves = 32
 
-// shardRecord is what Shards remember only for operators.
+// shardRecord is what Shards remember to describe themselves and their
+// problems.
 type shardRecord struct {
 	starts, earlyReturns uint64
 	moves                []ShardMove
@@ -80,9 +82,6 @@ type shardRecord struct {
 	// The numbers of calls of reportProblems in a row that have found waiting
 	// shards, and no lease.
 	waiting, leaseless int
-
-	intervals int  // probe intervals since the shards were started
-	couldTake bool // this member has once been able to take shards
 }
 
 // addMoves records the differences between two assignments.
@@ -104,13 +103,15 @@ func (r *shardRecord) addMoves(before, after *shards.Assignment) {
 }
 
 const (
-	// stuckIntervals is the number of probe intervals after which shards that wait
-	// are a problem. It is longer than a usual detection of a failure.
+	// stuckIntervals is the number of probe intervals after which shards that
+	// wait are a problem. It is longer than a usual detection of a failure.
 	stuckIntervals = 15
-	// leaselessIntervals is the same for a missing lease.
+	// leaselessIntervals is the same for a missing lease. A few lost renewals
+	// do not take that long.
 	leaselessIntervals = 3
-	// returnTimeout is the time after which a function that ignores the end of its
-	// context is a problem.
+	// returnTimeout is the time after which a function that ignores the end of
+	// its context is a problem. It is twice the default of
+	// Options.LeaveTimeout.
 	returnTimeout = 10 * time.Second
 )
 
@@ -134,8 +135,8 @@ func (s *Shards) reportProblems() {
 	s.record.problem = strings.Join(texts, " ")
 }
 
-// setProblem shows a problem, or clears it if it has no description. It returns the
-// sentence that is shown, if any.
+// setProblem shows a problem, or clears it if it has no description. It returns
+// the sentence that is shown, if any.
 func (s *Shards) setProblem(code diagnose.Code, description string) []string {
 	if description == "" {
 		s.node.problems.Clear(code, s.opts.Name)

@@ -13,22 +13,24 @@ import (
 )
 
 const (
-	// minRetryPause and maxRetryPause are the first and the longest pause before a
-	// function that has returned early is called again.
+	// minRetryPause and maxRetryPause are the first and the longest pause
+	// before a function that has returned early is called again. They keep it
+	// from flooding the log or a database that has failed.
 	minRetryPause = time.Second
 	maxRetryPause = 30 * time.Second
-	// collectReturns is how long the return of a function waits for those of other
-	// canceled ones, so that the next owner gets one message for many.
+	// collectReturns is how long the return of a function waits for those of
+	// other canceled ones, so that the next owner gets one message for many.
 	collectReturns = time.Millisecond
-	// maxRequestWait is how long the context of a shard outlasts its admission in a
-	// planned move. By then, the requests of other members have timed out.
+	// maxRequestWait is how long the context of a shard outlasts its admission
+	// in a planned move. By then, the requests of other members have timed out.
 	maxRequestWait = rpc.RequestTTL
 )
 
-// ErrShardLost is the cause of the context of a shard that ends without a planned
-// move: its lease has ended, its process was paused, or it has run elsewhere with a
-// higher epoch. Requests may still be in progress, and another member may run the
-// shard already. Its state in a [Map] may then be newer than that in memory:
+// ErrShardLost is the cause of the context of a shard that ends without a
+// planned move: its lease has ended, its process was paused, or it has run
+// elsewhere with a higher epoch. Requests may still be in progress, and another
+// member may run the shard already. Its state in a [Map] may then be newer than
+// that in memory:
 //
 //	<-ctx.Done()
 //	if !errors.Is(context.Cause(ctx), cluster.ErrShardLost) {
@@ -61,8 +63,9 @@ type runner struct {
 	f   func(context.Context, Shard)
 }
 
-// job is a shard that runs on this member. It ends in four steps: its gate closes,
-// the admitted requests return, its context ends, and its function returns.
+// job is a shard that runs on this member. It ends in four steps: its gate
+// closes, the admitted requests return, its context ends, and its function
+// returns.
 type job struct {
 	runner   *runner
 	ctx      context.Context // of the shard
@@ -106,8 +109,8 @@ func (s *Shards) startJob(start shards.Start) {
 	go s.work(j, j.shard)
 }
 
-// endJobs ends shards. Unless that is planned, it does not wait for their requests,
-// because the shards may run elsewhere soon. s.mu is held.
+// endJobs ends shards. Unless that is planned, it does not wait for their
+// requests, because the shards may run elsewhere soon. s.mu is held.
 func (s *Shards) endJobs(end shards.End) {
 	cause := endCauses[end.Reason]
 	isPlanned := !errors.Is(cause, ErrShardLost)
@@ -128,8 +131,8 @@ func (s *Shards) endJobs(end shards.End) {
 	}
 }
 
-// stopJob stops the admission of a shard, and ends its context when the admitted
-// requests have returned. s.mu is held.
+// stopJob stops the admission of a shard, and ends its context when the
+// admitted requests have returned. s.mu is held.
 func (s *Shards) stopJob(j *job, cause error) {
 	if !j.stoppedAt.IsZero() {
 		return
@@ -181,8 +184,8 @@ func (s *Shards) work(j *job, shard Shard) {
 // held.
 func (j *job) goesOn() bool { return j.stoppedAt.IsZero() && j.runner.ctx.Err() == nil }
 
-// closeGate is called when the function has returned. It reports whether that was
-// early.
+// closeGate is called when the function has returned. It reports whether that
+// was early.
 func (s *Shards) closeGate(j *job) (isEarly bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,8 +197,8 @@ func (s *Shards) closeGate(j *job) (isEarly bool) {
 	return j.retries
 }
 
-// renewGate returns the argument for the next call of the function. ok is false if
-// there is none, because the shard ends.
+// renewGate returns the argument for the next call of the function. ok is false
+// if there is none, because the shard ends.
 func (s *Shards) renewGate(j *job) (next Shard, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

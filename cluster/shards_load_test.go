@@ -1,6 +1,7 @@
 package cluster_test
 
-// This file has the services and their clients that the histories of shards run.
+// This file has the services and their clients that the histories of shards
+// run.
 
 import (
 	"context"
@@ -17,8 +18,9 @@ import (
 // add counts the requests for a key.
 var add = cluster.ShardQuery[struct{}, int]{Name: "add"}
 
-// countRequests makes the shards of a worker count per key. They keep the counts in
-// memory, and store them in a map when they end, but only if they have changed.
+// countRequests makes the shards of a worker count per key. They keep the
+// counts in memory, and store them in a map when they end, but only if they
+// have changed.
 func countRequests(w *worker) {
 	stored, work := cluster.OpenMap[map[string]int](w.Node, "counts"), w.work
 	w.work = func(ctx context.Context, shard cluster.Shard) {
@@ -42,8 +44,8 @@ func countRequests(w *worker) {
 	}
 }
 
-// wantExactCounts calls add for some keys until stop is called. Each request must
-// succeed, and count once.
+// wantExactCounts calls add for some keys until stop is called. Each request
+// must succeed, and count once.
 func (f *fleet) wantExactCounts() (stop func()) {
 	gateway := f.startGateway("gateway")
 	f.mu.Lock()
@@ -64,8 +66,8 @@ func (f *fleet) wantExactCounts() (stop func()) {
 	}
 }
 
-// repeat starts clients that each call f with 0, 1, 2 and so on, until it returns
-// false or stop is called.
+// repeat starts clients that each call f with 0, 1, 2 and so on, until it
+// returns false or stop is called.
 func repeat(clients int, f func(client, i int) bool) (stop func()) {
 	var stopped atomic.Bool
 	var running sync.WaitGroup
@@ -110,8 +112,8 @@ func (l *ledger) serve(w *worker) {
 	}
 }
 
-// wantAtMostOnce calls once from each worker until stop is called. Calls may fail, but
-// their results must be true.
+// wantAtMostOnce calls once from each worker until stop is called. Calls may
+// fail, but their results must be true.
 func (l *ledger) wantAtMostOnce() (stop func()) {
 	workers := l.fleet.all()
 	return repeat(len(workers), func(client, i int) bool {

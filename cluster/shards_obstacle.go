@@ -1,8 +1,8 @@
 package cluster
 
-// This file says why shards cannot start on this member. Problems, the errors of
-// Drain and the readiness of the node all use these sentences. Each method that
-// returns an obstacle returns "" if there is none, and its caller holds s.mu.
+// This file says why shards cannot start on this member. Problems, the errors
+// of Drain and the readiness of the node all use these sentences. The callers
+// of its methods hold s.mu, unless a comment says otherwise.
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 // startObstacle says why the shards that wait have not started. It is never "".
 func (s *Shards) startObstacle() string {
 	running, late := s.machine.Obstacles()
-	isVoter := func(name string) bool { return slices.Contains(s.opts.Voters, name) }
+	isNoVoter := func(name string) bool { return !slices.Contains(s.opts.Voters, name) }
 	switch voters := s.voterObstacle(); {
 	case s.node.isDeaf():
 		return "the node has not received any packet"
@@ -23,7 +23,7 @@ func (s *Shards) startObstacle() string {
 		return voters
 	case !s.machine.HasLease():
 		return fmt.Sprintf("no majority of the %d voters confirms the node", len(s.opts.Voters))
-	case len(late) > 0 && !slices.ContainsFunc(late, func(name string) bool { return !isVoter(name) }):
+	case len(late) > 0 && !slices.ContainsFunc(late, isNoVoter):
 		return "these voters do not answer, list other members, or wait for the lease of a member that is gone: " + someNames(late)
 	case len(late) > 0:
 		return "these members do not answer or list other members: " + someNames(late)
@@ -31,7 +31,8 @@ func (s *Shards) startObstacle() string {
 	return "another member claims them, or the cluster has only just started"
 }
 
-// voterObstacle says why the voters permit no move, as far as their profiles show.
+// voterObstacle says why the voters permit no move, as far as their profiles
+// show, or returns "".
 func (s *Shards) voterObstacle() string {
 	if absent := s.absentVoters(s.view); absent != "" {
 		return absent
@@ -44,8 +45,8 @@ func (s *Shards) voterObstacle() string {
 	return ""
 }
 
-// absentVoters says which voters are missing if a view has no majority of them, or
-// returns "". It does not need s.mu.
+// absentVoters says which voters are missing if a view has no majority of them,
+// or returns "". It does not need s.mu.
 func (s *Shards) absentVoters(v *view) string {
 	absent := s.votersIn(v, func(o offer) bool { return o.Count == 0 })
 	if len(absent) == 0 || len(s.opts.Voters)-len(absent) > len(s.opts.Voters)/2 {
@@ -54,7 +55,8 @@ func (s *Shards) absentVoters(v *view) string {
 	return fmt.Sprintf("no majority of the %d voters has opened them, since these are missing: %s", len(s.opts.Voters), someNames(absent))
 }
 
-// votersIn selects voters by their offer. That of an absent one is the zero value.
+// votersIn selects voters by their offer. That of an absent one is the zero
+// value.
 func (s *Shards) votersIn(v *view, selected func(offer) bool) (names []string) {
 	for _, name := range s.opts.Voters {
 		var o offer

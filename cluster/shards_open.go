@@ -30,18 +30,19 @@ type ShardOption struct {
 //
 // Without this option, the loads differ by at most one, and some shards also
 // move between members that stay. The option applies to all members as long as
-// one that has called Run has it, or one of version 0.2.0 has opened the shards.
+// one that has called Run has it, or one of version 0.2.0 has opened the
+// shards.
 func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 
-// WithQuorum keeps shards from running twice in a partition, provided that their
-// functions return within the time lease after their context has ended. A member
-// runs shards only while more than half of the voters have confirmed, within that
-// time, that they list it. The others start its shards after twice that time. The
-// package documentation has the cases that remain. [Node.Quorum] only reports
-// whether a majority is present, and has no effect on shards.
+// WithQuorum keeps shards from running twice in a partition, provided that
+// their functions return within the time lease after their context has ended. A
+// member runs shards only while more than half of the voters have confirmed,
+// within that time, that they list it. The others start its shards after twice
+// that time. The package documentation has the cases that remain. [Node.Quorum]
+// only reports whether a majority is present, and has no effect on shards.
 //
-// The voters are names of members that open these shards; they need not call Run.
-// A lease of 0 means 5 times Config.ProbeInterval. It must be between
+// The voters are names of members that open these shards; they need not call
+// Run. A lease of 0 means 5 times Config.ProbeInterval. It must be between
 // Config.ProbeInterval and an hour. Both should be equal on all members.
 func WithQuorum(voters []string, lease time.Duration) ShardOption {
 	names := []string{}
@@ -56,17 +57,18 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 // names.
 const maxOpenShards = 32
 
-// leaseIntervals is the default of a lease, in probe intervals. It is about the time
-// that the detection of a failure takes.
+// leaseIntervals is the default of a lease, in probe intervals. It is about the
+// time that the detection of a failure takes.
 const leaseIntervals = 5
 
-// OpenShards opens count shards with this name, from 1, which is a singleton, to
-// 16,384. Opening them again with the same arguments returns the same value. A node
-// can open 32 names. If an argument is invalid, Start and Run return the error.
+// OpenShards opens count shards with this name, from 1, which is a singleton,
+// to 16,384. Opening them again with the same arguments returns the same value.
+// A node can open 32 names. If an argument is invalid, Start and Run return the
+// error.
 //
-// count should be equal on all members. Otherwise the number of most members that
-// call Run applies, the other members run nothing, and Memberlist.Problems reports
-// it. Shards of different numbers never run at the same time.
+// count should be equal on all members. Otherwise the number of most members
+// that call Run applies, the other members run nothing, and Memberlist.Problems
+// reports it. Shards of different numbers never run at the same time.
 func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards {
 	if !n.isCreated() {
 		return &Shards{err: errNoNode}
@@ -91,7 +93,8 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 	return s
 }
 
-// probeInterval returns Config.ProbeInterval, or that of a LAN if it is 0 or invalid.
+// probeInterval returns Config.ProbeInterval, or that of a LAN if it is 0 or
+// invalid.
 func (n *Node) probeInterval() time.Duration {
 	if n.conf.ProbeInterval < time.Millisecond {
 		return time.Second

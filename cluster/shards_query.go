@@ -8,15 +8,16 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/rpc"
 )
 
-// ShardQuery is a request to the member that runs the shard of a key. Declare it
-// once, and use it on both sides:
+// ShardQuery is a request to the member that runs the shard of a key. Declare
+// it once, and use it on both sides:
 //
 //	var add = cluster.ShardQuery[int, int]{Name: "add"}
 //
-// The function of each shard loads its state, and then calls Handle. In a planned
-// move, the shard stops admitting requests, its handlers return, and then its
-// context ends. Further requests wait for the next owner. So none fails, none
-// runs twice, and the function can store the final state when its context ends.
+// The function of each shard loads its state, and then calls Handle. In a
+// planned move, the shard stops admitting requests, its handlers return, and
+// then its context ends. Further requests wait for the next owner. So none
+// fails, none runs twice, and the function can store the final state when its
+// context ends.
 //
 // To call a member by its name, use [Query]. Its limit of requests per second
 // applies to both together.
@@ -25,17 +26,18 @@ type ShardQuery[Req, Resp any] struct{ Name string }
 // shardHandler handles an encoded request for a key.
 type shardHandler func(ctx context.Context, key string, request []byte) ([]byte, error)
 
-// Handle registers f for the keys of a shard, and calls [Shard.Ready]. Call it in
-// the function of the shard, when that has loaded its state. The registration
-// lasts until the shard ends or the function returns. Until then, requests wait.
+// Handle registers f for the keys of a shard, and calls [Shard.Ready]. Call it
+// in the function of the shard, when that has loaded its state. The
+// registration lasts until the shard ends or the function returns. Until then,
+// requests wait.
 //
 // f must be safe for concurrent use. Its errors, its panics and its context are
 // as for [Query.Handle]. A planned move waits up to 30 seconds for f before the
 // context of the shard ends, and [Node.Close] for Options.LeaveTimeout. After a
 // failure, it ends at once. The context of f then ends, too.
 //
-// Handle returns [ErrInvalidName] if the name is invalid or has a handler for this
-// shard. It is no error if the shard has just ended.
+// Handle returns [ErrInvalidName] if the name is invalid or has a handler for
+// this shard. It is no error if the shard has just ended.
 func (q ShardQuery[Req, Resp]) Handle(shard Shard, f func(ctx context.Context, key string, req Req) (Resp, error)) error {
 	switch err := checkQueryName(q.Name); {
 	case err != nil:
@@ -67,15 +69,16 @@ func (s Shard) register(query string, h shardHandler) bool {
 	return true
 }
 
-// Call sends a request to the member that runs the shard of a key, and waits for
-// the response. That member may be this one, which need not call [Shards.Run]. If
-// no member admits the request, for example during a move, Call waits. If ctx has
-// no deadline, it takes up to 10 seconds in all. The handler runs at most once.
+// Call sends a request to the member that runs the shard of a key, and waits
+// for the response. That member may be this one, which need not call
+// [Shards.Run]. If no member admits the request, for example during a move,
+// Call waits. If ctx has no deadline, it takes up to 10 seconds in all. The
+// handler runs at most once.
 //
-// After [ErrNotAdmitted], the handler has not run. The other errors are those of
-// [Query.Call] and [OpenShards]. After ErrMemberGone or ErrNoResponse, it may have
-// run: the owner has failed, or is too slow. The request, its key and the names
-// have at most 1 MiB together.
+// After [ErrNotAdmitted], the handler has not run. The other errors are those
+// of [Query.Call] and [OpenShards]. After ErrMemberGone or ErrNoResponse, it
+// may have run: the owner has failed, or is too slow. The request, its key and
+// the names have at most 1 MiB together.
 func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, req Req) (resp Resp, err error) {
 	if err := s.check(); err != nil {
 		return resp, err
@@ -95,17 +98,17 @@ func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, 
 }
 
 const (
-	// shardQueryName is the query that carries each shardRequest. Its response is
-	// empty if the request was not admitted. Otherwise it is that of the handler,
-	// after a byte that only makes it longer.
+	// shardQueryName is the query that carries each shardRequest. Its response
+	// is empty if the request was not admitted. Otherwise it is the byte 1,
+	// followed by the response of the handler.
 	shardQueryName = "\x00shard"
-	// maxShardHandlers is the number of these requests that a node handles at once.
-	// It is enough for 16 queries with the limit of a Query.
+	// maxShardHandlers is the number of these requests that a node handles at
+	// once. It is enough for 16 queries with the limit of a Query.
 	maxShardHandlers = 16 * maxHandlers
 )
 
-// shardRequest is a call of a ShardQuery. Its fields are sent in this order, each
-// but the value preceded by its length.
+// shardRequest is a call of a ShardQuery. Its fields are sent in this order,
+// each but the value preceded by its length.
 type shardRequest struct {
 	shards, query, key string
 	value              []byte
@@ -131,8 +134,8 @@ func decodeShardRequest(b []byte) (r shardRequest, ok bool) {
 	return r, r.query != ""
 }
 
-// serveShardRequest handles shardQueryName. It never waits for a shard: the caller
-// could not know whether a request has run if this member then failed.
+// serveShardRequest handles shardQueryName. It never waits for a shard: the
+// caller could not know whether a request has run if this member then failed.
 func (s *serving) serveShardRequest(ctx context.Context, _ string, encoded []byte) (response []byte, err error) {
 	r, ok := decodeShardRequest(encoded)
 	if !ok {

@@ -16,12 +16,13 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// where returns the name of the member that has handled it, after sleeping for the
-// time in the request.
+// where returns the name of the member that has handled it, after sleeping for
+// the time in the request.
 var where = cluster.ShardQuery[time.Duration, string]{Name: "where"}
 
 // handleWhere makes the shards of a worker handle where, after they have loaded
-// their state for some time. The context of a shard must not end during a request.
+// their state for some time. The context of a shard must not end during a
+// request.
 func handleWhere(t *testing.T, loading time.Duration) func(*worker) {
 	return func(w *worker) {
 		work := w.work
@@ -144,8 +145,8 @@ func TestLostRequestIsAnswered(t *testing.T) {
 	}
 }
 
-// A request must not keep a shard running beyond its lease, even if a planned move
-// waits for it already.
+// A request must not keep a shard running beyond its lease, even if a planned
+// move waits for it already.
 func TestLeaseEndsRequests(t *testing.T) {
 	for _, moving := range []bool{false, true} {
 		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {

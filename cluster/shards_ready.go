@@ -8,9 +8,17 @@ import (
 	"time"
 )
 
+// readiness is what Shards remember to decide whether the node is ready.
+// Neither field is ever reset.
+type readiness struct {
+	hasWaited bool // the program has had a probe interval to call Run
+	couldTake bool // this member has once been able to take shards
+}
+
 // checkTakesShards returns an error if this node cannot take shards that other
-// members run. A rolling update must not stop those members then. While nobody runs
-// the shards, the node may be what they lack, so there is no reason to wait.
+// members run. A rolling update must not stop those members then. While nobody
+// runs the shards, the node may be what they lack, so there is no reason to
+// wait.
 func (s *serving) checkTakesShards() error {
 	for _, sh := range s.opened() {
 		sh.lockCurrent()
@@ -23,19 +31,20 @@ func (s *serving) checkTakesShards() error {
 	return nil
 }
 
-// takeObstacle says why this member could not take over a shard now, or returns "". s.mu is held.
+// takeObstacle says why this member could not take over a shard now, or returns
+// "". s.mu is held.
 //
-// Once it could,
-// only a lasting lack of its lease counts: what else stops moves, such as a failed
-// member, stops them everywhere, and must not make all members unready.
+// Once it could, only a lasting lack of its lease counts: what else stops
+// moves, such as a failed member, stops them everywhere, and must not make all
+// members unready.
 func (s *Shards) takeObstacle() string {
 	running, _ := s.machine.Obstacles()
 	switch {
 	case s.record.leaseless >= leaselessIntervals:
 		return s.startObstacle()
-	case s.record.couldTake || s.record.starts > 0 || len(running) > 0:
+	case s.readiness.couldTake || s.record.starts > 0 || len(running) > 0:
 		return ""
-	case s.runner == nil && s.record.intervals > 0: // it has had the time to call Run
+	case s.runner == nil && s.readiness.hasWaited:
 		return ""
 	case s.voterObstacle() != "" || !s.machine.HasLease() || !s.machine.Waiting().Empty():
 		return s.startObstacle()
@@ -43,9 +52,9 @@ func (s *Shards) takeObstacle() string {
 	return ""
 }
 
-// othersRun reports whether other members run shards. Without a lease, this member
-// asks for no reports, so it also assumes that of each member that calls Run and
-// does not say otherwise. s.mu is held.
+// othersRun reports whether other members run shards. Without a lease, this
+// member asks for no reports, so it also assumes that of each member that calls
+// Run and does not say otherwise. s.mu is held.
 func (s *Shards) othersRun() bool {
 	mayRun := func(m listed) bool {
 		o := m.profile.Shards[s.opts.Name]
@@ -54,16 +63,16 @@ func (s *Shards) othersRun() bool {
 	return len(s.sightings.recent()) > 0 || len(s.opts.Voters) > 0 && slices.ContainsFunc(s.view.members, mayRun)
 }
 
-// updateReadiness is called in each probe interval. A member that waits with all
-// others for the first shards of the cluster counts as able to take them, so that it
-// stays ready when another one starts its shards a moment earlier.
+// updateReadiness is called in each probe interval. A member that waits with
+// all others for the first shards of the cluster counts as able to take them,
+// so that it stays ready when another one starts its shards a moment earlier.
 func (s *Shards) updateReadiness() {
 	s.mu.Lock()
-	s.record.intervals++
+	s.readiness.hasWaited = true
 	takesShards := slices.Contains(s.machine.Assignment().Members, s.opts.Self)
 	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.node.isDeaf()
 	if takesShards && (isColdStart || s.takeObstacle() == "") {
-		s.record.couldTake = true
+		s.readiness.couldTake = true
 	}
 	s.mu.Unlock()
 	if len(s.opts.Voters) > 0 {
@@ -73,7 +82,8 @@ func (s *Shards) updateReadiness() {
 
 // announceProgress announces what the readiness of other members depends on.
 func (s *Shards) announceProgress() {
-	// An interval early, so that no voter is still called young when moves begin.
+	// An interval early, so that no voter is still called young when moves
+	// begin.
 	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
 	s.changeOffer(func(o *offer) {
 		s.mu.Lock()

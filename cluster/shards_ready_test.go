@@ -30,7 +30,8 @@ func (f *fleet) wantReadyFor(d time.Duration) {
 	}
 }
 
-// With one shard, the new member has none assigned, but must stop the update, too.
+// With one shard, the new member has none assigned, but must stop the update,
+// too.
 func TestMemberWithMisspeltVotersIsNotReady(t *testing.T) {
 	for _, count := range []int{1, 32} {
 		withFleet(t, 4, count, func(t *testing.T, f *fleet) {
@@ -84,7 +85,8 @@ func TestMemberThatReachesNoOwnerIsNotReady(t *testing.T) {
 	})
 }
 
-// Whatever stops shards on all members must not take them out of a load balancer.
+// Whatever stops shards on all members must not take them out of a load
+// balancer.
 func TestShardsLeaveMembersReady(t *testing.T) {
 	t.Run("cold start", func(t *testing.T) {
 		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {

@@ -1,9 +1,10 @@
 package cluster
 
-// This file finds the member that admits a request for a shard. A request goes to
-// the owner in the assignment. If that does not admit it, the caller surveys the
-// owner until it does, and sends the request again. While a move is held up, the
-// owner names the member that still runs the shard, and requests take that detour.
+// This file finds the member that admits a request for a shard. A request goes
+// to the owner in the assignment. If that does not admit it, the caller surveys
+// the owner until it does, and sends the request again. While a move is held
+// up, the owner names the member that still runs the shard, and requests take
+// that detour.
 
 import (
 	"context"
@@ -16,8 +17,8 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
-// routes is the state of the calls of this member. Shards.mu guards it. The zero
-// value is ready for use.
+// routes is the state of the calls of this member. Shards.mu guards it. The
+// zero value is ready for use.
 type routes struct {
 	detours  map[int]string // the member that has admitted a shard in place of its owner
 	surveys  map[surveyID]*survey
@@ -36,8 +37,8 @@ func (r *routes) begin(member string) {
 	r.inFlight[member]++
 }
 
-// avoid forgets that a member has admitted anything. It reports whether all calls
-// to it have ended.
+// avoid forgets that a member has admitted anything. It reports whether all
+// calls to it have ended.
 func (r *routes) avoid(member string) (isUnused bool) {
 	maps.DeleteFunc(r.detours, func(_ int, to string) bool { return to == member })
 	maps.DeleteFunc(r.surveys, func(id surveyID, _ *survey) bool { return id.member == member })
@@ -101,8 +102,8 @@ func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byt
 		delete(s.routes.detours, s.Index(key))
 		return nil, errNotRun
 	case errors.Is(err, rpc.ErrGone) || errors.Is(err, context.DeadlineExceeded):
-		// The member may have failed. Requests that are not sent can wait for the
-		// next owner.
+		// The member may have failed. Requests that are not sent can wait for
+		// the next owner.
 		s.routes.avoid(member)
 		s.routes.silent[member] = true
 	}
@@ -126,8 +127,8 @@ func (s *Shards) beginCall(key string) (member string, ok bool) {
 	return member, true
 }
 
-// locate reports whether a member admits a request, which beginCall then selects.
-// It uses answers that are younger than maxAge.
+// locate reports whether a member admits a request, which beginCall then
+// selects. It uses answers that are younger than maxAge.
 func (s *Shards) locate(ctx context.Context, r shardRequest, maxAge time.Duration) bool {
 	owner, ok := s.Owner(r.key)
 	if !ok {
@@ -155,7 +156,8 @@ type surveyRequest struct {
 	Query  string `json:"q"`
 }
 
-// surveyAnswer is the response to a surveyRequest. The zero value admits nothing.
+// surveyAnswer is the response to a surveyRequest. The zero value admits
+// nothing.
 type surveyAnswer struct {
 	Count     uint16                `json:"n"` // the member's number of shards
 	Admitting shards.Set            `json:"a,omitempty"`
@@ -183,8 +185,9 @@ func (s *serving) answerSurvey(_ context.Context, _ string, r surveyRequest) (su
 
 type surveyID struct{ member, query string }
 
-// survey is a call of surveyQuery. All requests that wait for a member share it, so
-// their number does not add to the load of a member whose shards do not start.
+// survey is a call of surveyQuery. All requests that wait for a member share
+// it, so their number does not add to the load of a member whose shards do not
+// start.
 type survey struct {
 	done       chan struct{}
 	answer     surveyAnswer // valid when done is closed
@@ -256,7 +259,8 @@ func (s *Shards) noteSighting(msg *shards.Message) {
 	}
 }
 
-// recent returns the shards by member, and forgets the sightings that are too old.
+// recent returns the shards by member, and forgets the sightings that are too
+// old.
 func (s sightings) recent() map[string]shards.Set {
 	byMember := make(map[string]shards.Set, len(s))
 	for name, seen := range s {

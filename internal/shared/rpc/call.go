@@ -16,8 +16,9 @@ const (
 	// packetTries is how often a short request is sent in a packet. After that,
 	// packets are probably blocked, and it takes a stream.
 	packetTries = 3
-	// repeatFor is how long a request is repeated. The rest of RequestTTL is for
-	// the last copy to arrive: the receiver must not have forgotten the first.
+	// repeatFor is how long a request is repeated. The rest of RequestTTL is
+	// for the last copy to arrive: the receiver must not have forgotten the
+	// first.
 	repeatFor = RequestTTL / 2
 )
 
@@ -31,9 +32,9 @@ var (
 	ErrRestarted = errors.New("the member has restarted")
 )
 
-// HasNotRun reports whether an error of a call shows that the handler has not run.
-// After ErrNoHandler, a late copy of the request could still reach a handler that
-// is registered meanwhile.
+// HasNotRun reports whether an error of a call shows that the handler has not
+// run. After ErrNoHandler, a late copy of the request could still reach a
+// handler that is registered meanwhile.
 func HasNotRun(err error) bool {
 	return errors.Is(err, ErrNoHandler) || errors.Is(err, ErrBusy) || errors.Is(err, ErrNoMember)
 }
@@ -70,8 +71,8 @@ func (r result) unpack() ([]byte, error) {
 }
 
 // Call sends a request to a process of another member, and waits for the
-// response. If the member has restarted before the call, the new process handles
-// the request. value has at most MaxValue bytes.
+// response. If the member has restarted before the call, the new process
+// handles the request. value has at most MaxValue bytes.
 func (e *Endpoint) Call(ctx context.Context, member string, process uint64, query string, value []byte) ([]byte, error) {
 	for {
 		begun := time.Now()
@@ -193,8 +194,8 @@ func (e *Endpoint) MemberGone(name string) {
 	}
 }
 
-// CallSelf is Call for a request to this member. The handler gets ctx. When that
-// is done, CallSelf returns even if the handler still runs.
+// CallSelf is Call for a request to this member. The handler gets ctx. When
+// that is done, CallSelf returns even if the handler still runs.
 func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]byte, error) {
 	h, err := e.reserveHandler(query)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 type Network interface {
 	// IsMember reports whether a member is alive.
 	IsMember(name string) bool
-	// Send sends a message in a packet if it is short, and otherwise like Queue.
+	// Send sends a message in a packet if it is short, and otherwise like
+	// Queue.
 	Send(to string, msg []byte)
 	// Queue sends a message over a stream, in the background.
 	Queue(to string, msg []byte)
@@ -32,8 +33,8 @@ type Options struct {
 	Log     *logging.Limiter
 	Dropped func() // counts a request for which there was no room
 
-	// TakesPacket reports whether a message is sent in a packet. reliable is true
-	// if packets have failed for it.
+	// TakesPacket reports whether a message is sent in a packet. reliable is
+	// true if packets have failed for it.
 	TakesPacket func(msg []byte, reliable bool) bool
 }
 

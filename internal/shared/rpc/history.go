@@ -8,8 +8,8 @@ import (
 
 const (
 	// RequestTTL is how long the receiver remembers a request and its response,
-	// and how long the context of its handler lasts. It is three times the usual
-	// timeout of a call.
+	// and how long the context of its handler lasts. It is three times the
+	// usual timeout of a call.
 	RequestTTL = 30 * time.Second
 	// maxRequests limits the memory of the history to about 40 MB. When it is
 	// reached, new requests are dropped.
@@ -38,8 +38,9 @@ type record struct {
 // find is called for each request that is received. It returns nil if the
 // request is new.
 func (h *history) find(now time.Time, id messageID) *record {
-	// After a long pause, the process may have been suspended. Copies of earlier
-	// requests may then still wait in the buffers of the operating system.
+	// After a long pause, the process may have been suspended. Copies of
+	// earlier requests may then still wait in the buffers of the operating
+	// system.
 	if now.Sub(h.receivedAt) > repeatFor {
 		h.keepUntil = now.Add(streamRetry)
 	}

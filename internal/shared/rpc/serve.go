@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// maxErrorText is the length of the longest text of an error in a response. Such
-// a response still fits into a packet.
+// maxErrorText is the length of the longest text of an error in a response.
+// Such a response still fits into a packet.
 const maxErrorText = 1024
 
 // HandlerFunc handles a request of the member from.
@@ -37,8 +37,8 @@ func (e *Endpoint) Handle(query string, limit int, f HandlerFunc) bool {
 	return true
 }
 
-// receiveRequest starts the handler of a new request. The response to a copy goes
-// over a stream, because the first one may have been lost in a packet.
+// receiveRequest starts the handler of a new request. The response to a copy
+// goes over a stream, because the first one may have been lost in a packet.
 func (e *Endpoint) receiveRequest(id messageID, r request) {
 	if !r.anyProcess && r.process != e.opts.Process {
 		self := successor{e.opts.Process, e.opts.Uptime()}
@@ -68,8 +68,8 @@ func (e *Endpoint) encodeResponse(to messageID, r response) []byte {
 	return r.append(header{kindResponse, messageID{e.opts.Self, to.number}}.append(nil))
 }
 
-// startHandler handles a new request on a goroutine of its own. It returns false
-// if there is no room. e.mu is held.
+// startHandler handles a new request on a goroutine of its own. It returns
+// false if there is no room. e.mu is held.
 func (e *Endpoint) startHandler(h *handler, id messageID, value []byte) bool {
 	if h.running >= h.limit {
 		return false

@@ -190,7 +190,8 @@ func (s *service) pause(m *member) (repair func()) {
 	}
 }
 
-// cutOff separates a member from the others. Clients and the store still reach it.
+// cutOff separates a member from the others. Clients and the store still reach
+// it.
 func (s *service) cutOff(m *member) (repair func()) {
 	var others []string
 	for _, other := range s.all() {
@@ -249,8 +250,9 @@ func (s *service) add(key int) (count int, err error) {
 	return strconv.Atoi(body)
 }
 
-// sendRequests starts a client for each key, which sends one request after the other
-// until the test ends. check gets each result, and the previous count of the key.
+// sendRequests starts a client for each key, which sends one request after the
+// other until the test ends. check gets each result, and the previous count of
+// the key.
 func (s *service) sendRequests(check func(key, count, previous int, err error)) {
 	var clients sync.WaitGroup
 	for key := range numKeys {

@@ -1,4 +1,4 @@
-// Package countertest has long tests of a service that counts requests per key in
-// shards. Its members are real processes on the loopback interface. They are
+// Package countertest has long tests of a service that counts requests per key
+// in shards. Its members are real processes on the loopback interface. They are
 // updated, scaled, killed, paused and cut off while clients send requests.
 package countertest

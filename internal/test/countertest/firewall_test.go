@@ -14,8 +14,8 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
-// firewall is a transport on the loopback interface that drops what its member sends
-// to some addresses. If both sides do that, they are partitioned.
+// firewall is a transport on the loopback interface that drops what its member
+// sends to some addresses. If both sides do that, they are partitioned.
 type firewall struct {
 	memberlist.Transport
 	blocked atomic.Pointer[[]string]

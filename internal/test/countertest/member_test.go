@@ -58,8 +58,8 @@ const numShards = 32
 // add counts a request for a key, and returns the count.
 var add = cluster.ShardQuery[struct{}, int]{Name: "add"}
 
-// runMember serves until SIGTERM. When it has started, it prints the addresses of
-// its node and of its HTTP server.
+// runMember serves until SIGTERM. When it has started, it prints the addresses
+// of its node and of its HTTP server.
 func runMember(s settings) error {
 	stopped, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -115,8 +115,8 @@ func routes(counters *cluster.Shards, transport *firewall) http.Handler {
 	return mux
 }
 
-// countInMap returns the function of a shard that counts in its memory, and stores
-// the counts in a map when it ends.
+// countInMap returns the function of a shard that counts in its memory, and
+// stores the counts in a map when it ends.
 func countInMap(stored *cluster.Map[map[string]int]) func(context.Context, cluster.Shard) {
 	return func(ctx context.Context, shard cluster.Shard) {
 		var mu sync.Mutex
@@ -136,8 +136,9 @@ func countInMap(stored *cluster.Map[map[string]int]) func(context.Context, clust
 	}
 }
 
-// countInStore returns the function of a shard that writes each count to a store
-// which checks epochs. It trusts its memory, so a second owner would repeat counts.
+// countInStore returns the function of a shard that writes each count to a
+// store which checks epochs. It trusts its memory, so a second owner would
+// repeat counts.
 func countInStore(url string) func(context.Context, cluster.Shard) {
 	return func(ctx context.Context, shard cluster.Shard) {
 		self := owner{Epoch: shard.Epoch, PID: os.Getpid(), Began: time.Now().UnixNano()}

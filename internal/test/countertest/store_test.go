@@ -47,8 +47,8 @@ func (w write) send(url string) (result row, err error) {
 	return result, err
 }
 
-// store is a database that refuses writes with a lower epoch than it knows. The test
-// fails if that lets a former owner write.
+// store is a database that refuses writes with a lower epoch than it knows. The
+// test fails if that lets a former owner write.
 type store struct {
 	t *testing.T
 
