@@ -168,7 +168,8 @@ func (d *disk) watch(write func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	watchdog.Stop()
-	if d.watchdog = nil; isClosed(d.hung) {
+	d.watchdog = nil
+	if isClosed(d.hung) {
 		d.hung = make(chan struct{})
 	}
 	return err

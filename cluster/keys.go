@@ -29,8 +29,14 @@ const (
 // KeyResult is the result of a KeyChange on one member.
 type KeyResult struct {
 	Member string
-	Keys   [][]byte // the keys of the member after the change; it encrypts with the first one
-	Err    error    // ErrMemberGone if the member has failed, ErrNoHandler if it does not use this package, or see Query.Call
+
+	// Keys are those of the member after the change. It encrypts with the first.
+	Keys [][]byte
+
+	// Err is ErrMemberGone if the member has failed, ErrNoHandler if it does not use
+	// this package, a *memberlist.RemoteError if it has refused the change, or
+	// another error of Query.Call.
+	Err error
 }
 
 // keyRequest is the request of keyQuery.
@@ -81,7 +87,7 @@ func (n *Node) changeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 	forEach(members, func(i int, name string) {
 		results[i] = n.changeKeysOf(ctx, name, keyRequest{change, key})
 	})
-	required := n.requiredKeyHolders()
+	required := n.requiredKeyHolders() // without those that have left during the calls
 	results = slices.DeleteFunc(results, func(r KeyResult) bool {
 		return errors.Is(r.Err, ErrMemberGone) && !slices.Contains(required, r.Member)
 	})

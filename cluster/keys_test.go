@@ -254,6 +254,11 @@ func TestRotateKeyWithoutMembersThatDoNotReturn(t *testing.T) {
 		}},
 		"left":                 {end: func(c *testCluster) error { return c.nodes[2].Memberlist().Leave(time.Second) }},
 		"closed with a folder": {Options{Dir: t.TempDir()}, func(c *testCluster) error { return c.nodes[2].Close() }},
+		"a visitor that crashes": {Options{Visitor: true}, func(c *testCluster) error {
+			c.crash("n2")
+			_, err := c.nodes[0].RotateKey(c.t.Context(), oldKey)
+			return err
+		}},
 		"a visitor that is killed": {Options{Visitor: true}, func(c *testCluster) error {
 			c.kill("n2")
 			_, err := c.nodes[0].ChangeKeys(c.t.Context(), ListKeys, nil)

@@ -92,6 +92,7 @@ func TestChangesOfNodeThatIsAlone(t *testing.T) {
 		"cut off with a folder": {opts: Options{Dir: t.TempDir()}, lose: cutOff, after: time.Minute},
 		"the other has closed":  {lose: func(c *testCluster) { _ = c.nodes[0].Close() }},
 		"the other has ended":   {lose: func(c *testCluster) { c.kill("n0") }},
+		"the other has crashed": {lose: func(c *testCluster) { c.crash("n0") }},
 		"the other was removed": {lose: func(c *testCluster) {
 			cutOff(c)
 			time.Sleep(time.Minute)
@@ -115,6 +116,23 @@ func TestChangesOfNodeThatIsAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The job has just joined, so it has probed hardly any of the members that crash.
+func TestLastMemberAfterCrashOfAllOthers(t *testing.T) {
+	run(t, 6, func(t *testing.T, c *testCluster) {
+		openMaps(c.nodes)
+		job := c.start("job")
+		prices := OpenMap[price](job, "prices")
+		time.Sleep(time.Second)
+		for i := range 6 {
+			c.crash(fmt.Sprint("n", i))
+		}
+		c.put(prices, "tea", 250)
+		if err := errors.Join(job.Sync(t.Context()), job.Close()); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A node that is cut off loses nothing that was confirmed, or that only it has.

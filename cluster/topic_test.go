@@ -32,6 +32,7 @@ func TestTopicGaps(t *testing.T) {
 		"a short cut":                   {cut(20*time.Second, "n1"), false},
 		"a member without it is absent": {cut(90*time.Second, "n3"), false},
 		"a publisher is killed":         {restart(func(c *testCluster) { c.kill("n2") }), false},
+		"a publisher crashes":           {restart(func(c *testCluster) { c.crash("n2") }), false},
 		"a publisher is closed":         {restart(func(c *testCluster) { _ = c.nodes[2].Close() }), false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -215,7 +215,8 @@ func localAddr(members []*memberlist.Node) (addr string) {
 		}
 		ip := conn.LocalAddr().(*net.UDPAddr).IP
 		conn.Close()
-		if addr = ip.String(); !ip.IsLoopback() && m.State == memberlist.StateAlive {
+		addr = ip.String()
+		if !ip.IsLoopback() && m.State == memberlist.StateAlive {
 			break
 		}
 	}

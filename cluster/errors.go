@@ -1,0 +1,50 @@
+package cluster
+
+import "errors"
+
+var (
+	// ErrFull is returned when a value does not fit into Options.MaxBytes. The
+	// node also logs a warning with the limit and the name of the map, and has the
+	// problem memberlist.CodeStoreFull.
+	ErrFull = errors.New("cluster: no room for more data within Options.MaxBytes (64 MiB unless set)")
+	// ErrTopicLimit is returned when a topic has no room for a message until
+	// earlier ones have expired: see Topic.Publish. Try again later. errors.Is also
+	// reports it as ErrFull.
+	ErrTopicLimit error = topicLimitError{}
+	// ErrNameInUse is returned by Start if another member has the name of this
+	// node.
+	ErrNameInUse = errors.New("cluster: another member has the name of this node")
+	// ErrTooFewMembers is returned by Start if it has found fewer than
+	// Options.MinMembers.
+	ErrTooFewMembers = errors.New("cluster: too few members found")
+	// ErrInvalidName is returned for names that are empty, longer than 64
+	// bytes, or already used: by a map or topic of another type, or by the
+	// handler of a query. One member also cannot use two names that have the same
+	// 32-bit hash.
+	ErrInvalidName = errors.New("cluster: invalid name")
+	// ErrNoResponse is returned when a member has not responded in time.
+	ErrNoResponse = errors.New("cluster: no response")
+	// ErrUndecodable is returned by Update if the current value cannot be decoded.
+	ErrUndecodable = errors.New("cluster: the value cannot be decoded")
+	// ErrMemberGone is returned when the called member is not in the cluster,
+	// or leaves, fails or restarts during the call.
+	ErrMemberGone = errors.New("cluster: the member is gone")
+	// ErrNoHandler is returned when the called member has no handler for a
+	// query.
+	ErrNoHandler = errors.New("cluster: the member has no handler for this query")
+
+	errNoNode = errors.New("cluster: the Node was not created with New")
+	errNoFunc = errors.New("cluster: the function is nil")
+)
+
+// topicLimitError is the type of ErrTopicLimit.
+type topicLimitError struct{}
+
+// Error implements error.
+func (topicLimitError) Error() string {
+	return "cluster: too many topic messages within a minute (the limit is 3/4 of MaxBytes, or 1,024 with older members); try again later"
+}
+
+// Is reports that the error is also an ErrFull, which Publish has returned in
+// earlier versions.
+func (topicLimitError) Is(target error) bool { return target == ErrFull }

@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// Options are the settings of a Node. The zero value is valid. Start returns an
+// error for negative values, and for times below 1 ms, such as a number without
+// a unit.
+type Options struct {
+	// Seeds returns addresses of other members, in the form that
+	// Memberlist.Join accepts. The list may contain the address of the node
+	// itself. An empty list without an error means that this is the first node.
+	//
+	// Seeds is called repeatedly as long as the node runs, at the intervals of
+	// discover.Run. The node joins the addresses that belong to no member. So
+	// two clusters merge if a member of one has a seed in the other. To prevent
+	// this, set Config.Label.
+	//
+	// If Seeds is nil, Start does not wait for other members: they join this
+	// node, or the program calls Join of Node.Memberlist.
+	Seeds func(ctx context.Context) ([]string, error)
+
+	// BootstrapTimeout is how long Start looks for another member before it
+	// concludes that this is the first node. 0 means 10 seconds, or a minute if the
+	// host name of a seed cannot be resolved. If the only seed is the address of the
+	// node itself, Start does not wait.
+	BootstrapTimeout time.Duration
+
+	// MinMembers is the number of members, including this one, that Start must
+	// find within BootstrapTimeout. Otherwise it returns ErrTooFewMembers. With
+	// 2, a node never starts alone by mistake, for example because its seeds
+	// are wrong. But then the first node of a cluster cannot start alone either.
+	MinMembers int
+
+	// Created, unless nil, is called by Start when the Memberlist has been
+	// created, before the node joins. So a program can already serve a status
+	// page or a readiness probe while Start waits for other members.
+	Created func(list *memberlist.Memberlist)
+
+	// Zone is the name of the availability zone, rack or host of this node.
+	// Node.Owners returns members in different zones if possible, and most traffic
+	// stays inside of a zone. It is the same setting as memberlist.Config.Zone, so
+	// set only one of them. If both are set, this one applies.
+	Zone string
+
+	// Check, unless nil, reports whether this node can do its work, for example
+	// whether it reaches its database. It is called every CheckInterval, first at
+	// the end of Start. It fails if it returns an error, panics, or has not
+	// returned after CheckTimeout. The first result decides whether the node is
+	// Serving or Unhealthy. Later, the node becomes Unhealthy after three failures
+	// in a row, and Serving again after two successes.
+	Check         func(ctx context.Context) error
+	CheckInterval time.Duration // 0 means 1 second
+	CheckTimeout  time.Duration // 0 means 2 seconds
+
+	// Tags describe this node to the other members; see Node.SetTags.
+	Tags map[string]string
+
+	// Visitor is for tools that join the cluster for a moment. A visitor never
+	// owns a key or runs a shard, and RotateKey does not wait for one that has failed.
+	Visitor bool
+
+	// Rejoin stores the addresses of other members in Dir. After a restart, the
+	// node tries them in addition to the Seeds, until it has found a member.
+	Rejoin bool
+
+	// KeysChanged, unless nil, is called after ChangeKeys or RotateKey has
+	// changed the encryption keys of this node. The first key encrypts. Store
+	// them where the next process finds them, or it cannot join the cluster. An
+	// error is returned to the caller of ChangeKeys, and is a problem of this node.
+	KeysChanged func(keys [][]byte) error
+
+	// LeaveTimeout is the timeout that Close passes to Memberlist.Leave, and how
+	// long it waits for a member to confirm changes. 0 means 5 seconds.
+	LeaveTimeout time.Duration
+
+	// MaxBytes limits the memory of keys, values and topic messages. Each counts
+	// about 160 bytes more than its content, and a deleted key counts until it is
+	// forgotten (see TombstoneTTL). Put returns ErrFull above the limit. Data from
+	// other members is stored up to twice the limit. With queues and decoded
+	// values, shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits
+	// for slow subscribers and about 1 kB for each map. 0 means 64 MiB. MaxBytes
+	// should be equal on all members.
+	MaxBytes int
+
+	// Dir is a folder in which this node stores the entries of its maps. Start
+	// restores them, so they survive a restart of all members. A kill or a power
+	// failure loses at most the changes of the last second. Start returns an
+	// error if another process uses the folder, or if older data in it is damaged
+	// or was written by a newer version. It never overwrites such data. If the
+	// disk is full or hangs, the node continues without storing: see SaveError.
+	//
+	// The folder is created if necessary. Each node needs its own. It can be
+	// copied at any time, and the copy can be restored while the node is stopped:
+	// changes and deletions that other members made in the meantime win. If the
+	// node joins another cluster than before, both keep their data. If Dir is
+	// empty, nothing is stored.
+	Dir string
+
+	// TombstoneTTL is how long a deleted key is remembered, and how long a member
+	// that has failed is expected back. One that returns after a longer time discards
+	// what may have been deleted. TombstoneTTL must be equal on all members. 0 means
+	// 24 hours, and less than a minute means a minute.
+	TombstoneTTL time.Duration
+}
+
+// minBytes is the minimum of Options.MaxBytes: smaller values are probably
+// numbers of megabytes.
+const minBytes = 4096
+
+// check returns an error that describes all invalid options.
+func (o *Options) check() error {
+	var size error
+	if o.MaxBytes < 0 || o.MaxBytes > 0 && o.MaxBytes < minBytes {
+		size = fmt.Errorf("cluster: MaxBytes is %d, but the minimum is %d: write %[1]d<<20 for MiB", o.MaxBytes, minBytes)
+	}
+	var members error
+	if o.MinMembers < 0 {
+		members = fmt.Errorf("cluster: MinMembers is %d, but the minimum is 0", o.MinMembers)
+	}
+	return errors.Join(size, members, o.checkServing(),
+		text.CheckDuration("cluster: BootstrapTimeout", o.BootstrapTimeout, text.MinTime),
+		text.CheckDuration("cluster: LeaveTimeout", o.LeaveTimeout, text.MinTime),
+		text.CheckDuration("cluster: TombstoneTTL", o.TombstoneTTL, text.MinTime))
+}
+
+func (o *Options) setDefaults() {
+	if o.LeaveTimeout <= 0 {
+		o.LeaveTimeout = 5 * time.Second
+	}
+	if o.MaxBytes <= 0 {
+		o.MaxBytes = 64 << 20
+	}
+	if o.TombstoneTTL <= 0 {
+		o.TombstoneTTL = 24 * time.Hour
+	}
+}
