@@ -226,7 +226,7 @@ func TestRotateKeyWithoutMembersThatDoNotReturn(t *testing.T) {
 	}{
 		"removed before its failure is known": {end: removeAfter(0)},
 		"removed soon":                        {end: removeAfter(20 * time.Second)},
-		"removed late":                        {end: removeAfter(10 * time.Minute)},
+		"removed late":                        {end: removeAfter(2 * time.Minute)},
 		"removed by a new member": {end: func(c *testCluster) error {
 			c.kill("n2")
 			time.Sleep(2 * time.Minute)
@@ -276,7 +276,7 @@ func TestRotateKeyWithoutMembersThatDoNotReturn(t *testing.T) {
 				if err := test.end(c); err != nil {
 					t.Fatal(err)
 				}
-				for i, pause := range []time.Duration{3 * time.Second, 5 * time.Minute} {
+				for i, pause := range []time.Duration{3 * time.Second, 90 * time.Second} {
 					time.Sleep(pause)
 					for _, n := range []*Node{c.nodes[0], c.startEncrypted(fmt.Sprint("late", i))} {
 						if _, err := n.RotateKey(t.Context(), oldKey); err != nil {

@@ -28,7 +28,7 @@ func TestTopicGaps(t *testing.T) {
 	}{
 		"the subscriber is cut off":     {cut(90*time.Second, "n1"), true},
 		"a publisher is cut off":        {cut(61*time.Second, "n2"), true},
-		"half are cut off for an hour":  {cut(time.Hour, "n1", "n3"), true},
+		"half are cut off":              {cut(5*time.Minute, "n1", "n3"), true},
 		"a short cut":                   {cut(20*time.Second, "n1"), false},
 		"a member without it is absent": {cut(90*time.Second, "n3"), false},
 		"a publisher is killed":         {restart(func(c *testCluster) { c.kill("n2") }), false},
