@@ -7,6 +7,7 @@ type Code = string
 // Problems of this node and its network.
 const (
 	CodeNotMember    Code = "not_member"    // it has left, was not admitted, or has shut down
+	CodeNotReady     Code = "not_ready"     // it is a member, but not ready: see [Memberlist.CheckReady]
 	CodeCutOff       Code = "cut_off"       // it receives nothing
 	CodeNotHeard     Code = "not_heard"     // it receives, but nobody answers it
 	CodeNotReached   Code = "not_reached"   // members answer, but do not reach its advertised address

@@ -197,7 +197,9 @@ func ExampleMemberlist_Problems() {
 			fmt.Println(p.Severity, p.Code) // p.Text explains it
 		}
 	}
-	// Output: warning join_refused
+	// Output:
+	// warning join_refused
+	// warning not_ready
 }
 
 // A tool lists the members without becoming one.

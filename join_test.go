@@ -665,7 +665,8 @@ func TestProblemsOfFirstNode(t *testing.T) {
 				t.Errorf("%s: an unknown host: %v, %s", name, err, problems)
 			}
 			setHost("peers")
-			if err, problems := joinWith(m, seed), m.Problems(); err != nil || len(problems) > 0 {
+			err := errors.Join(joinWith(m, seed), m.WaitReady(t.Context()))
+			if problems := m.Problems(); err != nil || len(problems) > 0 {
 				t.Errorf("%s: the address of the node itself: %v, %v", name, err, problems)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
@@ -35,8 +36,9 @@ const (
 // latest. These are faults of the network of this node, nodes with the name of
 // another one, and the problems of package cluster, such as a full disk.
 // Messages that this node refused and addresses that it could not join count for
-// 5 minutes, the latter also until it has met a member. Members that have failed
-// are not included; see MemberTable.
+// 5 minutes, the latter also until it has met a member. While the node is
+// not ready, a problem says why. Members that have failed are not included; see
+// MemberTable.
 func (m *Memberlist) Problems() (all []Problem) {
 	for _, p := range m.problems() {
 		all = append(all, Problem{Time: p.Time, Text: p.Text, Code: string(p.Code), Severity: Severity(p.Severity)})
@@ -52,6 +54,9 @@ func (m *Memberlist) condition() *diagnose.Node {
 	n := &diagnose.Node{
 		Stopped: m.isShutdown(), ProbeInterval: m.conf.ProbeInterval,
 		IsMember: func(addr netip.AddrPort) bool { return alive()[addr] },
+	}
+	if verdict, _ := m.joiner.Verdict(); !verdict.Ready() {
+		n.NotReady, n.Refused = verdict.Err(), verdict.State == join.Refused
 	}
 	if r, ok := m.conf.Delegate.(clusterDelegate); ok {
 		n.Reported = r.ReportedProblems()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -180,6 +181,34 @@ func TestOutdatedAnswerDelaysReadiness(t *testing.T) {
 		}
 		if err := waitReady(m, 65*time.Second); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestProblemsSayWhyNodeIsNotReady(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		want := func(m *Memberlist, code string, severity Severity, text string) {
+			t.Helper()
+			found := slices.ContainsFunc(m.Problems(), func(p Problem) bool {
+				return p.Code == code && p.Severity == severity && strings.Contains(p.Text, text)
+			})
+			if err := m.CheckReady(); !found || err == nil || !strings.Contains(err.Error(), text) {
+				t.Errorf("no %s with %q: %v, %v", code, text, err, m.Problems())
+			}
+		}
+		seed, m, refused := env.Create("seed", NoTimers), env.Create("m", NoTimers), env.Create("refused", keyOf(1))
+		want(m, CodeNotReady, SeverityInfo, "just started")
+		time.Sleep(2 * time.Second)
+		want(m, CodeNotReady, SeverityInfo, "no other member")
+		env.Join(m, seed)
+		refused.Join([]string{seed.LocalNode().Address()})
+		time.Sleep(time.Hour)
+		want(m, CodeNotReady, SeverityInfo, "none has reached it")
+		want(refused, CodeNotReady, SeverityWarning, "have refused this node")
+		m.Leave(time.Second)
+		want(m, CodeNotMember, SeverityInfo, "left")
+		if err := refused.Shutdown(); err != nil || !errors.Is(refused.CheckReady(), ErrShutdown) {
+			t.Errorf("after Shutdown: %v, %v", err, refused.CheckReady())
 		}
 	})
 }

@@ -18,7 +18,10 @@ func NodeOf(list *memberlist.Memberlist) *Node {
 
 // ReportedProblems is called by package memberlist, which shows these problems
 // together with its own.
-func (d *delegate) ReportedProblems() []diagnose.Problem { return d.node.problems.Problems() }
+func (d *delegate) ReportedProblems() []diagnose.Problem {
+	d.node.reportReadiness()
+	return d.node.problems.Problems()
+}
 
 // ExplainStatus is called by Memberlist.Explain. It returns sentences about the
 // status of a member, or "" if it has none.

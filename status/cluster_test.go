@@ -125,6 +125,7 @@ func TestStatusIsShown(t *testing.T) {
 			t.Fatal(err)
 		}
 		want(b, "/ready", 503, "not ready: draining")
+		want(b, "/json", 200, "Not ready: draining.")
 	})
 }
 

@@ -14,6 +14,7 @@ type Code string
 // Problems of the local node and its network.
 const (
 	NotMember    Code = "not_member"    // it has left or shut down
+	NotReady     Code = "not_ready"     // it is a member, but should get no requests
 	CutOff       Code = "cut_off"       // it receives nothing
 	NotHeard     Code = "not_heard"     // it receives, but nobody answers it
 	NotReached   Code = "not_reached"   // members answer, but do not reach the advertised address
@@ -80,7 +81,7 @@ const (
 // Severity returns the usual severity of problems with this code.
 func (c Code) Severity() Severity {
 	switch c {
-	case NotMember, JoinFailed, BadMessage:
+	case NotMember, NotReady, JoinFailed, BadMessage:
 		return Info
 	case CutOff, NotHeard, NotReached, DiskFull, DiskFailing, StoreFull, NoQuorum:
 		return Critical

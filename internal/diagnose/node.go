@@ -14,7 +14,9 @@ import (
 // Node is the current state of the local node.
 type Node struct {
 	Self          swim.Member
-	Stopped       bool // it has shut down
+	Stopped       bool  // it has shut down
+	NotReady      error // why it is not ready; nil if it is
+	Refused       bool  // NotReady is a refusal by its seeds
 	Health        int
 	ProbeInterval time.Duration
 
@@ -54,10 +56,26 @@ func (l *History) Problems(n *Node) []Problem {
 		all = append(all, p)
 	}
 	all = append(all, l.joinProblems(n.IsMember)...)
+	if n.NotReady != nil && !hasCode(all, NotMember) {
+		all = append(all, n.readinessProblem())
+	}
 	all = append(all, n.Reported...)
 	sortProblems(all)
 	return all
 }
+
+// readinessProblem says why the local node is not ready. That is normal for a new
+// node, unless it is refused.
+func (n *Node) readinessProblem() Problem {
+	p := newProblem(NotReady, n.Self.Since, "%s", NotReadyText(n.NotReady))
+	if n.Refused {
+		p.Severity = Warning
+	}
+	return p
+}
+
+// NotReadyText returns the text of the problem NotReady.
+func NotReadyText(reason error) string { return "Not ready: " + errorText(reason) + "." }
 
 // linkProblem describes why the local node and the other members do not reach
 // each other. Its code is empty if they do, or if one of the known problems
