@@ -69,3 +69,20 @@ func TestIdleLookoutsRarelyResolveSeeds(t *testing.T) {
 		}
 	})
 }
+
+// The seed restarts before anybody has missed it. Random probes alone would
+// leave it out for more than an interval in a third of the restarts.
+func TestLookoutsPingFirstMember(t *testing.T) {
+	const members = 8
+	withFleet(t, members, 16, func(t *testing.T, f *fleet) {
+		for restart := range 12 {
+			f.kill(f.get("n0"))
+			seed := f.start("n0", cluster.Options{})
+			time.Sleep(1100 * time.Millisecond)
+			if n := seed.Memberlist().NumMembers(); n != members {
+				t.Fatalf("restart %d: the seed lists %d members after a probe interval", restart, n)
+			}
+			time.Sleep(7300 * time.Millisecond)
+		}
+	})
+}

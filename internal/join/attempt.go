@@ -39,11 +39,8 @@ const (
 	// missingAtOnce replaces atOnce in the other modes: the first push/pull
 	// usually shows that the remaining addresses belong to members.
 	missingAtOnce = 3
-	// slotTime is the maximum time for which a lookup or a join counts toward
-	// these limits. A healthy node answers sooner. One that hangs must not delay
-	// other addresses for a whole timeout.
-	slotTime = 100 * time.Millisecond
-	// slowJoin is the time after which Options.Slow reports an address.
+	// slowJoin is the time after which Options.Slow reports an address. TCP
+	// has repeated a lost SYN by then (RFC 6298, section 2.1).
 	slowJoin = 2 * time.Second
 )
 
@@ -116,14 +113,14 @@ type attempt struct {
 	members  map[netip.AddrPort]bool
 	tried    map[Peer]bool               // different host names can have the same address
 	resolved map[string][]netip.AddrPort // by text
-	outcomes map[netip.AddrPort]outcome  // member also stands for forwarder, see findings
+	outcomes map[netip.AddrPort]outcome  // never forwarder: only the final members show that
 	result   Result
 }
 
 // attempt makes an attempt.
 func (j *Joiner) attempt(ctx context.Context, r request) (Result, findings) {
 	a := j.newAttempt(r)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(ctx) // ends the goroutines after an early return
 	defer cancel()
 	if r.timeout > 0 {
 		ctx, cancel = context.WithTimeout(ctx, r.timeout)
@@ -133,7 +130,7 @@ func (j *Joiner) attempt(ctx context.Context, r request) (Result, findings) {
 	if err := background.Call(ctx, func() { a.run(ctx) }); err != nil {
 		a.fail(fmt.Sprintf("%d addresses", len(r.texts)), err)
 	}
-	if r.mode == All && j.Labeled { // see seed.mayReconnect
+	if r.mode == All && j.Labeled { // to find forwarders, which only a label makes worth retrying
 		a.updateMembers()
 	}
 	a.mu.Lock()
@@ -383,26 +380,4 @@ func shuffled[T any](list []T) []T {
 	list = slices.Clone(list)
 	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	return list
-}
-
-// slots are goroutines of which only some do their work at the same time.
-type slots struct {
-	sync.WaitGroup
-	taken chan struct{}
-}
-
-func newSlots(n int) *slots { return &slots{taken: make(chan struct{}, n)} }
-
-// do waits for a free slot, and then runs f. The slot is free again when f has
-// returned or slotTime has passed.
-func (s *slots) do(ctx context.Context, f func() error) error {
-	select {
-	case s.taken <- struct{}{}:
-		release := sync.OnceFunc(func() { <-s.taken })
-		defer release()
-		defer time.AfterFunc(slotTime, release).Stop()
-		return f()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

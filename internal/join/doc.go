@@ -17,7 +17,7 @@
 // The files are:
 //
 //	target, resolve, resolvconf    from a text to its IP addresses
-//	attempt                        one attempt
+//	attempt, slots                 one attempt
 //	forwarders, strangers          addresses that an attempt leaves out
 //	joiner                         the state of a node, and its events
 //	loop, pace                     repeated attempts

@@ -66,12 +66,12 @@ type Joiner struct {
 	mu          sync.Mutex // guards the fields below; Node.Status is called while it is held
 	status      Status     // at the latest review
 	readiness   readiness
-	changed     chan struct{} // closed and replaced when the verdict changes: see Verdict
+	changed     chan struct{} // closed and replaced when the verdict has changed, as the method Verdict says
 	sources     []*source
 	remembered  *source // the one of that kind in sources
 	strangers   strangers
-	shardsStart time.Time // see ShardsWait
-	lookout     bool      // see SetLookout
+	shardsStart time.Time // when the shards of this node start without a running cluster
+	lookout     bool      // this node must find a restarted seed before its shards start
 }
 
 // NewJoiner returns a Joiner without seeds. Call Run when the node has started.
@@ -81,7 +81,7 @@ func NewJoiner(o Options) *Joiner {
 		readiness: newReadiness(time.Now()), strangers: make(strangers),
 		remembered: newSource(context.Background(), remembered),
 	}
-	j.sources = []*source{j.remembered, newSource(context.Background(), refused)}
+	j.sources = []*source{j.remembered, newSource(context.Background(), refusing)}
 	j.forgetForwarders()
 	return j
 }

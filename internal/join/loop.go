@@ -76,7 +76,7 @@ func (j *Joiner) factsOf(s *source, now time.Time) *facts {
 // seedFactsOf sums up the seeds that a source repeats.
 func (j *Joiner) seedFactsOf(s *source, now time.Time) seedFacts {
 	f := sumUp(j.repeated(s, now), now)
-	f.missing = f.missing || s.round != nil && s.round.isFaulty()
+	f.missing = f.missing || s.latest != nil && s.latest.isFaulty()
 	return f
 }
 
@@ -116,7 +116,7 @@ func (j *Joiner) regularAttempt(s *source, f *facts, now time.Time) func() {
 	switch {
 	case s.kind == polled:
 		return func() { j.poll(s) }
-	case s.kind == refused:
+	case s.kind == refusing:
 		r.mode, r.texts = Verify, j.readiness.refusals.toVerify(f.members <= 1)
 	case f.halfLost:
 		r.mode, r.texts = Follow, textsOf(s.seeds.list)
@@ -177,23 +177,30 @@ func (j *Joiner) poll(s *source) {
 	case <-s.ctx.Done():
 		return
 	}
-	round := s.ask()
-	if round.sourceErr == nil {
-		r := request{mode: Missing, texts: round.texts, timeout: lookupTimeout, sparesStrangers: true}
-		result, found := j.attempt(s.ctx, r)
-		round.joinErr = j.Finish(s.ctx, result.Failures)
-		round.found = found
+	answer := s.ask()
+	if answer.sourceErr == nil {
+		j.joinAnswer(s.ctx, answer)
 	}
 	status := j.Node.Status()
 	if s.ctx.Err() != nil || !status.isMember() {
 		return
 	}
-	round.alone = status.Living <= 1
+	answer.alone = status.Living <= 1
 	j.change(func() {
-		s.finish(round)
+		s.finish(answer)
 		j.readiness.answered()
 	})
-	s.report.add(s.ctx, round)
+	s.report.add(s.ctx, answer)
+}
+
+// joinAnswer joins the addresses that a source has returned, and adds the result
+// to answer. The timeout includes Options.Finish, because a delegate may block.
+func (j *Joiner) joinAnswer(ctx context.Context, answer *pollResult) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	result, found := j.attempt(ctx, request{mode: Missing, texts: answer.texts, sparesStrangers: true})
+	answer.joinErr = j.Finish(ctx, result.Failures)
+	answer.found = found
 }
 
 // pollQuickly is poll for a quick attempt. It does nothing while the source is
@@ -204,8 +211,8 @@ func (j *Joiner) pollQuickly(s *source, r request) {
 	default:
 		return
 	}
-	if round := s.ask(); round.sourceErr == nil {
-		r.texts = round.texts
+	if answer := s.ask(); answer.sourceErr == nil {
+		r.texts = answer.texts
 		j.retry(s, r)
 	}
 }

@@ -20,9 +20,9 @@ func poll(j *Joiner, addrs ...string) *atomic.Int64 {
 	return calls
 }
 
-// settle makes the node a ready one with three further members, and waits until
+// growOld makes the node a ready one with three further members, and waits until
 // its sources are not young any more.
-func (n *fakeNode) settle(j *Joiner) {
+func (n *fakeNode) growOld(j *Joiner) {
 	n.change(j, func() { n.more = 3 })
 	j.Reached()
 	n.joinsDuring(30 * time.Minute)
@@ -131,7 +131,7 @@ func TestRestartedSeedIsFoundInTime(t *testing.T) {
 		for _, down := range []time.Duration{0, 2 * time.Second, 20 * time.Second, 4 * time.Minute} {
 			withJoiner(t, func(j *Joiner, n *fakeNode) {
 				add(j, n)
-				n.settle(j)
+				n.growOld(j)
 				n.set(func() { n.more, n.members[otherAt] = 2, true })
 				n.lose(j, true)
 				n.set(func() { n.answer, n.forwards = nil, true })
@@ -186,7 +186,7 @@ func TestForwarderIsJoinedAgainWhileYoung(t *testing.T) {
 func TestStrangerIsSpared(t *testing.T) {
 	withJoiner(t, func(j *Joiner, n *fakeNode) {
 		calls := poll(j, "some", "unknown") // the second seed keeps the pauses short
-		n.settle(j)
+		n.growOld(j)
 		n.lose(j, false)
 		n.set(func() { n.answer = errRefusing })
 		n.joinsDuring(time.Hour)
@@ -205,13 +205,13 @@ func TestLookoutTriesOnlyAwaitedSeeds(t *testing.T) {
 	withJoiner(t, func(j *Joiner, n *fakeNode) {
 		calls := poll(j, "some", "some:10", "unknown")
 		j.SetLookout(true)
-		n.settle(j)
-		lookups := func(d time.Duration) (besidesRounds int) {
+		n.growOld(j)
+		lookups := func(d time.Duration) (quick int) {
 			n.set(func() { n.lookups = 0 })
 			calls.Store(0)
 			time.Sleep(d)
-			n.set(func() { besidesRounds = n.lookups - 3*int(calls.Load()) })
-			return besidesRounds
+			n.set(func() { quick = n.lookups - 3*int(calls.Load()) })
+			return quick
 		}
 		if got := lookups(time.Minute); got != 0 {
 			t.Errorf("%d lookups while all seeds that have ever existed are members", got)
@@ -265,7 +265,7 @@ func TestSourceIsAskedByOneGoroutine(t *testing.T) {
 func TestSourceRestsWhileNodeHasLeft(t *testing.T) {
 	withJoiner(t, func(j *Joiner, n *fakeNode) {
 		calls := poll(j, "some")
-		n.settle(j)
+		n.growOld(j)
 		n.change(j, func() { n.status.Left, n.members = true, map[netip.AddrPort]bool{} })
 		calls.Store(0)
 		time.Sleep(time.Hour)

@@ -38,7 +38,7 @@ const (
 	// enough to find a seed, so all together try it about every two seconds.
 	restartPausePerMember = restartPause / 4
 
-	// verifyPause is the first pause for the sources of kind refused. With its
+	// verifyPause is the first pause for the sources of kind refusing. With its
 	// random part, it is at most refusalKept.
 	verifyPause = refusalKept * 2 / 3
 )
@@ -47,16 +47,16 @@ const (
 type facts struct {
 	// Of the node:
 	members       int           // living members, including this node
-	halfLost      bool          // see Status.HalfLost
+	halfLost      bool          // half of its cluster has failed, and may have been replaced
 	refused       bool          // its verdict is Refused
 	polls         bool          // a source of kind polled has addresses
 	shardsWait    time.Duration // until its shards start without a running cluster; 0 or less if they do not wait
-	lookout       bool          // see Joiner.SetLookout
+	lookout       bool          // it must find a restarted seed before the shards of that one start
 	probeInterval time.Duration
 
 	// Of the source:
 	kind     kind
-	attempts int  // since it was added, or since its latest change: see source.restart
+	attempts int  // since it was added, or since the latest source.restart
 	halved   bool // half of the members have failed or left since its latest attempt
 	seedFacts
 }
@@ -86,9 +86,9 @@ func (f *facts) pause() time.Duration {
 func (f *facts) pauseLimit() time.Duration {
 	search := scale(searchPause, f.members)
 	switch {
-	case f.kind == refused && f.refused && !f.polls: // polling repeats or ends all refusals
+	case f.kind == refusing && f.refused && !f.polls: // polling repeats or ends all refusals
 		return restPause
-	case f.kind == refused:
+	case f.kind == refusing:
 		return never
 	case f.restarting:
 		return min(max(restartPause, restartPausePerMember*time.Duration(f.members)), search)
@@ -107,7 +107,7 @@ func (f *facts) pauseLimit() time.Duration {
 // firstPause returns the pause before any doubling.
 func (f *facts) firstPause() time.Duration {
 	switch {
-	case f.kind == refused:
+	case f.kind == refusing:
 		return verifyPause
 	case f.halved:
 		return firstPause

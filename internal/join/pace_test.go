@@ -29,9 +29,9 @@ func TestPauses(t *testing.T) {
 		{"Join, alone", facts{kind: remembered, members: 1}, never, never},
 		{"Join, half lost", facts{kind: remembered, members: 1, halfLost: true}, s, 30 * s},
 		{"Join, a stranger", facts{kind: remembered, members: 3, seedFacts: seedFacts{foreign: true}}, s, restPause},
-		{"no refusals", facts{kind: refused, members: 1}, never, never},
-		{"refusals of Join", facts{kind: refused, members: 1, refused: true}, 40 * s, restPause},
-		{"refusals of a polled source", facts{kind: refused, members: 1, refused: true, polls: true}, never, never},
+		{"no refusals", facts{kind: refusing, members: 1}, never, never},
+		{"refusals of Join", facts{kind: refusing, members: 1, refused: true}, 40 * s, restPause},
+		{"refusals of a polled source", facts{kind: refusing, members: 1, refused: true, polls: true}, never, never},
 	} {
 		f, want := test.facts, test.first
 		for f.attempts = 1; f.attempts < 100; f.attempts++ {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// roundsUntilWarning is the number of successive rounds with a problem after
+	// attemptsUntilWarning is the number of successive attempts with a problem after
 	// which it is logged. Fewer are normal while a cluster starts.
-	roundsUntilWarning = 5
+	attemptsUntilWarning = 5
 	// maxMistakes is the maximum number of addresses that are logged as
 	// mistakes.
 	maxMistakes = 10
@@ -21,31 +21,31 @@ const (
 type report struct {
 	log *slog.Logger
 
-	// Numbers of successive rounds:
+	// Numbers of successive attempts:
 	incomplete int // with an error, or without another member
 	useless    int // with an error that leaves the node without addresses of other members
 
 	mistakes map[string]bool // addresses and host names that have been logged
 }
 
-// add logs what a user should know about a round.
-func (r *report) add(ctx context.Context, latest *round) {
+// add logs what a user should know about an attempt.
+func (r *report) add(ctx context.Context, latest *pollResult) {
 	err := latest.err()
 	r.incomplete = countIf(r.incomplete, err != nil || latest.alone)
 	r.useless = countIf(r.useless, latest.sourceErr != nil || err != nil && latest.alone) // the addresses of a member may be old
 	switch {
-	case r.useless == roundsUntilWarning && latest.alone:
+	case r.useless == attemptsUntilWarning && latest.alone:
 		r.log.WarnContext(ctx, "no other member found yet", "error", err)
-	case r.useless == roundsUntilWarning:
+	case r.useless == attemptsUntilWarning:
 		r.log.WarnContext(ctx, "the source of addresses fails", "error", err)
-	case r.incomplete == roundsUntilWarning && err == nil: // normal for the first node of a cluster
+	case r.incomplete == attemptsUntilWarning && err == nil: // normal for the first node of a cluster
 		r.log.InfoContext(ctx, "no other member found yet: the source returns no address of another node")
 	default:
 		r.addMistakes(ctx, latest)
 	}
 }
 
-// countIf returns the number of successive rounds in which something holds.
+// countIf returns the number of successive attempts in which something holds.
 func countIf(before int, holds bool) int {
 	if holds {
 		return before + 1
@@ -54,14 +54,14 @@ func countIf(before int, holds bool) int {
 }
 
 // addMistakes logs invalid addresses at once, and host names that do not exist
-// after roundsUntilWarning.
-func (r *report) addMistakes(ctx context.Context, latest *round) {
+// after attemptsUntilWarning.
+func (r *report) addMistakes(ctx context.Context, latest *pollResult) {
 	for _, invalid := range latest.invalid {
 		text := Shorten(invalid.Text)
 		r.addMistake(ctx, text, fmt.Errorf("join %s: %w", text, invalid))
 	}
 	all, ok := latest.joinErr.(interface{ Unwrap() []error })
-	if !ok || r.incomplete < roundsUntilWarning {
+	if !ok || r.incomplete < attemptsUntilWarning {
 		return
 	}
 	for _, err := range all.Unwrap() {

@@ -14,11 +14,11 @@ const (
 	// whoever runs at its addresses, as its user has asked.
 	polled kind = iota
 	// remembered are the arguments of the successful calls of Join. The user
-	// has asked only once, so see seed.mayReconnect for the conditions.
+	// has asked only once, so they are tried only after members have gone.
 	remembered
-	// refused are the addresses whose refusals keep the node from being ready.
-	// They are never joined: see Verify.
-	refused
+	// refusing are the addresses whose refusals keep the node from being ready.
+	// The node only checks whether they still refuse it.
+	refusing
 )
 
 // source is a list of seeds that the loop repeats at one pace.
@@ -34,7 +34,7 @@ type source struct {
 
 	// Guarded by Joiner.mu:
 	seeds    seeds
-	round    *round // the latest regular attempt of a polled source; nil before the first one has ended
+	latest   *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
 	regular  schedule
 	quick    schedule
 	trying   bool // a regular attempt is in progress
@@ -72,11 +72,11 @@ func (s *source) begin(living int) {
 }
 
 // finish records the result of a regular attempt of a polled source.
-func (s *source) finish(r *round) {
-	if s.round != nil && s.round.isComplete() != r.isComplete() {
+func (s *source) finish(r *pollResult) {
+	if s.latest != nil && s.latest.isComplete() != r.isComplete() {
 		s.restart()
 	}
-	s.round = r
+	s.latest = r
 	if r.sourceErr == nil {
 		s.seeds.replace(r.valid)
 		s.update(r.found)
@@ -93,26 +93,26 @@ func (s *source) update(found findings) {
 }
 
 // hasAnswered reports whether the source is polled, and has not failed in its
-// latest round.
-func (s *source) hasAnswered() bool { return s.round != nil && s.round.sourceErr == nil }
+// latest attempt.
+func (s *source) hasAnswered() bool { return s.latest != nil && s.latest.sourceErr == nil }
 
 // ask calls the function of a polled source, and then removes the token that the
 // caller has put into s.asking. The call has a timeout of its own, because a
 // source that asks several others may use all its time.
-func (s *source) ask() *round {
+func (s *source) ask() *pollResult {
 	defer func() { <-s.asking }()
 	ctx, cancel := context.WithTimeout(s.ctx, lookupTimeout)
 	defer cancel()
 	addrs, err := s.addresses(ctx)
 	if err != nil {
-		return &round{sourceErr: err}
+		return &pollResult{sourceErr: err}
 	}
 	valid, invalid := Check(addrs)
-	return &round{texts: SplitList(addrs), valid: valid, invalid: invalid}
+	return &pollResult{texts: SplitList(addrs), valid: valid, invalid: invalid}
 }
 
-// round is a regular attempt of a polled source.
-type round struct {
+// pollResult is the result of a regular attempt of a polled source.
+type pollResult struct {
 	sourceErr error           // the error of the source; then nothing was joined
 	texts     []string        // the addresses that it has returned
 	valid     []string        // those with a valid form
@@ -122,34 +122,34 @@ type round struct {
 	alone     bool // the node knows no other member afterwards
 }
 
-// err returns the error of the round, or nil if all addresses belong to members.
-func (r *round) err() error {
+// err returns the error of the attempt, or nil if all addresses belong to members.
+func (r *pollResult) err() error {
 	if r.sourceErr != nil {
 		return r.sourceErr
 	}
 	return r.joinErr
 }
 
-// isComplete reports whether the round has left nothing to look for.
-func (r *round) isComplete() bool { return r.err() == nil && !r.alone }
+// isComplete reports whether the attempt has left nothing to look for.
+func (r *pollResult) isComplete() bool { return r.err() == nil && !r.alone }
 
 // isFaulty reports whether the source has failed, or returned invalid addresses.
-func (r *round) isFaulty() bool { return r.sourceErr != nil || len(r.invalid) > 0 }
+func (r *pollResult) isFaulty() bool { return r.sourceErr != nil || len(r.invalid) > 0 }
 
-// Search is what the latest rounds of the polled sources have shown.
+// Search is what the latest attempts of the polled sources have shown.
 type Search struct {
-	Done     bool            // there is a polled source, and each has had a round
+	Done     bool            // there is a polled source, and each has had an attempt
 	OnlySelf bool            // Done, and they have no address except that of this node
 	Usable   bool            // they have a valid address
 	Invalid  []*AddressError // the errors of their invalid addresses
 	Err      error           // all errors
 }
 
-// searchOf sums up the latest rounds of the polled sources.
+// searchOf sums up the latest attempts of the polled sources.
 func searchOf(sources []*source) (sum Search) {
 	waiting, alone := false, true
 	for _, s := range sources {
-		switch r := s.round; {
+		switch r := s.latest; {
 		case s.kind != polled:
 		case r == nil:
 			waiting = true

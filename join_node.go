@@ -31,7 +31,7 @@ func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
 // newJoiner returns the Joiner of this node.
 func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 	return join.NewJoiner(join.Options{
-		Node: joining{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt,
+		Node: joinNode{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt,
 		Slow:    func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
 		Labeled: m.conf.Label != "", LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
 		ProbeInterval: cmp.Or(max(m.conf.ProbeInterval, 0), time.Second), // as in package cluster
@@ -41,11 +41,11 @@ func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 // joinable is embedded under this name, so that the field is not exported.
 type joinable = join.Handle
 
-// joining implements join.Node.
-type joining struct{ m *Memberlist }
+// joinNode implements join.Node.
+type joinNode struct{ m *Memberlist }
 
 // PushPull implements join.Node.
-func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
+func (j joinNode) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
 	if j.m.conf.RequireNodeNames && with.Name == "" {
 		return false, ErrNameRequired
 	}
@@ -63,7 +63,7 @@ func (j joining) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (
 }
 
 // pushPull does the push/pull of a mode.
-func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) error {
+func (j joinNode) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) error {
 	streams := j.m.streams
 	switch mode {
 	case join.All:
@@ -86,7 +86,7 @@ func (j joining) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) err
 // checkSeed reports whether the node at a seed has the expected name, if any,
 // and lists a new member. Without one, the error is nil only if this node has
 // nothing to gain from the seed, because all its members live here, too.
-func (j joining) checkSeed(ctx context.Context, seed swim.Peer) (isNew bool, err error) {
+func (j joinNode) checkSeed(ctx context.Context, seed swim.Peer) (isNew bool, err error) {
 	if seed.Name != "" { // a push/pull does not check the name
 		if err := j.m.streams.PingUnrecorded(ctx, swim.StreamPing{Peer: seed, Seq: rand.Uint32()}); err != nil {
 			return false, err
@@ -102,7 +102,7 @@ func (j joining) checkSeed(ctx context.Context, seed swim.Peer) (isNew bool, err
 // findNew reports whether one of the nodes is a living member that this node
 // does not know. Otherwise, if some of the living ones have failed in our table,
 // it pings one of them and returns join.ErrNothingNew.
-func (j joining) findNew(nodes []*Node) (found bool, err error) {
+func (j joinNode) findNew(nodes []*Node) (found bool, err error) {
 	known := make(map[string]swim.Member)
 	add := func(x swim.Member) bool {
 		known[x.Name] = x
@@ -134,7 +134,7 @@ func isOwnRefusal(err error) bool {
 }
 
 // Addresses implements join.Node.
-func (j joining) Addresses() map[netip.AddrPort]bool {
+func (j joinNode) Addresses() map[netip.AddrPort]bool {
 	addrs := make(map[netip.AddrPort]bool, j.m.engine.Len())
 	j.m.engine.View(func(c *swim.Machine) {
 		c.Present(func(_ int, id *swim.Identity, _ swim.State) { addrs[id.Addr] = true })
@@ -143,7 +143,7 @@ func (j joining) Addresses() map[netip.AddrPort]bool {
 }
 
 // Status implements join.Node.
-func (j joining) Status() (s join.Status) {
+func (j joinNode) Status() (s join.Status) {
 	j.m.engine.View(func(c *swim.Machine) {
 		s = join.Status{
 			Stopped: j.m.isShutdown(), Left: c.HasLeft(), Since: c.Self().Since,
@@ -157,7 +157,7 @@ func (j joining) Status() (s join.Status) {
 // Record implements join.Node: it keeps the result for Problems and Explain. A
 // failure is a problem only if the user has called Join, or if JoinMissing leaves
 // this node alone. Otherwise the address may just be old.
-func (j joining) Record(mode join.Mode, addr string, err error) {
+func (j joinNode) Record(mode join.Mode, addr string, err error) {
 	switch {
 	case mode == join.Verify:
 	case err == nil, mode == join.All, mode == join.Missing && j.m.NumMembers() <= 1:
