@@ -28,6 +28,7 @@ type (
 		SourceAddr []byte `codec:",omitempty"`
 		SourcePort uint16 `codec:",omitempty"`
 		SourceNode string `codec:",omitempty"`
+		Watch      bool   `codec:"-"`
 	}
 	mIndirectPing struct {
 		SeqNo      uint32
@@ -43,6 +44,7 @@ type (
 		SeqNo      uint32
 		Payload    []byte
 		Coordinate []byte `codec:"-"`
+		Watch      bool   `codec:"-"`
 	}
 	mNack    struct{ SeqNo uint32 }
 	mSuspect struct {
@@ -104,7 +106,7 @@ func messages() []message {
 		newMessage("ack", wire.TypeAck, ack.Append, new(wire.Ack).Decode, (*mAck)(ack)),
 		newMessage("nack", wire.TypeNack, nack.Append, new(wire.Nack).Decode, (*mNack)(nack)),
 		newMessage("suspect", wire.TypeSuspect, suspect.Append, new(wire.Suspect).Decode, (*mSuspect)(suspect)),
-		newMessage("dead", wire.TypeDead, dead.Append, new(wire.Dead).Decode, (*mSuspect)(dead)),
+		newMessage("dead", wire.TypeDead, dead.Append, new(wire.Dead).Decode, (*mSuspect)(dead.Suspicion())),
 		newMessage("alive", wire.TypeAlive, alive.Append, new(wire.Alive).Decode, (*mAlive)(alive)),
 		newMessage("push/pull header", wire.TypePushPull, header.Append, new(wire.PushPullHeader).Decode, (*mHeader)(header)),
 		member,
