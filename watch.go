@@ -12,13 +12,14 @@ import "github.com/memberlist/memberlist/internal/swim"
 type WatchableTransport interface {
 	Transport
 
-	// AllowsWatches reports whether a few streams may stay idle for minutes, and
-	// end at once if the process at their other end does. Create calls it once.
+	// AllowsWatches reports whether a few streams may stay idle for minutes,
+	// and end at once if the process at their other end does. Create calls it
+	// once.
 	AllowsWatches() bool
 }
 
-// watchMode returns how a node uses watch streams. overUDP is true if its packets
-// have a path of their own.
+// watchMode returns how a node uses watch streams. overUDP is true if its
+// packets have a path of their own.
 func watchMode(conf *Config, transport Transport, overUDP bool) swim.WatchMode {
 	custom, declared := transport.(WatchableTransport)
 	switch {

@@ -260,7 +260,8 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 	}
 }
 
-// The member that is cut off sees the signs of a crash, too, but has no witness.
+// The member that is cut off sees the signs of a crash, too, but has no
+// witness.
 func TestMemberReturnsFromAnImitatedCrash(t *testing.T) {
 	withWatchedCluster(t, 5, func(c *watchedCluster) {
 		c.setLinks("n1", memberlisttest.Conditions{Refuse: 1, Loss: 0.999999})

@@ -53,7 +53,7 @@ func (q queryNetwork) Stream(ctx context.Context, to string, msg []byte) error {
 	}
 	begun := time.Now()
 	err := q.node.sendOverStream(ctx, member, msg)
-	if stream.IsRefused(err) && !q.answersPings(ctx, member, time.Since(begun)) {
+	if stream.IsConnectionRefused(err) && !q.answersPings(ctx, member, time.Since(begun)) {
 		return rpc.ErrGone
 	}
 	return err

@@ -16,8 +16,8 @@ import (
 	"github.com/memberlist/memberlist/internal/test/nodetest"
 )
 
-// The reference logs each stream that it accepts, so an empty log also shows that
-// it is not watched.
+// The reference logs each stream that it accepts, so an empty log also shows
+// that it is not watched.
 func TestReferenceLearnsOfACrashAndLogsNothing(t *testing.T) {
 	if raceDetector {
 		t.Skip("the reference has data races")

@@ -1,6 +1,7 @@
 package memberlisttest_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -120,4 +121,37 @@ func testNotesAfterPartition(t *testing.T) {
 // few milliseconds.
 func Example() {
 	_ = testNotesAfterPartition // named Test… in a real test file
+}
+
+// The other members know of a crash at once. After Shutdown alone, they would
+// need some probe intervals.
+func ExampleNetwork_Crash() {
+	network := memberlisttest.NewNetwork(nil) // in a test, pass t
+	defer network.Close()
+	events := make(chan memberlist.NodeEvent, 10)
+	conf := network.Config("a")
+	conf.Events = &memberlist.ChannelEventDelegate{Ch: events}
+	a, err := memberlist.Create(conf)
+	if err != nil {
+		panic(err)
+	}
+	defer a.Shutdown()
+	b, err := memberlist.Create(network.Config("b"))
+	if err != nil {
+		panic(err)
+	}
+	defer b.Shutdown() // also after a crash, to end its goroutines
+	if _, err := b.Join([]string{network.Addr("a")}); err != nil {
+		panic(err)
+	}
+	time.Sleep(100 * time.Millisecond) // until a watches b
+
+	network.Crash("b")
+	for e := range events {
+		if e.Event == memberlist.NodeLeave {
+			fmt.Println(e.Node.Name, "is", e.Node.State)
+			break
+		}
+	}
+	// Output: b is dead
 }

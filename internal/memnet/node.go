@@ -15,7 +15,7 @@ type Node struct {
 	name    string
 	addr    net.Addr
 	addrKey string                                           // addr.String(), the key in Network.byAddr
-	handle  func(b []byte, from net.Addr, at time.Time) bool // see Network.Attach
+	handle  func(b []byte, from net.Addr, at time.Time) bool // receives each datagram; false: its queue is full
 	streams chan net.Conn                                    // the backlog: incoming streams that were not accepted yet
 	done    chan struct{}                                    // closed by Shutdown
 

@@ -6,23 +6,15 @@ import (
 	"io"
 	"math"
 	"net"
-	"net/netip"
 	"os"
-	"syscall"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 const (
-	// maxDiscard is the maximum number of bytes that are read and ignored after
-	// a refusal. The longest valid message fits, so its sender can finish
-	// writing and read the refusal.
-	maxDiscard = 40 << 20
 	// A peer may pause in the middle of a message for Timeout/idleShare, but at
 	// least for minIdle. In this time, TCP can retransmit a lost segment
 	// several times.
@@ -117,7 +109,7 @@ func (c *conn) Read(b []byte) (int, error) {
 // beginMessage is called when the first bytes of a request have arrived.
 func (c *conn) beginMessage(now time.Time) {
 	c.progress.begin(now)
-	if c.deadline.IsZero() { // it is a further one: see serveNext
+	if c.deadline.IsZero() { // the stream has been idle since its last message
 		c.deadline = now.Add(c.server.Timeout)
 	}
 	if c.overLimit { // Serve has set a shorter deadline for the first byte
@@ -276,166 +268,6 @@ func (c *conn) write(msg []byte) error {
 	c.answered = true
 	const first = false // the other side has sent the first message
 	return c.server.write(c.conn, c.label, msg, first, c.compression)
-}
-
-// receiveUser reads a user message and passes it to the application. If the
-// application does not keep up, the message is read more slowly, so that its
-// sender has to wait.
-func (c *conn) receiveUser() error {
-	s, app := c.server, c.server.App()
-	if app == nil {
-		s.Undelivered()
-	}
-	head, err := c.in.UserHeader()
-	if err != nil {
-		return err
-	}
-	c.userMessage = true
-	if err := c.reserve(0); err != nil { // waits if the backlog is full
-		return err
-	}
-	body, err := c.in.UserBytes(head.UserMsgLen)
-	c.userMessage = false
-	if err != nil {
-		return err
-	}
-	if head.ID != 0 && !s.accepted.add(head.ID, c.lastID) { // this node has received the message before
-		c.acknowledge(head.ID)
-		return nil
-	}
-	c.detach(delivery{data: body, app: app, place: s.Inbox.Reserve()}) // later events wait for this message
-	if head.ID != 0 {
-		c.lastID = head.ID
-		c.acknowledge(head.ID)
-	}
-	return nil
-}
-
-// answerPing acks a ping for this node. A ping for a node with another name
-// gets no answer.
-func (c *conn) answerPing() error {
-	var ping wire.Ping
-	if err := c.in.Ping(&ping); err != nil {
-		return err
-	}
-	c.progress.Complete()
-	if ping.Node != "" && ping.Node != c.server.Name {
-		return fmt.Errorf("ping for another node, %q", ping.Node)
-	}
-	if ping.Watch {
-		return c.answerWatch(ping.SeqNo)
-	}
-	host := address.Of(c.conn.RemoteAddr()).Addr()
-	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
-	ack := wire.Ack{SeqNo: ping.SeqNo}
-	err := c.write(ack.Append(nil))
-	if ping.Node != "" && ping.SourcePort != 0 { // as in the probes of members
-		from := swim.Peer{Name: ping.SourceNode, Addr: netip.AddrPortFrom(host, ping.SourcePort)}
-		c.server.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPinged(now, from) })
-	}
-	return err
-}
-
-// refuse answers "busy" on a new connection for which there is no slot.
-func (s *Server) refuse(nc net.Conn) {
-	started := s.Tasks.Go(func() {
-		defer s.track(nc)() // closes nc at the end
-		c := newConn(s, nc, &s.ServedBytes)
-		defer c.releaseMemory()
-		c.refuse()
-	})
-	if !started {
-		nc.Close()
-	}
-}
-
-// refusePushPull answers "busy" to a push/pull. It reads the rest of the
-// message until the deadline of the stream, because hashicorp/memberlist reads
-// no answer before it has sent its whole state.
-func (c *conn) refusePushPull() {
-	c.sendError(ErrBusy)
-	c.discard(c.deadline)
-}
-
-// refuse answers "busy" on a stream that this node is too busy to serve.
-func (c *conn) refuse() {
-	limit := time.Now().Add(BusyTimeout)
-	c.setDeadline(limit)
-	if c.server.SkipLabelCheck && c.received == 0 && c.readLabel() != nil {
-		return // the answer would be encrypted for another label
-	}
-	c.sendError(ErrBusy)
-	select {
-	case c.server.busyReads <- struct{}{}:
-		defer func() { <-c.server.busyReads }()
-		c.discard(limit)
-	default:
-	}
-}
-
-// BusyReads returns the number of streams that are read after they were
-// refused.
-func (s *Server) BusyReads() int { return len(s.busyReads) }
-
-// discard reads and ignores the data that the other side still sends. If a
-// connection is closed with unread data, the answer can be lost.
-func (c *conn) discard(until time.Time) {
-	c.setReadDeadline(until)
-	_, _ = io.CopyN(io.Discard, c.conn, maxDiscard)
-}
-
-const (
-	// nearby is the connect time up to which a node counts as near. If a node
-	// does not acknowledge messages, a sender waits for a possible refusal only
-	// if the node is near. For other nodes, another round trip takes too long.
-	nearby = 5 * time.Millisecond
-	// refusalWait is how long a sender waits for a refusal. If the other side
-	// may acknowledge the message, the sender waits for two more round trips.
-	refusalWait = 10 * time.Millisecond
-)
-
-// connResetOnWindows is WSAECONNRESET, the error of a reset connection on
-// Windows, where syscall.ECONNRESET is another number. No other system uses
-// this number.
-const connResetOnWindows = syscall.Errno(10054)
-
-// refusal waits briefly for the answer to a message, and returns why the other
-// side refused the message. A node with wire.FeatureAck acknowledges the
-// message. Another node closes the stream after it has read the message. A node
-// without a free slot answers "busy".
-//
-// writeErr is the error of writing the message. refusal returns it if the
-// answer gives no other reason. id is the ID of the message, or 0 if the other
-// side does not acknowledge messages. If id is 0 and writeErr is nil, refusal
-// waits only for a node that is near.
-func (c *conn) refusal(writeErr error, id uint64) error {
-	wait := refusalWait
-	if id != 0 {
-		wait += 2 * c.connectTime
-	} else if writeErr == nil && c.connectTime > nearby {
-		return nil
-	}
-	if errors.Is(writeErr, os.ErrDeadlineExceeded) {
-		return writeErr
-	}
-	c.setReadDeadline(earlier(c.deadline, time.Now().Add(wait)))
-	kind, err := c.next()
-	switch {
-	case err == nil && kind == wire.TypeError:
-		return c.readError()
-	case err == nil && kind == wire.TypeAck && writeErr == nil:
-		c.acked = c.in.Ack(&c.ack) == nil && id != 0 && c.ack.SeqNo == uint32(id)
-		return nil
-	case writeErr != nil || c.received > 0: // the answer gives no reason
-		return writeErr
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, connResetOnWindows):
-		return fmt.Errorf("the other side closed the stream before it had read the message: %w", err)
-	}
-	if isAlert(err) {
-		return err
-	}
-	c.closedByPeer = errors.Is(err, io.EOF)
-	return nil
 }
 
 // readError reads the error that the other side has sent, and returns it as a

@@ -32,12 +32,13 @@ func (d *delivery) exists() bool { return d.size > 0 }
 // reserved in the backlog until it is delivered.
 //
 // The application gets a copy of the data in two cases:
-//   - It is short. Then the next message can reuse the buffer: see nextReader.
+//   - It is short. Then the next message can reuse the buffer.
 //   - The buffer is much longer. Then the buffer can be freed.
 func (c *conn) detach(d delivery) {
 	size, length := c.held, len(d.data)
 	short, wasteful := length <= maxCopied, size > length+length/4+AlwaysAllowed
-	if c.copied = short || wasteful; c.copied {
+	c.copied = short || wasteful
+	if c.copied {
 		d.data, size = bytes.Clone(d.data), length
 	}
 	d.size, d.exceeds = size+goroutineCost, c.exceeds

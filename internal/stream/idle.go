@@ -17,7 +17,8 @@ const (
 	// the receiver does not close it while the sender uses it again.
 	idleGrace = 5 * time.Second
 	// maxIdle is the maximum number of idle connections, and maxIdlePerPeer the
-	// maximum number to one node.
+	// maximum number to one node. Together they use a small part of the 1,024
+	// files that a process may usually open.
 	maxIdle        = 128
 	maxIdlePerPeer = 4
 )
@@ -96,7 +97,8 @@ func (p *idleConns) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.remove(func(x idleConn) bool { return now.Sub(x.since) >= IdleTimeout })
-	if p.timerRuns = false; len(p.conns) > 0 {
+	p.timerRuns = false
+	if len(p.conns) > 0 {
 		p.startTimer(IdleTimeout - now.Sub(p.conns[0].since))
 	}
 }

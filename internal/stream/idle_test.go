@@ -109,7 +109,7 @@ func TestFeaturesAreForgotten(t *testing.T) {
 // is sent twice, and must be recognized.
 func TestAcceptedMessagesAreBounded(t *testing.T) {
 	const latestID = 3 * maxEnded
-	var a accepted
+	var a duplicates
 	for id := uint64(1); id < latestID; id += 2 {
 		if !a.add(id, 0) || !a.add(id+1, id) || a.add(id+1, 0) {
 			t.Fatalf("message %d", id)

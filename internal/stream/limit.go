@@ -181,7 +181,8 @@ func (s *sources) enter(from net.Addr) (overLimit bool, leave func()) {
 func (s *sources) leave(ip netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open[ip]--; s.open[ip] == 0 {
+	s.open[ip]--
+	if s.open[ip] == 0 {
 		delete(s.open, ip)
 	}
 }

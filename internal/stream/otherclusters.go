@@ -6,11 +6,12 @@ import (
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// maxOtherClusters is the maximum number of addresses in otherClusters.
+// maxOtherClusters is the maximum number of addresses in otherClusters. Further
+// ones would only fill the log.
 const maxOtherClusters = 1024
 
-// otherClusters are former addresses of members that belong to another cluster now.
-// Each is logged once. The zero value is empty.
+// otherClusters are former addresses of members that belong to another cluster
+// now. Each is logged once. The zero value is empty.
 type otherClusters struct {
 	mu   sync.Mutex // no other lock is taken while it is held
 	seen map[swim.Peer]struct{}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"syscall"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -157,4 +159,29 @@ func (c *conn) ping(ping wire.Ping) (ack wire.Ack, err error) {
 		return ack, fmt.Errorf("ack of ping %d for ping %d", ack.SeqNo, ping.SeqNo)
 	}
 	return ack, nil
+}
+
+// answerPing acks a ping for this node. A ping for a node with another name
+// gets no answer.
+func (c *conn) answerPing() error {
+	var ping wire.Ping
+	if err := c.in.Ping(&ping); err != nil {
+		return err
+	}
+	c.progress.Complete()
+	if ping.Node != "" && ping.Node != c.server.Name {
+		return fmt.Errorf("ping for another node, %q", ping.Node)
+	}
+	if ping.Watch {
+		return c.answerWatch(ping.SeqNo)
+	}
+	host := address.Of(c.conn.RemoteAddr()).Addr()
+	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
+	ack := wire.Ack{SeqNo: ping.SeqNo}
+	err := c.write(ack.Append(nil))
+	if ping.Node != "" && ping.SourcePort != 0 { // as in the probes of members
+		from := swim.Peer{Name: ping.SourceNode, Addr: netip.AddrPortFrom(host, ping.SourcePort)}
+		c.server.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPinged(now, from) })
+	}
+	return err
 }

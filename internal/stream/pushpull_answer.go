@@ -18,7 +18,7 @@ import (
 func (c *conn) answerPushPull() error {
 	s := c.server
 	if !s.PushPullSlots.Enter(c.progress) {
-		c.refusePushPull()
+		c.answerBusyToPushPull()
 		return ErrBusy
 	}
 	theirs, err := c.mergePushPull()

@@ -15,7 +15,7 @@ import (
 // RunPushPull starts a push/pull that the swim.Machine has requested, unless
 // another one with the same purpose is still in progress. It does not block.
 func (s *Server) RunPushPull(x swim.PushPull) {
-	release, ok := s.reserve(x.Purpose)
+	release, ok := s.takeSlotFor(x.Purpose)
 	if !ok {
 		s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, 0, ErrBusy) })
 		return
@@ -29,10 +29,10 @@ func (s *Server) RunPushPull(x swim.PushPull) {
 	}
 }
 
-// reserve reserves the slot for push/pulls with the given purpose, until
+// takeSlotFor takes the slot for push/pulls with the given purpose, until
 // release is called. Each purpose has one slot, so only one such push/pull runs
-// at a time. reserve returns false if the slot is taken.
-func (s *Server) reserve(p swim.Purpose) (release func(), ok bool) {
+// at a time. It returns false if the slot is taken.
+func (s *Server) takeSlotFor(p swim.Purpose) (release func(), ok bool) {
 	slot := s.requested[p]
 	select {
 	case slot <- struct{}{}:

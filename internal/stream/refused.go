@@ -60,8 +60,8 @@ func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Dura
 	return !isClosed(err)
 }
 
-// IsRefused reports whether the host of a node has refused a connection.
-func IsRefused(err error) bool { return OutcomeOf(err) == swim.Refused }
+// IsConnectionRefused reports whether the host of a node has refused a connection.
+func IsConnectionRefused(err error) bool { return OutcomeOf(err) == swim.Refused }
 
 // isClosed reports whether the other side has closed or reset a connection.
 func isClosed(err error) bool {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/swim"
@@ -16,12 +18,12 @@ import (
 var errNotAcked = errors.New("the message was not acknowledged")
 
 // minCompressed is the length from which a message on a kept connection is
-// compressed. A shorter one would lose fewer bytes than the headers of TCP and IP
-// take.
+// compressed. A shorter one would lose fewer bytes than the headers of TCP and
+// IP take.
 const minCompressed = 256
 
-// userHead returns the encoded header of a user message, in the memory of scratch
-// if it fits. kind is wire.TypeUser or wire.TypeAckedUser.
+// userHead returns the encoded header of a user message, in the memory of
+// scratch if it fits. kind is wire.TypeUser or wire.TypeAckedUser.
 func userHead(scratch []byte, kind wire.Type, id uint64, body []byte) []byte {
 	head := (&wire.UserHeader{UserMsgLen: len(body), ID: id}).Append(scratch[:0])
 	head[0] = byte(kind)
@@ -39,13 +41,13 @@ func (s *Server) Frame(body []byte) ([]byte, error) {
 // message, and the connection is kept for the next one. A node without this
 // feature does not acknowledge messages. Once it is known as such, Send returns
 // an error only if writing fails or the node refuses the message at once (see
-// conn.refusal).
+// conn.awaitAnswer).
 //
 // If a connection was kept and does not work any more, the message is sent
 // again on a new one. The other node recognizes a repeated message by its ID.
 //
-// how applies to nodes that are known to have wire.FeatureAck. Each of them also
-// has wire.FeatureSnappy.
+// how applies to nodes that are known to have wire.FeatureAck. Each of them
+// also has wire.FeatureSnappy.
 func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.Compression) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -143,7 +145,7 @@ func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64
 	stop := c.applyContext(ctx)
 	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeUser, id, body), body, first, wire.AsConfigured))
 	if !errors.Is(err, ErrTooLarge) {
-		err = c.refusal(err, id)
+		err = c.awaitAnswer(err, id)
 	}
 	if err == nil && id != 0 && !c.acked {
 		err = s.checkReceiver(ctx, c, to, id)
@@ -161,9 +163,10 @@ func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64
 	return err
 }
 
-// checkReceiver is called if a first message on c gets no acknowledgement. A node
-// without wire.FeatureAck sends none, but neither does a proxy whose destination
-// does not run. So checkReceiver returns an error unless a node answers a ping.
+// checkReceiver is called if a first message on c gets no acknowledgement. A
+// node without wire.FeatureAck sends none, but neither does a proxy whose
+// destination does not run. So checkReceiver returns an error unless a node
+// answers a ping.
 func (s *Server) checkReceiver(ctx context.Context, c *conn, to swim.Peer, id uint64) error {
 	const anyName = "" // like the message
 	if err := s.ping(ctx, to, wire.Ping{SeqNo: uint32(id), Node: anyName}, func() {}); err != nil {
@@ -173,7 +176,7 @@ func (s *Server) checkReceiver(ctx context.Context, c *conn, to swim.Peer, id ui
 		return nil
 	}
 	c.nextReader()
-	return c.refusal(nil, id) // the answer may have arrived meanwhile
+	return c.awaitAnswer(nil, id) // the answer may have arrived meanwhile
 }
 
 // wrapTooLarge turns an encoding error into one that wraps ErrTooLarge.
@@ -199,5 +202,59 @@ func (s *Server) SendFramed(ctx context.Context, to swim.Peer, framed []byte) er
 	defer end()
 	n, err := c.conn.Write(framed)
 	s.Metrics.TCPSent(n)
-	return c.refusal(err, 0)
+	return c.awaitAnswer(err, 0)
+}
+
+const (
+	// nearby is the connect time up to which a node counts as near. If a node
+	// does not acknowledge messages, a sender waits for a possible refusal only
+	// if the node is near. For other nodes, another round trip takes too long.
+	nearby = 5 * time.Millisecond
+	// refusalWait is how long a sender waits for a refusal. If the other side
+	// may acknowledge the message, the sender waits for two more round trips.
+	refusalWait = 10 * time.Millisecond
+)
+
+// connResetOnWindows is WSAECONNRESET, the error of a reset connection on
+// Windows, where syscall.ECONNRESET is another number. No other system uses
+// this number.
+const connResetOnWindows = syscall.Errno(10054)
+
+// awaitAnswer waits briefly for the answer to a message, and returns why the
+// other side refused the message. A node with wire.FeatureAck acknowledges the
+// message. Another node closes the stream after it has read the message. A node
+// without a free slot answers "busy".
+//
+// writeErr is the error of writing the message. awaitAnswer returns it if the
+// answer gives no other reason. id is the ID of the message, or 0 if the other
+// side does not acknowledge messages. If id is 0 and writeErr is nil,
+// awaitAnswer waits only for a node that is near.
+func (c *conn) awaitAnswer(writeErr error, id uint64) error {
+	wait := refusalWait
+	if id != 0 {
+		wait += 2 * c.connectTime
+	} else if writeErr == nil && c.connectTime > nearby {
+		return nil
+	}
+	if errors.Is(writeErr, os.ErrDeadlineExceeded) {
+		return writeErr
+	}
+	c.setReadDeadline(earlier(c.deadline, time.Now().Add(wait)))
+	kind, err := c.next()
+	switch {
+	case err == nil && kind == wire.TypeError:
+		return c.readError()
+	case err == nil && kind == wire.TypeAck && writeErr == nil:
+		c.acked = c.in.Ack(&c.ack) == nil && id != 0 && c.ack.SeqNo == uint32(id)
+		return nil
+	case writeErr != nil || c.received > 0: // the answer gives no reason
+		return writeErr
+	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, connResetOnWindows):
+		return fmt.Errorf("the other side closed the stream before it had read the message: %w", err)
+	}
+	if isAlert(err) {
+		return err
+	}
+	c.closedByPeer = errors.Is(err, io.EOF)
+	return nil
 }

@@ -30,12 +30,6 @@ const (
 	// MaxPushPulls is the number of push/pulls of other nodes that are answered
 	// at the same time, as in hashicorp/memberlist.
 	MaxPushPulls = 127
-	// BusyTimeout is how long a "busy" answer may take.
-	BusyTimeout = time.Second
-	// maxBusyReads is the number of streams that are read after they were
-	// answered with "busy". Further streams are closed at once. So a flood
-	// holds only a quarter more sockets than MaxStreams.
-	maxBusyReads = 256
 )
 
 // longAgo is a deadline that ends a read or write at once.
@@ -150,9 +144,9 @@ type Server struct {
 	exceeding chan struct{}                   // an element if a message is read although Backlog is full
 	requested [swim.NumPurposes]chan struct{} // by purpose; an element if such a push/pull is in progress
 
-	features features  // of other nodes
-	idle     idleConns // to other nodes
-	accepted accepted  // IDs of received user messages
+	features   features   // of other nodes
+	idle       idleConns  // to other nodes
+	duplicates duplicates // IDs of received user messages
 
 	watched  sync.Map // the net.Conn of each watch stream that this node has opened, by sequence number
 	watchers watchers
@@ -209,7 +203,7 @@ func (s *Server) accept(conn net.Conn) {
 	p := NewProgress(conn)
 	if !s.StreamSlots.Enter(p) {
 		s.Metrics.Drop("stream", "too many")
-		s.refuse(conn)
+		s.answerBusy(conn)
 		return
 	}
 	release := func() { s.StreamSlots.Leave(p) }
@@ -230,7 +224,7 @@ func (s *Server) Serve(conn net.Conn, p *Progress, release func()) {
 	c.setDeadline(c.deadline)
 	c.overLimit, c.leaveSource = s.sources.enter(conn.RemoteAddr())
 	if c.overLimit {
-		c.setReadDeadline(time.Now().Add(BusyTimeout)) // for the first byte: see conn.Read
+		c.setReadDeadline(time.Now().Add(BusyTimeout)) // only for the first byte, which extends it
 	}
 	c.run(c.serve())
 }
@@ -242,7 +236,7 @@ func (c *conn) finish(err error) {
 	defer c.end()
 	defer c.leaveSource()
 	if c.lastID != 0 {
-		s.accepted.end(c.lastID)
+		s.duplicates.end(c.lastID)
 	}
 	if err == nil {
 		return
@@ -250,10 +244,10 @@ func (c *conn) finish(err error) {
 	if c.progress.isEvicted() {
 		err = errEvicted
 	}
-	c.releaseSlot() // already now, because refuse may take up to BusyTimeout
+	c.releaseSlot() // already now, because answerBusy may take up to BusyTimeout
 	s.reportFailure(c, err)
 	if !c.answered && overloaded(err) {
-		c.refuse()
+		c.answerBusy()
 	}
 }
 

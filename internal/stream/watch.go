@@ -23,17 +23,17 @@ import (
 )
 
 const (
-	// MaxWatchers limits the watch streams that other nodes have opened. Two are
-	// usual, but there are more while the members disagree about the cluster.
-	// Beyond the limit, the oldest gets a goodbye.
+	// MaxWatchers limits the watch streams that other nodes have opened. Two
+	// are usual, but there are more while the members disagree about the
+	// cluster. Beyond the limit, the oldest gets a goodbye.
 	MaxWatchers = 32
 	// maxWatchTime is the time after which a watcher is taken to have vanished.
 	// It would have replaced its stream by then.
 	maxWatchTime = 2 * swim.WatchLifetime
 )
 
-// RunWatch opens a watch stream that the swim.Machine has requested, and reports
-// to it when the stream opens and ends. It blocks until then.
+// RunWatch opens a watch stream that the swim.Machine has requested, and
+// reports to it when the stream opens and ends. It blocks until then.
 func (s *Server) RunWatch(w swim.Watch) {
 	end := s.watch(w)
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.WatchEnded(now, w.Seq, end) })
@@ -77,9 +77,9 @@ func (s *Server) Unwatch(seq uint32) {
 	}
 }
 
-// becomeIdle prepares a watch stream to wait until the deadline. TCP must send no
-// keepalives on it: a firewall that rejects all packets for a moment would answer
-// one with a reset, and so imitate a crash.
+// becomeIdle prepares a watch stream to wait until the deadline. TCP must send
+// no keepalives on it: a firewall that rejects all packets for a moment would
+// answer one with a reset, and so imitate a crash.
 func (c *conn) becomeIdle(deadline time.Time) {
 	c.releaseMemory()
 	c.setReadDeadline(deadline)
@@ -97,8 +97,8 @@ func (c *conn) becomeIdle(deadline time.Time) {
 func (c *conn) answerWatch(seq uint32) error {
 	s, w := c.server, newWatcher(c.conn)
 	c.becomeIdle(time.Now().Add(maxWatchTime))
-	// The watcher is added before the machine is asked. So a node that leaves at
-	// this moment either says goodbye, or does not agree.
+	// The watcher is added before the machine is asked. So a node that leaves
+	// at this moment either says goodbye, or does not agree.
 	ack := wire.Ack{SeqNo: seq, Watch: s.watchers.add(w)}
 	defer s.watchers.remove(w)
 	s.Engine.View(func(m *swim.Machine) { ack.Watch = ack.Watch && m.Watchable() })
@@ -122,15 +122,16 @@ type watcher struct {
 
 func newWatcher(conn net.Conn) *watcher {
 	return &watcher{sayGoodbye: sync.OnceFunc(func() {
-		// The buffer of an idle stream has room. After an error, nobody listens.
+		// The buffer of an idle stream has room. After an error, nobody
+		// listens.
 		_ = conn.SetWriteDeadline(time.Now().Add(ackTimeout))
 		_, _ = conn.Write([]byte{wire.Goodbye})
 		_ = conn.SetReadDeadline(longAgo)
 	})}
 }
 
-// watchers are the watch streams that other nodes have opened. The zero value is
-// empty.
+// watchers are the watch streams that other nodes have opened. The zero value
+// is empty.
 type watchers struct {
 	mu     sync.Mutex // no other lock is taken while it is held
 	list   []*watcher // the oldest first

@@ -11,32 +11,33 @@ import "time"
 //  3. It answers none of many direct and indirect pings for some round trips,
 //     while another member, the witness, answers this node.
 //
-// If a fact is missing, the ask goes on like a probe, and may begin a suspicion.
+// If a fact is missing, the ask goes on like a probe, and may begin a
+// suspicion.
 //
 // A process that restarts after a crash may join nobody, as a seed does. While
-// it was listed, probes found it, and the members merged with whatever cluster it
-// had begun. So for restartIntervals its watchers ping its address, and all
+// it was listed, probes found it, and the members merged with whatever cluster
+// it had begun. So for restartIntervals its watchers ping its address, and all
 // members trust it as if it were listed.
 const (
-	// A check has checkBursts bursts, each with pingsPerBurst direct pings and an
-	// indirect one. If 30 % of all packets are lost, a living member misses all of
-	// them once in 10^8 checks, and with 50 % once in 1,700.
+	// A check has checkBursts bursts, each with pingsPerBurst direct pings and
+	// an indirect one. If 30 % of all packets are lost, a living member misses
+	// all of them once in 10^8 checks, and with 50 % once in 1,700.
 	checkBursts   = 8
 	pingsPerBurst = 3
-	// So there are carefulFactor times as many bursts after signs of loss, or of a
-	// slow member.
+	// So there are carefulFactor times as many bursts after signs of loss, or
+	// of a slow member.
 	carefulFactor = 3
-	// The bursts are ProbeTimeout/burstGapParts apart, which is 8 ms in a LAN. They
-	// are at least minBurstGap apart, because a busy host delays a process by some
-	// tens of milliseconds.
+	// The bursts are ProbeTimeout/burstGapParts apart, which is 8 ms in a LAN.
+	// They are at least minBurstGap apart, because a busy host delays a process
+	// by some tens of milliseconds.
 	burstGapParts = 64
 	minBurstGap   = 7 * time.Millisecond
 
 	// restartIntervals is about as long as hashicorp/memberlist lists a member
 	// after a crash, in probe intervals.
 	restartIntervals = 10
-	// restartPings is the number of pings that a watcher sends to the address in
-	// each of these intervals. Probes would reach it about once.
+	// restartPings is the number of pings that a watcher sends to the address
+	// in each of these intervals. Probes would reach it about once.
 	restartPings = 2
 )
 

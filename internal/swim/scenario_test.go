@@ -130,6 +130,9 @@ func (s *scenario) do(line string) {
 func (s *scenario) start(w *command) {
 	s.m = newTestMachine(s.TB, func(p *Params) {
 		p.ProbeByStream = w.has("stream")
+		if w.has("watches") {
+			p.Watches = WatchToDeclare
+		}
 		if w.has("classic") { // only SWIM and Lifeguard
 			p.Without = NonPaperRules
 		}
@@ -285,8 +288,12 @@ func (s *scenario) doPacket(w *command) bool {
 			SeqNo: w.number(2), Node: w.word(1), Target: target.Addr().AsSlice(), Port: target.Port(), Nack: w.has("nack"),
 			SourceAddr: stated, SourcePort: port, SourceNode: w.set["by"],
 		})
-	case "ack":
-		m.Ack(m.now, &wire.Ack{SeqNo: w.number(1)})
+	case "ack": // ack 7 [watch]: it agrees to a watch
+		m.Ack(m.now, &wire.Ack{SeqNo: w.number(1), Watch: w.has("watch")})
+	case "watch-opened":
+		m.WatchOpened(m.now, w.number(1))
+	case "watch-ended": // watch-ended 7 broken|goodbye
+		m.WatchEnded(m.now, w.number(1), map[string]WatchEnd{"broken": WatchBroken, "goodbye": WatchClosed}[w.word(2)])
 	case "nack":
 		m.Nack(m.now, &wire.Nack{SeqNo: w.number(1)})
 	case "stream-pinged": // stream-pinged 7 yes|no|refused: the outcome of stream ping 7
@@ -333,6 +340,12 @@ func (s *scenario) write(out *Output) {
 			text += " (no broadcasts)"
 		}
 		add("→ %s  %s", peerText(p.To.Peer), text)
+	}
+	for _, w := range out.Watches {
+		add("→ %s  watch stream %d", peerText(w.Peer), w.Seq)
+	}
+	for _, seq := range out.Unwatches {
+		add("close watch stream %d", seq)
 	}
 	for _, k := range out.StreamPings {
 		add("→ %s  stream ping %d, until %s", peerText(k.Peer), k.Seq, s.sinceStart(k.Until))
@@ -392,6 +405,9 @@ func messageText(t testing.TB, msg []byte) string {
 		var x wire.Ping
 		err = x.Decode(body)
 		text = fmt.Sprintf("ping %d", x.SeqNo)
+		if x.Watch {
+			text += " watch?"
+		}
 	case wire.TypeIndirectPing:
 		var x wire.IndirectPing
 		err = x.Decode(body)
@@ -419,6 +435,9 @@ func messageText(t testing.TB, msg []byte) string {
 		var x wire.Dead
 		err = x.Decode(body)
 		text = fmt.Sprintf("dead %s@%d from %s", x.Node, x.Incarnation, x.From)
+		if x.Crashed {
+			text += ", crashed"
+		}
 	}
 	if err != nil || text == "" {
 		t.Fatalf("message %x: %v", msg, err)

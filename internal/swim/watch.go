@@ -9,9 +9,9 @@ import (
 )
 
 // Watches. When a process ends, its kernel closes its connections at once. So
-// each node keeps an idle stream to the next two members on a ring, which orders
-// the members by a hash of their names. If such a stream ends without a goodbye,
-// the node checks whether the member has crashed: see crash.go.
+// each node keeps an idle stream to the next two members on a ring, which
+// orders the members by a hash of their names. If such a stream ends without a
+// goodbye, the node checks whether the member has crashed: see crash.go.
 //
 //	unwatched ──▶ offered ──ack with Watch──▶ opening ──ack──▶ watched
 //	    ▲            │                           │              │   │
@@ -30,8 +30,8 @@ const (
 	// that never agree to one ping per ten probes.
 	numNeighbors  = 12
 	maxOfferPause = 120 // in probe intervals
-	// A node makes an offer 1/offerDelayParts of a probe interval after a change
-	// of its neighbors. By then, gossip has introduced a new member.
+	// A node makes an offer 1/offerDelayParts of a probe interval after a
+	// change of its neighbors. By then, gossip has introduced a new member.
 	offerDelayParts = 10
 	// WatchLifetime is the time after which a watch stream is replaced. Nothing
 	// is sent on it, and firewalls forget an idle connection after four minutes

@@ -128,7 +128,8 @@ func (m *Machine) adjustWatches() {
 	m.timers.set(&w.timer, w, next)
 }
 
-// unwatch ends the stream or the ask of a neighbor. An offer may follow at once.
+// unwatch ends the stream or the ask of a neighbor. An offer may follow at
+// once.
 func (m *Machine) unwatch(n *neighbor) {
 	switch n.state {
 	case opening, watched:
@@ -150,8 +151,8 @@ func (m *Machine) offerWatch(n *neighbor) {
 	m.timers.set(&a.timer, a, m.clock.now.after(m.params.ProbeTimeout).after(a.extra))
 }
 
-// offerAnswered opens the stream to a neighbor, if it has agreed. at is when its
-// ack has arrived.
+// offerAnswered opens the stream to a neighbor, if it has agreed. at is when
+// its ack has arrived.
 func (m *Machine) offerAnswered(a *ask, at instant) {
 	n := m.watches.bySeq(a.seq)
 	if a.watchable {
@@ -163,7 +164,8 @@ func (m *Machine) offerAnswered(a *ask, at instant) {
 	m.adjustWatches()
 }
 
-// offerAgainLater is called when an ask of a neighbor has ended without a watch.
+// offerAgainLater is called when an ask of a neighbor has ended without a
+// watch.
 func (m *Machine) offerAgainLater(a *ask) {
 	m.watches.bySeq(a.seq).retry(m.clock.now, m.params.unit())
 	m.adjustWatches()

@@ -32,8 +32,8 @@ func crashBenchmarks() (all []benchmark) {
 	return all
 }
 
-// ringNeighbors returns the numbers of nodes that follow each other on the ring of
-// this library, so that each watches the next one.
+// ringNeighbors returns the numbers of nodes that follow each other on the ring
+// of this library, so that each watches the next one.
 func ringNeighbors(nodes, count int) []int {
 	ring := lastStarted(nodes, nodes)
 	slices.SortFunc(ring, func(a, b int) int { return cmp.Compare(hashing.String(nameOf(a)), hashing.String(nameOf(b))) })
@@ -52,8 +52,9 @@ func lastStarted(nodes, count int) (numbers []int) {
 // broadcasts about the joins have ended.
 const crashSettleTime = 3 * time.Second
 
-// killProcesses starts a cluster, and kills the processes with the given numbers
-// at once. It returns how long it takes until all others know of all of them.
+// killProcesses starts a cluster, and kills the processes with the given
+// numbers at once. It returns how long it takes until all others know of all of
+// them.
 func killProcesses(library harness.Kind, count int, victims []int) (time.Duration, error) {
 	nodes, stop, err := startCluster(count, Setup{Library: library, Compress: true, Departures: true})
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 const (
 	// resetStreams resets its connections to the other nodes.
 	resetStreams = "ss -K state established dst %[1]s or dst %[2]s\n"
-	// beginRules adds an empty chain for incoming packets, and endRules removes it.
+	// beginRules adds an empty chain for incoming packets, and endRules removes
+	// it.
 	beginRules = "nft add table ip f; nft add chain ip f in '{ type filter hook input priority 0; }'\n"
 	endRules   = "nft delete table ip f\n"
 	// The rules of a firewall.

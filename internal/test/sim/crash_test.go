@@ -53,8 +53,8 @@ func TestCrashOfAThirdIsNoSlowerWithWatches(t *testing.T) {
 
 // The simulator does not count the headers of TCP: see watchStreamBytes.
 func TestWatchesAddLittleIdleTraffic(t *testing.T) {
-	// watchStreamBytes is a stream ping with the packets that open and close its
-	// connection, and headerBytes are those of IP and UDP.
+	// watchStreamBytes is a stream ping with the packets that open and close
+	// its connection, and headerBytes are those of IP and UDP.
 	const watchStreamBytes, headerBytes = 700, 28
 	idleBytes := func(mode swim.WatchMode) (bytes int) {
 		s := watchedCluster(t, 1, 10, mode)

@@ -17,8 +17,8 @@ type watch struct {
 	end           swim.WatchEnd // how the peer has ended it
 }
 
-// endRetry is the time after which the end of a stream is sent again if it cannot
-// be delivered.
+// endRetry is the time after which the end of a stream is sent again if it
+// cannot be delivered.
 const endRetry = time.Second
 
 // applyWatches opens and ends the watch streams that the machine has requested.
@@ -37,8 +37,8 @@ func (n *Node) applyWatches(out *swim.Output) {
 	}
 }
 
-// acceptWatch returns the watch that a stream begins, or nil if the node does not
-// agree.
+// acceptWatch returns the watch that a stream begins, or nil if the node does
+// not agree.
 func (n *Node) acceptWatch(x *stream) *watch {
 	if !n.machine.Watchable() {
 		return nil
@@ -48,7 +48,8 @@ func (n *Node) acceptWatch(x *stream) *watch {
 	return w
 }
 
-// watchAnswered passes the result of the ping that begins a watch to the dialer.
+// watchAnswered passes the result of the ping that begins a watch to the
+// dialer.
 func (x *stream) watchAnswered(s *Sim, ok bool) {
 	n, w := x.dialer, x.watch
 	switch {

@@ -1,5 +1,7 @@
 package stream
 
+// This file receives user messages. A stream stays open for further ones.
+
 import (
 	"time"
 
@@ -23,6 +25,39 @@ const (
 // sender reads each acknowledgement before it sends the next message, so the
 // buffer of the connection has room.
 const ackTimeout = 100 * time.Millisecond
+
+// receiveUser reads a user message and passes it to the application. If the
+// application does not keep up, the message is read more slowly, so that its
+// sender has to wait.
+func (c *conn) receiveUser() error {
+	s, app := c.server, c.server.App()
+	if app == nil {
+		s.Undelivered()
+	}
+	head, err := c.in.UserHeader()
+	if err != nil {
+		return err
+	}
+	c.userMessage = true
+	if err := c.reserve(0); err != nil { // waits if the backlog is full
+		return err
+	}
+	body, err := c.in.UserBytes(head.UserMsgLen)
+	c.userMessage = false
+	if err != nil {
+		return err
+	}
+	if head.ID != 0 && !s.duplicates.add(head.ID, c.lastID) { // this node has received the message before
+		c.acknowledge(head.ID)
+		return nil
+	}
+	c.detach(delivery{data: body, app: app, place: s.Inbox.Reserve()}) // later events wait for this message
+	if head.ID != 0 {
+		c.lastID = head.ID
+		c.acknowledge(head.ID)
+	}
+	return nil
+}
 
 // acknowledge acknowledges a user message. The stream stays open for the next
 // one. If the acknowledgement cannot be sent, the stream ends without an error,
@@ -74,8 +109,8 @@ func (c *conn) deliverInTime() bool {
 	return true
 }
 
-// A goroutineSwitch passes a stream to another goroutine when its timer fires. Until
-// then it can be used for any number of messages.
+// A goroutineSwitch passes a stream to another goroutine when its timer fires.
+// Until then it can be used for any number of messages.
 type goroutineSwitch struct {
 	timer     *time.Timer
 	delivered chan struct{} // becomes conn.delivered
@@ -98,7 +133,7 @@ func (c *conn) scheduleSwitch() goroutineSwitch {
 }
 
 // nextReader prepares c.in for the next message. It reuses the buffer if the
-// application does not have a part of it: see detach.
+// application has got a copy of the last message, and no part of the buffer.
 func (c *conn) nextReader() {
 	in, size := c.in, 0
 	if c.copied {

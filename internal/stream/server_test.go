@@ -27,10 +27,7 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// One key of each valid length. Each is a repeated letter.
-var (
-	keyA = bytes.Repeat([]byte("A"), 16)
-)
+var keyA = bytes.Repeat([]byte("A"), 16)
 
 // The DialTimeout of a custom transport does not return. SendReliable and
 // push/pulls must end after TCPTimeout nevertheless. If too many dials are in
