@@ -55,6 +55,7 @@ type reconnects struct {
 	from       instant     // when the current interval began
 	percent    int         // its length, in percent of reconnectInterval
 	connecting string      // name of the member that has answered, during the push/pull with it; or ""
+	minority   bool        // this node is on the smaller side of a partition
 	keys       []*wire.Key // the result of Params.Keys in the previous interval
 }
 
@@ -67,6 +68,15 @@ func reconnectInterval(probeInterval time.Duration, members int) time.Duration {
 	}
 	members = max(1, members)
 	return multiply(multiply(base, min(members, reconnectFew), 1), max(members, reconnectMany), reconnectMany)
+}
+
+// interval is reconnectInterval, but half as long on the smaller side of a
+// partition, which makes up for the pings that the larger side leaves out.
+func (rs *reconnects) interval(probeInterval time.Duration, members int) time.Duration {
+	if rs.minority {
+		return reconnectInterval(probeInterval, members) / 2
+	}
+	return reconnectInterval(probeInterval, members)
 }
 
 // due returns the time of the next ping. If the timer is set already, only the
@@ -152,12 +162,10 @@ func (rs *records) markSplit(now instant) {
 	}
 }
 
-// pingsPerInterval returns how many failed members are pinged at once by a node
-// whose cluster has so many living members. The smaller side of a partition
-// also sends the pings that the larger one leaves out. Members that may be
-// forged do not raise the number.
-func (rs *records) pingsPerInterval(living int) int {
-	failed, split := 0, 0
+// countSearches returns the number of failed members, and how many of them may
+// be behind a partition. Members that may be forged do not count, so that they
+// cannot raise the number of pings.
+func (rs *records) countSearches() (failed, split int) {
 	for s := range rs.searches {
 		if s.mayBeForged {
 			continue
@@ -167,12 +175,12 @@ func (rs *records) pingsPerInterval(living int) int {
 			split++
 		}
 	}
-	pings := 1 + failed/failedPerPing
-	if split > living {
-		pings *= 2
-	}
-	return min(pings, maxPings)
+	return failed, split
 }
+
+// pingsPerInterval returns how many of so many failed members are pinged at
+// once.
+func pingsPerInterval(failed int) int { return min(1+failed/failedPerPing, maxPings) }
 
 // chooseFailed returns a failed member to ping, or nil if there is none or this
 // ping is left out. fullPace is as for search.share. The choice is random, so

@@ -51,7 +51,7 @@ func (m *Machine) scheduleReconnects() {
 		return
 	}
 	rs := &m.reconnects
-	interval := reconnectInterval(m.params.ProbeInterval, m.table.present)
+	interval := rs.interval(m.params.ProbeInterval, m.table.present)
 	m.timers.set(&rs.timer, rs, rs.due(m.clock.now, interval, m.rand))
 }
 
@@ -61,8 +61,10 @@ func (m *Machine) searchFailed() {
 	now, living := m.clock.now, max(1, m.table.present)
 	m.records.dropExpired(now)
 	m.restartSearchesForNewKeys()
-	fullPace := reconnectInterval(m.params.ProbeInterval, living) / time.Duration(living)
-	for n := m.records.pingsPerInterval(living); n > 0 && m.reconnects.connecting == ""; n-- {
+	failed, split := m.records.countSearches()
+	m.reconnects.minority = split > living
+	fullPace := m.reconnects.interval(m.params.ProbeInterval, living) / time.Duration(living)
+	for n := pingsPerInterval(failed); n > 0 && m.reconnects.connecting == ""; n-- {
 		switch r := m.records.chooseFailed(now, fullPace, m.rand); {
 		case r == nil:
 		case slices.ContainsFunc(m.table.order, func(x *member) bool { return isAlive(x) && x.Addr == r.Addr }):
