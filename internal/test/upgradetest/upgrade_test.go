@@ -52,7 +52,7 @@ func upgradeAndBack(t *testing.T, old, current string) {
 		c.start(old, name)
 	}
 	c.await(c.members["a"], map[string]string{"b": "ready", "c": "ready"}, "call ready")
-	c.owners = c.members["a"].do(ownersCommand)
+	c.awaitOwners()
 	for _, program := range []string{current, old} {
 		for _, name := range names {
 			c.replace(program, name)
@@ -247,6 +247,20 @@ func (c *cluster) verify() {
 		c.await(m, all, "own")
 		c.await(m, all, "heard")
 		c.await(m, c.owners, ownersCommand)
+	}
+}
+
+// awaitOwners waits until all members select the same owners, and records these.
+// At first, one may not know yet that another one serves.
+func (c *cluster) awaitOwners() {
+	for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		c.owners = c.members["a"].do(ownersCommand)
+		if !slices.ContainsFunc(names, func(name string) bool { return !maps.Equal(c.members[name].do(ownersCommand), c.owners) }) {
+			return
+		}
+		if c.t.Failed() || time.Since(begun) > patience {
+			c.t.Fatal("the members select different owners")
+		}
 	}
 }
 
