@@ -10,6 +10,10 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
+// meantFor is the space of a first digest that holds Message.MeantFor. No member
+// can open it, so version 0.2.0 ignores that digest.
+var meantFor = entries.Ref{ID: originID}
+
 // Encode returns the bytes of a message, beginning with Prefix.
 func Encode(m *Message) []byte {
 	const usualHead = 64
@@ -30,6 +34,9 @@ func Encode(m *Message) []byte {
 		b = binary.LittleEndian.AppendUint64(appendAge(b, m.Age), m.Sum)
 	case Digests:
 		b = appendAge(b, m.Age)
+		if m.MeantFor != 0 {
+			b = appendDigest(b, Digest{Space: meantFor, State: Absent, Sum: m.MeantFor})
+		}
 		for _, d := range m.Digests {
 			b = appendDigest(b, d)
 		}
@@ -60,6 +67,9 @@ func Decode(b []byte) (m Message, err error) {
 		m.Age, m.Sum = r.age(), r.uint64()
 	case Digests:
 		m.Age, m.Digests = r.age(), r.digests()
+		if len(m.Digests) > 0 && m.Digests[0].Space == meantFor {
+			m.MeantFor, m.Digests = m.Digests[0].Sum, m.Digests[1:]
+		}
 	case Buckets, Hashes, Want:
 		m.Space = r.ref()
 		r.step(&m)

@@ -50,6 +50,7 @@ func randomMessage(random *rand.Rand) Message {
 	case Summary:
 		m.Age, m.Sum = age, random.Uint64()
 	case Digests:
+		m.MeantFor = random.Uint64N(2)
 		m.Age, m.Digests = age, []Digest{{Space: space, State: Fetching, Sum: random.Uint64()}}
 	case Buckets:
 		m.Space, m.Buckets = space, numbers(1<<random.IntN(5))

@@ -32,6 +32,9 @@
 // digests, hashes and processes 8, in little-endian order. All other numbers
 // are varints.
 //
+// The first of the digests may name the process of the receiver: see
+// Message.MeantFor.
+//
 // The kinds 1 to 7 are those of version 0.1.0: see older.go. Package cluster
 // uses 8, 9, and those from 32 on.
 //

@@ -63,6 +63,7 @@ type Message struct {
 	Age       Age               // Summary, Digests
 	Sum       uint64            // Summary: one digest of all spaces that both members have
 	Digests   []Digest          // Digests
+	MeantFor  uint64            // Digests: the process that the sender takes the receiver for, or 0
 	Space     entries.Ref       // Buckets, Hashes, Want
 	Buckets   []uint64          // Buckets: the digests of 2^k buckets
 	Selection entries.Selection // Hashes: the buckets that differ

@@ -293,3 +293,20 @@ func TestHashesForPreviousProcess(t *testing.T) {
 	g.settle(1)
 	g.wantEqual()
 }
+
+// Digests can reach the next process, too. They show what their sender had before
+// that process began, and it may have more by now.
+func TestDigestsForPreviousProcess(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	g.members[0].sendDigests(format.Route{To: "m1"}, 0, digestsOf(g.spaces[:1]))
+	late := g.members[0].Take().Messages[0].Msg
+	g.unnoticed(0, func() { g.put(0, "k", "v") })
+	m := g.create(1)
+	g.join(1, nil)
+	g.must(m.Receive(g.time(1), late[len(Prefix):]))
+	if m.HasData(g.spaces[1]) {
+		t.Error("the member counts as complete without the key")
+	}
+	g.settle(1)
+	g.want("k", "v")
+}

@@ -84,6 +84,12 @@ func (m *Member) sendDigests(to format.Route, f format.Flags, list []format.Dige
 // If the sender wants a reply, the next step is left to it.
 func (m *Member) receiveDigests(msg *format.Message) {
 	wantsReply := msg.Flags.Has(format.WantsReply)
+	// The digests may be meant for a previous process, because a stream is tried
+	// again after a reset. The sender may have more entries by now.
+	isCurrent := msg.MeantFor == 0 || msg.MeantFor == m.Process
+	if !isCurrent {
+		m.sendAnnouncement(msg.Back().Plain())
+	}
 	reply := make([]format.Digest, len(msg.Digests))
 	for i, theirs := range msg.Digests {
 		sp := m.resolve(theirs.Space)
@@ -91,7 +97,10 @@ func (m *Member) receiveDigests(msg *format.Message) {
 			reply[i] = format.Digest{Space: theirs.Space, State: format.Absent}
 			continue
 		}
-		differs := m.compareDigest(sp, msg.From, theirs)
+		differs, hasAll := m.compareDigest(sp, msg.From, theirs)
+		if hasAll && isCurrent {
+			m.finishFetchFrom(sp, msg.From, theirs.State == format.Complete)
+		}
 		if !wantsReply {
 			m.continueComparison(sp, msg.Back(), theirs.State, differs)
 		}
@@ -118,28 +127,27 @@ func (m *Member) confirmEqual(sp *Space, name string) {
 	m.handovers.NoteEqual(m.now, sp.handover, name)
 }
 
-// compareDigest learns from the digest of another member, and reports whether
-// their entries should be compared.
-func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (differs bool) {
+// compareDigest learns from the digest of another member. It reports whether
+// their entries should be compared, or whether this member has all that the
+// other one can offer.
+func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (differs, hasAll bool) {
 	if theirs.State == format.Absent || theirs.State == format.Outdated {
-		m.finishFetchFrom(sp, from, false)
-		return false
+		return false, true
 	}
 	m.noteShared(sp)
 	m.noteForgotten(sp, theirs.Forgotten)
 	if sp.State == format.Outdated {
 		if theirs.State != format.Complete { // it may lack the current entries
-			return false
+			return false, false
 		}
 		m.discard(sp)
 	}
 	if sp.Digest() != theirs.Sum {
 		m.compareSoon(sp)
-		return true
+		return true, false
 	}
 	m.confirmEqual(sp, from)
-	m.finishFetchFrom(sp, from, theirs.State == format.Complete)
-	return false
+	return false, true
 }
 
 // comparer returns the comparer, ready for a step.

@@ -87,6 +87,9 @@ func (m *Member) send(msg format.Message) {
 		m.older.send(msg)
 		return
 	}
+	if p := m.roster.Alive[msg.To]; p != nil {
+		msg.MeantFor = p.Process
+	}
 	m.post(&msg, format.Encode(&msg))
 }
 
