@@ -203,12 +203,11 @@ func (e *explorer) appendInputs(actions []action, s *state, i uint8) []action {
 }
 
 // hasNewsArrived is the one assumption about the speed of news: when a member
-// stops waiting, it has heard of all others, and the observers have heard of
-// it.
+// stops waiting, it has heard of all others. It may have missed what they have
+// done since their start.
 func (e *explorer) hasNewsArrived(s *state, i int) bool {
 	for j := range e.lives {
-		observes := e.phase(j, s.knows[j][j]) == observing
-		if s.knows[i][j] < s.knows[j][j] || observes && s.knows[j][i] < s.knows[i][i] {
+		if s.knows[i][j] == 0 && s.knows[j][j] > 0 {
 			return false
 		}
 	}

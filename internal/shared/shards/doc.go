@@ -6,8 +6,8 @@
 // Each member that has opened the shards computes the owner of each shard from
 // its own list of members, its view (assignment.go). Views differ while news
 // spreads, so this is only a wish. One rule decides. It is about the
-// participants: all members except the observers, which have never been ready
-// to run a shard.
+// participants: all members except the observers, which have never offered to
+// run a shard.
 //
 //	A member starts a shard only after it has claimed the shard, and then every
 //	other participant has reported the same participants, and that it neither
@@ -29,7 +29,7 @@
 // Three additions cover what the rule does not:
 //
 //   - A group of new members waits before its first shard, so that the cluster
-//     can find it if there is one (settle.go).
+//     can find it if there is one. Then it asks the observers, too (settle.go).
 //   - With voters, a member runs shards only while it has a lease (lease.go).
 //   - Epochs order the owners of a shard (epoch.go). When two groups merge, the
 //     owner continues with the highest one (notice.go).

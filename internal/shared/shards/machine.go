@@ -244,8 +244,8 @@ func (m *Machine) Next() (at time.Duration, ok bool) {
 	if !m.runs.Empty() {
 		at = m.tickAt
 	}
-	if !m.settled && !m.newcomer.observes {
-		at = min(at, m.newcomer.dueAt())
+	if !m.settled {
+		at = min(at, m.newcomer.next(m.now))
 	}
 	if m.mustAsk() {
 		at = min(at, m.askTimer.at)
@@ -275,7 +275,7 @@ func (m *Machine) begin(t Time) {
 	case !m.lease.isConfirmed(m.now):
 		m.abandon(LeaseEnded)
 	}
-	if m.newcomer.isDue(m.now) {
+	if m.settlesWithoutRound() {
 		m.settle()
 	}
 }

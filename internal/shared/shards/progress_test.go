@@ -56,6 +56,26 @@ func TestObserversHoldUpNothing(t *testing.T) {
 	}
 }
 
+// The first worker needs the reports of the observers. It waits for those that
+// are dead when it asks, but not for those that fail later.
+func TestObserversHoldUpTheFirstWorkerOnce(t *testing.T) {
+	const detection = 5 * time.Second
+	for seed := range seeds() {
+		w := newWorld(seed, 16)
+		observer := w.start("g0", 0, asObserver)
+		w.every(time.Second+w.upTo(3*time.Second), time.Minute, func() {
+			w.crash(observer, detection)
+			observer = w.start(fmt.Sprint("g", w.serial), 0, asObserver)
+		})
+		w.sleep(10 * time.Second)
+		w.start("worker", 0)
+		w.sleep(SettleIntervals*time.Second + detection + 2*time.Second)
+		if err := w.checkAlways(); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
 // An older member counts the observers, so they must report while it is there.
 func TestObserversTakePartForOlderMembers(t *testing.T) {
 	w := newWorld(1, 16)

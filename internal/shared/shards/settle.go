@@ -1,20 +1,25 @@
 package shards
 
-import "time"
+import (
+	"maps"
+	"time"
+)
 
 // A new participant may be a restarted seed that the cluster has not found yet,
 // or have joined one. Its view then lacks the members that run the shards, and
-// a round would prove nothing. So it must settle first, in one of three ways:
+// a round would prove nothing. It may also have missed the news that an
+// observer has become a participant. So it must settle first, in one of three
+// ways:
 //
 //   - It has the same view as a participant that has settled.
-//   - It has been a participant for SettleIntervals. By then, it is assumed to
-//     have heard of the others, and the observers of it.
-//   - It has been a member for that time, and concludes a round that includes
-//     the observers. So the first members need not wait again if they call Run
-//     late. They may do so at the same moment, and still regard each other as
-//     observers.
+//   - It has been a member for SettleIntervals, and concludes a round that
+//     includes the observers. By then, it is assumed to have heard of all
+//     members. The observers confirm that they still observe, and that they
+//     know it as a participant.
+//   - It has been a participant for that time, and no observer could surprise
+//     it: it lists none, or voters make sure that each round has all holders.
 //
-// An observer never settles. Shards start without its report, so nothing makes
+// An observer never settles. Shards move without its report, so nothing makes
 // sure that it knows who runs them.
 
 // SettleIntervals is the number of probe intervals after which a new member
@@ -25,7 +30,7 @@ const SettleIntervals = 5
 // newcomer is the state of a member that has not settled.
 type newcomer struct {
 	foundAt  time.Duration // when the other members have found it; never before Start
-	knownAt  time.Duration // when they know that it is no observer
+	knownAt  time.Duration // when it has been a participant for SettleIntervals
 	observes bool          // it is an observer
 
 	// missesOne means that a participant has gone from its view. That one may
@@ -33,14 +38,34 @@ type newcomer struct {
 	missesOne bool
 }
 
-// isDue reports whether the member has waited long enough to settle.
-func (n *newcomer) isDue(now time.Duration) bool { return !n.observes && now >= n.dueAt() }
-
-func (n *newcomer) dueAt() time.Duration { return max(n.foundAt, n.knownAt) }
+// hasWaited reports whether it has been a participant for SettleIntervals.
+func (n *newcomer) hasWaited(now time.Duration) bool {
+	return !n.observes && now >= max(n.foundAt, n.knownAt)
+}
 
 // mayAskAll reports whether a round that includes the observers settles it.
 func (n *newcomer) mayAskAll(now time.Duration) bool {
-	return !n.observes && now >= n.foundAt && !n.missesOne
+	if n.missesOne {
+		return n.hasWaited(now)
+	}
+	return !n.observes && now >= n.foundAt
+}
+
+// next returns when the next of its waits ends, or never.
+func (n *newcomer) next(now time.Duration) time.Duration {
+	switch {
+	case n.observes || n.hasWaited(now):
+		return never
+	case now < n.foundAt:
+		return n.foundAt
+	}
+	return n.knownAt
+}
+
+// settlesWithoutRound reports whether waiting was enough to settle.
+func (m *Machine) settlesWithoutRound() bool {
+	skipsObservers := len(m.participants) < len(m.members)
+	return m.newcomer.hasWaited(m.now) && (!skipsObservers || m.lease.hasVoters())
 }
 
 // settleTime returns SettleIntervals as a duration.
@@ -49,7 +74,12 @@ func (m *Machine) settleTime() time.Duration { return SettleIntervals * m.opts.P
 // updateNewcomer is called when the members of a member that has not settled
 // have changed.
 func (m *Machine) updateNewcomer(before view) {
-	m.round = nil // it includes the observers, which the hash does not cover
+	if m.round != nil {
+		// The round goes on if only observers come and go, or a series of
+		// their failures would hold it up. One that has come asks this member
+		// before it starts a shard.
+		maps.DeleteFunc(m.round.missing, func(name string, _ bool) bool { return m.members.find(name) == nil })
+	}
 	if m.members.hasLost(before) {
 		m.newcomer.missesOne = true
 	}

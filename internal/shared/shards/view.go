@@ -15,7 +15,7 @@ type Member struct {
 	Count   int    // its number of shards
 	Method  Method // how it wants shards to be assigned
 
-	// Observer means that the process has never been ready to run shards. It
+	// Observer means that the process has never offered to run shards. It
 	// only wants to know their owners, or is a voter. Once false, it stays so.
 	Observer bool
 
