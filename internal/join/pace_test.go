@@ -82,3 +82,16 @@ func TestStrangersAreBounded(t *testing.T) {
 		t.Errorf("%d strangers after the old ones have ended", len(all))
 	}
 }
+
+func TestLastingStrangerIsSparedForLong(t *testing.T) {
+	all, now := make(strangers), time.Now()
+	all.add(seedAt, now, 3)
+	all.add(seedAt, now.Add(time.Minute), 3)
+	if all.spares(seedAt, now.Add(6*time.Minute)) {
+		t.Error("a seed whose label was wrong for a minute is not tried again soon")
+	}
+	all.add(seedAt, now.Add(mistakeTime), 3)
+	if !all.spares(seedAt, now.Add(mistakeTime+maxSpared)) {
+		t.Error("a node that has refused for long is tried again within an hour")
+	}
+}

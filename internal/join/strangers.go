@@ -11,6 +11,9 @@ const (
 	// maxSpared is the longest mean time between two attempts of a cluster at
 	// the address of a stranger. Its problem lasts 5 minutes after each.
 	maxSpared = time.Hour
+	// mistakeTime is the time in which a wrong label or key of a seed is usually
+	// corrected. A node that refuses for longer is there to stay.
+	mistakeTime = 10 * time.Minute
 	// maxSharing is the number of members that are assumed to have the same
 	// seed. There may be more, but also only one.
 	maxSharing = 10
@@ -22,7 +25,8 @@ const (
 // strangers are the addresses at which a node has refused this one, or was
 // refused. It usually belongs to another cluster, which has got the address of a
 // former member, and logs a warning for each attempt. So the members together
-// spare an address for about as long as the stranger has been there.
+// spare an address for about as long as the stranger has been there, and
+// after mistakeTime for maxSpared.
 type strangers map[netip.AddrPort]sparing
 
 // sparing is the time in which the loop leaves an address out.
@@ -43,7 +47,11 @@ func (all strangers) add(addr netip.AddrPort, now time.Time, members int) {
 	if !known {
 		s.first = now
 	}
-	mean := min(now.Sub(s.first), maxSpared) * time.Duration(min(members, maxSharing))
+	spared := now.Sub(s.first)
+	if spared >= mistakeTime {
+		spared = maxSpared
+	}
+	mean := spared * time.Duration(min(members, maxSharing))
 	s.until = now.Add(mean/2 + rand.N(mean+1))
 	all[addr] = s
 }
