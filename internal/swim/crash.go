@@ -19,19 +19,19 @@ import "time"
 // it had begun. So for restartIntervals its watchers ping its address, and all
 // members trust it as if it were listed.
 const (
-	// A check has checkBursts bursts, each with pingsPerBurst direct pings and
+	// A check has checkAttempts attempts, each with pingsPerAttempt direct pings and
 	// an indirect one. If 30 % of all packets are lost, a living member misses
 	// all of them once in 10^8 checks, and with 50 % once in 1,700.
-	checkBursts   = 8
-	pingsPerBurst = 3
-	// So there are carefulFactor times as many bursts after signs of loss, or
+	checkAttempts   = 8
+	pingsPerAttempt = 3
+	// So there are carefulFactor times as many attempts after signs of loss, or
 	// of a slow member.
 	carefulFactor = 3
-	// The bursts are ProbeTimeout/burstGapParts apart, which is 8 ms in a LAN.
-	// They are at least minBurstGap apart, because a busy host delays a process
+	// The attempts are ProbeTimeout/attemptGapParts apart, which is 8 ms in a LAN.
+	// They are at least minAttemptGap apart, because a busy host delays a process
 	// by some tens of milliseconds.
-	burstGapParts = 64
-	minBurstGap   = 7 * time.Millisecond
+	attemptGapParts = 64
+	minAttemptGap   = 7 * time.Millisecond
 
 	// restartIntervals is about as long as hashicorp/memberlist lists a member
 	// after a crash, in probe intervals.
@@ -44,8 +44,8 @@ const (
 // crashCheck is the progress of the pings to a member whose watch stream has
 // ended.
 type crashCheck struct {
-	bursts    int           // that remain
-	gap       time.Duration // between two bursts
+	attempts  int           // that remain
+	gap       time.Duration // between two attempts
 	dialing   bool          // a stream ping is in progress
 	witnessed bool          // another member has answered since the check began
 }
@@ -54,9 +54,9 @@ type crashCheck struct {
 // lasts for at least four round trips. careful is true after signs of loss, or
 // that the member is slow.
 func newCrashCheck(probeTimeout, rtt time.Duration, careful bool) *crashCheck {
-	c := &crashCheck{bursts: checkBursts, gap: max(minBurstGap, probeTimeout/burstGapParts, rtt/2)}
+	c := &crashCheck{attempts: checkAttempts, gap: max(minAttemptGap, probeTimeout/attemptGapParts, rtt/2)}
 	if careful {
-		c.bursts *= carefulFactor
+		c.attempts *= carefulFactor
 	}
 	return c
 }

@@ -15,15 +15,15 @@ func (m *Machine) beginCrashCheck(n *neighbor) {
 	a := m.asks.add(pingCrashed, x, x.Identity, m.params.searchTime())
 	a.phase, a.crash = repeating, newCrashCheck(m.params.ProbeTimeout, rtt, careful)
 	n.state, n.seq = checked, a.seq
-	m.sendBurst(a)
+	m.sendAttempt(a)
 }
 
-// continueCrashCheck sends the next burst of pings. After the last one it
+// continueCrashCheck sends the pings of the next attempt. After the last one it
 // decides, or continues like a probe.
 func (m *Machine) continueCrashCheck(a *ask) {
 	switch {
-	case a.crash.bursts > 0:
-		m.sendBurst(a)
+	case a.crash.attempts > 0:
+		m.sendAttempt(a)
 	case a.refused && m.packetsPass(a):
 		m.asks.end(a)
 		m.concludeCrash(a)
@@ -32,12 +32,12 @@ func (m *Machine) continueCrashCheck(a *ask) {
 	}
 }
 
-// sendBurst asks the member once in all ways. The stream ping is repeated,
+// sendAttempt asks the member once in all ways. The stream ping is repeated,
 // because a process that is ending may accept a last connection.
-func (m *Machine) sendBurst(a *ask) {
+func (m *Machine) sendAttempt(a *ask) {
 	c := a.crash
-	c.bursts--
-	for range pingsPerBurst {
+	c.attempts--
+	for range pingsPerAttempt {
 		m.asks.pingNeighbor(a)
 	}
 	if !a.refused && !c.dialing {
