@@ -18,9 +18,10 @@ import (
 
 const (
 	// pingsAtOnce is the maximum number of members that are pinged at the
-	// same time.
+	// same time. Their acks fit into the usual receive buffer of a socket.
 	pingsAtOnce = 256
-	// pingWait is how long a member in a list may take to answer a ping.
+	// pingWait is how long a member in a list may take to answer a ping: more
+	// than a round trip between continents, but the list appears soon.
 	pingWait = time.Second
 	// maxExamined is the maximum number of members whose cause is looked for.
 	// Each of them sends its whole table.
@@ -84,10 +85,10 @@ func (r *request) cause(ctx context.Context, m *row) string {
 		if addr, _ := netip.ParseAddrPort(m.Address); addr.Addr().IsLoopback() && !r.isLocal() {
 			return "it advertises a loopback address, which only its own host reaches"
 		}
-		sentence := unreachable(err)
+		sentence := dialHint(err)
 		return strings.ToLower(sentence[:1]) + strings.TrimSuffix(sentence[1:], ".")
 	}
-	ctx, cancel := r.check(ctx)
+	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	nodes, err := memberlist.FetchMembers(ctx, r.conf, m.Address)
 	isMember := func(n *memberlist.Node) bool {

@@ -24,7 +24,7 @@ func explain(ctx context.Context, r *request) error {
 		return err
 	}
 	if !r.json {
-		defer r.advise()
+		defer r.recommendPage()
 		return printLines(r.out, body)
 	}
 	text, events, _ := strings.Cut(body, "\n\n")
@@ -36,9 +36,9 @@ func explain(ctx context.Context, r *request) error {
 }
 
 // explanation returns the text of the route "explain", or a substitute if the
-// first argument is the address of a node. HOST and HOST:PORT may also mean a page
-// at the root of a server. A node must not get a request for that page: it would
-// report a sender with a wrong label or key.
+// first argument is the address of a node. HOST and HOST:PORT may also mean a
+// page at the root of a server. A node must not get a request for that page: it
+// would report a sender with a wrong label or key.
 func (r *request) explanation(ctx context.Context, member string) (string, error) {
 	if r.page != nil {
 		return r.explainOnPage(ctx, member)
@@ -68,7 +68,7 @@ func (r *request) explainOnPage(ctx context.Context, member string) (string, err
 			return "", err
 		}
 	}
-	if _, err := r.page.look(ctx); err != nil {
+	if _, err := r.page.view(ctx); err != nil {
 		return "", err
 	}
 	return r.page.explain(ctx, member)
@@ -77,7 +77,7 @@ func (r *request) explainOnPage(ctx context.Context, member string) (string, err
 // examineMember explains the state of a member from the port of a node.
 func (r *request) examineMember(ctx context.Context, member string) (string, error) {
 	r.page = nil
-	v, err := r.lookAtNode(ctx)
+	v, err := r.viewAtPort(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -15,8 +15,8 @@ import (
 // newKeySize selects AES-256.
 const newKeySize = 32
 
-// keygen creates a random key, in base64. It prints the key, or stores it in the
-// file that its argument names.
+// keygen creates a random key, in base64. It prints the key, or stores it in
+// the file that its argument names.
 func keygen(_ context.Context, r *request) error {
 	key := make([]byte, newKeySize)
 	_, _ = rand.Read(key) // never returns an error

@@ -33,9 +33,9 @@ type keyChange struct {
 	gone []string // for rotate: members that will not return
 }
 
-// keys lists or changes the encryption keys of all members, which must use package
-// cluster. For that, it joins the cluster for a moment. The arguments are the
-// address of a member and those of parseKeyChange.
+// keys lists or changes the encryption keys of all members, which must use
+// package cluster. For that, it joins the cluster for a moment. The arguments
+// are the address of a member and those of parseKeyChange.
 func keys(ctx context.Context, r *request) error {
 	if r.conf.Keyring == nil {
 		return errors.New("the flag -key-file with the current key of the cluster is missing")
@@ -51,13 +51,13 @@ func keys(ctx context.Context, r *request) error {
 	defer node.Close()
 	results, err := r.changeKeys(ctx, node, change)
 	if err != nil {
-		err = withHint(err, r.keysHint(ctx, node, err))
+		err = withHint(err, r.keyChangeHint(ctx, node, err))
 	}
 	return errors.Join(err, printKeys(r, results, node.Self().Name))
 }
 
-// parseKeyChange reads the kind of a change, the file with its key, and for rotate
-// the names of members. Without arguments, the keys are listed.
+// parseKeyChange reads the kind of a change, the file with its key, and for
+// rotate the names of members. Without arguments, the keys are listed.
 func parseKeyChange(args []string) (change keyChange, err error) {
 	if len(args) == 0 {
 		return keyChange{kind: cluster.ListKeys}, nil
@@ -109,8 +109,8 @@ func (r *request) changeKeys(ctx context.Context, node *cluster.Node, change key
 	return node.RotateKey(ctx, change.key, change.gone...)
 }
 
-// checkGone returns an error if a member that is said to be gone has answered, or
-// if a name is that of a file: rotate would ignore both.
+// checkGone returns an error if a member that is said to be gone has answered,
+// or if a name is that of a file: rotate would ignore both.
 func checkGone(listed []cluster.KeyResult, gone []string) error {
 	for _, name := range gone {
 		i := slices.IndexFunc(listed, func(r cluster.KeyResult) bool { return r.Member == name })
@@ -124,9 +124,9 @@ func checkGone(listed []cluster.KeyResult, gone []string) error {
 	return nil
 }
 
-// adoptKeys gives this program the keys of a member. It is a member itself, so each
-// change applies to it, too, and would fail for a key that -key-file lacks or that
-// it lists first.
+// adoptKeys gives this program the keys of a member. It is a member itself, so
+// each change applies to it, too, and would fail for a key that -key-file lacks
+// or that it lists first.
 func adoptKeys(own *memberlist.Keyring, listed []cluster.KeyResult, self string) error {
 	i := slices.IndexFunc(listed, func(r cluster.KeyResult) bool { return r.Member != self && len(r.Keys) > 0 })
 	if i < 0 {
@@ -140,9 +140,10 @@ func adoptKeys(own *memberlist.Keyring, listed []cluster.KeyResult, self string)
 	return own.UseKey(listed[i].Keys[0])
 }
 
-// keysHint explains why members have not answered this program, although one has
-// accepted its connection. It returns "" for errors that need no explanation.
-func (r *request) keysHint(ctx context.Context, node *cluster.Node, failed error) string {
+// keyChangeHint explains why members have not answered this program, although
+// one has accepted its connection. It returns "" for errors that need no
+// explanation.
+func (r *request) keyChangeHint(ctx context.Context, node *cluster.Node, failed error) string {
 	list := node.Memberlist()
 	silent := errors.Is(failed, cluster.ErrNoHandler) || errors.Is(failed, cluster.ErrNoResponse)
 	switch {
@@ -167,7 +168,7 @@ func (r *request) isUDPBlocked(ctx context.Context) bool {
 	}
 	p, err := r.pinger()
 	if err == nil {
-		_, err = p.ping(ctx, addr, "", min(r.timeout, maxCheckTime))
+		_, err = p.ping(ctx, addr, "", min(r.timeout, maxDiagnosisTime))
 	}
 	return errors.Is(err, errNoAnswer) && ctx.Err() == nil
 }
@@ -205,8 +206,8 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 	return node, node.Start(ctx)
 }
 
-// localAddr returns the address from which this host reaches the members, or "".
-// It may differ from the one that reaches the seed, such as "localhost".
+// localAddr returns the address from which this host reaches the members, or
+// "". It may differ from the one that reaches the seed, such as "localhost".
 func localAddr(members []*memberlist.Node) (addr string) {
 	for _, m := range members {
 		conn, err := net.Dial("udp", m.Address()) // only selects the route
@@ -230,8 +231,8 @@ type memberKeys struct {
 	Error string   `json:"error,omitempty"`
 }
 
-// printKeys prints the result of each member except this program, whose result is
-// of no interest.
+// printKeys prints the result of each member except this program, whose result
+// is of no interest.
 func printKeys(r *request, results []cluster.KeyResult, self string) error {
 	members := []memberKeys{}
 	for _, result := range results {

@@ -18,7 +18,7 @@ import (
 // members prints the members that a node knows. Its problems go to the standard
 // error, so that scripts read only members.
 func members(ctx context.Context, r *request) error {
-	v, err := r.lookClosely(ctx)
+	v, err := r.viewWithCauses(ctx)
 	if err == nil && r.near != "" {
 		err = r.sortByDistance(ctx, v)
 	}
@@ -34,12 +34,13 @@ func members(ctx context.Context, r *request) error {
 		fmt.Fprintln(r.notes)
 		printProblems(r.notes, v.problems)
 	}
-	r.advise()
+	r.recommendPage()
 	return err
 }
 
-// advise tells a person who has asked the port of a node what a page would add.
-func (r *request) advise() {
+// recommendPage tells a person who has asked the port of a node what a page
+// would add.
+func (r *request) recommendPage() {
 	if r.page == nil && !r.json {
 		fmt.Fprint(r.notes, "\n", pageAdvice)
 	}
@@ -103,7 +104,7 @@ func tagsText(tags map[string]string) string {
 
 // problems prints the problems on a status page.
 func problems(ctx context.Context, r *request) error {
-	v, err := r.look(ctx)
+	v, err := r.view(ctx)
 	switch {
 	case err != nil:
 		return err

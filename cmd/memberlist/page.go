@@ -20,6 +20,7 @@ import (
 )
 
 // maxPage is the maximum number of bytes that are read from a status page.
+// It leaves several KiB for each of 10,000 members.
 const maxPage = 64 << 20
 
 // errNoPage means that an HTTP server has answered, but not as a status page.
@@ -104,15 +105,15 @@ func (p *page) close() {
 	}
 }
 
-// look returns the members and problems on the page. The ways before the first
+// view returns the members and problems on the page. The ways before the first
 // one that works are not tried again.
-func (p *page) look(ctx context.Context) (*view, error) {
+func (p *page) view(ctx context.Context) (*view, error) {
 	var errs []error
 	for i, w := range p.ways {
 		if w.inPath && len(errs) > 0 && !errors.Is(errs[len(errs)-1], errNoPage) {
 			continue // no HTTP server has answered
 		}
-		v, err := p.lookBy(ctx, w)
+		v, err := p.viewBy(ctx, w)
 		if err == nil {
 			p.ways = p.ways[i:]
 			return v, nil
@@ -121,7 +122,8 @@ func (p *page) look(ctx context.Context) (*view, error) {
 			errs = append(errs, err)
 		}
 	}
-	// Only the last error is wrapped: a proxy answers even if there is no server.
+	// Only the last error is wrapped: a proxy answers even if there is no
+	// server.
 	last := errs[len(errs)-1]
 	if len(errs) > 1 {
 		last = fmt.Errorf("%v\nwithout the proxy: %w", errs[0], last)
@@ -129,7 +131,7 @@ func (p *page) look(ctx context.Context) (*view, error) {
 	return nil, withHint(last, pageHint(last))
 }
 
-func (p *page) lookBy(ctx context.Context, w way) (*view, error) {
+func (p *page) viewBy(ctx context.Context, w way) (*view, error) {
 	body, err := p.getBy(ctx, w, "json", nil)
 	var data pageData
 	if err == nil && (json.Unmarshal(body, &data) != nil || data.Node == nil || data.Members == nil) {
@@ -141,7 +143,7 @@ func (p *page) lookBy(ctx context.Context, w way) (*view, error) {
 	return data.view(), err
 }
 
-// explain returns the text about a member. look must have succeeded before.
+// explain returns the text about a member. view must have succeeded before.
 func (p *page) explain(ctx context.Context, member string) (string, error) {
 	body, err := p.getBy(ctx, p.ways[0], "explain", map[string]string{"member": member})
 	return string(body), err
@@ -179,9 +181,11 @@ func (w way) locate(page url.URL, route string, parameters map[string]string) st
 	for name, value := range parameters {
 		query.Set(name, value)
 	}
-	if query.Set("get", route); w.inPath {
+	if w.inPath {
 		query.Del("get")
 		page = *page.JoinPath(route)
+	} else {
+		query.Set("get", route)
 	}
 	page.RawQuery, page.Fragment = query.Encode(), ""
 	return page.String()
@@ -213,7 +217,7 @@ func pageHint(err error) string {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "If the certificate of the page has a private authority, add -tls-ca FILE."
 	case isUnreachable(err):
-		return unreachable(err)
+		return dialHint(err)
 	case isTimeout(err):
 		return "There is no answer: the host is down or cut off, or the process is paused."
 	case isAlert(err):
@@ -239,7 +243,8 @@ func (f tlsFiles) config() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("-tls-ca: %w", err)
 		}
-		if conf.RootCAs, err = certs.Authorities(file); err != nil {
+		conf.RootCAs, err = certs.Authorities(file)
+		if err != nil {
 			return nil, fmt.Errorf("-tls-ca: %w", err)
 		}
 	}

@@ -157,7 +157,7 @@ func TestHTTPSKeepsOneConnection(t *testing.T) {
 	}
 	defer p.close()
 	for range 20 {
-		if _, err := p.look(t.Context()); err != nil {
+		if _, err := p.view(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -175,7 +175,7 @@ func TestDirectWayAfterProxyHasWorked(t *testing.T) {
 	p.addWays(nil, nil)
 	defer p.close()
 	for _, when := range []string{"with the proxy", "after the end of the proxy"} {
-		if _, err := p.look(t.Context()); err != nil {
+		if _, err := p.view(t.Context()); err != nil {
 			t.Errorf("%s: %v", when, err)
 		}
 		proxy.Close()

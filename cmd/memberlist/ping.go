@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"strings"
@@ -23,10 +24,10 @@ import (
 // that a lost packet is no failure.
 const pingsPerWait = 4
 
-// filler is the source node in a ping. It makes the ping longer than its ack,
-// which may contain a payload. Without encryption, a node does not send an ack
-// that is longer than the ping: see SECURITY.md.
-var filler = strings.Repeat("-", 512)
+// pingPadding is the source node in a ping. It makes the ping longer than its
+// ack, which may contain a payload. Without encryption, a node does not send an
+// ack that is longer than the ping: see SECURITY.md.
+var pingPadding = strings.Repeat("-", 512)
 
 // errNoAnswer means that a node did not answer a ping in time.
 var errNoAnswer = errors.New("no answer")
@@ -68,7 +69,7 @@ func (r *request) pingHint(ctx context.Context, name string, failed error) strin
 		return "Over TCP: " + err.Error()
 	}
 	if addr, _, _ := r.hostPort(); name != "" {
-		if _, err := r.pings.ping(ctx, addr, "", min(r.timeout, maxCheckTime)); err == nil {
+		if _, err := r.pings.ping(ctx, addr, "", min(r.timeout, maxDiagnosisTime)); err == nil {
 			return "The node has another name."
 		}
 	}
@@ -105,7 +106,7 @@ func (r *request) pinger() (*pinger, error) {
 		return r.pings, nil
 	}
 	keys, err := wireKeys(r.conf.Keyring)
-	if err = errors.Join(err, r.openTransport()); err != nil {
+	if err := errors.Join(err, r.openTransport()); err != nil {
 		return nil, err
 	}
 	p := &pinger{frame: wire.Frame{Label: r.conf.Label, SealVersion: 1}, keys: keys, waiting: make(map[uint32]sentPing)}
@@ -133,7 +134,8 @@ func (p *pinger) useSocket(conn *net.UDPConn) (stop func()) {
 		return err
 	}
 	go func() {
-		for buf := make([]byte, 64<<10); ; {
+		buf := make([]byte, math.MaxUint16) // the longest datagram
+		for {
 			n, err := conn.Read(buf)
 			if errors.Is(err, net.ErrClosed) {
 				return
@@ -234,7 +236,7 @@ func (p *pinger) sendPing(to netip.AddrPort, name string, answered chan<- answer
 	var nonce wire.Nonce
 	_, _ = rand.Read(nonce[:])               // never returns an error
 	seq := binary.BigEndian.Uint32(nonce[:]) // as good a random number as any
-	msg := wire.Ping{SeqNo: seq, Node: name, SourceNode: filler}
+	msg := wire.Ping{SeqNo: seq, Node: name, SourceNode: pingPadding}
 	packet, err := p.frame.AppendPacket(nil, &nonce, [][]byte{msg.Append(nil)})
 	if err == nil {
 		p.mu.Lock()

@@ -32,8 +32,8 @@ type row struct {
 	// The fields below come only from a status page.
 	Code   string            `json:"code,omitempty"` // of the cause
 	Zone   string            `json:"zone,omitempty"`
-	Status string            `json:"status,omitempty"` // see cluster.Member
-	Check  string            `json:"check,omitempty"`
+	Status string            `json:"status,omitempty"` // a cluster.Status, such as "draining"
+	Check  string            `json:"check,omitempty"`  // the error of its health check
 	Tags   map[string]string `json:"tags,omitempty"`
 }
 
@@ -84,15 +84,9 @@ func (d *pageData) view() *view {
 	return v
 }
 
-// look returns what the node in the first argument knows.
-func (r *request) look(ctx context.Context) (v *view, err error) {
-	if r.page != nil {
-		v, err = r.page.look(ctx)
-	} else if v, err = r.lookAtNode(ctx); errors.Is(err, errHTTP) && r.openPage() == nil {
-		if onPage, noPage := r.page.look(ctx); noPage == nil { // the page is at the root of the server
-			v, err = onPage, nil
-		}
-	}
+// view returns what the node in the first argument knows.
+func (r *request) view(ctx context.Context) (*view, error) {
+	v, err := r.viewAtPortOrPage(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +99,24 @@ func (r *request) look(ctx context.Context) (v *view, err error) {
 	return v, nil
 }
 
-func (r *request) lookAtNode(ctx context.Context) (*view, error) {
+// viewAtPortOrPage asks the page, if there is one, and otherwise the port. If
+// an HTTP server answers there, a page may be at its root.
+func (r *request) viewAtPortOrPage(ctx context.Context) (*view, error) {
+	if r.page != nil {
+		return r.page.view(ctx)
+	}
+	v, err := r.viewAtPort(ctx)
+	if !errors.Is(err, errHTTP) || r.openPage() != nil {
+		return v, err
+	}
+	if onPage, pageErr := r.page.view(ctx); pageErr == nil {
+		return onPage, nil
+	}
+	return nil, err
+}
+
+// viewAtPort asks the node at its own port.
+func (r *request) viewAtPort(ctx context.Context) (*view, error) {
 	nodes, err := r.fetch(ctx)
 	v := &view{rows: []row{}}
 	for _, n := range nodes {
@@ -114,9 +125,10 @@ func (r *request) lookAtNode(ctx context.Context) (*view, error) {
 	return v, err
 }
 
-// lookClosely returns the selected members with the causes of their failures.
-func (r *request) lookClosely(ctx context.Context) (*view, error) {
-	v, err := r.look(ctx)
+// viewWithCauses returns the selected members with the causes of their
+// failures.
+func (r *request) viewWithCauses(ctx context.Context) (*view, error) {
+	v, err := r.view(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -135,10 +147,12 @@ func (r *request) lookClosely(ctx context.Context) (*view, error) {
 		return v, nil
 	}
 	forEach(unexplained, func(m *row) { _, _ = r.page.explain(ctx, m.Name) })
-	if v, err = r.look(ctx); err == nil {
-		v.rows = r.filter.apply(v.rows)
+	v, err = r.view(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return v, err
+	v.rows = r.filter.apply(v.rows)
+	return v, nil
 }
 
 // hasFailed reports whether a member is suspected or dead.

@@ -8,7 +8,8 @@ import (
 	"github.com/memberlist/memberlist/internal/text"
 )
 
-// watchPeriod is how long watch waits before it asks the node again.
+// watchPeriod is how long watch waits before it asks the node again. It is the
+// usual probe interval, so states hardly change faster.
 const watchPeriod = time.Second
 
 // watch prints the members and problems that a node knows, and then each change
@@ -17,7 +18,7 @@ const watchPeriod = time.Second
 func watch(ctx context.Context, r *request) error {
 	var last *view // nil before the first answer
 	for failed := false; ; {
-		v, err := r.look(ctx)
+		v, err := r.view(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -38,8 +39,8 @@ func watch(ctx context.Context, r *request) error {
 	}
 }
 
-// change is a line in the output of the command watch: a member, a problem or an
-// error.
+// change is a line in the output of the command watch: a member, a problem or
+// an error.
 type change struct {
 	Time    time.Time `json:"time"`
 	Name    string    `json:"name,omitempty"`
@@ -87,7 +88,9 @@ func changedRows(last, rows []row) (changed []row) {
 	}
 	for _, m := range rows {
 		old := before[m.Name]
-		if old.State != m.State || old.Status != m.Status || old.Address != m.Address || m.hasFailed() && old.Cause == "" && m.Cause != "" {
+		differs := old.State != m.State || old.Status != m.Status || old.Address != m.Address
+		isExplained := m.hasFailed() && old.Cause == "" && m.Cause != ""
+		if differs || isExplained {
 			changed = append(changed, m)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/memberlist/memberlist/tcptransport"
 )
 
-// maxCheckTime is the longest wait for a check that looks for the cause of an
-// error.
-const maxCheckTime = 2 * time.Second
+// maxDiagnosisTime is the longest wait for one attempt to find the cause of an
+// error. Several follow each other, after the user has waited for -timeout.
+const maxDiagnosisTime = 2 * time.Second
 
 // newTransport returns the transport of a member that uses package
 // tcptransport. It is bound to all addresses, so that the system chooses the
@@ -70,12 +70,12 @@ func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
 	case err == nil, ctx.Err() != nil, invalid != nil, errors.As(err, new(*memberlist.RemoteError)):
 		return nodes, err
 	case isUnreachable(err):
-		return nil, withHint(err, unreachable(err))
-	case keyHint(err) != "" && !r.speaksHTTP(ctx, addr):
-		return nil, withHint(err, keyHint(err))
+		return nil, withHint(err, dialHint(err))
+	case keyFileHint(err) != "" && !r.speaksHTTP(ctx, addr):
+		return nil, withHint(err, keyFileHint(err))
 	}
 	if failed := r.connect(ctx, addr); failed != nil {
-		return nil, withHint(err, unreachable(failed))
+		return nil, withHint(err, dialHint(failed))
 	}
 	if r.speaksHTTP(ctx, addr) {
 		return nil, fmt.Errorf("%s %w. If it serves a status page, pass the URL of the page: http://%[1]s/…", addr, errHTTP)
@@ -83,9 +83,9 @@ func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
 	return nil, withHint(err, r.flagHint(ctx, addr, err))
 }
 
-// keyHint explains an answer that the keys of this program do not open. It
+// keyFileHint explains an answer that the keys of this program do not open. It
 // returns "" for other errors.
-func keyHint(err error) string {
+func keyFileHint(err error) string {
 	var invalid *wire.Error
 	switch {
 	case errors.Is(err, wire.ErrNoKeys):
@@ -111,9 +111,9 @@ func (r *request) flagHint(ctx context.Context, addr string, failed error) strin
 		return "The node refuses the certificate of -tls-cert."
 	case isTimeout(failed):
 		return "Its host accepts connections, but the process does not answer: it is paused or overloaded, or it is no node."
-	case !secure && r.conf.Transport != nil && r.answers(ctx, nil):
+	case !secure && r.conf.Transport != nil && r.answersOver(ctx, nil):
 		return "The node does not use package tcptransport: omit -tcp and the flags for TLS."
-	case !secure && (r.conf.Transport == nil || r.tls.given()) && r.answersOverTCP(ctx):
+	case !secure && (r.conf.Transport == nil || r.tls.given()) && r.usesTCPTransport(ctx):
 		return "The node uses package tcptransport without TLS: pass -tcp, and no flags for TLS."
 	case r.conf.Label == "":
 		return "The node closes the connection, as it does for another label: add -label LABEL."
@@ -121,14 +121,14 @@ func (r *request) flagHint(ctx context.Context, addr string, failed error) strin
 	return "The node closes the connection, as it does for another label: is -label right?"
 }
 
-// check returns the context of a check.
-func (r *request) check(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, min(r.timeout, maxCheckTime))
+// diagnosisContext limits one attempt to find the cause of an error.
+func (r *request) diagnosisContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, min(r.timeout, maxDiagnosisTime))
 }
 
 // connect opens a TCP connection, and closes it without sending anything.
 func (r *request) connect(ctx context.Context, addr string) error {
-	ctx, cancel := r.check(ctx)
+	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -137,30 +137,30 @@ func (r *request) connect(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// answers reports whether the node answers over another transport.
-func (r *request) answers(ctx context.Context, transport memberlist.Transport) bool {
-	ctx, cancel := r.check(ctx)
+// answersOver reports whether the node answers over another transport.
+func (r *request) answersOver(ctx context.Context, transport memberlist.Transport) bool {
+	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	conf := *r.conf
 	conf.Transport = transport
 	_, err := memberlist.FetchMembers(ctx, &conf, r.args[0])
-	return err == nil || keyHint(err) != ""
+	return err == nil || keyFileHint(err) != ""
 }
 
-// answersOverTCP reports whether the node uses tcptransport without TLS.
-func (r *request) answersOverTCP(ctx context.Context) bool {
+// usesTCPTransport reports whether the node uses tcptransport without TLS.
+func (r *request) usesTCPTransport(ctx context.Context) bool {
 	transport, err := newTransport(tlsFiles{})
 	if err != nil {
 		return false
 	}
 	defer transport.Shutdown()
-	return r.answers(ctx, transport)
+	return r.answersOver(ctx, transport)
 }
 
 // speaksHTTP reports whether there is an HTTP server at an address. It uses no
 // proxy, which would answer itself (RFC 9110, section 15.6.3).
 func (r *request) speaksHTTP(ctx context.Context, addr string) bool {
-	ctx, cancel := r.check(ctx)
+	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "http://"+addr+"/", nil)
 	if err != nil {
@@ -176,7 +176,7 @@ func (r *request) speaksHTTP(ctx context.Context, addr string) bool {
 // speaksTLS reports whether there is a TLS server at an address. It does not
 // verify the server, because it sends nothing to it.
 func (r *request) speaksTLS(ctx context.Context, addr string) bool {
-	ctx, cancel := r.check(ctx)
+	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext(ctx, "tcp", addr)
 	if err == nil {
@@ -203,8 +203,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &network) && network.Timeout()
 }
 
-// unreachable explains why no connection was established, as a sentence.
-func unreachable(err error) string {
+// dialHint explains why no connection was established, as a sentence.
+func dialHint(err error) string {
 	switch {
 	case errors.As(err, new(*net.DNSError)):
 		return "The host name was not found. For the URL of a status page, begin with http://."
