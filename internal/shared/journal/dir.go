@@ -18,7 +18,7 @@ var errNoRoom = fmt.Errorf("%w", syscall.ENOSPC)
 type dir struct {
 	fs   FS
 	path string
-	kept func(path string) // see Options.Kept
+	kept func(path string) // is called for each file that keepCopy creates
 }
 
 func (d dir) join(name string) string { return filepath.Join(d.path, name) }
@@ -65,10 +65,11 @@ func (d dir) create(name string, size int64, fill func(File) error) (err error) 
 	if err != nil {
 		return err
 	}
-	if err = fill(file); err == nil {
+	err = fill(file)
+	if err == nil {
 		err = file.Sync()
 	}
-	if err = errors.Join(err, file.Close()); err != nil {
+	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
 	return d.fs.Rename(temporary, d.join(name))
@@ -84,9 +85,10 @@ func (d dir) copy(name string, content *io.SectionReader) error {
 	})
 }
 
-// keep stores a copy of something that is about to be removed. The name of the
-// copy ends with a hash of the content, so that another attempt adds no file.
-func (d dir) keep(prefix string, content *io.SectionReader) error {
+// keepCopy stores a copy of something that is about to be removed. The name of
+// the copy ends with a hash of the content, so that another attempt adds no
+// file.
+func (d dir) keepCopy(prefix string, content *io.SectionReader) error {
 	hash := sha256.New()
 	err := eachPart(content, func(part []byte, _ int64) error {
 		_, err := hash.Write(part)
@@ -128,8 +130,8 @@ func readUpTo(file File, limit int) ([]byte, error) {
 	return content, nil
 }
 
-// eachPart calls f for the parts of a content, which may not fit into the memory
-// as a whole. A part is valid only during the call.
+// eachPart calls f for the parts of a content, which may not fit into the
+// memory as a whole. A part is valid only during the call.
 func eachPart(content *io.SectionReader, f func(part []byte, offset int64) error) error {
 	buffer := make([]byte, min(content.Size(), partSize))
 	for offset := int64(0); offset < content.Size(); offset += partSize {
@@ -144,7 +146,7 @@ func eachPart(content *io.SectionReader, f func(part []byte, offset int64) error
 	return nil
 }
 
-// inMemory returns bytes as a content for keep and copy.
+// inMemory returns bytes as a content for keepCopy and copy.
 func inMemory(b []byte) *io.SectionReader {
 	return io.NewSectionReader(bytes.NewReader(b), 0, int64(len(b)))
 }

@@ -13,10 +13,10 @@
 //	data               the records
 //	names              a record with the name of each map; may be missing
 //	lock               empty; locked while a process uses the folder
-//	discarded-HASH     see Changes.Discarded
+//	discarded-HASH     records that were removed without the user's request
 //	data.removed-HASH  bytes that were in data, but belong to no complete write
 //	                   of this folder; likewise for names
-//	others             see Folder.WriteFile
+//	others             small files of the caller: see Folder.WriteFile
 //	*.new              a file that is not complete yet
 //
 // See format.go for the format of the first two, and of discarded records.

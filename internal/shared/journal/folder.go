@@ -29,7 +29,8 @@ type Changes struct {
 	Names     []string // of maps, which records identify only by a hash
 	Discarded [][]byte // records of what Records remove without the user's request; they get a file of their own
 	Erased    bool     // Records remove something that should not stay on the disk
-	// Incomplete is true if Records lack changes, so the file must be rewritten.
+	// Incomplete is true if Records lack changes, so the file must be
+	// rewritten.
 	Incomplete bool
 }
 
@@ -48,7 +49,7 @@ type Folder struct {
 	source Source
 	dir    dir
 	lock   Lock // nil while it could not be taken again
-	data   journal
+	data   recordFile
 	names  nameFile
 
 	pending  Changes // taken from source, but not stored yet
@@ -56,7 +57,8 @@ type Folder struct {
 }
 
 // Open opens a folder, and creates it if necessary. It calls read for each
-// record, and changes no file. Until Close, no other process can open the folder.
+// record, and changes no file. Until Close, no other process can open the
+// folder.
 func Open(o Options, read func(record []byte) error) (*Folder, error) {
 	path, err := filepath.Abs(o.Dir) // the working directory may change
 	if err != nil {
@@ -68,11 +70,12 @@ func Open(o Options, read func(record []byte) error) (*Folder, error) {
 			return nil, err
 		}
 	}
-	f := &Folder{source: o.Source, dir: d, data: journal{dir: d, name: "data"}, names: newNameFile(d)}
+	f := &Folder{source: o.Source, dir: d, data: recordFile{dir: d, name: "data"}, names: newNameFile(d)}
 	if err := f.holdLock(); err != nil {
 		return nil, err
 	}
-	if err = f.data.load(read); err == nil {
+	err = f.data.load(read)
+	if err == nil {
 		err = f.names.load(f.data.complete)
 	}
 	if err != nil {
@@ -121,20 +124,20 @@ func (f *Folder) Save() error {
 }
 
 // appendChanges appends the changes of the source to the file. While earlier
-// ones cannot be stored, it leaves them in the source, which has only the latest
-// of each key.
+// ones cannot be stored, it leaves them in the source, which has only the
+// latest of each key.
 func (f *Folder) appendChanges() error {
 	if len(f.pending.Records) > 0 {
 		if err := f.appendPending(); err != nil {
 			return err
 		}
 	}
-	f.take()
+	f.takeChanges()
 	return f.appendPending()
 }
 
-// take adds the changes of the source to f.pending, and returns them.
-func (f *Folder) take() Changes {
+// takeChanges adds the changes of the source to f.pending, and returns them.
+func (f *Folder) takeChanges() Changes {
 	if f.source.HasUnsaved() {
 		f.schedule.changed(time.Now())
 	}
@@ -151,7 +154,7 @@ func (f *Folder) take() Changes {
 
 // appendPending stores f.pending.
 func (f *Folder) appendPending() error {
-	err := f.saveOtherFiles()
+	err := f.savePrerequisites()
 	if err == nil {
 		err = f.data.append(f.pending.Records)
 	}
@@ -161,11 +164,12 @@ func (f *Folder) appendPending() error {
 	return err
 }
 
-// saveOtherFiles stores what must be durable before the pending records.
-func (f *Folder) saveOtherFiles() error {
+// savePrerequisites stores what must be durable before the pending records: the
+// copy of what they discard, and the names of their maps.
+func (f *Folder) savePrerequisites() error {
 	if len(f.pending.Discarded) > 0 {
 		content := appendFrames(appendFrames(header(), f.pending.Discarded...), nil)
-		if err := f.dir.keep("discarded", inMemory(content)); err != nil {
+		if err := f.dir.keepCopy("discarded", inMemory(content)); err != nil {
 			return err
 		}
 		f.pending.Discarded = nil
@@ -185,9 +189,9 @@ func (f *Folder) WriteFile(name string, content []byte) error {
 	return f.dir.fs.SyncDir(f.dir.path)
 }
 
-// maxOtherFile is more than any file of WriteFile needs. A longer one was written
-// by another program.
-const maxOtherFile = 1 << 20
+// maxSmallFile is more than any file of WriteFile needs. A longer one was
+// written by another program.
+const maxSmallFile = 1 << 20
 
 // ReadFile returns the content of a file of WriteFile.
 func (f *Folder) ReadFile(name string) ([]byte, error) {
@@ -196,9 +200,9 @@ func (f *Folder) ReadFile(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	content, err := readUpTo(file, maxOtherFile+1)
-	if len(content) > maxOtherFile {
-		return nil, fmt.Errorf("%s is longer than the maximum of %d bytes", f.dir.join(name), maxOtherFile)
+	content, err := readUpTo(file, maxSmallFile+1)
+	if len(content) > maxSmallFile {
+		return nil, fmt.Errorf("%s is longer than the maximum of %d bytes", f.dir.join(name), maxSmallFile)
 	}
 	return content, err
 }
@@ -206,11 +210,11 @@ func (f *Folder) ReadFile(name string) ([]byte, error) {
 // CompactAt returns when Compact should be called at the latest.
 func (f *Folder) CompactAt() time.Time { return f.schedule.compactAt() }
 
-// Compact rewrites the file if it is too long or too old; see schedule. Call it
+// Compact rewrites the file if it is too long or too old. Call it
 // after Save has succeeded. An error loses nothing: Save continues to append.
 func (f *Folder) Compact() error {
 	if isLong(f.data.base.size, f.data.size, f.dir.fs.Free(f.dir.path)) {
-		f.schedule.by(time.Now())
+		f.schedule.planBy(time.Now())
 	}
 	if time.Now().Before(f.CompactAt()) {
 		return nil
@@ -221,17 +225,20 @@ func (f *Folder) Compact() error {
 // rewrite replaces the file by one with only the current records.
 func (f *Folder) rewrite() error {
 	size := fileSize(f.source.All())
-	err := f.names.check()
+	err := f.names.detectLoss()
 	if err == nil {
-		err = f.data.rewrite(size, f.allRecords, f.laterRecords(max(size/2, minLater)))
+		err = f.data.rewrite(size, f.allRecords, f.laterRecords(max(size/2, minLaterLimit)))
 	}
 	if err == nil {
 		f.pending.Records = nil
 		f.schedule.succeeded(time.Now())
 		return nil
 	}
-	if fileSize(slices.Values(f.pending.Records)) > size+minGrowth { // a new file needs less room, so this bounds the memory
-		f.pending.Records, f.data.complete = nil, false
+	// Once a new file needs less room than the pending records, only a rewrite
+	// shall store them. That bounds their memory.
+	if fileSize(slices.Values(f.pending.Records)) > size+minGrowth {
+		f.pending.Records = nil
+		f.data.complete = false
 	}
 	f.schedule.failed(time.Now(), err)
 	return err
@@ -241,24 +248,25 @@ func (f *Folder) rewrite() error {
 // contain, so that laterRecords does not return these again.
 func (f *Folder) allRecords(yield func([]byte) bool) {
 	if f.source.HasUnsaved() {
-		f.take()
+		f.takeChanges()
 	}
 	f.schedule.begin()
 	f.source.All()(yield)
 }
 
-// minLater is the least limit for laterRecords in bytes.
-const minLater = 16 << 20
+// minLaterLimit is the least limit for laterRecords in bytes. It is enough for
+// several records of the largest size, even if the file is small.
+const minLaterLimit = 16 << 20
 
 // laterRecords returns a function that takes the changes that are made while a
-// new file is written. They stay in memory until its end, so after limit bytes the
-// disk counts as too slow, and further changes wait in the source.
+// new file is written. They stay in memory until its end, so after limit bytes
+// the disk counts as too slow, and further changes wait in the source.
 func (f *Folder) laterRecords(limit int64) func() ([][]byte, error) {
 	return func() ([][]byte, error) {
 		if !f.source.HasUnsaved() || limit <= 0 {
 			return nil, f.saveMeanwhile()
 		}
-		c := f.take()
+		c := f.takeChanges()
 		if c.Incomplete {
 			return nil, errIncomplete
 		}
@@ -267,10 +275,10 @@ func (f *Folder) laterRecords(limit int64) func() ([][]byte, error) {
 	}
 }
 
-// saveMeanwhile appends f.pending to the previous file, so that changes need not
-// wait for the new one.
+// saveMeanwhile appends f.pending to the previous file, so that changes need
+// not wait for the new one.
 func (f *Folder) saveMeanwhile() error {
-	err := f.saveOtherFiles()
+	err := f.savePrerequisites()
 	if err == nil && len(f.pending.Records) > 0 {
 		_ = f.appendPending() // the new file will have them
 	}

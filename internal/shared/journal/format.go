@@ -142,8 +142,9 @@ func parse(content []byte, read func(record []byte) error) (b base, size int, er
 	b.size = int64(size)
 	for marked := false; ; {
 		f, intact := readFrame(content[size:])
+		lacksMark := len(f.record) > 0 && f.tag == tagMarked && !marked
 		switch {
-		case !intact, len(f.record) > 0 && f.tag == tagMarked && !marked:
+		case !intact, lacksMark:
 			if b.hasLaterWrite(content, size) {
 				return b, 0, fmt.Errorf("%w at offset %d", ErrDamaged, size)
 			}
@@ -154,16 +155,19 @@ func parse(content []byte, read func(record []byte) error) (b base, size int, er
 			}
 			size += f.size()
 		case b.hasMark(content, size):
-			marked, size = true, size+markSize
+			marked = true
+			size += markSize
 		default: // a part of a mark, or the mark of another file
-			marked, size = false, size+emptyFrame
+			marked = false
+			size += emptyFrame
 		}
 	}
 }
 
 // parseBase calls read for each record of the base, and returns its size.
 func parseBase(content []byte, read func(record []byte) error) (size int, err error) {
-	if size, err = parseHeader(content); err != nil {
+	size, err = parseHeader(content)
+	if err != nil {
 		return 0, err
 	}
 	for {
@@ -181,8 +185,8 @@ func parseBase(content []byte, read func(record []byte) error) (size int, err er
 	}
 }
 
-// checkBeginning returns the error of parse if the first beginningSize bytes of a
-// file show it.
+// checkBeginning returns the error of parse if the first beginningSize bytes of
+// a file show it.
 func checkBeginning(beginning []byte) error {
 	size, err := parseHeader(beginning)
 	if err == nil && !hasIntactLength(beginning[size:]) {
@@ -211,7 +215,9 @@ func (b base) hasLaterWrite(content []byte, offset int) bool {
 		switch f, intact := readFrame(content[offset:]); {
 		case !intact:
 			offset++
-		case len(f.record) == 0 && b.hasMark(content, offset), len(f.record) > 0 && f.tag == tagUnmarked:
+		case len(f.record) == 0 && b.hasMark(content, offset):
+			return true
+		case len(f.record) > 0 && f.tag == tagUnmarked: // each such frame is a write
 			return true
 		default:
 			offset += f.size()

@@ -144,8 +144,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// 499da43 may append to what a power failure has left of a mark.
-func TestAppendedBy499da43(t *testing.T) {
+// Version 0.1.0 may append to what a power failure has left of a mark.
+func TestWritesWithoutMarks(t *testing.T) {
 	s := newSample(t, "v")
 	for frames := range 5 {
 		content := slices.Concat(s.content[:s.last+frames*len(oldFrames(""))], oldFrames("old=1"))

@@ -7,17 +7,18 @@ import (
 
 // nameFile is the file with the names of maps. It only grows.
 type nameFile struct {
-	file   journal
-	all    []string
+	file   recordFile
+	all    []string        // in the order in which they were added
 	known  map[string]bool // the names in all
 	stored int             // the number of names in all that the file has
 }
 
 func newNameFile(d dir) nameFile {
-	return nameFile{file: journal{dir: d, name: "names"}, known: make(map[string]bool)}
+	return nameFile{file: recordFile{dir: d, name: "names"}, known: make(map[string]bool)}
 }
 
-// load reads the file. Without data, its names mean nothing, and it is replaced.
+// load reads the file. Without data, its names mean nothing, and it is
+// replaced.
 func (n *nameFile) load(hasData bool) error {
 	if !hasData {
 		_ = n.file.load(func([]byte) error { return nil })
@@ -42,8 +43,8 @@ func (n *nameFile) add(names []string) {
 	}
 }
 
-// check makes the next call of save write the file again if it is lost.
-func (n *nameFile) check() error {
+// detectLoss makes the next call of save write the file again if it is lost.
+func (n *nameFile) detectLoss() error {
 	file, err := n.file.open()
 	switch {
 	case err == nil:

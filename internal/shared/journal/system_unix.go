@@ -54,8 +54,8 @@ func (l flock) Held() bool {
 	return err == nil && nameErr == nil && os.SameFile(locked, named)
 }
 
-// Unlock implements Lock. Closing the file is not enough: between fork and exec,
-// a child process has it open as well.
+// Unlock implements Lock. Closing the file is not enough: between fork and
+// exec, a child process has it open as well.
 func (l flock) Unlock() {
 	_ = syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN)
 	_ = l.file.Close()

@@ -12,7 +12,8 @@ func fullErrors() []syscall.Errno {
 	return []syscall.Errno{syscall.ENOSPC, windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
 }
 
-// Rename implements FS. Unlike os.Rename, it returns when the change is durable.
+// Rename implements FS. Unlike os.Rename, it returns when the change is
+// durable.
 func (System) Rename(from, to string) error {
 	fromPath, fromErr := windows.UTF16PtrFromString(from)
 	toPath, toErr := windows.UTF16PtrFromString(to)
