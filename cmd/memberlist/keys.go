@@ -98,7 +98,10 @@ func (r *request) changeKeys(ctx context.Context, node *cluster.Node, change key
 	if change.kind == cluster.ListKeys {
 		return listed, err
 	}
-	if err := errors.Join(checkGone(listed, change.gone), adoptKeys(r.conf.Keyring, listed, node.Self().Name)); err != nil {
+	if err := r.checkGone(listed, change.gone); err != nil {
+		return nil, err
+	}
+	if err := adoptKeys(r.conf.Keyring, listed, node.Self().Name); err != nil {
 		return nil, err
 	}
 	if change.kind != rotate {
@@ -110,15 +113,19 @@ func (r *request) changeKeys(ctx context.Context, node *cluster.Node, change key
 }
 
 // checkGone returns an error if a member that is said to be gone has answered,
-// or if a name is that of a file: rotate would ignore both.
-func checkGone(listed []cluster.KeyResult, gone []string) error {
+// or if a name is that of a file: rotate would ignore both. Another unknown name
+// gets only a note, because a rotation is repeated with the same arguments.
+func (r *request) checkGone(listed []cluster.KeyResult, gone []string) error {
 	for _, name := range gone {
-		i := slices.IndexFunc(listed, func(r cluster.KeyResult) bool { return r.Member == name })
-		if i >= 0 && listed[i].Err == nil {
+		i := slices.IndexFunc(listed, func(m cluster.KeyResult) bool { return m.Member == name })
+		_, statErr := os.Stat(text.Path(name))
+		switch {
+		case i >= 0 && listed[i].Err == nil:
 			return fmt.Errorf("%.100q is a living member: rotate applies to all, and takes the names of those that will not return", name)
-		}
-		if _, err := os.Stat(text.Path(name)); i < 0 && err == nil {
+		case i < 0 && statErr == nil:
 			return fmt.Errorf("%.100q is a file and no member: rotate takes one file", name)
+		case i < 0:
+			fmt.Fprintf(r.notes, "memberlist: %.100q has no effect: the cluster waits for no member with this name\n", name)
 		}
 	}
 	return nil
@@ -126,18 +133,28 @@ func checkGone(listed []cluster.KeyResult, gone []string) error {
 
 // adoptKeys gives this program the keys of a member. It is a member itself, so
 // each change applies to it, too, and would fail for a key that -key-file lacks
-// or that it lists first.
+// or that it lists first. It encrypts only with a key that all members have.
 func adoptKeys(own *memberlist.Keyring, listed []cluster.KeyResult, self string) error {
-	i := slices.IndexFunc(listed, func(r cluster.KeyResult) bool { return r.Member != self && len(r.Keys) > 0 })
+	members := slices.DeleteFunc(slices.Clone(listed), func(r cluster.KeyResult) bool { return r.Member == self || len(r.Keys) == 0 })
+	i := slices.IndexFunc(members, func(r cluster.KeyResult) bool { return allHaveKey(members, r.Keys[0]) })
 	if i < 0 {
 		return nil
 	}
-	for _, key := range listed[i].Keys {
+	for _, key := range members[i].Keys {
 		if err := own.AddKey(key); err != nil {
 			return err
 		}
 	}
-	return own.UseKey(listed[i].Keys[0])
+	return own.UseKey(members[i].Keys[0])
+}
+
+func allHaveKey(members []cluster.KeyResult, key []byte) bool {
+	for _, m := range members {
+		if !slices.ContainsFunc(m.Keys, func(k []byte) bool { return slices.Equal(k, key) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // keyChangeHint explains why members have not answered this program, although

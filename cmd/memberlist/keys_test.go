@@ -198,3 +198,30 @@ func TestFlagsWithoutEffectAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// Member a uses a key that b lacks. The command must still reach b, so that it
+// can install the key there.
+func TestCommandEncryptsWithKeyThatAllMembersHave(t *testing.T) {
+	other := []byte("only a has this!")
+	own, _ := memberlist.NewKeyring(nil, secretKey)
+	listed := []cluster.KeyResult{
+		{Member: "a", Keys: [][]byte{other, secretKey}},
+		{Member: "b", Keys: [][]byte{secretKey}},
+		{Member: "failed", Err: cluster.ErrMemberGone},
+	}
+	if err := adoptKeys(own, listed, "command"); err != nil || string(own.GetPrimaryKey()) != string(secretKey) {
+		t.Errorf("the command encrypts with %q: %v", own.GetPrimaryKey(), err)
+	}
+}
+
+// An unknown name is no error, because a rotation must be repeatable.
+func TestRotateReportsUnknownMember(t *testing.T) {
+	t.Parallel()
+	addr, _ := startKeyHolder(t, func(*memberlist.Config) {})
+	var notes strings.Builder
+	file := keyFile(t, string(secretKey))
+	err := run(t.Context(), []string{"keys", "-timeout", "30s", "-key-file", file, addr, "rotate", file, "typo"}, io.Discard, &notes)
+	if err != nil || !strings.Contains(notes.String(), `"typo"`) {
+		t.Errorf("got %q, %v", notes.String(), err)
+	}
+}
