@@ -125,6 +125,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
 		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load, PacketsFail: n.packetsFail,
+		ProbeFailed: func() bool { return n.host.Load().metrics.ProbeFailed() },
 	})
 	n.rpc = newEndpoint(n)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet

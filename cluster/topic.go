@@ -100,9 +100,10 @@ func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 //
 // Messages are kept for a minute. So there is a gap when this node regains contact
 // with a member that has the topic open, after both ran without contact for about
-// that long. With DefaultLANConfig, a gap can be reported after 40 seconds. There is
-// also one after the process was suspended, and when the store has no room for a
-// message. Whether a message was published meanwhile is not known.
+// that long. With DefaultLANConfig, a gap can be reported after 40 seconds.
+// There is also one after this node was cut off from all members or suspended
+// for that long, and when the store has no room for a message. Whether a
+// message was published meanwhile is not known.
 //
 // Gaps that the loop has not read yet are reported as one. Like a subscription,
 // the sequence begins with the call, and ends when ctx is done or the node is

@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist"
 )
 
 // The subscriber is n1, and n0 and n2 have the topic open, too. n3 has not.
@@ -66,6 +69,55 @@ func TestTopicGaps(t *testing.T) {
 						break
 					}
 				}
+			})
+		})
+	}
+}
+
+// A subscriber that is cut off gets no confirmations of its suspicions, so it
+// declares few members dead, and late. It also does not see who opens the topic.
+func TestGapOfSubscriberThatIsCutOff(t *testing.T) {
+	for name, test := range map[string]struct {
+		timing    *memberlist.Config
+		cut       time.Duration
+		opensLate bool // the publisher opens the topic during the cut
+	}{
+		"LAN":           {timing: memberlist.DefaultLANConfig(), cut: 62 * time.Second},
+		"WAN":           {timing: memberlist.DefaultWANConfig(), cut: 90 * time.Second},
+		"new publisher": {timing: memberlist.DefaultLANConfig(), cut: 90 * time.Second, opensLate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 0, func(t *testing.T, c *testCluster) {
+				for i := range 8 {
+					n := c.newWith(fmt.Sprint("n", i), func(conf *memberlist.Config) {
+						conf.ProbeInterval, conf.ProbeTimeout = test.timing.ProbeInterval, test.timing.ProbeTimeout
+						conf.SuspicionMult = test.timing.SuspicionMult
+					})
+					if err := n.Start(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+					c.nodes = append(c.nodes, n)
+				}
+				if !test.opensLate {
+					OpenTopic[string](c.nodes[1], "t")
+				}
+				var missed atomic.Int32
+				messages := OpenTopic[string](c.nodes[0], "t").Subscribe(t.Context())
+				go func() {
+					for m := range messages {
+						missed.Add(int32(m.Missed))
+					}
+				}()
+				time.Sleep(20 * time.Second)
+				c.net.Partition([]string{"n0"})
+				publisher := OpenTopic[string](c.nodes[1], "t")
+				time.Sleep(test.cut)
+				c.net.Heal()
+				time.Sleep(time.Minute)
+				if err := publisher.Publish("after the cut"); err != nil {
+					t.Fatal(err)
+				}
+				c.eventually(time.Minute, "a message has Missed above 0", func() bool { return missed.Load() > 0 })
 			})
 		})
 	}

@@ -130,9 +130,7 @@ func (m *Member) Joined(t Time, name string) {
 		return
 	}
 	m.begin(t)
-	if len(m.roster.Alive) == 0 {
-		m.checkFirstPeer()
-	}
+	m.checkContact()
 	m.roster.Join(name, m.now)
 	m.updatePeer(name)
 	p := m.roster.Alive[name]

@@ -7,8 +7,6 @@ package replica
 // earlier could become outdated again.
 
 import (
-	"time"
-
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/peers"
 )
@@ -34,10 +32,6 @@ func (m *Member) checkReturn(name string, process uint64) {
 	m.reportGaps(func(sp *Space) bool { return returned.Lists(sp.ID) || m.wasCutOffFrom(sp) })
 }
 
-// checkFirstPeer is called when this member is no longer alone. The members
-// that it has lost may have been replaced while it was cut off.
-func (m *Member) checkFirstPeer() { m.reportGaps(m.wasCutOffFrom) }
-
 // wasCutOffFrom reports whether a holder of a topic has been unreachable for
 // long, and was not yet the reason of a gap.
 func (m *Member) wasCutOffFrom(sp *Space) bool {
@@ -49,11 +43,34 @@ func (m *Member) wasCutOffFrom(sp *Space) bool {
 	return false
 }
 
-// checkSuspension is called with the time between two inputs. A process that
-// was suspended has not noticed that it had no contact.
-func (m *Member) checkSuspension(pause time.Duration) {
-	if pause > maxSilence && m.phase >= started {
-		m.reportGaps(m.anyMayHave)
+// checkContact is called when this member has contact with another one. If it
+// had none for long, it was cut off or suspended. Then there is a gap in all
+// topics: anybody may have opened them meanwhile. Departures do not show this,
+// because a member that is cut off is slow to declare others dead.
+func (m *Member) checkContact() {
+	if m.now-m.contactAt > maxSilence && m.othersMayHaveRun() {
+		m.reportGaps(func(*Space) bool { return true })
+	}
+	m.contactAt = m.now
+}
+
+// othersMayHaveRun reports whether a member is alive, or has become unreachable
+// since the latest contact.
+func (m *Member) othersMayHaveRun() bool {
+	for _, d := range m.departures.ByName {
+		if d.Unreachable && d.At >= m.contactAt {
+			return true
+		}
+	}
+	return len(m.roster.Alive) > 0
+}
+
+// tickContact counts answered probes as contact, because idle members exchange
+// too few messages of their own.
+func (m *Member) tickContact() {
+	probeFailed := m.ProbeFailed != nil && m.ProbeFailed()
+	if len(m.roster.Alive) > 0 && !probeFailed {
+		m.checkContact()
 	}
 }
 

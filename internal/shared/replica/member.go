@@ -28,6 +28,9 @@ type Options struct {
 	// PacketsFail, unless nil, reports whether packets seem to be blocked. All
 	// comparisons that this member begins then take streams.
 	PacketsFail func() bool
+	// ProbeFailed, unless nil, reports whether the latest probe of this member
+	// got no answer, neither directly, nor through others, nor over a stream.
+	ProbeFailed func() bool
 }
 
 // phase says how far a member has started.
@@ -63,6 +66,7 @@ type Member struct {
 	roster     peers.Roster
 	departures peers.Departures
 	dismissAt  time.Duration // when tickDismissals is due
+	contactAt  time.Duration // the latest contact with any member: see gap.go
 	older      *edge
 
 	gossip      spread.Gossip
@@ -159,9 +163,7 @@ func (m *Member) Settle(t Time) {
 // begin records the time of an input and ends the lifetimes that are over.
 func (m *Member) begin(t Time) {
 	m.absence.notePause(m.now, t.Now)
-	pause := t.Now - m.now
 	m.now, m.wall = max(m.now, t.Now), t.Wall
-	m.checkSuspension(pause)
 	m.advanceStore()
 }
 
@@ -183,6 +185,7 @@ func (m *Member) Next() (at time.Duration, ok bool) {
 // Tick handles all timers that are due.
 func (m *Member) Tick(t Time) {
 	m.begin(t)
+	m.tickContact()
 	m.tickCatchUp()
 	m.tickBurst()
 	m.tickHandovers()

@@ -16,6 +16,7 @@ import (
 // the invalid part may be stored nevertheless.
 func (m *Member) Receive(t Time, msg []byte) (err error) {
 	m.begin(t)
+	m.checkContact()
 	switch {
 	case m.absence.hasJustResumed(m.now):
 	case format.IsOlder(msg):
