@@ -42,12 +42,14 @@ func (n *node) broadcast(msg string) {
 }
 
 // broadcastLast queues the last broadcast of a process, which is its name. All
-// members that it lists and reaches should receive it.
+// members that it lists and reaches should receive it. A run of the reference is
+// the standard for others, so a process that it does not list counts there, too.
 func (r *run) broadcastLast(from *node) {
 	from.broadcast(from.String())
-	for _, p := range r.listedBy(from) {
-		to := r.nodes[r.nodeOn(p.Host)]
-		if d := (delivery{from, to}); to.Process == p && !p.Reference && r.isPossible(d) {
+	listed := r.listedBy(from)
+	for _, to := range r.nodes {
+		expected := r.Reference || slices.Contains(listed, to.Process)
+		if d := (delivery{from, to}); expected && !to.Reference && r.isPossible(d) {
 			r.deliveries = append(r.deliveries, d)
 		}
 	}
