@@ -32,7 +32,7 @@ type History struct {
 	Outages   []Outage
 
 	// Discovery makes the processes of this library pass their contacts to
-	// discover.Run, instead of calling Join.
+	// discover.Run, and those of the reference join each of them.
 	Discovery bool
 	// LastBroadcasts makes each process queue a broadcast just before Leave.
 	LastBroadcasts bool

@@ -163,11 +163,17 @@ func (r *run) start(p *Process) {
 	r.latest[listing{p.Name, p.Host.addr().String()}] = p
 	n.created.Store(true)
 	n.joining.Store(true)
-	if r.history.Discovery && n.list.Kind() == harness.Ours {
-		go n.discover()
-	} else {
-		go n.join()
-	}
+	go func() {
+		defer n.joining.Store(false)
+		switch {
+		case !r.history.Discovery:
+			n.join(p.Contacts)
+		case n.list.Kind() == harness.Ours:
+			n.discover()
+		default:
+			n.joinEach()
+		}
+	}()
 }
 
 // settings returns the defaults of both libraries, except for compression. It
@@ -284,11 +290,10 @@ func (r *run) close() {
 	time.Sleep(time.Minute) // longer than any timeout
 }
 
-// join joins the contacts in turn, until that succeeds or the process ends.
-func (n *node) join() {
-	defer n.joining.Store(false)
-	for i := 0; len(n.Contacts) > 0; i++ {
-		if _, err := n.list.Join(n.Contacts[i%len(n.Contacts)].addr().String()); err == nil {
+// join joins contacts in turn, until that succeeds or the process ends.
+func (n *node) join(contacts []Host) {
+	for i := 0; len(contacts) > 0; i++ {
+		if _, err := n.list.Join(contacts[i%len(contacts)].addr().String()); err == nil {
 			return
 		}
 		select {
@@ -306,6 +311,16 @@ func (n *node) discover() {
 		seeds = append(seeds, host.addr().String())
 	}
 	_ = discover.Run(context.Background(), ours.List(n.list), discover.Static(seeds...)) // ErrLeft or ErrShutdown
+}
+
+// joinEach is discover for the reference: it joins all contacts at the same
+// time. Otherwise a silent one would hide short-lived processes from the others.
+func (n *node) joinEach() {
+	var joins sync.WaitGroup
+	for _, host := range n.Contacts {
+		joins.Go(func() { n.join([]Host{host}) })
+	}
+	joins.Wait()
 }
 
 // end ends the process.
