@@ -337,7 +337,9 @@ type Config struct {
 	// whose member has failed or left, and does not merge with another cluster.
 	// Without a Label, that address must have a host name or a node name. For
 	// example, a recreated container keeps its host name, but may have another
-	// address and node name. A node name in a seed must match.
+	// address and node name. A node name in a seed must match. With a Label, a
+	// seed that no member advertises, such as a load balancer, is also tried in
+	// the first minutes after Join, because it may lead to further nodes.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a

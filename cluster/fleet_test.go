@@ -27,6 +27,8 @@ type fleet struct {
 	options []cluster.ShardOption
 	service func(*worker) // unless nil, start calls it for each worker with shards
 
+	unwatched bool // the workers set Config.DisableFastCrashDetection
+
 	mu       sync.Mutex
 	workers  map[string]*worker
 	running  map[int][]*worker
@@ -87,6 +89,7 @@ func (f *fleet) create(name string, opts cluster.Options) *worker {
 	w := &worker{name: name, transport: f.net.Transport(name), returned: make(chan error, 1)}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, w.transport, io.Discard
+	conf.DisableFastCrashDetection = f.unwatched
 	if opts.Seeds == nil && !opts.Rejoin {
 		opts.Seeds = discover.Static(f.net.Addr("n0"))
 	}

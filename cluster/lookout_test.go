@@ -70,11 +70,16 @@ func TestIdleLookoutsRarelyResolveSeeds(t *testing.T) {
 	})
 }
 
-// The seed restarts before anybody has missed it. Random probes alone would
-// leave it out for more than an interval in a third of the restarts.
+// The seed restarts, and nobody notices that its streams end. Random probes
+// alone would leave it out for more than an interval in a third of the restarts.
 func TestLookoutsPingFirstMember(t *testing.T) {
 	const members = 8
-	withFleet(t, members, 16, func(t *testing.T, f *fleet) {
+	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
+		f.unwatched = true
+		for i := range members {
+			f.start(fmt.Sprint("n", i), cluster.Options{})
+		}
+		time.Sleep(12 * time.Second)
 		for restart := range 12 {
 			f.kill(f.get("n0"))
 			seed := f.start("n0", cluster.Options{})

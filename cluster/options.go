@@ -21,7 +21,8 @@ type Options struct {
 	// Seeds is called repeatedly as long as the node runs, at the intervals of
 	// discover.Run. The node joins the addresses that belong to no member. So
 	// two clusters merge if a member of one has a seed in the other. To prevent
-	// this, set Config.Label.
+	// this, set Config.Label. A node with shards also calls Seeds eight times in
+	// the five probe intervals after Start, in case the answers are late.
 	//
 	// If Seeds is nil, Start does not wait for other members: they join this
 	// node, or the program calls Join of Node.Memberlist.
