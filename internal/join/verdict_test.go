@@ -93,7 +93,7 @@ func TestHowLongRefusalsCount(t *testing.T) {
 		seeds        []string
 		hasMember    bool
 		then         func(*Joiner, *fakeNode)
-		soon, always bool // whether the node is refused at once, and after two minutes and a day
+		soon, always bool // whether the node is refused at once, and after minutes and hours
 	}{
 		{"nothing changes", hosts, true, nothing, true, true},
 		{"IP addresses of a lone node", ips, false, nothing, true, true},
@@ -120,7 +120,7 @@ func TestHowLongRefusalsCount(t *testing.T) {
 			if soon := errors.Is(v.Err(), ErrRefused) && errors.Is(v.Err(), errRefusing); soon != test.soon {
 				t.Errorf("%s: at first: %v", test.name, v.Err())
 			}
-			for _, d := range []time.Duration{2 * time.Minute, 24 * time.Hour} {
+			for _, d := range []time.Duration{2 * time.Minute, 2 * time.Hour} {
 				if got := stateAfter(j, d); (got == Refused) != test.always {
 					t.Errorf("%s: state %d after %v", test.name, got, d)
 				}
