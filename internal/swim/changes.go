@@ -300,7 +300,11 @@ func (m *Machine) change(x *member, to State) {
 		if ended { // the false alarms were not about the next process
 			r.alarm = 0
 		}
-		m.beginSearch(x, r)
+		missedAt := m.clock.now
+		if was == Suspect {
+			missedAt = since
+		}
+		m.beginSearch(x, r, missedAt)
 	case Left:
 		m.endNameDispute(x)
 		m.forget(m.records.find(x.Name))

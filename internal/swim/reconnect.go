@@ -35,6 +35,9 @@ const (
 	// fullPaceTime is how long each failed member is pinged at the full pace.
 	// Most restarts take less.
 	fullPaceTime = 30 * time.Second
+	// maxQuietPause limits the pause at an address where no node answers, so
+	// that a process that restarts there after hours is found within minutes.
+	maxQuietPause = 5 * time.Minute
 	// splitTime is the longest time in which a node detects all failures of one
 	// partition: with DefaultWANConfig and 1,000 members it takes minutes.
 	splitTime = 10 * time.Minute
@@ -121,9 +124,11 @@ func (s *search) pause(now instant) time.Duration {
 	case s.split, s.passive:
 		return 0
 	case s.outcome == Refused: // only a kernel answers, and the process may restart there
-		return age / 30
+		return min(age/30, maxQuietPause)
+	case s.streamed:
+		return min(age/2, maxQuietPause)
 	}
-	return age / 2
+	return age / 2 // packets do not show whether another node has the address
 }
 
 // share returns which part of the pings of the full pace is sent, from 0 to 1.

@@ -46,7 +46,7 @@ func TestPaceOfReconnects(t *testing.T) {
 		outcome     Outcome
 		least, most int // messages in the second hour
 	}{
-		{"one host is lost", func(m *testMachine) { m.fail("b") }, NoAnswer, 0, 3},
+		{"one host is lost", func(m *testMachine) { m.fail("b") }, NoAnswer, 0, 12},
 		{"one process has ended", func(m *testMachine) { m.fail("b") }, Refused, 3, 15},
 		{"half are cut off", func(m *testMachine) { m.fail("b", "c") }, NoAnswer, 2500, 2900},
 		{"a firewall rejects half", func(m *testMachine) { m.fail("b", "c") }, Refused, 2500, 2900},
@@ -61,7 +61,18 @@ func TestPaceOfReconnects(t *testing.T) {
 			m.fail("b", "c")
 			m.countMessages(time.Minute, NoAnswer)
 			m.Alive(m.now, aliveOf("c", 3, 2))
-		}, NoAnswer, 0, 3},
+		}, NoAnswer, 0, 12},
+		{"a member joins while half are cut off", func(m *testMachine) {
+			m.countMessages(time.Minute, NoAnswer)
+			m.fail("b")
+			m.Alive(m.now, aliveOf("e", 5, 1))
+			m.fail("c")
+		}, NoAnswer, 1650, 1950},
+		{"one host is lost, and replaced at once", func(m *testMachine) {
+			m.countMessages(time.Minute, NoAnswer)
+			m.Alive(m.now, aliveOf("e", 5, 1))
+			m.fail("b")
+		}, NoAnswer, 0, 12},
 		{"a member that sends no coordinates is cut off", func(m *testMachine) {
 			m.table.find("b").located().rtts = roundTrips{0.001, 0.001}
 			m.fail("b")
@@ -72,6 +83,19 @@ func TestPaceOfReconnects(t *testing.T) {
 		m.countMessages(time.Hour, c.outcome)
 		if got := m.countMessages(time.Hour, c.outcome); got < c.least || got > c.most {
 			t.Errorf("%s: %d messages in the second hour, want %d to %d", c.name, got, c.least, c.most)
+		}
+	}
+}
+
+// A process may restart at the address at any time, and join nobody.
+func TestPauseAtQuietAddressIsLimited(t *testing.T) {
+	for _, outcome := range []Outcome{NoAnswer, Refused} {
+		m := newSearchingMachine(t)
+		m.fail("b")
+		m.countMessages(12*time.Hour, outcome)
+		// Each of three members sends four pings in an hour.
+		if got := m.countMessages(10*time.Hour, outcome); got < 20 || got > 60 {
+			t.Errorf("outcome %v: %d pings in ten hours, want about 40", outcome, got)
 		}
 	}
 }
@@ -102,6 +126,7 @@ func TestOldFailuresDoNotSlowHealing(t *testing.T) {
 	for _, name := range []string{"e", "f", "g", "h", "i", "j", "k", "l", "m", "n"} {
 		m.addMembers(name)
 		m.fail(name)
+		m.countPings(time.Minute)
 	}
 	m.countPings(time.Hour)
 	m.fail("b", "c", "d")

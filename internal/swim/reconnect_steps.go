@@ -11,14 +11,39 @@ import (
 // This file carries out the reconnects that reconnect.go decides.
 
 // beginSearch records that a member has failed, and schedules the pings to it.
-func (m *Machine) beginSearch(x *member, r *record) {
+// missedAt is when this node first missed the member.
+func (m *Machine) beginSearch(x *member, r *record, missedAt instant) {
 	m.records.setFailed(r, true, m.clock.now)
 	r.search.mayBeForged = !x.answered && x.proof == noProof
 	r.search.passive = x.sendsNoCoordinate()
-	if m.LostHalf() {
+	if m.LostHalf() || x.proof == aliveForLong && m.lostHalfWithoutNewcomers(missedAt) {
 		m.records.markSplit(m.clock.now)
 	}
 	m.scheduleReconnects()
+}
+
+// lostHalfWithoutNewcomers reports whether half of the members have failed since
+// about missedAt, if those that have joined meanwhile do not count. The other
+// side of a partition does not know them, so both sides could take themselves
+// for the larger one.
+func (n *node) lostHalfWithoutNewcomers(missedAt instant) bool {
+	isRecent := func(at instant) bool { return missedAt < at.after(n.params.intervals(proofTime)) }
+	if !isRecent(n.table.joinedAt) {
+		return false
+	}
+	failed, stayed := 0, 0
+	for _, r := range n.records.list {
+		if r.failed && isRecent(r.failedAt) {
+			failed++
+		}
+	}
+	for _, x := range n.table.order {
+		isNewcomer := x != n.self && x.proof == noProof && isRecent(x.since)
+		if isPresent(x) && !isNewcomer {
+			stayed++
+		}
+	}
+	return failed >= stayed
 }
 
 // endSearch records that a member is alive. If that ends a partition, the

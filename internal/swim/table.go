@@ -73,6 +73,7 @@ type table struct {
 	peak     int                 // the size that the cluster should have: the highest value of present, see shrink
 	answered int                 // members that have answered this node
 	joins    int                 // how often a dead, left or new member became alive
+	joinedAt instant             // when that last happened
 	version  uint64              // grows with every visible change
 	samples  uint32              // number of calls of sample, see member.mark
 	sampled  []*member           // result of the latest sample
@@ -167,6 +168,7 @@ func (t *table) setState(x *member, to State, now instant) bool {
 		t.present++
 		t.peak = max(t.peak, t.present)
 		t.joins++
+		t.joinedAt = now
 	}
 	t.exitZone(x)
 	x.state, x.since = to, now
