@@ -260,6 +260,16 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 	}
 }
 
+// Round trips suddenly take longer than a usual check.
+func TestSlowAcksAreNoCrash(t *testing.T) {
+	withWatchedCluster(t, 5, func(c *watchedCluster) {
+		c.net.SetAll(memberlisttest.Conditions{Latency: 15 * time.Millisecond, Refuse: 1})
+		c.setLinks("n1", memberlisttest.Conditions{Latency: 45 * time.Millisecond, Refuse: 1})
+		c.reset("n1")
+		c.wantNoFailureFor(5 * time.Second)
+	})
+}
+
 // The member that is cut off sees the signs of a crash, too, but has no
 // witness.
 func TestMemberReturnsFromAnImitatedCrash(t *testing.T) {

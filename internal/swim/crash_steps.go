@@ -19,14 +19,18 @@ func (m *Machine) beginCrashCheck(n *neighbor) {
 }
 
 // continueCrashCheck sends the pings of the next attempt. After the last one it
-// decides, or continues like a probe.
+// decides as soon as it has the facts. If it lacks one after ProbeTimeout, it
+// continues like a probe.
 func (m *Machine) continueCrashCheck(a *ask) {
+	c, age := a.crash, m.clock.since(a.began)
 	switch {
-	case a.crash.attempts > 0:
+	case c.attempts > 0:
 		m.sendAttempt(a)
-	case a.refused && m.packetsPass(a):
+	case a.refused && m.packetsPass(a) && age >= c.minAge:
 		m.asks.end(a)
 		m.concludeCrash(a)
+	case age < m.params.ProbeTimeout:
+		m.timers.set(&a.timer, a, m.clock.now.after(c.gap))
 	default:
 		m.asks.widen(a)
 	}

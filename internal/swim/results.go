@@ -133,7 +133,7 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	case pingCrashed:
 		m.offerAgainLater(a)
 	case pingWitness:
-		a.crash.witnessed = true
+		a.crash.noteWitness(m.clock.since(a.began))
 	case pingWithLeave:
 		m.leaveAcked(a.target)
 	case pingForOther:
