@@ -137,6 +137,10 @@ func startProcesses(count int, s Setup) (nodes []*process, stop func(), err erro
 	return nodes, stop, nil
 }
 
+// joinAgainAfter is when the gossip about the joins has ended. A node of the
+// reference that has missed one would then wait for minutes.
+const joinAgainAfter = 5 * time.Second
+
 // startCluster starts nodes in separate processes. The nodes join one after
 // another. startCluster waits until each node knows all others.
 func startCluster(count int, s Setup) (nodes []*process, stop func(), err error) {
@@ -151,20 +155,23 @@ func startCluster(count int, s Setup) (nodes []*process, stop func(), err error)
 			return nil, nil, err
 		}
 	}
-	for deadline := time.Now().Add(clusterTimeout); ; time.Sleep(100 * time.Millisecond) {
+	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		converged := true
-		for _, p := range nodes {
+		for i, p := range nodes {
 			var known int
 			if err := p.Call("Worker.Members", Nothing{}, &known); err != nil {
 				stop()
 				return nil, nil, err
 			}
 			converged = converged && known == count
+			if known < count && time.Since(begun) > joinAgainAfter {
+				_ = p.callWorker("Join", nodes[(i+1)%count].addr) // repeated if it fails
+			}
 		}
 		if converged {
 			return nodes, stop, nil
 		}
-		if time.Now().After(deadline) {
+		if time.Since(begun) > clusterTimeout {
 			stop()
 			return nil, nil, fmt.Errorf("%d nodes do not agree after %v", count, clusterTimeout)
 		}
