@@ -64,7 +64,7 @@ var checks = []check{
 		lives: []life{always("a", serving), from("b", observing, serving), asOlder(joins("c", serving))}}},
 	{7, setup{name: "older member leaves", goal: 1, waits: 1,
 		lives: []life{from("a", serving, killed), joins("b", serving), asOlder(from("c", observing, left))}}},
-	{11, setup{name: "older member hides a call of Run", goal: 1,
+	{10, setup{name: "older member hides a call of Run", goal: 1, waits: 1,
 		lives: []life{always("a", serving), from("b", observing, serving), asOlder(from("c", observing, left))}}},
 
 	{9, setup{name: "one voter, removals", goal: 1, voters: []string{"a"}, waits: 2, removable: "bc",
@@ -122,11 +122,6 @@ func TestExhaustiveCheckFindsWeakenedRules(t *testing.T) {
 		{"waiting replaces the reports of observers", "observers call Run", func(m *Machine, _ *Message) {
 			if m.newcomer.hasWaited(m.now) {
 				m.settle()
-			}
-		}},
-		{"observers get reports", "older member hides a call of Run", func(m *Machine, msg *Message) {
-			if sender := m.members.find(msg.From); sender != nil && msg.Kind == Ask {
-				sender.Observer = false
 			}
 		}},
 		{"observers trust their view", "observer misses a move", func(m *Machine, _ *Message) { m.newcomer.missesOne = false }},

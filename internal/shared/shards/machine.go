@@ -87,8 +87,8 @@ type Machine struct {
 	participants view   // the members that take part in rounds
 	viewHash     uint64 // of participants
 	assignment   *Assignment
-	settled      bool     // it can rely on its view; never reset
-	newcomer     newcomer // used until it has settled
+	settled      bool     // it can rely on its view; reset only when the last older member goes
+	newcomer     newcomer // used while it has not settled
 
 	own     Set      // assigned to this member
 	claims  Set      // own, but not in runs; empty unless the voters confirm it
@@ -148,6 +148,9 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 		m.members = nil
 	}
 	m.participants = m.members.participants()
+	if before.hasOlder() && m.mustAskObservers() { // the last older member is gone
+		m.settled = false
+	}
 	if !m.settled {
 		m.updateNewcomer(before)
 	}
@@ -275,7 +278,7 @@ func (m *Machine) begin(t Time) {
 	case !m.lease.isConfirmed(m.now):
 		m.abandon(LeaseEnded)
 	}
-	if m.settlesWithoutRound() {
+	if m.newcomer.hasWaited(m.now) && !m.mustAskObservers() {
 		m.settle()
 	}
 }

@@ -102,12 +102,6 @@ func (m *Machine) revokeAwaited(before view) {
 
 // receiveAsk reports, and ends the shards that the sender takes over.
 func (m *Machine) receiveAsk(msg *Message) {
-	// Observers never ask, so this member has missed news. While an older
-	// member is listed, a report would match all the same. The sender could
-	// start shards, and this member would not ask it when the older one is gone.
-	if m.members.find(msg.From).Observer {
-		return
-	}
 	if taken := msg.Shards.intersect(m.runs); !taken.Empty() && msg.Count == m.opts.Count {
 		m.takers[msg.From] = move{taken, msg.Ref}
 		m.end(taken, Moved)

@@ -59,11 +59,11 @@ func (m *Machine) needsRound() bool {
 	return mayAsk && !m.ungranted().Empty() && m.lease.state != leaseRequested
 }
 
-// mustAsk reports whether this member needs reports. One that has not settled
+// mustAsk reports whether this member needs reports. While a newcomer waits, it
 // asks even without claims, and so learns the clock of the epochs.
 func (m *Machine) mustAsk() bool {
-	canSettle := !m.settled && !m.newcomer.observes && len(m.participants) > 1
-	return canSettle || m.needsRound()
+	waits := !m.settled && !m.newcomer.observes && !m.newcomer.hasWaited(m.now)
+	return waits && len(m.participants) > 1 || m.needsRound()
 }
 
 // pursueClaims begins, continues and concludes rounds.

@@ -19,6 +19,9 @@ import (
 //   - It has been a participant for that time, and no observer could surprise
 //     it: it lists none, or voters make sure that each round has all holders.
 //
+// While an older member is listed, equal views say nothing about who observes.
+// So all settle again when the last one is gone.
+//
 // An observer never settles. Shards move without its report, so nothing makes
 // sure that it knows who runs them.
 
@@ -62,10 +65,9 @@ func (n *newcomer) next(now time.Duration) time.Duration {
 	return n.knownAt
 }
 
-// settlesWithoutRound reports whether waiting was enough to settle.
-func (m *Machine) settlesWithoutRound() bool {
-	skipsObservers := len(m.participants) < len(m.members)
-	return m.newcomer.hasWaited(m.now) && (!skipsObservers || m.lease.hasVoters())
+// mustAskObservers reports whether this member cannot settle by waiting alone.
+func (m *Machine) mustAskObservers() bool {
+	return len(m.participants) < len(m.members) && !m.lease.hasVoters()
 }
 
 // settleTime returns SettleIntervals as a duration.

@@ -46,11 +46,14 @@ func (v view) lists(name string, process uint64) bool {
 	return m != nil && m.Process == process
 }
 
+// hasOlder reports whether a member is of version 0.2.0.
+func (v view) hasOlder() bool { return slices.ContainsFunc(v, func(m Member) bool { return m.Older }) }
+
 // participants returns the members that take part in rounds: all but the
 // observers. An older member counts observers in its hash, so while there is
 // one, all take part.
 func (v view) participants() view {
-	if slices.ContainsFunc(v, func(m Member) bool { return m.Older }) {
+	if v.hasOlder() {
 		return v
 	}
 	return slices.DeleteFunc(slices.Clone(v), func(m Member) bool { return m.Observer })
