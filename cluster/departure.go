@@ -5,12 +5,15 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
 )
 
 // LastTags returns the tags that a member had when this node saw it fail. They are
@@ -97,4 +100,20 @@ func (n *Node) findEnded(ctx context.Context) {
 			n.store.Ended(row.Node.Name)
 		}
 	}
+}
+
+// haveAllEnded reports whether the processes of some members have ended,
+// although their failure is not known yet. It returns false for no members, and
+// waits about as long as findEnded.
+func (n *Node) haveAllEnded(names []string) bool {
+	ctx, cancel := context.WithTimeout(n.stopping, 2*n.conf.ProbeTimeout)
+	defer cancel()
+	var mayRun atomic.Bool
+	forEach(names, func(_ int, name string) {
+		err := queryNetwork{n}.Stream(ctx, name, replica.EmptyMessage())
+		if !errors.Is(err, rpc.ErrGone) {
+			mayRun.Store(true)
+		}
+	})
+	return len(names) > 0 && !mayRun.Load()
 }

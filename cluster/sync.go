@@ -121,9 +121,9 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 		n.flush()
 	}
 	n.mu.Lock()
-	space := own.Waiting()
+	space, awaited := own.Waiting(), n.store.Awaited(own)
 	n.mu.Unlock()
-	if space != nil {
+	if space != nil && (!isMember || !n.haveAllEnded(awaited)) {
 		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
 	}
 	return n.checkReached(n.stopping, own)

@@ -135,6 +135,33 @@ func TestLastMemberAfterCrashOfAllOthers(t *testing.T) {
 	})
 }
 
+// Close gives up before the failures of so many members are detected.
+func TestCloseJustAfterOthersHaveEnded(t *testing.T) {
+	for name, test := range map[string]struct {
+		last func(c *testCluster, name string) // what happens to n2; n0 and n1 are killed
+		want error
+	}{
+		"all are killed": {last: (*testCluster).kill},
+		"one crashes":    {last: (*testCluster).crash},
+		"one is cut off": {func(c *testCluster, name string) { c.net.Partition([]string{name}) }, ErrNotConfirmed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 4, func(t *testing.T, c *testCluster) {
+				job, prices := c.nodes[3], openMaps(c.nodes)[3]
+				job.opts.LeaveTimeout = 2 * time.Second
+				time.Sleep(3 * time.Second)
+				c.kill("n0")
+				c.kill("n1")
+				test.last(c, "n2")
+				c.put(prices, "tea", 250)
+				if err := job.Close(); !errors.Is(err, test.want) {
+					t.Errorf("got %v, want %v", err, test.want)
+				}
+			})
+		})
+	}
+}
+
 // A node that is cut off loses nothing that was confirmed, or that only it has.
 func TestCutOffNodeWithoutChangesForOthers(t *testing.T) {
 	run(t, 2, func(t *testing.T, c *testCluster) {

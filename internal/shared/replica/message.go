@@ -119,3 +119,6 @@ func (m *Member) Undelivered(t Time, msg Message) {
 // Delayed returns a message that has waited before it is sent. If it contains
 // entries, the result says that they have become older.
 func Delayed(msg []byte, waited time.Duration) []byte { return format.Delayed(msg, waited) }
+
+// EmptyMessage returns a message that has no effect on its receiver.
+func EmptyMessage() []byte { return format.Encode(&format.Message{Kind: format.Broadcast}) }

@@ -78,6 +78,20 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 	return nil, nil
 }
 
+// Awaited returns the members that are listed as alive, and could confirm the
+// remaining changes of a ticket.
+func (m *Member) Awaited(t *Ticket) (names []string) {
+	for _, p := range m.roster.Sharing {
+		for space := range t.Unconfirmed {
+			if p.MayHave(space.ID) && !p.Closing {
+				names = append(names, p.Name)
+				break
+			}
+		}
+	}
+	return names
+}
+
 // Release is called when nobody waits for a ticket any more.
 func (m *Member) Release(t *Ticket) { m.handovers.Release(t) }
 
