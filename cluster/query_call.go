@@ -71,7 +71,7 @@ const (
 
 // answersPings reports whether a member answers packets although its host
 // refuses connections, as a firewall may do. roundTrip is how long the refusal
-// has taken.
+// has taken. If ctx ends first, it returns true, because nothing is proved.
 func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node, roundTrip time.Duration) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -85,6 +85,8 @@ func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node,
 		}()
 		select {
 		case <-answered:
+			return true
+		case <-ctx.Done():
 			return true
 		case <-time.After(max(checkPingGap, roundTrip/2)):
 		}
