@@ -4,16 +4,17 @@ package swim
 // its members fail at once, these copies may all be lost before the failures
 // are noticed. Push/pulls repair that for membership broadcasts, but nothing
 // does for those of the application. So when half of a zone has failed, each
-// node sends its recent user broadcasts again, to a few random members in any
-// zone. Without such a failure this costs no traffic.
+// node sends its recent user broadcasts again, to a few members. Without such a
+// failure this costs no traffic.
 const (
 	// zoneLossTime is the number of probe intervals in which such failures are
 	// usually noticed. Older failures and older broadcasts do not count.
 	zoneLossTime = 10
 	// zoneLossRepeats is the number of members to which each node repeats the
-	// broadcasts. So about one in e^3 = 20 members gets no repetition. It gets
-	// the broadcast from those that do, because they forward it.
-	zoneLossRepeats = 3
+	// broadcasts. Three random ones in any zone make it very likely that each zone
+	// gets them. The last one is the successor on the ring of our zone, because
+	// random choices alone would leave out one in e^3 = 20 members.
+	zoneLossRepeats = 4
 )
 
 // zoneLoss schedules the repetitions.
@@ -48,11 +49,22 @@ func (n *node) lostHalfOfZone(name string) bool {
 // repeatUserBroadcasts requests one of the repetitions. The next one follows
 // after GossipInterval, so that the queues of the receivers do not overflow.
 func (m *Machine) repeatUserBroadcasts() {
-	for _, x := range m.sample(1, nil, isAlive) {
+	m.zoneLoss.repeats--
+	for _, x := range m.repeatReceivers(m.zoneLoss.repeats == 0) {
 		m.out.Repeats = append(m.out.Repeats, Repeat{To: x.target(), MaxAge: m.params.intervals(zoneLossTime)})
 	}
-	m.zoneLoss.repeats--
 	if m.zoneLoss.repeats > 0 {
 		m.timers.set(&m.zoneLoss.timer, &m.zoneLoss, m.clock.now.after(m.params.GossipInterval))
 	}
+}
+
+// repeatReceivers returns the receiver of a repetition, unless this node is
+// alone.
+func (n *node) repeatReceivers(last bool) []*member {
+	if last && n.usesZones() {
+		if x, ok := n.table.zones.Successor(n.self.entry()); ok {
+			return []*member{x}
+		}
+	}
+	return n.sample(1, nil, isAlive)
 }

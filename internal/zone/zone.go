@@ -99,6 +99,15 @@ func (t *Table[M]) Alive(name string) int {
 	return 0
 }
 
+// Successor returns the next member on the ring after a living one that is in
+// the table. ok is false if that member is alone there.
+func (t *Table[M]) Successor(e Entry) (member M, ok bool) {
+	i, _ := t.find(e.Zone)
+	z := t.zones[i]
+	next := (z.search(e.rank()) + 1) % z.alive
+	return z.seats[next].member, z.alive > 1
+}
+
 // NotAlive iterates over the members of a zone that are not on its ring.
 func (t *Table[M]) NotAlive(name string) iter.Seq[M] {
 	return func(yield func(M) bool) {

@@ -137,8 +137,9 @@ func TestMostOfZoneVanishes(t *testing.T) {
 		for _, times := range c.arrivals {
 			missing -= len(times)
 		}
+		t.Log(missing, "deliveries are missing in the end")
 		if missing > count*len(c.living())/100 {
-			t.Errorf("%d deliveries are missing, want at most 1 %%", missing)
+			t.Error("want at most 1 %")
 		}
 	})
 }
