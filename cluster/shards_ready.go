@@ -20,9 +20,11 @@ type readiness struct {
 // runs the shards, the node may be what they lack, so there is no reason to
 // wait.
 func (s *serving) checkTakesShards() error {
+	// A seed that has restarted lists the others before it knows what they run.
+	mayRun := s.node.numMembers.Load() > 1 && s.node.awaitsStatuses()
 	for _, sh := range s.opened() {
 		sh.lockCurrent()
-		obstacle, othersRun := sh.takeObstacle(), sh.othersRun()
+		obstacle, othersRun := sh.takeObstacle(), mayRun || sh.othersRun()
 		sh.mu.Unlock()
 		if obstacle != "" && othersRun {
 			return fmt.Errorf("it cannot take the shards %q, because %s", sh.opts.Name, obstacle)
@@ -40,7 +42,7 @@ func (s *serving) checkTakesShards() error {
 func (s *Shards) takeObstacle() string {
 	running, _ := s.machine.Obstacles()
 	switch {
-	case s.record.leaseless >= leaselessIntervals:
+	case s.record.leaseless >= stuckIntervals: // members that have failed are gone by then
 		return s.startObstacle()
 	case s.readiness.couldTake || s.record.starts > 0 || len(running) > 0:
 		return ""
