@@ -231,6 +231,13 @@ func (f *fleet) shardsOn(w *worker) (n int) {
 	return n
 }
 
+// longestGap returns the longest time for which a shard has paused in a move.
+func (f *fleet) longestGap() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Max(f.gaps)
+}
+
 // wantRunning checks on how many workers each shard runs now.
 func (f *fleet) wantRunning(times int) {
 	f.t.Helper()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -93,7 +92,7 @@ func TestStateFollowsShard(t *testing.T) {
 					time.Sleep(10 * time.Second)
 					f.wantOnce()
 					p.wantCurrent(t)
-					if longest := slices.Max(f.gaps); longest > time.Second {
+					if longest := f.longestGap(); longest > time.Second {
 						t.Errorf("a shard pauses for %v", longest)
 					}
 				})
@@ -154,7 +153,7 @@ func TestMoveWithoutStateIsNotDelayed(t *testing.T) {
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		f.startAll(3, func(w *worker) { cluster.OpenMap[string](w.Node, "settings").Put(w.name, "on") })
 		f.drain(f.get("n2"))
-		if longest := slices.Max(f.gaps); longest > 2*time.Millisecond {
+		if longest := f.longestGap(); longest > 2*time.Millisecond {
 			t.Errorf("a shard pauses for %v, want the time of one packet", longest)
 		}
 	})
@@ -169,7 +168,7 @@ func TestStateArrivesWithoutStreams(t *testing.T) {
 		f.drain(f.get("n1"))
 		time.Sleep(10 * time.Second)
 		p.wantCurrent(t)
-		if longest := slices.Max(f.gaps); longest > time.Second {
+		if longest := f.longestGap(); longest > time.Second {
 			t.Errorf("a shard pauses for %v", longest)
 		}
 		for _, w := range f.all() {
@@ -186,7 +185,7 @@ func TestStalledStateIsAProblem(t *testing.T) {
 		n1 := f.start("n1", cluster.Options{MaxBytes: 4096}, p.keep)
 		time.Sleep(10 * time.Second)
 		f.drain(n0)
-		if longest := slices.Max(f.gaps); longest < 3*time.Second || longest > 4*time.Second {
+		if longest := f.longestGap(); longest < 3*time.Second || longest > 4*time.Second {
 			t.Errorf("a shard pauses for %v, want LeaveTimeout", longest)
 		}
 		f.wantOnce()
