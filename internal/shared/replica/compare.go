@@ -55,9 +55,10 @@ func (m *Member) sendSummary(to format.Route, f format.Flags) {
 func (m *Member) receiveSummary(msg *format.Message) {
 	spaces := m.sharedWith(msg.From)
 	if m.summarize(spaces) != msg.Sum {
-		m.sendDigests(msg.Back(), 0, digestsOf(spaces))
+		m.sendDigests(m.routeOfDigests(msg), 0, digestsOf(spaces))
 		return
 	}
+	m.schedule.differed = 0
 	for _, sp := range spaces {
 		if sp.Count() > 0 { // otherwise the summary does not show that the sender has it
 			m.noteShared(sp)
@@ -67,6 +68,18 @@ func (m *Member) receiveSummary(msg *format.Message) {
 	if msg.Flags.Has(format.WantsReply) {
 		m.sendDigests(msg.Back(), 0, nil)
 	}
+}
+
+// routeOfDigests returns the route of the answer to a summary that differs.
+// Unless the sender wants a reply, it does not notice that the answer was lost
+// in a long packet. So every second one takes a stream while summaries differ.
+func (m *Member) routeOfDigests(summary *format.Message) format.Route {
+	to := summary.Back()
+	if !summary.Flags.Has(format.WantsReply) {
+		to.Stream = to.Stream || m.schedule.differed%2 == 1
+		m.schedule.differed++
+	}
+	return to
 }
 
 func digestsOf(spaces []*Space) (list []format.Digest) {

@@ -32,6 +32,7 @@ const (
 type schedule struct {
 	summaryAt time.Duration // when compareAll is due
 	newcomer  string        // a member that has joined, and receives the next summary
+	differed  uint8         // number of the latest regular summaries of others that all differed
 
 	changedAt time.Duration // when compareChanged is due; never if no space has changed
 	changed   []*Space      // those whose Space.due is not 0
