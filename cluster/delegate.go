@@ -39,7 +39,7 @@ func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFun
 	d.node.host.Store(&host{metrics, wake, send, maxPacket, time.Now()})
 	d.node.mu.Lock()
 	defer d.node.mu.Unlock()
-	if d.node.conf.GossipInterval > 0 { // otherwise all changes take the tree
+	if conf := &d.node.conf; conf.GossipInterval > 0 && conf.GossipNodes > 0 { // otherwise all changes take the tree
 		d.node.store.MaxBroadcast = maxPacket * 2 / 3 // leaves room for other messages in the packet
 	}
 	return broadcasts{d.node}

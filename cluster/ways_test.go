@@ -199,6 +199,33 @@ func (l narrowTransport) WriteToAddress(packet []byte, to memberlist.Address) (t
 	return l.Transport.WriteToAddress(packet, to)
 }
 
+// No packet exceeds UDPBufferSize, including its label and encryption. That the
+// data arrives would not show this, because repeated requests take streams.
+func TestPacketsFitUDPBufferSize(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		const limit = 600
+		small := func(conf *memberlist.Config) {
+			conf.UDPBufferSize, conf.Label, conf.SecretKey = limit, "label", make([]byte, 16)
+			conf.Transport = observedTransport{conf.Transport.(*memberlisttest.Transport), func(packet []byte) {
+				if len(packet) > limit {
+					t.Errorf("a packet has %d bytes", len(packet))
+				}
+			}}
+		}
+		c.startWith(2, small)
+		for size := limit / 2; size < limit+50; size += 10 {
+			name := fmt.Sprint(size)
+			// The second member opens the map later, and fetches its only value.
+			if err := OpenMap[string](c.nodes[0], name).Put("key", strings.Repeat("x", size)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			fetched := OpenMap[string](c.nodes[1], name)
+			c.eventually(time.Minute, "the value of "+name+" bytes arrives", func() bool { return countKeys(fetched) == 1 })
+		}
+	})
+}
+
 // A network may lose all packets or all long ones, whatever UDPBufferSize says.
 // Repeated requests then take streams.
 func TestLostPackets(t *testing.T) {
@@ -262,12 +289,19 @@ func (busyApp) GetBroadcasts(overhead, limit int) [][]byte {
 
 // If the node does not gossip, all changes take the tree.
 func TestChangesWithoutGossipRounds(t *testing.T) {
-	run(t, 0, func(t *testing.T, c *testCluster) {
-		c.startWith(5, func(conf *memberlist.Config) { conf.GossipInterval = 0 })
-		if median := c.medianTimeToAll(openTexts(c.nodes), 10); median > 100*time.Millisecond {
-			t.Errorf("a change reaches all after %v", median)
-		}
-	})
+	for name, disable := range map[string]func(*memberlist.Config){
+		"GossipInterval": func(conf *memberlist.Config) { conf.GossipInterval = 0 },
+		"GossipNodes":    func(conf *memberlist.Config) { conf.GossipNodes = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 0, func(t *testing.T, c *testCluster) {
+				c.startWith(5, disable)
+				if median := c.medianTimeToAll(openTexts(c.nodes), 10); median > 100*time.Millisecond {
+					t.Errorf("a change reaches all after %v", median)
+				}
+			})
+		})
+	}
 }
 
 func countKeys(m *Map[string]) (n int) {
