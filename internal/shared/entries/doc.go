@@ -20,8 +20,10 @@
 //   - While it waits for the data, drafts, which only it sees. When the data has
 //     arrived, a draft is ignored if its key has a value that the application has
 //     not seen, or a later deletion. Otherwise it is published. See draft.go.
-//   - If there is nobody to ask, weak changes, whose versions are below all
-//     ordinary ones.
+//   - If there is nobody to ask, a value for a key without an ordinary entry is
+//     weak: its version is below all ordinary ones. Of two weak values whose
+//     writers have not seen each other's, the earlier one wins. Deletions are
+//     ordinary.
 //
 // In a member map, only the member with the name of the key may write it, and
 // it overrides each entry for that key that others send. In a topic, each key
@@ -32,14 +34,18 @@
 // A key that was deleted or has expired is remembered, so that an older value
 // cannot return:
 //
-//	TombstoneTTL  after the deletion of a value
-//	TombstoneTTL  if an older value would have lived longer, or a member is absent
-//	ShortTTL      otherwise, for the messages that are on their way
+//	what has happened                                     remembered for
+//	a value was deleted                                   TombstoneTTL
+//	a value has expired, or an absent key was deleted:
+//	  an older value would have lived longer              TombstoneTTL
+//	  a member is absent, and may have an older value     TombstoneTTL
+//	  otherwise, for the messages that are on their way   ShortTTL
 //
-// Afterwards, its version is kept a little longer, unless memory is scarce.
-// Then the key is forgotten, and any value for it is new. [Map.Forgotten] tells
-// a member that returns later which of its entries may have been deleted. See
-// expire.go.
+// When a tombstone ends, its version is kept for a further eighth of its
+// lifetime, and at least for ShortTTL. If memory is scarce, these versions and
+// the keys of expired values may go earlier. Then the key is forgotten, and any
+// value for it is new. [Map.Forgotten] tells a member that returns later which
+// of its entries may have been deleted. See expire.go.
 //
 // An entry with a lifetime is passed on with its age, so clocks need not agree.
 package entries

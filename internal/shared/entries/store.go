@@ -60,8 +60,8 @@ func (s *Store) publish(m *Map, e *Entry) {
 	s.report(Event{Kind: Published, Map: m, Key: e.Key, After: e})
 }
 
-// Set stores an entry in the place of that with the same key, whichever is
-// newer.
+// Set stores an entry in the place of that with the same key, even if that one
+// is newer.
 func (s *Store) Set(m *Map, e *Entry) {
 	keyHash := KeyHash(e.Key)
 	if !e.Expired {

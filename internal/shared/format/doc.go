@@ -3,8 +3,7 @@
 //
 // # Messages
 //
-// A message consists of Prefix, a byte with its kind,
-// and this content:
+// A message consists of Prefix, a byte with its kind, and this content:
 //
 //	broadcast  entry…
 //	burst      waited, after, before, n, n identifiers of spaces, entry…

@@ -1,9 +1,12 @@
 package replica
 
 // This file is the edge to older members: those of version 0.1.0 and before.
-// With the file older.go of package format, it is all that exists for them. The
-// other files speak only the current format, and call the methods of
-// Member.older. Without older members, these calls have no effect.
+// The file older.go of package format has their messages. The other files speak
+// only the current format, and call the methods of Member.older. Without older
+// members, these calls have no effect, except that a silent member is also
+// greeted in the older format. Lower packages have a few names only for this
+// file: Announcement.Older and OlderVersion, Caution.AllTombstones, and
+// TokenFor and Restart of package handover.
 //
 // Older members differ in these points:
 //
