@@ -15,9 +15,9 @@ import (
 //     Members does not show this: it contains other nodes even if this one
 //     cannot be reached.
 //   - It is the first node of its cluster: it is alone, and has received nothing
-//     for 10 seconds. This takes a minute if a host name in the latest join
-//     could not be resolved, or if it has lost all other members. So call Join
-//     within 10 seconds after Create.
+//     for 10 seconds. This takes a minute if a DNS lookup for the latest join
+//     has failed, or if it has lost all other members. So call Join within 10
+//     seconds after Create.
 //
 // A node does not become ready while its seeds refuse it, for example because of
 // another key or label: while more addresses refuse its joins than it has other

@@ -29,9 +29,9 @@ type Options struct {
 	Seeds func(ctx context.Context) ([]string, error)
 
 	// BootstrapTimeout is how long Start looks for another member before it
-	// concludes that this is the first node. 0 means 10 seconds, or a minute if the
-	// host name of a seed cannot be resolved. If the only seed is the address of the
-	// node itself, Start does not wait. The first member that is found has 2
+	// concludes that this is the first node. 0 means 10 seconds, or a minute if a
+	// DNS lookup for the seeds fails. If the only seed is the address of the node
+	// itself, Start does not wait. The first member that is found has 2
 	// seconds to show that it shares data, even if this time is shorter.
 	BootstrapTimeout time.Duration
 

@@ -160,6 +160,7 @@ func (j *Joiner) newAttempt(r request) *attempt {
 func (a *attempt) run(ctx context.Context) {
 	a.change(func() {
 		a.readiness.expectAnswer(a.begun)
+		a.readiness.attempted = true
 		a.readiness.lookups++
 	})
 	for _, text := range a.texts {
@@ -362,8 +363,11 @@ func (a *attempt) findings() findings {
 func (a *attempt) lookupFailed() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.result.Failures, func(f Failure) bool { return errors.As(f.Err, new(*net.DNSError)) })
+	return slices.ContainsFunc(a.result.Failures, func(f Failure) bool { return isLookupError(f.Err) })
 }
+
+// isLookupError reports whether err is that of a DNS lookup.
+func isLookupError(err error) bool { return errors.As(err, new(*net.DNSError)) }
 
 // reportSlow reports an address after slowJoin, unless stop is called before.
 // Only in mode All does a user wait for the attempt.

@@ -189,6 +189,9 @@ func (j *Joiner) poll(s *source) {
 	j.change(func() {
 		s.finish(answer)
 		j.readiness.answered()
+		if isLookupError(answer.sourceErr) { // such as that of SRV records
+			j.readiness.unresolved = true
+		}
 	})
 	s.report.add(s.ctx, answer)
 }

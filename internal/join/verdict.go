@@ -106,10 +106,10 @@ type readiness struct {
 	recheck time.Time // when time alone may change the verdict; zero if it cannot
 
 	reached      bool      // a member has pinged the node since it has joined
-	attempted    bool      // it has begun an attempt, or has got a polled source
+	attempted    bool      // it has begun an attempt
 	awaitedUntil time.Time // the end of the state Awaiting
 	lookups      int       // number of attempts that are resolving their seeds
-	unresolved   bool      // a lookup of the latest attempt has failed
+	unresolved   bool      // a lookup of the latest attempt, or of its source, has failed
 	refusals     refusals  // empty while the node is ready or no member
 }
 
@@ -119,10 +119,10 @@ func newReadiness(now time.Time) readiness {
 	return readiness{awaitedUntil: now.Add(answerTime), refusals: make(refusals)}
 }
 
-// expectAnswer records that an attempt begins.
+// expectAnswer records that an attempt begins, or that a polled source is about
+// to begin one. The node waits only for the first attempt.
 func (r *readiness) expectAnswer(now time.Time) {
 	if !r.attempted {
-		r.attempted = true
 		r.awaitedUntil = now.Add(answerTime)
 	}
 }

@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"testing"
 	"time"
@@ -15,6 +16,11 @@ func stateAfter(j *Joiner, d time.Duration) State {
 	return v.State
 }
 
+// pollFailing adds a source that always returns err.
+func pollFailing(j *Joiner, err error) {
+	j.Poll(context.Background(), func(context.Context) ([]string, error) { return nil, err })
+}
+
 func TestWhenLoneNodeIsFirst(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -25,6 +31,8 @@ func TestWhenLoneNodeIsFirst(t *testing.T) {
 		{"no seeds", func(*Joiner, *fakeNode) {}, Searching, FirstAfter},
 		{"silent seed", func(j *Joiner, n *fakeNode) { n.answerJoin(j, errNoAnswer, "some") }, Searching, FirstAfter},
 		{"unknown host", func(j *Joiner, n *fakeNode) { n.answerJoin(j, nil, "unknown") }, Searching, FirstInDoubt},
+		{"source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, errNoAnswer) }, Searching, FirstAfter},
+		{"lookup of the source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, &net.DNSError{}) }, Searching, FirstInDoubt},
 		{"lost members", func(j *Joiner, n *fakeNode) { n.change(j, func() { n.status.HadMembers = true }) }, Deserted, FirstInDoubt},
 		{"a message", func(_ *Joiner, n *fakeNode) {
 			time.AfterFunc(5*time.Second, func() { n.set(func() { n.status.Received = time.Now() }) })
@@ -72,6 +80,22 @@ func TestPingBeforeFirstAttempt(t *testing.T) {
 		n.answerJoin(j, errRefusing, "some", "some:10")
 		if got := stateAfter(j, 0); got != Refused {
 			t.Errorf("state %d", got)
+		}
+	})
+}
+
+// The time that a source takes is not missing from the time for the answers.
+func TestFirstAttemptAfterSlowSource(t *testing.T) {
+	const sourceTime = answerTime * 3 / 4
+	withJoiner(t, func(j *Joiner, n *fakeNode) {
+		n.change(j, func() { n.members[otherAt] = true })
+		j.Reached()
+		j.Poll(context.Background(), func(context.Context) ([]string, error) {
+			time.Sleep(sourceTime)
+			return []string{"hangs"}, nil
+		})
+		if before, after := stateAfter(j, sourceTime+answerTime-1), stateAfter(j, 1); before != Awaiting || after != Joined {
+			t.Errorf("state %d while the answers are awaited, and then %d", before, after)
 		}
 	})
 }
