@@ -10,7 +10,7 @@
 // push/pull with one address is the job of a Node.
 //
 //	caller                    addresses              repeated by the loop
-//	Memberlist.Join           all                    while a seed is lost
+//	Memberlist.Join           all                    some, after departures
 //	Memberlist.JoinMissing    those of no member     no
 //	discover.Run, cluster     those of no member     always
 //

@@ -113,7 +113,7 @@ func (j *Joiner) Departed(addr netip.AddrPort, left bool) {
 		isSeed := s.seeds.markLost(loss{at: now, addr: addr, left: left})
 		mayBeSeed := s.kind == polled && sumUp(s.seeds.list, now).forwarding
 		if isSeed || mayBeSeed {
-			s.restart()
+			s.resetPause()
 		}
 	}
 }

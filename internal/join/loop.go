@@ -43,7 +43,7 @@ func (j *Joiner) step() (next time.Time) {
 	next = j.readiness.recheck
 	for _, s := range j.sources {
 		if !j.status.isMember() || s.ctx.Err() != nil {
-			s.restart() // for the time after the next Join
+			s.resetPause() // for the time after the next Join
 			continue
 		}
 		s.countMembers(j.status.Living)

@@ -1,6 +1,8 @@
 package join
 
-// This file decides when a node tries its seeds.
+// This file decides when a node tries its seeds. Which seeds of Join it tries is
+// decided by seed.mayReconnect, and which addresses it leaves out by forwarders
+// and strangers.
 
 import (
 	"math"
@@ -56,7 +58,7 @@ type facts struct {
 
 	// Of the source:
 	kind     kind
-	attempts int  // since it was added, or since the latest source.restart
+	attempts int  // since it was added, or since the latest source.resetPause
 	halved   bool // half of the members have failed or left since its latest attempt
 	seedFacts
 }
@@ -113,7 +115,7 @@ func (f *facts) firstPause() time.Duration {
 		return firstPause
 	}
 	pause := scale(searchPause, f.members) / (searchPause / firstPause)
-	// The more members a source leads to, the more departures restart it.
+	// The more members a source leads to, the more departures reset its pause.
 	if f.forwarding {
 		return scale(pause, f.members)
 	}

@@ -38,7 +38,7 @@ type source struct {
 	regular  schedule
 	quick    schedule
 	trying   bool // a regular attempt is in progress
-	attempts int  // number of regular attempts since the latest restart
+	attempts int  // number of regular attempts since the latest resetPause
 	peak     int  // the most members since the latest regular attempt
 	halved   bool // there have been at most peak/2 since
 }
@@ -49,16 +49,16 @@ func newSource(ctx context.Context, k kind) *source {
 	return s
 }
 
-// restart begins again with the shortest pause. It is called when the member at
-// a seed has gone, when half of the members have, and when a polled source
+// resetPause begins again with the shortest pause. It is called when the member
+// at a seed has gone, when half of the members have, and when a polled source
 // becomes complete or incomplete.
-func (s *source) restart() { s.attempts = 0 }
+func (s *source) resetPause() { s.attempts = 0 }
 
 // countMembers records the number of living members.
 func (s *source) countMembers(living int) {
 	s.peak = max(s.peak, living)
 	if living <= s.peak/2 {
-		s.restart()
+		s.resetPause()
 		s.peak, s.halved = living, true
 	}
 }
@@ -74,7 +74,7 @@ func (s *source) begin(living int) {
 // finish records the result of a regular attempt of a polled source.
 func (s *source) finish(r *pollResult) {
 	if s.latest != nil && s.latest.isComplete() != r.isComplete() {
-		s.restart()
+		s.resetPause()
 	}
 	s.latest = r
 	if r.sourceErr == nil {
