@@ -49,9 +49,9 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 	return engine.NewMonitor(host, c, log)
 }
 
-// notePing notes that another node has pinged this one. Only a member uses the
+// pingArrived notes that another node has pinged this one. Only a member uses the
 // advertised address: any other sender may have got another one from its user.
-func (m *Memberlist) notePing(sender string, from netip.AddrPort) {
+func (m *Memberlist) pingArrived(sender string, from netip.AddrPort) {
 	if m.isOtherMember(sender, from) {
 		m.reach.Pinged()
 		m.joiner.Reached()

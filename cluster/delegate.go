@@ -146,7 +146,7 @@ func (n *Node) setMember(name string, m *memberlist.Node) {
 			store.Joined(t, name)
 		}
 		n.numMembers.Store(int64(len(n.members)))
-		n.noteMember(name)
+		n.updateRoster(name)
 		n.eachQuorum((*Quorum).update)
 	})
 }

@@ -124,7 +124,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
-		RetransmitMult: conf.RetransmitMult, Backlog: n.outbox.size.Load, PacketsFail: n.packetsFail,
+		RetransmitMult: conf.RetransmitMult, OutboxSize: n.outbox.size.Load, PacketsFail: n.packetsFail,
 		ProbeFailed: func() bool { return n.host.Load().metrics.ProbeFailed() },
 	})
 	n.rpc = newEndpoint(n)
@@ -190,7 +190,7 @@ func (n *Node) Start(ctx context.Context) error {
 
 // finishStart is called when Start is about to return nil.
 func (n *Node) finishStart(ctx context.Context) {
-	n.updateStore((*replica.Member).Settle)
+	n.updateStore((*replica.Member).Running)
 	n.setStarted()
 	n.serving.start(ctx)
 }

@@ -48,9 +48,9 @@ type listed struct {
 	health  owners.Health // as far as all members understand it
 }
 
-// noteMember updates the roster when a member has joined, changed or left, or
+// updateRoster updates the roster when a member has joined, changed or left, or
 // its entry in the directory has changed. n.mu is held.
-func (n *Node) noteMember(name string) {
+func (n *Node) updateRoster(name string) {
 	a, announced := n.store.Announcement(name)
 	if name == n.conf.Name { // the entry may still be that of an earlier process
 		a.Zone, a.Profile = n.opts.Zone, n.serving.profile().encode()

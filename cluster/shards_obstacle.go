@@ -15,7 +15,7 @@ func (s *Shards) startObstacle() string {
 	running, late := s.machine.Obstacles()
 	isNoVoter := func(name string) bool { return !slices.Contains(s.opts.Voters, name) }
 	switch voters := s.voterObstacle(); {
-	case s.node.isDeaf():
+	case s.node.getsNoPackets():
 		return "the node has not received any packet"
 	case len(running) > 0:
 		return "they have not ended on " + someNames(running)

@@ -72,7 +72,7 @@ func (s *Shards) updateReadiness() {
 	s.mu.Lock()
 	s.readiness.hasWaited = true
 	takesShards := slices.Contains(s.machine.Assignment().Members, s.opts.Self)
-	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.node.isDeaf()
+	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.node.getsNoPackets()
 	if takesShards && (isColdStart || s.takeObstacle() == "") {
 		s.readiness.couldTake = true
 	}

@@ -132,7 +132,7 @@ func (s *Shards) receiveState(msg *shards.Message) {
 			r.takes = msg.Shards
 		}
 	case msg.Kind == shards.Report && msg.Stale:
-		s.noteStale(msg.From, s.opts.Self)
+		s.reportStale(msg.From, s.opts.Self)
 	}
 }
 
@@ -206,7 +206,7 @@ func (s *Shards) endTransfer(to string, r *recipient, covered uint64, stalled bo
 	case stalled:
 		// Shards that have ended meanwhile would only stall in the same way.
 		r.has, r.stalledAt = s.transfers.lastEnding, time.Now()
-		s.noteStale(s.opts.Self, to)
+		s.reportStale(s.opts.Self, to)
 	default:
 		r.has = covered
 	}
@@ -258,9 +258,9 @@ func (s *Shards) takesAny(name string, set shards.Set) bool {
 	return false
 }
 
-// noteStale records a transfer that has stalled. Both members do, because the
+// reportStale reports a transfer that has stalled. Both members do, because the
 // previous owner often ends right afterwards. s.mu is held.
-func (s *Shards) noteStale(from, to string) {
+func (s *Shards) reportStale(from, to string) {
 	s.transfers.staleText = fmt.Sprintf("some may have started on %q with old state, because the changes of maps on %q have not arrived there in time", to, from)
 	s.transfers.staleUntil = time.Now().Add(staleProblemTTL)
 	s.setProblem(diagnose.ShardStale, s.transfers.staleText)

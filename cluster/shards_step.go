@@ -78,8 +78,8 @@ func (s *Shards) follow() {
 	defer ticker.Stop()
 	for ticks := 0; ; {
 		v := s.node.serving.roster.view()
-		if ticks >= shards.SettleIntervals-1 && s.node.isDeaf() { // just before the machine would settle
-			s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Postpone(t, afterDeafness) })
+		if ticks >= shards.SettleIntervals-1 && s.node.getsNoPackets() { // just before the machine would settle
+			s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Postpone(t, timeToLearn) })
 		}
 		s.tick()
 		select {
@@ -95,13 +95,14 @@ func (s *Shards) follow() {
 	}
 }
 
-// afterDeafness is how long a node that was deaf has to learn who runs shards.
-// A comparison of its data, which tells it, is due about every 10 seconds.
-const afterDeafness = 30 * time.Second
+// timeToLearn is how long a node has to learn who runs shards, once packets
+// arrive. A comparison of its data, which tells it, is due about every 10
+// seconds.
+const timeToLearn = 30 * time.Second
 
-// isDeaf reports whether this node has other members, but has not received any
+// getsNoPackets reports whether this node has other members, but has not received any
 // packet. It then cannot know which of them run shards.
-func (n *Node) isDeaf() bool {
+func (n *Node) getsNoPackets() bool {
 	return n.numMembers.Load() > 1 && n.host.Load().metrics.Totals().PacketsIn == 0
 }
 

@@ -160,7 +160,7 @@ func TestShardsWithoutPackets(t *testing.T) {
 
 // A new member or a restarted seed whose UDP port is blocked joins over a stream, but
 // does not learn who has shards. It must not conclude that nobody has.
-func TestDeafMemberRunsNoShards(t *testing.T) {
+func TestMemberWithoutPacketsRunsNoShards(t *testing.T) {
 	for _, name := range []string{"n3", "n0"} {
 		withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 			setLoss := func(loss float64) {
@@ -175,15 +175,15 @@ func TestDeafMemberRunsNoShards(t *testing.T) {
 				time.Sleep(20 * time.Second)
 			}
 			setLoss(0.999999999)
-			deaf := f.start(name, cluster.Options{})
+			blocked := f.start(name, cluster.Options{})
 			time.Sleep(time.Minute)
-			if n := f.shardsOn(deaf); n > 0 {
+			if n := f.shardsOn(blocked); n > 0 {
 				t.Fatalf("%s runs %d shards", name, n)
 			}
-			f.wantProblem(deaf, "shard_stuck", "has not received any packet")
+			f.wantProblem(blocked, "shard_stuck", "has not received any packet")
 			setLoss(0)
 			time.Sleep(time.Minute)
-			if f.wantOnce(); f.shardsOn(deaf) == 0 {
+			if f.wantOnce(); f.shardsOn(blocked) == 0 {
 				t.Errorf("%s runs no shards after the repair", name)
 			}
 		})
@@ -192,7 +192,7 @@ func TestDeafMemberRunsNoShards(t *testing.T) {
 
 // A member that has only just joined has not received a packet either. That must not
 // delay its shards.
-func TestNewMemberIsNotDeaf(t *testing.T) {
+func TestNewMemberDoesNotWaitForPackets(t *testing.T) {
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		noShards := func(w *worker) { w.work = nil }
 		f.start("n0", cluster.Options{}, noShards)

@@ -69,7 +69,7 @@ func (n *Node) stepStore(f func(store *replica.Member, t replica.Time)) replica.
 	})
 	out := n.store.Take()
 	for _, name := range out.Announced {
-		n.noteMember(name)
+		n.updateRoster(name)
 	}
 	for _, c := range out.Changes {
 		for _, w := range n.watchers[c.Space] {

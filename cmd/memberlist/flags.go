@@ -78,9 +78,9 @@ func checkFlags(name string, given []string) error {
 	return nil
 }
 
-// noteUnusedByPage says which flags have no effect on a status page. They are
+// warnUnusedByPage says which flags have no effect on a status page. They are
 // no error, because scripts pass the same flags with an address and with a URL.
-func (r *request) noteUnusedByPage(given []string) {
+func (r *request) warnUnusedByPage(given []string) {
 	var unused []string
 	for _, f := range given {
 		forPings := f == "label" || f == "key-file" || f == "tcp"

@@ -16,7 +16,7 @@ func (m *Machine) startSeries(least, most time.Duration, with Peer) {
 
 // countChurn is called when a member has joined, left or failed.
 func (m *Machine) countChurn() {
-	if backoff, churn := m.antiEntropy.noteChange(m.clock.now, m.table.churnSize()); churn {
+	if backoff, churn := m.antiEntropy.countChange(m.clock.now, m.table.churnSize()); churn {
 		m.startSeries(backoff+minChurnDelay, backoff+maxChurnDelay, Peer{})
 	}
 }

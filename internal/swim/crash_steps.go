@@ -116,7 +116,7 @@ func (m *Machine) concludeCrash(a *ask) {
 // noteCrash is called when a member is dead because it has crashed. watcher
 // is true if this node has watched it.
 func (m *Machine) noteCrash(x *member, watcher bool) {
-	if m.sweep.noteSuspicion(m.clock.now, m.table.churnSize()) { // some may have crashed with both of their watchers
+	if m.sweep.countSuspicion(m.clock.now, m.table.churnSize()) { // some may have crashed with both of their watchers
 		m.scheduleSweep()
 	}
 	r := m.record(x)

@@ -69,7 +69,7 @@ func (n *node) measure(p sentPing, from netip.AddrPort, a *wire.Ack, at instant)
 	place.coordinate, _ = vivaldi.Parse(a.Coordinate)
 	own := &n.self.located().coordinate
 	if !own.Valid() {
-		*own = vivaldi.Origin()
+		*own = vivaldi.Initial()
 	}
 	if place.coordinate.Valid() {
 		own.Observe(place.coordinate, place.rtts.usual(), uint64(p.at)+uint64(p.seq))

@@ -115,7 +115,7 @@ func TestOwnDistancesAreMeasured(t *testing.T) {
 	m := newZonedMachine(t, 1)
 	ping, to := m.awaitPing()
 	began := m.clock.time(m.asks.probe.began)
-	m.AckAt(began.Add(rtt), began.Add(rtt), to, &wire.Ack{SeqNo: ping.SeqNo, Coordinate: vivaldi.Origin().Append(nil)})
+	m.AckAt(began.Add(rtt), began.Add(rtt), to, &wire.Ack{SeqNo: ping.SeqNo, Coordinate: vivaldi.Initial().Append(nil)})
 	other := m.sample(1, nil, isAlive)[0].Name
 	for _, pair := range [][2]string{{"a", other}, {other, "a"}} {
 		if got, ok := m.Distance(pair[0], pair[1]); !ok || got.Round(time.Millisecond) != rtt {

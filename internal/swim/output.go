@@ -12,7 +12,7 @@ type Peer struct {
 	Opaque string // the transport's address if it is not ip:port; Addr is then invalid
 }
 
-// Source is the origin of a packet.
+// Source says where a packet has come from.
 type Source struct {
 	Peer
 	// Authenticated is true if replies may go to any address that the packet

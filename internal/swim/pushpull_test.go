@@ -21,7 +21,7 @@ func TestPushPullInterval(t *testing.T) {
 // No packet reaches this node, but its stream pings are answered. More push/pulls
 // replace gossip only if members reach it by streams. Otherwise they would refute
 // each suspicion of a node that nobody can reach.
-func TestDeafNodeLearnsByPushPulls(t *testing.T) {
+func TestNodeWithoutPacketsLearnsByPushPulls(t *testing.T) {
 	for _, reached := range []bool{true, false} {
 		m := newTestMachine(t, func(p *Params) { p.PushPullInterval = 30 * time.Second })
 		m.addMembers("b", "c", "d", "e")

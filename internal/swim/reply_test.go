@@ -9,7 +9,7 @@ import (
 )
 
 // Only a trusted packet directs replies to an address that is neither its own
-// nor that of the member that it names. Only replies to strangers are limited.
+// nor that of the member that it names. Only replies to non-members are limited.
 func TestRequester(t *testing.T) {
 	packet, listed, victim := addrOf(1), addrOf(2), addrOf(3)
 	b := &member{Identity: &Identity{Name: "b", Addr: listed}}
@@ -20,12 +20,12 @@ func TestRequester(t *testing.T) {
 		want    netip.AddrPort
 		limited bool
 	}{
-		"no address":                {want: packet, limited: true},
-		"no port":                   {trusted: true, stated: netip.AddrPortFrom(victim.Addr(), 0), want: packet},
-		"forged address":            {stated: victim, want: packet, limited: true},
-		"forged address and name":   {stated: victim, known: b, want: packet, limited: true},
-		"member behind a gateway":   {stated: listed, known: b, want: listed},
-		"stranger behind a gateway": {trusted: true, stated: victim, want: victim},
+		"no address":                  {want: packet, limited: true},
+		"no port":                     {trusted: true, stated: netip.AddrPortFrom(victim.Addr(), 0), want: packet},
+		"forged address":              {stated: victim, want: packet, limited: true},
+		"forged address and name":     {stated: victim, known: b, want: packet, limited: true},
+		"member behind a gateway":     {stated: listed, known: b, want: listed},
+		"non-member behind a gateway": {trusted: true, stated: victim, want: victim},
 	} {
 		from := Source{Peer: Peer{Addr: packet}, Authenticated: test.trusted, MaxReply: 10}
 		got := from.requester(test.stated, test.known)

@@ -49,15 +49,15 @@ func (t *returnTest) noteClaim(c *claim) {
 	}
 }
 
-// noteAnswer counts an answer, and reports whether the member has passed.
-func (t *returnTest) noteAnswer() (passed bool) {
+// countAnswer counts an answer, and reports whether the member has passed.
+func (t *returnTest) countAnswer() (passed bool) {
 	t.score++
 	return t.score >= passScore
 }
 
-// noteMiss counts a ping without an answer, and returns the number of probe
+// countMiss counts a ping without an answer, and returns the number of probe
 // intervals until the next one.
-func (t *returnTest) noteMiss() (pause int) {
+func (t *returnTest) countMiss() (pause int) {
 	t.missed++
 	t.score = max(t.score-missCost, minScore)
 	return min(t.missed, testPause)

@@ -42,8 +42,8 @@ func (m *Machine) testAsked(a *ask, answered bool) {
 		if t.missed == 0 {
 			m.emit(Event{Kind: Suppressed, Member: Member{Identity: &t.claim.Identity, State: Dead}})
 		}
-		m.timers.set(&t.timer, t, m.clock.now.after(m.params.intervals(t.noteMiss())))
-	case t.noteAnswer():
+		m.timers.set(&t.timer, t, m.clock.now.after(m.params.intervals(t.countMiss())))
+	case t.countAnswer():
 		m.stopTest(r)
 		m.returned(t.claim)
 	default:

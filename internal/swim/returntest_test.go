@@ -82,8 +82,8 @@ func TestScoreSeparatesLinks(t *testing.T) {
 		for range 1000 {
 			for test := new(returnTest); !test.failed(); {
 				if r.Float64() >= share {
-					test.noteMiss()
-				} else if test.noteAnswer() {
+					test.countMiss()
+				} else if test.countAnswer() {
 					n++
 					break
 				}

@@ -60,8 +60,8 @@ func accusersNeededAmong(present int, recentAlarm bool) int {
 	return min(enoughAccusers, accusers)
 }
 
-// noteSuspicion counts a new suspicion, and reports whether there are many.
-func (s *sweep) noteSuspicion(now instant, many int) bool {
+// countSuspicion counts a new suspicion, and reports whether there are many.
+func (s *sweep) countSuspicion(now instant, many int) bool {
 	if now >= s.latest.after(churnGap) {
 		s.suspicions = 0
 	}

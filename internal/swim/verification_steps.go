@@ -21,7 +21,7 @@ func (m *Machine) accusersNeeded(x *member) int {
 // verify decides whether this node asks a new suspect, too. It does so a moment
 // later, because a refutation may be on its way. Many suspects cause a sweep.
 func (m *Machine) verify(x *member) {
-	if m.sweep.noteSuspicion(m.clock.now, m.table.churnSize()) {
+	if m.sweep.countSuspicion(m.clock.now, m.table.churnSize()) {
 		m.scheduleSweep()
 	}
 	askedAlready := x.suspicion.accusers[0] == m.self.Name || m.asks.probes(x)

@@ -44,7 +44,7 @@ const (
 )
 
 // Coordinate is the position of a node. The zero value is invalid: use
-// [Origin] or [Parse].
+// [Initial] or [Parse].
 type Coordinate struct {
 	position [dimensions]float32 // in seconds
 	height   float32             // in seconds: the delay of the node's own link
@@ -53,8 +53,8 @@ type Coordinate struct {
 	ignored  uint8               // number of absurd samples in a row; not sent
 }
 
-// Origin returns the coordinate of a node that has measured nothing.
-func Origin() Coordinate { return Coordinate{height: minHeight, err: 1} }
+// Initial returns the coordinate of a node that has measured nothing.
+func Initial() Coordinate { return Coordinate{height: minHeight, err: 1} }
 
 // Valid reports whether c is not the zero value.
 func (c Coordinate) Valid() bool { return c.err > 0 }

@@ -22,7 +22,7 @@ type world struct {
 
 func newWorld(n int) *world {
 	return &world{
-		rand: rand.New(rand.NewPCG(1, uint64(n))), nodes: slices.Repeat([]vivaldi.Coordinate{vivaldi.Origin()}, n),
+		rand: rand.New(rand.NewPCG(1, uint64(n))), nodes: slices.Repeat([]vivaldi.Coordinate{vivaldi.Initial()}, n),
 		seen:  make([]vivaldi.Coordinate, n),
 		rtt:   func(a, b int) time.Duration { return 2 * regions.Delay(a, b) },
 		state: func(int) []byte { return nil },
@@ -107,7 +107,7 @@ func TestRecoversFromLateAck(t *testing.T) {
 	w := newWorld(5)
 	w.rtt = func(int, int) time.Duration { return 200 * time.Microsecond }
 	for i := range w.nodes { // the processes were busy when they started
-		w.nodes[i].Observe(vivaldi.Origin(), 400*time.Millisecond, uint64(i))
+		w.nodes[i].Observe(vivaldi.Initial(), 400*time.Millisecond, uint64(i))
 	}
 	w.run(120)
 	w.wantError(t, 1, 0.15)
@@ -140,7 +140,7 @@ func TestWrongCoordinatesSpoilNothing(t *testing.T) {
 // FuzzObserve checks that no input makes a coordinate invalid, or moves it by
 // more than twice the measured time.
 func FuzzObserve(f *testing.F) {
-	f.Add(vivaldi.Origin().Append(nil), int64(time.Millisecond))
+	f.Add(vivaldi.Initial().Append(nil), int64(time.Millisecond))
 	f.Add([]byte{0x7f, 0xff, 0xff, 0x80, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0}, int64(0))
 	f.Add(make([]byte, vivaldi.Size), int64(math.MaxInt64))
 	f.Fuzz(func(t *testing.T, b []byte, rtt int64) {
@@ -151,10 +151,10 @@ func FuzzObserve(f *testing.F) {
 		if !ok {
 			return
 		}
-		c := vivaldi.Origin()
+		c := vivaldi.Initial()
 		c.Observe(other, time.Duration(rtt), 1)
 		sent, ok := vivaldi.Parse(c.Append(nil))
-		if moved := sent.RTT(vivaldi.Origin()); !ok || moved < 0 || moved/2 > max(time.Duration(rtt), time.Millisecond) {
+		if moved := sent.RTT(vivaldi.Initial()); !ok || moved < 0 || moved/2 > max(time.Duration(rtt), time.Millisecond) {
 			t.Fatalf("a sample of %v has moved the coordinate by %v to %v", time.Duration(rtt), moved, c)
 		}
 	})

@@ -17,7 +17,7 @@ type Kind byte
 // The kinds of messages.
 const (
 	Broadcast Kind = 16 + iota // entries that are gossiped
-	Burst                      // entries that are relayed along a tree
+	Burst                      // entries that are passed on along a tree
 	Requested                  // entries that the receiver has requested, or lacks according to a comparison
 	Summary                    // begins a comparison of all spaces
 	Digests                    // begins a comparison of some spaces, or answers a summary that differs
@@ -78,7 +78,7 @@ type Route struct {
 	// Stream is true if the message and its answers take streams, because
 	// packets may be lost.
 	Stream bool
-	// Token, unless 0, identifies a round of a handover. Its messages take
+	// Token, unless 0, identifies an attempt of a handover. Its messages take
 	// streams.
 	Token uint64
 	// ToProcess, unless 0, is the only process that may use the message. Hashes

@@ -1,11 +1,11 @@
 // Package handover makes sure that another member has the changes of this one.
 // They are confirmed whenever a member turns out to have the same digest. While
-// a [Ticket] waits for that, a [Tracker] runs rounds of a comparison over a
+// a [Ticket] waits for that, a [Tracker] runs attempts of a comparison over a
 // stream:
 //
 //	this member                     the other member
 //	Digests, with a token      →
-//	                           ←    its Digests; if they are equal, the round ends
+//	                           ←    its Digests; if they are equal, the attempt ends
 //	Buckets                    →
 //	                           ←    the Hashes in those that differ
 //	Requested: what it lacks   →

@@ -47,20 +47,20 @@ func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ti
 	return ticket
 }
 
-// pursue adds a goal to a ticket, and makes its first round due.
+// pursue adds a goal to a ticket, and makes its first attempt due.
 func (t *Tracker) pursue(now time.Duration, ticket *Ticket, g *goal) {
 	ticket.marks = append(ticket.marks, mark{g, g.changes})
 	g.excused = 0
 	g.tickets++
-	if g.round == nil {
-		g.round = new(round)
+	if g.attempt == nil {
+		g.attempt = new(attempt)
 		t.active = append(t.active, g)
 		t.checkAt = now
 	}
 }
 
 // Release is called once, when nobody waits for a ticket any more. It ends the
-// rounds that no other ticket needs.
+// attempts that no other ticket needs.
 func (t *Tracker) Release(ticket *Ticket) {
 	for _, mark := range ticket.marks {
 		g := mark.goal

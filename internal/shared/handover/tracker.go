@@ -22,13 +22,13 @@ type Space struct {
 // For a named receiver, each call of Deliver counts as one change.
 type goal struct {
 	space     *Space
-	receiver  string // "": any member
-	tickets   int    // number of those that wait for it, and are not released
-	changes   uint64 // the latest change
-	confirmed uint64 // the latest one that another member has had
-	excused   uint64 // the latest one for which there was no other member
-	progress  uint64 // number of steps that its rounds have made
-	round     *round // not nil while the goal is in Tracker.active
+	receiver  string   // "": any member
+	tickets   int      // number of those that wait for it, and are not released
+	changes   uint64   // the latest change
+	confirmed uint64   // the latest one that another member has had
+	excused   uint64   // the latest one for which there was no other member
+	progress  uint64   // number of steps that its attempts have made
+	attempt   *attempt // not nil while the goal is in Tracker.active
 }
 
 // goals yields all goals of a space.
@@ -38,10 +38,10 @@ func (sp *Space) goals(yield func(*goal) bool) {
 	}
 }
 
-// isReached reports whether the changes up to some one need no further round.
+// isReached reports whether the changes up to some one need no further attempt.
 func (g *goal) isReached(changes uint64) bool { return max(g.confirmed, g.excused) >= changes }
 
-// Tracker knows which changes are confirmed, and runs the rounds for the
+// Tracker knows which changes are confirmed, and runs the attempts for the
 // others. Its methods return the messages to send.
 type Tracker struct {
 	roster     *peers.Roster
@@ -57,7 +57,7 @@ type Tracker struct {
 	sending    map[uint64]*goal // those that wait for receipts, by token
 	token      uint64           // the latest one
 	checkAt    time.Duration    // when Tick is due
-	answeredAt time.Duration    // when a round has last made a step
+	answeredAt time.Duration    // when an attempt has last made a step
 }
 
 // NewTracker returns a tracker without spaces. It only reads roster and
@@ -139,7 +139,7 @@ func (t *Tracker) confirm(now time.Duration, g *goal, changes uint64) {
 		g.progress++
 		t.progress++
 	}
-	if g.round != nil {
-		t.endRound(g.round, now)
+	if g.attempt != nil {
+		t.endAttempt(g.attempt, now)
 	}
 }

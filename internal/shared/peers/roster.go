@@ -8,14 +8,14 @@ import (
 )
 
 // Peer is another living member. If it has announced itself, it shares data.
-// Otherwise it is a stranger: it is new, or does not use this package.
+// Otherwise it is unannounced: it is new, or does not use this package.
 type Peer struct {
 	Name string
 	format.Announcement
 	JoinedAt   time.Duration
 	AnsweredAt time.Duration // when it has sent the latest message of a comparison; negative: never
 	Unanswered int           // number of requests to it since then
-	index      int           // its position in Roster.Sharing, or -1 for a stranger
+	index      int           // its position in Roster.Sharing, or -1 if it is unannounced
 	HasClosed  bool          // the announcement said Closing before this join, so it is that of a previous process
 }
 
@@ -30,33 +30,33 @@ func (p *Peer) MayHave(id uint32) bool { return p.Shares() && p.Lists(id) }
 // change takes a time that grows with their number. Only its methods add and
 // remove members.
 type Roster struct {
-	Alive     map[string]*Peer // all of them, by name
-	Strangers map[string]*Peer // those without an announcement
-	Sharing   []*Peer          // the rest, in an order that depends only on the inputs
-	holders   map[uint32]int   // by space: how many of them list it
-	withMany  int              // how many of them list no spaces because they have too many
-	inZone    map[string]int   // how many of them are in each zone
+	Alive       map[string]*Peer // all of them, by name
+	Unannounced map[string]*Peer // those without an announcement
+	Sharing     []*Peer          // the rest, in an order that depends only on the inputs
+	holders     map[uint32]int   // by space: how many of them list it
+	withMany    int              // how many of them list no spaces because they have too many
+	inZone      map[string]int   // how many of them are in each zone
 }
 
 // NewRoster returns an empty roster.
 func NewRoster() Roster {
 	return Roster{
-		Alive: make(map[string]*Peer), Strangers: make(map[string]*Peer),
+		Alive: make(map[string]*Peer), Unannounced: make(map[string]*Peer),
 		holders: make(map[uint32]int), inZone: make(map[string]int),
 	}
 }
 
-// Join adds a member as a stranger.
+// Join adds a member that is still unannounced.
 func (r *Roster) Join(name string, now time.Duration) {
 	p := &Peer{Name: name, JoinedAt: now, AnsweredAt: -1, index: -1}
-	r.Alive[name], r.Strangers[name] = p, p
+	r.Alive[name], r.Unannounced[name] = p, p
 }
 
 // Leave removes a member.
 func (r *Roster) Leave(p *Peer) {
 	r.Update(p, format.Announcement{}, false)
 	delete(r.Alive, p.Name)
-	delete(r.Strangers, p.Name)
+	delete(r.Unannounced, p.Name)
 }
 
 // Update sets the announcement of a member. ok is false if it has none.
@@ -67,12 +67,12 @@ func (r *Roster) Update(p *Peer, a format.Announcement, ok bool) {
 	switch {
 	case ok && !p.Shares():
 		p.index, r.Sharing = len(r.Sharing), append(r.Sharing, p)
-		delete(r.Strangers, p.Name)
+		delete(r.Unannounced, p.Name)
 	case !ok && p.Shares():
 		last := r.Sharing[len(r.Sharing)-1]
 		r.Sharing[p.index], last.index = last, p.index
 		r.Sharing, p.index = r.Sharing[:len(r.Sharing)-1], -1
-		r.Strangers[p.Name] = p
+		r.Unannounced[p.Name] = p
 	}
 }
 

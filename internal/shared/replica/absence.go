@@ -208,8 +208,8 @@ func (m *Member) noteShared(sp *Space) {
 	}
 }
 
-// noteForgotten records that a member has forgotten a deletion.
-func (m *Member) noteForgotten(sp *Space, version uint64) {
+// adoptForgotten records that a member has forgotten a deletion.
+func (m *Member) adoptForgotten(sp *Space, version uint64) {
 	m.Store.NoteForgotten(&sp.Map, version)
 	m.handleEvents()
 }

@@ -57,8 +57,8 @@ func (s *missing) hurry(now time.Duration) {
 	s.requestAt, s.pause = min(s.requestAt, now+minRequestPause), 0
 }
 
-// noteMembers is called when the members or their announcements have changed.
-func (s *missing) noteMembers(now time.Duration) {
+// recheckSoon is called when the members or their announcements have changed.
+func (s *missing) recheckSoon(now time.Duration) {
 	if len(s.spaces) > 0 {
 		s.recheck, s.checkAt = true, min(s.checkAt, now)
 	}
@@ -115,7 +115,7 @@ func (m *Member) setComplete(sp *Space) {
 	m.noteHolder(sp)
 	m.publishDrafts(sp, false)
 	if sp.isDirectory {
-		m.missing.noteMembers(m.now)
+		m.missing.recheckSoon(m.now)
 	}
 }
 
@@ -129,7 +129,7 @@ func (m *Member) stopWaitingFor(p *peers.Peer) {
 		sp.StopWaitingFor(p.Name)
 	}
 	m.missing.hurry(m.now)
-	m.missing.noteMembers(m.now)
+	m.missing.recheckSoon(m.now)
 }
 
 // hasDirectory reports whether this member knows which others share data.
@@ -144,15 +144,15 @@ func (m *Member) awaits(sp *Space, p *peers.Peer) bool {
 		return false
 	}
 	if !p.Shares() {
-		return m.awaitsStranger(p, m.hasDirectory() || m.older.replaces(sp))
+		return m.awaitsAnnouncement(p, m.hasDirectory() || m.older.replaces(sp))
 	}
 	answers := p.AnsweredAt >= sp.catchUp.since
 	return !sp.isDirectory && p.MayHave(sp.ID) && (answers || m.now-max(p.JoinedAt, sp.catchUp.since) < answerTimeout)
 }
 
-// awaitsStranger reports whether a member may be about to announce itself. If
+// awaitsAnnouncement reports whether a member may be about to announce itself. If
 // hasDirectory is true, it had not done so before it joined.
-func (m *Member) awaitsStranger(p *peers.Peer, hasDirectory bool) bool {
+func (m *Member) awaitsAnnouncement(p *peers.Peer, hasDirectory bool) bool {
 	if !m.hasShared(p) && (hasDirectory || m.closing) {
 		return m.now-p.JoinedAt < JoinDelay
 	}
@@ -171,7 +171,7 @@ func (m *Member) awaited(sp *Space) iter.Seq[*peers.Peer] {
 		if !sp.LacksData() {
 			return
 		}
-		for _, p := range m.roster.Strangers {
+		for _, p := range m.roster.Unannounced {
 			if m.awaits(sp, p) && !yield(p) {
 				return
 			}
@@ -190,7 +190,7 @@ func (m *Member) awaited(sp *Space) iter.Seq[*peers.Peer] {
 // HasData reports whether this member has the entries of a space that the other
 // members have, except those that do not answer. Its drafts are then published.
 func (m *Member) HasData(sp *Space) bool {
-	return !sp.LacksData() || m.phase == settled && !m.conclude(sp)
+	return !sp.LacksData() || m.phase == running && !m.conclude(sp)
 }
 
 // Found reports whether this member knows another one that shares data, or may
@@ -220,7 +220,7 @@ func (m *Member) conclude(sp *Space) (waiting bool) {
 	case m.phase < searched:
 	case m.hasDirectory() || sp.isDirectory && len(m.roster.Sharing) > 0:
 		m.setComplete(sp)
-	case m.phase == settled && sp.Writes == entries.WriteDrafts: // this member is alone
+	case m.phase == running && sp.Writes == entries.WriteDrafts: // this member is alone
 		sp.Writes = entries.WriteWeak
 		if m.Store.Restored {
 			sp.Writes = entries.WriteOrdinary

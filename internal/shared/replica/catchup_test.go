@@ -256,7 +256,7 @@ func TestSlowSearch(t *testing.T) {
 	g.updateMembers()
 	m.schedule.summaryAt = never
 	g.run(answerTimeout + time.Second)
-	m.Settle(g.time(1))
+	m.Running(g.time(1))
 	if m.HasData(g.spaces[1]) != (g.get(1, "k") == "v") {
 		t.Errorf("the member has the value %q, but HasData is %v", g.get(1, "k"), m.HasData(g.spaces[1]))
 	}

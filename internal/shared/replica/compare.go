@@ -148,7 +148,7 @@ func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (di
 		return false, true
 	}
 	m.noteShared(sp)
-	m.noteForgotten(sp, theirs.Forgotten)
+	m.adoptForgotten(sp, theirs.Forgotten)
 	if sp.State == format.Outdated {
 		if theirs.State != format.Complete { // it may lack the current entries
 			return false, false

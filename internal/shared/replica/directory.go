@@ -113,7 +113,7 @@ func (m *Member) updatePeer(name string) {
 		m.checkReturn(name, a.Process)
 		delete(m.departures.ByName, name)
 	}
-	m.missing.noteMembers(m.now)
+	m.missing.recheckSoon(m.now)
 	m.handovers.NoteMembers()
 	for id := range a.SpaceIDs {
 		m.noteHolder(m.spaces[id])

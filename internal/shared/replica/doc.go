@@ -31,8 +31,8 @@
 // # A new member
 //
 // The directory (directory.go) is a member map with the announcement of each
-// member, which lists its spaces. A living member without one is a stranger. A
-// new member greets some strangers, and compares the directory and its spaces
+// member, which lists its spaces. A living member without one is unannounced. A
+// new member greets some of those, and compares the directory and its spaces
 // with them until it has the data (catchup.go). Until then, its changes are
 // drafts.
 //

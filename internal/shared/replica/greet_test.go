@@ -11,10 +11,10 @@ import (
 
 // Two members join, and the later one fails at once. The other one must still
 // be asked whether it shares data, later less and less often.
-func TestStrangerIsGreeted(t *testing.T) {
+func TestUnannouncedMemberIsGreeted(t *testing.T) {
 	m := NewMember(Options{Self: "self", MaxBytes: 1 << 20, MaxBroadcast: 900, Rand: rand.New(rand.NewPCG(1, 2))})
 	m.Start(Time{})
-	m.Settle(Time{})
+	m.Running(Time{})
 	m.Joined(Time{}, "stays")
 	m.Joined(Time{}, "fails")
 	m.Left(Time{}, "fails")

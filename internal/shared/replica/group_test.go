@@ -122,7 +122,7 @@ func (g *group) settle(i int) {
 			g.t.Fatalf("m%d does not get the data", i)
 		}
 	}
-	m.Settle(g.time(i))
+	m.Running(g.time(i))
 }
 
 // stop ends the process of a member, if it runs, and returns what it has

@@ -22,9 +22,9 @@ type Options struct {
 	RetransmitMult int           // see gossip.TransmitLimit
 	Rand           *rand.Rand
 	Persistent     bool // the member stores the data on disk: see Unsaved
-	// Backlog, unless nil, returns the size of the messages that wait to be
+	// OutboxSize, unless nil, returns the size of the messages that wait to be
 	// sent over streams.
-	Backlog func() int64
+	OutboxSize func() int64
 	// PacketsFail, unless nil, reports whether packets seem to be blocked. All
 	// comparisons that this member begins then take streams.
 	PacketsFail func() bool
@@ -40,7 +40,7 @@ const (
 	created  phase = iota
 	started        // it can send and receive
 	searched       // it has tried to join the others, so it knows them
-	settled        // the application has started
+	running        // the application has started
 )
 
 // Member is one member's copy of the shared data. It is not safe for concurrent
@@ -144,16 +144,16 @@ func (m *Member) Searched(t Time) {
 	m.begin(t)
 	if m.phase < searched {
 		m.phase, m.missing.requestAt = searched, m.now
-		m.missing.noteMembers(m.now)
+		m.missing.recheckSoon(m.now)
 		m.tickCatchUp()
 	}
 }
 
-// Settle is called when the application has started. If there is no member to
+// Running is called when the application has started. If there is no member to
 // ask for data, changes are no longer drafts.
-func (m *Member) Settle(t Time) {
+func (m *Member) Running(t Time) {
 	m.Searched(t)
-	m.phase = settled
+	m.phase = running
 	if len(m.roster.Alive) == 0 {
 		m.absence.createOrigin(m.Rand)
 	}

@@ -111,7 +111,7 @@ func (m *Member) post(msg *format.Message, encoded []byte) {
 func (m *Member) Undelivered(t Time, msg Message) {
 	m.begin(t)
 	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {
-		m.sendAll(m.currentTree().Relay(&burst))
+		m.sendAll(m.currentTree().PassOn(&burst))
 	}
 	m.handovers.RetryWith(msg.To, m.now+handover.Pause)
 }

@@ -75,7 +75,7 @@ func (o *edge) wasInUse() bool { return o.directory.Count() > 0 }
 
 // isSearching reports whether a member that has joined may still turn out to be
 // an older one. It is not asked in its format at once.
-func (o *edge) isSearching() bool { return len(o.m.roster.Strangers) > 0 && o.m.now < o.searchUntil }
+func (o *edge) isSearching() bool { return len(o.m.roster.Unannounced) > 0 && o.m.now < o.searchUntil }
 
 // updateMember is called when a member has joined or left, or its announcement
 // has changed. The first older one makes this member write the older directory.
@@ -245,7 +245,7 @@ func (o *edge) sendBurst(batch []spread.Item) {
 	}
 }
 
-// handOver replaces the rest of a round of a handover. It sends the hashes of
+// handOver replaces the rest of an attempt of a handover. It sends the hashes of
 // all entries. The older member requests what it lacks, and answers with all
 // its hashes: see confirm.
 func (o *edge) handOver(sp *Space, to format.Route) {
@@ -308,7 +308,7 @@ func (o *edge) receiveDigests(msg *format.OlderMessage) {
 		o.m.receiveDigests(&msg.Message)
 		return
 	}
-	for _, d := range msg.Digests { // each one answers the round that waits for it, if any
+	for _, d := range msg.Digests { // each one answers the attempt that waits for it, if any
 		one := msg.Message
 		one.Digests, one.Token = []format.Digest{d}, o.m.spaces[d.Space.ID].handover.TokenFor(msg.From)
 		o.m.receiveDigests(&one)

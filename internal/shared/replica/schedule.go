@@ -86,7 +86,7 @@ func (m *Member) compareAll() {
 	if p != nil && !p.Shares() {
 		m.greet(p)
 	} else {
-		m.greetStrangers()
+		m.greetUnannounced()
 	}
 	if !p.Shares() && len(m.opened) > 0 {
 		p = m.chooseHolder(m.opened[m.Rand.IntN(len(m.opened))])
@@ -104,7 +104,7 @@ func (m *Member) compareAll() {
 	}
 }
 
-// greetStrangers introduces this member to some that have not announced
+// greetUnannounced introduces this member to some that have not announced
 // themselves. All planned greetings may have failed, and then nothing else
 // connects two sides of a partition. About as many members do this as greet a
 // new one.
@@ -112,13 +112,13 @@ func (m *Member) compareAll() {
 // Silence does not show that a member shares no data, so the greetings never
 // end. They become rarer with the time since its join, unless it has shared
 // data before.
-func (m *Member) greetStrangers() {
-	if len(m.roster.Strangers) == 0 || m.Rand.IntN(len(m.roster.Sharing)+1) >= greeters {
+func (m *Member) greetUnannounced() {
+	if len(m.roster.Unannounced) == 0 || m.Rand.IntN(len(m.roster.Sharing)+1) >= greeters {
 		return
 	}
 	rank := func(p *peers.Peer) uint64 { return hashing.Mix(hashing.FNV(p.Name) + uint64(m.now)) } // random, whatever the order of the map
 	var due []*peers.Peer
-	for _, p := range m.roster.Strangers {
+	for _, p := range m.roster.Unannounced {
 		isTurn := time.Duration(rank(p)%uint64(m.now-p.JoinedAt+1)) < GoneTimeout
 		if isTurn || m.hasShared(p) {
 			due = append(due, p)

@@ -86,11 +86,11 @@ func (m *Member) tickBurst() {
 	if m.now < m.burst.Next() {
 		return
 	}
-	var backlog int64
-	if m.Backlog != nil {
-		backlog = m.Backlog()
+	var outboxSize int64
+	if m.OutboxSize != nil {
+		outboxSize = m.OutboxSize()
 	}
-	for _, batch := range m.burst.Take(m.now, backlog) {
+	for _, batch := range m.burst.Take(m.now, outboxSize) {
 		for _, item := range batch.Items {
 			m.spaces[item.Space.ID].Burst.Extend(m.now)
 		}
@@ -133,7 +133,7 @@ func (m *Member) currentTree() *spread.Tree {
 
 // receiveBurst forwards a burst, and stores its entries.
 func (m *Member) receiveBurst(msg *format.Message) error {
-	m.sendAll(m.currentTree().Relay(msg))
+	m.sendAll(m.currentTree().PassOn(msg))
 	return msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
 		if sp := m.resolve(space); sp != nil {
 			sp.Burst.Extend(m.now)

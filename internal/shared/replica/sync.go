@@ -1,7 +1,7 @@
 package replica
 
 // This file has the calls that make changes safe on another member. Package
-// handover runs their rounds.
+// handover runs their attempts.
 
 import (
 	"slices"
@@ -99,24 +99,24 @@ func (m *Member) Release(t *Ticket) { m.handovers.Release(t) }
 // end.
 func (m *Member) Progress() uint64 { return m.handovers.Progress() }
 
-// tickHandovers begins the rounds that are due.
+// tickHandovers begins the attempts that are due.
 func (m *Member) tickHandovers() {
 	if m.now >= m.handovers.Next() {
-		m.sendAll(m.handovers.Tick(m.now, m.awaitsAnyStranger()))
+		m.sendAll(m.handovers.Tick(m.now, m.awaitsAnyAnnouncement()))
 	}
 }
 
-// awaitsAnyStranger reports whether a member may be about to announce itself.
-func (m *Member) awaitsAnyStranger() bool {
-	for _, p := range m.roster.Strangers {
-		if m.awaitsStranger(p, m.hasDirectory()) {
+// awaitsAnyAnnouncement reports whether a member may be about to announce itself.
+func (m *Member) awaitsAnyAnnouncement() bool {
+	for _, p := range m.roster.Unannounced {
+		if m.awaitsAnnouncement(p, m.hasDirectory()) {
 			return true
 		}
 	}
 	return false
 }
 
-// receiveHandoverHashes sends the entries that the other member of a round
+// receiveHandoverHashes sends the entries that the other member of an attempt
 // lacks. These include changes that have expired here, and whose older values
 // it has.
 func (m *Member) receiveHandoverHashes(sp *Space, msg *format.Message) {

@@ -64,7 +64,7 @@ func TestHandoverOfExpiredValue(t *testing.T) {
 	g.want("key1", "")
 }
 
-// Only the rounds carry entries here. Member 0 delivers to two members at once,
+// Only the attempts carry entries here. Member 0 delivers to two members at once,
 // also what it has not written.
 func TestDeliver(t *testing.T) {
 	g := newGroup(t, 4, Map)

@@ -9,12 +9,12 @@
 // participants: all members except the observers, which have never offered to
 // run a shard.
 //
-//	A member starts a shard only after it has claimed the shard, and then every
+//	A member starts a shard only after it has bid for the shard, and then every
 //	other participant has reported the same participants, and that it neither
-//	claims nor runs the shard.
+//	bids for the shard nor runs it.
 //
-// Of two members that list each other, the one that claims later learns of the
-// other's claim. If two members do not list each other, a participant that both
+// Of two members that list each other, the one that bids later learns of the
+// other's bid. If two members do not list each other, a participant that both
 // ask lists them both by its second report, which then does not match. So a
 // shard runs twice only if a member has removed another one that still runs it,
 // or if two groups have no participant in common. This is no consensus: there

@@ -109,7 +109,7 @@ func TestExhaustiveCheckFindsWeakenedRules(t *testing.T) {
 		weaken      weakening
 	}{
 		{"shards that run are ignored", "two join", func(_ *Machine, msg *Message) { msg.Shards = nil }},
-		{"claims are ignored", "health and failure", func(_ *Machine, msg *Message) { msg.Claims = nil }},
+		{"bids are ignored", "health and failure", func(_ *Machine, msg *Message) { msg.Bids = nil }},
 		{"views may differ", "two join", func(m *Machine, msg *Message) { msg.View = m.viewHash }},
 		{"new members do not wait", "two join", func(m *Machine, _ *Message) { m.settle() }},
 		{"any report settles", "two join", func(_ *Machine, msg *Message) { msg.Settled = true }},

@@ -123,7 +123,7 @@ func TestPlannedChanges(t *testing.T) {
 func TestPlannedChangesNeedTheRule(t *testing.T) {
 	for name, tamper := range map[string]func(*member, *Message){
 		"runs":    func(_ *member, msg *Message) { msg.Shards = nil },
-		"claims":  func(_ *member, msg *Message) { msg.Claims = nil },
+		"bids":    func(_ *member, msg *Message) { msg.Bids = nil },
 		"view":    func(to *member, msg *Message) { msg.View = to.machine.viewHash },
 		"settled": func(_ *member, msg *Message) { msg.Settled = true },
 	} {

@@ -59,7 +59,7 @@ func (l *lease) isVoter(name string) bool { return slices.Contains(l.voters, nam
 
 func (l *lease) isMajority(n int) bool { return !l.hasVoters() || n > len(l.voters)/2 }
 
-// isConfirmed reports whether this member may claim shards, and keep those that
+// isConfirmed reports whether this member may bid for shards, and keep those that
 // it runs.
 func (l *lease) isConfirmed(now time.Duration) bool { return !l.hasVoters() || now < l.until }
 

@@ -91,8 +91,8 @@ type Machine struct {
 	newcomer     newcomer // used while it has not settled
 
 	own     Set      // assigned to this member
-	claims  Set      // own, but not in runs; empty unless the voters confirm it
-	granted Set      // claims that a round has permitted
+	bids    Set      // own, but not in runs; empty unless the voters confirm it
+	granted Set      // bids that a round has permitted
 	runs    Set      // started, and the function has not returned
 	ending  Set      // in runs, and canceled
 	epochs  []uint64 // of the shards in granted and runs
@@ -283,13 +283,13 @@ func (m *Machine) begin(t Time) {
 	}
 }
 
-// finish follows each input. It derives the claims, and pursues them.
+// finish follows each input. It derives the bids, and pursues them.
 func (m *Machine) finish() *Output {
 	m.renewLease()
 	if !m.closed && m.lease.isConfirmed(m.now) {
-		m.setClaims(m.own.minus(m.runs))
+		m.setBids(m.own.minus(m.runs))
 	}
-	m.pursueClaims()
+	m.pursueBids()
 	m.pursueMoves()
 	if m.now >= m.tickAt {
 		m.tickAt = m.now + m.opts.ProbeInterval
@@ -298,21 +298,21 @@ func (m *Machine) finish() *Output {
 	return &m.out
 }
 
-// setClaims replaces the claims. A claim that is dropped loses its progress.
-func (m *Machine) setClaims(claims Set) {
-	m.claims, m.granted = claims, m.granted.intersect(claims)
+// setBids replaces the bids. A bid that is dropped loses its progress.
+func (m *Machine) setBids(bids Set) {
+	m.bids, m.granted = bids, m.granted.intersect(bids)
 	if m.round != nil {
-		m.round.shards = m.round.shards.intersect(claims)
+		m.round.shards = m.round.shards.intersect(bids)
 	}
 }
 
-// abandon ends all shards and drops all claims.
+// abandon ends all shards and drops all bids.
 func (m *Machine) abandon(why Reason) {
 	if why != Closed {
 		m.out.Overdue = End{m.ending, why}
 	}
 	m.end(m.runs, why)
-	m.setClaims(nil)
+	m.setBids(nil)
 }
 
 // start starts granted shards.
@@ -321,7 +321,7 @@ func (m *Machine) start(shards Set) {
 		m.out.Starts = append(m.out.Starts, Start{shard, m.epochs[shard]})
 	}
 	m.runs = m.runs.Union(shards)
-	m.setClaims(m.claims.minus(shards))
+	m.setBids(m.bids.minus(shards))
 }
 
 // end cancels those of the shards that run and are not canceled yet.
@@ -358,7 +358,7 @@ func (m *Machine) Waiting() Set { return m.own.minus(m.runs) }
 // none.
 func (m *Machine) HasLease() bool { return m.lease.isConfirmed(m.now) || !m.needsVoters() }
 
-// Awaits reports whether this member has claims that may be for the shards of
+// Awaits reports whether this member has bids that may be for the shards of
 // another one.
 func (m *Machine) Awaits(name string) bool {
 	return !m.ungranted().Empty() || !m.awaited[name].shards.Empty()

@@ -13,7 +13,7 @@ type Kind uint8
 // Process, Count and Clock.
 const (
 	Ask     Kind = iota + 1 // requests a Report, and that the receiver ends Shards; Ref
-	Report                  // Shards that run, Claims, View, Settled, Vouches, Span (the uptime); the Ref of the Ask
+	Report                  // Shards that run, Bids, View, Settled, Vouches, Span (the uptime); the Ref of the Ask
 	Notice                  // Shards that run on the sender but belong to the receiver; Ref is their epoch (from 0.2.0: the highest)
 	Renew                   // requests a Confirm; Span is how long the voter must remember it; Ref
 	Confirm                 // the voter lists the receiver; the Ref of the Renew
@@ -33,7 +33,7 @@ type Message struct {
 	Settled bool // the sender can rely on its view
 	Vouches bool // the view has all processes that may have a lease from the sender
 	Shards  Set
-	Claims  Set
+	Bids    Set
 
 	// AlsoByStream means that packets seem to be lost: the message and its
 	// answer are sent over a stream as well. Two members may be connected only
@@ -59,7 +59,7 @@ const (
 
 // Append appends the encoded message to b:
 //
-//	kind, flags, process, clock, ref, view, count, span, from, shards, claims,
+//	kind, flags, process, clock, ref, view, count, span, from, shards, bids,
 //	[digest]
 //
 // Kind and flags have 1 byte, and the next four numbers 8, in little-endian
@@ -87,7 +87,7 @@ func (m *Message) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(m.Count))
 	b = binary.AppendUvarint(b, uint64(m.Span/time.Millisecond))
 	b = appendBytes(b, []byte(m.From))
-	b = appendSet(appendSet(b, m.Shards), m.Claims)
+	b = appendSet(appendSet(b, m.Shards), m.Bids)
 	if m.MapsDigest != 0 {
 		b = binary.LittleEndian.AppendUint64(b, m.MapsDigest)
 	}
@@ -137,7 +137,7 @@ func Decode(b []byte) (m Message, err error) {
 	m.Count = int(r.number(MaxCount))
 	m.Span = time.Duration(r.number(uint64(maxSpan/time.Millisecond))) * time.Millisecond
 	m.From = string(r.bytes())
-	m.Shards, m.Claims = r.set(m.Count), r.set(m.Count)
+	m.Shards, m.Bids = r.set(m.Count), r.set(m.Count)
 	if r.failed {
 		return Message{}, ErrInvalid
 	}

@@ -30,7 +30,7 @@ func TestMessagesAreDecoded(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		count := 1 + r.IntN(4096)
 		msg := Message{Kind: Report, From: "node", Process: r.Uint64(), Count: count, Settled: r.IntN(2) == 0,
-			Shards: SetOf(r.Perm(count)[:r.IntN(count+1)]...), Claims: SetOf(r.Perm(count)[:r.IntN(min(count, 30))]...)}
+			Shards: SetOf(r.Perm(count)[:r.IntN(count+1)]...), Bids: SetOf(r.Perm(count)[:r.IntN(min(count, 30))]...)}
 		encoded := msg.Append(nil)
 		if got, err := Decode(encoded); err != nil || !reflect.DeepEqual(got, msg) || len(encoded) > 700 {
 			t.Fatalf("seed %d: %+v has %d bytes, and is decoded as %+v, %v", seed, msg, len(encoded), got, err)
@@ -44,7 +44,7 @@ func TestMessagesAreDecoded(t *testing.T) {
 // FuzzReceive passes any message to a member that runs shards.
 func FuzzReceive(f *testing.F) {
 	for kind := range Release + 2 {
-		f.Add((&Message{Kind: kind, Count: 16, Ref: 1 << 61, Shards: SetOf(1, 15), Claims: SetOf(2)}).Append(nil))
+		f.Add((&Message{Kind: kind, Count: 16, Ref: 1 << 61, Shards: SetOf(1, 15), Bids: SetOf(2)}).Append(nil))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		msg, err := Decode(b)

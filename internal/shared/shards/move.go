@@ -8,7 +8,7 @@ import (
 // A granted shard that still runs on another member moves in three steps: the
 // new owner asks that member to end it, the member cancels the function, and it
 // reports when the function has returned. The new owner repeats its Ask until
-// then, and keeps its claim, so that nobody else can start the shard.
+// then, and keeps its bid, so that nobody else can start the shard.
 
 // move is what a new owner and a previous one remember about each other: the
 // shards that the previous one shall end, and the Ref of the Ask that says so.
@@ -25,8 +25,8 @@ func sortedNames[T any](m map[string]T) []string {
 	return slices.Sorted(maps.Keys(m))
 }
 
-// grant records that a round has permitted claims. runs are the shards that run
-// on each participant. Nobody else can start a granted shard, because the claim
+// grant records that a round has permitted bids. runs are the shards that run
+// on each participant. Nobody else can start a granted shard, because the bid
 // stays.
 func (m *Machine) grant(granted Set, runs map[string]Set) {
 	m.granted = m.granted.Union(granted)

@@ -26,7 +26,7 @@ func (m *Machine) sendNotices() {
 
 // receiveNotice resolves shards that run both here and on the sender. If the
 // epoch here is higher, the sender ends the shard. Otherwise a database may
-// refuse this member, so it ends the shard, and claims it anew.
+// refuse this member, so it ends the shard, and bids for it anew.
 func (m *Machine) receiveNotice(msg *Message) {
 	if msg.Count != m.opts.Count {
 		return

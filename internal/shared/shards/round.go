@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// round collects reports for some claims. It ends when the participants change,
+// round collects reports for some bids. It ends when the participants change,
 // so all its reports are about the current view.
 type round struct {
 	ref    uint64 // of its Asks; no other round has it
-	shards Set    // claimed before it began, and without interruption since
+	shards Set    // the bids that were made before it began, and have lasted since
 	began  time.Duration
 	offset uint64 // of the epochClock when it began
 
 	missing map[string]bool // members that must report before it can conclude
 	silent  map[string]bool // members that have not answered their latest Ask
 	runs    map[string]Set  // what runs on each member that has reported
-	refused Set             // shards that another member has reported to claim
+	refused Set             // shards that another member has reported to bid for
 	vouched []string        // voters that have vouched for the view, each once
 }
 
-// newRound returns a round for the claims that are not granted.
+// newRound returns a round for the bids that are not granted.
 func (m *Machine) newRound() *round {
 	r := &round{
 		ref: m.newRef(), shards: m.ungranted(), began: m.now, offset: m.clock.offset,
@@ -41,8 +41,8 @@ func (m *Machine) newRound() *round {
 func (r *round) add(report *Message, count int, vouches bool) {
 	delete(r.missing, report.From)
 	r.runs[report.From] = report.Shards
-	r.refused = r.refused.Union(report.Claims)
-	if report.Count != count && !report.Shards.Union(report.Claims).Empty() {
+	r.refused = r.refused.Union(report.Bids)
+	if report.Count != count && !report.Shards.Union(report.Bids).Empty() {
 		r.refused = r.shards // its shards have other keys
 	}
 	if vouches && !slices.Contains(r.vouched, report.From) {
@@ -50,24 +50,24 @@ func (r *round) add(report *Message, count int, vouches bool) {
 	}
 }
 
-// ungranted returns the claims that wait for a round, or for its end.
-func (m *Machine) ungranted() Set { return m.claims.minus(m.granted) }
+// ungranted returns the bids that wait for a round, or for its end.
+func (m *Machine) ungranted() Set { return m.bids.minus(m.granted) }
 
-// needsRound reports whether this member has claims for which it can ask now.
+// needsRound reports whether this member has bids for which it can ask now.
 func (m *Machine) needsRound() bool {
 	mayAsk := m.settled || m.newcomer.mayAskAll(m.now)
 	return mayAsk && !m.ungranted().Empty() && m.lease.state != leaseRequested
 }
 
 // mustAsk reports whether this member needs reports. While a newcomer waits, it
-// asks even without claims, and so learns the clock of the epochs.
+// asks even without bids, and so learns the clock of the epochs.
 func (m *Machine) mustAsk() bool {
 	waits := !m.settled && !m.newcomer.observes && !m.newcomer.hasWaited(m.now)
 	return waits && len(m.participants) > 1 || m.needsRound()
 }
 
-// pursueClaims begins, continues and concludes rounds.
-func (m *Machine) pursueClaims() {
+// pursueBids begins, continues and concludes rounds.
+func (m *Machine) pursueBids() {
 	if m.round != nil && m.isOutdated(m.round) {
 		m.round = nil
 	}
@@ -123,7 +123,7 @@ func (m *Machine) late(yield func(name string) bool) {
 	}
 }
 
-// concludeRound ends a round that has all reports, and grants the claims that
+// concludeRound ends a round that has all reports, and grants the bids that
 // no other member has refused.
 func (m *Machine) concludeRound() {
 	r := m.round
@@ -157,7 +157,7 @@ func (m *Machine) isVouchedFor(r *round) bool {
 // report returns the report of this member.
 func (m *Machine) report(ref uint64) Message {
 	return Message{
-		Kind: Report, From: m.opts.Self, Ref: ref, View: m.viewHash, Shards: m.runs, Claims: m.claims,
+		Kind: Report, From: m.opts.Self, Ref: ref, View: m.viewHash, Shards: m.runs, Bids: m.bids,
 		Settled: m.settled, Vouches: m.holders.allListed(m.now, m.participants), Span: min(m.now-m.created, maxSpan),
 	}
 }

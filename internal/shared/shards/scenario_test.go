@@ -130,7 +130,7 @@ func formatMessage(msg *Message) string {
 	case msg.Kind == Ask:
 		return "ask to end " + formatSet(msg.Shards)
 	case msg.Kind == Report:
-		text := fmt.Sprintf("report: view %04x, runs %s, claims %s", uint16(msg.View), formatSet(msg.Shards), formatSet(msg.Claims))
+		text := fmt.Sprintf("report: view %04x, runs %s, bids %s", uint16(msg.View), formatSet(msg.Shards), formatSet(msg.Bids))
 		if !msg.Settled {
 			text += ", not settled"
 		}

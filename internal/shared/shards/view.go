@@ -60,7 +60,7 @@ func (v view) participants() view {
 }
 
 // hash identifies the processes of the view. Their willingness does not count:
-// members that disagree on it claim different shards, or the rule stops them.
+// members that disagree on it bid for different shards, or the rule stops them.
 func (v view) hash() (sum uint64) {
 	for _, m := range v {
 		sum += hashing.Mix(hashing.String(m.Name) ^ m.Process)

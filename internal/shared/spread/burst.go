@@ -16,9 +16,9 @@ const (
 	burstPortion  = 1 << 20
 	// While earlier messages wait to be sent, a member sends a portion only
 	// every slowBurstInterval, because fewer and longer messages are cheaper.
-	// Above maxBacklog bytes, it sends none.
+	// Above maxOutboxSize bytes, it sends none.
 	slowBurstInterval = 250 * time.Millisecond
-	maxBacklog        = 8 << 20
+	maxOutboxSize     = 8 << 20
 )
 
 // Burst holds the changes of this member that are too large or too many for
@@ -67,11 +67,11 @@ type Batch struct {
 	Encoded format.Entries
 }
 
-// Take removes and returns the next portion. backlog is the size of the
+// Take removes and returns the next portion. outboxSize is the size of the
 // messages that still wait for their streams.
-func (b *Burst) Take(now time.Duration, backlog int64) (portion []Batch) {
+func (b *Burst) Take(now time.Duration, outboxSize int64) (portion []Batch) {
 	b.sendAt = now + burstInterval
-	if backlog > maxBacklog || backlog > 0 && now-b.sentAt < slowBurstInterval {
+	if outboxSize > maxOutboxSize || outboxSize > 0 && now-b.sentAt < slowBurstInterval {
 		return nil
 	}
 	for size := 0; len(b.pending) > 0 && size < burstPortion; {

@@ -55,8 +55,8 @@ func (t *Tree) Begin(changes format.Entries, audience []uint32) (msgs []format.M
 	return msgs
 }
 
-// Relay returns the messages that bring a burst to the members of its range.
-func (t *Tree) Relay(burst *format.Message) []format.Message { return t.divide(*burst, fanOut) }
+// PassOn returns the messages that bring a burst to the members of its range.
+func (t *Tree) PassOn(burst *format.Message) []format.Message { return t.divide(*burst, fanOut) }
 
 // divide returns copies of a burst for up to n members, among which it divides
 // the range.

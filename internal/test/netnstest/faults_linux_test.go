@@ -26,7 +26,7 @@ type networkFault struct {
 var faults = []networkFault{
 	{"link blocked in one direction", oneWay},
 	{"stopped process", stopped},
-	{"host that receives nothing", deaf},
+	{"host that receives nothing", blockInbound},
 	{"no datagrams", func(t *testing.T, c *cluster) {
 		// All probes use TCP during this fault. If a SYN is lost, the kernel
 		// repeats it after a second. That is too late for a probe, so there
@@ -152,9 +152,9 @@ func stopped(t *testing.T, c *cluster) {
 	c.waitConverged(false)
 }
 
-// deaf blocks all packets to a host until all other hosts consider it dead. It
+// blockInbound blocks all packets to a host until all other hosts consider it dead. It
 // can still send.
-func deaf(_ *testing.T, c *cluster) {
+func blockInbound(_ *testing.T, c *cluster) {
 	h := c.hosts[4]
 	others := c.allExcept(h)
 	c.relay.set(names(others), []string{h.name}, false, func(link *conditions) { link.cut = true })

@@ -170,7 +170,7 @@ func (n *Node) apply(from *swim.Source, msg *wire.Message) error {
 		if err := g.ping.Decode(msg.Body); err != nil {
 			return err
 		}
-		if _, known := n.machine.Lookup(g.ping.SourceNode); known { // a ping of a stranger does not end a silence
+		if _, known := n.machine.Lookup(g.ping.SourceNode); known { // a ping of a non-member does not end a silence
 			n.noteReceived()
 		}
 		n.machine.Ping(now, *from, &g.ping, nil)

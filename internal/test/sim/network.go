@@ -50,7 +50,7 @@ type Network struct {
 	Reorder   float64 // share of packets that are delayed, so that later ones can arrive first
 
 	Bandwidth int           // bytes per second that a host can send; 0: no limit
-	Backlog   time.Duration // packets that would wait longer for their transmission are lost
+	MaxWait   time.Duration // packets that would wait longer for their transmission are lost
 
 	LosslessStreams bool    // packet loss does not delay streams
 	DialFail        float64 // share of connections that are not accepted
@@ -197,7 +197,7 @@ func (p *packet) transmit(s *Sim) {
 
 // sendDelay returns how long a host with limited bandwidth needs until it has
 // sent a packet of the given size and all earlier packets. ok is false if the
-// earlier packets alone take longer than Network.Backlog. The packet is then
+// earlier packets alone take longer than Network.MaxWait. The packet is then
 // lost.
 func (s *Sim) sendDelay(hostNum, size int) (delay time.Duration, ok bool) {
 	rate := s.opt.Network.Bandwidth
@@ -206,7 +206,7 @@ func (s *Sim) sendDelay(hostNum, size int) (delay time.Duration, ok bool) {
 	}
 	h := s.hosts[hostNum]
 	begin := max(h.busy, s.now) // when the earlier packets have been sent
-	if begin-s.now > s.opt.Network.Backlog {
+	if begin-s.now > s.opt.Network.MaxWait {
 		return 0, false
 	}
 	h.busy = begin + time.Duration(size)*time.Second/time.Duration(rate)

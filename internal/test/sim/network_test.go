@@ -130,7 +130,7 @@ func TestLossAndDuplicates(t *testing.T) {
 // after another, and drops them if too many wait.
 func TestBandwidth(t *testing.T) {
 	const bandwidth = 10_000 // bytes per second
-	s, a, b := pair(t, Network{Bandwidth: bandwidth, Backlog: 10 * time.Second})
+	s, a, b := pair(t, Network{Bandwidth: bandwidth, MaxWait: 10 * time.Second})
 	before := a.traffic.BytesOut
 	arrived, last := sendPings(t, s, a, b, 1000)
 	sent := a.traffic.BytesOut - before
@@ -141,7 +141,7 @@ func TestBandwidth(t *testing.T) {
 	// With a backlog of one second the host sends only the packets for which it
 	// needs a second, about 10,000 bytes. The others are lost. The test allows
 	// 10 % more.
-	s, a, b = pair(t, Network{Bandwidth: bandwidth, Backlog: time.Second})
+	s, a, b = pair(t, Network{Bandwidth: bandwidth, MaxWait: time.Second})
 	if arrived, last = sendPings(t, s, a, b, 1000); arrived > 11_000/size+10 || last > 1100*time.Millisecond {
 		t.Errorf("%d packets of %d bytes arrived within %v with a backlog of one second", arrived, size, last)
 	}

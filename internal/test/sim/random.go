@@ -234,7 +234,7 @@ func (w *runner) network() Network {
 		n.Latency.Tail, n.Latency.Long = 0.05*w.rand.Float64(), w.randomBetween(time.Millisecond, 30*time.Millisecond)
 	}
 	if w.withProbability(0.2) {
-		n.Bandwidth, n.Backlog = 2000+w.rand.IntN(50_000), time.Second
+		n.Bandwidth, n.MaxWait = 2000+w.rand.IntN(50_000), time.Second
 	}
 	if w.withProbability(0.3) {
 		far := Uniform(10*time.Millisecond, w.randomBetween(20*time.Millisecond, 150*time.Millisecond))

@@ -79,7 +79,7 @@ func (n *Node) startShared() {
 	d.step((*replica.Member).Start)
 	n.sim.After(bootstrapTimeout, func() {
 		if !n.gone {
-			d.member.Settle(d.time()) // its output is taken in the next step
+			d.member.Running(d.time()) // its output is taken in the next step
 			d.schedule()
 		}
 	})

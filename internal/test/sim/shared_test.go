@@ -19,7 +19,7 @@ func startSharing(t *testing.T, keys int) *Sim {
 		Shared: &SharedData{MaxBytes: 64 << 20, TombstoneTTL: 24 * time.Hour, OnlyMap: true},
 	})
 	first := s.Start("node-0", nil)
-	first.shared.step((*replica.Member).Settle)
+	first.shared.step((*replica.Member).Running)
 	for i := range keys {
 		must(t, first.Put(fmt.Sprint("key", i), "value", 0))
 	}
