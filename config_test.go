@@ -234,7 +234,8 @@ func TestEncryptionEnabled(t *testing.T) {
 	if c.EncryptionEnabled() {
 		t.Error("true for a SecretKey without a Keyring")
 	}
-	if c.Keyring = new(Keyring); c.EncryptionEnabled() {
+	c.Keyring = new(Keyring)
+	if c.EncryptionEnabled() {
 		t.Error("true for an empty Keyring")
 	}
 }
@@ -800,7 +801,8 @@ func TestFailedCreateChangesNothing(t *testing.T) {
 			conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort = "m", "127.0.0.1", 0, 7
 			conf.LogOutput, conf.SecretKey = io.Discard, key
 			if withKeyring {
-				if conf.Keyring, err = NewKeyring(nil, old); err != nil {
+				conf.Keyring, err = NewKeyring(nil, old)
+				if err != nil {
 					t.Fatal(err)
 				}
 			}

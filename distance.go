@@ -49,7 +49,8 @@ func (m *Memberlist) SortByDistance(from string, nodes []*Node) {
 	m.engine.View(func(c *swim.Machine) {
 		zone := c.Zone(from)
 		for _, n := range nodes {
-			if distances[n] = unknown; n == nil {
+			distances[n] = unknown
+			if n == nil {
 				continue
 			}
 			if rtt, ok := c.Distance(from, n.Name); ok {

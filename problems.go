@@ -65,7 +65,8 @@ func (m *Memberlist) condition() *diagnose.Node {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()
 		for row := range c.All {
 			if row.State <= swim.Suspect && row.Name != n.Self.Name {
-				if n.Others++; n.Others == 1 || row.Since.Before(n.Joined) {
+				n.Others++
+				if n.Others == 1 || row.Since.Before(n.Joined) {
 					n.Joined = row.Since
 				}
 			}

@@ -187,7 +187,8 @@ func TestLongDisconnection(t *testing.T) {
 			if received[m.Value] {
 				t.Errorf("message %d was delivered twice", m.Value)
 			}
-			if received[m.Value] = true; m.Value == sent-1 {
+			received[m.Value] = true
+			if m.Value == sent-1 {
 				break
 			}
 		}

@@ -398,7 +398,8 @@ func (h *history) partition(sides int) {
 	}
 	h.logf("the sides are %v", groups)
 	h.net.Partition(groups...)
-	if h.splitAt = (time.Time{}); sides > 1 {
+	h.splitAt = time.Time{}
+	if sides > 1 {
 		h.splitAt, h.calmSince = time.Now(), -1
 	}
 	h.noteContacts()

@@ -371,7 +371,8 @@ func TestDecodedValuesAreNotShared(t *testing.T) {
 		}
 		for i := range 2 {
 			v, _ := orders.Get("k")
-			if v.Items[0][0]++; v.Items[0][0] != 2 {
+			v.Items[0][0]++
+			if v.Items[0][0] != 2 {
 				t.Error("a reader sees the change of another one")
 			}
 			c.put(prices[0], "tea", i+1)

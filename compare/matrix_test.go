@@ -88,7 +88,8 @@ func allRows() (rows [][]int) {
 		// index before it.
 		i := len(row) - 1
 		for ; i >= 0; i-- {
-			if row[i]++; row[i] < len(settingValues[i]) {
+			row[i]++
+			if row[i] < len(settingValues[i]) {
 				break
 			}
 			row[i] = 0

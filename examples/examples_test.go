@@ -364,7 +364,8 @@ func (dir programDir) start(t *testing.T, program string, args ...string) *proce
 	}
 	p.cmd.Stdout, p.cmd.Stderr = p, p
 	var err error
-	if p.in, err = p.cmd.StdinPipe(); err != nil {
+	p.in, err = p.cmd.StdinPipe()
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := p.cmd.Start(); err != nil {

@@ -298,7 +298,8 @@ func (c *credentials) reload() {
 func (c *credentials) load() (changed bool, err error) {
 	var content [3]certs.File
 	for i, name := range c.files {
-		if content[i], err = certs.ReadFile(name); err != nil {
+		content[i], err = certs.ReadFile(name)
+		if err != nil {
 			return false, err
 		}
 	}

@@ -66,7 +66,8 @@ func agreementTimes(kind history.Kind, nodes, affected, runs int) ([]time.Durati
 	times := make([]time.Duration, runs)
 	for seed := range times {
 		var err error
-		if times[seed], err = sim.AgreementTime(uint64(seed), kind, nodes, affected); err != nil {
+		times[seed], err = sim.AgreementTime(uint64(seed), kind, nodes, affected)
+		if err != nil {
 			return nil, err
 		}
 	}

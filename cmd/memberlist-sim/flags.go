@@ -165,16 +165,20 @@ func (f *pendingFlags) apply(p *plan) (err error) {
 			return min(x, p.nodes), err
 		}
 	}
-	if p.victims, err = parseList(f.victims, parseVictims); err != nil {
+	p.victims, err = parseList(f.victims, parseVictims)
+	if err != nil {
 		return fmt.Errorf("-victims: %w", err)
 	}
-	if p.anomaly, err = parseList(f.anomaly, parseDuration); err != nil {
+	p.anomaly, err = parseList(f.anomaly, parseDuration)
+	if err != nil {
 		return fmt.Errorf("-anomaly: %w", err)
 	}
-	if p.interval, err = parseList(f.interval, parseDuration); err != nil {
+	p.interval, err = parseList(f.interval, parseDuration)
+	if err != nil {
 		return fmt.Errorf("-interval: %w", err)
 	}
-	if p.variants, err = parseVariants(f.parts); err != nil {
+	p.variants, err = parseVariants(f.parts)
+	if err != nil {
 		return err
 	}
 	for _, change := range f.changes {

@@ -88,7 +88,8 @@ func TestFormerNames(t *testing.T) {
 		plans := make([]*plan, 2)
 		for i, args := range []string{former, current} {
 			var err error
-			if plans[i], err = parse(strings.Fields(args), io.Discard); err != nil {
+			plans[i], err = parse(strings.Fields(args), io.Discard)
+			if err != nil {
 				t.Fatalf("%s: %v", args, err)
 			}
 			plans[i].args = nil

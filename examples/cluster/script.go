@@ -152,11 +152,13 @@ func parseScript(text string) (steps []step, err error) {
 		when, what, _ := strings.Cut(part, " ")
 		s := step{text: part, whenAgreed: when == "agreed"}
 		if !s.whenAgreed {
-			if s.at, err = time.ParseDuration(when); err != nil {
+			s.at, err = time.ParseDuration(when)
+			if err != nil {
 				return nil, fmt.Errorf("script: %q: want a time or \"agreed\" before the command", part)
 			}
 		}
-		if s.command, err = parseCommand(what); err != nil {
+		s.command, err = parseCommand(what)
+		if err != nil {
 			return nil, fmt.Errorf("script: %w", err)
 		}
 		if s.command.incomplete() {

@@ -44,7 +44,8 @@ func TestCommandsOfOtherSites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Host = test.host; test.origin != "" {
+		r.Host = test.host
+		if test.origin != "" {
 			r.Header.Set("Origin", test.origin)
 		}
 		response, err := http.DefaultClient.Do(r)

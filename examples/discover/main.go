@@ -61,7 +61,8 @@ func run(name, bind string, source discover.Source) error {
 	}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.BindAddr = name, host
-	if conf.BindPort, err = strconv.Atoi(port); err != nil {
+	conf.BindPort, err = strconv.Atoi(port)
+	if err != nil {
 		return fmt.Errorf("-bind: port: %w", err)
 	}
 	conf.Slog = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))

@@ -56,7 +56,8 @@ func run(name, bind, join string) error {
 	}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.BindAddr = name, host
-	if conf.BindPort, err = strconv.Atoi(port); err != nil {
+	conf.BindPort, err = strconv.Atoi(port)
+	if err != nil {
 		return fmt.Errorf("-bind: port: %w", err)
 	}
 	conf.Delegate = receiver{}

@@ -39,7 +39,8 @@ func start(t *testing.T, f func(s *instances)) {
 		for _, name := range names {
 			var err error
 			node := cluster.New(s.network.Config(name), cluster.Options{Seeds: discover.Static(s.network.Addr("a"))})
-			if s.caches[name], err = newCache(node, s.load); err != nil {
+			s.caches[name], err = newCache(node, s.load)
+			if err != nil {
 				t.Fatal(err)
 			}
 			if err := node.Start(t.Context()); err != nil {

@@ -136,7 +136,8 @@ func (l *History) recordAnswered(e *swim.Event) {
 	if c == nil {
 		c = l.contacts.use(truncateName(e.Member.Name))
 	}
-	if c.indirect++; c.indirect == 1 {
+	c.indirect++
+	if c.indirect == 1 {
 		c.indirectAt = time.Now()
 	}
 }

@@ -102,7 +102,8 @@ func replay(t *testing.T, words []string) string {
 		if present[name] == (word[0] == 'J') {
 			t.Fatalf("%s is impossible in %v", word, words)
 		}
-		if present[name] = true; word[0] == 'D' {
+		present[name] = true
+		if word[0] == 'D' {
 			delete(present, name)
 		}
 	}

@@ -87,7 +87,8 @@ func TestMessagesBeforeEvents(t *testing.T) {
 				InVirtualTime(t, func(t *testing.T, env *Env) {
 					app := slowDelegate(20 * time.Millisecond)
 					m := env.Create("m", NoTimers, func(c *Config) {
-						if c.Delegate, c.Events = app, app; withAlive {
+						c.Delegate, c.Events = app, app
+						if withAlive {
 							c.Alive = app
 						}
 					})

@@ -89,7 +89,10 @@ func (r *Reach) count(name string) (inRow int, addrWrong, addrOK bool) {
 	defer r.mu.Unlock()
 	if r.pinged {
 		r.pinged, r.unpinged, r.addrOK = false, 0, true
-	} else if r.unpinged++; r.unpinged >= unpingedInRow {
+	} else {
+		r.unpinged++
+	}
+	if r.unpinged >= unpingedInRow {
 		r.addrOK = false
 	}
 	if r.byMember == nil || len(r.byMember) >= maxStreamOnly {

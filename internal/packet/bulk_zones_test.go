@@ -55,7 +55,8 @@ func (c *twoZones) send(to string, msg []byte, crosses bool) error {
 		return errors.New("connection refused")
 	}
 	if crosses {
-		if c.crossed++; c.crossed == 1 && c.entry(c.nodes[to]) {
+		c.crossed++
+		if c.crossed == 1 && c.entry(c.nodes[to]) {
 			c.failed = to
 			return nil
 		}

@@ -34,10 +34,12 @@ func findRelease(ctx context.Context, dir, version string) (*release, error) {
 		return nil, fmt.Errorf("%q is not a version below 2.0.0, such as 0.3.0", version)
 	}
 	var err error
-	if r.repo.dir, err = r.repo.run(ctx, "git", "rev-parse", "--show-toplevel"); err != nil {
+	r.repo.dir, err = r.repo.run(ctx, "git", "rev-parse", "--show-toplevel")
+	if err != nil {
 		return nil, err
 	}
-	if r.commit, err = r.repo.run(ctx, "git", "rev-parse", "HEAD"); err != nil {
+	r.commit, err = r.repo.run(ctx, "git", "rev-parse", "HEAD")
+	if err != nil {
 		return nil, err
 	}
 	return r, errors.Join(r.checkCommitted(ctx), r.checkVersions(ctx), r.checkTags(ctx))

@@ -791,7 +791,8 @@ type brittleConn struct {
 
 func (c *brittleConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.answers--; c.answers < 0 {
+	c.answers--
+	if c.answers < 0 {
 		c.Close()
 		return 0, io.EOF
 	}

@@ -132,7 +132,8 @@ func TestOneHelperIsInThirdZone(t *testing.T) {
 		}
 		if target := m.Zone(request.Node); target != "" && target != "0" {
 			asked++
-			if zones[target] = true; len(zones) != 3 {
+			zones[target] = true
+			if len(zones) != 3 {
 				t.Errorf("the helpers for zone %s are all in %v", target, zones)
 			}
 		}

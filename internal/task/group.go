@@ -64,7 +64,8 @@ func (g *Group) enter() bool {
 func (g *Group) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.active--; g.active == 0 && g.ended {
+	g.active--
+	if g.active == 0 && g.ended {
 		close(g.idle)
 	}
 }

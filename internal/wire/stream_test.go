@@ -130,7 +130,8 @@ func TestReadDataIsNotOverwritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		var err error
-		if got[i], err = s.PushPull(); err != nil {
+		got[i], err = s.PushPull()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -50,7 +50,8 @@ func (g *group) slowLink(perMessage time.Duration) {
 	for begun := g.now; g.spaces[1].State != format.Complete && g.now-begun < 10*time.Minute; {
 		g.lose = delay
 		g.run(perMessage)
-		if g.lose = nil; len(link) > 0 {
+		g.lose = nil
+		if len(link) > 0 {
 			g.send(0, 1, link[0])
 			link = link[1:]
 		}

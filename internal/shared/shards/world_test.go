@@ -303,7 +303,8 @@ func (w *world) input(m *member, f func(Time) *Output) {
 }
 
 func (w *world) send(e Envelope) {
-	if w.packets++; w.measure {
+	w.packets++
+	if w.measure {
 		w.bytes += len(e.Message.Append(nil))
 	}
 	if w.rand.Float64() < w.loss || len(w.cut) > 0 && w.cut[[2]string{e.Message.From, e.To}] {

@@ -136,7 +136,8 @@ func (h *host) command(t *testing.T, socket *os.File) (stdout io.Reader) {
 		h.cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
 		h.cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
 	}
-	if h.stdin, err = h.cmd.StdinPipe(); err != nil {
+	h.stdin, err = h.cmd.StdinPipe()
+	if err != nil {
 		t.Fatal(err)
 	}
 	if stdout, err = h.cmd.StdoutPipe(); err != nil {

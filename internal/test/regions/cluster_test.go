@@ -103,7 +103,8 @@ func (c *cluster) join(t *testing.T, i int, transport memberlist.Transport) *mem
 	}
 	m.queue.NumNodes, m.queue.RetransmitMult = func() int { return c.size }, conf.RetransmitMult
 	var err error
-	if m.Memberlist, err = memberlist.Create(conf); err != nil {
+	m.Memberlist, err = memberlist.Create(conf)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { m.Shutdown() })

@@ -64,7 +64,8 @@ func rewriteEntries(msg string, change func(e *sentEntry) (keep bool)) string {
 		if flags&flagTTL != 0 {
 			e.ttl, e.age = number(), number()
 		}
-		if e.writer, e.key, e.val = text(), text(), text(); !change(&e) {
+		e.writer, e.key, e.val = text(), text(), text()
+		if !change(&e) {
 			continue
 		}
 		out = binary.AppendUvarint(append(append(out, flags|flagSpace), space...), e.version)

@@ -108,7 +108,8 @@ func (c *checker) checkDeadline(n *Node) {
 	if observed.wokenAt != s.now {
 		observed.wokenAt, observed.wakeups = s.now, 0
 	}
-	if observed.wakeups++; observed.wakeups > maxWakeups || ok && since(at) <= s.now {
+	observed.wakeups++
+	if observed.wakeups > maxWakeups || ok && since(at) <= s.now {
 		s.violate(n, "", invDeadline, "was woken and wants to be woken again immediately")
 	}
 }

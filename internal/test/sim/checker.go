@@ -256,7 +256,8 @@ func (c *checker) checkRow(n *Node, name string) {
 	default:
 		c.checkMove(n, &recorded.Member, &now)
 	}
-	if recorded.inTable = exists; exists {
+	recorded.inTable = exists
+	if exists {
 		recorded.Member, recorded.private = now, recorded.private && now.State != swim.Alive
 		c.checkIdentity(n, &now)
 	}

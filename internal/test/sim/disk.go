@@ -45,7 +45,8 @@ func (d *shared) save() {
 	k.stored = make(map[string]keyVersion)
 	d.step(func(m *replica.Member, t replica.Time) {
 		records := m.Unsaved(t).Records
-		if k.records = append(k.records, records...); k.writes%rewriteEvery == 0 {
+		k.records = append(k.records, records...)
+		if k.writes%rewriteEvery == 0 {
 			k.records = slices.Collect(m.All(t))
 		}
 		for key := range d.spaces[replica.Map].All { // the end of the step may change them again

@@ -264,7 +264,8 @@ func (n *Node) put(to *swim.Target, msgs [][]byte) {
 	}
 	p := s.newPacket()
 	var err error
-	if p.buf, err = frame.AppendPacket(p.buf[:0], &nonce, msgs); err != nil {
+	p.buf, err = frame.AppendPacket(p.buf[:0], &nonce, msgs)
+	if err != nil {
 		s.violate(n, "", invEncoding, "%v", err)
 		return
 	}

@@ -23,7 +23,8 @@ func (o *Outsider) Send(to *Node, messages ...[]byte) {
 	}
 	p := s.newPacket()
 	var err error
-	if p.buf, err = frame.AppendPacket(p.buf[:0], &nonce, messages); err != nil {
+	p.buf, err = frame.AppendPacket(p.buf[:0], &nonce, messages)
+	if err != nil {
 		panic(err) // the caller has forged a message that does not fit into a packet
 	}
 	p.from, p.to = o.host, to.host

@@ -262,7 +262,8 @@ func (x *stream) served(s *Sim) {
 	x.stage = answering
 	request := x.state
 	theirs := x.read(s)
-	if x.err = n.machine.Receive(s.time(), &theirs, s.hosts[x.dialer.host].addr); x.err != nil {
+	x.err = n.machine.Receive(s.time(), &theirs, s.hosts[x.dialer.host].addr)
+	if x.err != nil {
 		n.trace("refuses to merge with %v", x.dialer)
 		s.recycleBytes(request)
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
