@@ -27,7 +27,8 @@ const (
 	ProtocolVersionMax = 5
 )
 
-// MetaMaxSize is the maximum size of the metadata of a node in bytes.
+// MetaMaxSize is the maximum size of the metadata of a node in bytes. It is the
+// limit of hashicorp/memberlist.
 const MetaMaxSize = 512
 
 // Config is the configuration of a node. Start with DefaultLANConfig,

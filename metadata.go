@@ -88,7 +88,7 @@ type updates struct {
 
 // metaUpdate is a change of this node's metadata.
 type metaUpdate struct {
-	number uint64 // see updates
+	number uint64 // higher for an update that has begun later
 	meta   []byte
 	// confirm is called immediately before the announcement, under the lock of
 	// the engine. If it returns false, nothing is announced.

@@ -13,8 +13,8 @@ type Stats struct {
 	Start       time.Time             // when the node was created
 	Members     map[NodeStateType]int // by state; see MemberTable
 	Suppressed  int                   // members that failed repeatedly, and must answer pings for some time before they are members again
-	HealthScore int                   // see Memberlist.GetHealthScore
-	Ready       bool                  // see Memberlist.WaitReady
+	HealthScore int                   // 0 is healthy, as in Memberlist.GetHealthScore
+	Ready       bool                  // Memberlist.WaitReady would return nil at once
 
 	Packets TrafficStats // datagrams
 	Streams TrafficStats // TCP connections

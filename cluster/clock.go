@@ -21,7 +21,8 @@ type clock struct {
 	wallAhead   time.Duration // how far the wall clock was ahead of the monotonic clock when the uptime was last read
 }
 
-// minSuspend is the shortest suspension that is noticed.
+// minSuspend is the shortest suspension that is noticed. Smaller corrections of
+// the wall clock do not cause a read of the uptime.
 const minSuspend = 10 * time.Second
 
 func newClock() clock { return clock{start: time.Now(), startUptime: uptime()} }

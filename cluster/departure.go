@@ -32,7 +32,7 @@ func (n *Node) LastTags(name string) map[string]string {
 // until it is declared dead: a few probes, and a suspicion that lasts three times
 // SuspicionMult intervals among 1,000 members.
 func detectionTime(conf *memberlist.Config) time.Duration {
-	const probes = 3
+	const probes = 3 // intervals until some member has probed it, and the probe has failed
 	return time.Duration(probes+3*conf.SuspicionMult) * conf.ProbeInterval
 }
 

@@ -25,8 +25,8 @@ type disk struct {
 	closed  chan struct{} // closed when the goroutine has ended
 
 	mu       sync.Mutex
-	err      error             // see SaveError
-	files    map[string]string // see replace
+	err      error             // of the latest attempt to store data
+	files    map[string]string // the contents of small files in the folder, by name
 	next     *save             // the next write
 	watchdog *time.Timer       // nil unless the goroutine is writing
 	hung     chan struct{}     // closed while a write takes longer than hangTimeout

@@ -17,7 +17,8 @@ import (
 
 const (
 	// saveDelay is how long a change may wait for further changes before it is
-	// written to the disk.
+	// written to the disk. It leaves time for the write within the second that
+	// Options.Dir promises.
 	saveDelay = 250 * time.Millisecond
 	// saveRetry is the time until the next attempt after an error.
 	saveRetry = time.Second

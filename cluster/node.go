@@ -73,7 +73,7 @@ type Node struct {
 	fullness fullness
 	tickAt   time.Duration               // when runTimers calls Tick next
 	members  map[string]*memberlist.Node // living members by name
-	quorums  []weak.Pointer[Quorum]      // see eachQuorum
+	quorums  []weak.Pointer[Quorum]      // weak, so that one that the program drops is forgotten
 	startErr error                       // the first error of New, OpenMap, OpenMemberMap or OpenTopic; returned by Start
 }
 

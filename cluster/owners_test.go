@@ -135,7 +135,7 @@ func TestOwnersInZones(t *testing.T) {
 	})
 }
 
-// A member of 499da43 knows no status. It counts as serving, takes no shards, and
+// A member of 0.1.0 knows no status. It counts as serving, takes no shards, and
 // must agree with the others on the owners of keys.
 func TestOwnersWithOlderMember(t *testing.T) {
 	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {

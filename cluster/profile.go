@@ -20,7 +20,7 @@ type profile struct {
 	Process    uint64            `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
 	First      bool              `json:"f,omitempty"` // it has found no other member in Start; see lookout
 
-	isOld bool // see olderProfile
+	isOld bool // the member announces no profile, so this one is derived
 }
 
 // profileVersion says that a member knows the age of a status, observers of

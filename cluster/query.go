@@ -27,7 +27,7 @@ type Query[Req, Resp any] struct{ Name string }
 type Response[Resp any] struct {
 	From  string // the member that was called
 	Value Resp   // the response, if Err is nil
-	Err   error  // see Query.Call
+	Err   error  // what Query.Call would return for this member
 }
 
 const (

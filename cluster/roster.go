@@ -37,7 +37,7 @@ type rosterEntry struct {
 type view struct {
 	members  []listed // sorted by name
 	owners   *owners.Table
-	tagged   atomic.Pointer[[]taggedOwners] // see ownersWith
+	tagged   atomic.Pointer[[]taggedOwners] // tables of the members with certain tags, made on demand
 	outdated chan struct{}                  // closed when the roster changes
 }
 

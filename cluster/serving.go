@@ -23,7 +23,7 @@ type serving struct {
 	setDraining context.CancelFunc
 
 	opening sync.Mutex                // held while Shards are opened or started
-	shards  atomic.Pointer[[]*Shards] // see opened
+	shards  atomic.Pointer[[]*Shards] // all that are open; the slice is replaced, never modified
 	started bool                      // guarded by opening
 
 	announcing sync.Mutex              // orders the changes of own; taken before Shards.mu and Node.mu

@@ -27,7 +27,7 @@ type member struct {
 	Self     bool      `json:"self,omitempty"`
 
 	Status cluster.Status `json:"status,omitempty"`
-	Check  string         `json:"check,omitempty"` // see cluster.Member.CheckError
+	Check  string         `json:"check,omitempty"` // why the check of an unhealthy member fails
 	labels
 
 	mayFail bool // it has failed, or has just returned

@@ -28,12 +28,12 @@ type snapshot struct {
 	RTT      int64          `json:"rtt"`     // median of all round-trip times
 	Dropped  uint64         `json:"dropped"` // number of discarded items since the start
 	Members  []member       `json:"members"`
-	Problems []problem      `json:"problems"` // see Memberlist.Problems
+	Problems []problem      `json:"problems"` // what keeps the node from working properly
 	History  []entry        `json:"history"`  // latest first
 	Samples  samples        `json:"samples"`
 	Sections []sectionRows  `json:"sections,omitempty"`
 	Shards   []shards       `json:"shards,omitempty"`
-	Page     string         `json:"page,omitempty"` // see pageOfMember
+	Page     string         `json:"page,omitempty"` // probable URL of the page of a member, with HOST for its IP address
 
 	Stats namedStats `json:"stats"`
 }

@@ -76,7 +76,7 @@ func (t *Transport) keyOf(to memberlist.Address) peerKey {
 // queue is removed. The fields are guarded by Transport.mu.
 type sendQueue struct {
 	packets [][]byte
-	size    int // see maxQueued
+	size    int // in bytes, with queuedOverhead for each packet
 }
 
 // add adds a packet. It reports whether it has dropped others.

@@ -87,7 +87,7 @@ type Transport struct {
 	packets     chan *memberlist.Packet
 	streams     chan net.Conn
 
-	onRejected atomic.Pointer[func(from net.Addr, err error)] // see OnRejected
+	onRejected atomic.Pointer[func(from net.Addr, err error)] // called for each connection that this node rejects
 
 	ctx    context.Context // done when Shutdown begins
 	cancel context.CancelFunc

@@ -37,7 +37,7 @@ type contact struct {
 	addr      netip.AddrPort // of the member
 	since     time.Time      // of the first sign that it has failed; zero if there is none
 	suspected bool           // there was another sign than failed probes
-	answered  bool           // see Entry.Answered
+	answered  bool           // the member has answered at addr, or was long alive there
 	health    uint8          // highest health score of the local node since then
 
 	stream   StreamPing // result of the latest stream ping

@@ -104,7 +104,7 @@ type History struct {
 	contacts    *lru[string, contact]       // by member
 	refused     *lru[netip.Addr, []refusal] // by host, latest first
 	failedJoins *lru[string, failedJoin]    // by address
-	lastPing    time.Time                   // see LastPing
+	lastPing    time.Time                   // time of the latest RecordReached
 	met         bool                        // another node has been a member
 	rtts        map[string]time.Duration    // round-trip times by member name; nil until the first call of RTTs
 }

@@ -24,13 +24,13 @@ type Node struct {
 	Failed int       // number of failed members that it still tries to reach
 	Joined time.Time // when it learned of the first of Others
 
-	Received time.Time // see swim.Machine.LastReceived
-	Answered time.Time // see swim.Machine.LastAnswered
+	Received time.Time // the latest message of another node, or the start
+	Answered time.Time // the latest answer of another node, or the start
 
 	// IsMember reports whether a living member has an address. It is called
 	// without a lock of History.
 	IsMember func(netip.AddrPort) bool
-	Reported []Problem // see Board
+	Reported []Problem // those that parts of the node have put on the Board
 }
 
 const (

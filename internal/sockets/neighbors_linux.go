@@ -122,7 +122,8 @@ func attributes(b []byte) iter.Seq2[uint16, []byte] {
 			if size < syscall.SizeofRtAttr || size > len(b) || !yield(kind, b[syscall.SizeofRtAttr:size]) {
 				return
 			}
-			b = b[min((size+3)&^3, len(b)):] // attributes are aligned to 4 bytes
+			padded := (size + syscall.RTA_ALIGNTO - 1) / syscall.RTA_ALIGNTO * syscall.RTA_ALIGNTO
+			b = b[min(padded, len(b)):]
 		}
 	}
 }

@@ -56,7 +56,7 @@ type neighbor struct {
 	distance uint64 // from this node, along the ring
 	state    watchState
 	seq      uint32        // of the ask or the stream, see watchState
-	due      instant       // see watchState
+	due      instant       // of the next offer if unwatched; the latest end of the stream if watched
 	openedAt instant       // when the latest stream was opened
 	pause    time.Duration // the latest pause before an offer; 0: the next one is short
 	rtt      time.Duration // of the latest offer

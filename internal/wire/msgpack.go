@@ -27,7 +27,10 @@ const (
 	fmtRaw16 = 0xda
 	fmtRaw32 = 0xdb
 
-	fixRawMax = 31
+	// The low bits of the format byte hold the count or the length, so these
+	// limits are also their masks.
+	fixCountMax = 15
+	fixRawMax   = 31
 )
 
 // Encoded field names, each with its length prefix. In a message, the fields
@@ -162,10 +165,10 @@ func readMap(b []byte, n byte) reader {
 
 // readMapLen reads the header of a map and returns the number of fields.
 func readMapLen(b []byte) (r reader, fields int) {
-	if len(b) == 0 || b[0]&0xf0 != fixMap {
+	if len(b) == 0 || b[0]&^fixCountMax != fixMap {
 		return nil, 0
 	}
-	return b[1:], int(b[0] & 0x0f)
+	return b[1:], int(b[0] & fixCountMax)
 }
 
 // key reads the field name k. It is short enough to be inlined. The compiler
@@ -282,7 +285,7 @@ func (r reader) bytes() ([]byte, reader) {
 	}
 	var n uint
 	switch c := r[0]; {
-	case c&0xe0 == fixRaw:
+	case c&^fixRawMax == fixRaw:
 		n, r = uint(c&fixRawMax), r[1:]
 	case c == fmtNil:
 		return nil, r[1:]

@@ -114,9 +114,9 @@ func formatOf(c byte) format {
 	case c < fixMap || c >= fmtNil+byte(len(formats)): // a small integer
 		return format{}
 	case c < fixArray: // a map
-		return format{unit: unitPair, n: c & 0x0f}
+		return format{unit: unitPair, n: c & fixCountMax}
 	case c < fixRaw: // an array
-		return format{unit: unitElement, n: c & 0x0f}
+		return format{unit: unitElement, n: c & fixCountMax}
 	case c < fmtNil: // a string or byte slice
 		return format{unit: unitByte, n: c & fixRawMax}
 	default:

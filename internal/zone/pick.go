@@ -131,7 +131,7 @@ func (r *Request[M]) anyOf(dst []M, z *zone[M]) (member M, ok bool) {
 // any returns a random new receiver. After a few tries it searches from a random
 // seat, so that it finds even a single one.
 func (r *Request[M]) any(dst []M, seats []seat[M]) (member M, ok bool) {
-	const tries = 4
+	const tries = 4 // few, because the search finds a receiver in any case
 	if len(seats) == 0 {
 		return member, false
 	}

@@ -12,8 +12,8 @@ type Map struct {
 
 	table     table               // the latest known entry of each key
 	drafts    map[string]*draft   // by key; each hides the entry in the table
-	ignored   map[string]struct{} // see Ignored
-	forgotten uint64              // see Forgotten
+	ignored   map[string]struct{} // keys of own drafts and weak changes that have lost
+	forgotten uint64              // highest version of a deletion that any member has forgotten
 	topic     topicState
 
 	values, bytes int     // number of keys that the application sees, and their size with the values
@@ -36,7 +36,7 @@ type Value struct {
 	Data    string
 	Writer  string
 	Version uint64 // 0 for a draft
-	Memo    any    // see SetMemo
+	Memo    any    // the decoded Data, if the caller has stored it with SetMemo
 }
 
 // visible returns the entry of a key that the application sees, or nil.

@@ -12,7 +12,8 @@ import (
 const (
 	// minOrdinary is the lowest ordinary version: April 1970.
 	minOrdinary = 1 << 43
-	// MaxVersion and higher versions are refused.
+	// MaxVersion and higher versions are refused. No clock gets there in
+	// 100,000 years, and raising a version below it cannot overflow.
 	MaxVersion = 1 << 62
 	// MaxAhead is how far a received version may be ahead of the local clock:
 	// 100 years. A member whose clock was reset to 1970 therefore still accepts

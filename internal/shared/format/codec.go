@@ -16,7 +16,7 @@ var meantFor = entries.Ref{ID: originID}
 
 // Encode returns the bytes of a message, beginning with Prefix.
 func Encode(m *Message) []byte {
-	const usualHead = 64
+	const usualHead = 64 // only sizes the buffer, which grows if the head is longer
 	size := usualHead + len(m.From) + len(m.Space.Name) + len(m.Range.After) + len(m.Range.Before) + m.Entries.Len()
 	b := append(append(make([]byte, 0, size), Prefix...), byte(m.Kind))
 	if m.Kind.hasWaited() {
@@ -221,7 +221,7 @@ func (r *reader) burstRange() Range {
 // Delayed returns a message that has waited before it is sent. If it contains
 // entries, the result says that they have become older.
 func Delayed(msg []byte, waited time.Duration) []byte {
-	const at = len(Prefix) + 1
+	const at = len(Prefix) + 1 // behind the byte of the kind
 	if !Kind(msg[at-1]).hasWaited() {
 		return msg
 	}

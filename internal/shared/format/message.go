@@ -147,7 +147,7 @@ type Digest struct {
 	Space     entries.Ref
 	State     State
 	Sum       uint64 // 0 if there are no entries
-	Forgotten uint64 // see entries.Map.Forgotten
+	Forgotten uint64 // highest version of a deletion that any member has forgotten
 }
 
 // State says whether a member has the data of a space.

@@ -27,8 +27,8 @@ var ErrRecord = errors.New("invalid record")
 // Recorder encodes records at one point in time.
 type Recorder struct {
 	Self    string        // the name of this member
-	Now     time.Duration // see entries.Time
-	Wall    uint64        // see entries.Time
+	Now     time.Duration // since the start of the member
+	Wall    uint64        // the system clock, in microseconds since 1970
 	Running time.Duration // how long processes have been running with this data
 }
 

@@ -171,7 +171,7 @@ func (t *Tracker) NotePublished(now time.Duration, sp *Space) {
 	}
 }
 
-// find returns the goal to whose attempt a route belongs, or nil.
+// find returns the goal whose attempt has this route, or nil.
 func (sp *Space) find(route format.Route) *goal {
 	for g := range sp.goals {
 		if a := g.attempt; a != nil && a.to.Token != 0 && a.to.To == route.To && a.to.Token == route.Token {

@@ -49,9 +49,9 @@ type Tracker struct {
 	random     *rand.Rand
 
 	spaces      []*Space
-	unconfirmed []*Space // see updateUnconfirmed
+	unconfirmed []*Space // the spaces that may need a handover
 	recheck     bool     // members have changed since updateUnconfirmed
-	progress    uint64   // see Progress
+	progress    uint64   // grows whenever a handover comes closer to its end
 
 	active     []*goal          // those for which a ticket waits
 	sending    map[uint64]*goal // those that wait for receipts, by token

@@ -86,11 +86,14 @@ func (a *absence) hasJustResumed(now time.Duration) bool {
 	return a.resumedAt > 0 && now-a.resumedAt < staleTime
 }
 
+// newOrigin returns a random origin. It is never 0, which stands for none.
+func newOrigin(random *rand.Rand) uint32 { return random.Uint32() | 1 }
+
 // createOrigin is called when this member has had time to learn the origin of
 // others.
 func (a *absence) createOrigin(random *rand.Rand) {
 	if a.atStart.Origin == 0 {
-		a.atStart.Origin = random.Uint32() | 1
+		a.atStart.Origin = newOrigin(random)
 	}
 }
 
@@ -100,10 +103,9 @@ func (a *absence) meet(now time.Duration, theirs format.Age, random *rand.Rand) 
 	own := a.age(now)
 	older, related := theirs.Total-own.Total, isRelated(own, theirs)
 	if related && !isOutdated(own, theirs, a.ttl) && older.Abs() > a.ttl {
-		// The one was alone for a long time, and the other one in contact with
-		// further members, and then stopped. Both keep everything, and so do
-		// those members when they return.
-		own.Origin = random.Uint32() | 1
+		// Neither side can show that the other is outdated. A new origin makes
+		// them unrelated, so neither discards entries.
+		own.Origin = newOrigin(random)
 	}
 	if own.Origin == 0 || theirs.Origin != 0 && (older > time.Minute || older > -time.Minute && theirs.Origin > own.Origin) { // less than a minute may be due to delays
 		own.Origin = theirs.Origin
@@ -122,7 +124,7 @@ func (a *absence) meet(now time.Duration, theirs format.Age, random *rand.Rand) 
 		// The other members with the remaining origin would seem outdated. To
 		// lower the contact instead is not safe, because older members keep the
 		// higher one.
-		own.Origin = random.Uint32() | 1
+		own.Origin = newOrigin(random)
 	}
 	a.atStart = format.Age{Origin: own.Origin, Contact: max(own.Contact, theirs.Contact), Total: max(own.Total, theirs.Total) - now}
 	a.comparedAt, a.suspended = now, false

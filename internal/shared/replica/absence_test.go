@@ -366,7 +366,7 @@ func TestAbsenceWhileLonerJoins(t *testing.T) {
 }
 
 // useOlderRule makes members treat the age of another cluster as those of
-// commit 499da43 do: they take the older origin, and always the higher age.
+// version 0.1.0 do: they take the older origin, and always the higher age.
 func (g *group) useOlderRule(members []int) {
 	g.lose = func(from, to int, msg []byte) bool {
 		a, now := &g.members[to].absence, g.time(to).Now
@@ -383,8 +383,8 @@ func (g *group) useOlderRule(members []int) {
 }
 
 // Members 0 and 1 merge with a younger cluster that has had several members for
-// longer. That one must keep its entries, whichever members are of commit
-// 499da43.
+// longer. That one must keep its entries, whichever members are of version
+// 0.1.0.
 func TestMergeWithOlderMembers(t *testing.T) {
 	for _, older := range [][]int{{0}, {1}, {0, 1}, {1, 4}} {
 		for seed := range uint64(longtest.Pick(10, 200)) {

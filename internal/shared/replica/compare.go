@@ -39,7 +39,8 @@ func (m *Member) summarize(spaces []*Space) (sum uint64) {
 		if sp.LacksData() {
 			sum += m.Process
 		}
-		sum += hashing.Mix(sp.Digest()) * (hashing.Mix(uint64(sp.ID)) | 1)
+		odd := hashing.Mix(uint64(sp.ID)) | 1 // an odd factor loses no bit of the digest
+		sum += hashing.Mix(sp.Digest()) * odd
 	}
 	return sum
 }

@@ -228,7 +228,7 @@ func (m *Member) goneTTL(sp *Space, e *entries.Entry) time.Duration {
 			return entries.ShortTTL
 		}
 	}
-	return m.TombstoneTTL.Truncate(time.Second) // see dismissalMark
+	return m.TombstoneTTL.Truncate(time.Second) // whole seconds, because a fraction marks a dismissal
 }
 
 // maintains reports whether a member is alive and has a member map open. If it

@@ -19,7 +19,7 @@ type Options struct {
 	TombstoneTTL   time.Duration // how long deletions are remembered; equal on all members
 	DetectionTime  time.Duration // the longest usual time from a failure to the call of Left
 	MaxBroadcast   int           // longest message that is gossiped; longer ones take the tree
-	RetransmitMult int           // see gossip.TransmitLimit
+	RetransmitMult int           // times the logarithm of the number of members: how often a broadcast is sent
 	Rand           *rand.Rand
 	Persistent     bool // the member stores the data on disk: see Unsaved
 	// OutboxSize, unless nil, returns the size of the messages that wait to be
@@ -72,7 +72,7 @@ type Member struct {
 	gossip      spread.Gossip
 	burst       spread.Burst
 	tree        *spread.Tree    // nil after a change of the roster: see currentTree
-	comparisons repair.Comparer // see comparer
+	comparisons repair.Comparer // use the method comparer, which prepares it for a step
 	schedule    schedule
 	missing     missing
 	handovers   *handover.Tracker
@@ -110,8 +110,9 @@ type Change struct {
 // NewMember returns a member without data that has not started.
 func NewMember(o Options) *Member {
 	o.TombstoneTTL = max(time.Minute, min(o.TombstoneTTL, MaxTTL)) // members compare their data every few seconds
+	process := o.Rand.Uint64() | 1                                 // never 0
 	m := &Member{
-		Options: o, Process: o.Rand.Uint64() | 1, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
+		Options: o, Process: process, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
 		absence:     absence{ttl: o.TombstoneTTL},
 		schedule:    schedule{summaryAt: never, changedAt: never},
 		directory:   directory{cleanAt: never},

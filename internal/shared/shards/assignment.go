@@ -75,7 +75,7 @@ func (a *Assignment) next(members []string, count int, method Method, salt uint6
 // nextFavorites returns the member with the highest rank for each shard. If
 // that of a remains, only the new members can outrank it.
 func (a *Assignment) nextFavorites(members []string, count int, r ranking) []int32 {
-	const gone = -1
+	const gone = -1 // the new index of a member that has none
 	newIndex := slices.Repeat([]int32{gone}, len(a.Members))
 	var added []int32
 	for i, name := range members {

@@ -122,7 +122,7 @@ func appendSet(b []byte, s Set) []byte {
 
 // Decode decodes a message. The result does not refer to b.
 func Decode(b []byte) (m Message, err error) {
-	const fixed = 2 + 4*8
+	const fixed = 2 + 4*8 // kind and flags; process, clock, ref and view
 	if len(b) < fixed {
 		return m, ErrInvalid
 	}

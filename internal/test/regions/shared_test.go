@@ -96,7 +96,7 @@ func (s *sharing) load(t *testing.T) result {
 // docs/measurements.md has the figures that this test logs.
 func TestSharedDataInThreeRegions(t *testing.T) {
 	longtest.Require(t)
-	// 499da43, which gossips without regard to zones, sends so many bytes for
+	// 0.1.0, which gossips without regard to zones, sends so many bytes for
 	// each value and member.
 	const usual, whileFailing = 1359, 1491
 	synctest.Test(t, func(t *testing.T) {

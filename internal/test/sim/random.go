@@ -17,7 +17,7 @@ type Outcome struct {
 	Nodes     int           // at the start
 	Processes int           // started in total, including restarts
 	Steps     int           // processed events
-	Hash      uint64        // see Sim.Hash
+	Hash      uint64        // equal if a run is repeated exactly
 	Virtual   time.Duration // simulated time
 	Faults    Counts
 	Joins     int           // joins after the last fault, between nodes that could not find each other otherwise

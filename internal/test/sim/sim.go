@@ -43,7 +43,7 @@ type Sim struct {
 	opt      Options
 	now      time.Duration
 	events   eventQueue
-	hash     uint64     // see Sim.Hash
+	hash     uint64     // of the run so far; equal if it is repeated exactly
 	steps    int        // number of processed events
 	netRand  *rand.Rand // for the network
 	userRand *rand.Rand // for the workload
