@@ -47,7 +47,7 @@ func (n *Node) removeMember(m *memberlist.Node) {
 	case m.State == memberlist.StateLeft || wasVisitor:
 		n.dismiss(m.Name)
 	case n.numMembers.Load() == 1: // the end of the others is no gap in a topic
-		n.tasks.start(func() { n.findEnded(n.stopping) })
+		n.tasks.Go(func() { n.findEnded(n.stopping) })
 	}
 }
 

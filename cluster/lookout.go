@@ -31,7 +31,7 @@ type lookout struct {
 // start is called when the node has been started and has shards.
 func (l *lookout) start() {
 	join.Of(l.node.Memberlist()).ShardsWait(shards.SettleIntervals * l.node.probeInterval())
-	l.once.Do(func() { l.node.tasks.start(l.run) })
+	l.once.Do(func() { l.node.tasks.Go(l.run) })
 }
 
 // run checks in each probe interval whether this member is a lookout, and acts

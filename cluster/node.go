@@ -21,6 +21,7 @@ import (
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/internal/zone"
 )
@@ -46,7 +47,7 @@ type Node struct {
 	close    context.CancelFunc
 	stopping context.Context // done when Close has sent the latest changes
 	stop     context.CancelFunc
-	tasks    tasks
+	tasks    *task.Group // the goroutines for which Close waits
 
 	lifecycle sync.Mutex // held by Start while it creates the Memberlist, and by Close
 	closed    bool       // guarded by lifecycle
@@ -106,6 +107,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		startErr: startErr,
 		conf:     *conf, opts: opts, clock: newClock(),
 		log:          logging.NewLimiter(logging.New(logging.Options{Slog: conf.Slog, Logger: conf.Logger, Output: conf.LogOutput})),
+		tasks:        task.NewGroup(),
 		timerChanged: make(chan struct{}, 1),
 		recheckStart: make(chan struct{}, 1),
 		unsaved:      make(chan struct{}, 1),
@@ -167,7 +169,7 @@ func (n *Node) Start(ctx context.Context) error {
 		n.opts.Created(list)
 	}
 	n.updateStore((*replica.Member).Start)
-	n.tasks.start(n.runTimers)
+	n.tasks.Go(n.runTimers)
 	if n.opts.Seeds != nil {
 		n.pollSeeds()
 	} else if n.opts.MinMembers <= 1 {
@@ -272,7 +274,8 @@ func (n *Node) Close() error {
 		notConfirmed = n.handOver(list)
 	}
 	n.stop()
-	n.tasks.wait() // otherwise the seeds could be joined again after Leave
+	n.tasks.Close()
+	n.tasks.Wait(nil) // otherwise the seeds could be joined again after Leave
 	notStored := n.closeDisk()
 	err := list.Leave(n.opts.LeaveTimeout)
 	if errors.Is(err, memberlist.ErrShutdown) {
@@ -291,32 +294,6 @@ func (n *Node) endSubscriptions() {
 		}
 	}
 	n.eachQuorum((*Quorum).end)
-}
-
-// tasks are goroutines for which Close waits. The zero value is ready for use.
-type tasks struct {
-	mu     sync.Mutex
-	closed bool
-	group  sync.WaitGroup
-}
-
-// start runs f on its own goroutine. After wait was called, start returns false
-// and does not run f.
-func (t *tasks) start(f func()) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.closed {
-		t.group.Go(f)
-	}
-	return !t.closed
-}
-
-// wait waits until all goroutines have ended.
-func (t *tasks) wait() {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
-	t.group.Wait()
 }
 
 // nameInUse reports whether another process with the name of this node answers.

@@ -68,7 +68,7 @@ func (o *outbox) add(msg replica.Message) {
 	}
 	if b == nil {
 		b = new(queue)
-		if !o.node.tasks.start(func() { o.drain(msg.To, b) }) {
+		if !o.node.tasks.Go(func() { o.drain(msg.To, b) }) {
 			return
 		}
 		o.waiting[msg.To] = b

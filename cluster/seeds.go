@@ -45,7 +45,7 @@ func (s *seeds) init(n *Node) {
 // pollSeeds keeps the node joined to Options.Seeds until it stops.
 func (n *Node) pollSeeds() {
 	remove := join.Of(n.Memberlist()).Poll(n.stopping, n.opts.Seeds)
-	n.tasks.start(func() {
+	n.tasks.Go(func() {
 		<-n.stopping.Done()
 		remove()
 	})

@@ -64,7 +64,7 @@ func (s *serving) init(n *Node) {
 func (s *serving) start(ctx context.Context) {
 	n := s.node
 	if n.opts.Rejoin {
-		n.tasks.start(s.seeds.keepStored)
+		n.tasks.Go(s.seeds.keepStored)
 	}
 	if n.Memberlist().NumMembers() <= 1 {
 		s.announce(func(p *profile) { p.First = true })
@@ -76,7 +76,7 @@ func (s *serving) start(ctx context.Context) {
 	}
 	first, checked := context.WithCancel(ctx)
 	defer checked()
-	if n.tasks.start(func() { s.keepChecking(checked) }) {
+	if n.tasks.Go(func() { s.keepChecking(checked) }) {
 		<-first.Done()
 	}
 }

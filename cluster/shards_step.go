@@ -67,7 +67,7 @@ func newShards(n *Node, opts shards.Options) *Shards {
 // start is called when the shards are open and Start has joined the cluster.
 func (s *Shards) start() {
 	s.step((*shards.Machine).Start)
-	s.node.tasks.start(s.follow)
+	s.node.tasks.Go(s.follow)
 	s.node.serving.lookout.start()
 }
 
