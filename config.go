@@ -272,7 +272,7 @@ type Config struct {
 	// receive, as gossip always requires. A NodeSelection has priority. Only the
 	// first 128 bytes count. See docs/regions.md.
 	//
-	// Options.Zone of package cluster is the same setting, and has priority if
+	// The deprecated Options.Zone of package cluster has priority if
 	// both are set. That package also uses it to choose owners.
 	Zone string
 

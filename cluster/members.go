@@ -53,7 +53,7 @@ func (s *Status) UnmarshalText(text []byte) error {
 type Member struct {
 	Name   string
 	Addr   netip.AddrPort // as advertised to other members
-	Zone   string         // its Options.Zone, or else its Config.Zone
+	Zone   string         // its Config.Zone
 	Status Status
 
 	// Serves is true if the member gets work. One that is Serving does. One

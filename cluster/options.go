@@ -48,8 +48,10 @@ type Options struct {
 
 	// Zone is the name of the availability zone, rack or host of this node.
 	// Node.Owners returns members in different zones if possible, and most traffic
-	// stays inside of a zone. It is the same setting as memberlist.Config.Zone, so
-	// set only one of them. If both are set, this one applies.
+	// stays inside of a zone. If memberlist.Config.Zone is set as well, this one
+	// applies.
+	//
+	// Deprecated: use Zone of [memberlist.Config], which is the same setting.
 	Zone string
 
 	// Check, unless nil, reports whether this node can do its work, for example

@@ -14,7 +14,7 @@ import (
 //
 // All members that know the same members return the same names. When a member
 // joins, leaves or fails, only keys change their owner that it owns then or has
-// owned before. If members have set Options.Zone, the owners are in different
+// owned before. If members have set Config.Zone, the owners are in different
 // zones as far as possible.
 //
 // While members change, two of them can return different names for about a

@@ -95,7 +95,7 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 // at most once, even if its process restarts. It may have run if Call returns
 // ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to
 // 10 seconds. Long requests and responses are compressed only if the member has
-// another Options.Zone.
+// another Config.Zone.
 //
 // Call returns ErrNoResponse, ErrMemberGone, ErrNoHandler,
 // memberlist.ErrMessageTooLarge for a request over 1 MiB,

@@ -29,7 +29,7 @@ type arrival struct {
 	members       int
 }
 
-// startSharing starts 60 members in three regions, with Options.Zone.
+// startSharing starts 60 members in three regions, each of which is a zone.
 func startSharing(t *testing.T) *sharing {
 	c, transports := newCluster(threeRegions(60, byRegion))
 	s := &sharing{cluster: c, maps: map[*member]*shared.Map[string]{}}
@@ -37,7 +37,8 @@ func startSharing(t *testing.T) *sharing {
 		conf := memberlist.DefaultLANConfig()
 		conf.Name, conf.Transport, conf.LogOutput = name(i), transport, io.Discard
 		conf.EnableCompression = false // it takes most of the time
-		n := shared.New(conf, shared.Options{Zone: byRegion(i), BootstrapTimeout: 2 * time.Second, Seeds: discover.Static(c.network.Addr(name(0)))})
+		conf.Zone = byRegion(i)
+		n := shared.New(conf, shared.Options{BootstrapTimeout: 2 * time.Second, Seeds: discover.Static(c.network.Addr(name(0)))})
 		values := shared.OpenMap[string](n, "values")
 		changes := values.Watch(t.Context())
 		go func() {
