@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -100,10 +101,12 @@ var callbacks = append([]string{"NodeMeta", "DisableTcpPingsForNode"}, delegateM
 // an event callback must call waitingMethods in a new goroutine. An eighth of the
 // pairs is tested, except in long tests.
 func TestMethodsInsideCallbacks(t *testing.T) {
-	for _, callback := range callbacks {
+	seed := longtest.Seed(t)
+	for i, callback := range callbacks {
 		t.Run(callback, func(t *testing.T) {
-			for method := range publicMethods {
-				if rand.IntN(8) > 0 && !longtest.Enabled() {
+			random := rand.New(rand.NewPCG(seed, uint64(i)))
+			for _, method := range slices.Sorted(maps.Keys(publicMethods)) {
+				if random.IntN(8) > 0 && !longtest.Enabled() {
 					continue
 				}
 				t.Run(method, func(t *testing.T) {
@@ -196,7 +199,8 @@ func TestPanicInCallbackEndsProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, i := range rand.Perm(len(delegateMethods))[:longtest.Pick(3, len(delegateMethods))] {
+	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+	for _, i := range random.Perm(len(delegateMethods))[:longtest.Pick(3, len(delegateMethods))] {
 		method := delegateMethods[i]
 		t.Run(method, func(t *testing.T) {
 			var out bytes.Buffer

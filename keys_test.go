@@ -12,6 +12,7 @@ import (
 	"unicode/utf16"
 
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 )
 
@@ -72,7 +73,7 @@ func TestParseKeyringPassphrase(t *testing.T) {
 
 // Random bytes are a key as they are, whatever they begin or end with.
 func TestParseKeyringRawKeys(t *testing.T) {
-	seed := rand.Uint64()
+	seed := longtest.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range 3 * 256 * 4 {
 		key := make([]byte, 16+i%3*8)

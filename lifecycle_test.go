@@ -639,7 +639,7 @@ func TestMembersAreNotModified(t *testing.T) {
 // Several goroutines make random calls on three nodes, and delegates call
 // methods, too. synctest reports deadlocks and leaked goroutines.
 func TestRandomCalls(t *testing.T) {
-	first := uint64(time.Now().UnixNano())
+	first := longtest.Seed(t)
 	for round := range longtest.Pick(3, 30) {
 		seed := first + uint64(round)
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -340,7 +340,8 @@ func TestMutantsAreDetected(t *testing.T) {
 // random steps are tested, or all in long tests.
 func TestClusterStepsCanFail(t *testing.T) {
 	steps := clusterSteps()
-	for _, i := range rand.Perm(len(steps))[:longtest.Pick(2, len(steps))] {
+	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+	for _, i := range random.Perm(len(steps))[:longtest.Pick(2, len(steps))] {
 		step := steps[i]
 		t.Run(step.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

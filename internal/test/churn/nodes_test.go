@@ -37,7 +37,7 @@ func TestNodes(t *testing.T) {
 	if n == 0 {
 		n = longtest.Pick(5, 50)
 	}
-	t.Logf("to repeat it: go test ./internal/test/nodetest -run TestNodes -first %d -runs %d", first, n)
+	t.Logf("to repeat it: go test ./internal/test/churn -run TestNodes -first %d -runs %d", first, n)
 	for seed := first; seed < first+uint64(n); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
