@@ -49,8 +49,9 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 	return engine.NewMonitor(host, c, log)
 }
 
-// pingArrived notes that another node has pinged this one. Only a member uses the
-// advertised address: any other sender may have got another one from its user.
+// pingArrived is called when another node has pinged this one. Only a member
+// uses the advertised address: any other sender may have got another one from
+// its user.
 func (m *Memberlist) pingArrived(sender string, from netip.AddrPort) {
 	if m.isOtherMember(sender, from) {
 		m.reach.Pinged()

@@ -272,8 +272,8 @@ type Config struct {
 	// receive, as gossip always requires. A NodeSelection has priority. Only the
 	// first 128 bytes count. See docs/regions.md.
 	//
-	// The deprecated Options.Zone of package cluster has priority if
-	// both are set. That package also uses it to choose owners.
+	// The deprecated Options.Zone of package cluster has priority if both
+	// are set. That package also uses it to choose owners.
 	Zone string
 
 	// NodeSelection restricts gossip and periodic push/pulls to some of the

@@ -23,7 +23,7 @@ type Node struct {
 	Addr  net.IP        // 4 or 16 bytes, as the member announces it
 	Port  uint16        // for packets and streams
 	Meta  []byte        // metadata of the application; nil if there is none
-	State NodeStateType // see NodeStateType
+	State NodeStateType // a suspect counts as alive, unless Config.ReportSuspects is set
 	PMin  uint8         // lowest protocol version that the member understands
 	PMax  uint8         // highest protocol version that the member understands
 	PCur  uint8         // protocol version that the member uses

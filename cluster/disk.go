@@ -26,7 +26,7 @@ type disk struct {
 
 	mu       sync.Mutex
 	err      error             // of the latest attempt to store data
-	files    map[string]string // the contents of small files in the folder, by name
+	files    map[string]string // the contents of small files that are not written yet, by name
 	next     *save             // the next write
 	watchdog *time.Timer       // nil unless the goroutine is writing
 	hung     chan struct{}     // closed while a write takes longer than hangTimeout

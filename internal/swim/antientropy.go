@@ -55,8 +55,9 @@ func (a *antiEntropy) start(wait time.Duration, with Peer) {
 	a.pause = min(wait, maxChurnDelay) // wait may include a long backoff
 }
 
-// countChange counts a member that has joined, left or failed. It reports whether
-// a series is to start because there are many, and its additional delay.
+// countChange counts a member that has joined, left or failed. It reports
+// whether a series is to start because there are many, and its additional
+// delay.
 func (a *antiEntropy) countChange(now instant, many int) (backoff time.Duration, churn bool) {
 	if now >= a.changedAt.after(churnGap) {
 		a.changes, a.backoff = 0, 0

@@ -251,7 +251,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 	m.change(x, to)
 	m.broadcast(x, bytes.Clone(d.Append(newBody())), nil)
 	if crashed {
-		m.noteCrash(x, watcher)
+		m.handleCrash(x, watcher)
 	}
 	m.tellLost(x)
 	if was.present() {

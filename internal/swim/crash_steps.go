@@ -113,9 +113,9 @@ func (m *Machine) concludeCrash(a *ask) {
 	}
 }
 
-// noteCrash is called when a member is dead because it has crashed. watcher
+// handleCrash is called when a member is dead because it has crashed. watcher
 // is true if this node has watched it.
-func (m *Machine) noteCrash(x *member, watcher bool) {
+func (m *Machine) handleCrash(x *member, watcher bool) {
 	if m.sweep.countSuspicion(m.clock.now, m.table.churnSize()) { // some may have crashed with both of their watchers
 		m.scheduleSweep()
 	}

@@ -271,8 +271,8 @@ func (t *Tracker) finishAttempt(now time.Duration, g *goal) {
 	}
 }
 
-// AsksToConfirm reports whether a received message is a step of an attempt of its
-// sender.
+// AsksToConfirm reports whether a received message is a step of an attempt of
+// its sender.
 func AsksToConfirm(msg *format.Message) bool {
 	isQuestion := msg.Kind == format.Digests && msg.Flags.Has(format.WantsReply)
 	return msg.Token != 0 && (isQuestion || msg.Kind == format.Buckets || msg.Kind == format.Requested)

@@ -1,7 +1,7 @@
 // Package handover makes sure that another member has the changes of this one.
 // They are confirmed whenever a member turns out to have the same digest. While
-// a [Ticket] waits for that, a [Tracker] makes attempts, each a comparison over a
-// stream:
+// a [Ticket] waits for that, a [Tracker] makes attempts, each a comparison over
+// a stream:
 //
 //	this member                     the other member
 //	Digests, with a token      →

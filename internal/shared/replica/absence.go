@@ -210,7 +210,7 @@ func (m *Member) noteShared(sp *Space) {
 	}
 }
 
-// adoptForgotten records that a member has forgotten a deletion.
+// adoptForgotten is called when another member has forgotten a deletion.
 func (m *Member) adoptForgotten(sp *Space, version uint64) {
 	m.Store.NoteForgotten(&sp.Map, version)
 	m.handleEvents()

@@ -150,8 +150,8 @@ func (m *Member) awaits(sp *Space, p *peers.Peer) bool {
 	return !sp.isDirectory && p.MayHave(sp.ID) && (answers || m.now-max(p.JoinedAt, sp.catchUp.since) < answerTimeout)
 }
 
-// awaitsAnnouncement reports whether a member may be about to announce itself. If
-// hasDirectory is true, it had not done so before it joined.
+// awaitsAnnouncement reports whether a member may be about to announce itself.
+// If hasDirectory is true, it had not done so before it joined.
 func (m *Member) awaitsAnnouncement(p *peers.Peer, hasDirectory bool) bool {
 	if !m.hasShared(p) && (hasDirectory || m.closing) {
 		return m.now-p.JoinedAt < JoinDelay

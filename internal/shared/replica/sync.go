@@ -106,7 +106,8 @@ func (m *Member) tickHandovers() {
 	}
 }
 
-// awaitsAnyAnnouncement reports whether a member may be about to announce itself.
+// awaitsAnyAnnouncement reports whether a member may be about to announce
+// itself.
 func (m *Member) awaitsAnyAnnouncement() bool {
 	for _, p := range m.roster.Unannounced {
 		if m.awaitsAnnouncement(p, m.hasDirectory()) {

@@ -64,8 +64,8 @@ func TestHandoverOfExpiredValue(t *testing.T) {
 	g.want("key1", "")
 }
 
-// Only the attempts carry entries here. Member 0 delivers to two members at once,
-// also what it has not written.
+// Only the attempts carry entries here. Member 0 delivers to two members at
+// once, also what it has not written.
 func TestDeliver(t *testing.T) {
 	g := newGroup(t, 4, Map)
 	g.lose = onlyHandovers

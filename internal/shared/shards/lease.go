@@ -59,8 +59,8 @@ func (l *lease) isVoter(name string) bool { return slices.Contains(l.voters, nam
 
 func (l *lease) isMajority(n int) bool { return !l.hasVoters() || n > len(l.voters)/2 }
 
-// isConfirmed reports whether this member may bid for shards, and keep those that
-// it runs.
+// isConfirmed reports whether this member may bid for shards, and keep those
+// that it runs.
 func (l *lease) isConfirmed(now time.Duration) bool { return !l.hasVoters() || now < l.until }
 
 // permitsShards reports whether a round may grant shards.

@@ -152,8 +152,8 @@ func stopped(t *testing.T, c *cluster) {
 	c.waitConverged(false)
 }
 
-// blockInbound blocks all packets to a host until all other hosts consider it dead. It
-// can still send.
+// blockInbound blocks all packets to a host until all other hosts consider it
+// dead. It can still send.
 func blockInbound(_ *testing.T, c *cluster) {
 	h := c.hosts[4]
 	others := c.allExcept(h)
