@@ -215,6 +215,22 @@ func TestRequestsReachShardThatCannotMove(t *testing.T) {
 	}, cluster.WithQuorum([]string{"n0"}, 0))
 }
 
+// A member sends one notice for each epoch of the shards that it still runs.
+func TestRequestsReachShardsOfSeveralEpochs(t *testing.T) {
+	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
+		f.startAll(2, handleWhere(t, 0))
+		f.remove(f.get("n1"))
+		time.Sleep(time.Second)
+		odd := f.start("odd", cluster.Options{}, f.misspeltVoters)
+		time.Sleep(5 * time.Second)
+		for key := range 100 {
+			if got, err := where.Call(t.Context(), odd.jobs, fmt.Sprint(key), 0); got != "n0" || err != nil {
+				t.Fatalf("the request for key %d has run on %q: %v", key, got, err)
+			}
+		}
+	}, cluster.WithQuorum([]string{"n0"}, 0))
+}
+
 // Requests that wait for a member do not each ask it whether they can run.
 func TestWaitingRequestsShareSurveys(t *testing.T) {
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {

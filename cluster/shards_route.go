@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -241,7 +242,7 @@ func (s *Shards) carryOut(id surveyID, v *survey) {
 // sightings are the shards that other members have lately said to run, in their
 // messages to this one. A member that runs a shard of this one says so in each
 // probe interval.
-type sightings map[string]sighting
+type sightings map[string][]sighting
 
 type sighting struct {
 	shards shards.Set // not empty
@@ -250,23 +251,30 @@ type sighting struct {
 
 // noteSighting records a message of another member. s.mu is held.
 func (s *Shards) noteSighting(msg *shards.Message) {
-	switch {
-	case msg.Kind != shards.Report && msg.Kind != shards.Notice:
-	case msg.Shards.Empty() || msg.Count != s.opts.Count || s.view.find(msg.From) == nil:
-		delete(s.sightings, msg.From)
-	default: // two intervals, because one message may be lost
-		s.sightings[msg.From] = sighting{msg.Shards, time.Now().Add(2 * s.opts.ProbeInterval)}
+	if msg.Kind != shards.Report && msg.Kind != shards.Notice {
+		return
 	}
+	if msg.Kind == shards.Report { // it has all shards, but a notice only those of one epoch
+		delete(s.sightings, msg.From)
+	}
+	if msg.Shards.Empty() || msg.Count != s.opts.Count || s.view.find(msg.From) == nil {
+		return
+	}
+	until := time.Now().Add(2 * s.opts.ProbeInterval) // one message may be lost
+	s.sightings[msg.From] = append(s.sightings[msg.From], sighting{msg.Shards, until})
 }
 
 // recent returns the shards by member, and forgets the sightings that are too
 // old.
 func (s sightings) recent() map[string]shards.Set {
 	byMember := make(map[string]shards.Set, len(s))
-	for name, seen := range s {
-		if time.Now().Before(seen.until) {
-			byMember[name] = seen.shards
-		} else {
+	now := time.Now()
+	for name, list := range s {
+		s[name] = slices.DeleteFunc(list, func(seen sighting) bool { return !now.Before(seen.until) })
+		for _, seen := range s[name] {
+			byMember[name] = byMember[name].Union(seen.shards)
+		}
+		if len(s[name]) == 0 {
 			delete(s, name)
 		}
 	}
