@@ -53,18 +53,20 @@ func (n *Node) Drain(ctx context.Context) error {
 // beginDrain announces that this node takes no work any more.
 func (s *serving) beginDrain() {
 	for _, sh := range s.opened() {
+		sh.lockCurrent()
 		sh.noteLeaving()
+		sh.mu.Unlock()
 	}
 	s.setStatus(Draining, "")
 	s.setDraining()
 }
 
-// noteLeaving records the shards of this member before it loses them.
+// noteLeaving records the shards of this member before it loses them. s.mu is
+// held.
 func (s *Shards) noteLeaving() {
-	s.lockCurrent()
-	defer s.mu.Unlock()
 	running := shards.SetOf(slices.Collect(maps.Keys(s.jobs.running))...)
-	s.leaving = s.leaving.Union(running).Union(s.machine.Waiting())
+	returned := shards.SetOf(s.jobs.returned...)
+	s.leaving = s.leaving.Union(running).Union(returned).Union(s.machine.Waiting())
 }
 
 // successors returns the shards that leave this member, by their next owner. If

@@ -49,6 +49,18 @@ func TestDrainWithoutMajority(t *testing.T) {
 	}
 }
 
+// A program often gives Run the context that a signal ends, and drains next.
+func TestDrainAfterEndOfRun(t *testing.T) {
+	withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
+		f.remove(f.get("n1"))
+		f.remove(f.get("n2"))
+		n0 := f.get("n0")
+		n0.stop()
+		<-n0.returned
+		f.wantDrainError(n0, time.Hour, "run nowhere")
+	}, threeVoters)
+}
+
 func TestDrainNamesWhomItAwaits(t *testing.T) {
 	t.Run("a member that is cut off", func(t *testing.T) {
 		withFleet(t, 4, 32, func(t *testing.T, f *fleet) {

@@ -44,7 +44,7 @@ type Shards struct {
 	outbox  []shardPacket // sent when mu is released
 	runner  *runner       // nil unless Run is in progress
 	jobs    jobs
-	leaving shards.Set // what was assigned here or ran here when Drain began
+	leaving shards.Set // what was assigned here or ran here when Drain began or Run ended
 	record  shardRecord
 
 	readiness readiness

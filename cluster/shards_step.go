@@ -149,6 +149,9 @@ func (s *Shards) updateView(t shards.Time) {
 	if v == s.view && willing == s.willing {
 		return
 	}
+	if s.willing && !willing { // a call of Drain may follow
+		s.noteLeaving()
+	}
 	s.view, s.willing = v, willing
 	before := s.machine.Assignment()
 	s.apply(s.machine.SetMembers(t, s.members()))
