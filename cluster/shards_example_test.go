@@ -45,6 +45,9 @@ func ExampleShards_Run() {
 			started <- fmt.Sprint(name, " starts at ", position)
 			position += 100 // work until ctx ends
 			<-ctx.Done()
+			if errors.Is(context.Cause(ctx), cluster.ErrShardLost) {
+				return // another member may have stored a later position
+			}
 			if err := positions.Put("orders", position); err != nil {
 				log.Print(err)
 			}

@@ -34,7 +34,9 @@ type shardHandler func(ctx context.Context, key string, request []byte) ([]byte,
 // f must be safe for concurrent use. Its errors, its panics and its context are
 // as for [Query.Handle]. A planned move waits up to 30 seconds for f before the
 // context of the shard ends, and [Node.Close] for Options.LeaveTimeout. After a
-// failure, it ends at once. The context of f then ends, too.
+// failure, it ends at once. The context of f then ends, too. f must not wait
+// for a request to its own shard, also through other shards: in a planned move,
+// that request would wait for f until it times out.
 //
 // Handle returns [ErrInvalidName] if the name is invalid or has a handler for
 // this shard. It is no error if the shard has just ended.
