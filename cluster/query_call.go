@@ -70,9 +70,11 @@ const (
 )
 
 // answersPings reports whether a member answers packets although its host
-// refuses connections, as a firewall may do. roundTrip is how long the refusal
-// has taken. If ctx ends first, it returns true, because nothing is proved.
-func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node, roundTrip time.Duration) bool {
+// refuses connections, as a firewall may do. refusal is how long that has taken.
+// If ctx ends first, it returns true, because nothing is proved.
+func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node, refusal time.Duration) bool {
+	measured, _ := q.node.Memberlist().Distance(q.node.conf.Name, member.Name)
+	roundTrip := max(refusal, measured) // the firewall may be nearer than the member
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answered := make(chan struct{}, checkPings)

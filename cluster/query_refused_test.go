@@ -49,3 +49,16 @@ func TestCallOutlastsRefusedConnectionsWhilePacketsPass(t *testing.T) {
 		})
 	}
 }
+
+// A firewall on or near this host refuses a connection at once, however far away
+// the member is.
+func TestDistantMemberIsNotGoneAfterImmediateRefusal(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		c.net.SetAll(memberlisttest.Conditions{Latency: 200 * time.Millisecond})
+		time.Sleep(time.Minute) // until probes have measured the round trip
+		n := c.nodes[0]
+		if !(queryNetwork{n}).answersPings(t.Context(), n.memberNode("n1"), 0) {
+			t.Error("the member counts as gone")
+		}
+	})
+}
