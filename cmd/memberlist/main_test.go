@@ -418,3 +418,20 @@ func TestWrongArguments(t *testing.T) {
 		}
 	}
 }
+
+// The search for the cause of an error must not give the node another problem.
+func TestWrongKeyIsNoWrongLabel(t *testing.T) {
+	t.Parallel()
+	for _, flags := range [][]string{nil, {"-key-file", keyFile(t, "the other key 16")}} {
+		node := startNode(t, "a")
+		args := append([]string{"members", "-label", "test", node.LocalNode().Address()}, flags...)
+		if err := run(t.Context(), args, io.Discard, io.Discard); keyFileHint(err) == "" {
+			t.Errorf("%q: got %v, want an error about the key", args, err)
+		}
+		for _, p := range node.Problems() {
+			if p.Code == string(memberlist.CodeWrongLabel) {
+				t.Errorf("%q: the node reports: %s", args, p.Text)
+			}
+		}
+	}
+}

@@ -58,6 +58,11 @@ func (r *request) hostPort() (addr, name string, err error) {
 // errHTTP means that the address of a node is that of an HTTP server.
 var errHTTP = errors.New("is an HTTP server")
 
+// httpServerError returns errHTTP with the address and advice.
+func httpServerError(addr string) error {
+	return fmt.Errorf("%s %w. If it serves a status page, pass the URL of the page: http://%[1]s/…", addr, errHTTP)
+}
+
 // fetch returns the members that the node knows. If that fails, the error says
 // why, and which flag to change.
 func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
@@ -71,14 +76,16 @@ func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
 		return nodes, err
 	case isUnreachable(err):
 		return nil, withHint(err, dialHint(err))
-	case keyFileHint(err) != "" && !r.speaksHTTP(ctx, addr):
+	case errors.Is(err, wire.ErrNotSealed) && r.speaksHTTP(ctx, addr):
+		return nil, httpServerError(addr)
+	case keyFileHint(err) != "":
 		return nil, withHint(err, keyFileHint(err))
 	}
 	if failed := r.connect(ctx, addr); failed != nil {
 		return nil, withHint(err, dialHint(failed))
 	}
 	if r.speaksHTTP(ctx, addr) {
-		return nil, fmt.Errorf("%s %w. If it serves a status page, pass the URL of the page: http://%[1]s/…", addr, errHTTP)
+		return nil, httpServerError(addr)
 	}
 	return nil, withHint(err, r.flagHint(ctx, addr, err))
 }
@@ -158,7 +165,8 @@ func (r *request) usesTCPTransport(ctx context.Context) bool {
 }
 
 // speaksHTTP reports whether there is an HTTP server at an address. It uses no
-// proxy, which would answer itself (RFC 9110, section 15.6.3).
+// proxy, which would answer itself (RFC 9110, section 15.6.3). A node reports the
+// request as a problem, so it is sent only if the answer may have been HTTP.
 func (r *request) speaksHTTP(ctx context.Context, addr string) bool {
 	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
