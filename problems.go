@@ -63,6 +63,7 @@ func (m *Memberlist) condition() *diagnose.Node {
 	}
 	m.engine.View(func(c *swim.Machine) {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()
+		n.Unanswered = c.Unanswered()
 		for row := range c.All {
 			if row.State <= swim.Suspect && row.Name != n.Self.Name {
 				n.Others++

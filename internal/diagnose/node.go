@@ -26,6 +26,9 @@ type Node struct {
 
 	Received time.Time // the latest message of another node, or the start
 	Answered time.Time // the latest answer of another node, or the start
+	// Unanswered is the number of probe intervals since the latest answer of a
+	// member, without those in which the process was paused or alone.
+	Unanswered int
 
 	// IsMember reports whether a living member has an address. It is called
 	// without a lock of History.
@@ -88,7 +91,7 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 		return newProblem(NotMember, n.Self.Since, "This node is not a member, because it has left or was not admitted.")
 	case n.Stopped:
 		return newProblem(NotMember, later(n.Received, n.Self.Since), "This node has shut down.")
-	case n.ProbeInterval <= 0, n.Others+n.Failed == 0, hasCode(known, CertificateRefused), l.HasRival():
+	case n.ProbeInterval <= 0, n.Others+n.Failed == 0, hasCode(known, CertificateRefused), l.HasRival(), n.hasResumed():
 	case since(n.Answered) >= silence && n.Received.Sub(n.Answered) >= silence/2 &&
 		time.Since(n.Received) < max(recently, silence): // reconnect pings may be rare
 		return newProblem(NotHeard, n.Answered, "This node receives messages from other members, but none answers it. "+
@@ -112,7 +115,17 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 // or has known them before they failed.
 func (l *History) Surroundings(n *Node) Surroundings {
 	silent := n.ProbeInterval > 0 && n.Others+n.Failed > 1 && time.Since(n.Received) >= maxSilence*n.ProbeInterval
-	return Surroundings{Isolated: silent && !l.hostResponds(n.Received), Round: time.Duration(max(n.Others, 1)) * n.ProbeInterval}
+	return Surroundings{
+		Isolated: silent && !n.hasResumed() && !l.hostResponds(n.Received),
+		Round:    time.Duration(max(n.Others, 1)) * n.ProbeInterval,
+	}
+}
+
+// hasResumed reports whether the latest answer is old only because the local node
+// has not asked: its process was paused until a moment ago, or it was alone. Such
+// a silence says nothing about the network.
+func (n *Node) hasResumed() bool {
+	return n.Others > 0 && n.Unanswered < maxSilence/2 && time.Since(n.Answered) >= maxSilence*n.ProbeInterval
 }
 
 // ExplainNode describes the state and the problems of the local node.

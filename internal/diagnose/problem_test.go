@@ -193,8 +193,29 @@ func TestLinkProblems(t *testing.T) {
 			}
 			time.Sleep(tc.pinged)
 			n.Others, n.Received, n.Answered = tc.others, time.Now().Add(-tc.received), time.Now().Add(-tc.answered)
+			n.Unanswered = int(tc.answered / n.ProbeInterval)
 			if got := summary(l.Problems(n)); got != tc.want {
 				t.Errorf("%+v: %s", tc, got)
+			}
+		})
+	}
+}
+
+// The process continues after a pause of a minute. Messages may wait for it.
+func TestPauseIsNoLinkProblem(t *testing.T) {
+	for want, received := range map[string]time.Duration{"critical not_heard": 0, "critical cut_off": time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			l, n := NewHistory("a"), lonely()
+			l.RecordReached()
+			n.Others, n.Answered, n.Unanswered = 2, time.Now(), 1
+			time.Sleep(time.Minute)
+			n.Received = time.Now().Add(-received)
+			if got := summary(l.Problems(n)); got != "" || l.Surroundings(n).Isolated {
+				t.Errorf("after the pause: got %q and %+v, want no problem", got, l.Surroundings(n))
+			}
+			n.Unanswered = maxSilence
+			if got := summary(l.Problems(n)); got != want {
+				t.Errorf("after probes without an answer: got %q, want %q", got, want)
 			}
 		})
 	}

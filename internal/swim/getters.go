@@ -82,6 +82,10 @@ func (n *node) LastReceived() time.Time { return n.clock.time(n.link.received) }
 // returns the time of Start if there was no answer.
 func (n *node) LastAnswered() time.Time { return n.clock.time(n.link.answered) }
 
+// Unanswered returns the number of probe intervals since another member last
+// answered. Those in which this process was paused or alone do not count.
+func (n *node) Unanswered() int { return n.link.idle }
+
 // Version returns a number that grows with every visible change of the table.
 func (n *node) Version() uint64 { return n.table.version }
 
