@@ -32,7 +32,7 @@ func (r *request) flags() *flag.FlagSet {
 	flags.Var(onceFlag{&r.filter.name}, "name", "members, watch: only members whose name matches this `pattern`, such as 'web-*'")
 	flags.Var(onceFlag{&r.filter.meta}, "meta", "members, watch: only members whose metadata or tags contain this `text`")
 	flags.Var(onceFlag{&r.near}, "near", "members: sort by the estimated round trip from the member with this `name`")
-	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer")
+	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer; 0 means the default")
 	flags.BoolVar(&r.json, "json", false, "print JSON")
 	return flags
 }

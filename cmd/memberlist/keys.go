@@ -35,12 +35,9 @@ type keyChange struct {
 
 // keys lists or changes the encryption keys of all members, which must use
 // package cluster. For that, it joins the cluster for a moment. The arguments
-// are the address of a member and those of parseKeyChange.
+// are the address of a member and those of readKeyChange.
 func keys(ctx context.Context, r *request) error {
-	if r.conf.Keyring == nil {
-		return errors.New("the flag -key-file with the current key of the cluster is missing")
-	}
-	change, err := parseKeyChange(r.args[1:])
+	change, err := readKeyChange(r.args[1:])
 	if err != nil {
 		return err
 	}
@@ -56,26 +53,38 @@ func keys(ctx context.Context, r *request) error {
 	return errors.Join(err, printKeys(r, results, node.Self().Name))
 }
 
-// parseKeyChange reads the kind of a change, the file with its key, and for
-// rotate the names of members. Without arguments, the keys are listed.
-func parseKeyChange(args []string) (change keyChange, err error) {
+// validateKeys returns what is wrong with the arguments of the command keys.
+func (r *request) validateKeys() error {
+	if r.keyFile == "" {
+		return errors.New("the flag -key-file with the current key of the cluster is missing")
+	}
+	args := r.args[1:]
 	if len(args) == 0 {
-		return keyChange{kind: cluster.ListKeys}, nil
+		return nil
 	}
 	kinds := []cluster.KeyChange{cluster.ListKeys, cluster.InstallKey, cluster.UseKey, cluster.RemoveKey, rotate}
-	change.kind, args = cluster.KeyChange(args[0]), args[1:]
+	kind, args := cluster.KeyChange(args[0]), args[1:]
 	switch {
-	case !slices.Contains(kinds, change.kind):
-		return change, fmt.Errorf("unknown change %.100q: use list, install, use, remove or rotate; memberlist keygen creates a key", change.kind)
-	case change.kind == cluster.ListKeys && len(args) > 0:
-		return change, errors.New("list needs no file")
-	case change.kind == cluster.ListKeys:
-		return change, nil
-	case len(args) == 0:
-		return change, fmt.Errorf("%s needs a file with the key", change.kind)
-	case len(args) > 1 && change.kind != rotate:
-		return change, fmt.Errorf("%s takes one file and applies to all members, but there is also %.100q", change.kind, args[1])
+	case !slices.Contains(kinds, kind):
+		return fmt.Errorf("unknown change %.100q: use list, install, use, remove or rotate; memberlist keygen creates a key", kind)
+	case kind == cluster.ListKeys && len(args) > 0:
+		return errors.New("list needs no file")
+	case kind != cluster.ListKeys && len(args) == 0:
+		return fmt.Errorf("%s needs a file with the key", kind)
+	case kind != rotate && len(args) > 1:
+		return fmt.Errorf("%s takes one file and applies to all members, but there is also %.100q", kind, args[1])
 	}
+	return nil
+}
+
+// readKeyChange reads the kind of a change, the file with its key, and for rotate
+// the names of members. validateKeys must have accepted them. Without a file,
+// the keys are listed.
+func readKeyChange(args []string) (change keyChange, err error) {
+	if len(args) < 2 {
+		return keyChange{kind: cluster.ListKeys}, nil
+	}
+	change.kind, args = cluster.KeyChange(args[0]), args[1:]
 	ring, err := readKeyring(args[0])
 	if err != nil {
 		return change, err

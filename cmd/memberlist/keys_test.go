@@ -115,7 +115,6 @@ func TestKeysRefusesWhatItWouldIgnore(t *testing.T) {
 	addr, ring := startKeyHolder(t, func(*memberlist.Config) {})
 	one, two := keyFile(t, "the first key 16"), keyFile(t, "the other key 16")
 	for want, args := range map[string][]string{
-		"takes one file and": {"install", one, two},
 		"takes one key":      {"install", keyFile(t, "the first key 16", "the other key 16")},
 		"is a living member": {"rotate", one, "a"},
 		"is a file and no":   {"rotate", one, two},

@@ -410,6 +410,12 @@ func TestWrongArguments(t *testing.T) {
 		"members -timeout 5 a":    "the unit is missing: write 5s",
 		"members -name [ a":       "syntax error in pattern",
 		"ping http://a/members/":  "the address of a node, not the URL",
+
+		"keys a":                     "-key-file with the current key",
+		"keys -key-file k a new":     `unknown change "new"`,
+		"keys -key-file k a list f":  "list needs no file",
+		"keys -key-file k a use":     "use needs a file",
+		"keys -key-file k a use f g": "use takes one file",
 	} {
 		var stderr bytes.Buffer
 		err := run(t.Context(), strings.Fields(args), io.Discard, &stderr)
