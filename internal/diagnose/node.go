@@ -92,8 +92,7 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 	case n.Stopped:
 		return newProblem(NotMember, later(n.Received, n.Self.Since), "This node has shut down.")
 	case n.ProbeInterval <= 0, n.Others+n.Failed == 0, hasCode(known, CertificateRefused), l.HasRival(), n.hasResumed():
-	case since(n.Answered) >= silence && n.Received.Sub(n.Answered) >= silence/2 &&
-		time.Since(n.Received) < max(recently, silence): // reconnect pings may be rare
+	case since(n.Answered) >= silence && n.isUnheard():
 		return newProblem(NotHeard, n.Answered, "This node receives messages from other members, but none answers it. "+
 			"Probable cause: a firewall or a wrong route blocks what it sends.")
 	case l.Surroundings(n).Isolated:
@@ -116,9 +115,17 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 func (l *History) Surroundings(n *Node) Surroundings {
 	silent := n.ProbeInterval > 0 && n.Others+n.Failed > 1 && time.Since(n.Received) >= maxSilence*n.ProbeInterval
 	return Surroundings{
-		Isolated: silent && !n.hasResumed() && !l.hostResponds(n.Received),
+		Isolated: silent && !n.isUnheard() && !n.hasResumed() && !l.hostResponds(n.Received),
 		Round:    time.Duration(max(n.Others, 1)) * n.ProbeInterval,
 	}
+}
+
+// isUnheard reports whether the local node has kept receiving after its last
+// answer, which shows that only its own messages are lost. The others then take
+// it for failed and ping it rarely, so the latest message may be old.
+func (n *Node) isUnheard() bool {
+	silence := maxSilence * n.ProbeInterval
+	return n.Received.Sub(n.Answered) >= silence/2 && time.Since(n.Received) < max(maxPingGap, silence)
 }
 
 // hasResumed reports whether the latest answer is old only because the local node

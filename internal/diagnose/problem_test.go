@@ -177,8 +177,8 @@ func TestLinkProblems(t *testing.T) {
 	}{
 		{2, 0, 0, 0, ""},
 		{2, 0, time.Minute, 0, "critical not_heard"},
-		{2, 2 * time.Minute, 20 * time.Minute, 20 * time.Minute, "critical not_heard"}, // reconnect pings are rare
-		{2, 10 * time.Minute, 20 * time.Minute, 20 * time.Minute, "critical cut_off"},
+		{2, 10 * time.Minute, 20 * time.Minute, 20 * time.Minute, "critical not_heard"}, // reconnect pings are rare
+		{2, 40 * time.Minute, 50 * time.Minute, 50 * time.Minute, "critical cut_off"},
 		{2, time.Minute, time.Minute, time.Minute, "critical cut_off"},
 		{2, 0, 0, never, "critical not_reached"},
 		{2, 0, 0, time.Minute, "critical not_reached"},

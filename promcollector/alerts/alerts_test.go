@@ -184,9 +184,9 @@ func TestFailures(t *testing.T) {
 			}
 		}, []string{split}, ""},
 		{"wrong key", func(j *job) { j.startAll(withKey(1)); j.start("x", withKey(2)) },
-			[]string{problem + `"wrong_key"`, problem + `~"join_.*",instance="x"`, split}, "wrong_key join_failed join_refused"},
+			[]string{problem + `"wrong_key"`, problem + `~"join_.*",instance="x"`, split}, "wrong_key join_failed join_refused not_ready"},
 		{"wrong label", func(j *job) { j.startAll(); j.start("x", func(c *memberlist.Config) { c.Label = "test" }) },
-			[]string{problem + `"wrong_label"`, split}, "wrong_label join_failed join_refused"},
+			[]string{problem + `"wrong_label"`, split}, "wrong_label join_failed join_refused not_ready"},
 		{"same name", func(j *job) {
 			j.startAll(func(c *memberlist.Config) { c.Transport = byAddress{transportOf(c)} })
 			j.start("x", func(c *memberlist.Config) { c.Name = "f" })
