@@ -28,7 +28,7 @@ func (s *Shards) startObstacle() string {
 	case len(late) > 0:
 		return "these members do not answer or list other members: " + someNames(late)
 	}
-	return "another member claims them, or the cluster has only just started"
+	return "another member bids for them, or the cluster has only just started"
 }
 
 // voterObstacle says why the voters permit no move, as far as their profiles

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -373,7 +374,7 @@ func TestShardQueryErrors(t *testing.T) {
 
 // The queries of this package must survive whatever another member sends.
 func TestInvalidInternalRequests(t *testing.T) {
-	seed := rand.Uint64()
+	seed := longtest.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 		f.startAll(2, countRequests)
