@@ -166,9 +166,11 @@ func TestLabelsOfFailedMember(t *testing.T) {
 		network := memberlisttest.NewNetwork(t)
 		var lists []*memberlist.Memberlist
 		for _, name := range []string{"a", "b"} {
-			node := cluster.New(network.Config(name), cluster.Options{
+			conf := network.Config(name)
+			conf.Zone = name
+			node := cluster.New(conf, cluster.Options{
 				Seeds: func(context.Context) ([]string, error) { return []string{network.Addr("a")}, nil },
-				Zone:  name, Tags: map[string]string{"version": name},
+				Tags:  map[string]string{"version": name},
 			})
 			defer node.Close()
 			if err := node.Start(t.Context()); err != nil {

@@ -232,8 +232,9 @@ func TestPageOfCluster(t *testing.T) {
 	for i, zone := range []string{"east", "west", "west"} {
 		conf := network.Config(fmt.Sprint("web-", i+1))
 		conf.SuspicionMult, conf.GossipToTheDeadTime = suspicionMult, time.Second
+		conf.Zone = zone
 		node := cluster.New(conf, cluster.Options{
-			Seeds: discover.Static(network.Addr("web-1")), Zone: zone, Tags: map[string]string{"version": fmt.Sprint(min(i, 1))},
+			Seeds: discover.Static(network.Addr("web-1")), Tags: map[string]string{"version": fmt.Sprint(min(i, 1))},
 		})
 		t.Cleanup(func() { node.Close() })
 		if err := node.Start(t.Context()); err != nil {
