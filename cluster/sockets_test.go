@@ -183,7 +183,7 @@ func (c *socketCluster) measureBurst(t *testing.T) {
 
 // measureLatency measures how long it takes until the other members have a new
 // value. The best round counts, because other programs may use the processors.
-// There are five rounds, and more if all of them are too slow.
+// It only logs the times: tests in virtual time check them.
 func (c *socketCluster) measureLatency(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -199,8 +199,7 @@ func (c *socketCluster) measureLatency(t *testing.T) {
 	// The average time until a member has a new value, and the time until the
 	// last member has it.
 	bestMean, bestLast := time.Hour, time.Hour
-	tooSlow := func() bool { return bestMean > 15*time.Millisecond || bestLast > 40*time.Millisecond }
-	for round := 0; round < 5 || round < 50 && tooSlow(); round++ {
+	for range 5 {
 		const puts = 20
 		var sumMean, sumLast time.Duration // over all puts
 		for i := range puts {
@@ -219,9 +218,6 @@ func (c *socketCluster) measureLatency(t *testing.T) {
 		bestMean, bestLast = min(bestMean, sumMean/puts), min(bestLast, sumLast/puts)
 	}
 	t.Logf("a member has a new value after %v on average, and all members after %v", bestMean, bestLast)
-	if tooSlow() {
-		t.Errorf("want 15 and 40 ms")
-	}
 }
 
 // measureTransfers measures how often a value of 1 MiB is sent until all
