@@ -91,8 +91,8 @@ func (m *Machine) markAlive(x *member, c *claim) {
 			m.noteMove(x)
 		}
 		m.table.setIdentity(x, m.intern(c.identity()))
-		if moved && former >= c.incarnation && m.chosenToReact() {
-			m.tellFormerIncarnation(x, former)
+		if moved && former >= c.incarnation && m.chosenToReact() { // it must announce itself with a higher one, which all nodes accept
+			m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodeDead(x.Name, former), NoPiggyback: true})
 		}
 	}
 	x.incarnation = c.incarnation

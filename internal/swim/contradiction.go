@@ -56,14 +56,6 @@ func (n *node) tellLost(x *member) {
 	}
 }
 
-// tellFormerIncarnation tells a member that has restarted at a new address the
-// incarnation of its previous process. It then announces itself with a higher
-// one, which all nodes accept. The message has the form of a leave, because
-// nobody accuses the new process.
-func (n *node) tellFormerIncarnation(x *member, incarnation uint32) {
-	n.out.Packets = append(n.out.Packets, Packet{To: x.target(), Body: n.encodeLeave(x.Name, incarnation), NoPiggyback: true})
-}
-
 // accusation returns a suspect or dead message about x, to send to x together
 // with an ack, so that x can refute it. It returns nil if x is nil or alive, or if
 // x was told recently. A member that has left always gets its own leave message,
@@ -71,7 +63,8 @@ func (n *node) tellFormerIncarnation(x *member, incarnation uint32) {
 func (n *node) accusation(x *member) []byte {
 	switch {
 	case x != nil && x.state == Left:
-		return n.encodeLeave(x.Name, x.incarnation)
+		d := wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: x.Name}
+		return n.out.keep(d.Append(n.out.arena))
 	case x == nil || x.state == Alive || !n.reserveTell(x.Name):
 		return nil
 	}
@@ -97,12 +90,6 @@ func (n *node) encodeState(x *member) []byte {
 // encodeDead encodes a dead message of this node.
 func (n *node) encodeDead(name string, incarnation uint32) []byte {
 	d := wire.Dead{Incarnation: incarnation, Node: name, From: n.self.Name}
-	return n.out.keep(d.Append(n.out.arena))
-}
-
-// encodeLeave encodes the leave message of a member.
-func (n *node) encodeLeave(name string, incarnation uint32) []byte {
-	d := wire.Dead{Incarnation: incarnation, Node: name, From: name}
 	return n.out.keep(d.Append(n.out.arena))
 }
 
