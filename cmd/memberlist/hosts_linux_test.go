@@ -54,7 +54,9 @@ func TestBetweenHosts(t *testing.T) {
 				"problems -json " + page: `^\[`,
 				"keys " + addr:           `^a\t\S+\nb\t\S+\n$`,
 			} {
-				out, err := command(append(strings.Fields(args), "-label", "shop")...).CombinedOutput()
+				cmd := command(append(strings.Fields(args), "-label", "shop")...)
+				cmd.Stderr = t.Output() // notes, such as that a page needs no key
+				out, err := cmd.Output()
 				if err != nil || !regexp.MustCompile(want).Match(out) {
 					t.Errorf("%s: %v\n%s", args, err, out)
 				}
