@@ -160,11 +160,25 @@ func (rs *records) searches(yield func(*search) bool) {
 // mark stays if new members replace the failed ones, because they may do so on
 // both sides.
 func (rs *records) markSplit(now instant) {
+	isFirst := rs.countSplit() == 0
 	for _, r := range rs.list {
 		if r.failed && now < r.failedAt.after(splitTime) {
 			r.search.split = true
 		}
 	}
+	if isFirst {
+		rs.half = rs.countSplit()
+	}
+}
+
+// countSplit returns the number of failed members that markSplit has marked.
+func (rs *records) countSplit() (n int) {
+	for s := range rs.searches {
+		if s.split {
+			n++
+		}
+	}
+	return n
 }
 
 // countSearches returns the number of failed members, and how many of them may

@@ -62,6 +62,14 @@ func TestPaceOfReconnects(t *testing.T) {
 			m.countMessages(time.Minute, NoAnswer)
 			m.Alive(m.now, aliveOf("c", 3, 2))
 		}, NoAnswer, 0, 12},
+		{"a new member restarts while half are cut off", func(m *testMachine) {
+			m.fail("b", "c")
+			m.countMessages(time.Minute, NoAnswer)
+			m.Alive(m.now, aliveOf("e", 5, 1))
+			m.fail("e", "d")
+			m.Alive(m.now, aliveOf("d", 4, 2))
+			m.Alive(m.now, aliveOf("e", 5, 2))
+		}, NoAnswer, 1650, 1950},
 		{"a member joins while half are cut off", func(m *testMachine) {
 			m.countMessages(time.Minute, NoAnswer)
 			m.fail("b")

@@ -47,11 +47,13 @@ func (n *node) lostHalfWithoutNewcomers(missedAt instant) bool {
 }
 
 // endSearch records that a member is alive. If that ends a partition, the
-// members that are still missing have failed for another reason.
+// members that are still missing have failed for another reason. But the member
+// may have restarted on this side, and new members may make this side look like
+// the larger one. So fewer members must be missing than when half were lost.
 func (m *Machine) endSearch(r *record) {
 	wasSplit := r.failed && r.search.split
 	m.records.setFailed(r, false, 0)
-	if wasSplit && !m.LostHalf() {
+	if wasSplit && !m.LostHalf() && m.records.countSplit() < m.records.half {
 		for s := range m.records.searches {
 			s.split = false
 		}

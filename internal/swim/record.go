@@ -111,6 +111,7 @@ type records struct {
 	byName           map[string]*record
 	list             []*record
 	failed           int // number of records of failed members
+	half             int // number of failed members with which the latest split began
 	reconcileTimeout time.Duration
 }
 
