@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
@@ -174,6 +175,9 @@ func (d *drainer) pause(ctx context.Context) bool {
 // requests returns what each other member must confirm, in the current view.
 func (d *drainer) requests() map[string]drainRequest {
 	requests := make(map[string]drainRequest)
+	for _, name := range d.serving.newcomers() { // first, because they move into the view
+		requests[name] = drainRequest{Takes: make(map[string][]int)}
+	}
 	for _, m := range d.serving.roster.view().members {
 		if m.Name != d.serving.roster.self && !m.profile.isOld {
 			requests[m.Name] = drainRequest{Takes: make(map[string][]int)}
@@ -187,6 +191,16 @@ func (d *drainer) requests() map[string]drainRequest {
 		}
 	}
 	return requests
+}
+
+// newcomers returns the members that are not in the view yet, but may have this
+// node in theirs and call its shards. That is usual when they have just found a
+// seed that has restarted.
+func (s *serving) newcomers() (names []string) {
+	if len(s.opened()) > 0 {
+		s.node.updateStore(func(store *replica.Member, t replica.Time) { names = store.Newcomers(t) })
+	}
+	return names
 }
 
 // noAnswer is the obstacle of a member that has not answered.
@@ -224,10 +238,11 @@ func (d *drainer) ask(ctx context.Context, requests map[string]drainRequest, tim
 
 // askDrained returns why a member does not confirm a request, or "".
 func (s *serving) askDrained(ctx context.Context, member string, r drainRequest) string {
+	isNewcomer := slices.Contains(s.newcomers(), member) // it seems to have no handler
 	answer, err := drainQuery.Call(ctx, s.node, member, r)
 	isAbsent := errors.Is(err, ErrMemberGone) || errors.Is(err, ErrNoHandler)
 	switch {
-	case isAbsent && len(r.Takes) == 0:
+	case isAbsent && !isNewcomer && len(r.Takes) == 0:
 		return ""
 	case err != nil:
 		return noAnswer

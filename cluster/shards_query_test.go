@@ -146,6 +146,35 @@ func TestLostRequestIsAnswered(t *testing.T) {
 	}
 }
 
+// The others find a restarted seed, and may call it before it has their
+// announcements.
+func TestDrainAwaitsUnannouncedCaller(t *testing.T) {
+	for range 5 { // the order of the announcements is random
+		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+			f.startAll(3, handleWhere(t, 0))
+			n1 := f.get("n1")
+			key, result := n1.keyOn("n0"), make(chan error)
+			f.remove(f.get("n0"))
+			n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
+			for owner := (cluster.Member{}); owner.Name != "n0"; owner, _ = n1.jobs.Owner(key) {
+				time.Sleep(time.Millisecond)
+			}
+			f.net.Link("n1", "n0").Set(memberlisttest.Conditions{Loss: 1})
+			go func() {
+				_, err := where.Call(t.Context(), n1.jobs, key, 0)
+				result <- err
+			}()
+			time.Sleep(time.Millisecond)
+			f.net.Link("n1", "n0").Set(memberlisttest.Conditions{Latency: time.Millisecond})
+			f.drain(n0)
+			f.remove(n0)
+			if err := <-result; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 // A request must not keep a shard running beyond its lease, even if a planned
 // move waits for it already.
 func TestLeaseEndsRequests(t *testing.T) {

@@ -12,6 +12,9 @@ const (
 	// JoinDelay is how long other members wait for a new member to announce
 	// itself in the directory. Gossip usually needs a tenth of that.
 	JoinDelay = time.Second
+	// newcomerTime is how long an announcement may take if gossip has missed
+	// it: a greeting follows the join within JoinDelay, and may be lost.
+	newcomerTime = 3 * JoinDelay
 	// GoneTimeout is how long the values of a member that is gone remain in
 	// member maps. They outlast a restart or a short partition.
 	GoneTimeout = time.Minute
@@ -179,6 +182,19 @@ func (m *Member) anyMayHave(sp *Space) bool {
 func (m *Member) Peers() (names []string) {
 	for _, p := range m.roster.Sharing {
 		names = append(names, p.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Newcomers returns the living members that have no announcement here, and have
+// joined so recently that it may still arrive.
+func (m *Member) Newcomers(t Time) (names []string) {
+	m.begin(t)
+	for _, p := range m.roster.Unannounced {
+		if m.now-p.JoinedAt < newcomerTime {
+			names = append(names, p.Name)
+		}
 	}
 	slices.Sort(names)
 	return names
