@@ -8,16 +8,16 @@ import (
 )
 
 // joinStorm starts a node every 2 ms, and all others join the first one. It
-// checks that after eight seconds all running nodes know each other. It returns
+// checks that after the time within, all running nodes know each other. It returns
 // the number of bytes that the first node has sent in push/pulls. prepare is
 // called before the first node starts, and can modify the simulation.
-func joinStorm(t *testing.T, seed uint64, nodes int, opt Options, prepare func(*Sim)) (sent int, err error) {
+func joinStorm(t *testing.T, seed uint64, nodes int, within time.Duration, opt Options, prepare func(*Sim)) (sent int, err error) {
 	t.Helper()
 	opt.Seed, opt.Settings = seed, LAN()
 	s := New(opt)
 	prepare(s)
 	s.Bootstrap(nodes, time.Duration(nodes)*2*time.Millisecond)
-	if err := s.RunUntil(8 * time.Second); err != nil {
+	if err := s.RunUntil(within); err != nil {
 		return 0, err
 	}
 	for _, n := range s.Running() {
@@ -36,7 +36,7 @@ func joinStorm(t *testing.T, seed uint64, nodes int, opt Options, prepare func(*
 func TestJoinStorm(t *testing.T) {
 	const rowSize = 90 // bytes per member in an encoded table, at most
 	nodes := longtest.Pick(100, 300)
-	sent, err := joinStorm(t, 1, nodes, Options{Network: lan(), CheckInvariants: true}, func(*Sim) {})
+	sent, err := joinStorm(t, 1, nodes, 8*time.Second, Options{Network: lan(), CheckInvariants: true}, func(*Sim) {})
 	must(t, err)
 	// On average, each node receives half of the members, because the others
 	// join later.
@@ -48,9 +48,7 @@ func TestJoinStorm(t *testing.T) {
 	}
 	faulty := lan()
 	faulty.Break, faulty.DialFail = 0.05, 0.05
-	// With one or two seeds in ten, such as 2, a member lists a killed node for
-	// up to 13 s, as in 0.2.0.
-	_, err = joinStorm(t, 3, nodes, Options{Network: faulty, CheckInvariants: true}, func(s *Sim) {
+	kill := func(s *Sim) {
 		for i := range 20 { // kill some of the new nodes
 			s.After(time.Duration(i+10)*20*time.Millisecond, func() {
 				if running := s.Running(); len(running) > 60 {
@@ -58,6 +56,11 @@ func TestJoinStorm(t *testing.T) {
 				}
 			})
 		}
-	})
-	must(t, err)
+	}
+	// With one or two seeds in ten, such as 2, a member lists a killed node for
+	// up to 13 s, as in 0.2.0.
+	for seed, within := range map[uint64]time.Duration{2: 14 * time.Second, 3: 8 * time.Second} {
+		_, err = joinStorm(t, seed, nodes, within, Options{Network: faulty, CheckInvariants: true}, kill)
+		must(t, err)
+	}
 }
