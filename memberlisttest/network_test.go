@@ -483,6 +483,31 @@ func TestShutdownClosesStreams(t *testing.T) {
 	})
 }
 
+// TestCrashedNodeSendsNothing lets a node write to all its streams as soon as
+// it notices the end of one. A goodbye that got through would hide the crash.
+func TestCrashedNodeSendsNothing(t *testing.T) {
+	inBubble(t, func(t *testing.T, network *testNetwork) {
+		var own, others []net.Conn
+		for range 500 {
+			dialed, accepted := network.openStream("a", "b")
+			own, others = append(own, accepted), append(others, dialed)
+		}
+		for i, conn := range own {
+			go func() {
+				conn.Read(make([]byte, 1))
+				own[(i+1)%len(own)].Write([]byte("goodbye"))
+			}()
+		}
+		synctest.Wait()
+		network.Crash("b")
+		for _, conn := range others {
+			if got, _ := io.ReadAll(conn); len(got) > 0 {
+				t.Fatalf("a received %q from b after its crash", got)
+			}
+		}
+	})
+}
+
 // TestRestartedNodeKeepsAddress shuts down a node and attaches another one with
 // the same name. It must have the same address, and must not receive datagrams
 // that were sent before.

@@ -231,6 +231,11 @@ func (n *Node) CloseStreams() {
 		}
 	}
 	n.net.mu.Unlock()
+	// A process that has ended sends nothing. So all streams stop sending
+	// before the node can notice the end of one.
+	for _, c := range own {
+		_ = c.CloseWrite() // never fails
+	}
 	for _, c := range own {
 		_ = c.Close() // never fails
 	}

@@ -96,10 +96,11 @@ func (c *conn) Write(b []byte) (int, error) {
 }
 
 // Close closes both directions. The other end can still read the data that was
-// written.
+// written. The sending direction is closed first: as with TCP, a goroutine
+// whose Read has failed for the Close cannot write any more.
 func (c *conn) Close() error {
-	c.in.change(c.in.closeRead)
 	c.out.change(c.out.closeWrite)
+	c.in.change(c.in.closeRead)
 	if c.in.bothClosed() && c.out.bothClosed() {
 		c.stream.forget()
 	}
