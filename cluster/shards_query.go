@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 // ShardQuery is a request to the member that runs the shard of a key. Declare
@@ -117,22 +117,23 @@ type shardRequest struct {
 }
 
 func (r shardRequest) encode() []byte {
-	b := make([]byte, 0, len(r.shards)+len(r.query)+len(r.key)+len(r.value)+8)
-	for _, field := range [...]string{r.shards, r.query, r.key} {
-		b = rpc.AppendField(b, field)
+	const lengths = 8 // enough for all but huge keys; otherwise the buffer grows
+	b := make([]byte, 0, lengths+len(r.shards)+len(r.query)+len(r.key)+len(r.value))
+	for _, s := range [...]string{r.shards, r.query, r.key} {
+		b = field.AppendString(b, s)
 	}
 	return append(b, r.value...)
 }
 
 func decodeShardRequest(b []byte) (r shardRequest, ok bool) {
-	for _, field := range [...]*string{&r.shards, &r.query, &r.key} {
-		value, rest, ok := rpc.CutField(b)
-		if !ok {
-			return shardRequest{}, false
-		}
-		*field, b = string(value), rest
+	in := field.NewReader(b)
+	for _, s := range [...]*string{&r.shards, &r.query, &r.key} {
+		*s = in.String(field.NoLimit)
 	}
-	r.value = b
+	if in.Failed() {
+		return shardRequest{}, false
+	}
+	r.value = in.Rest()
 	return r, r.query != ""
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 // MaxListed is the highest number of spaces that an announcement lists. A
@@ -59,7 +60,9 @@ func (a *Announcement) Encode() string {
 	b := binary.LittleEndian.AppendUint64(nil, a.Process)
 	b = append(b, flagIf(a.Closing, flagClosing)|flagIf(a.Stores, flagStores)|flagIf(a.HasMany, flagMany))
 	b = binary.AppendUvarint(b, a.OlderVersion)
-	return string(appendString(appendString(appendString(b, a.Zone), a.Profile), a.Spaces))
+	b = field.AppendString(b, a.Zone)
+	b = field.AppendString(b, a.Profile)
+	return string(field.AppendString(b, a.Spaces))
 }
 
 // DecodeAnnouncement returns the announcement in an entry, which may be nil.
@@ -67,13 +70,13 @@ func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
 	if !e.IsValue() {
 		return a, false
 	}
-	r := &reader{b: []byte(e.Value)}
-	a.Process = r.uint64()
-	flags := r.byte()
+	r := newReader([]byte(e.Value))
+	a.Process = r.Uint64()
+	flags := r.Byte()
 	a.Closing, a.Stores, a.HasMany = flags&flagClosing != 0, flags&flagStores != 0, flags&flagMany != 0
-	a.OlderVersion = r.uvarint()
-	a.Zone, a.Profile, a.Spaces = r.string(entries.MaxValue), r.string(entries.MaxValue), r.string(4*MaxListed)
-	if r.failed || a.Process == 0 {
+	a.OlderVersion = r.Uvarint()
+	a.Zone, a.Profile, a.Spaces = r.String(entries.MaxValue), r.String(entries.MaxValue), r.String(4*MaxListed)
+	if r.Failed() || a.Process == 0 {
 		return Announcement{}, false
 	}
 	return a, true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 // meantFor is the space of a first digest that holds Message.MeantFor. No member
@@ -49,8 +50,8 @@ func Encode(m *Message) []byte {
 // Decode decodes a message without its Prefix. The result refers to b. Its
 // entries are checked only when they are read.
 func Decode(b []byte) (m Message, err error) {
-	r := &reader{b: b}
-	m.Kind = Kind(r.byte())
+	r := newReader(b)
+	m.Kind = Kind(r.Byte())
 	if m.Kind.hasWaited() {
 		m.Waited = r.waited()
 	}
@@ -59,12 +60,12 @@ func Decode(b []byte) (m Message, err error) {
 	}
 	switch m.Kind {
 	case Broadcast, Requested:
-		m.Entries.b = r.b
+		m.Entries.b = r.Rest()
 	case Burst:
 		m.Range = r.burstRange()
-		m.Entries.b = r.b
+		m.Entries.b = r.Rest()
 	case Summary:
-		m.Age, m.Sum = r.age(), r.uint64()
+		m.Age, m.Sum = r.age(), r.Uint64()
 	case Digests:
 		m.Age, m.Digests = r.age(), r.digests()
 		if len(m.Digests) > 0 && m.Digests[0].Space == meantFor {
@@ -75,9 +76,9 @@ func Decode(b []byte) (m Message, err error) {
 		r.step(&m)
 	case Receipt:
 	default:
-		r.fail()
+		r.Fail()
 	}
-	if r.failed || len(b) > MaxMessage {
+	if r.Failed() || len(b) > MaxMessage {
 		return Message{}, ErrInvalid
 	}
 	return m, nil
@@ -92,7 +93,7 @@ func appendHead(b []byte, m *Message) []byte {
 	if m.Stream {
 		flags |= byStream
 	}
-	b = append(appendString(b, m.From), byte(flags))
+	b = append(field.AppendString(b, m.From), byte(flags))
 	b = binary.AppendUvarint(b, m.Token)
 	if m.Kind.hasProcesses() {
 		b = appendNumbers(b, m.FromProcess, m.ToProcess)
@@ -101,12 +102,12 @@ func appendHead(b []byte, m *Message) []byte {
 }
 
 func (r *reader) head(m *Message) {
-	m.From = r.string(entries.MaxWriter)
-	flags := Flags(r.byte())
+	m.From = r.String(entries.MaxWriter)
+	flags := Flags(r.Byte())
 	m.Flags, m.Stream = flags&^byStream, flags.Has(byStream)
-	m.Token = r.uvarint()
+	m.Token = r.Uvarint()
 	if m.Kind.hasProcesses() {
-		m.FromProcess, m.ToProcess = r.uint64(), r.uint64()
+		m.FromProcess, m.ToProcess = r.Uint64(), r.Uint64()
 	}
 }
 
@@ -130,10 +131,10 @@ func appendStep(b []byte, m *Message) []byte {
 func (r *reader) step(m *Message) {
 	switch m.Kind {
 	case Buckets:
-		k := r.byte()
+		k := r.Byte()
 		m.Buckets = r.numbers()
 		if k > MaxBucketBits || len(m.Buckets) != 1<<k {
-			r.fail()
+			r.Fail()
 		}
 	case Hashes:
 		m.Selection, m.Hashes = r.selection(), r.hashes()
@@ -153,9 +154,9 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 
 // numbers reads the rest as numbers of 8 bytes.
 func (r *reader) numbers() []uint64 {
-	numbers := make([]uint64, 0, len(r.b)/8)
-	for !r.empty() {
-		numbers = append(numbers, r.uint64())
+	numbers := make([]uint64, 0, len(r.Rest())/8)
+	for !r.Empty() {
+		numbers = append(numbers, r.Uint64())
 	}
 	return numbers
 }
@@ -172,14 +173,14 @@ func appendSelection(b []byte, s entries.Selection) []byte {
 }
 
 func (r *reader) selection() entries.Selection {
-	k, n := int(r.byte()), int(r.uint16())
+	k, n := int(r.Byte()), int(r.Uint16())
 	if k > MaxBucketBits || n > 1<<k {
-		r.fail()
+		r.Fail()
 		return entries.Selection{}
 	}
 	selected := make([]bool, 1<<k)
 	for range n {
-		if i := int(r.uint16()); i < len(selected) {
+		if i := int(r.Uint16()); i < len(selected) {
 			selected[i] = true
 		}
 	}
@@ -188,16 +189,17 @@ func (r *reader) selection() entries.Selection {
 
 // hashes reads the rest as the hashes of entries, and sorts them.
 func (r *reader) hashes() []entries.Hashes {
-	list := make([]entries.Hashes, 0, len(r.b)/16)
-	for !r.empty() {
-		list = append(list, entries.Hashes{Key: r.uint64(), Entry: r.uint64()})
+	list := make([]entries.Hashes, 0, len(r.Rest())/16)
+	for !r.Empty() {
+		list = append(list, entries.Hashes{Key: r.Uint64(), Entry: r.Uint64()})
 	}
 	slices.SortFunc(list, entries.Hashes.Compare) // normally, they are sorted already
 	return list
 }
 
 func appendRange(b []byte, r Range) []byte {
-	b = appendString(appendString(b, r.After), r.Before)
+	b = field.AppendString(b, r.After)
+	b = field.AppendString(b, r.Before)
 	b = binary.LittleEndian.AppendUint16(b, uint16(len(r.Audience)))
 	for _, id := range r.Audience {
 		b = binary.LittleEndian.AppendUint32(b, id)
@@ -206,14 +208,14 @@ func appendRange(b []byte, r Range) []byte {
 }
 
 func (r *reader) burstRange() Range {
-	members := Range{After: r.string(entries.MaxValue), Before: r.string(entries.MaxValue)}
-	n := r.uint16()
+	members := Range{After: r.String(entries.MaxValue), Before: r.String(entries.MaxValue)}
+	n := r.Uint16()
 	if n > MaxAudience || members.After == "" { // a range begins after its receiver, so that the tree ends
-		r.fail()
+		r.Fail()
 		return Range{}
 	}
 	for range n {
-		members.Audience = append(members.Audience, r.uint32())
+		members.Audience = append(members.Audience, r.Uint32())
 	}
 	return members
 }
@@ -226,15 +228,15 @@ func Delayed(msg []byte, waited time.Duration) []byte {
 		return msg
 	}
 	msg = slices.Clone(msg)
-	waited += (&reader{b: msg[at:]}).waited()
+	waited += newReader(msg[at:]).waited()
 	binary.LittleEndian.PutUint32(msg[at:], uint32(min(waited.Milliseconds(), math.MaxUint32)))
 	return msg
 }
 
-func (r *reader) waited() time.Duration { return time.Duration(r.uint32()) * time.Millisecond }
+func (r *reader) waited() time.Duration { return time.Duration(r.Uint32()) * time.Millisecond }
 
 func appendRef(b []byte, space entries.Ref) []byte {
-	b = appendString(append(b, byte(space.Kind)), space.Name)
+	b = field.AppendString(append(b, byte(space.Kind)), space.Name)
 	if space.Name == "" {
 		b = binary.LittleEndian.AppendUint32(b, space.ID)
 	}
@@ -242,12 +244,12 @@ func appendRef(b []byte, space entries.Ref) []byte {
 }
 
 func (r *reader) ref() entries.Ref {
-	kind, name := entries.Kind(r.byte()), r.string(entries.MaxName)
+	kind, name := entries.Kind(r.Byte()), r.String(entries.MaxName)
 	if kind > entries.KindTopic {
-		r.fail()
+		r.Fail()
 	}
-	if name == "" || r.failed {
-		return entries.Ref{ID: r.uint32()}
+	if name == "" || r.Failed() {
+		return entries.Ref{ID: r.Uint32()}
 	}
 	return entries.NewRef(kind, name)
 }
@@ -259,8 +261,8 @@ func appendAge(b []byte, a Age) []byte {
 }
 
 func (r *reader) age() Age {
-	a := Age{Origin: r.uint32(), Contact: seconds(r.uvarint())}
-	a.Total = a.Contact + seconds(r.uvarint())
+	a := Age{Origin: r.Uint32(), Contact: seconds(r.Uvarint())}
+	a.Total = a.Contact + seconds(r.Uvarint())
 	return a
 }
 
@@ -275,10 +277,10 @@ func appendDigest(b []byte, d Digest) []byte {
 }
 
 func (r *reader) digests() (list []Digest) {
-	for !r.empty() {
-		d := Digest{Space: r.ref(), State: State(r.byte()), Sum: r.uint64(), Forgotten: r.uvarint()}
+	for !r.Empty() {
+		d := Digest{Space: r.ref(), State: State(r.Byte()), Sum: r.Uint64(), Forgotten: r.Uvarint()}
 		if d.State > Absent {
-			r.fail()
+			r.Fail()
 		}
 		list = append(list, d)
 	}

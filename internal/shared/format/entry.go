@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 // maxEntryHeader is an upper bound for the length of a broadcast with one
@@ -43,17 +44,17 @@ func (l *Entries) Add(space entries.Ref, e *entries.Entry, now time.Duration) {
 // Each calls f for each entry. Their ages are valid at the time now. It returns
 // ErrInvalid at the first one that cannot be decoded.
 func (l *Entries) Each(now time.Duration, f func(entries.Ref, *entries.Entry)) error {
-	r := &reader{b: l.b}
+	r := newReader(l.b)
 	var space entries.Ref
-	for first := true; !r.empty(); first = false {
-		flags := r.byte()
+	for first := true; !r.Empty(); first = false {
+		flags := r.Byte()
 		if flags&flagSpace != 0 {
 			space = r.ref()
 		} else if first {
-			r.fail()
+			r.Fail()
 		}
 		e := r.entryBody(flags&^(flagSpace|flagCovers), now)
-		if r.failed {
+		if r.Failed() {
 			return ErrInvalid
 		}
 		e.Covers = flags&flagCovers != 0
@@ -81,25 +82,27 @@ func appendEntryBody(b []byte, e *entries.Entry, now time.Duration) []byte {
 		b = binary.AppendUvarint(b, uint64(e.TTL/time.Millisecond))
 		b = binary.AppendUvarint(b, uint64(max(0, now-e.Written)/time.Millisecond))
 	}
-	return appendString(appendString(appendString(b, e.Writer), e.Key), e.Value)
+	b = field.AppendString(b, e.Writer)
+	b = field.AppendString(b, e.Key)
+	return field.AppendString(b, e.Value)
 }
 
 // entryBody is the reverse of appendEntryBody. If the entry is invalid,
-// r.failed is true afterwards.
+// the reader fails.
 func (r *reader) entryBody(flags byte, now time.Duration) *entries.Entry {
-	e := &entries.Entry{Version: r.uvarint(), Deleted: flags&flagDeleted != 0}
+	e := &entries.Entry{Version: r.Uvarint(), Deleted: flags&flagDeleted != 0}
 	if flags&flagTTL != 0 {
 		e.TTL = min(r.duration(), entries.MaxTTL)
 		e.Written = now - r.duration()
 	}
-	if writer := r.bytes(entries.MaxWriter); string(writer) != r.writer {
+	if writer := r.Bytes(entries.MaxWriter); string(writer) != r.writer {
 		r.writer = string(writer)
 	}
-	e.Writer, e.Key, e.Value = r.writer, r.string(entries.MaxKey), r.string(entries.MaxValue)
+	e.Writer, e.Key, e.Value = r.writer, r.String(entries.MaxKey), r.String(entries.MaxValue)
 	badTTL := flags&flagTTL != 0 && e.TTL <= 0
 	badTombstone := e.Deleted && (e.Value != "" || e.TTL <= 0) // a tombstone has a lifetime, but no value
 	if flags&^(flagDeleted|flagTTL) != 0 || e.Version >= entries.MaxVersion || badTTL || badTombstone {
-		r.fail()
+		r.Fail()
 	}
 	return e
 }
@@ -112,7 +115,7 @@ func appendEntry(b []byte, space uint32, e *entries.Entry, now time.Duration) []
 
 // entry is the reverse of appendEntry.
 func (r *reader) entry(now time.Duration) (space uint32, e *entries.Entry) {
-	flags, space := r.byte(), r.uint32()
+	flags, space := r.Byte(), r.Uint32()
 	return space, r.entryBody(flags, now)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 // The kinds of their messages. space is an identifier, and entry is that of
@@ -120,7 +121,7 @@ func EncodeOlder(m *OlderMessage) []byte {
 		_ = m.Entries.Each(0, func(space entries.Ref, e *entries.Entry) { b = appendEntry(b, space.ID, e, 0) }) // this member has encoded them
 		return b
 	}
-	b = appendString(b, m.From)
+	b = field.AppendString(b, m.From)
 	if m.Kind != Want {
 		state := m.Flags
 		if m.IsCutOff {
@@ -162,13 +163,13 @@ func appendOlderDigests(b []byte, m *OlderMessage) []byte {
 
 // DecodeOlder is Decode for the older format.
 func DecodeOlder(b []byte) (m OlderMessage, err error) {
-	r := &reader{b: b}
-	if kind := int(r.byte()); kind < len(olderKinds) {
+	r := newReader(b)
+	if kind := int(r.Byte()); kind < len(olderKinds) {
 		m.Kind = olderKinds[kind]
 	}
 	switch m.Kind {
 	case Broadcast, Requested:
-		for !r.empty() {
+		for !r.Empty() {
 			id, e := r.entry(0)
 			m.Entries.Add(entries.Ref{ID: id}, e, 0)
 		}
@@ -177,28 +178,28 @@ func DecodeOlder(b []byte) (m OlderMessage, err error) {
 		r.olderDigests(&m)
 	case Buckets, Hashes, Want:
 		r.olderHead(&m)
-		m.Space.ID = r.uint32()
+		m.Space.ID = r.Uint32()
 		r.step(&m.Message)
 	case Notice:
 		r.olderHead(&m)
-		m.Space.ID = r.uint32()
-		m.Noticed, m.Version = entries.Hashes{Key: r.uint64(), Entry: r.uint64()}, r.uvarint()
-		r.uvarint() // the size of the value
+		m.Space.ID = r.Uint32()
+		m.Noticed, m.Version = entries.Hashes{Key: r.Uint64(), Entry: r.Uint64()}, r.Uvarint()
+		r.Uvarint() // the size of the value
 	default:
-		r.fail()
+		r.Fail()
 	}
-	if r.failed || len(b) > MaxMessage {
+	if r.Failed() || len(b) > MaxMessage {
 		return OlderMessage{}, ErrInvalid
 	}
 	return m, nil
 }
 
 func (r *reader) olderHead(m *OlderMessage) {
-	m.From = r.string(entries.MaxWriter)
+	m.From = r.String(entries.MaxWriter)
 	if m.Kind == Want || m.Kind == Notice {
 		return
 	}
-	flags := Flags(r.byte())
+	flags := Flags(r.Byte())
 	state := flags & olderStateBits
 	m.Flags = flags &^ olderStateBits
 	if state != olderLacksData {
@@ -212,8 +213,8 @@ func (r *reader) olderDigests(m *OlderMessage) {
 	if m.Flags.Has(IsComplete) { // counts only without an age
 		next.State = Complete
 	}
-	for !r.empty() {
-		switch id, number := r.uint32(), r.uint64(); id {
+	for !r.Empty() {
+		switch id, number := r.Uint32(), r.Uint64(); id {
 		case originID:
 			contact := seconds(uint64(uint32(number)))
 			m.Age, m.HasAge = Age{uint32(number >> 32), contact, contact}, true

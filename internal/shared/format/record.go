@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 const (
@@ -60,7 +61,7 @@ func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 		}
 		for _, key := range c.Removed {
 			record = binary.LittleEndian.AppendUint32(append(record, flagRemoved), c.Space)
-			record = appendString(record, key)
+			record = field.AppendString(record, key)
 		}
 		yield(record)
 	}

@@ -29,10 +29,10 @@ type StoredMap struct {
 // Add reads a record. It must be called in the order in which the records were
 // written.
 func (r *Restorer) Add(record []byte) error {
-	in := &reader{b: record}
+	in := newReader(record)
 	running := in.duration()
-	wall, current, id := in.uvarint(), in.duration(), in.uint32()
-	if in.failed {
+	wall, current, id := in.Uvarint(), in.duration(), in.Uint32()
+	if in.Failed() {
 		return ErrRecord
 	}
 	r.Running, r.Wall = running, wall
@@ -44,7 +44,7 @@ func (r *Restorer) Add(record []byte) error {
 	} else {
 		r.addChanges(id, current, in)
 	}
-	if in.failed {
+	if in.Failed() {
 		return ErrRecord
 	}
 	return nil
@@ -57,11 +57,11 @@ func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
 		r.Maps[id] = sp
 	}
 	sp.Current = current
-	for !in.empty() {
-		if in.b[0] == flagRemoved {
-			in.take(5) // the flag and the space
-			delete(sp.Entries, in.string(entries.MaxKey))
-		} else if _, e := in.entry(r.Running); !in.failed {
+	for !in.Empty() {
+		if in.Rest()[0] == flagRemoved {
+			in.Take(5) // the flag and the space
+			delete(sp.Entries, in.String(entries.MaxKey))
+		} else if _, e := in.entry(r.Running); !in.Failed() {
 			sp.Entries[e.Key] = e
 		}
 	}
@@ -69,12 +69,12 @@ func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
 
 func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	_, e := in.entry(r.Running)
-	value := &reader{b: []byte(e.Value)}
-	r.HasOrigin, r.Age = true, Age{Origin: uint32(value.uvarint()), Contact: contact}
+	value := newReader([]byte(e.Value))
+	r.HasOrigin, r.Age = true, Age{Origin: uint32(value.Uvarint()), Contact: contact}
 	r.CutOff = value.duration()
 	r.Age.Total = contact + value.duration()
-	for !value.empty() {
-		if id, version := value.uint32(), value.uvarint(); !value.failed {
+	for !value.Empty() {
+		if id, version := value.Uint32(), value.Uvarint(); !value.Failed() {
 			r.Forgotten[id] = version
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/shared/field"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -60,20 +61,17 @@ type header struct {
 func (h header) append(b []byte) []byte {
 	b = append(b, wire.SharedDataPrefix...)
 	b = append(b, h.kind)
-	b = AppendField(b, h.id.from)
+	b = field.AppendString(b, h.id.from)
 	return binary.LittleEndian.AppendUint64(b, h.id.number)
 }
 
 // decodeHeader reads what follows wire.SharedDataPrefix.
 func decodeHeader(msg []byte) (h header, body []byte, ok bool) {
-	if len(msg) == 0 {
-		return h, nil, false
-	}
-	from, rest, ok := CutField(msg[1:])
-	if !ok || len(from) > maxSender || len(rest) < 8 {
-		return h, nil, false
-	}
-	return header{msg[0], messageID{string(from), binary.LittleEndian.Uint64(rest)}}, rest[8:], true
+	r := field.NewReader(msg)
+	h.kind = r.Byte()
+	h.id.from = r.String(maxSender)
+	h.id.number = r.Uint64()
+	return h, r.Rest(), !r.Failed()
 }
 
 // request is the body of a message of kindRequest.
@@ -85,22 +83,21 @@ type request struct {
 }
 
 func (r request) append(b []byte) []byte {
-	b = AppendField(b, r.query)
-	b = AppendField(b, r.value)
+	b = field.AppendString(b, r.query)
+	b = field.AppendString(b, r.value)
 	return binary.LittleEndian.AppendUint64(b, r.process)
 }
 
 func decodeRequest(body []byte) (r request, ok bool) {
-	query, rest, ok := CutField(body)
-	if !ok {
+	in := field.NewReader(body)
+	r.query = in.String(field.NoLimit)
+	r.value = in.Bytes(field.NoLimit)
+	if in.Failed() {
 		return r, false
 	}
-	value, rest, ok := CutField(rest)
-	r = request{query: string(query), value: value, anyProcess: len(rest) < 8}
-	if !r.anyProcess {
-		r.process = binary.LittleEndian.Uint64(rest)
-	}
-	return r, ok
+	r.process = in.Uint64()
+	r.anyProcess = in.Failed()
+	return r, true
 }
 
 // response is the body of a message of kindResponse.
@@ -109,14 +106,13 @@ type response struct {
 	value  []byte
 }
 
-func (r response) append(b []byte) []byte { return AppendField(append(b, r.status), r.value) }
+func (r response) append(b []byte) []byte { return field.AppendString(append(b, r.status), r.value) }
 
 func decodeResponse(body []byte) (r response, ok bool) {
-	if len(body) == 0 {
-		return r, false
-	}
-	value, _, ok := CutField(body[1:])
-	return response{body[0], value}, ok
+	in := field.NewReader(body)
+	r.status = in.Byte()
+	r.value = in.Bytes(field.NoLimit)
+	return r, !in.Failed()
 }
 
 // successor describes the process that has received a request for another one.
@@ -131,23 +127,8 @@ func (s successor) encode() []byte {
 }
 
 func decodeSuccessor(b []byte) (s successor, ok bool) {
-	if len(b) < 16 {
-		return s, false
-	}
-	return successor{binary.LittleEndian.Uint64(b), time.Duration(binary.LittleEndian.Uint64(b[8:]))}, true
-}
-
-// AppendField appends a field, preceded by its length.
-func AppendField[S string | []byte](b []byte, s S) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-// CutField reads what AppendField has appended, without copying it.
-func CutField(b []byte) (s, rest []byte, ok bool) {
-	n, size := binary.Uvarint(b)
-	if size <= 0 || n > uint64(len(b)-size) {
-		return nil, nil, false
-	}
-	end := size + int(n)
-	return b[size:end:end], b[end:], true
+	r := field.NewReader(b)
+	s.process = r.Uint64()
+	s.uptime = time.Duration(r.Uint64())
+	return s, !r.Failed()
 }

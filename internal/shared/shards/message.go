@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/field"
 )
 
 // Kind is the kind of a Message.
@@ -86,15 +88,13 @@ func (m *Message) Append(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(m.Count))
 	b = binary.AppendUvarint(b, uint64(m.Span/time.Millisecond))
-	b = appendBytes(b, []byte(m.From))
+	b = field.AppendString(b, m.From)
 	b = appendSet(appendSet(b, m.Shards), m.Bids)
 	if m.MapsDigest != 0 {
 		b = binary.LittleEndian.AppendUint64(b, m.MapsDigest)
 	}
 	return b
 }
-
-func appendBytes(b, s []byte) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }
 
 // The first byte of an encoded set that is not empty.
 const (
@@ -105,7 +105,7 @@ const (
 // appendSet appends the shorter encoding of a set.
 func appendSet(b []byte, s Set) []byte {
 	if s.Empty() {
-		return appendBytes(b, nil)
+		return field.AppendString(b, "")
 	}
 	encoded, next := []byte{asGaps}, 0
 	for shard := range s.All {
@@ -117,96 +117,67 @@ func appendSet(b []byte, s Set) []byte {
 			encoded = binary.LittleEndian.AppendUint64(encoded, word)
 		}
 	}
-	return appendBytes(b, encoded)
+	return field.AppendString(b, encoded)
 }
 
 // Decode decodes a message. The result does not refer to b.
 func Decode(b []byte) (m Message, err error) {
-	const fixed = 2 + 4*8 // kind and flags; process, clock, ref and view
-	if len(b) < fixed {
-		return m, ErrInvalid
-	}
-	m.Kind = Kind(b[0])
-	has := func(flag byte) bool { return b[1]&flag != 0 }
+	r := field.NewReader(b)
+	m.Kind = Kind(r.Byte())
+	flags := r.Byte()
+	has := func(flag byte) bool { return flags&flag != 0 }
 	m.Settled, m.Vouches = has(flagSettled), has(flagVouches)
 	m.AlsoByStream, m.Stale = has(flagAlsoByStream), has(flagStale)
-	for i, n := range [...]*uint64{&m.Process, &m.Clock, &m.Ref, &m.View} {
-		*n = binary.LittleEndian.Uint64(b[2+8*i:])
+	for _, n := range [...]*uint64{&m.Process, &m.Clock, &m.Ref, &m.View} {
+		*n = r.Uint64()
 	}
-	r := reader{b: b[fixed:]}
-	m.Count = int(r.number(MaxCount))
-	m.Span = time.Duration(r.number(uint64(maxSpan/time.Millisecond))) * time.Millisecond
-	m.From = string(r.bytes())
-	m.Shards, m.Bids = r.set(m.Count), r.set(m.Count)
-	if r.failed {
+	m.Count = int(r.UvarintUpTo(MaxCount))
+	m.Span = time.Duration(r.UvarintUpTo(uint64(maxSpan/time.Millisecond))) * time.Millisecond
+	m.From = r.String(field.NoLimit)
+	m.Shards = readSet(&r, m.Count)
+	m.Bids = readSet(&r, m.Count)
+	if r.Failed() {
 		return Message{}, ErrInvalid
 	}
-	if len(r.b) >= 8 {
-		m.MapsDigest = binary.LittleEndian.Uint64(r.b)
-	}
+	m.MapsDigest = r.Uint64() // 0 if it is absent
 	return m, nil
 }
 
 // maxSpan is the longest Span of a message: no voter remembers a holder longer.
 const maxSpan = 2 * MaxLease
 
-// reader decodes the fields of a message. After an error, failed is true.
-type reader struct {
-	b      []byte
-	failed bool
-}
-
-// number reads a varint that is at most limit.
-func (r *reader) number(limit uint64) uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > limit {
-		r.b, r.failed = nil, true
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// bytes reads a string that is preceded by its length.
-func (r *reader) bytes() (b []byte) {
-	n := int(r.number(uint64(len(r.b))))
-	if n > len(r.b) {
-		r.b, r.failed = nil, true
+// readSet reads a set of shards below count.
+func readSet(r *field.Reader, count int) (s Set) {
+	encoded := field.NewReader(r.Bytes(field.NoLimit))
+	if encoded.Empty() {
 		return nil
 	}
-	b, r.b = r.b[:n], r.b[n:]
-	return b
-}
-
-// set reads a set of shards below count.
-func (r *reader) set(count int) (s Set) {
-	b := r.bytes()
 	add := func(shard int) {
 		if shard >= count {
-			r.failed = true
+			encoded.Fail()
 			return
 		}
 		s.add(shard)
 	}
-	switch {
-	case len(b) == 0:
-	case b[0] == asGaps:
-		gaps := reader{b: b[1:]}
-		for next := 0; len(gaps.b) > 0 && !r.failed; next++ {
-			next += int(gaps.number(MaxCount))
+	switch form := encoded.Byte(); {
+	case form == asGaps:
+		for next := 0; !encoded.Empty(); next++ {
+			next += int(encoded.UvarintUpTo(MaxCount))
 			add(next)
 		}
-		r.failed = r.failed || gaps.failed
-	case b[0] == asBitmap && len(b)%8 == 1 && len(b) <= 1+MaxCount/8:
+	case form == asBitmap && len(encoded.Rest()) <= MaxCount/8:
 		var bitmap Set
-		for b = b[1:]; len(b) > 0; b = b[8:] {
-			bitmap = append(bitmap, binary.LittleEndian.Uint64(b))
+		for !encoded.Empty() {
+			bitmap = append(bitmap, encoded.Uint64())
 		}
 		for shard := range bitmap.All {
 			add(shard)
 		}
 	default:
-		r.failed = true
+		encoded.Fail()
+	}
+	if encoded.Failed() {
+		r.Fail()
 	}
 	return s
 }

@@ -9,7 +9,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/shared/entries", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/peers", "internal/shared/handover", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/shared/entries", "internal/shared/field", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/peers", "internal/shared/handover", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -76,14 +76,14 @@ var allowedImports = map[string][]string{
 	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
 	"swim":            {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
 	"sockets":         {"address", "logging", "telemetry"},
-	"shared/rpc":      {"logging", "recent", "wire"},
-	"shared/format":   {"shared/entries", "wire"},
+	"shared/rpc":      {"logging", "recent", "shared/field", "wire"},
+	"shared/format":   {"shared/entries", "shared/field", "wire"},
 	"shared/spread":   {"recent", "shared/entries", "shared/format"},
 	"shared/repair":   {"shared/entries", "shared/format"},
 	"shared/peers":    {"shared/format"},
 	"shared/handover": {"shared/entries", "shared/format", "shared/peers", "shared/repair"},
 	"shared/replica":  {"gossip", "hashing", "shared/entries", "shared/format", "shared/handover", "shared/peers", "shared/repair", "shared/spread"},
-	"shared/shards":   {"hashing", "shared/owners"},
+	"shared/shards":   {"hashing", "shared/field", "shared/owners"},
 	"join":            {"address", "task", "text"},
 	"zone":            {"hashing"},
 	"shared/entries":  {"hashing"},
