@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -137,7 +136,7 @@ func (s *serving) open(opts shards.Options) (*Shards, error) {
 	default:
 		return known, nil
 	}
-	opts.Process = cmp.Or(s.profile().Process, rand.Uint64()|1) // the same for all shards of a node, and never 0
+	opts.Process = s.node.store.Process
 	sh := newShards(s.node, opts)
 	all := append(slices.Clone(s.opened()), sh)
 	s.shards.Store(&all)
