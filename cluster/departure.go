@@ -14,6 +14,7 @@ import (
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/task"
 )
 
 // LastTags returns the tags that a member had when this node saw it fail. They are
@@ -86,7 +87,7 @@ func (n *Node) findEnded(ctx context.Context) {
 	asked := make(chan struct{})
 	go func() {
 		defer close(asked)
-		forEach(names, func(_ int, name string) { list.Explain(name) }) // it records the cause
+		task.ForEach(names, maxCalls, func(_ int, name string) { list.Explain(name) }) // it records the cause
 	}()
 	select {
 	case <-asked:
@@ -109,7 +110,7 @@ func (n *Node) haveAllEnded(names []string) bool {
 	ctx, cancel := context.WithTimeout(n.stopping, 2*n.conf.ProbeTimeout)
 	defer cancel()
 	var mayRun atomic.Bool
-	forEach(names, func(_ int, name string) {
+	task.ForEach(names, maxCalls, func(_ int, name string) {
 		err := queryNetwork{n}.Stream(ctx, name, replica.EmptyMessage())
 		if !errors.Is(err, rpc.ErrGone) {
 			mayRun.Store(true)

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -84,7 +84,7 @@ func (n *Node) changeKeys(ctx context.Context, change KeyChange, key []byte) ([]
 		return nil, errors.New("cluster: the node is not a member yet: call Start first")
 	}
 	results := make([]KeyResult, len(members))
-	forEach(members, func(i int, name string) {
+	task.ForEach(members, maxCalls, func(i int, name string) {
 		results[i] = n.changeKeysOf(ctx, name, keyRequest{change, key})
 	})
 	required := n.requiredKeyHolders() // without those that have left during the calls
@@ -111,20 +111,6 @@ func (n *Node) changeKeysOf(ctx context.Context, member string, r keyRequest) Ke
 }
 
 var errPlainText = errors.New("cluster: this node does not encrypt messages, so it sends no keys: it needs a key and GossipVerifyOutgoing")
-
-// forEach calls f for all names at the same time, but for at most maxCalls at once.
-func forEach(names []string, f func(i int, name string)) {
-	var calls sync.WaitGroup
-	slots := make(chan struct{}, maxCalls)
-	for i, name := range names {
-		calls.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			f(i, name)
-		})
-	}
-	calls.Wait()
-}
 
 // RotateKey replaces all encryption keys of the cluster by one new key. It
 // installs the key on all members, then all members use it, and then they remove

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/task"
 )
 
 const (
@@ -42,30 +43,21 @@ type view struct {
 func compare(ctx context.Context, list *memberlist.Memberlist) comparison {
 	self, asked := list.LocalNode().Name, list.Members()
 	rand.Shuffle(len(asked), func(i, j int) { asked[i], asked[j] = asked[j], asked[i] })
-	var (
-		mu    sync.Mutex // guards lists
-		lists = map[string][]string{self: aliveNames(list.Members())}
-		tasks sync.WaitGroup
-		slots = make(chan struct{}, askedAtOnce)
-	)
+	var mu sync.Mutex // guards lists
+	lists := map[string][]string{self: aliveNames(list.Members())}
 	asked = slices.DeleteFunc(asked, func(n *memberlist.Node) bool { return n.Name == self })
 	asked = asked[:min(len(asked), maxAsked)]
-	for _, n := range asked {
-		tasks.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(ctx, askTimeout)
-			defer cancel()
-			nodes, err := list.MembersOf(ctx, n)
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			lists[n.Name] = aliveNames(nodes)
-		})
-	}
-	tasks.Wait()
+	task.ForEach(asked, askedAtOnce, func(_ int, n *memberlist.Node) {
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		nodes, err := list.MembersOf(ctx, n)
+		if err != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		lists[n.Name] = aliveNames(nodes)
+	})
 	result := comparison{Groups: group(lists)}
 	for _, n := range asked {
 		if lists[n.Name] == nil {

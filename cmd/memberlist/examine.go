@@ -10,10 +10,10 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/task"
 )
 
 const (
@@ -46,7 +46,7 @@ func (r *request) examineAll(ctx context.Context, rows []row) error {
 			running = append(running, &rows[i])
 		}
 	}
-	forEach(running, func(m *row) {
+	task.ForEach(running, pingsAtOnce, func(_ int, m *row) {
 		answer, _ := p.ping(ctx, m.Address, m.Name, min(r.timeout, pingWait))
 		m.RTT = answer.rtt
 	})
@@ -58,22 +58,8 @@ func (r *request) examineAll(ctx context.Context, rows []row) error {
 		}
 	}
 	examined := append(failed, silent...)
-	forEach(examined[:min(len(examined), maxExamined)], func(m *row) { m.Cause = r.cause(ctx, m) })
+	task.ForEach(examined[:min(len(examined), maxExamined)], pingsAtOnce, func(_ int, m *row) { m.Cause = r.cause(ctx, m) })
 	return nil
-}
-
-// forEach calls f for all rows, for pingsAtOnce at the same time.
-func forEach(rows []*row, f func(*row)) {
-	slots := make(chan struct{}, pingsAtOnce)
-	var calls sync.WaitGroup
-	for _, m := range rows {
-		slots <- struct{}{}
-		calls.Go(func() {
-			defer func() { <-slots }()
-			f(m)
-		})
-	}
-	calls.Wait()
 }
 
 // cause returns why a member that was pinged has failed or has not answered.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/vivaldi"
 )
 
@@ -36,7 +37,7 @@ func (r *request) sortByDistance(ctx context.Context, v *view) error {
 			others = append(others, m)
 		}
 	}
-	forEach(others, func(m *row) {
+	task.ForEach(others, pingsAtOnce, func(_ int, m *row) {
 		if to := coordinateOf(m); to.Valid() {
 			m.Distance = from.RTT(to)
 		}

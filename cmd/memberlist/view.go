@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -146,7 +147,7 @@ func (r *request) viewWithCauses(ctx context.Context) (*view, error) {
 	if len(unexplained) == 0 {
 		return v, nil
 	}
-	forEach(unexplained, func(m *row) { _, _ = r.page.explain(ctx, m.Name) })
+	task.ForEach(unexplained, pingsAtOnce, func(_ int, m *row) { _, _ = r.page.explain(ctx, m.Name) })
 	v, err = r.view(ctx)
 	if err != nil {
 		return nil, err
