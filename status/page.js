@@ -106,7 +106,6 @@ function memberProblems(d) {
 function ownProblems(d) {
   const lines = d.problems.map((p, i) => ({...p, key: p.code + i, level: p.severity})), drops = d.samples.drops.slice(-30);
   const add = (key, level, text) => lines.push({key, level, text}), dropped = drops.reduce((a, b) => a + b, 0);
-  if (!d.ready && !lines.length) add("ready", "warning", "No other member has reached this node yet.");
   if (d.health) add("health", "warning", `This node misses answers, or was suspected itself. Its health score is ${d.health}; 0 is healthy.`);
   if (dropped) add("drops", "info", `${plural(dropped, "message")} dropped within ${span(drops.length * 10)}. See “Dropped” below.`);
   return lines;
