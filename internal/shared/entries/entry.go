@@ -7,17 +7,25 @@ import (
 
 // The limits of one entry.
 const (
-	MaxKey   = 255     // bytes
-	MaxName  = 64      // bytes of the name of a Map
-	MaxValue = 1 << 20 // bytes
+	// MaxKey and MaxName are the bytes of a key and of the name of a Map. A
+	// change is sent with both, so they must leave most of a packet for its
+	// value.
+	MaxKey  = 255
+	MaxName = 64
+	// MaxValue is the bytes of a value. A value is sent and stored in one
+	// piece, so a much longer one would hold up all other changes.
+	MaxValue = 1 << 20
 
 	// MaxTTL is the longest lifetime, 36 years. A longer one is shortened, so
 	// that the sum of a lifetime and an age cannot overflow.
 	MaxTTL = math.MaxInt64 / 8 / time.Millisecond * time.Millisecond // in whole milliseconds, as on the disk
-	// MaxWriter is the maximum length of a member's name, in bytes.
+	// MaxWriter is the maximum length of a member's name, in bytes. It only
+	// bounds what is decoded: a name is a key in member maps, so it has at most
+	// MaxKey bytes.
 	MaxWriter = 512
-	// Overhead is the memory that an entry takes in addition to its key
-	// and value, in bytes.
+	// Overhead is the memory that an entry takes in addition to its key and
+	// value, in bytes. It is rounded up: a test of package replica checks it
+	// against the heap.
 	Overhead = 160
 )
 

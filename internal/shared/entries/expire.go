@@ -16,7 +16,9 @@ package entries
 
 import "time"
 
-// ShortTTL is how long a key is remembered if no older value is expected.
+// ShortTTL is how long a key is remembered if no older value is expected. It
+// outlasts the messages that are on their way, which wait in queues for
+// seconds.
 const ShortTTL = time.Minute
 
 // Caution holds the reasons to remember keys for longer than their own entries
@@ -48,7 +50,8 @@ func (e *Entry) absentSince() time.Duration {
 }
 
 // retention returns how long an entry is kept after its lifetime, to reject
-// older versions that arrive late.
+// older versions that arrive late. An eighth of the lifetime of a tombstone
+// adds little to its cost.
 func retention(e *Entry) time.Duration {
 	if e.Deleted {
 		return max(ShortTTL, e.TTL/8)

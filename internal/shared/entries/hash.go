@@ -9,9 +9,10 @@ import (
 
 // FNV32 returns the 32-bit FNV-1a hash of s.
 func FNV32(s string) uint32 {
-	h := uint32(2166136261)
+	const offsetBasis, prime = 2166136261, 16777619
+	h := uint32(offsetBasis)
 	for i := range len(s) {
-		h = (h ^ uint32(s[i])) * 16777619
+		h = (h ^ uint32(s[i])) * prime
 	}
 	return h
 }

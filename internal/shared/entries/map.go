@@ -85,7 +85,9 @@ func (s *Store) SetMemo(m *Map, key string, v Value, size int) {
 	}
 }
 
-// HasRoomForMemo reports whether SetMemo can store so many bytes.
+// HasRoomForMemo reports whether SetMemo can store so many bytes. One memo has
+// at most four times the size of the longest value, so that it cannot take the
+// room of all others.
 func (s *Store) HasRoomForMemo(size int) bool {
 	return size <= min(s.MaxBytes-s.memory.memos, 4*MaxValue)
 }

@@ -3,7 +3,8 @@ package entries
 import "time"
 
 // MaxSkew is how much later a lifetime may end on another member: an age does
-// not include the time in transit.
+// not include the time in transit. That is usually milliseconds, and seconds if
+// a stream has to repeat lost segments.
 const MaxSkew = 5 * time.Second
 
 // Outcome is what has become of a received entry.

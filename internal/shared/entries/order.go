@@ -23,7 +23,7 @@ const (
 	// seenStep is the least difference between the versions of an ordinary
 	// change and of another member's entry that it replaces. So the change wins
 	// over weak changes of that entry, even if the clock of its writer is
-	// behind.
+	// behind. Each of those adds 1, and the step is only a millisecond.
 	seenStep = 1000
 )
 
@@ -67,5 +67,6 @@ func weakVersion(wall uint64, old *Entry) uint64 {
 		return min(old.Version+1, MaxVersion-1)
 	}
 	const margin = 1 << 32 // so that further changes of the key remain weak
+	// In milliseconds, times up to the year 2109 fit into half of the range.
 	return minOrdinary - min(max(wall/1000, margin), minOrdinary/2)
 }

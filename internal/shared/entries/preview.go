@@ -3,7 +3,7 @@ package entries
 import "slices"
 
 // maxPreview is the highest number of keys that a preview holds. It bounds the
-// work for a change of one of them.
+// work for a change of one of them. A page for people shows far fewer.
 const maxPreview = 4096
 
 // preview holds the lowest keys of a map, so that a status page can show them

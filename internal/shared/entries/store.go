@@ -47,7 +47,8 @@ type Store struct {
 // Advance sets the time for the following calls, and ends the lifetimes that
 // are over.
 func (s *Store) Advance(t Time, c Caution) {
-	s.now, s.wall, s.caution = t.Now, t.Wall, c
+	s.now, s.wall = t.Now, t.Wall
+	s.caution = c
 	s.expire()
 }
 

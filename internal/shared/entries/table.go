@@ -6,7 +6,9 @@ import (
 )
 
 // BucketSize is the average number of entries above which a table doubles its
-// number of buckets.
+// number of buckets. A comparison sends a digest for each bucket, and the
+// hashes of all entries of one that differs: smaller buckets make the first
+// longer, and larger ones the second.
 const BucketSize = 16
 
 // table holds the entries of a map, ordered by the hashes of their keys. It
@@ -115,6 +117,7 @@ func (t *table) remove(keyHash uint64, key string) {
 	i, _ := b.position(keyHash, key)
 	t.add(b, b.slots[i].entry, -1)
 	b.slots = slices.Delete(b.slots, i, i+1)
+	// Halved at a quarter, the table is far from doubling again.
 	if t.bits > 0 && t.stored < BucketSize/4*len(t.buckets) {
 		t.resize(t.bits - 1)
 	}

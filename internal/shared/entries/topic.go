@@ -11,7 +11,8 @@ const (
 	// TopicTTL is how long topic messages are kept: for several comparisons.
 	TopicTTL = time.Minute
 	// senderTTL is how long the latest expired message of a sender is
-	// remembered.
+	// remembered. Until then, late copies are not delivered again. It is far
+	// longer than any copy lives, and costs one record for each sender.
 	senderTTL = time.Hour
 	// messageKeySize is the length of the key of a message: 8 bytes that
 	// identify the sending process, and 8 bytes with the sequence number.

@@ -9,7 +9,8 @@ import (
 
 // MaxListed is the highest number of spaces that an announcement lists. A
 // member that has more is asked about each space, so that the cost of opening
-// one does not grow with their number.
+// one does not grow with their number. The list then has 512 bytes, which fit
+// into a packet.
 const MaxListed = 128
 
 // Announcement is what a member says about itself. It is encoded as
@@ -38,8 +39,8 @@ const (
 
 // SpaceIDs yields the identifiers of the listed spaces.
 func (a *Announcement) SpaceIDs(yield func(uint32) bool) {
-	for ids := a.Spaces; len(ids) >= 4; ids = ids[4:] {
-		if !yield(binary.LittleEndian.Uint32([]byte(ids[:4]))) {
+	for ids := a.Spaces; len(ids) >= IDSize; ids = ids[IDSize:] {
+		if !yield(binary.LittleEndian.Uint32([]byte(ids[:IDSize]))) {
 			return
 		}
 	}
@@ -73,9 +74,13 @@ func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
 	r := newReader([]byte(e.Value))
 	a.Process = r.Uint64()
 	flags := r.Byte()
-	a.Closing, a.Stores, a.HasMany = flags&flagClosing != 0, flags&flagStores != 0, flags&flagMany != 0
+	a.Closing = flags&flagClosing != 0
+	a.Stores = flags&flagStores != 0
+	a.HasMany = flags&flagMany != 0
 	a.OlderVersion = r.Uvarint()
-	a.Zone, a.Profile, a.Spaces = r.String(entries.MaxValue), r.String(entries.MaxValue), r.String(4*MaxListed)
+	a.Zone = r.String(entries.MaxValue)
+	a.Profile = r.String(entries.MaxValue)
+	a.Spaces = r.String(IDSize * MaxListed)
 	if r.Failed() || a.Process == 0 {
 		return Announcement{}, false
 	}
@@ -85,6 +90,9 @@ func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
 // Older reports whether the member runs version 0.1.0 or an earlier one. Its
 // announcement is then a translation: see DecodeOlderAnnouncement.
 func (a *Announcement) Older() bool { return a.Process == 0 }
+
+// IDSize is the length of the identifier of a space in bytes.
+const IDSize = 4
 
 // AppendID appends the identifier of a space, as Announcement.Spaces has it.
 func AppendID(ids []byte, id uint32) []byte { return binary.LittleEndian.AppendUint32(ids, id) }

@@ -118,7 +118,7 @@ func appendStep(b []byte, m *Message) []byte {
 		k := bits.TrailingZeros(uint(len(m.Buckets)))
 		return appendNumbers(append(b, byte(k)), m.Buckets...)
 	case Hashes:
-		b = slices.Grow(appendSelection(b, m.Selection), 16*len(m.Hashes))
+		b = slices.Grow(appendSelection(b, m.Selection), hashesSize*len(m.Hashes))
 		for _, h := range m.Hashes {
 			b = appendNumbers(b, h.Key, h.Entry)
 		}
@@ -189,7 +189,7 @@ func (r *reader) selection() entries.Selection {
 
 // hashes reads the rest as the hashes of entries, and sorts them.
 func (r *reader) hashes() []entries.Hashes {
-	list := make([]entries.Hashes, 0, len(r.Rest())/16)
+	list := make([]entries.Hashes, 0, len(r.Rest())/hashesSize)
 	for !r.Empty() {
 		list = append(list, entries.Hashes{Key: r.Uint64(), Entry: r.Uint64()})
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // maxEntryHeader is an upper bound for the length of a broadcast with one
-// entry, without its strings.
+// entry, without its strings. It has room for the prefix, kinds and flags, and
+// for the version, lifetime, age and lengths at their longest.
 const maxEntryHeader = 40
 
 // BroadcastHead is the length of a Broadcast without its entries.
@@ -98,7 +99,9 @@ func (r *reader) entryBody(flags byte, now time.Duration) *entries.Entry {
 	if writer := r.Bytes(entries.MaxWriter); string(writer) != r.writer {
 		r.writer = string(writer)
 	}
-	e.Writer, e.Key, e.Value = r.writer, r.String(entries.MaxKey), r.String(entries.MaxValue)
+	e.Writer = r.writer
+	e.Key = r.String(entries.MaxKey)
+	e.Value = r.String(entries.MaxValue)
 	badTTL := flags&flagTTL != 0 && e.TTL <= 0
 	badTombstone := e.Deleted && (e.Value != "" || e.TTL <= 0) // a tombstone has a lifetime, but no value
 	if flags&^(flagDeleted|flagTTL) != 0 || e.Version >= entries.MaxVersion || badTTL || badTombstone {

@@ -27,6 +27,9 @@ const (
 	Receipt                    // answers requested entries with a token
 )
 
+// hashesSize is the length of an encoded entries.Hashes: two numbers of 8 bytes.
+const hashesSize = 16
+
 // The limits of messages.
 const (
 	// MaxBatch is the size in bytes at which a message with entries is full. It
@@ -35,14 +38,17 @@ const (
 	MaxBatch = 128 << 10
 	// MaxBucketBits limits the digests of buckets in a message to 32 KiB.
 	MaxBucketBits = 12
-	// MaxHashes limits the hashes of entries in a message to 8 MiB.
+	// MaxHashes limits the hashes of entries in a message to 8 MiB. A store of
+	// the default size holds fewer entries.
 	MaxHashes = 1 << 19
 	// MaxAudience is the highest number of spaces that a burst lists to select
-	// its receivers. One with more is for all members.
+	// its receivers. One with more is for all members. Each message of the tree
+	// repeats the list, and few members have none of so many spaces.
 	MaxAudience = 8
 	// MaxMessage is the maximum size of a received message in bytes. The
-	// longest one that a member sends has MaxHashes pairs of hashes.
-	MaxMessage = 16*MaxHashes + 1<<16
+	// longest one that a member sends has MaxHashes pairs of hashes. 64 KiB are
+	// ample for its head and its selection of buckets.
+	MaxMessage = hashesSize*MaxHashes + 64<<10
 )
 
 // ErrInvalid is returned for messages that cannot be decoded.

@@ -75,7 +75,7 @@ func EncodeOlderAnnouncement(spaces, zone string) string {
 
 // DecodeOlderAnnouncement is the reverse of EncodeOlderAnnouncement.
 func DecodeOlderAnnouncement(value string) Announcement {
-	for i := 0; i+4 <= len(value); i += 4 {
+	for i := 0; i+IDSize <= len(value); i += IDSize {
 		if zone, found := strings.CutPrefix(value[i:], zoneMark); found {
 			return Announcement{Spaces: value[:i], Zone: zone}
 		}
@@ -84,7 +84,8 @@ func DecodeOlderAnnouncement(value string) Announcement {
 }
 
 // OlderEntryGrowth is the most by which an entry is longer in the older format.
-const OlderEntryGrowth = 4
+// There, each entry has the identifier of its space.
+const OlderEntryGrowth = IDSize
 
 // Notice is the Kind of an OlderMessage that announces a large value.
 const Notice Kind = olderNotice

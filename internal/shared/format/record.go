@@ -12,7 +12,8 @@ import (
 
 const (
 	flagRemoved = 0x80
-	// MaxRecord is the size in bytes at which a new record begins.
+	// MaxRecord is the size in bytes at which a new record begins. A record is
+	// held in memory as a whole, so a large map must not be a single one.
 	MaxRecord = 1 << 20
 	// NeverShared replaces the time in the records of a map that no other
 	// member has had.

@@ -31,7 +31,9 @@ type StoredMap struct {
 func (r *Restorer) Add(record []byte) error {
 	in := newReader(record)
 	running := in.duration()
-	wall, current, id := in.Uvarint(), in.duration(), in.Uint32()
+	wall := in.Uvarint()
+	current := in.duration()
+	id := in.Uint32()
 	if in.Failed() {
 		return ErrRecord
 	}
@@ -59,7 +61,7 @@ func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
 	sp.Current = current
 	for !in.Empty() {
 		if in.Rest()[0] == flagRemoved {
-			in.Take(5) // the flag and the space
+			in.Take(1 + IDSize) // the flag and the space
 			delete(sp.Entries, in.String(entries.MaxKey))
 		} else if _, e := in.entry(r.Running); !in.Failed() {
 			sp.Entries[e.Key] = e

@@ -17,5 +17,5 @@ func (System) Free(dir string) int64 {
 	if os.Geteuid() == 0 { // root may use the reserved blocks
 		blocks = float64(s.Bfree)
 	}
-	return int64(min(blocks*float64(s.Bsize), unknownSpace/2))
+	return int64(min(blocks*float64(s.Bsize), unknownSpace/2)) // as a float64, the maximum itself would overflow
 }

@@ -100,7 +100,8 @@ func (s *schedule) begin() { s.due, s.erased = time.Time{}, false }
 
 // succeeded records that the new file has replaced the previous one.
 func (s *schedule) succeeded(now time.Time) {
-	s.err, s.failedAt, s.pause = nil, time.Time{}, 0
+	s.err = nil
+	s.failedAt, s.pause = time.Time{}, 0
 	s.planBy(now.Add(s.maxAge))
 }
 

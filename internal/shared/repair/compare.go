@@ -16,7 +16,8 @@ const MaxWork = 4 << 20
 
 // MaxAnswer returns the size in bytes at which a member stops sending entries
 // in response to one message. The remaining entries follow in the next
-// comparison.
+// comparison. It is a quarter of the store, but at least the longest value, and
+// at most half of the least room in the outbox of package cluster.
 func MaxAnswer(maxBytes int) int { return min(max(maxBytes/4, entries.MaxValue), 16<<20) }
 
 // Copy is this member's copy of a space, with the state of its comparisons.
@@ -59,13 +60,13 @@ func (local *Copy) isReceivingBurst(now time.Duration, isComplete bool) bool {
 // exported fields up to date.
 type Comparer struct {
 	Self      string
-	MaxAnswer int // see the function of this name
+	MaxAnswer int // bytes of entries at which a response to one message ends
 	Now       time.Duration
 	// OnlyOwn is true while the entries that others have written must not be
 	// sent, because they may have been deleted long ago.
 	OnlyOwn bool
 
-	work      int           // done since workSince: see MaxWork
+	work      int           // entries and buckets visited since workSince
 	workSince time.Duration // less than a second before the latest step
 }
 
@@ -74,7 +75,7 @@ type Result struct {
 	Messages   []format.Message // without their sender
 	Differs    bool             // the copies differ, so a further comparison should follow
 	Heard      *Heard           // unless nil, the copy now has all entries of a member
-	Overloaded bool             // the step was not taken: see MaxWork
+	Overloaded bool             // the step was not taken, because MaxWork is used up
 }
 
 // Heard names a member of which a copy has all entries.
@@ -86,7 +87,8 @@ type Heard struct {
 // MaySend reports whether an entry may be sent to another member.
 func (c *Comparer) MaySend(e *entries.Entry) bool { return !c.OnlyOwn || e.Writer == c.Self }
 
-// MayWork reports whether a comparison may take a step: see MaxWork.
+// MayWork reports whether a comparison may take a step, because MaxWork is not
+// used up in this second.
 func (c *Comparer) MayWork() bool {
 	if c.Now-c.workSince >= time.Second {
 		c.work, c.workSince = 0, c.Now

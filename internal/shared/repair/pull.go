@@ -13,7 +13,8 @@ import (
 
 const (
 	// If this member lacks more than largePull entries, it requests them from
-	// one member at a time, so that they are not sent several times.
+	// one member at a time, so that they are not sent several times. Fewer are
+	// cheaper to receive twice than to wait for.
 	largePull = 256
 	// pullTimeout is how long this member waits for hashes, or for the next of
 	// many requested entries. After that, it may ask another member. It is
@@ -43,7 +44,8 @@ type pull struct {
 
 // expect records that a member was asked for hashes.
 func (p *pull) expect(now time.Duration, from string, complete bool) {
-	p.hashesFrom, p.hashesComplete, p.hashesUntil = from, complete, now+pullTimeout
+	p.hashesFrom, p.hashesComplete = from, complete
+	p.hashesUntil = now + pullTimeout
 }
 
 // isRunning reports whether requested entries are arriving.

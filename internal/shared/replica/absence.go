@@ -25,14 +25,24 @@ import (
 const (
 	// A member answers a summary only if its data differs. If this member has
 	// heard nothing for contactInterval, it asks for an answer in any case.
+	// That is three times SyncInterval, so most summaries of an idle cluster
+	// need no answer.
 	contactInterval = 30 * time.Second
 	// maxPause is the maximum time between two inputs of a running process.
-	// After a longer pause, a member assumes that its process was suspended.
+	// After a longer pause, a member assumes that its process was suspended. It
+	// is several times the longest time between two summaries, each of which is
+	// an input.
 	maxPause = time.Minute
 	// staleTime is how long after a suspension received messages are ignored.
 	// They may have waited in the buffers of the operating system. The ages of
-	// the entries in them would then be too low.
+	// the entries in them would then be too low. Reading these buffers takes
+	// far less time.
 	staleTime = time.Second
+	// ageTolerance is how much two ages may differ only because of delays.
+	// Members align them at each contact, and seek one after contactInterval.
+	// It is not above MinTombstoneTTL, so such a difference makes no data
+	// outdated.
+	ageTolerance = time.Minute
 )
 
 // isOutdated reports whether a member with the age other may have forgotten
@@ -40,7 +50,7 @@ const (
 // that is the one that was stopped meanwhile.
 func isOutdated(a, other format.Age, ttl time.Duration) bool {
 	ahead := other.Contact - a.Contact
-	return isRelated(a, other) && (ahead > ttl || ahead > -time.Minute && other.Total-a.Total > ttl)
+	return isRelated(a, other) && (ahead > ttl || ahead > -ageTolerance && other.Total-a.Total > ttl)
 }
 
 // isRelated reports whether the data may come from the same cluster.
@@ -107,7 +117,9 @@ func (a *absence) meet(now time.Duration, theirs format.Age, random *rand.Rand) 
 		// them unrelated, so neither discards entries.
 		own.Origin = newOrigin(random)
 	}
-	if own.Origin == 0 || theirs.Origin != 0 && (older > time.Minute || older > -time.Minute && theirs.Origin > own.Origin) { // less than a minute may be due to delays
+	// The origin of the older data wins, and at the same age the higher one.
+	theirsWins := older > ageTolerance || older > -ageTolerance && theirs.Origin > own.Origin
+	if own.Origin == 0 || theirs.Origin != 0 && theirsWins {
 		own.Origin = theirs.Origin
 	}
 	adopted := !related && own.Origin == theirs.Origin
@@ -120,7 +132,7 @@ func (a *absence) meet(now time.Duration, theirs format.Age, random *rand.Rand) 
 	if adopted {
 		remaining, ending = theirs, own
 	}
-	if !related && ending.Contact-remaining.Contact > time.Minute {
+	if !related && ending.Contact-remaining.Contact > ageTolerance {
 		// The other members with the remaining origin would seem outdated. To
 		// lower the contact instead is not safe, because older members keep the
 		// higher one.
@@ -143,7 +155,7 @@ func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 		m.setOutdated()
 	}
 	m.absence.meet(m.now, theirs, m.Rand)
-	if m.absence.atStart.Contact-own.Contact > time.Minute {
+	if m.absence.atStart.Contact-own.Contact > ageTolerance {
 		// Beside the new age, restoreMap would take the stored maps for
 		// outdated.
 		for _, sp := range m.opened {
@@ -168,7 +180,8 @@ func (m *Member) setOutdated() {
 			m.restartCatchUp(sp, format.Fetching)
 		}
 	}
-	m.missing.requestAt, m.missing.checkAt, m.missing.pause = m.now, m.now, 0
+	m.missing.requestAt, m.missing.checkAt = m.now, m.now
+	m.missing.pause = 0
 }
 
 // discard removes the entries of an outdated map that may have been deleted. A

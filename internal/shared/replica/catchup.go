@@ -30,7 +30,8 @@ const (
 	minAsked    = 16
 	askedGrowth = 8
 	// answerTimeout is how long a member waits for another one that is alive,
-	// but does not answer. That member may share no data.
+	// but does not answer. That member may share no data. By then, several
+	// requests were in vain, which loss alone hardly explains.
 	answerTimeout = 10 * time.Second
 )
 
@@ -111,7 +112,9 @@ func (m *Member) setComplete(sp *Space) {
 	if sp.State == format.Outdated { // no member that answers has newer entries
 		m.noteUnsavedSpace(sp)
 	}
-	sp.State, sp.catchUp, sp.Writes = format.Complete, catchUp{}, entries.WriteOrdinary
+	sp.State = format.Complete
+	sp.Writes = entries.WriteOrdinary
+	sp.catchUp = catchUp{}
 	m.noteHolder(sp)
 	m.publishDrafts(sp, false)
 	if sp.isDirectory {

@@ -16,7 +16,7 @@ func (m *Member) Put(t Time, sp *Space, key, value string, ttl time.Duration) er
 	return m.Store.Put(&sp.Map, key, value, ttl)
 }
 
-// Delete removes a key: see entries.Store.Delete.
+// Delete removes a key. It leaves a tombstone even if the key is absent.
 func (m *Member) Delete(t Time, sp *Space, key string) error {
 	m.beginChange(t)
 	defer m.handleEvents()
@@ -42,7 +42,7 @@ func (m *Member) beginChange(t Time) {
 	}
 }
 
-// SetMemo keeps a decoded value: see entries.Store.SetMemo.
+// SetMemo keeps a decoded value, which Get returns until the key changes.
 func (m *Member) SetMemo(sp *Space, key string, v Value, size int) {
 	m.Store.SetMemo(&sp.Map, key, v, size)
 }

@@ -19,7 +19,8 @@ const (
 	// member maps. They outlast a restart or a short partition.
 	GoneTimeout = time.Minute
 	// directoryReserve is memory in bytes that only the directory may use.
-	// Without it, no member could join when the store is full.
+	// Without it, no member could join when the store is full. It is enough for
+	// 10,000 announcements that take 400 bytes each.
 	directoryReserve = 4 << 20
 )
 
@@ -42,9 +43,9 @@ type owned struct {
 	owner string
 }
 
-// spaceIDs returns the identifiers of spaces, 4 bytes each.
+// spaceIDs returns the identifiers of spaces, one after another.
 func spaceIDs(spaces []*Space) string {
-	ids := make([]byte, 0, 4*len(spaces))
+	ids := make([]byte, 0, format.IDSize*len(spaces))
 	for _, sp := range spaces {
 		ids = format.AppendID(ids, sp.ID)
 	}

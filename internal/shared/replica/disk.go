@@ -76,7 +76,8 @@ func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
 		j.next.Incomplete = true
 		return
 	}
-	sp.unsaved[key], j.size = struct{}{}, j.size+entries.Overhead+len(key)
+	sp.unsaved[key] = struct{}{}
+	j.size += entries.Overhead + len(key)
 }
 
 // noteDiscarded records entries that are removed after a long absence.
@@ -112,7 +113,8 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	if u.Discarded != nil { // without an origin, they are not outdated again
 		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil))
 	}
-	j.spaces, j.size, j.next = nil, 0, Unsaved{}
+	j.spaces, j.size = nil, 0
+	j.next = Unsaved{}
 	return u
 }
 
@@ -152,7 +154,7 @@ func (m *Member) current(sp *Space) time.Duration {
 	case !sp.shared:
 		return format.NeverShared
 	}
-	return max(m.absence.atStart.Contact, time.Millisecond)
+	return max(m.absence.atStart.Contact, time.Millisecond) // stored as 0, it would mean outdated
 }
 
 // originRecord returns the last record of a write of some maps.

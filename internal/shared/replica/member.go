@@ -66,12 +66,12 @@ type Member struct {
 	roster     peers.Roster
 	departures peers.Departures
 	dismissAt  time.Duration // when tickDismissals is due
-	contactAt  time.Duration // the latest contact with any member: see gap.go
+	contactAt  time.Duration // the latest contact with any member; a long silence is a gap in topics
 	older      *edge
 
 	gossip      spread.Gossip
 	burst       spread.Burst
-	tree        *spread.Tree    // nil after a change of the roster: see currentTree
+	tree        *spread.Tree    // nil after a change of the roster, until currentTree builds it
 	comparisons repair.Comparer // use the method comparer, which prepares it for a step
 	schedule    schedule
 	missing     missing
@@ -107,10 +107,14 @@ type Change struct {
 	Gap   bool // messages may have been missed; there is no key
 }
 
+// MinTombstoneTTL is the least TombstoneTTL that takes effect. A deletion must
+// outlast several comparisons, so that it reaches a member that has missed it.
+const MinTombstoneTTL = time.Minute
+
 // NewMember returns a member without data that has not started.
 func NewMember(o Options) *Member {
-	o.TombstoneTTL = max(time.Minute, min(o.TombstoneTTL, MaxTTL)) // members compare their data every few seconds
-	process := o.Rand.Uint64() | 1                                 // never 0
+	o.TombstoneTTL = max(MinTombstoneTTL, min(o.TombstoneTTL, MaxTTL))
+	process := o.Rand.Uint64() | 1 // never 0
 	m := &Member{
 		Options: o, Process: process, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
 		absence:     absence{ttl: o.TombstoneTTL},

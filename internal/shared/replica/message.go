@@ -23,7 +23,8 @@ func (m *Member) Receive(t Time, msg []byte) (err error) {
 		err = m.older.receive(msg)
 	default:
 		var decoded format.Message
-		if decoded, err = format.Decode(msg); err == nil {
+		decoded, err = format.Decode(msg)
+		if err == nil {
 			err = m.receive(&decoded)
 		}
 	}
@@ -83,7 +84,8 @@ func (m *Member) ask(p *peers.Peer) format.Route {
 
 // send adds a message for one member to the Output.
 func (m *Member) send(msg format.Message) {
-	msg.From, msg.FromProcess, msg.Age = m.Self, m.Process, m.absence.age(m.now)
+	msg.From, msg.FromProcess = m.Self, m.Process
+	msg.Age = m.absence.age(m.now)
 	if m.older.reads(msg.To) {
 		m.older.send(msg)
 		return

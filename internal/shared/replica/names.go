@@ -43,7 +43,7 @@ var (
 	ErrRecord  = format.ErrRecord
 )
 
-// The limits of entries: see package entries.
+// The limits of entries, for callers that do not import package entries.
 const (
 	MaxKey   = entries.MaxKey
 	MaxName  = entries.MaxName
@@ -52,7 +52,7 @@ const (
 	TopicTTL = entries.TopicTTL
 )
 
-// The errors of changes: see package entries.
+// The errors of changes, for callers that do not import package entries.
 var (
 	ErrFull       = entries.ErrFull
 	ErrTooLarge   = entries.ErrTooLarge

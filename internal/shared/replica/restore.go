@@ -43,7 +43,9 @@ func (m *Member) restoreAge(r *Restorer) {
 	}
 	own.Total -= m.now
 	a := &m.absence
-	a.atStart, a.comparedAt, a.knownUntil = own, m.now-r.CutOff, m.now-r.CutOff
+	a.atStart = own
+	a.comparedAt = m.now - r.CutOff
+	a.knownUntil = a.comparedAt
 }
 
 func (m *Member) restoreMap(r *Restorer, id uint32, stopped time.Duration) {

@@ -22,7 +22,7 @@ type Space struct {
 	due      uint8 // comparisons after its latest change; not 0 while it is in schedule.changed
 	handover *handover.Space
 	shared   bool                // another member has once had the space, so it may have deleted entries
-	gapAt    time.Duration       // when a gap was last reported: see gap.go
+	gapAt    time.Duration       // when subscribers were last told that messages may be missing
 	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in Member.toSave.spaces
 }
 

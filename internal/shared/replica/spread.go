@@ -109,7 +109,8 @@ func (m *Member) audience(batch []spread.Item) (ids []uint32) {
 			return nil
 		}
 		if !slices.Contains(ids, sp.ID) {
-			if ids = append(ids, sp.ID); len(ids) > format.MaxAudience {
+			ids = append(ids, sp.ID)
+			if len(ids) > format.MaxAudience {
 				return nil
 			}
 		}

@@ -8,6 +8,7 @@ import (
 )
 
 // minUnreadKeys is the number of unread keys up to which a Watcher keeps all.
+// So few take little memory, and are not worth a pass over them.
 const minUnreadKeys = 1024
 
 // Watcher holds the changed keys that an application has not read yet. If a key
@@ -68,10 +69,13 @@ func (w *Watcher) Next(sp *Space) (key string, v Value, deleted, ok bool) {
 // messages are dropped.
 const (
 	// MaxUnread messages may wait for any time. Further ones wait for up to
-	// maxUnreadAge, because thousands can arrive at once.
+	// maxUnreadAge, because thousands can arrive at once. So a subscriber may
+	// pause on a quiet topic, and one that keeps up has time to read a burst.
 	MaxUnread    = 1024
 	maxUnreadAge = 10 * time.Second
-	// maxUnreadBytes is the size of all messages, each with unreadOverhead.
+	// maxUnreadBytes is the size of all messages, each with unreadOverhead. It
+	// has room for 16 of the longest. The overhead keeps empty messages from
+	// being free.
 	maxUnreadBytes = 16<<20 + MaxUnread*unreadOverhead
 	unreadOverhead = 64
 )

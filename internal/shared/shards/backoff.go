@@ -9,7 +9,8 @@ type backoff struct {
 }
 
 // fire reports whether the timer is due, and then sets it again. The pauses
-// double from 1/50 to 1/4 of the probe interval: 20 to 250 ms in a LAN.
+// double from 1/50 to 1/4 of the probe interval: 20 to 250 ms in a LAN. So a
+// loss delays a move only briefly, and a member that is gone gets few messages.
 func (b *backoff) fire(now, probeInterval time.Duration) bool {
 	if now < b.at {
 		return false

@@ -127,7 +127,9 @@ func (m *Machine) needsVoters() bool {
 // answers to earlier Renews invalid, because the voters do not remember those.
 func (m *Machine) requestLease() {
 	l := &m.lease
-	l.state, l.key, l.renewAt = leaseRequested, hashing.Mix(l.key+1), m.now
+	l.state = leaseRequested
+	l.key = hashing.Mix(l.key + 1)
+	l.renewAt = m.now
 	clear(l.ends)
 	m.renewLease()
 }

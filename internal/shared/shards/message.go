@@ -109,7 +109,8 @@ func appendSet(b []byte, s Set) []byte {
 	}
 	encoded, next := []byte{asGaps}, 0
 	for shard := range s.All {
-		encoded, next = binary.AppendUvarint(encoded, uint64(shard-next)), shard+1
+		encoded = binary.AppendUvarint(encoded, uint64(shard-next))
+		next = shard + 1
 	}
 	if len(encoded) > 1+8*len(s) {
 		encoded = append(encoded[:0], asBitmap)

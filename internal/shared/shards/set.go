@@ -9,6 +9,9 @@ import (
 // shared, so only one that is being built may be modified.
 type Set []uint64
 
+// wordBits is the number of shards in one word of a Set.
+const wordBits = 64
+
 // SetOf returns the set of the given shards.
 func SetOf(shards ...int) (s Set) {
 	for _, shard := range shards {
@@ -19,23 +22,23 @@ func SetOf(shards ...int) (s Set) {
 
 // add modifies the set.
 func (s *Set) add(shard int) {
-	for len(*s) <= shard/64 {
+	for len(*s) <= shard/wordBits {
 		*s = append(*s, 0)
 	}
-	(*s)[shard/64] |= 1 << (shard % 64)
+	(*s)[shard/wordBits] |= 1 << (shard % wordBits)
 }
 
 // Empty reports whether the set has no shard.
 func (s Set) Empty() bool { return len(s) == 0 }
 
 // Has reports whether the set contains a shard.
-func (s Set) Has(shard int) bool { return s.word(shard/64)&(1<<(shard%64)) != 0 }
+func (s Set) Has(shard int) bool { return s.word(shard/wordBits)&(1<<(shard%wordBits)) != 0 }
 
 // All yields the shards in ascending order.
 func (s Set) All(yield func(shard int) bool) {
 	for i, word := range s {
 		for ; word != 0; word &= word - 1 {
-			if !yield(i*64 + bits.TrailingZeros64(word)) {
+			if !yield(i*wordBits + bits.TrailingZeros64(word)) {
 				return
 			}
 		}

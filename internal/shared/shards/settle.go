@@ -100,7 +100,8 @@ func (m *Machine) settle() {
 	if m.settled || m.newcomer.observes {
 		return
 	}
-	m.settled, m.round, m.askTimer = true, nil, backoff{}
+	m.settled = true
+	m.round, m.askTimer = nil, backoff{}
 }
 
 // askOne asks one other participant, each time another, whether it has settled.

@@ -16,7 +16,8 @@ const (
 	burstPortion  = 1 << 20
 	// While earlier messages wait to be sent, a member sends a portion only
 	// every slowBurstInterval, because fewer and longer messages are cheaper.
-	// Above maxOutboxSize bytes, it sends none.
+	// Above maxOutboxSize bytes, it sends none. That is eight portions, and
+	// leaves room in the outbox for the answers of comparisons.
 	slowBurstInterval = 250 * time.Millisecond
 	maxOutboxSize     = 8 << 20
 )

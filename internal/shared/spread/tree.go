@@ -46,7 +46,8 @@ func NewTree(self, zone string, receivers []Receiver) *Tree {
 // that may have a space of the audience. If that is nil, they go to all.
 func (t *Tree) Begin(changes format.Entries, audience []uint32) (msgs []format.Message) {
 	// The ranges are the zones before that of this member, its own zone before
-	// and after itself, and the zones after it.
+	// and after itself, and the zones after it. Without zones, two of them have
+	// members, so each gets half of fanOut.
 	limits := []string{"", position(t.zone, ""), position(t.zone, t.self), t.zone + "\x01", ""}
 	for i := range len(limits) - 1 {
 		members := format.Range{After: limits[i], Before: limits[i+1], Audience: audience}
