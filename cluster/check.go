@@ -16,12 +16,15 @@ import (
 
 const (
 	// errorEvery is the number of failures after which the error is announced
-	// again, because it may have changed. Its text may differ in each call.
+	// again, because it may have changed. Its text may differ in each call, and
+	// each announcement goes to all members: by default, twice a minute.
 	errorEvery = 30
 	// maxCheckError is the number of bytes of an error that are announced. All
-	// members store them.
+	// members store them, and two lines are enough to name a cause.
 	maxCheckError = 200
-	// maxHangingChecks limits the goroutines of checks that ignore their context.
+	// maxHangingChecks limits the goroutines of checks that ignore their
+	// context. At the limit, the check fails without a call. With the default
+	// timeout, only calls that hang for half a minute reach it, not slow ones.
 	maxHangingChecks = 16
 )
 
@@ -92,7 +95,7 @@ func (s *serving) keepChecking(checked func()) {
 	defer checked()
 	defer s.node.problems.Clear(diagnose.CheckFailing, "")
 	opts, ctx := &s.node.opts, s.draining
-	c := checker{check: opts.Check, interval: cmp.Or(opts.CheckInterval, time.Second), timeout: cmp.Or(opts.CheckTimeout, 2*time.Second)}
+	c := checker{check: opts.Check, interval: cmp.Or(opts.CheckInterval, defaultCheckInterval), timeout: cmp.Or(opts.CheckTimeout, defaultCheckTimeout)}
 	first, results := time.Now(), make(chan checkResult)
 	var checking sync.WaitGroup
 	defer checking.Wait()

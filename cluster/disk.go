@@ -41,7 +41,9 @@ type save struct {
 func (d *disk) init(n *Node) {
 	d.node, d.fs = n, journal.System{}
 	d.urgent, d.files = make(chan struct{}, 1), make(map[string]string)
-	d.opened, d.closing, d.closed = make(chan struct{}), make(chan struct{}), make(chan struct{})
+	d.opened = make(chan struct{})
+	d.closing = make(chan struct{})
+	d.closed = make(chan struct{})
 	d.next, d.hung = &save{done: make(chan struct{})}, make(chan struct{})
 }
 
@@ -103,7 +105,9 @@ func (d *disk) open(ctx context.Context, read func(record []byte) error) (*journ
 	}
 }
 
-func (d *disk) tombstoneTTL() time.Duration { return max(d.node.opts.TombstoneTTL, time.Minute) }
+func (d *disk) tombstoneTTL() time.Duration {
+	return max(d.node.opts.TombstoneTTL, replica.MinTombstoneTTL)
+}
 
 func (d *disk) logCopy(path string) {
 	d.node.log.Event(slog.LevelWarn, "stored data is removed, and a copy is kept", slog.String("file", path))

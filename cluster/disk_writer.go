@@ -20,12 +20,16 @@ const (
 	// written to the disk. It leaves time for the write within the second that
 	// Options.Dir promises.
 	saveDelay = 250 * time.Millisecond
-	// saveRetry is the time until the next attempt after an error.
+	// saveRetry is the time until the next attempt after an error. Changes are
+	// at risk until then, but a failing disk must not cause a busy loop.
 	saveRetry = time.Second
-	// maxSavePause is the longest time between two writes while no data changes.
-	// They record how long the cluster has been running; see package replica.
+	// maxSavePause is the longest time between two writes while no data
+	// changes. They record how long the cluster has been running, which shows
+	// after a restart whether the data is older than TombstoneTTL. So the pause
+	// is small against that, and an idle node rarely writes.
 	maxSavePause = time.Minute
-	// hangTimeout is how long a write may take before it counts as failed.
+	// hangTimeout is how long a write may take before it counts as failed. It
+	// is generous against a busy disk, on which a sync can take seconds.
 	hangTimeout = 10 * time.Second
 )
 
@@ -96,7 +100,8 @@ func (d *disk) writeFiles(folder *journal.Folder) {
 // wait waits until the next write is due. err is the error of the previous one.
 // It returns false after closeDisk.
 func (d *disk) wait(err error, compactAt time.Time) bool {
-	changed, pause := d.node.unsaved, min(maxSavePause, d.tombstoneTTL()/16, time.Until(compactAt))
+	idlePause := min(maxSavePause, d.tombstoneTTL()/16) // small also against a short TombstoneTTL
+	changed, pause := d.node.unsaved, min(idlePause, time.Until(compactAt))
 	if err != nil {
 		changed, pause = nil, saveRetry
 	}

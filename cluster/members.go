@@ -156,7 +156,9 @@ func memberChanges(before, after []Member) (changes []MemberChange) {
 	return changes
 }
 
-// maxTagBytes limits the tags of a member, which all members store.
+// maxTagBytes limits the tags of a member, which all members store. It equals
+// memberlist.MetaMaxSize, the limit of metadata, so that they can be gossiped
+// in a packet.
 const maxTagBytes = 512
 
 // SetTags replaces the tags of this node, and announces them. Keys and values

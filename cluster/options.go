@@ -115,6 +115,23 @@ type Options struct {
 	TombstoneTTL time.Duration
 }
 
+// The defaults of Options.
+const (
+	// With these two, work leaves a member whose check fails after a few
+	// seconds, about as soon as it leaves one that has failed.
+	defaultCheckInterval = time.Second
+	defaultCheckTimeout  = 2 * time.Second
+	// defaultLeaveTimeout allows for several lost messages, and is well within
+	// the 30 seconds after which Kubernetes kills a process that it stops.
+	defaultLeaveTimeout = 5 * time.Second
+	// defaultMaxBytes holds some 300,000 small entries. Each member needs that
+	// memory, and a new one has to fetch all of it.
+	defaultMaxBytes = 64 << 20
+	// defaultTombstoneTTL lets a member return after an outage of a night.
+	// Deleted keys take memory for as long.
+	defaultTombstoneTTL = 24 * time.Hour
+)
+
 // minBytes is the minimum of Options.MaxBytes: smaller values are probably
 // numbers of megabytes.
 const minBytes = 4096
@@ -137,12 +154,12 @@ func (o *Options) check() error {
 
 func (o *Options) setDefaults() {
 	if o.LeaveTimeout <= 0 {
-		o.LeaveTimeout = 5 * time.Second
+		o.LeaveTimeout = defaultLeaveTimeout
 	}
 	if o.MaxBytes <= 0 {
-		o.MaxBytes = 64 << 20
+		o.MaxBytes = defaultMaxBytes
 	}
 	if o.TombstoneTTL <= 0 {
-		o.TombstoneTTL = 24 * time.Hour
+		o.TombstoneTTL = defaultTombstoneTTL
 	}
 }

@@ -14,7 +14,8 @@ const (
 	// one member, which is enough for the longest response to a message.
 	minOutbox = 32 << 20
 	// minDelay is the time in the outbox from which the ages of entries are
-	// corrected, which needs a copy of the message.
+	// corrected, which needs a copy of the message. A shorter wait matters no
+	// more than the time in transit, which is not corrected either.
 	minDelay = 50 * time.Millisecond
 )
 
@@ -41,7 +42,10 @@ type waitingMessage struct {
 }
 
 // size returns the memory of the message in bytes.
-func (m waitingMessage) size() int64 { return int64(cap(m.Msg)) + 100 }
+func (m waitingMessage) size() int64 {
+	const overhead = 100 // the struct itself, rounded up
+	return int64(cap(m.Msg)) + overhead
+}
 
 // delayed returns the message as it must be sent now.
 func (m waitingMessage) delayed() replica.Message {
@@ -53,7 +57,8 @@ func (m waitingMessage) delayed() replica.Message {
 
 func (o *outbox) init(n *Node) {
 	o.node, o.waiting = n, make(map[string]*queue)
-	o.limit = max(minOutbox, 2*min(int64(n.opts.MaxBytes), 1<<40))
+	const maxCounted = 1 << 40 // so that twice a MaxBytes of math.MaxInt does not overflow
+	o.limit = max(minOutbox, 2*min(int64(n.opts.MaxBytes), maxCounted))
 }
 
 // add queues a message, and starts the goroutine that sends it if none is
@@ -73,7 +78,8 @@ func (o *outbox) add(msg replica.Message) {
 		}
 		o.waiting[msg.To] = b
 	}
-	b.msgs, b.size = append(b.msgs, m), b.size+m.size()
+	b.msgs = append(b.msgs, m)
+	b.size += m.size()
 	o.size.Add(m.size())
 }
 

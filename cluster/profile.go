@@ -18,7 +18,7 @@ type profile struct {
 	Tags       map[string]string `json:"t,omitempty"`
 	Shards     map[string]offer  `json:"h,omitempty"` // by name
 	Process    uint64            `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
-	First      bool              `json:"f,omitempty"` // it has found no other member in Start; see lookout
+	First      bool              `json:"f,omitempty"` // it has found no other member in Start, so it may be a seed that has restarted
 
 	isOld bool // the member announces no profile, so this one is derived
 }

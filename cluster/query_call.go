@@ -128,7 +128,8 @@ func (n *Node) call(ctx context.Context, member, query string, request []byte) (
 // awaitProcess returns the process of another member. One that has just joined
 // needs a moment to announce it, so awaitProcess waits up to replica.JoinDelay.
 func (n *Node) awaitProcess(ctx context.Context, name string) (uint64, error) {
-	for begun := time.Now(); ; time.Sleep(replica.JoinDelay / 50) {
+	const pause = replica.JoinDelay / 50 // adds little to the time that gossip needs
+	for begun := time.Now(); ; time.Sleep(pause) {
 		process, err := n.processOf(name)
 		if !errors.Is(err, rpc.ErrNoHandler) || time.Since(begun) >= replica.JoinDelay || ctx.Err() != nil {
 			return process, err

@@ -21,8 +21,10 @@ const (
 	// Options.Rejoin, one in each line.
 	membersFile = "members"
 	// maxStoredMembers limits the addresses that a node tries after a restart.
+	// One that answers is enough, and each that is gone costs an attempt.
 	maxStoredMembers = 64
 	// storeMembersPause is the shortest time between two writes of membersFile.
+	// Many members that join at once then cause few writes.
 	storeMembersPause = time.Second
 )
 

@@ -48,7 +48,9 @@ func (s *serving) init(n *Node) {
 	s.seeds.init(n)
 	s.lookout.node = n
 	s.announce(func(p *profile) {
-		p.Version, p.Status, p.Tags = profileVersion, uint8(Starting), maps.Clone(n.opts.Tags)
+		p.Version = profileVersion
+		p.Tags = maps.Clone(n.opts.Tags)
+		p.Status = uint8(Starting)
 		if n.opts.Visitor {
 			p.Status = uint8(Visiting)
 		}

@@ -53,7 +53,7 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 }
 
 // maxOpenShards limits the calls of OpenShards, because all members store the
-// names.
+// names. A program has one name for each kind of work, so it needs only a few.
 const maxOpenShards = 32
 
 // leaseIntervals is the default of a lease, in probe intervals. It is about the

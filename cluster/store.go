@@ -178,7 +178,7 @@ func (n *Node) untilTick() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tickAt, _ = n.store.Next()
-	return max(time.Millisecond, n.tickAt-n.clock.now().Now)
+	return max(time.Millisecond, n.tickAt-n.clock.now().Now) // a time in the past must not cause a busy loop
 }
 
 // drop counts something that was discarded. Stats of the Memberlist, the status

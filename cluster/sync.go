@@ -99,8 +99,9 @@ func (n *Node) release(ticket *replica.Ticket) {
 	n.store.Release(ticket)
 }
 
-// flushTimeout is how long Close waits for what it does not promise: that another
-// member confirms the data of third members, and that all queues are empty.
+// flushTimeout is how long Close waits for what it does not promise: that
+// another member confirms the data of third members, and that all queues are
+// empty. It is enough for a few round trips, and hardly delays a shutdown.
 const flushTimeout = time.Second
 
 // handOver passes the data of a closing node to another member. It returns an
@@ -148,7 +149,7 @@ func (n *Node) awaitTicket(ticket *replica.Ticket, progress func() uint64, timeo
 // flush waits until nothing waits to be sent, but at most for flushTimeout.
 func (n *Node) flush() {
 	for begun := time.Now(); n.sending() && time.Since(begun) < flushTimeout; {
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(flushTimeout / 100) // no event tells that the queues are empty
 	}
 }
 
