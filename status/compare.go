@@ -16,9 +16,11 @@ import (
 
 const (
 	// maxAsked is the maximum number of members that are asked for their list.
-	// If there are more, a random selection is asked.
+	// If there are more, a random selection is asked. Each sends its whole
+	// list, and a sample of this size shows any large group that disagrees.
 	maxAsked = 100
-	// askedAtOnce is the maximum number that are asked at the same time.
+	// askedAtOnce is the maximum number that are asked at the same time. It
+	// bounds the connections, and the lists that are decoded at once.
 	askedAtOnce = 20
 	// askTimeout is how long a member may take to answer. So all of them together
 	// take 5 s at most.

@@ -39,8 +39,9 @@ type labels struct {
 	Zone string            `json:"zone,omitempty"`
 }
 
-// unstable is how long a member that has become alive may be suspected again for
-// the same cause.
+// unstable is how long a member that has become alive may be suspected again
+// for the same cause. It is about ten probes in a LAN, so a lasting cause shows
+// again within it.
 const unstable = 10 * time.Second
 
 // memberTable reads the members of a node. It remembers their labels, so that the
@@ -56,7 +57,8 @@ type memberTable struct {
 func (t *memberTable) read() (all []member) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	self, node, current := t.list.LocalNode().Name, cluster.NodeOf(t.list), make(map[string]labels)
+	self, node := t.list.LocalNode().Name, cluster.NodeOf(t.list)
+	current := make(map[string]labels)
 	for _, row := range t.list.MemberTable() {
 		m := newMember(&row, node)
 		m.Self = m.Name == self
@@ -90,7 +92,8 @@ func newMember(row *memberlist.MemberStatus, node *cluster.Node) member {
 	}
 	if node != nil {
 		own, _ := node.Member(m.Name)
-		m.Status, m.Check, m.Tags, m.Zone = own.Status, own.CheckError, own.Tags, cmp.Or(m.Zone, own.Zone)
+		m.Status, m.Check = own.Status, own.CheckError
+		m.Tags, m.Zone = own.Tags, cmp.Or(m.Zone, own.Zone)
 		if own.Status == 0 {
 			m.Tags = node.LastTags(m.Name)
 		}

@@ -7,6 +7,8 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
+// The plots show the last hour, with few enough points to send all of them in
+// each response. page.js assumes this period.
 const (
 	samplePeriod = 10 * time.Second
 	maxSamples   = 360 // the samples of an hour

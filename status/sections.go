@@ -21,7 +21,8 @@ type Section struct {
 	Rows func() any
 }
 
-// sectionTimeout is how long the page waits for Section.Rows.
+// sectionTimeout is how long the page waits for Section.Rows. A function that
+// hangs must not keep a person from seeing the rest.
 const sectionTimeout = time.Second
 
 // sectionRows is the current content of a Section.
@@ -129,7 +130,8 @@ func (s *Section) read() (result sectionRows) {
 }
 
 // maxDepth is the number of levels at which encodable replaces values. It is
-// limited because pointers may form a cycle.
+// limited because pointers may form a cycle. Rows that people read are far less
+// deep.
 const maxDepth = 8
 
 // encodable returns a value that JSON can represent. It replaces the parts of v

@@ -8,9 +8,12 @@ import (
 )
 
 const (
-	// maxEntries is the maximum number of entries of each map on the page.
+	// maxEntries is the maximum number of entries of each map on the page. A
+	// map may have hundreds of thousands, and each update of the page sends
+	// them.
 	maxEntries = 100
-	// maxValue is the maximum number of characters of a value on the page.
+	// maxValue is the maximum number of characters of a value on the page. It
+	// is one line, of a value that may have 1 MiB.
 	maxValue = 80
 )
 

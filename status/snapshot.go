@@ -13,7 +13,8 @@ import (
 	"github.com/memberlist/memberlist/internal/text"
 )
 
-// shownEntries is the maximum number of history entries on the page.
+// shownEntries is the maximum number of history entries on the page. Each
+// update of the page sends them, and people read only the latest.
 const shownEntries = 200
 
 // snapshot is the data of the page at one time. Durations are in microseconds.

@@ -36,7 +36,8 @@ type handler struct {
 }
 
 // maxExamined is the maximum number of members whose cause of failure is being
-// looked for. Each one causes a TCP connection.
+// looked for. Each one causes a TCP connection. If hundreds fail at once, they
+// usually share a cause, and the others follow in later snapshots.
 const maxExamined = 16
 
 // Handler returns a handler that serves, below the path at which it is mounted:

@@ -34,7 +34,7 @@ func (p *plan) check() error {
 
 // checkRuns checks the number of runs and nodes, and the durations.
 func (p *plan) checkRuns(e *settingErrors) {
-	e.addIf(p.nodes < 1 || p.nodes > 1<<16, "-n is %d: must be between 1 and %d", p.nodes, 1<<16)
+	e.addIf(p.nodes < 1 || p.nodes > maxNodes, "-n is %d: must be between 1 and %d", p.nodes, maxNodes)
 	e.addIf(p.seeds < 1, "-seeds is %d: must be at least 1", p.seeds)
 	e.addIf(p.parallel < 1, "-parallel is %d: must be at least 1", p.parallel)
 	e.addIf(p.duration < minInterval, "-for is %v: must be at least %v", p.duration, minInterval)
@@ -92,6 +92,10 @@ func (p *plan) checkSettings(e *settingErrors) {
 	e.addIf(set.SuspicionMult < 1 || set.SuspicionMaxTimeoutMult < 1, "-suspicion-mult and -suspicion-max must be at least 1")
 	e.addIf(set.PacketSize < minPacket || set.PacketSize > maxPacket, "-packet-size is %d: must be between %d and %d", set.PacketSize, minPacket, maxPacket)
 }
+
+// maxNodes is the maximum of -n. Each node lists all others, so the memory of a
+// larger cluster exceeds that of any usual computer.
+const maxNodes = 1 << 16
 
 // Limits of -packet-size, in bytes.
 const (

@@ -134,6 +134,7 @@ func withPlaceholder(description, name string) string {
 }
 
 // defaultDown is the default of -down in scenarios without their own default.
+// In a LAN, the others have usually declared the member dead by then.
 const defaultDown = 20 * time.Second
 
 // apply stores the defaults of the profile and the scenario in the plan. Then

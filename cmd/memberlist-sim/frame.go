@@ -15,7 +15,8 @@ type frame struct {
 	Most   float64  // maximum of all nodes: bytes sent per second since the previous frame
 }
 
-// framesPerRun is the number of frames per run.
+// framesPerRun is the number of frames per run. A plot then has one for about
+// three pixels.
 const framesPerRun = 240
 
 // takeFrames schedules the snapshots for the plots, at regular intervals.

@@ -53,9 +53,10 @@ func (p *plan) createFiles() error {
 	}
 	if p.html != "" {
 		f, err := os.OpenFile(p.html, os.O_CREATE|os.O_WRONLY, 0o644)
-		if errs = append(errs, err); err == nil {
-			errs = append(errs, f.Close())
+		if err == nil {
+			err = f.Close()
 		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
@@ -134,7 +135,8 @@ func (r *report) memberCountPlot(frames []frame) plot {
 }
 
 // maxLines is the approximate maximum number of different member counts that a
-// plot shows. It limits the size of the plot.
+// plot shows. It limits the size of the plot. More lines would merge at its
+// height.
 const maxLines = 100
 
 // binSize returns how many successive member counts are drawn as one line. For
@@ -198,7 +200,7 @@ func (r *report) delayPlots() (list []plot) {
 }
 
 // numQuantiles is the number of intervals into which a plotted distribution is
-// divided.
+// divided. Each is then about one pixel high.
 const numQuantiles = 200
 
 // quantiles returns the quantiles 0, 1/200, 2/200 and so on up to 1.

@@ -41,7 +41,8 @@ type stroke struct {
 	fraction float64 // fraction of the nodes that have the value y
 }
 
-// Dimensions of a plot and its margins.
+// Dimensions of a plot and its margins, in pixels. The margins hold the texts
+// around it.
 const (
 	plotWidth, plotHeight = 760, 340
 	left, right           = 70, 14

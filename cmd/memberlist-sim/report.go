@@ -67,7 +67,8 @@ func (r *report) countersTable(runs []*result, titleSuffix string) table {
 		sum, minimum, maximum := 0.0, math.Inf(1), math.Inf(-1)
 		for _, x := range runs {
 			v := float64(counter(&x.counters)) / divisor
-			sum, minimum, maximum = sum+v, min(minimum, v), max(maximum, v)
+			sum += v
+			minimum, maximum = min(minimum, v), max(maximum, v)
 		}
 		t.rows = append(t.rows, []string{name, formatNumber(sum / float64(len(runs))), formatNumber(minimum), formatNumber(maximum)})
 	}

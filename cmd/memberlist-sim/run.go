@@ -84,7 +84,8 @@ type progress struct {
 	running    map[int]string // for each current run, its seed and its simulated time
 }
 
-// progressInterval is the minimum time between two progress messages.
+// progressInterval is the minimum time between two progress messages. Short
+// simulations print none, and long ones do not flood the terminal.
 const progressInterval = 5 * time.Second
 
 func newProgress(w io.Writer, runs int) *progress {

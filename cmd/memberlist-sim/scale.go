@@ -19,15 +19,20 @@ import (
 // so all events happen to the same cluster, one after the other.
 
 const (
-	// scaleLimit is the time after which an event counts as failed.
+	// scaleLimit is the time after which an event counts as failed. It only
+	// ends a run that is stuck: events are expected to take seconds.
 	scaleLimit = 5 * time.Minute
-	// scaleStep is the resolution of the measured times.
+	// scaleStep is the resolution of the measured times. Each step checks all
+	// nodes, so a finer one slows the run.
 	scaleStep = 10 * time.Millisecond
-	// idleTime is how long the traffic of the idle cluster is measured.
+	// idleTime is how long the traffic of the idle cluster is measured. Each
+	// member probes ten times in it.
 	idleTime = 10 * time.Second
-	// scaleSeeds is the number of seeds. Each member joins one of them.
+	// scaleSeeds is the number of seeds. Each member joins one of them. A
+	// deployment has a few, whatever its size.
 	scaleSeeds = 5
-	// smallCluster is the size that the large cluster is compared with.
+	// smallCluster is the size that the large cluster is compared with. It is
+	// the default size of the scenarios.
 	smallCluster = 100
 )
 

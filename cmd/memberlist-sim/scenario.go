@@ -189,7 +189,8 @@ func (t *trial) crashAndRestart(n *sim.Node, meta string) {
 	})
 }
 
-// rejoinPause is the time between a failed attempt to join and the next one.
+// rejoinPause is the time between a failed attempt to join and the next one. It
+// stands for the retry loop of an application.
 const rejoinPause = 2 * time.Second
 
 // join makes node n join a random other node. If that fails, n tries again

@@ -7,7 +7,7 @@ import (
 )
 
 // leaveTimeout is the maximum time between the leave message of a node and the
-// end of its process.
+// end of its process. It is the default of cluster.Options.LeaveTimeout.
 const leaveTimeout = 5 * time.Second
 
 // leave makes members leave, one per second. At the same time other members

@@ -10,11 +10,12 @@ import (
 
 // maxUpdates limits how often a member increments its incarnation number before
 // it is restarted: fewer than maxUpdates times. The restarted process has lost
-// this number, and begins with a low one again.
+// this number, and begins with a low one again. A few are enough for the
+// numbers of the members to differ.
 const maxUpdates = 5
 
 // checkInterval is the interval at which watchMissingMembers checks the member
-// lists.
+// lists. Each check visits all lists, and the result is in seconds.
 const checkInterval = 100 * time.Millisecond
 
 // reboot crashes and restarts -victims members, one after another. The number

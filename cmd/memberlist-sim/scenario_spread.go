@@ -111,9 +111,9 @@ func (t *trial) measureQueues(r *result) {
 }
 
 const (
-	messageInterval      = 3 * time.Second  // between two messages
-	messageCheckInterval = time.Millisecond // between two checks of which nodes have received a message
-	messageSize          = 100              // bytes
+	messageInterval      = 3 * time.Second  // between two messages, so that each usually spreads alone
+	messageCheckInterval = time.Millisecond // between two checks of who has a message: the resolution of the result
+	messageSize          = 100              // bytes; fits into any packet beside other messages
 )
 
 // messages broadcasts application messages while members change their metadata.

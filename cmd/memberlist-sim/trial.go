@@ -71,7 +71,8 @@ type counters struct {
 }
 
 // maxStartup is the maximum simulated time until all nodes know each other. If
-// they need longer, the run fails.
+// they need longer, the run fails. It is generous against a usual start, which
+// takes seconds.
 const maxStartup = 10 * time.Minute
 
 // start creates the simulation of a run. Unless the scenario itself starts the

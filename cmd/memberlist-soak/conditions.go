@@ -26,7 +26,8 @@ type conditions struct {
 func (c *conditions) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.loss, c.duplicate, c.breaks, c.separated, c.blocked = 0, 0, 0, nil, nil
+	c.loss, c.duplicate, c.breaks = 0, 0, 0
+	c.separated, c.blocked = nil, nil
 }
 
 // change calls modify, which may write to all fields.

@@ -57,7 +57,8 @@ func (s *soak) injectFaults(ctx context.Context, duration time.Duration) {
 	for end := time.Now().Add(duration); time.Now().Before(end) && ctx.Err() == nil; {
 		pick := s.rand.IntN(totalWeight)
 		for _, a := range actions {
-			if pick -= a.weight; pick < 0 {
+			pick -= a.weight
+			if pick < 0 {
 				s.actionCounts[a.name]++
 				a.do(s, ctx)
 				break

@@ -52,7 +52,7 @@ type options struct {
 func main() {
 	log.SetFlags(0)
 	opts := options{total: time.Minute, faults: 20 * time.Second, limit: 2 * time.Minute}
-	opts.measure = tcpTimeout + 2*time.Second // see soak.measure
+	opts.measure = tcpTimeout + 2*time.Second // outlasts the connections that faults have left open
 	flag.Var((*text.DurationFlag)(&opts.total), "for", "total `duration`")
 	flag.Var((*text.DurationFlag)(&opts.faults), "faults", "`duration` of the faults in each round")
 	flag.Var((*text.DurationFlag)(&opts.faults), "trouble", "the former name of -faults")

@@ -17,7 +17,8 @@ type round struct {
 	descriptors int           // number of open file descriptors
 }
 
-// samples is the number of measurements per round.
+// samples is the number of measurements per round. The lowest one counts, so
+// several are needed to find a quiet moment.
 const samples = 8
 
 // measure measures the resource usage of the process at the end of a round and
@@ -86,7 +87,7 @@ func (s *soak) checkGrowth() {
 	third := max(1, len(s.rounds)/3)
 	for _, resource := range []struct {
 		name    string
-		allowed float64 // allowed growth, in addition to 10 %
+		allowed float64 // growth that is noise, in addition to 10 %; a leak exceeds it in a long run
 		value   func(round) float64
 	}{
 		{"bytes of heap", 4e6 + float64(lateBytes*s.opts.nodes/third), func(r round) float64 { return float64(r.heap) }},

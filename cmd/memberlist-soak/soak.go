@@ -20,7 +20,8 @@ import (
 // port is the port of all nodes. Each node has its own address.
 const port = 7946
 
-// tcpTimeout is the TCPTimeout of all nodes.
+// tcpTimeout is the TCPTimeout of all nodes. It outlasts a blocked write or
+// application, and each round waits for it before it measures.
 const tcpTimeout = 5 * time.Second
 
 // soak is the state of the test. One goroutine starts and stops all nodes and

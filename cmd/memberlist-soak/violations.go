@@ -13,7 +13,8 @@ type violations struct {
 	dropped int // number of violations that were not stored
 }
 
-// maxStored is the maximum number of violations that are stored.
+// maxStored is the maximum number of violations that are stored. One fault can
+// cause thousands, and the first ones show it.
 const maxStored = 100
 
 // add records a violation.

@@ -24,7 +24,8 @@ const (
 	// than a round trip between continents, but the list appears soon.
 	pingWait = time.Second
 	// maxExamined is the maximum number of members whose cause is looked for.
-	// Each of them sends its whole table.
+	// Each of them sends its whole table. If more have failed, they usually
+	// share a cause.
 	maxExamined = 16
 )
 

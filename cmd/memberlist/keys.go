@@ -23,7 +23,8 @@ import (
 // cluster.KeyChange.
 const rotate cluster.KeyChange = "rotate"
 
-// rotationSteps is the usual number of times that RotateKey asks each member.
+// rotationSteps is the usual number of times that RotateKey asks each member:
+// to install the key, to use it, and to remove the previous one.
 const rotationSteps = 3
 
 // keyChange is what the arguments of the command keys ask for.

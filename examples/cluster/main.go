@@ -50,9 +50,11 @@ import (
 )
 
 const (
-	// updateInterval is the time between two updates of the table.
+	// updateInterval is the time between two updates of the table. It looks
+	// immediate.
 	updateInterval = 50 * time.Millisecond
-	// progressInterval is the maximum time without a line of output.
+	// progressInterval is the maximum time without a line of output. After a
+	// longer silence, the program would seem to hang.
 	progressInterval = 5 * time.Second
 )
 
@@ -141,7 +143,8 @@ type event struct {
 	Text string  `json:"text"`
 }
 
-// maxEvents is the maximum number of events that the page shows.
+// maxEvents is the maximum number of events that the page shows. Older ones are
+// dropped, so that a long run does not grow.
 const maxEvents = 200
 
 // run starts the nodes. It then executes the script and the commands of the

@@ -24,7 +24,8 @@ const (
 	left    status = "left"
 )
 
-// leaveTimeout is the timeout for handing the shards over, and again for the leave.
+// leaveTimeout is the timeout for handing the shards over, and again for the
+// leave. It is short, because somebody watches a node that may be cut off.
 const leaveTimeout = 2 * time.Second
 
 // colorKey is the key of the value that the nodes share: one of palette.

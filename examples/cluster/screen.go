@@ -14,7 +14,8 @@ type screen struct {
 	events []string // the latest ones
 }
 
-// maxShown is the maximum number of events below the table.
+// maxShown is the maximum number of events below the table. They leave room for
+// the table in a usual terminal.
 const maxShown = 15
 
 // colors are the ANSI color codes of the states.

@@ -28,7 +28,8 @@ type verb struct {
 	maxNodes int
 }
 
-// anyNumber is the value of verb.maxNodes for commands without a limit.
+// anyNumber is the value of verb.maxNodes for commands without a limit. Nobody
+// types that many.
 const anyNumber = 1000
 
 // verbs contains all commands.

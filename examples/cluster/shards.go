@@ -7,6 +7,7 @@ import (
 )
 
 // numShards is the number of shards that the nodes divide among themselves.
+// Each of five nodes gets a few, and all fit on the screen.
 const numShards = 16
 
 // placement has the names of the nodes on which each shard runs.

@@ -19,7 +19,7 @@ type packet struct {
 	Number int    `json:"number"` // counts the packets of all nodes, from 1
 	From   string `json:"from"`   // the address of the sender
 	To     string `json:"to"`     // the address of the receiver
-	Kind   string `json:"kind"`   // see kindOf
+	Kind   string `json:"kind"`   // what the packet is for, as the page draws it
 }
 
 // traffic records the latest packets. It is safe for concurrent use.

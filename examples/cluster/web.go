@@ -68,7 +68,8 @@ func (w *web) serveCommand(out http.ResponseWriter, r *http.Request) {
 		http.Error(out, "commands are accepted only if the page was opened by an IP address or as localhost", http.StatusForbidden)
 		return
 	}
-	text, err := io.ReadAll(io.LimitReader(r.Body, 1000))
+	const maxCommand = 1000 // bytes; a command has a few words
+	text, err := io.ReadAll(io.LimitReader(r.Body, maxCommand))
 	if err != nil {
 		return
 	}
