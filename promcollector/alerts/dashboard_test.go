@@ -14,26 +14,56 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 )
 
-// dashboardQueries returns the queries of all panels, with values for the
-// variables. The format is the "Dashboard JSON model" of Grafana. top has those of
-// the single numbers in the top row.
-func dashboardQueries(t *testing.T) (queries, top []string) {
-	var dashboard struct {
-		Panels []struct {
-			Type, Title string
-			Targets     []struct {
-				Expr    string
-				Instant bool
+// panel is a panel in the "Dashboard JSON model" of Grafana.
+type panel struct {
+	Type, Title string
+	Targets     []struct {
+		Expr    string
+		Instant bool
+	}
+	FieldConfig struct {
+		Defaults struct {
+			Mappings []struct {
+				Options struct {
+					Match  string
+					Result struct{ Color string }
+				}
 			}
+			Thresholds struct{ Steps []struct{ Color string } }
 		}
 	}
+}
+
+func readPanels(t *testing.T) []panel {
+	var dashboard struct{ Panels []panel }
 	text, err := os.ReadFile("dashboard.json")
 	if err := errors.Join(err, json.Unmarshal(text, &dashboard)); err != nil {
 		t.Fatal(err)
 	}
+	return dashboard.Panels
+}
+
+// emptyColor returns the color of a single number whose query has no result.
+// Without a mapping for null, Grafana uses that of the lowest threshold.
+func (p panel) emptyColor() string {
+	defaults := p.FieldConfig.Defaults
+	for _, mapping := range defaults.Mappings {
+		if strings.HasPrefix(mapping.Options.Match, "null") {
+			return mapping.Options.Result.Color
+		}
+	}
+	if len(defaults.Thresholds.Steps) == 0 {
+		return "green"
+	}
+	return defaults.Thresholds.Steps[0].Color
+}
+
+// dashboardQueries returns the queries of all panels, with values for the
+// variables. top has those of the single numbers in the top row.
+func dashboardQueries(t *testing.T) (queries, top []string) {
 	variables := strings.NewReplacer("$job", "shop", "$instance", ".*", "$__rate_interval", "2m")
 	fallback := regexp.MustCompile(` or (vector\(0\)|0 \* .*)$`) // it would hide a wrong query
-	for _, panel := range dashboard.Panels {
+	for _, panel := range readPanels(t) {
 		if len(panel.Targets) == 0 && panel.Type != "row" {
 			t.Errorf("the panel %q has no query", panel.Title)
 		}
@@ -73,6 +103,14 @@ func TestDashboardAfterTotalOutage(t *testing.T) {
 		j.kill("a")
 		j.run(10 * time.Minute)
 	}).verify(some, none)
+}
+
+func TestDashboardIsRedWithoutData(t *testing.T) {
+	for _, panel := range readPanels(t) {
+		if color := panel.emptyColor(); panel.Type == "stat" && color != "red" {
+			t.Errorf("the panel %q is %s when no node runs", panel.Title, color)
+		}
+	}
 }
 
 // Each query has a result for a cluster in which everything happens.
