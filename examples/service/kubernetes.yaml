@@ -79,8 +79,8 @@ spec:
             - name: NAMESPACE
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
-            # After "memberlist keys" has changed the key, put the new one into the
-            # secret: a pod reads it when it starts.
+            # A pod reads the secret when it starts. To replace the key, follow
+            # docs/deploy.md.
             - name: GOSSIP_KEY
               valueFrom:
                 secretKeyRef: {name: cache-gossip, key: key}

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -198,6 +199,45 @@ func TestDockerfile(t *testing.T) {
 	if got, want := find("Dockerfile", `^USER (\d+)`), find("kubernetes.yaml", `runAsUser: (\d+)`); got != want {
 		t.Errorf("the image has the user %s, and the pod %s", got, want)
 	}
+}
+
+// The manual creates key files in the folder from which the image is built.
+func TestKeysStayOutOfImageAndRepository(t *testing.T) {
+	for file, pattern := range map[string]string{"Dockerfile.dockerignore": "**/*.key", "../../.gitignore": "*.key"} {
+		text, err := os.ReadFile(file)
+		if !slices.Contains(strings.Fields(string(text)), pattern) {
+			t.Errorf("%s does not exclude %s: %v", file, pattern, err)
+		}
+	}
+}
+
+// While docs/deploy.md replaces the key, pods with the secret of one step run
+// beside pods with that of the next one.
+func TestKeyIsReplacedByUpdates(t *testing.T) {
+	const oldKey, newKey = "MDEyMzQ1Njc4OWFiY2RlZg==\n", "ZmVkY2JhOTg3NjU0MzIxMA==\n"
+	secrets := []string{oldKey, oldKey + newKey, newKey + oldKey, newKey}
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		var previous *memberlist.Memberlist
+		for step, secret := range secrets {
+			s := settings{conf: network.Config(fmt.Sprint("step-", step))}
+			if err := s.setKeys(secret); err != nil {
+				t.Fatal(err)
+			}
+			list, err := memberlist.Create(s.conf)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer list.Shutdown()
+			if previous != nil {
+				if _, err := list.Join([]string{previous.LocalNode().Address()}); err != nil {
+					t.Errorf("step %d: %v", step, err)
+				}
+				previous.Shutdown()
+			}
+			previous = list
+		}
+	})
 }
 
 func TestKeyFromEnvironment(t *testing.T) {
