@@ -121,14 +121,16 @@ func TestLateRun(t *testing.T) {
 func TestCrashLoopWithVoters(t *testing.T) {
 	for name, tc := range map[string]struct {
 		unhealthy bool
-		limit     time.Duration // for a drain
+		usual     time.Duration // for nine of ten drains
+		limit     time.Duration // for each drain
 	}{
-		"it gets no shards": {true, time.Second},
+		"it gets no shards": {true, time.Second, time.Second},
 		// Voters wait for two leases whenever it may have started some. Now and
 		// then, it does so and crashes again before the others have asked.
-		"it gets shards": {false, 35 * time.Second},
+		"it gets shards": {false, 12 * time.Second, 35 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
+			var slow uint64
 			for seed := range seeds() {
 				w := newWorld(seed, 64)
 				w.voters = []string{"n0", "n1", "n2"}
@@ -142,10 +144,18 @@ func TestCrashLoopWithVoters(t *testing.T) {
 				w.sleep(10*time.Second + w.upTo(20*time.Second))
 				drainer := w.byName["n4"]
 				w.drain(drainer, nil)
-				w.sleep(tc.limit)
+				w.sleep(tc.usual)
+				if len(drainer.jobs) > 0 {
+					slow++
+				}
+				w.sleep(tc.limit - tc.usual)
 				if len(drainer.jobs) > 0 || w.overlaps > 0 || tc.unhealthy && slices.Contains(w.running, 0) {
 					t.Fatalf("seed %d: %d shards have not moved, %d ran twice, and they run %v times", seed, len(drainer.jobs), w.overlaps, w.running)
 				}
+			}
+			t.Logf("%d of %d drains take longer than %v", slow, seeds(), tc.usual)
+			if slow > seeds()/10 {
+				t.Error("want at most one of ten")
 			}
 		})
 	}
