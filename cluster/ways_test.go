@@ -68,6 +68,19 @@ func (c *testCluster) medianTimeToAll(maps []*Map[string], size int) time.Durati
 	return times[len(times)/2]
 }
 
+// A change is gossiped at once: it waits neither for GossipInterval nor for a
+// comparison.
+func TestPutSpreadsInMilliseconds(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		c.startWith(30, asUsual)
+		c.net.SetAll(memberlisttest.Conditions{Latency: 250 * time.Microsecond})
+		median := c.medianTimeToAll(openTexts(c.nodes), 10)
+		if median > 60*time.Millisecond { // usually 25 ms; 100 ms if the first round of gossip waits for its timer
+			t.Errorf("a change reaches all of 30 members after %v", median)
+		}
+	})
+}
+
 // Members that do not have a map gossip its changes nevertheless.
 func TestMapOfFewMembers(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {
