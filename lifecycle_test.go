@@ -639,13 +639,9 @@ func TestMembersAreNotModified(t *testing.T) {
 // Several goroutines make random calls on three nodes, and delegates call
 // methods, too. synctest reports deadlocks and leaked goroutines.
 func TestRandomCalls(t *testing.T) {
-	first := longtest.Seed(t)
-	for round := range longtest.Pick(3, 30) {
-		seed := first + uint64(round)
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T, env *Env) { makeRandomCalls(t, env, seed) })
-		})
-	}
+	longtest.ForEachSeed(t, longtest.Pick(3, 30), func(t *testing.T, seed uint64) {
+		InVirtualTime(t, func(t *testing.T, env *Env) { makeRandomCalls(t, env, seed) })
+	})
 }
 
 // makeRandomCalls runs one round of TestRandomCalls. The seed determines the

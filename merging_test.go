@@ -1,6 +1,7 @@
 package memberlist_test
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -21,39 +22,22 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-var (
-	mergingRuns = flag.Int("merging.runs", 0, "number of random histories of TestRandomClustersStaySeparate and TestRandomPartsMerge; 0: 2, or 150 in long tests")
-	mergingSeed = flag.Uint64("merging.seed", 0, "seed of the first of these histories; 0: random")
-)
+var mergingRuns = flag.Int("merging.runs", 0, "number of random histories of TestRandomClustersStaySeparate and TestRandomPartsMerge; 0: 2, or 150 in long tests")
 
-// histories calls f with the seed of each random history, in virtual time.
+// histories calls f with the world of each random history, in virtual time.
 func histories(t *testing.T, f func(t *testing.T, w *world)) {
-	runs, first := *mergingRuns, *mergingSeed
-	if runs == 0 {
-		runs = longtest.Pick(2, 150)
-	}
-	if first == 0 {
-		first = 1 + rand.Uint64N(1e9)
-	}
 	_, _ = net.LookupHost("localhost") // package net then creates its channels outside of the synctest bubbles
-	failed := 0
-	for seed := first; seed < first+uint64(runs) && failed < 5; seed++ {
-		ok := t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := &world{
-					Network: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed)), t: t,
-					Rand: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), running: make(map[string]*process),
-				}
-				w.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Jitter: time.Millisecond})
-				defer w.stopAll()
-				f(t, w)
-			})
+	longtest.ForEachSeed(t, cmp.Or(*mergingRuns, longtest.Pick(2, 150)), func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			w := &world{
+				Network: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed)), t: t,
+				Rand: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), running: make(map[string]*process),
+			}
+			w.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Jitter: time.Millisecond})
+			defer w.stopAll()
+			f(t, w)
 		})
-		if !ok {
-			failed++
-			t.Logf("to repeat it: go test -run '%s' -merging.runs 1 -merging.seed %d", t.Name(), seed)
-		}
-	}
+	})
 }
 
 // world is a network with the processes of one or two clusters.

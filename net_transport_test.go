@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -19,6 +18,7 @@ import (
 
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/packet"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
 	"go.uber.org/goleak"
 )
@@ -554,6 +554,7 @@ func TestSystemErrors(t *testing.T) {
 		t.Run(desc, func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T, env *Env) {
 				sink, log := InmemSink(t), &LogRecorder{}
+				random := longtest.Rand(t)
 				var addrOfE atomic.Value // "" until all nodes have joined; no packet fails before that
 				addrOfE.Store("")
 				nodes := env.Cluster(5, func(c *Config) {
@@ -563,7 +564,7 @@ func TestSystemErrors(t *testing.T) {
 					log.Install(c)
 					Intercept(&Interceptor{Write: func(_ []byte, to Address) error {
 						e := addrOfE.Load()
-						if e == "" || test.onlyE && to.Addr != e || rand.IntN(test.every) > 0 {
+						if e == "" || test.onlyE && to.Addr != e || random.IntN(test.every) > 0 {
 							return nil
 						}
 						return fmt.Errorf("sendto: %w", test.err)

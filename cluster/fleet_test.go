@@ -15,6 +15,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -57,9 +58,16 @@ type worker struct {
 // withFleet calls f in a synctest bubble, with a fleet of n running workers.
 func withFleet(t *testing.T, n, count int, f func(*testing.T, *fleet), options ...cluster.ShardOption) {
 	t.Helper()
+	withSeededFleet(t, longtest.Seed(t), n, count, f, options...)
+}
+
+// withSeededFleet is withFleet with a seed for the faults of the links.
+func withSeededFleet(t *testing.T, seed uint64, n, count int, f func(*testing.T, *fleet), options ...cluster.ShardOption) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed))
 		fl := &fleet{
-			t: t, net: memberlisttest.NewNetwork(t), count: count, options: options, workers: make(map[string]*worker),
+			t: t, net: network, count: count, options: options, workers: make(map[string]*worker),
 			running: make(map[int][]*worker), endedAt: make(map[int]time.Time), epochs: make(map[int]uint64),
 		}
 		fl.setLoss(0)

@@ -102,10 +102,10 @@ func (m *memoryTest) measure(d time.Duration) {
 }
 
 // noise returns text that compression hardly shortens.
-func noise(size int) string {
-	b := make([]byte, size)
+func noise(size int, seed uint64) string {
+	b, random := make([]byte, size), rand.New(rand.NewPCG(seed, 0))
 	for i := range b {
-		b[i] = 'A' + byte(rand.IntN(26))
+		b[i] = 'A' + byte(random.IntN(26))
 	}
 	return string(b)
 }
@@ -114,7 +114,7 @@ func noise(size int) string {
 // keys, and each call the same ones.
 func (m *memoryTest) fill(valueSize int, ttl time.Duration) {
 	for i, labels := range m.maps {
-		value := label{noise(valueSize)}
+		value := label{noise(valueSize, uint64(i))}
 		for k, err := 0, error(nil); err == nil; k++ {
 			if err = labels.PutTTL(strconv.FormatInt(int64(k*len(m.maps)+i), 36), value, ttl); !errors.Is(err, ErrFull) {
 				m.must(err)
@@ -146,7 +146,7 @@ func (m *memoryTest) drafts() {
 
 // renewals writes five times MaxBytes under one key, and as much under keys that expire.
 func (m *memoryTest) renewals() {
-	value := label{noise(1000)}
+	value := label{noise(1000, 0)}
 	for i := range 5 * m.opts.MaxBytes / 1000 {
 		m.must(m.maps[0].PutTTL("renewed", value, time.Hour))
 		m.must(m.maps[0].PutTTL(fmt.Sprint("session", i), value, time.Second))

@@ -75,8 +75,8 @@ func TestWithFewestMoves(t *testing.T) {
 // All workers use one database, which fails and returns. A healthy gateway does
 // not make their shards move.
 func TestOutageHistories(t *testing.T) {
-	forEachShardSeed(t, 2, 12, func(t *testing.T, r *rand.Rand) {
-		withFleet(t, 0, 64, func(t *testing.T, f *fleet) {
+	forEachShardSeed(t, 2, 12, func(t *testing.T, seed uint64, r *rand.Rand) {
+		withSeededFleet(t, seed, 0, 64, func(t *testing.T, f *fleet) {
 			var down atomic.Bool
 			size, hanging := 3+r.IntN(4), r.IntN(3)
 			for i := range size {

@@ -18,22 +18,13 @@ import (
 // These histories use real nodes. Package internal/shared/shards plays many more
 // with the state machine alone.
 
-var (
-	shardHistories = flag.Int("shard-histories", 0, "number of random histories in the tests of shards")
-	shardSeed      = flag.Uint64("shard-seed", 0, "seed of the only history in the tests of shards")
-)
+var shardHistories = flag.Int("shard-histories", 0, "number of random histories in the tests of shards")
 
-// forEachShardSeed plays a number of random histories, each in a subtest that is
-// named after its seed.
-func forEachShardSeed(t *testing.T, brief, long int, play func(*testing.T, *rand.Rand)) {
-	n := cmp.Or(*shardHistories, longtest.Pick(brief, long))
-	if *shardSeed != 0 {
-		n = 1
-	}
-	for range n {
-		seed := cmp.Or(*shardSeed, rand.Uint64())
-		t.Run(fmt.Sprint("shard-seed=", seed), func(t *testing.T) { play(t, rand.New(rand.NewPCG(seed, 0))) })
-	}
+// forEachShardSeed plays a number of random histories, each in a subtest.
+func forEachShardSeed(t *testing.T, brief, long int, play func(t *testing.T, seed uint64, r *rand.Rand)) {
+	longtest.ForEachSeed(t, cmp.Or(*shardHistories, longtest.Pick(brief, long)), func(t *testing.T, seed uint64) {
+		play(t, seed, rand.New(rand.NewPCG(seed, 0)))
+	})
 }
 
 // playPlanned starts up to largest workers at once, and makes bursts of planned
@@ -98,8 +89,8 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 func TestShardHistories(t *testing.T) {
 	for _, loss := range []float64{0, 0.05} {
 		var gaps []time.Duration
-		forEachShardSeed(t, 2, 15, func(t *testing.T, r *rand.Rand) {
-			withFleet(t, 0, 64, func(t *testing.T, f *fleet) {
+		forEachShardSeed(t, 2, 15, func(t *testing.T, seed uint64, r *rand.Rand) {
+			withSeededFleet(t, seed, 0, 64, func(t *testing.T, f *fleet) {
 				t.Logf("loss %v", loss)
 				f.setLoss(loss)
 				f.playPlanned(r, []int{4, 4, 8, 8, 12, 12, 12, longtest.Pick(12, 50)}[r.IntN(8)])
@@ -117,8 +108,8 @@ func TestShardHistories(t *testing.T) {
 // Workers crash and restart. n0 is the seed and joins nobody, so the others must
 // find it before it starts shards, alone or with a new worker.
 func TestCrashHistories(t *testing.T) {
-	forEachShardSeed(t, 2, 15, func(t *testing.T, r *rand.Rand) {
-		withFleet(t, 3+r.IntN(4), 32, func(t *testing.T, f *fleet) {
+	forEachShardSeed(t, 2, 15, func(t *testing.T, seed uint64, r *rand.Rand) {
+		withSeededFleet(t, seed, 3+r.IntN(4), 32, func(t *testing.T, f *fleet) {
 			for i := range 4 {
 				w := f.get([]string{"n0", "n1", "n2"}[r.IntN(3)])
 				f.crash(w)
@@ -139,8 +130,8 @@ func TestCrashHistories(t *testing.T) {
 }
 
 func TestQuorumHistories(t *testing.T) {
-	forEachShardSeed(t, 1, 8, func(t *testing.T, r *rand.Rand) {
-		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {
+	forEachShardSeed(t, 1, 8, func(t *testing.T, seed uint64, r *rand.Rand) {
+		withSeededFleet(t, seed, 0, 32, func(t *testing.T, f *fleet) {
 			requests := &ledger{fleet: f}
 			f.startAll(3+r.IntN(4), requests.serve)
 			stopRequests := requests.wantAtMostOnce()

@@ -405,7 +405,7 @@ func TestShardQueryErrors(t *testing.T) {
 func TestInvalidInternalRequests(t *testing.T) {
 	seed := longtest.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
-	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
+	withSeededFleet(t, seed, 0, 8, func(t *testing.T, f *fleet) {
 		f.startAll(2, countRequests)
 		f.drain(f.get("n1"))
 		for name, valid := range map[string]string{

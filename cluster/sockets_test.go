@@ -28,10 +28,11 @@ const socketNodes = 30
 type lossyTransport struct {
 	*memberlist.NetTransport
 	loss *atomic.Bool
+	rand *rand.Rand
 }
 
 func (t lossyTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
-	if t.loss.Load() && rand.IntN(50) == 0 {
+	if t.loss.Load() && t.rand.IntN(50) == 0 {
 		return time.Now(), nil
 	}
 	return t.NetTransport.WriteToAddress(b, a)
@@ -40,7 +41,8 @@ func (t lossyTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Tim
 // socketCluster is a cluster with real sockets on the loopback interface.
 type socketCluster struct {
 	t     *testing.T
-	loss  atomic.Bool // see lossyTransport
+	loss  atomic.Bool // whether the transports drop packets
+	rand  *rand.Rand  // selects these packets
 	nodes []*Node
 	maps  []*Map[string] // the same map on each node
 }
@@ -55,7 +57,7 @@ func (c *socketCluster) start() time.Duration {
 		c.t.Fatal(err)
 	}
 	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.LogOutput, conf.Transport = fmt.Sprint("n", len(c.nodes)), io.Discard, lossyTransport{transport, &c.loss}
+	conf.Name, conf.LogOutput, conf.Transport = fmt.Sprint("n", len(c.nodes)), io.Discard, lossyTransport{transport, &c.loss, c.rand}
 	conf.BindAddr, conf.BindPort = "127.0.0.1", transport.GetAutoBindPort()
 	opts := Options{Seeds: fixedSeeds()} // no addresses: this is the first node
 	if len(c.nodes) > 0 {
@@ -101,7 +103,7 @@ func TestSockets(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skipf("takes a minute; set %s", longtest.Env)
 	}
-	c := &socketCluster{t: t}
+	c := &socketCluster{t: t, rand: longtest.Rand(t)}
 	for range socketNodes {
 		c.start()
 	}
@@ -122,7 +124,7 @@ func TestSocketBursts(t *testing.T) {
 	if !*socketBursts {
 		t.Skip("needs two idle cores; use -bursts")
 	}
-	c := &socketCluster{t: t}
+	c := &socketCluster{t: t, rand: longtest.Rand(t)}
 	for range socketNodes {
 		c.start()
 	}
@@ -183,7 +185,7 @@ func (c *socketCluster) measureBurst(t *testing.T) {
 
 // measureLatency measures how long it takes until the other members have a new
 // value. The best round counts, because other programs may use the processors.
-// It only logs the times: tests in virtual time check them.
+// It only logs the times: TestPutSpreadsInMilliseconds checks them.
 func (c *socketCluster) measureLatency(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

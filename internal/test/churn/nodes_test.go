@@ -1,6 +1,7 @@
 package churn_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"io"
@@ -20,32 +21,18 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-var (
-	runs      = flag.Int("runs", 0, "number of random histories of TestNodes; 0: default")
-	firstSeed = flag.Uint64("first", 0, "seed of the first of these histories; 0: random")
-)
+var runs = flag.Int("runs", 0, "number of random histories of TestNodes; 0: default")
 
 // TestNodes checks that after random histories Members returns exactly the
 // living members that a node can reach. It runs complete nodes with an in-memory
 // network. sim.ChurnRun checks the same with simulated nodes, which are faster.
 func TestNodes(t *testing.T) {
-	first := *firstSeed
-	if first == 0 {
-		first = rand.Uint64N(1e9)
-	}
-	n := *runs
-	if n == 0 {
-		n = longtest.Pick(5, 50)
-	}
-	t.Logf("to repeat it: go test ./internal/test/churn -run TestNodes -first %d -runs %d", first, n)
-	for seed := first; seed < first+uint64(n); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := rand.New(rand.NewPCG(seed, 0))
-				play(t, churn.Random(r), r, memberlisttest.WithSeed(seed))
-			})
+	longtest.ForEachSeed(t, cmp.Or(*runs, longtest.Pick(5, 50)), func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			play(t, churn.Random(r), r, memberlisttest.WithSeed(seed))
 		})
-	}
+	})
 }
 
 // play runs a history and checks the member lists at its end.

@@ -97,6 +97,7 @@ type service struct {
 	t         *testing.T
 	settings  settings
 	client    *http.Client
+	rand      *rand.Rand // selects the member for a request
 	succeeded [numKeys]atomic.Int64
 
 	mu      sync.Mutex
@@ -112,7 +113,8 @@ type member struct {
 }
 
 func newService(t *testing.T, s settings) *service {
-	return &service{t: t, settings: s, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: numKeys}}}
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: numKeys}}
+	return &service{t: t, settings: s, client: client, rand: longtest.Rand(t)}
 }
 
 func (s *service) all() []*member {
@@ -233,7 +235,7 @@ func (s *service) get(ctx context.Context, m *member, path string) (string, erro
 // add sends a request to a random member. If members fail, it gives up soon.
 func (s *service) add(key int) (count int, err error) {
 	s.mu.Lock()
-	m := s.members[rand.IntN(len(s.members))]
+	m := s.members[s.rand.IntN(len(s.members))]
 	m.requests.Add(1)
 	s.mu.Unlock()
 	defer m.requests.Done()

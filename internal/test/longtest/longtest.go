@@ -5,11 +5,9 @@ package longtest
 
 import (
 	"flag"
-	"math/rand/v2"
 	"os"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"testing"
 )
 
@@ -29,23 +27,6 @@ func Pick[T any](briefValue, longValue T) T {
 		return longValue
 	}
 	return briefValue
-}
-
-// SeedEnv is the name of an environment variable that sets the result of Seed.
-const SeedEnv = "MEMBERLIST_SEED"
-
-// Seed returns the seed of a random test, and logs how to repeat the test.
-func Seed(t testing.TB) uint64 {
-	t.Helper()
-	seed := rand.Uint64()
-	if text := os.Getenv(SeedEnv); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("%s: %v", SeedEnv, err)
-		}
-	}
-	t.Logf("to repeat this test, set %s=%d", SeedEnv, seed)
-	return seed
 }
 
 // Race reports whether the test runs with the race detector. It makes tests

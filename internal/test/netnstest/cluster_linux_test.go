@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // host is a process in its own network namespace, which runs one node. The test
@@ -46,7 +48,7 @@ type cluster struct {
 // newCluster starts n hosts, which do not know each other yet.
 func newCluster(t *testing.T, n int, defaults conditions) *cluster {
 	t.Helper()
-	c := &cluster{t: t, relay: newRelay(defaults)}
+	c := &cluster{t: t, relay: newRelay(defaults, longtest.Rand(t))}
 	go measureDelay(t.Context().Done(), c.reportDelay)
 	for i := range n {
 		c.start(fmt.Sprintf("h%d", i+1), netip.AddrFrom4([4]byte{10, 77, 0, byte(i + 1)}))

@@ -23,6 +23,7 @@ type conditions struct {
 // the faults of the links.
 type relay struct {
 	forwarded, dropped atomic.Int64
+	rand               *rand.Rand // safe for concurrent use
 
 	mu       sync.Mutex
 	defaults conditions
@@ -31,9 +32,9 @@ type relay struct {
 	devices  map[string]*os.File      // TUN devices by host name
 }
 
-func newRelay(defaults conditions) *relay {
+func newRelay(defaults conditions, random *rand.Rand) *relay {
 	return &relay{
-		defaults: defaults, links: make(map[[2]string]conditions),
+		rand: random, defaults: defaults, links: make(map[[2]string]conditions),
 		hosts: make(map[netip.Addr]string), devices: make(map[string]*os.File),
 	}
 }
@@ -125,12 +126,12 @@ func (r *relay) forward(from string, packet []byte) {
 	r.mu.Unlock()
 	lostTCP := proto == protoTCP && c.noTCP
 	lostUDP := proto == protoUDP && (c.noUDP || c.maxUDP > 0 && len(packet) > c.maxUDP)
-	if !known || c.cut || lostTCP || lostUDP || rand.Float64() < c.loss {
+	if !known || c.cut || lostTCP || lostUDP || r.rand.Float64() < c.loss {
 		r.dropped.Add(1)
 		return
 	}
 	copies := 1
-	if rand.Float64() < c.duplicate {
+	if r.rand.Float64() < c.duplicate {
 		copies = 2
 	}
 	for range copies {
@@ -140,7 +141,7 @@ func (r *relay) forward(from string, packet []byte) {
 
 // deliver writes a packet to the device of a host after the delay of the link.
 func (r *relay) deliver(to string, packet []byte, c conditions) {
-	time.AfterFunc(c.delay+time.Duration(rand.Float64()*float64(c.jitter)), func() {
+	time.AfterFunc(c.delay+time.Duration(r.rand.Float64()*float64(c.jitter)), func() {
 		r.mu.Lock()
 		device := r.devices[to]
 		r.mu.Unlock()

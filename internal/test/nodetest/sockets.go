@@ -51,7 +51,8 @@ func SkipWithoutIPv6(t testing.TB, binds []string) {
 }
 
 // FreePort returns a free port of loopback, below the range from which the
-// system chooses ports.
+// system chooses ports. It takes no seed: tests that run at the same time must
+// get different ports.
 func FreePort(t testing.TB) uint16 {
 	t.Helper()
 	for range 100 {

@@ -55,7 +55,8 @@ func newCluster(s setup) (*cluster, []counting) {
 	if s.region == nil {
 		s.region = func(int) int { return 0 }
 	}
-	c := &cluster{setup: s, rand: rand.New(rand.NewPCG(1, 2)), network: memberlisttest.NewNetwork(nil), regionAt: map[string]int{}, arrivals: map[uint32][]time.Time{}}
+	network := memberlisttest.NewNetwork(nil, memberlisttest.WithSeed(1))
+	c := &cluster{setup: s, rand: rand.New(rand.NewPCG(1, 2)), network: network, regionAt: map[string]int{}, arrivals: map[uint32][]time.Time{}}
 	var transports []counting
 	for i := range s.size {
 		transports = append(transports, counting{c.network.Transport(name(i)), c, s.region(i)})
