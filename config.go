@@ -455,12 +455,17 @@ var compressionAlgorithms = map[CompressionAlgorithm]wire.Algorithm{
 	"": wire.LZW, CompressionAlgorithmLZW: wire.LZW, CompressionAlgorithmSnappy: wire.Snappy,
 }
 
-// defaultPort is BindPort and AdvertisePort in all default configurations.
+// defaultPort is BindPort and AdvertisePort in all default configurations. It
+// is that of hashicorp/memberlist and Serf, so their addresses and firewall
+// rules stay valid.
 const defaultPort = 7946
 
 const defaultDNSConfigPath = "/etc/resolv.conf"
 
-// If a field of a Config is 0, the node uses these values instead.
+// If a field of a Config is 0, the node uses these values instead. They are
+// those of DefaultLANConfig in hashicorp/memberlist. A packet of 1,400 bytes
+// leaves room for the headers of IP, UDP and a tunnel in an Ethernet frame of
+// 1,500.
 const (
 	defaultTCPTimeout        = 10 * time.Second
 	defaultHandoffQueueDepth = 1024

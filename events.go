@@ -24,7 +24,7 @@ type notifier struct {
 }
 
 // blockedAfter is how long an event callback may take before a warning is
-// logged.
+// logged. A callback that writes to a disk or makes a request returns sooner.
 const blockedAfter = 5 * time.Second
 
 const blockedCallbackWarning = "an event callback is blocked, which delays all further events: it must not wait for Join, Leave, " +

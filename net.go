@@ -15,6 +15,7 @@ import (
 )
 
 // maxUserMessage is the maximum length of a user message on a stream, in bytes.
+// The receiver refuses a longer one.
 const maxUserMessage = wire.MaxStreamBytes
 
 var errNoNode = errors.New("no node or address")
@@ -101,7 +102,7 @@ func (m *Memberlist) SendBestEffort(to *Node, msg []byte) error {
 	if to == nil {
 		return errNoNode
 	}
-	checksum := to.PMax >= 5 // packets can have a checksum since protocol version 5
+	checksum := to.PMax >= swim.ChecksumSince
 	return m.sendPacket(to.FullAddress(), checksum, msg)
 }
 

@@ -26,9 +26,12 @@ import (
 
 const (
 	// packetBacklog is the capacity of PacketCh. When it is full, further
-	// packets stay in the buffer of the socket.
+	// packets stay in the buffer of the socket. The channel only bridges short
+	// delays of the reader; that buffer takes the bursts.
 	packetBacklog = 256
 	// maxIngested is the size of the largest packet that IngestPacket accepts.
+	// It is far above any UDP packet, and only keeps a connection that never
+	// ends from filling the memory.
 	maxIngested = 1 << 20
 )
 

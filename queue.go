@@ -158,7 +158,7 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 // addPlain adds a broadcast that is neither named nor unique, and removes those
 // that it invalidates. It calls Invalidates without the lock, because the
 // application may use the queue in it. So addPlain gets references to 64 queued
-// broadcasts at a time.
+// broadcasts at a time: they fit on the stack, and the lock is rarely taken.
 //
 // It adds the broadcast only after it has checked all others. So if two
 // broadcasts that invalidate each other are added concurrently, exactly one

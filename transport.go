@@ -210,7 +210,8 @@ func (n *Node) peer() swim.Peer {
 	return peerAt(n.FullAddress())
 }
 
-// LabelMaxSize is the largest number of bytes that a label may have.
+// LabelMaxSize is the largest number of bytes that a label may have. Its length
+// is sent in one byte.
 const LabelMaxSize = 255
 
 var errNoConn = errors.New("no connection")

@@ -24,16 +24,23 @@ import (
 )
 
 const (
-	// maxQueued is the maximum size of a sendQueue in bytes, with queuedOverhead
-	// for each packet. If it is larger, the oldest packets are dropped.
+	// maxQueued is the maximum size of a sendQueue in bytes, with
+	// queuedOverhead for the memory of each packet besides its content. Above
+	// it, the oldest packets are dropped. Thousands of usual packets fit, so
+	// only a connection that hangs loses any.
 	maxQueued      = 4 << 20
 	queuedOverhead = 64
 	// maxBatch is the maximum number of packets in one write, which must end
-	// within writeTimeout.
+	// within writeTimeout. So many share the cost of a system call, and usual
+	// ones are less than 100 KB together.
 	maxBatch = 64
-	// maxConns is the maximum number of open packet connections.
+	// maxConns is the maximum number of open packet connections. A node that
+	// talks to all members of a large cluster would otherwise use up the files
+	// of its process.
 	maxConns = 1024
-	// idleTimeout is how long an unused packet connection stays open.
+	// idleTimeout is how long an unused packet connection stays open. With the
+	// default settings, each member is probed sooner in a cluster of up to
+	// several hundred, so no new handshake is needed.
 	idleTimeout = 10 * time.Minute
 	// keepAliveAfter is the idle time after which the system sends a keepalive.
 	// Firewalls forget idle connections and then drop their packets without an
@@ -42,11 +49,16 @@ const (
 	// shorter, because with setAckTimeout a single lost keepalive closes the
 	// connection (TCP_USER_TIMEOUT in tcp(7)).
 	keepAliveAfter = 50 * time.Second
-	// dialTimeout is the timeout for opening a packet connection.
+	// dialTimeout is the timeout for opening a packet connection. TCP can
+	// repeat a lost SYN twice in it, after 1 and 3 s (RFC 6298).
 	dialTimeout = 5 * time.Second
 	// writeTimeout is how long the peer may take to acknowledge data. It is
-	// also the shortest timeout of a write.
+	// also the shortest timeout of a write. TCP retransmits several times in
+	// it, but would take minutes to give up by itself.
 	writeTimeout = 5 * time.Second
+	// readBuffer is the size of the read buffer of a packet connection. A usual
+	// packet fits, and there may be maxConns of them.
+	readBuffer = 2 << 10
 
 	// maxUnanswered is a limit for packetConn.unanswered, in bytes. Below it,
 	// WriteToAddress writes a packet directly to the connection. This does not
@@ -425,7 +437,7 @@ func (t *Transport) addAccepted(conn net.Conn, peerAddr netip.AddrPort) *packetC
 func (t *Transport) receive(c *packetConn) {
 	defer close(c.ended)
 	defer t.closeConn(c)
-	r := bufio.NewReaderSize(c.Conn, 2048)
+	r := bufio.NewReaderSize(c.Conn, readBuffer)
 	from := net.UDPAddrFromAddrPort(c.peerAddr)
 	for {
 		b, err := t.readPacket(c, r)

@@ -20,10 +20,13 @@ import (
 
 const (
 	// requestTimeout is how long a node waits for a requested stream. Then it
-	// opens the stream itself, with a full handshake.
+	// opens the stream itself, with a full handshake. The member can repeat a
+	// lost SYN once in this time.
 	requestTimeout = 2 * time.Second
 	// maxRequested is the maximum number of requested streams that a node opens
-	// to one member at the same time. Further requests are ignored.
+	// to one member at the same time. Further requests are ignored. So a member
+	// cannot use up the sockets of another. It opens the streams itself after
+	// requestTimeout.
 	maxRequested = 64
 )
 

@@ -19,7 +19,8 @@ import (
 )
 
 // reloadInterval is the shortest interval at which the certificate files are
-// read.
+// read. A renewed certificate is used almost at once, but a flood of handshakes
+// causes no flood of reads.
 const reloadInterval = time.Second
 
 // errWrongName is returned if the certificate of a member does not contain the

@@ -28,13 +28,17 @@ const (
 	// in two bytes.
 	maxPacket = 65535
 	// packetBacklog is the capacity of PacketCh. While PacketCh is full, the
-	// transport does not read packets from its connections.
+	// transport does not read packets from its connections. TCP then slows the
+	// senders down, so the channel only has to bridge short delays.
 	packetBacklog = 256
 	// maxPending is the maximum length of Transport.pending. If there are more
-	// connections, the oldest is closed.
+	// connections, the oldest is closed. So clients that connect and stay
+	// silent hold a limited number of sockets, while hundreds of members can
+	// still connect at once.
 	maxPending = 1024
 	// handshakeTimeout is how long an accepted connection may take for the TLS
-	// handshake and the preamble.
+	// handshake and the preamble. It is the default TLSHandshakeTimeout of
+	// net/http.
 	handshakeTimeout = 10 * time.Second
 )
 

@@ -90,7 +90,9 @@ func (c *contact) cause(s Surroundings) Cause {
 	case s.Isolated && c.stream != Refused && c.stream != Accepted && c.stream != Closed:
 		return Cause{CutOff, "this node itself is cut off from the network", "It receives nothing from any other member. They may also have failed all at once."}
 	}
-	return c.silentCause(!c.since.IsZero() && s.Round > 0 && time.Since(c.since) > 2*s.Round)
+	// Two rounds, because the ping of one may be lost.
+	ended := !c.since.IsZero() && s.Round > 0 && time.Since(c.since) > 2*s.Round
+	return c.silentCause(ended)
 }
 
 // pingedFromElsewhere reports whether the member has pinged the local node from

@@ -104,6 +104,7 @@ func (x *explanation) explain() {
 }
 
 // oftenSuspected is the number of refuted suspicions that are more than chance.
+// A restart or a single pause causes one or two.
 const oftenSuspected = 3
 
 // lastIndex returns the index of the last entry that has one of the given kinds

@@ -13,18 +13,21 @@ import (
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// Size is the number of entries that a History keeps. They take less than 0.5 MB.
+// Size is the number of entries that a History keeps. They take less than 0.5
+// MB. That holds the join and the end of each member in a cluster of two
+// thousand.
 const Size = 4096
 
 // Limits of what is kept about other nodes. Beyond them, the oldest is forgotten.
 const (
 	maxContacts    = 16384 // members: 5,000 living ones, and twice as many that they have replaced
 	maxSources     = 8192  // hosts with refused messages: for a node with a wrong key, all members
-	maxFailedJoins = 64
+	maxFailedJoins = 64    // addresses: more than a usual list of seeds has
 )
 
 // maxName is the length in bytes to which longer node names are truncated.
-// Other nodes choose their names, so these may be very long.
+// Other nodes choose their names, so these may be very long. Usual ones, such
+// as host names and UUIDs, fit.
 const maxName = 128
 
 // Kind is the kind of an entry.

@@ -37,18 +37,21 @@ type Node struct {
 }
 
 const (
-	// maxSilence is the number of probe intervals without any message after which
-	// a node that knows other members is probably cut off from the network.
+	// maxSilence is the number of probe intervals without any message after
+	// which a node that knows other members is probably cut off from the
+	// network. Each interval has a probe of another member, so single failures
+	// and loss do not explain it.
 	maxSilence = 10
 	// maxUnpinged is the number of probe intervals without any ping after which
 	// the other members probably cannot reach this node. On average, one ping
-	// arrives in each interval.
+	// arrives in each interval. The order of probes is random, so a few
+	// intervals without one are normal.
 	maxUnpinged = 30
 	// firstPingWithin is the time in which a new node may get no ping, however
 	// short the probe interval is: it may be joined by nodes that are starting.
 	firstPingWithin = 10 * time.Second
 	// maxExplained is the maximum number of problems in the explanation of the
-	// local node.
+	// local node. It must stay a short paragraph.
 	maxExplained = 5
 )
 

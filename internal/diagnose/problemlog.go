@@ -6,8 +6,10 @@ import (
 	"time"
 )
 
-// logPeriod is the time between two looks at the problems. Some problems are the
-// absence of messages, so no event shows when they begin.
+// logPeriod is the time between two looks at the problems. Some problems are
+// the absence of messages, so no event shows when they begin. With the default
+// settings, they take ten seconds or more to show, so more looks would gain
+// little.
 const logPeriod = 5 * time.Second
 
 // LogProblems logs when the first problem with a code begins and when the last

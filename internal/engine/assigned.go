@@ -7,7 +7,9 @@ import (
 	"slices"
 )
 
-// MaxAssignedFields is the maximum length of AssignedFields. The oldest field is removed first.
+// MaxAssignedFields is the maximum length of AssignedFields. The oldest field
+// is removed first. A program assigns to a recent result of LocalNode, and each
+// field keeps its Node in memory.
 const MaxAssignedFields = 8
 
 // AssignedFields are fields to which the program may assign values. They must not be read

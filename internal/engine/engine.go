@@ -16,13 +16,14 @@ import (
 )
 
 // lateTimer is the delay above which a timer is late. The process was then
-// probably suspended.
+// probably suspended. A busy host delays it by some tens of milliseconds only.
 const lateTimer = 100 * time.Millisecond
 
 // ReceiveTime is how long the caller must receive packets before it handles a
 // late timer: see Engine.TimerLate. While the process was suspended, acks may
 // have arrived in the buffer of the socket. Without them, the machine would
-// suspect members that have answered.
+// suspect members that have answered. It is short against the delay that has
+// happened already.
 const ReceiveTime = lateTimer / 5
 
 // Admission decides which nodes may be members. Only Admit may block.

@@ -12,7 +12,8 @@ import (
 
 const (
 	// selectionInterval is the maximum time between two selections. The
-	// delegate may change its choice without any event.
+	// delegate may change its choice without any event. A new choice then takes
+	// effect as fast as a default probe, at little cost in an idle node.
 	selectionInterval = time.Second
 	// SelectionPause is the minimum time between two selections. It limits the cost when
 	// many members change.

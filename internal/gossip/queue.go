@@ -40,7 +40,8 @@ type Message[T any] struct {
 	Piggybacks uint8
 }
 
-// MaxPriority is the maximum value of Message.Priority.
+// MaxPriority is the maximum value of Message.Priority. It takes three bits of
+// a key, and the protocol needs fewer priorities.
 const MaxPriority = 7
 
 // Queue is a queue of messages that are each sent a limited number of times.
@@ -95,8 +96,13 @@ type key struct {
 	age  uint64 // inverted id, so that newer messages come first
 }
 
-// maxSent is the maximum number of transmissions that a key can contain.
-const maxSent = math.MaxUint32 / (MaxPriority + 1)
+// The layout of key.rank.
+const (
+	priorityShift = 32                // above the size
+	sentShift     = priorityShift + 3 // above the bits of MaxPriority
+	// maxSent is the maximum number of transmissions that a key can contain.
+	maxSent = math.MaxUint64 >> sentShift
+)
 
 // makeKey returns the key of a message. It limits the number of transmissions
 // to maxSent, and the size to 32 bits.
@@ -105,13 +111,13 @@ func makeKey(sent int, priority uint8, size int, id uint64) key {
 	invertedPriority := uint64(MaxPriority - min(priority, MaxPriority))
 	invertedSize := math.MaxUint32 - min(uint64(size), math.MaxUint32)
 	return key{
-		rank: (transmissions*(MaxPriority+1)+invertedPriority)<<32 | invertedSize,
+		rank: transmissions<<sentShift | invertedPriority<<priorityShift | invertedSize,
 		age:  ^id,
 	}
 }
 
-func (k key) sent() int       { return int(k.rank >> 32 / (MaxPriority + 1)) }
-func (k key) priority() uint8 { return uint8(MaxPriority - k.rank>>32%(MaxPriority+1)) }
+func (k key) sent() int       { return int(k.rank >> sentShift) }
+func (k key) priority() uint8 { return MaxPriority - uint8(k.rank>>priorityShift&MaxPriority) }
 func (k key) size() int       { return int(math.MaxUint32 - k.rank&math.MaxUint32) }
 func (k key) id() uint64      { return ^k.age }
 

@@ -34,7 +34,8 @@ const (
 
 const (
 	// atOnce is the number of lookups that run at the same time, and that of
-	// joins in mode All.
+	// joins in mode All. A usual list of seeds is tried in one go, and a list
+	// of thousands opens no flood of sockets.
 	atOnce = 10
 	// missingAtOnce replaces atOnce in the other modes: the first push/pull
 	// usually shows that the remaining addresses belong to members.

@@ -7,7 +7,8 @@ import (
 )
 
 // rejoinAfter is how long a forwarder is not joined again. Behind a load
-// balancer, another cluster may answer next time.
+// balancer, another cluster may answer next time. That is rare, and a join is a
+// whole push/pull.
 const rejoinAfter = time.Hour
 
 // forwarders are addresses at which a node was joined, but that no member

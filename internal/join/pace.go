@@ -30,11 +30,13 @@ const (
 	// restPause is the limit while nothing is missing. Only a change of the
 	// source can then lead to new members, and these usually join this node.
 	restPause = 5 * time.Minute
-	// youngAttempts is the number of attempts until the pause is restPause.
+	// youngAttempts is the number of attempts until the pause is restPause. It
+	// doubles each time, and 2^9 times firstPause is more.
 	youngAttempts = 10
 
 	// In a cluster of more than fullRateMembers, the pauses grow with the
 	// number of members. This limits the attempts of all members together.
+	// While a seed is missing, they make less than one per second.
 	fullRateMembers = 20
 	// restartPausePerMember does the same for restartPause. One member is
 	// enough to find a seed, so all together try it about every two seconds.

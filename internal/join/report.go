@@ -13,7 +13,8 @@ const (
 	// which it is logged. Fewer are normal while a cluster starts.
 	attemptsUntilWarning = 5
 	// maxMistakes is the maximum number of addresses that are logged as
-	// mistakes.
+	// mistakes. A source with more is wrong as a whole, and the first ones show
+	// that.
 	maxMistakes = 10
 )
 

@@ -9,7 +9,9 @@ import (
 
 const (
 	// maxSpared is the longest mean time between two attempts of a cluster at
-	// the address of a stranger. Its problem lasts 5 minutes after each.
+	// the address of a stranger. Its problem lasts 5 minutes after each. So a
+	// stranger that stays shows the problem a twelfth of the time, and one that
+	// is corrected is still found.
 	maxSpared = time.Hour
 	// mistakeTime is the time in which a wrong label or key of a seed is usually
 	// corrected. A node that refuses for longer is there to stay.

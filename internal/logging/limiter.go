@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// limitPeriod is the interval to which the limits apply.
+	// limitPeriod is the interval to which the limits apply. A lasting fault
+	// then takes a few lines per minute, and still shows that it lasts.
 	limitPeriod = 10 * time.Second
 	// eventBurst is the maximum number of membership events of one kind
 	// that are logged per limitPeriod. A cluster causes fewer in normal

@@ -72,7 +72,7 @@ func (h *lineHandler) Enabled(_ context.Context, l slog.Level) bool { return l >
 
 // Handle writes one line.
 func (h *lineHandler) Handle(_ context.Context, r slog.Record) error {
-	line := make([]byte, 0, 160)
+	line := make([]byte, 0, 160) // enough for most lines
 	line = append(line, levelTag(r.Level)...)
 	line = append(line, " memberlist: "...)
 	line = append(line, r.Message...)
@@ -201,7 +201,8 @@ func Truncate(text string, limit int) string {
 	return text
 }
 
-// maxName is the maximum length of a node name in a log record, in bytes.
+// maxName is the maximum length of a node name in a log record, in bytes. Usual
+// names fit, and forged ones must not fill the log.
 const maxName = 128
 
 // Name truncates a node name. Other nodes may send any length.

@@ -19,7 +19,9 @@ const aliveOverhead = 128
 // datagrams of maximum length. An empty queue accepts messages of any size.
 const maxAliveBytes = 64 << 20
 
-const maxDepth = 1 << 20 // the maximum number of packets in the aliveQueue
+// maxDepth is the maximum number of packets in the aliveQueue. Its channel is
+// allocated at once, so a huge QueueDepth must not decide its size.
+const maxDepth = 1 << 20
 
 // aliveQueue holds alive messages until Admission.Admit, which may block, has
 // decided about them.

@@ -45,8 +45,9 @@ const (
 	// first one that accepts the message. Even if a third of the members has
 	// failed, all tries fail only once in 27 times.
 	maxTries = 3
-	// A send counts as slow when it takes longer than slowTransferAfter, plus one
-	// second for each slowRate bytes.
+	// A send counts as slow when it takes longer than slowTransferAfter, plus
+	// one second for each slowRate bytes. A healthy member in a LAN or between
+	// data centers is faster, even if TCP repeats a segment.
 	slowTransferAfter = time.Second
 	slowRate          = 4 << 20
 )

@@ -35,7 +35,8 @@ var (
 )
 
 // maxZones limits the copies that the first sender sends. With more zones, a
-// message is forwarded without regard to them.
+// message is forwarded without regard to them. The largest regions of cloud
+// providers have far fewer.
 const maxZones = 32
 
 func (i id) route() route { return route(i[len(i)-len(route{}):]) }

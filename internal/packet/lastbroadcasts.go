@@ -31,6 +31,7 @@ type userProgress struct {
 //
 // SendLastBroadcasts returns at once if there are no recent broadcasts. It
 // takes at most maxLastIntervals, and half the time until the deadline of ctx.
+// The other half is left for the leave message.
 func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) {
 	u := e.queues.Load().app
 	if u == nil || interval <= 0 || currentSender() == u.sender { // GetBroadcasts cannot wait for itself

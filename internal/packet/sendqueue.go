@@ -20,7 +20,8 @@ const (
 	// because any host can send packets that cause replies.
 	maxDestinations = 1024
 	// maxQueuedBytes is the maximum size of all queued packets. Above it, the
-	// oldest packets of the destination with the most bytes are dropped.
+	// oldest packets of the destination with the most bytes are dropped. Full
+	// queues of usual packets to several hundred destinations fit.
 	maxQueuedBytes = 64 << 20
 	// A destination is slow if its queue has not been empty for slowAfter.
 	// Shorter times are normal, because several packets are sent to a

@@ -18,7 +18,8 @@ import (
 const (
 	// bindAttempts is how often the system is asked for a free port. Its choice
 	// is free for TCP, but may be in use for UDP or on another address. If none
-	// of these ports can be used, all ports are tried in turn.
+	// of these ports can be used, all ports are tried in turn. Even with half
+	// of the ports in use, all attempts fail only once in 2^32 times.
 	bindAttempts = 32
 
 	// firstUserPort is the first port that needs no privileges (ip(7)).
@@ -171,10 +172,13 @@ func bindFree(bindAll func(port uint16) (bound, error)) (all bound, err error) {
 }
 
 // isInUse reports whether a port could not be bound because it is in use or
-// reserved. On Windows the errors are WSAEADDRINUSE (10048) and WSAEACCES
-// (10013): see "Windows Sockets Error Codes".
+// reserved.
 func isInUse(err error) bool {
-	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.Errno(10048)) || errors.Is(err, syscall.Errno(10013))
+	const ( // see "Windows Sockets Error Codes"
+		inUseOnWindows    = syscall.Errno(10048) // WSAEADDRINUSE
+		reservedOnWindows = syscall.Errno(10013) // WSAEACCES
+	)
+	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, inUseOnWindows) || errors.Is(err, reservedOnWindows)
 }
 
 // bindPort opens all sockets on one port. If one of them fails, it closes the

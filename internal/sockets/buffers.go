@@ -76,6 +76,9 @@ func (b *sendBuffer) accepts(from, to netip.Addr, n int) bool {
 	if b.size == 0 {
 		return true
 	}
+	// Linux rounds the memory of a packet up, to at most twice its size. A
+	// check costs system calls, so it waits until a small part of the buffer
+	// may have been filled; a smaller one while packets are refused.
 	unchecked := int(b.unchecked.Add(int64(2*n + packetOverhead)))
 	refused := b.unresolved.Load()
 	if unchecked > b.size/16 || refused != nil && unchecked > b.size/64 {

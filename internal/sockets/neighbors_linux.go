@@ -75,7 +75,7 @@ func askRoute(from, to netip.Addr) []byte {
 	if syscall.Sendto(fd, routeRequest(from, to), 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}) != nil {
 		return nil
 	}
-	answer := make([]byte, 1024)
+	answer := make([]byte, 1024) // one route takes a few hundred bytes at most
 	n, err := syscall.Read(fd, answer)
 	if err != nil {
 		return nil

@@ -18,6 +18,8 @@ const maxDatagram = 64 << 10
 // up to maxBackoff.
 type backoff time.Duration
 
+// The limits are those of the accept loop of net/http. A passing error delays
+// little, and a lasting one does not keep a processor busy.
 const (
 	minBackoff = backoff(5 * time.Millisecond)
 	maxBackoff = backoff(time.Second)

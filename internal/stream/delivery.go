@@ -8,7 +8,8 @@ import (
 )
 
 // maxCopied is the length up to which each user message is copied for the
-// application, so that the next message can be read into the same buffer.
+// application, so that the next message can be read into the same buffer. So
+// short a copy costs less than a new buffer.
 const maxCopied = 1 << 10
 
 // A delivery is a user message or a state that another node has sent for the

@@ -23,7 +23,8 @@ const (
 	maxDialedBytes = 128 << 20
 	// MaxBacklog limits the memory of data that the application has not handled
 	// yet. When the limit is reached, no further user messages are read: see
-	// conn.awaitTurn. Those that are being read may exceed it.
+	// conn.awaitTurn. Those that are being read may exceed it. Three messages
+	// of the maximum size fit.
 	MaxBacklog = 64 << 20
 	// AlwaysAllowed is the memory that each stream may use even if one of the
 	// first two limits is reached. It is enough for a ping.
@@ -40,7 +41,8 @@ const (
 	// while it is busy.
 	slotGrace = 50 * time.Millisecond
 	// slotRate is the number of bytes per second that a peer must send on
-	// average, so that its stream is not evicted.
+	// average, so that its stream is not evicted. Even a poor link is faster,
+	// but a peer cannot hold a slot with a byte now and then.
 	slotRate = 16 << 10
 )
 

@@ -88,7 +88,8 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 }
 
 // maxJoining is the time for which a member may still join through further
-// nodes, after it has joined through the first one.
+// nodes, after it has joined through the first one. A Join with several
+// addresses usually ends within it, and must not be logged as a restart.
 const maxJoining = 5 * time.Second
 
 // logRestart logs that a member has restarted before its failure was detected. A

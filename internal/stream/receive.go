@@ -10,7 +10,8 @@ import (
 
 const (
 	// maxDelivery is how long the application may take for a user message
-	// before the next message of the stream is read.
+	// before the next message of the stream is read. Most calls return sooner,
+	// and then need no further goroutine.
 	maxDelivery = time.Millisecond
 	// orderWait is the maximum time that a user message waits until the
 	// application has handled the previous message of the same stream. So the

@@ -15,7 +15,8 @@ import (
 )
 
 // closeMargin is how much longer than twice its first time a proxy may need to
-// close a second connection.
+// close a second connection. It covers a busy proxy, and is still far below the
+// time for which a node waits for a request.
 const closeMargin = 250 * time.Millisecond
 
 // Refused reports whether err, the error of a push/pull that has taken the given

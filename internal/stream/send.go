@@ -211,7 +211,8 @@ const (
 	// if the node is near. For other nodes, another round trip takes too long.
 	nearby = 5 * time.Millisecond
 	// refusalWait is how long a sender waits for a refusal. If the other side
-	// may acknowledge the message, the sender waits for two more round trips.
+	// may acknowledge the message, the sender waits for two more round trips. A
+	// near node refuses within a round trip, which is at most half as long.
 	refusalWait = 10 * time.Millisecond
 )
 

@@ -25,7 +25,8 @@ import (
 
 const (
 	// MaxStreams is the number of streams of other nodes that are served at
-	// once. Each may hold a socket for a whole Timeout.
+	// once. Each may hold a socket for a whole Timeout. A cluster needs far
+	// fewer, except in a mass join, whose nodes try again.
 	MaxStreams = 1024
 	// MaxPushPulls is the number of push/pulls of other nodes that are answered
 	// at the same time, as in hashicorp/memberlist.

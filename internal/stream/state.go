@@ -22,7 +22,7 @@ const (
 	// have a million members.
 	MergeSize = 1000
 	// stateSlack is how much the state may grow between two push/pulls without
-	// another allocation.
+	// another allocation. That is some dozens of new members.
 	stateSlack = 4 << 10
 )
 

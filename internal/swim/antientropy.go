@@ -8,13 +8,17 @@ import "time"
 // a join, and after churn, a node does a series of push/pulls with random
 // members until they bring no new members.
 const (
-	// maxPushPulls is the maximum number of push/pulls in a series. A series ends
-	// earlier after maxIdlePushPulls push/pulls in a row that brought no new
-	// member. One such push/pull is not enough: the other node may know as few
-	// members as this one.
+	// maxPushPulls is the maximum number of push/pulls in a series. A series
+	// ends earlier after maxIdlePushPulls push/pulls in a row that brought no
+	// new member. One such push/pull is not enough: the other node may know as
+	// few members as this one. A whole series takes about a minute, after which
+	// the periodic push/pulls suffice.
 	maxPushPulls     = 10
 	maxIdlePushPulls = 2
-	repeats          = 3 // number of push/pulls with a member after a reconnect
+	// reconnectPushPulls is the number of push/pulls with the member of a
+	// reconnect. The refutations on both sides take a few gossip rounds, so one
+	// push/pull may come too early for some.
+	reconnectPushPulls = 3
 	// The limits of the random delay between a join and the first push/pull.
 	// Each further delay is 50 % longer. The first is about the time in which
 	// gossip spreads the joins that happen at the same moment.
@@ -26,7 +30,9 @@ const (
 	minChurnDelay = 500 * time.Millisecond
 	maxChurnDelay = 1500 * time.Millisecond
 	// While churn continues, each further series begins after a longer delay.
-	// maxChurnBackoff is the maximum of the additional delay.
+	// maxChurnBackoff is the maximum of the additional delay. It is about half
+	// the default PushPullInterval: a later series would add little to the
+	// periodic push/pulls.
 	maxChurnBackoff = 8 * churnGap
 )
 
@@ -77,7 +83,7 @@ func (a *antiEntropy) countChange(now instant, many int) (backoff time.Duration,
 func (a *antiEntropy) next() (with Peer, first bool) {
 	a.pause += a.pause / 2
 	a.left--
-	if a.left >= maxPushPulls-repeats {
+	if a.left >= maxPushPulls-reconnectPushPulls {
 		with = a.with
 	}
 	return with, a.left == maxPushPulls-1

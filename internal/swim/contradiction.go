@@ -95,9 +95,9 @@ func (n *node) encodeDead(name string, incarnation uint32) []byte {
 
 // appendAlive appends the encoded alive message of a member.
 func (n *node) appendAlive(b []byte, x *member) []byte {
-	var ip [16]byte
-	var via [18]byte
-	var vsn [6]byte
+	var ip [16]byte  // enough for IPv6
+	var via [18]byte // the same, and a port
+	var vsn [6]byte  // the fields of wire.Versions
 	a := wire.Alive{
 		Incarnation: x.incarnation,
 		Node:        x.Name,

@@ -18,9 +18,13 @@ import (
 // one GossipInterval. Forwards count toward the limit of transmissions.
 const (
 	// GossipInterval/forwardGapParts is the minimum time between two forwards
-	// of a node: 50 of 200 ms. In a busy cluster it saves packets.
+	// of a node: 50 of 200 ms. In a busy cluster it saves packets. A longer
+	// time would delay each hop of a broadcast.
 	forwardGapParts = 4
-	forwardMore     = 2 // a forward goes to GossipNodes + forwardMore members
+	// A forward goes to GossipNodes + forwardMore members. If each node
+	// forwards to k random members, about one in e^k is left out: one in 150
+	// with the default settings, instead of one in 20.
+	forwardMore = 2
 	// maxRounds is the maximum number of gossip rounds at the same time. There
 	// is more than one if the queued broadcasts fill several packets. With a
 	// maximum of 4, the queues grow to 700 broadcasts in a cluster of 1,000

@@ -95,7 +95,8 @@ func (n *node) appendCoordinate(b []byte) []byte {
 }
 
 // extraWait returns how much longer than ProbeTimeout this node waits for an ack
-// of a member, so that it waits for 1.5 round trips. x may be nil.
+// of a member, so that it waits for 1.5 round trips: the half is a margin for
+// jitter. x may be nil.
 func (n *node) extraWait(x *member) time.Duration {
 	if x == nil || x.place == nil {
 		return 0

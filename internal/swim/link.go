@@ -8,9 +8,17 @@ import (
 
 // Limits, in probe intervals.
 const (
-	silenceLimit   = 3 // a longer time without received messages is a silence
-	resumeGrace    = 2 // for this time after a silence no suspicion expires: refutations may be on their way
-	recentlyActive = 5 // a member that has sent a message within this time is a good helper
+	// A longer time than silenceLimit without received messages is a silence.
+	// An ack and about one ping arrive in each interval, so loss alone rarely
+	// explains it.
+	silenceLimit = 3
+	// For resumeGrace after a silence no suspicion expires. A suspect needs
+	// about one interval to hear of the suspicion, and its refutation another
+	// one to spread.
+	resumeGrace = 2
+	// A member that has sent a message within recentlyActive is a good helper.
+	// After a longer time it may have failed like any other.
+	recentlyActive = 5
 )
 
 // link is what this node knows about its own network connection. Before it
@@ -88,9 +96,12 @@ func (o *outcomes) next(missed bool) {
 	}
 }
 
-// noPackets reports whether the last two probes brought no packet.
+// noPackets reports whether the last two probes brought no packet. One alone
+// may be due to loss.
 func (o *outcomes) noPackets() bool { return o.missed.all(2) && !o.packets.any(2) }
 
-// udpBlocked reports whether packets seem to be blocked, but the stream pings of
-// this node work: one was answered during the last four probes.
+// udpBlocked reports whether packets seem to be blocked, but the stream pings
+// of this node work: one was answered during the last four probes. That looks
+// further back than noPackets, because the latest targets may really have
+// failed.
 func (o *outcomes) udpBlocked() bool { return o.noPackets() && o.streamed.any(4) }

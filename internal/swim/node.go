@@ -158,6 +158,7 @@ func (n *node) sample(k int, excluded *member, fit func(*member) bool) []*member
 		}
 	}
 	k = min(k, size)
+	// The draws usually suffice if a third of the members fit, also for a small k.
 	for draws := 3*k + 8; draws > 0 && len(t.sampled) < k; draws-- {
 		take(t.order[n.rand.IntN(size)])
 	}

@@ -9,8 +9,9 @@ const (
 	// tellInterval is the minimum time between two contradictions to the same
 	// member. Its refutation needs less time to spread.
 	tellInterval = time.Second
-	// maxTells is the maximum number of contradictions per tellInterval. Further
-	// ones are sent when the claim is repeated.
+	// maxTells is the maximum number of contradictions per tellInterval.
+	// Further ones are sent when the claim is repeated. So forged claims about
+	// many members cause no flood.
 	maxTells = 64
 )
 
@@ -30,10 +31,11 @@ func (r rateLimiter) allow(name string, now instant) bool {
 	return true
 }
 
-// extraBytesPerSecond is the number of bytes per second that a node may
-// send in addition to the regular gossip rounds, which are one per
-// GossipInterval. The limit applies to forwards and additional rounds.
-// Broadcasts beyond it wait for regular rounds.
+// extraBytesPerSecond is the number of bytes per second that a node may send in
+// addition to the regular gossip rounds, which are one per GossipInterval. The
+// limit applies to forwards and additional rounds. Broadcasts beyond it wait
+// for regular rounds. That is about 140 full packets, or 1.5 Mbit/s. Without a
+// limit, all nodes would flood the network together in a mass join.
 const extraBytesPerSecond = 192 << 10
 
 // allowance limits the additional bytes to extraBytesPerSecond, like a token
@@ -46,7 +48,7 @@ type allowance struct{ paid instant }
 func (a allowance) available(now instant) bool { return a.paid <= now }
 
 // spend records sent bytes. Unused bytes of the last half second can be used
-// later.
+// later: changes come in bursts, but a longer quiet time must not permit a flood.
 func (a *allowance) spend(now instant, bytes int) {
 	const saved = time.Second / 2
 	a.paid = max(a.paid, now-instant(saved)).after(multiply(time.Second, bytes, extraBytesPerSecond))

@@ -23,12 +23,15 @@ const (
 	// reconnectPeriods probe intervals, but at most maxReconnectInterval. With
 	// up to reconnectFew members, all nodes together send one ping per base
 	// interval. Beyond reconnectMany members, their total rate stays the same.
+	// So a small cluster finds a member within seconds, and a large one sends
+	// it no more than a few pings per second.
 	reconnectPeriods     = 2
 	maxReconnectInterval = 2 * time.Second
 	reconnectFew         = 5
 	reconnectMany        = 40
 	// For every failedPerPing failed members, one more is pinged in each
-	// interval, up to maxPings. So a large partition is searched faster.
+	// interval, up to maxPings. So a large partition is searched faster. A
+	// single answer merges its sides, so more pings would gain little.
 	failedPerPing = 50
 	maxPings      = 8
 
@@ -124,7 +127,7 @@ func (s *search) pause(now instant) time.Duration {
 	case s.split, s.passive:
 		return 0
 	case s.outcome == Refused: // only a kernel answers, and the process may restart there
-		return min(age/30, maxQuietPause)
+		return min(age/30, maxQuietPause) // this adds about 3 % to its downtime
 	case s.streamed:
 		return min(age/2, maxQuietPause)
 	}

@@ -326,8 +326,8 @@ func TestReconnectIsRepeated(t *testing.T) {
 			t.Errorf("the push/pull has purpose %d, want %d", x.Purpose, AntiEntropy)
 		}
 	}
-	if len(with) != maxPushPulls || slices.Index(with[repeats:], "b") >= 0 || !slices.Equal(with[:repeats], slices.Repeat([]string{"b"}, repeats)) {
-		t.Errorf("push/pulls with %v, want the first %d with b", with, repeats)
+	if len(with) != maxPushPulls || slices.Index(with[reconnectPushPulls:], "b") >= 0 || !slices.Equal(with[:reconnectPushPulls], slices.Repeat([]string{"b"}, reconnectPushPulls)) {
+		t.Errorf("push/pulls with %v, want the first %d with b", with, reconnectPushPulls)
 	}
 }
 

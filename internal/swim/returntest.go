@@ -12,9 +12,10 @@ import "time"
 // similar way.)
 const (
 	// Each answer adds one to the score of a test, and a ping without an answer
-	// subtracts missCost, down to minScore. The member passes at passScore. So it
-	// must answer more than three of four pings. With a link that loses 80 % of
-	// the packets, it answers fewer than two of three.
+	// subtracts missCost, down to minScore. The member passes at passScore. So
+	// it must answer more than three of four pings. With a link that loses 80 %
+	// of the packets, it answers fewer than two of three. minScore lets a
+	// member whose link has recovered pass after 24 answers.
 	passScore = 8
 	missCost  = 3
 	minScore  = -16
@@ -24,8 +25,9 @@ const (
 	// ARP may need a second to find a host that is back on the network.
 	testPause = 5
 	// All nodes test a returning member. Each begins after a random delay,
-	// which is at most testSpread times the number of members, and never
-	// more than testSpreadMost.
+	// which is at most testSpread times the number of members, and never more
+	// than testSpreadMost. So the member gets about 4,000 first pings per
+	// second, and not all in one burst.
 	testSpread     = 250 * time.Microsecond
 	testSpreadMost = time.Second
 	// maxMissed is the number of pings without an answer after which the member

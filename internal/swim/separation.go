@@ -29,6 +29,7 @@ const (
 	// minAloneTime is how long a new node must be alone before a cluster that
 	// does not know it may take it in. The cluster has resolved the host name
 	// of a former member, and the node may be the first one of a new cluster.
+	// Its own members have usually joined it by then.
 	minAloneTime = 10 * time.Second
 )
 

@@ -232,7 +232,10 @@ func (t *table) nextToProbe(self *member, r *rand.Rand) *member {
 }
 
 // Churn is a series of at least minChurn changes, or of 1/churnShare of the
-// members, each less than churnGap after the previous one.
+// members, each less than churnGap after the previous one. Gossip alone spreads
+// fewer changes reliably, and push/pulls cost more in a large cluster. After
+// churnGap a change has reached nearly all members, so the next does not
+// overlap.
 const (
 	minChurn   = 8
 	churnShare = 50

@@ -14,7 +14,9 @@ const (
 	userGapParts = 8
 	// Each send goes to GossipNodes + userMore members. While the packets are
 	// more than half full, the number of members doubles with each send, up to
-	// maxUserTargets.
+	// maxUserTargets. One more than in a gossip round leaves fewer members to
+	// the repetitions. The doubling empties a long queue sooner, and the
+	// maximum keeps the burst small.
 	userMore       = 1
 	maxUserTargets = 16
 	// User broadcasts may use userRate times as many bytes per second as the

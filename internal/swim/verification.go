@@ -53,8 +53,8 @@ type sweep struct {
 // cluster with so many members; 0 means that it must not be shortened.
 // recentAlarm is true if the suspect has refuted a suspicion recently.
 func accusersNeededAmong(present int, recentAlarm bool) int {
-	accusers := present - 1 // all members except the suspect may become accusers
-	if accusers < 2 || recentAlarm {
+	accusers := present - 1          // all members except the suspect may become accusers
+	if accusers < 2 || recentAlarm { // nobody could confirm a single accuser
 		return 0
 	}
 	return min(enoughAccusers, accusers)
@@ -74,7 +74,7 @@ func (s *sweep) countSuspicion(now instant, many int) bool {
 // interval.
 func (s *sweep) earliest(unit time.Duration) instant {
 	pause := 1
-	if s.accused == 0 { // the previous sweep was in vain
+	if s.accused == 0 { // the previous sweep was in vain; the pause limits such pings to four per interval
 		pause += s.size / 4
 	}
 	return s.last.after(multiply(unit, pause, 1))
@@ -82,10 +82,11 @@ func (s *sweep) earliest(unit time.Duration) instant {
 
 // begin begins a sweep, and returns the number of members to ask.
 func (s *sweep) begin(now instant) int {
-	if 2*s.missed < s.size || s.size == 0 {
-		s.size = numReacting / 2
+	if mostAnswered := 2*s.missed < s.size; mostAnswered || s.size == 0 {
+		s.size = numReacting
+	} else {
+		s.size *= 2
 	}
-	s.size *= 2
 	s.suspicions, s.missed, s.accused, s.last = 0, 0, 0, now
 	return s.size
 }
@@ -96,8 +97,11 @@ func (s *sweep) begin(now instant) int {
 // Params.SuspicionFloor is set.
 func (s *suspicion) shorten(p *Params, refused bool) {
 	limit := p.SuspicionFloor // 0: none
-	// In this time the process of the suspect can restart and refute.
-	if restart := multiply(p.unit(), max(4, p.SuspicionMult), 2); refused && (limit <= 0 || restart < limit) {
+	// In this time the process of the suspect can restart and refute. It is
+	// half the shortest suspicion of a small cluster, but at least two
+	// intervals.
+	restart := multiply(p.unit(), max(4, p.SuspicionMult), 2)
+	if refused && (limit <= 0 || restart < limit) {
 		limit = restart
 	}
 	if s.enough > 0 && limit > 0 && (s.checked == 0 || limit < s.checked) {

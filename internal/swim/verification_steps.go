@@ -92,7 +92,7 @@ func (m *Machine) runSweep() {
 		if !m.asks.probes(x) {
 			a := m.asks.add(pingSuspect, x, x.Identity, m.params.searchTime())
 			a.sweeps = true
-			m.asks.ping(a, nil, m.params.ProbeTimeout/2)
+			m.asks.ping(a, nil, m.params.ProbeTimeout/2) // a short wait: indirect pings follow
 		}
 	}
 }

@@ -15,11 +15,11 @@ import (
 const (
 	// newestProtocol is the newest protocol version that we understand.
 	newestProtocol = 5
-	// Stream pings exist since protocol version 3, nacks since 4, and packet
-	// checksums since 5.
+	// Stream pings exist since protocol version 3, and nacks since 4.
 	streamPingSince = 3
 	nackSince       = 4
-	checksumSince   = 5
+	// ChecksumSince is the first protocol version with packet checksums.
+	ChecksumSince = 5
 )
 
 // understandsStreamPing reports whether a member understands stream pings.
@@ -29,7 +29,7 @@ func understandsStreamPing(v wire.Versions) bool { return v.PMax >= streamPingSi
 func understandsNack(v wire.Versions) bool { return v.PMax >= nackSince }
 
 // understandsChecksum reports whether a member understands packets with a checksum.
-func understandsChecksum(v wire.Versions) bool { return v.PMax >= checksumSince }
+func understandsChecksum(v wire.Versions) bool { return v.PMax >= ChecksumSince }
 
 // The errors for invalid versions.
 var (

@@ -13,8 +13,9 @@ import (
 // gossip among the members with a zone. Those without one receive as much as
 // they would without zones.
 
-// maxTransmissions limits the receivers of a send, and the copies of a broadcast
-// that leave a zone, if RetransmitMult is very high.
+// maxTransmissions limits the receivers of a send, and the copies of a
+// broadcast that leave a zone, if RetransmitMult is very high. The default
+// settings reach it only with 1,000 members or more.
 const maxTransmissions = 16
 
 // addsZone reports whether a claim is the known one, but with the zone that the
@@ -104,6 +105,8 @@ func (n *node) pickInZones(to []*member, r zone.Request[*member], fit func(*memb
 // spare transmissions may go to a suspect, which is not on the ring.
 func (n *node) sampleUserZones(k int) (to []*member, spare int) {
 	limit, size := n.transmissions(), n.table.zones.Alive(n.self.zone())
+	// Up to a quarter of the transmissions are spare. A smaller zone has no
+	// receivers for the rest.
 	if k >= limit || size <= limit-limit/4 {
 		return n.sampleZones(k, true, isPresent), 0
 	}

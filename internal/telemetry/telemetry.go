@@ -15,6 +15,8 @@ import (
 
 const (
 	// flushPeriod is the minimum time between two flushes to the metrics sink.
+	// A call of the sink costs much more than counting, and sinks usually
+	// report at longer intervals.
 	flushPeriod = time.Second
 	// An addition to a counter starts a flush if one is due. To find out, each
 	// of the first eagerCounts additions after a flush reads the clock. Later,
@@ -23,10 +25,12 @@ const (
 	eagerCounts = 32
 	clockEvery  = 64
 	// maxDrops is the maximum number of counters of discarded items. There is
-	// one for each pair of queue and reason.
+	// one for each pair of queue and reason. The limit is a guard: a reason
+	// that varies must not create metrics without end.
 	maxDrops = 128
 	// maxPending is the maximum number of samples that wait for a sink that
-	// blocks. Further values are dropped.
+	// blocks. Further values are dropped. A sink that works takes them long
+	// before there are so many.
 	maxPending = 1024
 )
 

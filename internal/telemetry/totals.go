@@ -6,6 +6,8 @@ import (
 )
 
 // rttBuckets is the number of buckets of the histogram of round-trip times.
+// With firstBucket, the bounds reach from the loopback interface to 0.8 s,
+// which is more than a round trip around the earth.
 const rttBuckets = 16
 
 // firstBucket is the upper bound of the first bucket. Each further bound is

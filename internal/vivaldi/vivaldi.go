@@ -27,7 +27,8 @@ const (
 	// first seconds, and need minutes to shrink.
 	heightGain = 0.25
 	// outlier is how many times the relative error of a sample may exceed the
-	// error that the other node states, before the sample loses weight.
+	// error that the other node states, before the sample loses weight. A
+	// packet that has waited in a queue then moves the node little.
 	outlier = 3
 	// A sample with a relative error above absurd is ignored. After maxAbsurd of
 	// them in a row, it is this node's coordinate that is wrong.

@@ -53,9 +53,9 @@ const (
 	// time is wasted on random data, and compression resumes soon if the data
 	// change.
 	maxSkip = 32
-	// trialSize is the number of bytes of a long message that are
-	// compressed first. If they do not become shorter, the message is sent
-	// uncompressed.
+	// trialSize is the number of bytes of a long message that are compressed
+	// first. If they do not become shorter, the message is sent uncompressed.
+	// That fills the code table of LZW, and is little against megabytes.
 	trialSize = 16 << 10
 	// maxRetained is the maximum size of a buffer that is kept for reuse.
 	// Longer messages are rare, and must not hold their memory for ever.
@@ -91,7 +91,8 @@ type Compressor struct {
 }
 
 // typeBuckets separates the message types, so that user messages that cannot be
-// compressed do not prevent the compression of other types.
+// compressed do not prevent the compression of other types. Each of the types
+// from TypePing to TypeError gets its own.
 const typeBuckets = 16
 
 // backoff determines how many messages of one type and similar size are
@@ -220,7 +221,11 @@ func (c *Compressor) compressLZW(msg [][]byte) bool {
 // compressed is the size of the input. The buffer starts with about twice the
 // compressed size and then doubles. It never becomes longer than limit+1 bytes.
 func inflateGrowth(size, compressed, limit int) int {
-	first := max(512, min(2*compressed, 1<<20))
+	const (
+		least = 512     // saves tiny steps
+		most  = 1 << 20 // long input that turns out to be invalid costs no more
+	)
+	first := max(least, min(2*compressed, most))
 	growth := max(first, size)
 	return max(1, min(growth, limit+1-size))
 }

@@ -6,11 +6,13 @@ import (
 )
 
 const (
-	// minInflated is the minimum value of Opener.MaxInflated.
+	// minInflated is the minimum value of Opener.MaxInflated. Whatever fits
+	// into a UDP packet uncompressed is also accepted compressed.
 	minInflated = 64 << 10
 	// maxNesting is the maximum nesting depth of compound and compressed
-	// messages. Members send at most two levels: a compressed compound
-	// message.
+	// messages. Members send at most two levels: a compressed compound message.
+	// The rest is a margin for other implementations; each level costs stack
+	// and work.
 	maxNesting = 4
 	// maxTotalParts is the maximum number of messages (parts) in all
 	// compound messages of a packet. Members send one compound message of
@@ -19,8 +21,9 @@ const (
 	// an unknown member, which takes up to 3 KiB of memory. One packet
 	// therefore takes less than 1 MiB.
 	maxTotalParts = MaxParts + 1
-	// maxCompressions is the maximum number of compressed messages in a
-	// packet. Members send one.
+	// maxCompressions is the maximum number of compressed messages in a packet.
+	// Members send one. The limit bounds the work for a forged packet with many
+	// tiny ones.
 	maxCompressions = 16
 
 	// maxScratch is the maximum size of the scratch buffer that is kept for the

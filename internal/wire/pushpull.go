@@ -155,7 +155,8 @@ const (
 	// far above any real cluster, and only bounds the work for a forged count.
 	maxRows = 1 << 20
 
-	// initialRows is the initial capacity of the slice of received rows.
+	// initialRows is the initial capacity of the slice of received rows. It
+	// grows as rows arrive, because the declared count may be forged.
 	initialRows = 16
 	// typicalRow is the approximate size of a short encoded row in bytes.
 	typicalRow = 64

@@ -153,9 +153,9 @@ func (s *scanner) value(b []byte, depth int) (children, missing uint64, err erro
 			children *= 2
 		}
 	case unitExtension:
-		// The tag follows the length. Tag -1 (0xff) is a timestamp,
-		// which has one of three lengths.
-		if have > head && b[head] == 0xff && n != 4 && n != 8 && n != 12 {
+		// The tag follows the length. A timestamp has one of three lengths.
+		const timestampTag = 0xff // -1 in the specification of msgpack
+		if have > head && b[head] == timestampTag && n != 4 && n != 8 && n != 12 {
 			return 0, 0, errTimestamp
 		}
 		n++ // the length does not include the tag

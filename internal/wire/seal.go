@@ -52,7 +52,9 @@ func endSeal(b []byte, start int, k *Key, aad []byte) []byte {
 }
 
 // MaxKeys is the number of keys that a node reads from a file, or accepts from
-// other members. It tries all of them for a message that it cannot decrypt.
+// other members. It tries all of them for a message that it cannot decrypt. A
+// rotation needs two or three, so the limit only stops a wrong file or a
+// runaway program.
 const MaxKeys = 1000
 
 // sealedSize returns the size of an encrypted message with n bytes of

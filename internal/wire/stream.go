@@ -7,21 +7,24 @@ import (
 )
 
 const (
-	// MaxStreamBytes is the maximum size in bytes of an encrypted message,
-	// of the user state and of a user message on a stream.
+	// MaxStreamBytes is the maximum size in bytes of an encrypted message, of
+	// the user state and of a user message on a stream. hashicorp/memberlist
+	// refuses longer ones, too.
 	MaxStreamBytes = 20 << 20
-	// maxStreamInflated is the maximum size of a decompressed message.
+	// maxStreamInflated is the maximum size of a decompressed message. It holds
+	// a user state of the maximum size, and as much again for the members.
 	maxStreamInflated = 40 << 20
 	// maxStreamDeflated is the maximum size of a compressed message. LZW
 	// can increase the size by half, and hashicorp/memberlist sends the
 	// compressed form even if it is longer. 1 KiB is for the header.
 	maxStreamDeflated = maxStreamInflated/2*3 + 1<<10
-	// maxValue is the maximum size of any other value, such as a header, a
-	// row or a ping.
+	// maxValue is the maximum size of any other value, such as a header, a row
+	// or a ping. It is far above any real one, and bounds the memory for a
+	// forged length.
 	maxValue = 1 << 20
 
-	// minPooled is the minimum size of a compressed push/pull message that
-	// is decompressed into memory of the Pool.
+	// minPooled is the minimum size of a compressed push/pull message that is
+	// decompressed into memory of the Pool. Shorter ones are cheap to allocate.
 	minPooled = 8 << 10
 	// MaxPooled is the maximum size of a buffer in a Pool: enough for the
 	// state of a cluster of ten thousand members.

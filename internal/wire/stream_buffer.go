@@ -6,15 +6,17 @@ const (
 	// firstChunk is the initial buffer size of a stream. Pings and most user
 	// messages fit.
 	firstChunk = 4 << 10
-	// maxChunk is the size up to which the buffer doubles. It becomes
-	// larger only for a single value that is larger.
+	// maxChunk is the size up to which the buffer doubles. It becomes larger
+	// only for a single value that is larger. Larger reads would hardly save
+	// system calls.
 	maxChunk = 256 << 10
 	// idleReads is the maximum number of consecutive reads that return neither
 	// data nor an error. Package bufio has the same limit.
 	idleReads = 100
 
 	// When 1/aheadShare of a long value, or aheadBytes, have arrived, the
-	// memory for the rest of the value is allocated at once.
+	// memory for the rest of the value is allocated at once. That saves copies,
+	// but a peer cannot take much memory by only announcing a length.
 	aheadShare = 16
 	aheadBytes = 1 << 20
 )

@@ -13,7 +13,8 @@ var neighborSteps = [...]int{1, 3, 8, 21, 55, 144, 377}
 
 // The values of Request.Neighbors for new broadcasts.
 const (
-	// SomeNeighbors is for those that are repeated later.
+	// SomeNeighbors is for those that are repeated later. The repetitions reach
+	// a member whose three senders have all failed.
 	SomeNeighbors = 3
 	// AllNeighbors is for those that are not. If a third of the members has
 	// just failed, one of 2,000 others has no living sender.

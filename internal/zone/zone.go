@@ -24,7 +24,8 @@ import (
 	"github.com/memberlist/memberlist/internal/hashing"
 )
 
-// MaxName is the maximum length of the name of a zone, in bytes.
+// MaxName is the maximum length of the name of a zone, in bytes. Names of real
+// zones are far shorter, and each alive message carries one.
 const MaxName = 128
 
 // Clean returns the name of a zone as it is announced: without the spaces around
