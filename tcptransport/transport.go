@@ -286,20 +286,19 @@ func (t *Transport) sendPreamble(ctx context.Context, conn net.Conn, preamble []
 
 // accept accepts connections until the listener is closed.
 func (t *Transport) accept() {
-	for delay := time.Duration(0); ; {
+	var pause sockets.Backoff
+	for {
 		conn, err := t.listener.Accept()
 		switch {
 		case err == nil:
-			delay = 0
+			pause = 0
 			t.tasks.Go(func() { t.serve(conn) })
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // usually too many open files
 			t.log.WarnDropped("accept", "could not accept a connection", nil, err)
-			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
-			select {
-			case <-time.After(delay):
-			case <-t.ctx.Done():
+			if !pause.Wait(t.ctx.Done()) {
+				return
 			}
 		}
 	}

@@ -14,20 +14,20 @@ import (
 // maxDatagram is larger than any UDP packet, whose length has 16 bits (RFC 768).
 const maxDatagram = 64 << 10
 
-// backoff is the pause after an error. It doubles with each successive error,
-// up to maxBackoff.
-type backoff time.Duration
+// Backoff is the pause after an error. It doubles with each successive error,
+// up to maxBackoff. The owner sets it to 0 after a success.
+type Backoff time.Duration
 
 // The limits are those of the accept loop of net/http. A passing error delays
 // little, and a lasting one does not keep a processor busy.
 const (
-	minBackoff = backoff(5 * time.Millisecond)
-	maxBackoff = backoff(time.Second)
+	minBackoff = Backoff(5 * time.Millisecond)
+	maxBackoff = Backoff(time.Second)
 )
 
-// wait increases the pause and waits for it. It returns false if done is closed
+// Wait increases the pause and waits for it. It returns false if done is closed
 // in the meantime.
-func (b *backoff) wait(done <-chan struct{}) bool {
+func (b *Backoff) Wait(done <-chan struct{}) bool {
 	doubled := *b * 2
 	*b = min(max(doubled, minBackoff), maxBackoff)
 	timer := time.NewTimer(time.Duration(*b))
@@ -50,7 +50,7 @@ type packetReader interface {
 // of the socket.
 func (s *Sockets) receive(r packetReader) {
 	var (
-		pause   backoff
+		pause   Backoff
 		current *func() func(*Datagram) // the handler that was passed to Start or Handle
 		handle  func(*Datagram)         // the function that current has returned
 		d       Datagram
@@ -65,7 +65,7 @@ func (s *Sockets) receive(r packetReader) {
 		case err != nil:
 			s.metrics.Drop("udp", "read error")
 			s.limiter.Warn("udp read error", "error reading UDP packet", logging.Error(err))
-			if !pause.wait(s.closed) {
+			if !pause.Wait(s.closed) {
 				return
 			}
 			continue
@@ -97,7 +97,7 @@ func (s *Sockets) DropEmpty(from fmt.Stringer) {
 // accept sends the connections of a listener to Conns until the listener is
 // closed.
 func (s *Sockets) accept(l net.Listener) {
-	var pause backoff
+	var pause Backoff
 	for {
 		conn, err := l.Accept()
 		switch {
@@ -106,7 +106,7 @@ func (s *Sockets) accept(l net.Listener) {
 		case err != nil:
 			s.metrics.Drop("tcp", "accept error")
 			s.limiter.Warn("tcp accept error", "error accepting TCP connection", logging.Error(err))
-			if !pause.wait(s.closed) {
+			if !pause.Wait(s.closed) {
 				return
 			}
 		default:

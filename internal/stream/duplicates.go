@@ -11,7 +11,9 @@ const maxEnded = 4096
 // that are sent again. A sender repeats a message if it has received no
 // acknowledgement. It waits for the acknowledgement before it sends the next
 // message on a connection. So only the last message of each connection can be
-// repeated, and only its ID is stored. The zero value is empty.
+// repeated, and only its ID is stored. It must stay as long as the connection
+// does, so a recent.Map, which forgets by age, does not fit. The zero value is
+// empty.
 type duplicates struct {
 	mu    sync.Mutex // no other lock is taken while it is held
 	ids   map[uint64]struct{}
