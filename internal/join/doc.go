@@ -21,6 +21,6 @@
 //	forwarders, strangers          addresses that an attempt leaves out
 //	joiner                         the state of a node, and its events
 //	loop, pace                     repeated attempts
-//	source, seeds, report          what is repeated, and what it has shown
+//	source, seeds, pollLog         what is repeated, and what it has shown
 //	verdict, refusals              readiness
 package join

@@ -66,10 +66,10 @@ func (j *Joiner) factsOf(s *source, now time.Time) *facts {
 		lookout:       j.lookout,
 		probeInterval: j.ProbeInterval,
 
-		kind:      s.kind,
-		attempts:  s.attempts,
-		halved:    s.halved,
-		seedFacts: j.seedFactsOf(s, now),
+		kind:         s.kind,
+		attempts:     s.attempts,
+		manyDeparted: s.manyDeparted,
+		seedFacts:    j.seedFactsOf(s, now),
 	}
 }
 
@@ -173,11 +173,11 @@ func (j *Joiner) retry(s *source, r request) {
 // poll asks a source for its addresses, and joins those of no member.
 func (j *Joiner) poll(s *source) {
 	select {
-	case s.asking <- struct{}{}:
+	case s.calling <- struct{}{}:
 	case <-s.ctx.Done():
 		return
 	}
-	answer := s.ask()
+	answer := s.call()
 	if answer.sourceErr == nil {
 		j.joinAnswer(s.ctx, answer)
 	}
@@ -193,7 +193,7 @@ func (j *Joiner) poll(s *source) {
 			j.readiness.unresolved = true
 		}
 	})
-	s.report.add(s.ctx, answer)
+	s.problems.add(s.ctx, answer)
 }
 
 // joinAnswer joins the addresses that a source has returned, and adds the result
@@ -210,11 +210,11 @@ func (j *Joiner) joinAnswer(ctx context.Context, answer *pollResult) {
 // being asked, and leaves the conclusions to the regular attempts.
 func (j *Joiner) pollQuickly(s *source, r request) {
 	select {
-	case s.asking <- struct{}{}:
+	case s.calling <- struct{}{}:
 	default:
 		return
 	}
-	if answer := s.ask(); answer.sourceErr == nil {
+	if answer := s.call(); answer.sourceErr == nil {
 		r.texts = answer.texts
 		j.retry(s, r)
 	}
@@ -227,7 +227,7 @@ func (j *Joiner) pollQuickly(s *source, r request) {
 func (j *Joiner) Poll(ctx context.Context, addresses func(context.Context) ([]string, error)) (remove func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := newSource(ctx, polled)
-	s.addresses, s.report.log = addresses, j.Log
+	s.addresses, s.problems.log = addresses, j.Log
 	s.regular.due = time.Now()
 	j.change(func() {
 		j.sources = append(j.sources, s)

@@ -51,7 +51,7 @@ const (
 type facts struct {
 	// Of the node:
 	members       int           // living members, including this node
-	halfLost      bool          // half of its cluster has failed, and may have been replaced
+	halfLost      bool          // half of its cluster is still failed, and may have been replaced
 	refused       bool          // its verdict is Refused
 	polls         bool          // a source of kind polled has addresses
 	shardsWait    time.Duration // until its shards start without a running cluster; 0 or less if they do not wait
@@ -59,9 +59,9 @@ type facts struct {
 	probeInterval time.Duration
 
 	// Of the source:
-	kind     kind
-	attempts int  // since it was added, or since the latest source.resetPause
-	halved   bool // half of the members have failed or left since its latest attempt
+	kind         kind
+	attempts     int  // since it was added, or since the latest source.resetPause
+	manyDeparted bool // half of the members have failed or left since its latest attempt; ends with the next one
 	seedFacts
 }
 
@@ -113,7 +113,7 @@ func (f *facts) firstPause() time.Duration {
 	switch {
 	case f.kind == refusing:
 		return verifyPause
-	case f.halved:
+	case f.manyDeparted: // not scaled: the members that would share the search may be gone
 		return firstPause
 	}
 	pause := scale(searchPause, f.members) / (searchPause / firstPause)

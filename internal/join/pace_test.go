@@ -23,7 +23,7 @@ func TestPauses(t *testing.T) {
 		{"missing, 5000 members", facts{kind: polled, members: 5000, seedFacts: missing}, 10 * s, restPause},
 		{"all are seeds", facts{kind: polled, members: 200, seedFacts: seedFacts{addresses: 200}}, 100 * s, restPause},
 		{"behind a load balancer", facts{kind: polled, members: 200, seedFacts: seedFacts{forwarding: true}}, 100 * s, restPause},
-		{"half have departed", facts{kind: polled, members: 200, halved: true}, s, restPause},
+		{"half have departed", facts{kind: polled, members: 200, manyDeparted: true}, s, restPause},
 		{"restarting", facts{kind: polled, members: 2, seedFacts: restarting}, s, 6 * s},
 		{"restarting, 10 members", facts{kind: remembered, members: 10, seedFacts: restarting}, s, 15 * s},
 		{"Join, alone", facts{kind: remembered, members: 1}, never, never},

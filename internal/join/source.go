@@ -28,23 +28,23 @@ type source struct {
 
 	// Only for the kind polled:
 	addresses func(context.Context) ([]string, error)
-	asking    chan struct{}  // holds a token during a call of addresses
+	calling   chan struct{}  // holds a token during a call of addresses
 	running   sync.WaitGroup // its attempts
-	report    report         // used by the regular attempt
+	problems  pollLog        // used by the regular attempt
 
 	// Guarded by Joiner.mu:
-	seeds    seeds
-	latest   *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
-	regular  schedule
-	quick    schedule
-	trying   bool // a regular attempt is in progress
-	attempts int  // number of regular attempts since the latest resetPause
-	peak     int  // the most members since the latest regular attempt
-	halved   bool // there have been at most peak/2 since
+	seeds        seeds
+	latest       *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
+	regular      schedule
+	quick        schedule
+	trying       bool // a regular attempt is in progress
+	attempts     int  // number of regular attempts since the latest resetPause
+	peak         int  // the most members since the latest regular attempt
+	manyDeparted bool // since then, the members have dropped to half of peak
 }
 
 func newSource(ctx context.Context, k kind) *source {
-	s := &source{kind: k, ctx: ctx, asking: make(chan struct{}, 1)}
+	s := &source{kind: k, ctx: ctx, calling: make(chan struct{}, 1)}
 	s.regular.randomize()
 	return s
 }
@@ -59,7 +59,7 @@ func (s *source) countMembers(living int) {
 	s.peak = max(s.peak, living)
 	if living <= s.peak/2 {
 		s.resetPause()
-		s.peak, s.halved = living, true
+		s.peak, s.manyDeparted = living, true
 	}
 }
 
@@ -67,7 +67,7 @@ func (s *source) countMembers(living int) {
 func (s *source) begin(living int) {
 	s.trying = true
 	s.attempts++
-	s.peak, s.halved = living, false
+	s.peak, s.manyDeparted = living, false
 	s.regular.randomize()
 }
 
@@ -96,11 +96,11 @@ func (s *source) update(found findings) {
 // latest attempt.
 func (s *source) hasAnswered() bool { return s.latest != nil && s.latest.sourceErr == nil }
 
-// ask calls the function of a polled source, and then removes the token that the
-// caller has put into s.asking. The call has a timeout of its own, because a
+// call calls the function of a polled source, and then removes the token that the
+// caller has put into s.calling. The call has a timeout of its own, because a
 // source that asks several others may use all its time.
-func (s *source) ask() *pollResult {
-	defer func() { <-s.asking }()
+func (s *source) call() *pollResult {
+	defer func() { <-s.calling }()
 	ctx, cancel := context.WithTimeout(s.ctx, lookupTimeout)
 	defer cancel()
 	addrs, err := s.addresses(ctx)

@@ -18,7 +18,7 @@ func newAsyncHandler(h slog.Handler) *asyncHandler { return &asyncHandler{h, new
 
 // Handle queues a record. It never blocks.
 func (h *asyncHandler) Handle(_ context.Context, r slog.Record) error {
-	h.queue.put(entry{h.Handler, r.Clone()})
+	h.queue.put(queuedRecord{h.Handler, r.Clone()})
 	return nil
 }
 
@@ -60,33 +60,33 @@ const maxQueued = 1024
 // queue is empty. While the queue is full, new records are dropped and counted.
 type queue struct {
 	mu      sync.Mutex // no other lock is taken while it is held
-	entries []entry
+	records []queuedRecord
 	dropped int
-	idle    chan struct{} // closed when all entries are written; nil if no goroutine writes
+	idle    chan struct{} // closed when all records are written; nil if no goroutine writes
 }
 
-// entry is a record and the handler that writes it.
-type entry struct {
+// queuedRecord is a record and the handler that writes it.
+type queuedRecord struct {
 	handler slog.Handler
 	record  slog.Record
 }
 
-// put queues an entry and starts the writing goroutine if necessary.
-func (q *queue) put(e entry) {
+// put queues a record and starts the writing goroutine if necessary.
+func (q *queue) put(e queuedRecord) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.entries) >= maxQueued {
+	if len(q.records) >= maxQueued {
 		q.dropped++
 		return
 	}
-	q.entries = append(q.entries, e)
+	q.records = append(q.records, e)
 	if q.idle == nil {
 		q.idle = make(chan struct{})
 		go q.write()
 	}
 }
 
-// write writes entries until the queue is empty.
+// write writes records until the queue is empty.
 func (q *queue) write() {
 	for batch := q.take(); batch != nil; batch = q.take() {
 		for _, e := range batch {
@@ -95,13 +95,13 @@ func (q *queue) write() {
 	}
 }
 
-// take removes and returns all entries. If there are none, it returns nil. The
+// take removes and returns all records. If there are none, it returns nil. The
 // calling goroutine must then end, because put starts a new one.
-func (q *queue) take() []entry {
+func (q *queue) take() []queuedRecord {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	batch := q.entries
-	q.entries = nil
+	batch := q.records
+	q.records = nil
 	switch {
 	case len(batch) == 0:
 		close(q.idle)
@@ -110,7 +110,7 @@ func (q *queue) take() []entry {
 	case q.dropped > 0:
 		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log records were dropped: the writer is too slow", 0)
 		r.AddAttrs(slog.Int("dropped", q.dropped))
-		batch = append(batch, entry{batch[0].handler, r})
+		batch = append(batch, queuedRecord{batch[0].handler, r})
 		q.dropped = 0
 	}
 	return batch

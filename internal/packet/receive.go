@@ -71,9 +71,9 @@ func (r *Receiver) Receive(d *Datagram) {
 
 // apply passes messages of the batch to the swim.Machine, which implements the
 // protocol.
-func (r *Receiver) apply(entries []entry, arrival time.Time, from swim.Source) {
-	if len(entries) > 0 {
-		r.engine.Step(func(m *swim.Machine, now time.Time) { r.batch.apply(entries, m, now, arrival, from) })
+func (r *Receiver) apply(refs []messageRef, arrival time.Time, from swim.Source) {
+	if len(refs) > 0 {
+		r.engine.Step(func(m *swim.Machine, now time.Time) { r.batch.apply(refs, m, now, arrival, from) })
 	}
 }
 
@@ -103,7 +103,9 @@ func (r *Receiver) limitPings() {
 		return
 	}
 	r.Metrics.Drop("packet", "more than one ping")
-	b.keep(func(e entry) bool { return e.index == 0 || e.kind != wire.TypePing && e.kind != wire.TypeIndirectPing })
+	b.keep(func(e messageRef) bool {
+		return e.index == 0 || e.kind != wire.TypePing && e.kind != wire.TypeIndirectPing
+	})
 	b.pings, b.indirect = b.pings[:min(1, len(b.pings))], b.indirect[:min(1, len(b.indirect))]
 }
 
@@ -132,13 +134,13 @@ func (r *Receiver) enqueue(q *queues, from swim.Source) {
 			}
 			r.batch.dropAlives()
 		} else {
-			r.batch.keep(func(e entry) bool {
+			r.batch.keep(func(e messageRef) bool {
 				return e.kind != wire.TypeAlive || r.Admission.AllowAddress(&r.batch.alives[e.index])
 			})
 		}
 	}
 	if len(r.batch.pings) > 0 && q.acks != nil {
-		r.batch.keep(func(e entry) bool {
+		r.batch.keep(func(e messageRef) bool {
 			return e.kind != wire.TypePing || !q.acks.put(&r.batch.pings[e.index], from)
 		})
 	}
@@ -163,7 +165,7 @@ func (r *Receiver) recordInvalid(err error, d *Datagram) {
 // batch holds the decoded messages of a packet by type. They share memory with
 // the packet. The batch is reused for the next packet.
 type batch struct {
-	order    []entry // the messages to apply, in the order of the packet; not the user messages
+	order    []messageRef // the messages to apply, in the order of the packet; not the user messages
 	pings    []wire.Ping
 	indirect []wire.IndirectPing
 	acks     []wire.Ack
@@ -174,9 +176,9 @@ type batch struct {
 	user     [][]byte
 }
 
-// entry refers to a message of a batch: by its type, and by its index in the
+// messageRef refers to a message of a batch: by its type, and by its index in the
 // slice for that type.
-type entry struct {
+type messageRef struct {
 	kind  wire.Type
 	index int
 }
@@ -212,7 +214,7 @@ func (b *batch) add(msg wire.Message) (err error) {
 		return nil
 	}
 	if err == nil {
-		b.order = append(b.order, entry{msg.Type, index})
+		b.order = append(b.order, messageRef{msg.Type, index})
 	}
 	return err
 }
@@ -230,7 +232,7 @@ func appendDecoded[M any](list []M, decode func(*M, []byte) error, body []byte) 
 }
 
 // keep removes from b.order the messages for which f returns false.
-func (b *batch) keep(f func(entry) bool) {
+func (b *batch) keep(f func(messageRef) bool) {
 	kept := b.order[:0]
 	for _, e := range b.order {
 		if f(e) {
@@ -242,28 +244,28 @@ func (b *batch) keep(f func(entry) bool) {
 
 // dropAlives removes all alive messages.
 func (b *batch) dropAlives() {
-	b.keep(func(e entry) bool { return e.kind != wire.TypeAlive })
+	b.keep(func(e messageRef) bool { return e.kind != wire.TypeAlive })
 	b.alives = b.alives[:0]
 }
 
 // splitDeads moves the dead messages to the end of b.order. It returns the
 // other messages and the dead messages.
-func (b *batch) splitDeads() (others, deads []entry) {
-	b.keep(func(e entry) bool { return e.kind != wire.TypeDead })
+func (b *batch) splitDeads() (others, deads []messageRef) {
+	b.keep(func(e messageRef) bool { return e.kind != wire.TypeDead })
 	n := len(b.order)
 	for i := range b.deads {
-		b.order = append(b.order, entry{wire.TypeDead, i})
+		b.order = append(b.order, messageRef{wire.TypeDead, i})
 	}
 	return b.order[:n], b.order[n:]
 }
 
 // apply passes messages to the swim.Machine. arrival is the time at which the
 // packet arrived. It is used for round-trip times. Zero means now.
-func (b *batch) apply(entries []entry, m *swim.Machine, now, arrival time.Time, from swim.Source) {
+func (b *batch) apply(refs []messageRef, m *swim.Machine, now, arrival time.Time, from swim.Source) {
 	if arrival.IsZero() {
 		arrival = now
 	}
-	for _, e := range entries {
+	for _, e := range refs {
 		switch e.kind {
 		case wire.TypePing:
 			m.Ping(now, from, &b.pings[e.index], nil)

@@ -12,7 +12,7 @@ func (m *Machine) beginCrashCheck(n *neighbor) {
 	}
 	r := m.records.find(x.Name)
 	careful := m.link.probes.missed != 0 || r != nil && r.alarm > m.clock.now
-	a := m.asks.add(pingCrashed, x, x.Identity, m.params.searchTime())
+	a := m.asks.add(pingCrashed, x, x.Identity, m.params.indirectTime())
 	a.phase, a.crash = repeating, newCrashCheck(m.params.ProbeTimeout, rtt, careful)
 	n.state, n.seq = checked, a.seq
 	m.sendAttempt(a)
@@ -46,7 +46,7 @@ func (m *Machine) sendAttempt(a *ask) {
 	}
 	if !a.refused && !c.dialing {
 		c.dialing = true
-		m.pingStream(a.identity, a.seq, m.clock.now.after(a.search).after(2*a.extra), false)
+		m.pingStream(a.identity, a.seq, m.clock.now.after(a.indirectFor).after(2*a.extra), false)
 	}
 	if helper := m.witness(); helper != nil {
 		if m.params.IndirectChecks > 0 {

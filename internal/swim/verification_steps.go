@@ -31,7 +31,7 @@ func (m *Machine) verify(x *member) {
 	if m.asks.count(pingSuspect) >= maxAskedSuspects || !m.chosenToReact() {
 		return
 	}
-	a := m.asks.add(pingSuspect, x, x.Identity, m.params.searchTime())
+	a := m.asks.add(pingSuspect, x, x.Identity, m.params.indirectTime())
 	m.timers.set(&a.timer, a, m.clock.now.after(m.params.ProbeTimeout/checkDelayParts))
 }
 
@@ -90,7 +90,7 @@ func (m *Machine) runSweep() {
 	m.emit(Event{Kind: Swept})
 	for _, x := range slices.Clone(m.sample(m.sweep.begin(m.clock.now), nil, isAlive)) {
 		if !m.asks.probes(x) {
-			a := m.asks.add(pingSuspect, x, x.Identity, m.params.searchTime())
+			a := m.asks.add(pingSuspect, x, x.Identity, m.params.indirectTime())
 			a.sweeps = true
 			m.asks.ping(a, nil, m.params.ProbeTimeout/2) // a short wait: indirect pings follow
 		}

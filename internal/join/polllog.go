@@ -18,8 +18,8 @@ const (
 	maxMistakes = 10
 )
 
-// report logs why a polled source finds no other members.
-type report struct {
+// pollLog logs why a polled source finds no other members.
+type pollLog struct {
 	log *slog.Logger
 
 	// Numbers of successive attempts:
@@ -30,7 +30,7 @@ type report struct {
 }
 
 // add logs what a user should know about an attempt.
-func (r *report) add(ctx context.Context, latest *pollResult) {
+func (r *pollLog) add(ctx context.Context, latest *pollResult) {
 	err := latest.err()
 	r.incomplete = countIf(r.incomplete, err != nil || latest.alone)
 	r.useless = countIf(r.useless, latest.sourceErr != nil || err != nil && latest.alone) // the addresses of a member may be old
@@ -56,7 +56,7 @@ func countIf(before int, holds bool) int {
 
 // addMistakes logs invalid addresses at once, and host names that do not exist
 // after attemptsUntilWarning.
-func (r *report) addMistakes(ctx context.Context, latest *pollResult) {
+func (r *pollLog) addMistakes(ctx context.Context, latest *pollResult) {
 	for _, invalid := range latest.invalid {
 		text := Shorten(invalid.Text)
 		r.addMistake(ctx, text, fmt.Errorf("join %s: %w", text, invalid))
@@ -75,7 +75,7 @@ func (r *report) addMistakes(ctx context.Context, latest *pollResult) {
 
 // addMistake logs an address only once, because it may be one of many and never
 // change.
-func (r *report) addMistake(ctx context.Context, addr string, err error) {
+func (r *pollLog) addMistake(ctx context.Context, addr string, err error) {
 	if r.mistakes[addr] || len(r.mistakes) > maxMistakes {
 		return
 	}
