@@ -22,6 +22,7 @@ const (
 	cleanupTimeout = 5 * time.Second        // maximum time for the Shutdown after a test
 	resendInterval = 50 * time.Millisecond  // time after which a lost datagram is sent again
 	shortDelay     = 50 * time.Millisecond  // for short pauses and for deadlines that must expire
+	pollInterval   = 10 * time.Millisecond  // time between two checks of a condition; short, because many steps wait for one
 	idlePeriod     = 100 * time.Millisecond // time in which a transport must not deliver anything after Shutdown
 )
 
@@ -242,7 +243,8 @@ func trackGoroutines() func() error {
 	return func() error {
 		pprof.SetGoroutineLabels(context.Background()) // removes the label from the current goroutine
 		label := fmt.Sprintf("%q:%q", key, value)
-		for deadline := time.Now().Add(eventTimeout); ; time.Sleep(10 * time.Millisecond) {
+		deadline := time.Now().Add(eventTimeout)
+		for {
 			stacks := labeledStacks(label)
 			if stacks == "" {
 				return nil
@@ -250,6 +252,7 @@ func trackGoroutines() func() error {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("goroutines still running after Shutdown:\n%s", stacks)
 			}
+			time.Sleep(pollInterval)
 		}
 	}
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
-// Sizes of test data, in bytes.
+// Sizes of test data, in bytes. They exceed the usual buffers of a stream, so
+// that writes block and reads return parts.
 const (
 	largeMessage = 1 << 20
 	largeState   = 3 << 20
@@ -51,17 +52,19 @@ func TestCluster(t *testing.T, newTransport func(t *testing.T, name string) memb
 			})
 			logs := &testLog{t: t, began: time.Now()}
 			defer logs.close()
-			c := &testCluster{log: logs, encrypted: kind == "encrypted", newTransport: func(name string) memberlist.Transport {
-				return newTransport(t, name)
-			}}
+			c := &testCluster{
+				newTransport: func(name string) memberlist.Transport { return newTransport(t, name) },
+				log:          logs,
+				encrypted:    kind == "encrypted",
+			}
 			defer c.shutdown()
 			for _, s := range clusterSteps() {
-				// Each step needs the result of the previous ones.
-				if !t.Run(s.name, func(t *testing.T) {
+				passed := t.Run(s.name, func(t *testing.T) {
 					if err := s.f(c); err != nil {
 						t.Error(err)
 					}
-				}) {
+				})
+				if !passed { // each step needs the result of the previous ones
 					return
 				}
 			}
@@ -195,7 +198,8 @@ func (c *testCluster) waitEvent(event string) error {
 			for _, n := range m.Members() {
 				got = append(got, n.Name)
 			}
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				return fmt.Errorf("%s has the members %q, want %q", m.name, got, want)
 			}
 			return m.checkReceived(m.events, event)
@@ -226,7 +230,8 @@ func (c *testCluster) eachPair(f func(sender, receiver *member, node *memberlist
 // eventually calls f until it returns no error. After eventTimeout it gives up
 // and returns the last error of f.
 func eventually(f func() error) error {
-	for deadline := time.Now().Add(eventTimeout); ; time.Sleep(10 * time.Millisecond) {
+	deadline := time.Now().Add(eventTimeout)
+	for {
 		err := f()
 		if err == nil {
 			return nil
@@ -234,6 +239,7 @@ func eventually(f func() error) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("after %v: %w", eventTimeout, err)
 		}
+		time.Sleep(pollInterval)
 	}
 }
 
@@ -330,7 +336,8 @@ func (c *testCluster) states() error {
 		m.withLock(func() { m.localState = incompressible(m.name, largeState) })
 	}
 	stateOfE := incompressible("e", largeState)
-	if err := c.add("e", func(conf *memberlist.Config) { conf.Delegate.(*testDelegate).localState = stateOfE }); err != nil {
+	withState := func(conf *memberlist.Config) { conf.Delegate.(*testDelegate).localState = stateOfE }
+	if err := c.add("e", withState); err != nil {
 		return err
 	}
 	a, e := c.members[0], c.members[len(c.members)-1]
@@ -342,7 +349,10 @@ func (c *testCluster) states() error {
 		return fmt.Errorf("after the join: %w", err)
 	}
 	for _, m := range c.members {
-		m.withLock(func() { m.localState = "periodic " + m.name; clear(m.remoteStates) })
+		m.withLock(func() {
+			m.localState = "periodic " + m.name
+			clear(m.remoteStates)
+		})
 	}
 	for _, m := range c.members {
 		if err := eventually(func() error { return m.checkReceivedPrefix(m.remoteStates, "periodic ") }); err != nil {

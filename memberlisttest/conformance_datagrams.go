@@ -12,12 +12,16 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
+// usualDatagram is the size of datagrams in checks in which it does not matter,
+// in bytes. Each transport must carry so much.
+const usualDatagram = 500
+
 // testData returns size bytes that begin with the number and "|". The other
 // bytes also depend on the number.
 func testData(number, size int) string {
 	b := make([]byte, size)
 	for i := range b {
-		b[i] = byte(number*7 + i*31 + i>>8)
+		b[i] = byte(number*7 + i*31 + i>>8) // no short period, so that moved bytes show
 	}
 	copy(b, fmt.Sprintf("%d|", number))
 	return string(b)
@@ -149,7 +153,7 @@ func concurrentUse(pair *transports) error {
 		for w := range writers {
 			sending.Go(func() {
 				for i := range datagramsPerWriter {
-					if _, err := from.write(testData(w*datagramsPerWriter+i, 500), to.addr); err != nil {
+					if _, err := from.write(testData(w*datagramsPerWriter+i, usualDatagram), to.addr); err != nil {
 						fail(fmt.Errorf("write: %w", err))
 					}
 				}
@@ -188,7 +192,7 @@ func (e *endpoint) serve(stop <-chan struct{}, fail func(error)) {
 			arrived++
 			var number int
 			fmt.Sscanf(string(p.Buf), "%d|", &number)
-			if string(p.Buf) != testData(number, 500) {
+			if string(p.Buf) != testData(number, usualDatagram) {
 				fail(fmt.Errorf("received a modified datagram: %.20q", p.Buf))
 			}
 		case conn := <-e.streams:

@@ -105,12 +105,13 @@ func shutdownWithFullChannels(pair *transports) error {
 			}
 		})
 	}
-	if err := within(eventTimeout, "WriteTo, to a node that takes nothing,", func() error {
+	err := within(eventTimeout, "WriteTo, to a node that takes nothing,", func() error {
 		for i := range 3000 { // more than fit into the channel of a usual transport
-			_, _ = pair.a.write(testData(i, 500), pair.b.addr)
+			_, _ = pair.a.write(testData(i, usualDatagram), pair.b.addr)
 		}
 		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	if err := pair.b.shutdownRepeatedly(); err != nil {

@@ -30,7 +30,7 @@ func (pair *transports) open() (dialed, accepted net.Conn, err error) {
 		return nil, nil, err
 	}
 	_ = accepted.SetDeadline(time.Now().Add(eventTimeout))
-	hello := make([]byte, 5)
+	hello := make([]byte, len("hello"))
 	if _, err := io.ReadFull(accepted, hello); err != nil || string(hello) != "hello" {
 		return dialed, accepted, fmt.Errorf("read %q, want hello: %v", hello, err)
 	}
@@ -56,7 +56,7 @@ func (pair *transports) withStream(f func(dialed, accepted net.Conn) error) erro
 // more bytes and closes the stream. All data must arrive.
 func streams(pair *transports) error {
 	return pair.withStream(func(dialed, accepted net.Conn) error {
-		const size = 1 << 20
+		const size = largeMessage
 		var both sync.WaitGroup
 		errs := make([]error, 4) // of one Write and one Read in each direction
 		for i, direction := range [][2]net.Conn{{dialed, accepted}, {accepted, dialed}} {
@@ -92,19 +92,21 @@ func streams(pair *transports) error {
 // stream.
 func dataBeforeClose(pair *transports) error {
 	return pair.withStream(func(dialed, accepted net.Conn) error {
-		want := []byte(testData(0, 1<<20))
+		want := []byte(testData(0, largeMessage))
 		var writing sync.WaitGroup
-		var written error
+		var writeErr error
 		writing.Go(func() {
 			_, err := dialed.Write(want)
-			written = errors.Join(err, dialed.Close())
+			writeErr = errors.Join(err, dialed.Close())
 		})
 		time.Sleep(2 * shortDelay)
 		var got bytes.Buffer
 		smallBuffer := make([]byte, 16<<10)
-		_, err := io.CopyBuffer(struct{ io.Writer }{&got}, accepted, smallBuffer) // the struct hides ReadFrom, which would not use smallBuffer
+		onlyWriter := struct{ io.Writer }{&got} // hides ReadFrom, which would not use smallBuffer
+		_, err := io.CopyBuffer(onlyWriter, accepted, smallBuffer)
 		writing.Wait()
-		if err = errors.Join(written, err); err != nil || !bytes.Equal(got.Bytes(), want) {
+		err = errors.Join(writeErr, err)
+		if err != nil || !bytes.Equal(got.Bytes(), want) {
 			return fmt.Errorf("read %d of %d bytes that were written before Close, or different ones: %v", got.Len(), len(want), err)
 		}
 		return nil
@@ -159,7 +161,7 @@ func writeDeadlines(conn net.Conn) error {
 		return fmt.Errorf("SetWriteDeadline: %w", err)
 	}
 	err := within(eventTimeout, "Write", func() error {
-		for range 64 { // MiB
+		for range 64 { // MiB: far more than the buffers of TCP hold
 			if _, err := conn.Write(make([]byte, 1<<20)); err != nil {
 				return err
 			}
@@ -176,7 +178,8 @@ func writeDeadlines(conn net.Conn) error {
 // return an error, too.
 func closeUnblocksReads(pair *transports) error {
 	return pair.withStream(func(dialed, accepted net.Conn) error {
-		_, _ = dialed.SetDeadline(time.Time{}), accepted.SetDeadline(time.Time{}) // no deadlines
+		_ = dialed.SetDeadline(time.Time{}) // no deadlines
+		_ = accepted.SetDeadline(time.Time{})
 		closing := time.AfterFunc(shortDelay, func() { _ = dialed.Close() })
 		defer closing.Stop()
 		err := within(eventTimeout, "Read of a stream that is closed during the call", func() error {
@@ -200,7 +203,7 @@ func closeUnblocksReads(pair *transports) error {
 // backlog opens 16 streams from a to b before b accepts the first of them. All
 // streams must arrive.
 func backlog(pair *transports) error {
-	const numStreams = 16
+	const numStreams = 16 // a small burst of joins, far below the backlog of a TCP listener
 	for i := range numStreams {
 		conn, err := pair.a.dial(pair.b.addr, eventTimeout)
 		if err != nil {
@@ -235,7 +238,7 @@ func dialUnreachable(pair *transports) error {
 	if err := pair.b.Shutdown(); err != nil {
 		return fmt.Errorf("Shutdown: %w", err)
 	}
-	const timeout = 300 * time.Millisecond
+	const timeout = 300 * time.Millisecond // short, because a transport may wait for all of it
 	return within(timeout+eventTimeout/2, "DialTimeout to a node that has shut down", func() error {
 		conn, err := pair.a.dial(pair.b.addr, timeout)
 		if err == nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"math/rand/v2"
 	"net/netip"
 	"sync"
@@ -68,7 +69,8 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 	return n
 }
 
-// Seed returns the seed for random faults; see WithSeed.
+// Seed returns the seed for random faults. A Network that is created with
+// WithSeed of this value repeats them.
 func (n *Network) Seed() uint64 { return n.net.Seed }
 
 // Close shuts down all transports and resets all streams. A Transport that is
@@ -109,7 +111,8 @@ func (n *Network) Addr(name string) string {
 	return n.addr(name).String()
 }
 
-// firstPort is the port of the first node.
+// firstPort is the port of the first node. It is far from the default port, so
+// a test notices an address whose port is missing.
 const firstPort = 20000
 
 // addr returns the address for a node name. A new name gets the next unused
@@ -206,9 +209,9 @@ type Conditions struct {
 	// reader receives these bytes and then an error. 0 means no limit.
 	BreakAfter int
 
-	// Cut blocks all traffic in this direction, like a partition; see
-	// Network.Partition. A stream cannot be opened if either direction is
-	// cut.
+	// Cut blocks all traffic in this direction, like a partition: datagrams
+	// are lost, and streams block. A stream cannot be opened if either
+	// direction is cut.
 	Cut bool
 }
 
@@ -220,7 +223,7 @@ func (c Conditions) checked() memnet.Conditions {
 		text.CheckDuration("Jitter", c.Jitter, time.Microsecond),
 	}
 	for name, p := range map[string]float64{"Loss": c.Loss, "Duplicate": c.Duplicate, "Refuse": c.Refuse} {
-		if !(p >= 0 && p <= 1) { // also NaN
+		if p < 0 || p > 1 || math.IsNaN(p) {
 			errs = append(errs, fmt.Errorf("%s is %v, but a probability is between 0 and 1: write 0.05 for 5 %%", name, p))
 		}
 	}

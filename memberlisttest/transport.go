@@ -52,7 +52,8 @@ func (nodeAddr) Network() string { return "memberlisttest" }
 func (a nodeAddr) String() string { return string(a) }
 
 func newTransport(n *Network, name string, addr netip.AddrPort) *Transport {
-	t := &Transport{network: n, name: name, addrPort: addr, packets: make(chan *memberlist.Packet, memnet.InboxSize)}
+	packets := make(chan *memberlist.Packet, memnet.InboxSize)
+	t := &Transport{network: n, name: name, addrPort: addr, packets: packets}
 	t.node = n.net.Attach(name, nodeAddr(addr.String()), t.enqueue)
 	return t
 }
@@ -68,7 +69,7 @@ func (t *Transport) enqueue(b []byte, from net.Addr, received time.Time) bool {
 	}
 }
 
-// FinalAdvertiseAddr returns the address of the node; see Network.Addr. It
+// FinalAdvertiseAddr returns the address of the node, as Network.Addr does. It
 // ignores its arguments.
 func (t *Transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.addrPort.Addr().AsSlice(), int(t.addrPort.Port()), nil
@@ -119,8 +120,9 @@ func (t *Transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 func (t *Transport) StreamCh() <-chan net.Conn { return t.node.Streams() }
 
 // IngestPacket reads one datagram of at most 64 KiB from conn and puts it into
-// the channel PacketCh; see memberlist.IngestionAwareTransport. It returns an
-// error if the channel is full.
+// the channel PacketCh, as if it had arrived from addr at the time now. It
+// closes conn if shouldClose is true. It returns an error if the channel is
+// full.
 func (t *Transport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time, shouldClose bool) error {
 	err := t.node.IngestPacket(conn, addr, now, shouldClose)
 	if errors.Is(err, memnet.ErrTooLarge) {
@@ -129,9 +131,9 @@ func (t *Transport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time, sh
 	return err
 }
 
-// IngestStream puts conn into the channel StreamCh; see
-// memberlist.IngestionAwareTransport. It returns an error if the channel is
-// full.
+// IngestStream puts conn into the channel StreamCh, as if another node had
+// opened it. It returns an error if the channel is full. The caller must then
+// close conn.
 func (t *Transport) IngestStream(conn net.Conn) error { return t.node.IngestStream(conn) }
 
 // Shutdown disconnects the node, as if its process had ended. Its streams are

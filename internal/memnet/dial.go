@@ -43,7 +43,8 @@ func (n *Node) Dial(addr, name string, timeout time.Duration) (net.Conn, error) 
 // While the target is unreachable, it waits until the faults of the network
 // change. It returns an error when it receives from timeoutCh.
 func (n *Node) openStream(to target, timeoutCh <-chan time.Time) (*stream, error) {
-	for roundTripDone := false; ; {
+	roundTripDone := false
+	for {
 		step := n.nextDialStep(to, roundTripDone)
 		switch {
 		case step.err != nil, step.opened != nil:

@@ -1,10 +1,11 @@
 package memnet
 
 import (
-	"hash/fnv"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // Conditions are the faults of a link. A link is one direction between two
@@ -45,13 +46,15 @@ func (d direction) reverse() direction { return direction{d.to, d.from} }
 type link struct {
 	Conditions
 	rand    *rand.Rand // for datagrams and dials
-	seed    [2]uint64
-	streams uint64 // number of streams opened so far
+	seed    [2]uint64  // Network.Seed, and a hash of the two names
+	streams uint64     // number of streams opened so far
 }
 
 // newRand returns a random source of the link. Different numbers give
 // independent sources.
-func (l *link) newRand(nr uint64) *rand.Rand { return rand.New(rand.NewPCG(l.seed[0], l.seed[1]+nr)) }
+func (l *link) newRand(number uint64) *rand.Rand {
+	return rand.New(rand.NewPCG(l.seed[0], l.seed[1]+number))
+}
 
 // change calls modify, and applies the modified faults to all open streams.
 func (n *Network) change(modify func(f *faults)) {
@@ -122,7 +125,7 @@ func (n *Network) Resume(name string) {
 		delete(f.paused, name)
 		for _, e := range n.byAddr {
 			if e.node != nil && e.name == name {
-				e.node.processDelayed()
+				e.node.releaseHeld()
 			}
 		}
 	})
@@ -149,9 +152,8 @@ func (n *Network) link(from, to string) *link {
 	d := direction{from, to}
 	l := n.faults.links[d]
 	if l == nil {
-		h := fnv.New64a()
-		h.Write([]byte(from + "\x00" + to))
-		l = &link{seed: [2]uint64{n.Seed, h.Sum64()}}
+		names := hashing.FNV(from + "\x00" + to)
+		l = &link{seed: [2]uint64{n.Seed, names}}
 		l.rand = l.newRand(0)
 		if from != to { // the link from a node to itself has no faults by default
 			l.Conditions = n.faults.defaults

@@ -1,8 +1,8 @@
 package memnet
 
 // UDPSubstitute is implemented by the transports that embed LikeUDP. A node
-// trusts the source addresses of other custom transports. With these it is as
-// careful as with its default transport, so tests run what programs run.
+// usually trusts the source addresses of a custom transport. It distrusts those
+// of a UDPSubstitute, like those of UDP, so tests run what programs run.
 type UDPSubstitute interface{ isLikeUDP() }
 
 // LikeUDP implements UDPSubstitute. It adds no exported name to a transport.

@@ -9,19 +9,30 @@ import (
 	"time"
 )
 
-// Limits of a network.
+// Limits of a network. They imitate the buffers of a kernel, so that tests meet
+// the losses and blocked calls of real sockets.
 const (
-	InboxSize     = 1024      // datagrams in the receive queue of a node; further ones are lost
-	BacklogSize   = 128       // streams that a node has not accepted yet; further dials block
-	BufferSize    = 256 << 10 // bytes buffered in each direction of a stream; further writes block
-	MaxIngestSize = 1 << 16   // maximum size of a datagram for Node.IngestPacket, in bytes
+	// InboxSize is the number of datagrams in the receive queue of a node.
+	// Further ones are lost. About as many full packets fit into the receive
+	// buffer of the default transport.
+	InboxSize = 1024
+	// BacklogSize is the number of streams that a node has not accepted yet.
+	// Further dials block. It is the traditional SOMAXCONN (listen(2)).
+	BacklogSize = 128
+	// BufferSize is the number of bytes that each direction of a stream
+	// buffers. Further writes block: those of large states and messages, but
+	// not usual ones.
+	BufferSize = 256 << 10
+	// MaxIngestSize is the maximum size of a datagram for Node.IngestPacket, in
+	// bytes. Each UDP packet fits.
+	MaxIngestSize = 1 << 16
 )
 
 // Limits of the addresses that NextAddr returns. A host is an IP address 127.0.x.y, and
 // a subnet has all hosts with the same x.
 const (
 	lastPort       = 65535
-	hostsPerSubnet = 255
+	hostsPerSubnet = 255 // y is never 0
 )
 
 // Causes of errors when sending and dialing.
@@ -69,8 +80,10 @@ func (n *Network) NextAddr(firstPort int) netip.AddrPort {
 	i := n.addrs
 	n.addrs++
 	host := i / portsPerHost
-	ip := [4]byte{127, 0, byte(host / hostsPerSubnet), byte(1 + host%hostsPerSubnet)}
-	return netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(firstPort+i%portsPerHost))
+	x, y := host/hostsPerSubnet, 1+host%hostsPerSubnet
+	ip := netip.AddrFrom4([4]byte{127, 0, byte(x), byte(y)})
+	port := firstPort + i%portsPerHost
+	return netip.AddrPortFrom(ip, uint16(port))
 }
 
 // Attach adds a node to the network. Other nodes reach it by its address or by

@@ -22,8 +22,8 @@ type Node struct {
 	// The following fields are protected by the network's mutex.
 	closed    bool
 	inTransit delayQueue // datagrams in transit to this node
-	outbox    []outgoing // datagrams sent while this node is paused
-	inbox     []datagram // datagrams received while this node is paused
+	heldOut   []outgoing // datagrams sent while this node is paused
+	heldIn    []datagram // datagrams received while this node is paused
 }
 
 // target is the destination of a datagram or stream: an address, a name, or
@@ -50,8 +50,8 @@ func (n *Node) Write(b []byte, addr, name string) (time.Time, error) {
 	case n.closed:
 		return time.Time{}, n.opError("write", to, net.ErrClosed)
 	case n.net.faults.paused[n.name]:
-		if len(n.outbox) < InboxSize {
-			n.outbox = append(n.outbox, out)
+		if len(n.heldOut) < InboxSize {
+			n.heldOut = append(n.heldOut, out)
 		}
 		return now, nil
 	}
@@ -122,22 +122,22 @@ func (n *Node) deliverArrived() {
 func (n *Node) receive(d datagram) {
 	if !n.net.faults.paused[n.name] {
 		n.handle(d.b, d.from, d.arrival)
-	} else if len(n.inbox) < InboxSize {
-		n.inbox = append(n.inbox, d)
+	} else if len(n.heldIn) < InboxSize {
+		n.heldIn = append(n.heldIn, d)
 	}
 }
 
-// processDelayed receives and sends the datagrams that were stored while the
+// releaseHeld receives and sends the datagrams that were stored while the
 // node was paused. The network's mutex must be held.
-func (n *Node) processDelayed() {
-	inbox, outbox := n.inbox, n.outbox
-	n.inbox, n.outbox = nil, nil
+func (n *Node) releaseHeld() {
+	heldIn, heldOut := n.heldIn, n.heldOut
+	n.heldIn, n.heldOut = nil, nil
 	now := time.Now()
-	for _, d := range inbox {
+	for _, d := range heldIn {
 		d.arrival = now
 		n.receive(d)
 	}
-	for _, out := range outbox {
+	for _, out := range heldOut {
 		_ = n.send(out, now) // Write has already returned
 	}
 }
@@ -158,13 +158,13 @@ func (n *Node) IngestPacket(conn net.Conn, addr net.Addr, arrivalTime time.Time,
 		defer conn.Close()
 	}
 	b, err := io.ReadAll(io.LimitReader(conn, MaxIngestSize+1))
-	if err == nil && len(b) == 0 {
+	switch {
+	case err != nil:
+	case len(b) == 0:
 		err = io.ErrUnexpectedEOF
-	}
-	if err == nil && len(b) > MaxIngestSize {
+	case len(b) > MaxIngestSize:
 		err = ErrTooLarge
-	}
-	if err == nil {
+	default:
 		err = n.ingest(datagram{b: b, from: addr, arrival: arrivalTime})
 	}
 	if err != nil {
@@ -250,7 +250,7 @@ func (n *Node) detach() bool {
 		return false
 	}
 	n.closed = true
-	n.outbox, n.inbox = nil, nil
+	n.heldOut, n.heldIn = nil, nil
 	n.inTransit.clear()
 	n.net.remove(n)
 	n.net.wake()

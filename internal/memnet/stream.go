@@ -210,8 +210,11 @@ func (f *flow) nextChange() <-chan struct{} {
 func (f *flow) setFaults(faults flowFaults) {
 	unblocked := f.blocked && !faults.blocked
 	f.flowFaults = faults
+	if !unblocked {
+		return
+	}
 	for i := range f.inTransit {
-		if unblocked && f.inTransit[i].arrival.IsZero() {
+		if f.inTransit[i].arrival.IsZero() {
 			f.inTransit[i].arrival = f.randomArrival(i)
 		}
 	}
@@ -273,7 +276,7 @@ func (f *flow) discard() {
 // closeRead closes the reading end. The mutex must be held.
 func (f *flow) closeRead() {
 	f.readClosed = true
-	f.discard() // unread stays the same, because tryWrite needs it
+	f.discard() // unread stays the same: as with TCP, unread data makes the next write fail
 }
 
 // closeWrite closes the writing end. The mutex must be held.
@@ -341,7 +344,8 @@ func (f *flow) tryRead(b []byte) (n int, changed <-chan struct{}, retryAt time.T
 func (f *flow) write(b []byte) (written int, err error) {
 	for {
 		n, changed, retryAt, err := f.tryWrite(b[written:])
-		if written += n; err != nil || written == len(b) {
+		written += n
+		if err != nil || written == len(b) {
 			return written, err
 		}
 		awaitChange(changed, retryAt)
@@ -361,26 +365,38 @@ func (f *flow) tryWrite(b []byte) (n int, changed <-chan struct{}, retryAt time.
 		err = os.ErrDeadlineExceeded
 	case f.broken:
 		err = syscall.ECONNRESET
-	case f.readClosed && !f.blocked && f.unread > 0: // as with TCP: the reader's host has answered the unread data with a reset
+	case f.readClosed && !f.blocked && f.unread > 0:
+		// As with TCP: the reader's host has answered unread data with a reset.
 		err = syscall.EPIPE
-	case f.readClosed && !f.blocked: // as with TCP: the first write succeeds, but its data is lost
-		n, f.unread = len(b), min(len(b), BufferSize)
+	case f.readClosed && !f.blocked:
+		// As with TCP: the first write succeeds, but its data is lost.
+		n = len(b)
+		f.unread = min(n, BufferSize)
 	default:
-		n = min(len(b), BufferSize-f.unread)
-		if f.BreakAfter > 0 && f.total+n > f.BreakAfter {
-			n, err, f.broken = max(0, f.BreakAfter-f.total), errBroken, true
-		}
-		if n > 0 {
-			f.send(b[:n], false)
-		}
-		if n > 0 || err != nil {
-			f.wake()
-		}
+		n, err = f.sendWhatFits(b)
 	}
 	if n < len(b) && err == nil {
 		changed = f.nextChange()
 	}
 	return n, changed, f.writeDeadline, err
+}
+
+// sendWhatFits sends as much of b as the buffer and BreakAfter permit. The mutex
+// must be held.
+func (f *flow) sendWhatFits(b []byte) (n int, err error) {
+	n = min(len(b), BufferSize-f.unread)
+	if f.BreakAfter > 0 && f.total+n > f.BreakAfter {
+		n = max(0, f.BreakAfter-f.total)
+		err = errBroken
+		f.broken = true
+	}
+	if n > 0 {
+		f.send(b[:n], false)
+	}
+	if n > 0 || err != nil {
+		f.wake()
+	}
+	return n, err
 }
 
 // hasPassed reports whether t has passed. A zero t never passes.

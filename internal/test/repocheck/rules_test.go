@@ -89,7 +89,7 @@ var allowedImports = map[string][]string{
 	"shared/entries":  {"hashing"},
 	"shared/owners":   {"hashing"},
 	"certs":           {"text"},
-	"memnet":          {"text"},
+	"memnet":          {"hashing", "text"},
 }
 
 // isTestTool reports whether a folder below internal has a package that only
