@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log"
 	"math"
-	"math/rand/v2"
 	"net/netip"
 	"sync"
 	"testing"
@@ -38,7 +37,8 @@ type Option func(*Network)
 
 // WithSeed sets the seed for random faults. The random faults between two nodes
 // depend only on the seed and on the traffic between these nodes, not on other
-// traffic. By default the seed is random. It is logged if the test fails.
+// traffic. The seed is logged if the test fails. By default it is random, or
+// the number in the environment variable MEMBERLIST_SEED.
 func WithSeed(seed uint64) Option {
 	return func(n *Network) { n.net.Seed = seed }
 }
@@ -51,7 +51,7 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 		addrs: make(map[string]netip.AddrPort),
 		nodes: make(map[string]*Transport),
 	}
-	n.net.Seed = rand.Uint64()
+	n.net.Seed = defaultSeed(t)
 	for _, o := range options {
 		if o != nil {
 			o(n)
@@ -61,7 +61,7 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 		t.Cleanup(func() {
 			n.Close()
 			if t.Failed() {
-				t.Logf("to repeat the same link faults, use memberlisttest.WithSeed(%d)", n.Seed())
+				t.Logf("to repeat the same link faults, set %s=%d or use memberlisttest.WithSeed(%[2]d)", seedEnv, n.Seed())
 			}
 			n.log.close()
 		})

@@ -2,8 +2,11 @@ package hashing
 
 import (
 	"hash/fnv"
+	"math/rand"
 	"testing"
 	"testing/quick"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 func TestFNVIsThatOfTheStandardLibrary(t *testing.T) {
@@ -12,7 +15,8 @@ func TestFNVIsThatOfTheStandardLibrary(t *testing.T) {
 		h.Write([]byte(a + b))
 		return ContinueFNV(FNV(a), b) == h.Sum64()
 	}
-	if err := quick.Check(same, nil); err != nil {
+	random := rand.New(rand.NewSource(int64(longtest.Seed(t))))
+	if err := quick.Check(same, &quick.Config{Rand: random}); err != nil {
 		t.Error(err) // it contains the input
 	}
 }
