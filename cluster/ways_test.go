@@ -92,6 +92,31 @@ func TestMapOfFewMembers(t *testing.T) {
 	})
 }
 
+// As gossip, a batch would take many packets, and some would miss a member.
+func TestBatchOfSmallChanges(t *testing.T) {
+	for _, size := range []int{2, 3, 5} {
+		run(t, size, func(t *testing.T, c *testCluster) {
+			const keys = 250
+			maps := openTexts(c.nodes)
+			for i := range keys {
+				if err := maps[0].Put(fmt.Sprint(i), "x"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(50 * time.Millisecond)
+			for i, m := range maps {
+				got := 0
+				for range m.All() {
+					got++
+				}
+				if got != keys {
+					t.Errorf("n%d of %d members has %d of %d keys", i, size, got, keys)
+				}
+			}
+		})
+	}
+}
+
 // The members behind a broken branch of the tree do not wait for a comparison.
 func TestLargeValueAvoidsBrokenLink(t *testing.T) {
 	run(t, 0, func(t *testing.T, c *testCluster) {

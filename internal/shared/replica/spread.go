@@ -16,7 +16,7 @@ import (
 func (m *Member) spread(sp *Space, e *entries.Entry) {
 	switch item := (spread.Item{Space: sp.Ref, Entry: e}); {
 	case !m.hasAudience(sp):
-	case item.Length() <= m.MaxBroadcast && (sp.isDirectory || m.gossip.Admit(m.now, item)):
+	case item.Length() <= m.MaxBroadcast && (sp.isDirectory || m.gossip.Admit(m.now, item, m.MaxBroadcast)):
 		m.enqueue(item)
 	default:
 		sp.Burst.Extend(m.now)

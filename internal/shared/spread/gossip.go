@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// gossipRate is how many bytes of its changes a member gossips in a second,
-	// and also at once. Each member sends each of them several times, so more
-	// are cheaper in a burst.
+	// gossipRate is how many bytes of its changes a member gossips in a second.
+	// Each member sends each of them several times, so more are cheaper in a
+	// burst.
 	gossipRate = 16 << 10
 	// busyQueuedBytes is the size of the queue above which a member gossips
 	// none of its own changes: they would wait for several rounds.
@@ -39,8 +39,13 @@ type Gossip struct {
 // Admit reports whether a small change of this member may be gossiped, and
 // counts it. Otherwise it is one of many, and so are those that follow it
 // closely.
-func (g *Gossip) Admit(now time.Duration, i Item) bool {
-	if now >= g.manyUntil && g.queue.size <= busyQueuedBytes && g.allowance.take(now, i.Length()) {
+//
+// At once, it admits only what fits into one broadcast of maxBroadcast bytes.
+// Packets go to the members in turn, so one broadcast reaches different ones.
+// Several broadcasts take turns, too, and one of them could go to the same
+// member each time.
+func (g *Gossip) Admit(now time.Duration, i Item, maxBroadcast int) bool {
+	if now >= g.manyUntil && g.queue.size <= busyQueuedBytes && g.allowance.take(now, i.Length(), maxBroadcast) {
 		return true
 	}
 	g.manyUntil = now + 2*burstInterval
@@ -79,11 +84,15 @@ func (g *Gossip) Take(now time.Duration, limit, room, reserve int) (list format.
 type allowance struct{ fullAt time.Duration }
 
 // take reports whether so many bytes may be broadcast now, and counts them.
-func (a *allowance) take(now time.Duration, bytes int) bool {
-	fullAt := max(a.fullAt, now) + time.Duration(bytes)*time.Second/gossipRate
-	if fullAt > now+time.Second {
+// capacity is the size of the bucket.
+func (a *allowance) take(now time.Duration, bytes, capacity int) bool {
+	fullAt := max(a.fullAt, now) + refillTime(bytes)
+	if fullAt > now+refillTime(capacity) {
 		return false
 	}
 	a.fullAt = fullAt
 	return true
 }
+
+// refillTime returns the time in which the bucket gains so many bytes.
+func refillTime(bytes int) time.Duration { return time.Duration(bytes) * time.Second / gossipRate }
