@@ -54,7 +54,7 @@
 // only keys without a value.
 //
 // In a [MemberMap], each member changes only its own value. The value is removed
-// when its process has left or failed. Use a Map to keep values.
+// a minute after the member has left or failed. Use a Map to keep values.
 //
 // # Topics
 //
