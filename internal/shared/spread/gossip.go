@@ -38,18 +38,18 @@ type Gossip struct {
 
 // Admit reports whether a small change of this member may be gossiped, and
 // counts it. Otherwise it is one of many, and so are those that follow it
-// closely.
+// closely. Those prolong the burst only if they exceed gossipRate, so a steady
+// writer returns to gossip, which a member that hangs does not hold up.
 //
 // At once, it admits only what fits into one broadcast of maxBroadcast bytes.
-// Packets go to the members in turn, so one broadcast reaches different ones.
-// Several broadcasts take turns, too, and one of them could go to the same
-// member each time.
+// Packets go to the members in turn, so the copies of one broadcast reach
+// different members. If several broadcasts alternate, all copies of one may go
+// to the same member.
 func (g *Gossip) Admit(now time.Duration, i Item, maxBroadcast int) bool {
-	if now >= g.manyUntil && g.queue.size <= busyQueuedBytes && g.allowance.take(now, i.Length(), maxBroadcast) {
-		return true
+	if g.queue.size > busyQueuedBytes || !g.allowance.take(now, i.Length(), maxBroadcast) {
+		g.manyUntil = now + 2*burstInterval
 	}
-	g.manyUntil = now + 2*burstInterval
-	return false
+	return now >= g.manyUntil
 }
 
 // IsNew reports whether an entry of a space that this member does not have is
