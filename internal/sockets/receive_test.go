@@ -123,19 +123,21 @@ func TestCloseEndsBackoff(t *testing.T) {
 }
 
 func TestBackoff(t *testing.T) {
-	var b Backoff
-	closed := make(chan struct{}) // so that Wait computes the pause, but does not wait
-	close(closed)
-	for _, want := range []time.Duration{5, 10, 20, 40, 80, 160, 320, 640, 1000, 1000} {
-		if b.Wait(closed) {
-			t.Fatal("Wait blocks although the sockets are closed")
+	synctest.Test(t, func(t *testing.T) {
+		var b Backoff
+		closed := make(chan struct{}) // so that Wait computes the pause, but does not wait
+		close(closed)
+		for _, want := range []time.Duration{5, 10, 20, 40, 80, 160, 320, 640, 1000, 1000} {
+			if b.Wait(closed) {
+				t.Fatal("Wait blocks although the sockets are closed")
+			}
+			if time.Duration(b) != want*time.Millisecond {
+				t.Errorf("the pause is %v, want %v", time.Duration(b), want*time.Millisecond)
+			}
 		}
-		if time.Duration(b) != want*time.Millisecond {
-			t.Errorf("the pause is %v, want %v", time.Duration(b), want*time.Millisecond)
+		b = 0
+		if !b.Wait(nil) {
+			t.Error("Wait returns false although the sockets are open")
 		}
-	}
-	b = 0
-	if !b.Wait(nil) {
-		t.Error("Wait returns false although the sockets are open")
-	}
+	})
 }
