@@ -157,8 +157,8 @@ func memberChanges(before, after []Member) (changes []MemberChange) {
 }
 
 // maxTagBytes limits the tags of a member, which all members store. It equals
-// memberlist.MetaMaxSize, the limit of metadata, so that they can be gossiped
-// in a packet.
+// memberlist.MetaMaxSize, the limit of metadata. An announcement with so many
+// usually still fits into a packet.
 const maxTagBytes = 512
 
 // SetTags replaces the tags of this node, and announces them. Keys and values

@@ -59,7 +59,7 @@ func newShards(n *Node, opts shards.Options) *Shards {
 	s.machine = shards.New(s.now(), opts)
 	s.jobs.running = make(map[int]*job)
 	s.transfers.recipients = make(map[string]*recipient)
-	s.timer = time.AfterFunc(time.Hour, s.tick) // any time that does not come before Stop
+	s.timer = time.AfterFunc(time.Hour, s.tick) // the time does not matter: it is stopped at once
 	s.timer.Stop()
 	return s
 }

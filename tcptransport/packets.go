@@ -57,7 +57,7 @@ const (
 	// it, but would take minutes to give up by itself.
 	writeTimeout = 5 * time.Second
 	// readBuffer is the size of the read buffer of a packet connection. A usual
-	// packet fits, and there may be maxConns of them.
+	// packet fits. It is no larger, because each connection has one.
 	readBuffer = 2 << 10
 
 	// maxUnanswered is a limit for packetConn.unanswered, in bytes. Below it,

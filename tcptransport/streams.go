@@ -24,9 +24,9 @@ const (
 	// lost SYN once in this time.
 	requestTimeout = 2 * time.Second
 	// maxRequested is the maximum number of requested streams that a node opens
-	// to one member at the same time. Further requests are ignored. So a member
-	// cannot use up the sockets of another. It opens the streams itself after
-	// requestTimeout.
+	// to one member at the same time. So a member cannot use up the sockets of
+	// another. Further requests are ignored, and their sender opens the streams
+	// itself after requestTimeout.
 	maxRequested = 64
 )
 

@@ -28,8 +28,7 @@ type verb struct {
 	maxNodes int
 }
 
-// anyNumber is the value of verb.maxNodes for commands without a limit. Nobody
-// types that many.
+// anyNumber is the value of verb.maxNodes for commands without a limit.
 const anyNumber = 1000
 
 // verbs contains all commands.

@@ -13,9 +13,8 @@ import (
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// Size is the number of entries that a History keeps. They take less than 0.5
-// MB. That holds the join and the end of each member in a cluster of two
-// thousand.
+// Size is the number of entries that a History keeps: enough for the joins and
+// leaves of two thousand members, in less than 0.5 MB.
 const Size = 4096
 
 // Limits of what is kept about other nodes. Beyond them, the oldest is forgotten.

@@ -36,7 +36,8 @@ const (
 
 	// In a cluster of more than fullRateMembers, the pauses grow with the
 	// number of members. This limits the attempts of all members together.
-	// While a seed is missing, they make less than one per second.
+	// While a seed is missing, they make less than one per second, until the
+	// pause has grown to restPause.
 	fullRateMembers = 20
 	// restartPausePerMember does the same for restartPause. One member is
 	// enough to find a seed, so all together try it about every two seconds.
