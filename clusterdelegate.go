@@ -19,7 +19,7 @@ type clusterDelegate interface {
 	// SendReliableContext with a choice of the compression. maxPacket is the
 	// length of the longest message that fits into Config.UDPBufferSize. The
 	// result supplies the broadcasts of the package, and may be nil.
-	Attach(metrics *telemetry.Recorder, wake func(), send func(context.Context, *Node, []byte, wire.Compression) error, maxPacket int) gossip.Source
+	Attach(metrics *telemetry.Recorder, wake func(), send func(context.Context, *Node, []byte, wire.Compression) error, maxPacket int) gossip.Supplier
 	// Removed is called when a member that had failed is removed by force, or
 	// turns out to have left. It reports whether the member was expected back.
 	Removed(member string) bool

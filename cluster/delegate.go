@@ -35,7 +35,7 @@ type host struct {
 type sendFunc = func(context.Context, *memberlist.Node, []byte, wire.Compression) error
 
 // Attach is called by package memberlist before it starts.
-func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFunc, maxPacket int) gossip.Source {
+func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFunc, maxPacket int) gossip.Supplier {
 	d.node.host.Store(&host{metrics, wake, send, maxPacket, time.Now()})
 	d.node.mu.Lock()
 	defer d.node.mu.Unlock()

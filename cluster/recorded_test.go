@@ -46,14 +46,16 @@ const (
 	recordedIDEnd  = 16
 )
 
-func (r *recordedMember) Attach(*telemetry.Recorder, func(), sendFunc, int) gossip.Source { return nil }
-func (r *recordedMember) ReportedProblems() []diagnose.Problem                            { return nil }
-func (r *recordedMember) Removed(string) bool                                             { return false }
-func (r *recordedMember) ExplainStatus(string) string                                     { return "" }
-func (r *recordedMember) NodeMeta(int) []byte                                             { return nil }
-func (r *recordedMember) GetBroadcasts(int, int) [][]byte                                 { return nil }
-func (r *recordedMember) LocalState(bool) []byte                                          { return nil }
-func (r *recordedMember) MergeRemoteState([]byte, bool)                                   {}
+func (r *recordedMember) Attach(*telemetry.Recorder, func(), sendFunc, int) gossip.Supplier {
+	return nil
+}
+func (r *recordedMember) ReportedProblems() []diagnose.Problem { return nil }
+func (r *recordedMember) Removed(string) bool                  { return false }
+func (r *recordedMember) ExplainStatus(string) string          { return "" }
+func (r *recordedMember) NodeMeta(int) []byte                  { return nil }
+func (r *recordedMember) GetBroadcasts(int, int) [][]byte      { return nil }
+func (r *recordedMember) LocalState(bool) []byte               { return nil }
+func (r *recordedMember) MergeRemoteState([]byte, bool)        {}
 
 func (r *recordedMember) NotifyMsg(msg []byte) {
 	r.mu.Lock()

@@ -122,17 +122,17 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// broadcasts is the gossip.Source of the changes that a node gossips.
+// broadcasts is the gossip.Supplier of the changes that a node gossips.
 type broadcasts struct{ node *Node }
 
-// Waiting implements gossip.Source.
+// Waiting implements gossip.Supplier.
 func (b broadcasts) Waiting() bool {
 	b.node.mu.RLock()
 	defer b.node.mu.RUnlock()
 	return b.node.store.HasBroadcasts()
 }
 
-// Take implements gossip.Source.
+// Take implements gossip.Supplier.
 func (b broadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	n := b.node
 	n.mu.Lock()

@@ -11,9 +11,9 @@ import (
 type Surroundings struct {
 	// Isolated means that the local node receives nothing from any member.
 	Isolated bool
-	// Round is the time within which each running member pings the local node
-	// once, on average. 0 means that it is not known.
-	Round time.Duration
+	// PingPeriod is the time within which each running member pings the local
+	// node once, on average. 0 means that it is not known.
+	PingPeriod time.Duration
 }
 
 // Cause returns the probable cause of a member's failure. Its code is empty
@@ -90,8 +90,8 @@ func (c *contact) cause(s Surroundings) Cause {
 	case s.Isolated && c.stream != Refused && c.stream != Accepted && c.stream != Closed:
 		return Cause{CutOff, "this node itself is cut off from the network", "It receives nothing from any other member. They may also have failed all at once."}
 	}
-	// Two rounds, because the ping of one may be lost.
-	ended := !c.since.IsZero() && s.Round > 0 && time.Since(c.since) > 2*s.Round
+	// Two periods, because the ping of one may be lost.
+	ended := !c.since.IsZero() && s.PingPeriod > 0 && time.Since(c.since) > 2*s.PingPeriod
 	return c.silentCause(ended)
 }
 

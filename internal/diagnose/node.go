@@ -118,8 +118,8 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 func (l *History) Surroundings(n *Node) Surroundings {
 	silent := n.ProbeInterval > 0 && n.Others+n.Failed > 1 && time.Since(n.Received) >= maxSilence*n.ProbeInterval
 	return Surroundings{
-		Isolated: silent && !n.isUnheard() && !n.hasResumed() && !l.hostResponds(n.Received),
-		Round:    time.Duration(max(n.Others, 1)) * n.ProbeInterval,
+		Isolated:   silent && !n.isUnheard() && !n.hasResumed() && !l.hostResponds(n.Received),
+		PingPeriod: time.Duration(max(n.Others, 1)) * n.ProbeInterval,
 	}
 }
 

@@ -93,7 +93,7 @@ func BenchmarkAdd(b *testing.B) {
 // messages. The relevant result is ns/message, the time per broadcast or user
 // message.
 func BenchmarkPack(b *testing.B) {
-	var broadcasts Source = queueSource{filledQueue(10_000), noTransmitLimit}
+	var broadcasts Supplier = queueSupplier{filledQueue(10_000), noTransmitLimit}
 	var user UserQueue
 	var packer Packer
 	required := [][]byte{repeatByte(1, 40)}

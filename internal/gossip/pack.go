@@ -8,9 +8,9 @@ import (
 // userType is the type byte of user messages.
 const userType byte = 8
 
-// Source supplies messages for a packet, for example a queue protected by a
+// Supplier has messages for a packet, for example a queue protected by a
 // lock, or user messages in a [UserQueue].
-type Source interface {
+type Supplier interface {
 	// Waiting reports whether there are messages. The result may be
 	// outdated when Take is called.
 	Waiting() bool
@@ -31,11 +31,11 @@ type Packer struct {
 
 // Pack returns the messages of a packet of the given size: first all required
 // messages, regardless of their size, then as many user messages as fit, each
-// after its type byte. The source may be nil.
+// after its type byte. The supplier may be nil.
 //
 // The result is valid until the next call. It may share memory with the
-// required messages and those of the source.
-func (p *Packer) Pack(size int, required [][]byte, user Source) [][]byte {
+// required messages and those of the supplier.
+func (p *Packer) Pack(size int, required [][]byte, user Supplier) [][]byte {
 	p.msgs = append(p.msgs[:0], required...)
 	p.userBuf = p.userBuf[:0]
 	p.room = PacketRoom(size)
@@ -78,10 +78,10 @@ func (s *UserQueue) Len() int { return len(s.waiting) }
 // Bytes returns the total size of the messages.
 func (s *UserQueue) Bytes() int { return s.bytes }
 
-// Waiting implements [Source].
+// Waiting implements [Supplier].
 func (s *UserQueue) Waiting() bool { return len(s.waiting) > 0 }
 
-// Take implements [Source].
+// Take implements [Supplier].
 func (s *UserQueue) Take(dst [][]byte, room *Room) [][]byte {
 	kept := s.waiting[:0]
 	for _, msg := range s.waiting {
@@ -108,7 +108,7 @@ const (
 )
 
 // Room tracks the free space of a packet, or of a list of messages. It accounts
-// for the overhead, so that a [Source] only has to call Longest and Add.
+// for the overhead, so that a [Supplier] only has to call Longest and Add.
 type Room struct {
 	capacity   int // size of the packet or list in bytes
 	header     int // overhead of the packet in bytes
@@ -199,10 +199,10 @@ func (b *Batch) Empty() bool { return len(b.msgs) == 0 }
 // one. It makes all messages of the batch available to Take again.
 func (b *Batch) Next() { b.rest = append(b.rest[:0], b.msgs...) }
 
-// Waiting implements [Source].
+// Waiting implements [Supplier].
 func (b *Batch) Waiting() bool { return len(b.rest) > 0 }
 
-// Take implements [Source].
+// Take implements [Supplier].
 func (b *Batch) Take(dst [][]byte, room *Room) [][]byte {
 	kept := b.rest[:0]
 	for _, msg := range b.rest {

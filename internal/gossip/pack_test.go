@@ -14,15 +14,15 @@ import (
 // noTransmitLimit is a transmit limit that no message reaches.
 const noTransmitLimit = 1 << 30
 
-// queueSource is a Source that takes messages from a queue without a lock.
-type queueSource struct {
+// queueSupplier is a Supplier that takes messages from a queue without a lock.
+type queueSupplier struct {
 	q             *Queue[int]
 	transmitLimit int
 }
 
-func (s queueSource) Waiting() bool { return s.q.Len() > 0 }
+func (s queueSupplier) Waiting() bool { return s.q.Len() > 0 }
 
-func (s queueSource) Take(dst [][]byte, room *Room) [][]byte {
+func (s queueSupplier) Take(dst [][]byte, room *Room) [][]byte {
 	dst, _ = s.q.Take(dst, nil, room, s.transmitLimit)
 	return dst
 }
@@ -52,8 +52,8 @@ func newUserQueue(msgs ...[]byte) *UserQueue {
 
 // newBroadcasts returns a queue of broadcasts that stay queued after they were
 // sent.
-func newBroadcasts(msgs ...[]byte) queueSource {
-	s := queueSource{new(Queue[int]), noTransmitLimit}
+func newBroadcasts(msgs ...[]byte) queueSupplier {
+	s := queueSupplier{new(Queue[int]), noTransmitLimit}
 	for i, m := range msgs {
 		s.q.Add(Message[int]{Body: m, Owner: i}, nil)
 	}
@@ -68,7 +68,7 @@ func TestUserTypeMatchesWire(t *testing.T) {
 
 // pack fills a packet: with the required messages, with as many broadcasts as
 // fit, and then with user messages.
-func pack(p *Packer, size int, required [][]byte, broadcasts, user Source) [][]byte {
+func pack(p *Packer, size int, required [][]byte, broadcasts, user Supplier) [][]byte {
 	room, msgs := PacketRoom(size), slices.Clone(required)
 	for _, m := range required {
 		room.Add(len(m))

@@ -36,7 +36,7 @@ type ackQueue struct {
 
 // queuedPing is a copy of a ping that waits for a payload.
 type queuedPing struct {
-	from     swim.Source
+	from     swim.Arrival
 	ping     wire.Ping
 	deadline time.Time // when the ack is sent without a payload
 }
@@ -44,7 +44,7 @@ type queuedPing struct {
 // put queues a ping. It returns false if the ping is for another node, if
 // it comes from a watcher, which cannot wait, or if the queue is full. The caller
 // must then handle the ping itself, without a payload. put never blocks.
-func (q *ackQueue) put(p *wire.Ping, from swim.Source) bool {
+func (q *ackQueue) put(p *wire.Ping, from swim.Arrival) bool {
 	if p.Node != "" && p.Node != q.Name || p.Watch {
 		return false
 	}

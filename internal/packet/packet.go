@@ -77,7 +77,7 @@ type Options struct {
 	Keys        func() []*wire.Key
 
 	Opener         wire.Opener // decodes received packets; each Receiver uses a copy
-	TrustPlaintext bool        // senders of unencrypted packets count as authenticated; see swim.Source
+	TrustPlaintext bool        // senders of unencrypted packets count as authenticated; see swim.Arrival
 
 	Writer Writer
 	// Direct means that Writer neither blocks nor keeps packets.
@@ -108,7 +108,7 @@ type Endpoint struct {
 	// Shared supplies the broadcasts of package cluster, or is nil. It is set
 	// before StartApp. Unlike the App, it is asked only for packets that are
 	// sent at once, and never for large broadcasts.
-	Shared gossip.Source
+	Shared gossip.Supplier
 
 	engine     *engine.Engine // runs the protocol
 	prefetched *prefetched    // user messages for the next protocol packet, such as a ping

@@ -32,7 +32,7 @@ func (u *userBroadcasts) prefetch(to swim.Target) {
 }
 
 // prefetched holds user messages for the next protocol packet, such as a ping.
-// It implements gossip.Source.
+// It implements gossip.Supplier.
 type prefetched struct {
 	requests chan swim.Target // holds a value if more messages are needed: see userBroadcasts.prefetch
 
@@ -59,14 +59,14 @@ func (p *prefetched) put(msg []byte) {
 	p.stage.Put(msg)
 }
 
-// Waiting implements gossip.Source.
+// Waiting implements gossip.Supplier.
 func (p *prefetched) Waiting() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.stage.Waiting()
 }
 
-// Take implements gossip.Source.
+// Take implements gossip.Supplier.
 func (p *prefetched) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()

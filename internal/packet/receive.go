@@ -40,7 +40,7 @@ func (r *Receiver) Receive(d *Datagram) {
 	if len(opened.Messages) == 0 {
 		return
 	}
-	from := swim.Source{Peer: d.From, Authenticated: opened.Sealed || r.TrustPlaintext}
+	from := swim.Arrival{Peer: d.From, Authenticated: opened.Sealed || r.TrustPlaintext}
 	queues := r.queues.Load()
 	r.decode(opened.Messages, d)
 	if len(r.batch.user) > 0 && queues.app == nil {
@@ -71,7 +71,7 @@ func (r *Receiver) Receive(d *Datagram) {
 
 // apply passes messages of the batch to the swim.Machine, which implements the
 // protocol.
-func (r *Receiver) apply(refs []messageRef, arrival time.Time, from swim.Source) {
+func (r *Receiver) apply(refs []messageRef, arrival time.Time, from swim.Arrival) {
 	if len(refs) > 0 {
 		r.engine.Step(func(m *swim.Machine, now time.Time) { r.batch.apply(refs, m, now, arrival, from) })
 	}
@@ -109,7 +109,7 @@ func (r *Receiver) limitPings() {
 	b.pings, b.indirect = b.pings[:min(1, len(b.pings))], b.indirect[:min(1, len(b.indirect))]
 }
 
-// maxReply returns the fields MaxReply and Overhead of swim.Source for an
+// maxReply returns the fields MaxReply and Overhead of swim.Arrival for an
 // unauthenticated packet of the given size. All replies to it together must not
 // be longer than the packet. Otherwise an attacker could use this node to
 // amplify traffic to a victim.
@@ -126,7 +126,7 @@ func (r *Receiver) maxReply(packetSize int) (bytes, overhead int) {
 // batch to the queues: alive messages after StartAdmission, and pings after
 // StartAckPayloads. Before StartAdmission, it only removes the alive messages
 // whose address is not allowed.
-func (r *Receiver) enqueue(q *queues, from swim.Source) {
+func (r *Receiver) enqueue(q *queues, from swim.Arrival) {
 	if len(r.batch.alives) > 0 && r.Admission.Enabled() {
 		if q.admission != nil {
 			if q.admission.put(r.batch.alives, r.batch.user) {
@@ -261,7 +261,7 @@ func (b *batch) splitDeads() (others, deads []messageRef) {
 
 // apply passes messages to the swim.Machine. arrival is the time at which the
 // packet arrived. It is used for round-trip times. Zero means now.
-func (b *batch) apply(refs []messageRef, m *swim.Machine, now, arrival time.Time, from swim.Source) {
+func (b *batch) apply(refs []messageRef, m *swim.Machine, now, arrival time.Time, from swim.Arrival) {
 	if arrival.IsZero() {
 		arrival = now
 	}

@@ -85,7 +85,7 @@ func (e *Endpoint) overhead() int { return e.Size - e.Room(false) }
 // Send sends a packet of the protocol, such as a ping or an ack. With
 // Options.Piggyback, it adds user messages to it.
 func (e *Endpoint) Send(p *swim.Packet) {
-	var user gossip.Source
+	var user gossip.Supplier
 	if e.Piggyback && !p.NoPiggyback {
 		user = e.prefetched
 	}
@@ -97,7 +97,7 @@ func (e *Endpoint) Send(p *swim.Packet) {
 
 // send sends a packet with as many user messages as fit. It returns false if the
 // packet is empty. user may be nil.
-func (e *Endpoint) send(p *swim.Packet, user gossip.Source) bool {
+func (e *Endpoint) send(p *swim.Packet, user gossip.Supplier) bool {
 	b := e.buffer()
 	defer e.buffers.Put(b)
 	b.required = p.AppendMessages(b.required)
@@ -116,7 +116,7 @@ func (e *Endpoint) send(p *swim.Packet, user gossip.Source) bool {
 func (e *Endpoint) isSlow(to swim.Peer) bool { return !e.Direct && e.sendQueue.isSlow(to) }
 
 // gossip sends one packet of a gossip round.
-func (e *Endpoint) gossip(p *swim.Packet, user gossip.Source) {
+func (e *Endpoint) gossip(p *swim.Packet, user gossip.Supplier) {
 	if !e.isSlow(p.To.Peer) {
 		e.send(p, user)
 	}
@@ -124,7 +124,7 @@ func (e *Endpoint) gossip(p *swim.Packet, user gossip.Source) {
 
 // sendUser sends one packet of user messages. It returns false if there was none
 // to send.
-func (e *Endpoint) sendUser(user gossip.Source, to swim.Target) bool {
+func (e *Endpoint) sendUser(user gossip.Supplier, to swim.Target) bool {
 	return e.send(&swim.Packet{To: to}, user)
 }
 

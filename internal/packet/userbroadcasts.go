@@ -145,11 +145,11 @@ func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 	return drained
 }
 
-// Waiting implements gossip.Source. The application may have messages until
+// Waiting implements gossip.Supplier. The application may have messages until
 // GetBroadcasts returns none.
 func (u *userBroadcasts) Waiting() bool { return !u.drained }
 
-// Take implements gossip.Source.
+// Take implements gossip.Supplier.
 func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	u.latest = u.getForPacket(room)
 	return append(dst, u.latest...)

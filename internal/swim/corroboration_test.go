@@ -31,7 +31,7 @@ func TestLastActiveMemberHelps(t *testing.T) {
 			continue
 		}
 		ping := pingFrom(sender.Name, sender.Addr)
-		m.Ping(m.now, Source{Peer: sender.target().Peer}, &ping, nil)
+		m.Ping(m.now, Arrival{Peer: sender.target().Peer}, &ping, nil)
 		m.takeOutput()
 		out := m.tickAfter(500 * time.Millisecond)
 		if len(out.Packets) != 1 || out.Packets[0].To.Name != sender.Name {
@@ -188,7 +188,7 @@ func TestPingsOfOtherClustersAreNoContact(t *testing.T) {
 		m.run(time.Second, func(*Output) {})
 		p := pingFrom("z", addrOf(200))
 		p.Node = "other"
-		m.Ping(m.now, Source{Peer: Peer{Addr: addrOf(200)}}, &p, nil)
+		m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(200)}}, &p, nil)
 	}
 	if n := m.NumAlive(); n != 1 {
 		t.Errorf("after 20 minutes, %d members are listed as alive, want only this node", n)

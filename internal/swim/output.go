@@ -12,13 +12,13 @@ type Peer struct {
 	Opaque string // the transport's address if it is not ip:port; Addr is then invalid
 }
 
-// Source says where a packet has come from.
-type Source struct {
+// Arrival says where a packet has come from.
+type Arrival struct {
 	Peer
 	// Authenticated is true if replies may go to any address that the packet
 	// states as its source. This is so if the packet was encrypted with our key
 	// or came through a custom transport, or if node names are required. For
-	// other packets see Source.requester.
+	// other packets see Arrival.requester.
 	Authenticated bool
 	// MaxReply is the maximum total length of replies to the packet if its
 	// sender is unauthenticated; 0 means any length. Each reply after the first

@@ -68,8 +68,8 @@ func (x *member) zone() string {
 }
 
 // entry describes a member with a zone for table.zones.
-func (x *member) entry() zone.Entry {
-	return zone.Entry{Zone: x.place.zone, Name: x.Name, Alive: x.state == Alive}
+func (x *member) entry() zone.Placement {
+	return zone.Placement{Zone: x.place.zone, Name: x.Name, Alive: x.state == Alive}
 }
 
 // enterZone adds a member to table.zones, if it has a zone. exitZone removes it.

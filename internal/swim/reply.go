@@ -6,7 +6,7 @@ import "net/netip"
 // that our reply goes to a victim. Long replies would multiply the attacker's
 // traffic. So our replies to an unauthenticated sender are not longer than its
 // packet. A sender is unauthenticated if its packet is not trusted (see
-// Source.Authenticated) and the reply does not go to the address of a member.
+// Arrival.Authenticated) and the reply does not go to the address of a member.
 
 // requester is a node that gets an ack or a nack.
 type requester struct {
@@ -25,7 +25,7 @@ type requester struct {
 // address only if the packet is trusted, or if the stated address is that of the
 // packet or of the member with the stated name. Otherwise it goes to the source
 // address of the packet.
-func (s *Source) requester(stated netip.AddrPort, known *member) requester {
+func (s *Arrival) requester(stated netip.AddrPort, known *member) requester {
 	to := s.Peer
 	if stated.IsValid() && stated.Port() != 0 &&
 		(s.Authenticated || stated == s.Addr || known != nil && stated == known.Addr) {
@@ -49,7 +49,7 @@ type replyLimit struct {
 }
 
 // replyLimit returns the limit for packets that may go to a victim.
-func (s *Source) replyLimit() replyLimit { return replyLimit{s.MaxReply, s.Overhead} }
+func (s *Arrival) replyLimit() replyLimit { return replyLimit{s.MaxReply, s.Overhead} }
 
 // fits reports whether a message may be sent.
 func (l replyLimit) fits(body []byte) bool { return l.room == 0 || len(body) <= l.room }

@@ -10,7 +10,7 @@ import (
 // where the answers go, and how long they may be.
 
 // ack answers a ping, and returns the node that gets the answer.
-func (m *Machine) ack(from *Source, p *wire.Ping, payload []byte) Peer {
+func (m *Machine) ack(from *Arrival, p *wire.Ping, payload []byte) Peer {
 	to := m.identifyRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
 	var space [vivaldi.Size]byte
 	m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: m.appendCoordinate(space[:0]), Watch: p.Watch && m.Watchable()})
@@ -19,7 +19,7 @@ func (m *Machine) ack(from *Source, p *wire.Ping, payload []byte) Peer {
 
 // identifyRequester returns the requester of a ping that states this source. If it
 // is another member, the link records that it has sent a message.
-func (m *Machine) identifyRequester(from *Source, addr []byte, port uint16, name string) requester {
+func (m *Machine) identifyRequester(from *Arrival, addr []byte, port uint16, name string) requester {
 	known := m.named(name)
 	to := from.requester(address.FromBytes(addr, port), known)
 	if from.Authenticated && to.Name == "" { // some transports require a name, even that of a node that is not a member yet
@@ -80,7 +80,7 @@ func (m *Machine) memberAt(p Peer) *member {
 }
 
 // answerIndirectPing handles a request for an indirect ping.
-func (m *Machine) answerIndirectPing(from *Source, p *wire.IndirectPing) {
+func (m *Machine) answerIndirectPing(from *Arrival, p *wire.IndirectPing) {
 	addr := m.params.address(p.Target, p.Port)
 	if !addr.Addr().IsValid() {
 		m.ignore(p.Node, ReasonInvalid, nil)
@@ -104,7 +104,7 @@ func (m *Machine) answerIndirectPing(from *Source, p *wire.IndirectPing) {
 // relayPing sends an indirect ping. An attacker may request one to make this node
 // send packets to a victim. So the packets that may go to a victim are together
 // not longer than the request.
-func (m *Machine) relayPing(from *Source, target Peer, r *relay) {
+func (m *Machine) relayPing(from *Arrival, target Peer, r *relay) {
 	a := m.asks.add(pingForOther, nil, &Identity{Name: target.Name, Addr: target.Addr}, 0)
 	x := m.memberAt(target)
 	ping := Packet{To: Target{Peer: target}, NoPiggyback: !m.reservePiggyback(x)}

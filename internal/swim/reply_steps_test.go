@@ -44,7 +44,7 @@ func TestReplyDestination(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			m := newTestMachine(t)
 			m.addMembers("b", "c")
-			from := Source{Peer: Peer{Addr: c.from}, Authenticated: c.trusted}
+			from := Arrival{Peer: Peer{Addr: c.from}, Authenticated: c.trusted}
 			m.Ping(m.now, from, &c.stated, nil)
 			ask := wire.IndirectPing{
 				SeqNo: 5, Target: []byte{10, 0, 0, 3}, Port: 7946, Node: "c", Nack: true,
@@ -69,7 +69,7 @@ func TestReplyDestination(t *testing.T) {
 // Peer.Opaque.
 func TestReplyToOpaqueSource(t *testing.T) {
 	m := newTestMachine(t)
-	from := Source{Peer: Peer{Opaque: "pipe:7"}, Authenticated: true}
+	from := Arrival{Peer: Peer{Opaque: "pipe:7"}, Authenticated: true}
 	m.Ping(m.now, from, &wire.Ping{SeqNo: 1, SourceNode: "n"}, nil)
 	if p := m.takeOutput().Packets[0]; p.To.Opaque != "pipe:7" || p.To.Name != "n" {
 		t.Errorf("packet %+v, want a reply to node n at pipe:7", p)
@@ -78,7 +78,7 @@ func TestReplyToOpaqueSource(t *testing.T) {
 
 func TestPingForWrongName(t *testing.T) {
 	m := newTestMachine(t)
-	m.Ping(m.now, Source{Peer: Peer{Addr: addrOf(2)}}, &wire.Ping{SeqNo: 1, Node: "zzz"}, nil)
+	m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(2)}}, &wire.Ping{SeqNo: 1, Node: "zzz"}, nil)
 	out := m.takeOutput()
 	if events := eventsOf(out, WrongName); len(events) != 1 || events[0].From != "zzz" || len(out.Packets) != 0 {
 		t.Errorf("output %+v, want a WrongName event and no ack", out)
@@ -99,7 +99,7 @@ func TestChecksumSupport(t *testing.T) {
 		want bool
 	}{{"b", 2, false}, {"c", 3, true}, {"d", 4, false}} {
 		p := pingFrom(c.name, addrOf(c.n))
-		m.Ping(m.now, Source{Peer: Peer{Addr: addrOf(c.n)}}, &p, nil)
+		m.Ping(m.now, Arrival{Peer: Peer{Addr: addrOf(c.n)}}, &p, nil)
 		if got := m.takeOutput().Packets[0].To.Checksum; got != c.want {
 			t.Errorf("%s: checksum %v, want %v", c.name, got, c.want)
 		}
@@ -109,7 +109,7 @@ func TestChecksumSupport(t *testing.T) {
 // requestIndirectPing handles a request of node d to ping node c. If nack is
 // true, d also requests a nack in case c does not answer.
 func (m *testMachine) requestIndirectPing(seq uint32, nack bool) {
-	m.IndirectPing(m.now, Source{Peer: Peer{Addr: addrOf(4)}}, &wire.IndirectPing{
+	m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(4)}}, &wire.IndirectPing{
 		SeqNo: seq, Target: []byte{10, 0, 0, 3}, Port: 7946, Node: "c", Nack: nack,
 		SourceAddr: []byte{10, 0, 0, 4}, SourcePort: 7946, SourceNode: "d",
 	})
@@ -170,7 +170,7 @@ func TestIndirectPingOfOwnAddress(t *testing.T) {
 	for name, want := range map[string]wire.Type{"a": wire.TypeAck, "": wire.TypeAck, "former": wire.TypeNack} {
 		m := newTestMachine(t)
 		m.addMembers("d")
-		m.IndirectPing(m.now, Source{Peer: Peer{Addr: addrOf(4)}}, &wire.IndirectPing{
+		m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(4)}}, &wire.IndirectPing{
 			SeqNo: 77, Target: []byte{10, 0, 0, 1}, Port: 7946, Node: name, Nack: true,
 			SourceAddr: []byte{10, 0, 0, 4}, SourcePort: 7946, SourceNode: "d",
 		})
@@ -186,7 +186,7 @@ func TestIndirectPingOfOwnAddress(t *testing.T) {
 func TestNonMemberGetsNoBroadcasts(t *testing.T) {
 	for _, trusted := range []bool{true, false} {
 		m := newTestMachine(t)
-		m.IndirectPing(m.now, Source{Peer: Peer{Addr: addrOf(9)}, Authenticated: trusted},
+		m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(9)}, Authenticated: trusted},
 			&wire.IndirectPing{SeqNo: 1, Target: []byte{10, 0, 0, 66}, Node: "victim"})
 		p := m.takeOutput().Packets[0]
 		if !p.NoPiggyback || p.To.Addr != addrOf(66) {
@@ -197,7 +197,7 @@ func TestNonMemberGetsNoBroadcasts(t *testing.T) {
 
 func TestRelayInvalidTarget(t *testing.T) {
 	m := newTestMachine(t)
-	m.IndirectPing(m.now, Source{Peer: Peer{Addr: addrOf(9)}}, &wire.IndirectPing{SeqNo: 1, Target: []byte{1, 2, 3}})
+	m.IndirectPing(m.now, Arrival{Peer: Peer{Addr: addrOf(9)}}, &wire.IndirectPing{SeqNo: 1, Target: []byte{1, 2, 3}})
 	if out := m.takeOutput(); len(out.Packets) != 0 {
 		t.Errorf("sent %+v, although the address of the target is invalid", out.Packets)
 	}
@@ -252,11 +252,11 @@ func TestUserPingTimeout(t *testing.T) {
 
 // broadcastsTo calls replay 2,000 times per second for d. It returns the number
 // of sent packets that may carry broadcasts, by the name of the receiver.
-func (m *testMachine) broadcastsTo(d time.Duration, replay func(Source)) map[string]int {
+func (m *testMachine) broadcastsTo(d time.Duration, replay func(Arrival)) map[string]int {
 	const pause = 500 * time.Microsecond
 	carried := make(map[string]int)
 	for end := m.now.Add(d); m.now.Before(end); m.advance(pause) {
-		replay(Source{Peer: Peer{Addr: addrOf(66)}, Authenticated: true}) // trusted, because the recorded packet is encrypted
+		replay(Arrival{Peer: Peer{Addr: addrOf(66)}, Authenticated: true}) // trusted, because the recorded packet is encrypted
 		for _, p := range m.takeOutput().Packets {
 			if !p.NoPiggyback && p.Body != nil { // not a forward
 				carried[p.To.Name]++
@@ -269,11 +269,11 @@ func (m *testMachine) broadcastsTo(d time.Duration, replay func(Source)) map[str
 // An attacker replays a recorded packet again and again. Each broadcast is sent
 // only a limited number of times, so few of the replies may carry broadcasts.
 func TestReplaysCarryFewBroadcasts(t *testing.T) {
-	pingOf := func(name string, n int) func(*testMachine, Source) {
+	pingOf := func(name string, n int) func(*testMachine, Arrival) {
 		ping := pingFrom(name, addrOf(n))
-		return func(m *testMachine, from Source) { m.Ping(m.now, from, &ping, nil) }
+		return func(m *testMachine, from Arrival) { m.Ping(m.now, from, &ping, nil) }
 	}
-	indirectPing := func(m *testMachine, from Source) { // b requests a ping of c
+	indirectPing := func(m *testMachine, from Arrival) { // b requests a ping of c
 		m.IndirectPing(m.now, from, &wire.IndirectPing{
 			SeqNo: 5, Target: addrOf(3).Addr().AsSlice(), Port: 7946, Node: "c", Nack: true,
 			SourceAddr: addrOf(2).Addr().AsSlice(), SourcePort: 7946, SourceNode: "b",
@@ -282,14 +282,14 @@ func TestReplaysCarryFewBroadcasts(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		replay func(*testMachine, Source)
+		replay func(*testMachine, Arrival)
 		most   map[string]int // maximum number of packets with broadcasts in 2 s, by receiver: one per half ProbeInterval (500 ms)
 	}{
 		{"ping of a member", pingOf("b", 2), map[string]int{"b": 4}},
 		{"ping of a member that has left", pingOf("gone", 7), nil},
 		{"ping of a node that is no member", pingOf("new", 8), nil},
 		{"indirect ping", indirectPing, map[string]int{"b": 4, "c": 4}},
-		{"old alive message of a member that has left", func(m *testMachine, _ Source) {
+		{"old alive message of a member that has left", func(m *testMachine, _ Arrival) {
 			m.Alive(m.now, aliveOf("gone", 7, 1))
 		}, nil},
 	} {
@@ -301,7 +301,7 @@ func TestReplaysCarryFewBroadcasts(t *testing.T) {
 			m.timers.clear(&m.probing.timer)                                      // no probes, which carry broadcasts, too
 			m.advance(time.Second)
 			m.takeOutput()
-			got := m.broadcastsTo(2*time.Second, func(from Source) { c.replay(m, from) })
+			got := m.broadcastsTo(2*time.Second, func(from Arrival) { c.replay(m, from) })
 			for to, n := range got {
 				if n > c.most[to] {
 					t.Errorf("%d packets to %q may carry broadcasts in 2 s, want at most %d", n, to, c.most[to])

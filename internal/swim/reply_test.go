@@ -27,7 +27,7 @@ func TestRequester(t *testing.T) {
 		"member behind a gateway":     {stated: listed, known: b, want: listed},
 		"non-member behind a gateway": {trusted: true, stated: victim, want: victim},
 	} {
-		from := Source{Peer: Peer{Addr: packet}, Authenticated: test.trusted, MaxReply: 10}
+		from := Arrival{Peer: Peer{Addr: packet}, Authenticated: test.trusted, MaxReply: 10}
 		got := from.requester(test.stated, test.known)
 		if got.Addr != test.want || got.untrusted != test.limited || got.limit.fits(make([]byte, 11)) == test.limited {
 			t.Errorf("%s: %+v, want a reply to %v, limited: %v", name, got, test.want, test.limited)
@@ -48,7 +48,7 @@ func TestRepliesShareTheirLimit(t *testing.T) {
 // An ack that is too long is sent without its payload, or not at all.
 func TestReplyLimit(t *testing.T) {
 	m := newTestMachine(t)
-	from := Source{Peer: Peer{Addr: addrOf(9)}}
+	from := Arrival{Peer: Peer{Addr: addrOf(9)}}
 	ping := &wire.Ping{SeqNo: 1, Node: "a"}
 	ack := len((&wire.Ack{SeqNo: 1}).Append(nil)) // without a payload
 	for _, test := range []struct {

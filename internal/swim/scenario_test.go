@@ -270,7 +270,7 @@ func (s *scenario) members() {
 //   - trusted means that the packet is authenticated.
 func (s *scenario) doPacket(w *command) bool {
 	m := s.m
-	from := Source{Authenticated: w.has("trusted")}
+	from := Arrival{Authenticated: w.has("trusted")}
 	if ap, err := netip.ParseAddrPort(w.set["source"]); err == nil {
 		from.Addr = ap
 	}

@@ -23,10 +23,10 @@ const (
 
 // Request asks for the receivers of gossip.
 type Request[M comparable] struct {
-	From  Entry // the sender, which is alive and in the table
-	Count int   // number of receivers
-	Limit int   // the transmit limit; at least 1
-	Fewer int   // reduces the copies that leave the zone; less than Limit
+	From  Placement // the sender, which is alive and in the table
+	Count int       // number of receivers
+	Limit int       // the transmit limit; at least 1
+	Fewer int       // reduces the copies that leave the zone; less than Limit
 	// Neighbors is how many neighbors receive the first transmissions of new
 	// broadcasts, which include the duties without delay. It is 0 for repetitions.
 	// They go to random members, and include their share of the duties.

@@ -12,10 +12,10 @@ import (
 
 const limit = 8
 
-// cluster is a table whose members are their own entries.
+// cluster is a table whose members are their own placements.
 type cluster struct {
-	zone.Table[zone.Entry]
-	members []zone.Entry
+	zone.Table[zone.Placement]
+	members []zone.Placement
 	rand    *rand.Rand
 }
 
@@ -24,7 +24,7 @@ func newCluster(sizes ...int) *cluster {
 	c := &cluster{rand: rand.New(rand.NewPCG(1, 2))}
 	for z, size := range sizes {
 		for range size {
-			e := zone.Entry{Zone: fmt.Sprint("zone-", z), Name: fmt.Sprint("node-", len(c.members)), Alive: true}
+			e := zone.Placement{Zone: fmt.Sprint("zone-", z), Name: fmt.Sprint("node-", len(c.members)), Alive: true}
 			c.Add(e, e)
 			c.members = append(c.members, e)
 		}
@@ -32,10 +32,10 @@ func newCluster(sizes ...int) *cluster {
 	return c
 }
 
-func (c *cluster) pick(from zone.Entry, count int, first bool, second int64) []zone.Entry {
-	r := zone.Request[zone.Entry]{
+func (c *cluster) pick(from zone.Placement, count int, first bool, second int64) []zone.Placement {
+	r := zone.Request[zone.Placement]{
 		From: from, Count: count, Limit: limit, Second: second,
-		Fit: func(e zone.Entry) bool { return e != from }, Rand: c.rand,
+		Fit: func(e zone.Placement) bool { return e != from }, Rand: c.rand,
 	}
 	if first {
 		r.Neighbors = zone.AllNeighbors
@@ -44,8 +44,8 @@ func (c *cluster) pick(from zone.Entry, count int, first bool, second int64) []z
 }
 
 // spread returns who gets a broadcast, and the copies from zone to zone.
-func (c *cluster) spread(origin zone.Entry, second int64) (reached []zone.Entry, copies map[[2]string]int) {
-	reached, copies = []zone.Entry{origin}, make(map[[2]string]int)
+func (c *cluster) spread(origin zone.Placement, second int64) (reached []zone.Placement, copies map[[2]string]int) {
+	reached, copies = []zone.Placement{origin}, make(map[[2]string]int)
 	for i := 0; i < len(reached); i++ {
 		for _, to := range c.pick(reached[i], limit, true, second) {
 			if to.Zone != reached[i].Zone {
@@ -87,7 +87,7 @@ func TestDutiesRotate(t *testing.T) {
 	for _, from := range c.members {
 		crosses := 0
 		for second := range int64(20) {
-			if slices.ContainsFunc(c.pick(from, limit, true, second), func(e zone.Entry) bool { return e.Zone != from.Zone }) {
+			if slices.ContainsFunc(c.pick(from, limit, true, second), func(e zone.Placement) bool { return e.Zone != from.Zone }) {
 				crosses++
 			}
 		}
@@ -117,7 +117,7 @@ func TestMostDutiesStayAtTheTurnOfASecond(t *testing.T) {
 // So a member gets a broadcast unless all of them have failed.
 func TestEveryMemberHasAllItsSenders(t *testing.T) {
 	for size := zone.AllNeighbors + 1; size < 60; size++ {
-		c, senders := newCluster(size), make(map[zone.Entry]int)
+		c, senders := newCluster(size), make(map[zone.Placement]int)
 		for _, from := range c.members {
 			for _, to := range c.pick(from, zone.AllNeighbors, true, 0) {
 				senders[to]++
@@ -166,7 +166,7 @@ func checkRandomHistory(t *testing.T, seed uint64) {
 			c.Remove(c.members[at], c.members[at])
 			c.members = slices.Delete(c.members, at, at+1)
 		} else {
-			e := zone.Entry{Zone: fmt.Sprint("zone-", r.IntN(1+i%15)), Name: fmt.Sprint("new-", i), Alive: r.IntN(3) > 0}
+			e := zone.Placement{Zone: fmt.Sprint("zone-", r.IntN(1+i%15)), Name: fmt.Sprint("new-", i), Alive: r.IntN(3) > 0}
 			c.Add(e, e)
 			c.members = append(c.members, e)
 		}

@@ -58,15 +58,15 @@ type seat[M comparable] struct {
 	member M
 }
 
-// Entry describes a member.
-type Entry struct {
+// Placement is what the table knows of a member.
+type Placement struct {
 	Zone, Name string
 	Alive      bool // it is on the ring; other members only receive gossip
 }
 
 // rank returns the place of a member. It is a hash, because members with
 // similar names often fail together.
-func (e Entry) rank() uint64 {
+func (e Placement) rank() uint64 {
 	const (
 		golden   = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio: spreads the last letters to the high bits
 		notAlive = 1 << 63            // sorts a member behind the ring
@@ -102,7 +102,7 @@ func (t *Table[M]) Alive(name string) int {
 
 // Successor returns the next member on the ring after a living one that is in
 // the table. ok is false if that member is alone there.
-func (t *Table[M]) Successor(e Entry) (member M, ok bool) {
+func (t *Table[M]) Successor(e Placement) (member M, ok bool) {
 	i, _ := t.find(e.Zone)
 	z := t.zones[i]
 	next := (z.search(e.rank()) + 1) % z.alive
@@ -126,7 +126,7 @@ func (t *Table[M]) NotAlive(name string) iter.Seq[M] {
 }
 
 // Add adds a member.
-func (t *Table[M]) Add(e Entry, member M) {
+func (t *Table[M]) Add(e Placement, member M) {
 	i, found := t.find(e.Zone)
 	if !found {
 		t.zones = slices.Insert(t.zones, i, &zone[M]{name: e.Zone})
@@ -139,8 +139,8 @@ func (t *Table[M]) Add(e Entry, member M) {
 	t.len++
 }
 
-// Remove removes a member that was added with the same entry.
-func (t *Table[M]) Remove(e Entry, member M) {
+// Remove removes a member that was added with the same placement.
+func (t *Table[M]) Remove(e Placement, member M) {
 	i, _ := t.find(e.Zone)
 	z := t.zones[i]
 	at := z.search(e.rank())

@@ -286,14 +286,14 @@ func (m *Member) request(spaces []*Space, n int) {
 				list = append(list, sp.Describe())
 			}
 		}
-		m.sendDigests(m.ask(p), format.WantsReply, list)
+		m.sendDigests(m.routeRequest(p), format.WantsReply, list)
 	}
 }
 
 // greet introduces this member to one that has not announced itself. If that
 // one shares data, it answers with its digests.
 func (m *Member) greet(p *peers.Peer) {
-	to := m.ask(p)
+	to := m.routeRequest(p)
 	m.sendAnnouncement(to)
 	m.sendSummary(to, format.WantsReply)
 	m.older.greet(p, to)

@@ -70,10 +70,10 @@ func (m *Member) routeTo(p *peers.Peer) format.Route {
 	return format.Route{To: p.Name, Stream: m.PacketsFail != nil && m.PacketsFail()}
 }
 
-// ask is routeTo for a message that the member must answer. If it has not
-// answered the previous one, every second one takes a stream: either path may
-// be the blocked one.
-func (m *Member) ask(p *peers.Peer) format.Route {
+// routeRequest is routeTo for a message that the member must answer. If it has
+// not answered the previous one, every second one takes a stream: either path
+// may be the blocked one.
+func (m *Member) routeRequest(p *peers.Peer) format.Route {
 	to := m.routeTo(p)
 	if p.Unanswered%2 == 1 {
 		to.Stream = true

@@ -98,7 +98,7 @@ func (m *Member) compareAll() {
 		return
 	}
 	if m.absence.needsContact(m.now) {
-		m.sendSummary(m.ask(p), format.WantsReply)
+		m.sendSummary(m.routeRequest(p), format.WantsReply)
 	} else {
 		m.sendSummary(m.routeTo(p), 0)
 	}

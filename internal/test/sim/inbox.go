@@ -143,7 +143,7 @@ func (n *Node) receive(p *packet) {
 	}
 	n.traceMessages(p.from, opened.Messages)
 	n.traffic.Messages += len(opened.Messages)
-	from := swim.Source{Peer: swim.Peer{Addr: s.hosts[p.from].addr}, Authenticated: opened.Sealed}
+	from := swim.Arrival{Peer: swim.Peer{Addr: s.hosts[p.from].addr}, Authenticated: opened.Sealed}
 	if !from.Authenticated { // the replies must not be longer than the packet
 		frame := s.opt.Settings.frame(&s.scratch, false)
 		from.MaxReply, from.Overhead = max(1, len(p.buf)-frame.Overhead()), frame.Overhead()
@@ -159,7 +159,7 @@ func (n *Node) receive(p *packet) {
 
 // apply decodes one message and passes it to the node's swim.Machine. It
 // records in n.checked what the checker of the invariants needs.
-func (n *Node) apply(from *swim.Source, msg *wire.Message) error {
+func (n *Node) apply(from *swim.Arrival, msg *wire.Message) error {
 	s := n.sim
 	g, now := &s.scratch, s.time()
 	if msg.Type != wire.TypeUser && msg.Type != wire.TypePing {

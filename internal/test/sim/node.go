@@ -297,10 +297,10 @@ type messages struct {
 // add queues a message.
 func (m *messages) add(x gossip.Message[struct{}]) { m.queue.Add(x, nil) }
 
-// Waiting implements gossip.Source.
+// Waiting implements gossip.Supplier.
 func (m *messages) Waiting() bool { return m.queue.Len() > 0 || m.node.shared.waiting() }
 
-// Take implements gossip.Source.
+// Take implements gossip.Supplier.
 func (m *messages) Take(dst [][]byte, room *gossip.Room) [][]byte {
 	limit := gossip.TransmitLimit(m.node.sim.opt.Settings.RetransmitMult, m.node.machine.Len())
 	dst, _ = m.queue.Take(dst, nil, room, limit)
