@@ -31,9 +31,10 @@
 //	quit           end the program
 //
 // Each step of a script has a time since the start and a command. Instead of a
-// time, "agreed" waits until all nodes see each other in the correct state.
-// When the program ends, it checks that all running nodes have seen every
-// change. If not, it prints the changes that are missing and exits with 1.
+// time, "agreed" waits until all nodes have seen each other in the correct
+// state for half a second. When the program ends, it checks that all running
+// nodes have seen every change. If not, it prints the changes that are missing
+// and exits with 1.
 package main
 
 import (
@@ -56,6 +57,10 @@ const (
 	// progressInterval is the maximum time without a line of output. After a
 	// longer silence, the program would seem to hang.
 	progressInterval = 5 * time.Second
+	// agreedPause is the time between an agreement and a step that waits for
+	// it. In that time the nodes open their watches, without which a crash is
+	// known only after seconds.
+	agreedPause = 500 * time.Millisecond
 )
 
 func main() {
@@ -202,7 +207,7 @@ func (s *app) progress() string {
 
 // runScript runs the next step of the script if it is due.
 func (s *app) runScript() {
-	if len(s.script) == 0 || !s.script[0].due(time.Since(s.begun), s.watch.nodesAgree) {
+	if len(s.script) == 0 || !s.script[0].due(time.Since(s.begun), s.watch.hasAgreedFor(agreedPause)) {
 		return
 	}
 	next := s.script[0]

@@ -50,13 +50,13 @@ func wantLines(t *testing.T, output string, patterns ...string) {
 }
 
 // A step that begins with "agreed" waits until all nodes agree about the state
-// of each node.
+// of each node, and watch each other.
 func TestClusterRecovers(t *testing.T) {
 	output, err := runScript(t, 5, 5*time.Minute, "agreed kill 2; agreed restart 2; agreed leave 3; agreed quit")
 	if err != nil {
 		t.Error(err)
 	}
-	wantLines(t, output, `^ .* 5 nodes agree, after `, `^ .* all 4 running nodes have marked node2 dead, `,
+	wantLines(t, output, `^ .* 5 nodes agree, after `, `^ .* all 4 running nodes have marked node2 dead, 0\.`,
 		`^ .* see node2 as alive$`, `^ .* all 4 running nodes have marked node3 left, `)
 }
 

@@ -16,6 +16,8 @@ type watch struct {
 	// nodesAgree is true while each running node sees all others in the correct
 	// state.
 	nodesAgree bool
+	// agreeSince is the time when nodesAgree last became true.
+	agreeSince time.Time
 	// disagreeSince is the time when nodesAgree last became false. It is also
 	// set when the program starts, and when a partition begins or ends.
 	disagreeSince time.Time
@@ -117,7 +119,7 @@ func (w *watch) newAgreements(c *cluster, tables memberTables) (lines []string) 
 	case !allAgree:
 		w.endAgreement()
 	case !w.nodesAgree:
-		w.nodesAgree = true
+		w.nodesAgree, w.agreeSince = true, time.Now()
 		what := "agree"
 		if c.partitioned() {
 			what = "see only their side of the partition"
@@ -136,6 +138,11 @@ func allHave(n int) string {
 		return "the only running node has"
 	}
 	return fmt.Sprintf("all %d running nodes have", n)
+}
+
+// hasAgreedFor reports whether the nodes agree, and have done so for d.
+func (w *watch) hasAgreedFor(d time.Duration) bool {
+	return w.nodesAgree && time.Since(w.agreeSince) >= d
 }
 
 // endAgreement records that the nodes do not agree any more.
