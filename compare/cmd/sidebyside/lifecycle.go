@@ -71,7 +71,7 @@ func (l lifecycle) benchmark() benchmark {
 		{name: " idle: CPU per node and second", unit: "µs CPU", minRatio: l.minCPURatio},
 		{name: " idle, with sleeping processors: CPU per node and second", unit: "µs CPU", minRatio: l.minCPURatio},
 		{name: " idle: garbage per node and second", unit: "KB", minRatio: l.minGarbageRatio},
-		{name: ", process killed: until detected by all", unit: "s"},
+		{name: ", Shutdown without Leave: until detected by all", unit: "s"},
 		{name: ", host unreachable: until detected by all", unit: "s"},
 	}, run: l.run}
 }

@@ -32,9 +32,9 @@
 //   - idle: busy loops in other processes keep the processors awake, because on
 //     a virtual machine the time to wake one counts as CPU time of the process.
 //     The row "with sleeping processors" has no busy loops.
-//   - process killed: a node is shut down without Leave, so its host refuses
-//     connections. Host unreachable: datagrams are lost, and connections are
-//     neither accepted nor refused.
+//   - Shutdown without Leave: the host of the node refuses connections, but the
+//     node has told its watchers that this is no crash. Host unreachable:
+//     datagrams are lost, and connections are neither accepted nor refused.
 //
 // # A process for each node
 //
