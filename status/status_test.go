@@ -49,6 +49,7 @@ func withNodes(t *testing.T, f func(t *testing.T, nodes []*memberlist.Memberlist
 				if _, err := m.Join([]string{network.Addr("a")}); err != nil {
 					t.Fatal(err)
 				}
+				synctest.Wait() // a merges the state of m after it has answered
 			}
 		}
 		rows := func() any { return []map[string]any{{"key": "k", "owner": "b"}} }
