@@ -80,3 +80,9 @@ func (n *notifier) logBlocked(callback string, about *Node) {
 		slog.String("callback", callback), slog.String("member", logging.Name(about.Name)),
 		slog.Duration("for", blockedAfter), slog.Int("waiting", n.engine.Inbox.Len()))
 }
+
+// flushEvents waits until all events queued so far are delivered, ctx is done
+// or the node shuts down.
+func (m *Memberlist) flushEvents(ctx context.Context) {
+	m.engine.Inbox.Flush(ctx, m.calls.Closed())
+}

@@ -102,3 +102,10 @@ func (m *Memberlist) admitted(ctx context.Context, self *swim.Identity) bool {
 	}
 	return err == nil
 }
+
+// hasLeft reports whether this node has left, or its Alive delegate has refused
+// it.
+func (m *Memberlist) hasLeft() (left bool) {
+	m.engine.View(func(c *swim.Machine) { left = c.HasLeft() })
+	return left
+}

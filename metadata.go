@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // UpdateNode is UpdateNodeContext with a timeout. 0 and negative values mean no
@@ -205,3 +207,31 @@ func (m *Memberlist) nodeMeta() (meta []byte, err error) {
 	}
 	return meta, nil
 }
+
+// checkAliveSize returns an error if the alive message of this node does not
+// fit into a packet.
+func (m *Memberlist) checkAliveSize(self *swim.Identity) error {
+	alive := wire.Alive{ // with the largest Incarnation and Port, because small numbers have a shorter encoding
+		Incarnation: math.MaxUint32, Node: self.Name, Addr: self.AppendIP(nil), Port: math.MaxUint16,
+		Meta: self.Meta, Vsn: m.conf.BuildVsnArray(), Zone: m.conf.Zone,
+	}
+	size, room := len(alive.Append(nil)), m.packets.MaxBroadcast()
+	if size <= room {
+		return nil
+	}
+	sizes := fmt.Sprintf("the alive message has %d bytes, a packet has space for %d (UDPBufferSize is %d)", size, room, m.conf.UDPBufferSize)
+	switch excess := size - room; {
+	case len(self.Meta) >= excess && len(self.Meta) >= len(self.Name):
+		return fmt.Errorf("%w: %s", ErrMetaTooLarge, sizes)
+	case len(self.Name) > excess:
+		return aliveSizeError(fmt.Sprintf("Name is too long: it has %d bytes; %s", len(self.Name), sizes))
+	}
+	return aliveSizeError("UDPBufferSize is too small: " + sizes)
+}
+
+// aliveSizeError is an ErrMetaTooLarge whose text names another cause than the
+// metadata.
+type aliveSizeError string
+
+func (e aliveSizeError) Error() string { return string(e) }
+func (aliveSizeError) Unwrap() error   { return ErrMetaTooLarge }

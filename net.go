@@ -264,3 +264,55 @@ func (m *Memberlist) PingContext(ctx context.Context, node string, addr net.Addr
 		return 0, ErrShutdown
 	}
 }
+
+// apply carries out the Output of a step of the protocol: it sends packets,
+// starts push/pulls and stream pings, and delivers events.
+func (m *Memberlist) apply(out *swim.Output) {
+	m.applyWatches(out) // first, because a process may exit as soon as Leave has returned
+	for i := range out.Packets {
+		m.packets.Send(&out.Packets[i])
+	}
+	if len(out.Gossip) > 0 {
+		m.packets.GossipRound(out.Gossip)
+	}
+	if len(out.User) > 0 {
+		m.packets.SendUserBroadcasts(out.User, out.UserSpare)
+	}
+	for _, repeat := range out.Repeats {
+		m.packets.Repeat(repeat)
+	}
+	for _, done := range out.Done {
+		close(done)
+	}
+	for _, ping := range out.StreamPings {
+		m.loops.Go(func() { m.streams.RunPing(ping) })
+	}
+	for _, pushPull := range out.PushPulls {
+		m.streams.RunPushPull(pushPull)
+	}
+	for _, answer := range out.Answers {
+		answer.To <- answer
+	}
+	for _, name := range out.Removed {
+		m.notifyRemoved(name)
+	}
+	if len(out.Events) > 0 {
+		m.eventLog.Record(out.Events)
+		m.selector.Notify()
+		m.afterEvents(out.Events)
+	}
+}
+
+// applyWatches opens and ends the watch streams that a step of the protocol has
+// requested.
+func (m *Memberlist) applyWatches(out *swim.Output) {
+	if out.Goodbye {
+		m.streams.SayGoodbye()
+	}
+	for _, seq := range out.Unwatches {
+		m.streams.Unwatch(seq)
+	}
+	for _, w := range out.Watches {
+		m.loops.Go(func() { m.streams.RunWatch(w) })
+	}
+}

@@ -3,11 +3,13 @@ package memberlist
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
@@ -264,3 +266,85 @@ func (p *problems) add(field string, err error) {
 
 // err returns all errors as one error, or nil if there are none.
 func (p *problems) err() error { return errors.Join(*p...) }
+
+// timeSetting is a field of a Config that is a duration.
+type timeSetting struct {
+	name  string
+	value *time.Duration
+
+	// Programs for hashicorp/memberlist may set this field. They must keep
+	// starting, so a wrong value is replaced and not refused.
+	replace bool
+
+	// Validate reports values outside of this range. They work, but the unit is
+	// probably wrong.
+	shortest, longest time.Duration
+}
+
+// times returns all durations of a Config.
+func (c *Config) times() []timeSetting {
+	const ms, day = time.Millisecond, 24 * time.Hour
+	return []timeSetting{
+		{"TCPTimeout", &c.TCPTimeout, true, 50 * ms, time.Hour},
+		{"SuspicionFloor", &c.SuspicionFloor, false, 50 * ms, day},
+		{"PushPullInterval", &c.PushPullInterval, true, time.Second, 7 * day},
+		{"ProbeInterval", &c.ProbeInterval, true, 50 * ms, day},
+		{"ProbeTimeout", &c.ProbeTimeout, true, 5 * ms, time.Hour},
+		{"GossipInterval", &c.GossipInterval, true, 5 * ms, time.Hour},
+		{"GossipToTheDeadTime", &c.GossipToTheDeadTime, true, time.Second, 30 * day},
+		{"DeadNodeReclaimTime", &c.DeadNodeReclaimTime, true, time.Second, 365 * day},
+		{"ReconcileTimeout", &c.ReconcileTimeout, false, time.Minute, 10 * 365 * day},
+		{"QueueCheckInterval", &c.QueueCheckInterval, true, 100 * ms, 7 * day},
+	}
+}
+
+// replaceShortTimes replaces durations below text.MinTime with those of
+// DefaultLANConfig, and logs that as an error. With ProbeInterval 1, which is a
+// nanosecond, the node would send tens of thousands of packets per second.
+func (c *Config) replaceShortTimes(log *slog.Logger) {
+	defaults := DefaultLANConfig().times()
+	for i, t := range c.times() {
+		if *t.value <= 0 || !t.replace { // negative values mean the same as 0
+			continue
+		}
+		if err := text.CheckDuration(t.name, *t.value, text.MinTime); err != nil {
+			*t.value = *defaults[i].value
+			log.Error("a time is too short, so the default is used", "default", *t.value, "error", err)
+		}
+	}
+}
+
+// checkTimes reports durations that are replaced, and unusual ones.
+// checkRequired reports those that are refused.
+func (c *Config) checkTimes() error {
+	var p problems
+	for _, t := range c.times() {
+		d := *t.value
+		if err := text.CheckDuration(t.name, d, text.MinTime); err != nil {
+			p.addIf(t.replace, "%w", err)
+			continue
+		}
+		p.addIf(d != 0 && (d < t.shortest || d > t.longest), "%s is %v, which is unusual: most values are between %v and %v",
+			t.name, d, t.shortest, t.longest)
+	}
+	return p.err()
+}
+
+// warnOfSettings logs settings that are valid but most likely a mistake.
+func (m *Memberlist) warnOfSettings(addr netip.Addr, port int) {
+	if !m.conf.EncryptionEnabled() && len(m.conf.SecretKey) == 0 {
+		if m.conf.Keyring != nil {
+			m.log.Warn("Keyring has no keys, so nothing is encrypted")
+		}
+		if sockets.ScopeOf(addr) == sockets.Public {
+			m.log.Warn("advertising a public address without encryption", "address", addr.String())
+		}
+	} else if !m.conf.GossipVerifyOutgoing { // as in a Config that is no default one
+		m.log.Warn("GossipVerifyOutgoing is off, so this node has a key, but does not encrypt")
+	}
+	nt, ok := m.transport.(*NetTransport)
+	if ok && port != nt.GetAutoBindPort() {
+		m.log.Warn("AdvertisePort differs from BindPort, so other members reach this node only if the port is forwarded",
+			"advertise", port, "bind", nt.GetAutoBindPort())
+	}
+}

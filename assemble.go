@@ -1,0 +1,190 @@
+package memberlist
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/inspect"
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/packet"
+	"github.com/memberlist/memberlist/internal/stream"
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// assemble creates the parts of a node and connects them. It starts no
+// goroutines.
+func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
+	m := &Memberlist{
+		conf: conf, transport: nodeAware(transport), log: log,
+		metrics: telemetry.New(conf.MetricLabels), started: time.Now(),
+		calls: task.NewGroup(), loops: task.NewGroup(), ended: make(chan struct{}), leaving: make(chan struct{}, 1),
+		delegates: new(atomic.Pointer[delegates]), list: memberList{readers: new(int)}, resolver: newResolver(conf, log),
+	}
+	if conf.Meta != nil {
+		m.meta.Store(&conf.Meta)
+	}
+	limiter := logging.NewLimiter(log)
+	m.reach = engine.NewReach(limiter)
+	m.undelivered = sync.OnceFunc(func() {
+		log.Warn("a message for the application is dropped, because there is no Delegate; " +
+			"one that is set in the Config after Create is used from the next Join, UpdateNode or Members on")
+	})
+	nt, _ := transport.(*NetTransport) // nil for other transports
+	_, substitute := transport.(memnet.UDPSubstitute)
+	if nt != nil {
+		conf.UDPBufferSize = min(conf.UDPBufferSize, packet.MaxSize) // the maximum size of a UDP packet
+	}
+	m.delegates.Store(new(delegates))
+	m.notifier = &notifier{delegates: m.delegates, reportSuspects: conf.ReportSuspects, calls: m.calls, limiter: limiter, history: diagnose.NewHistory(conf.Name)}
+	m.eventLog = diagnose.Recorder{Self: conf.Name, Log: limiter, Metrics: m.metrics, History: m.notifier.history}
+	m.admission = &admission{conf: conf, delegates: m.delegates, caller: task.Caller{Group: m.calls}, metrics: m.metrics}
+	packetOptions := m.packetOptions(nt, nt != nil || substitute, limiter)
+	if size := min(conf.LargeBroadcastSize, maxUserMessage-packet.BulkHeaderSize); size > 0 {
+		m.bulk = m.newBulk(size)
+		packetOptions.Large = m.bulk
+	}
+	m.packets = packet.New(packetOptions)
+	engineOptions := engine.Options{
+		Params:         params(conf),
+		UserBroadcasts: conf.Delegate != nil, Apply: m.apply, Drop: m.metrics.Drop, QueueDepth: conf.HandoffQueueDepth,
+	}
+	engineOptions.Params.Watches = watchMode(conf, transport, nt != nil || substitute)
+	engineOptions.Params.Room, engineOptions.Params.MaxBroadcast = m.packets.Room, packetOptions.MaxBroadcast()
+	m.engine = engine.New(engineOptions)
+	m.notifier.engine = m.engine
+	m.joiner = m.newJoiner(limiter)
+	m.joinable = join.NewHandle(m.joiner)
+	if d := conf.NodeSelection; d != nil {
+		m.selector = engine.NewSelector(m.engine, m.calls, func(all []swim.Member) swim.Selection { return selectNodes(d, all) })
+	}
+	m.packets.Connect(m.engine)
+	m.address = newMonitor(conf, transport, m.engine, log)
+	m.streams = stream.NewServer(m.streamOptions(limiter))
+	m.recordRejections()
+	m.inspectable = inspect.NewHandle(inspect.Parts[Config]{
+		Config: conf, Engine: m.engine, Streams: m.streams, Bulk: m.bulk, Metrics: m.metrics, Log: log,
+	})
+	if d, ok := conf.Delegate.(clusterDelegate); ok {
+		m.packets.Shared = d.Attach(m.metrics, m.packets.NotifyBroadcasts, m.sendReliable, m.packets.MaxUserMessage())
+	}
+	return m
+}
+
+// gossipsRarely reports whether gossip rounds are disabled, or rarer than probes.
+func (c *Config) gossipsRarely() bool {
+	return c.GossipInterval <= 0 || c.GossipNodes <= 0 || c.ProbeInterval > 0 && c.GossipInterval > c.ProbeInterval
+}
+
+// recordRejections lets a transport that verifies its peers, such as that of
+// package tcptransport, report the connections that it has rejected.
+func (m *Memberlist) recordRejections() {
+	verifier, ok := m.conf.Transport.(RejectingTransport)
+	if !ok {
+		return
+	}
+	verifier.OnRejected(func(from net.Addr, err error) {
+		if addr, ok := from.(*net.TCPAddr); ok {
+			m.notifier.history.RecordRefusedStream(address.Of(addr), err)
+		}
+	})
+}
+
+// packetOptions returns the settings for packets. nt is nil if the transport is
+// not a NetTransport. overUDP is true if packets arrive over UDP, where source
+// addresses can be forged.
+func (m *Memberlist) packetOptions(nt *NetTransport, overUDP bool, log *logging.Limiter) packet.Options {
+	conf := m.conf
+	o := packet.Options{
+		Name: conf.Name, Label: conf.Label, Size: conf.UDPBufferSize, QueueDepth: conf.HandoffQueueDepth,
+		HasZone: conf.Zone != "", Piggyback: conf.gossipsRarely(),
+		Encrypt: conf.GossipVerifyOutgoing, Compress: conf.EnableCompression,
+		Algorithm: compressionAlgorithms[conf.CompressionAlgorithm], Keyring: conf.Keyring != nil, Keys: conf.Keyring.keys,
+		Opener: wire.Opener{
+			Label: conf.Label, SkipLabel: conf.SkipInboundLabelCheck, Verify: conf.GossipVerifyIncoming,
+			MaxInflated: conf.UDPBufferSize,
+		},
+		TrustPlaintext: !overUDP || conf.RequireNodeNames,        // a custom transport is expected to authenticate senders
+		Writer:         link{m.transport, nt}, Direct: nt != nil, // a NetTransport neither blocks nor retains packets
+		Tasks: m.loops, Calls: m.calls, Log: log, Metrics: m.metrics,
+		Admission: m.admission, Pinged: m.pingArrived, Undelivered: m.undelivered,
+		Refused: m.notifier.history.RecordRefusedPacket,
+	}
+	if conf.ProtocolVersion > 1 {
+		o.SealVersion = 1 // encryption version 1 has no padding; clusters with protocol version 1 use encryption version 0
+	}
+	return o
+}
+
+// streamOptions returns the settings for streams.
+func (m *Memberlist) streamOptions(log *logging.Limiter) stream.Options {
+	conf := m.conf
+	o := stream.Options{
+		Name: conf.Name, Label: conf.Label, SkipLabelCheck: conf.SkipInboundLabelCheck,
+		Verify: conf.GossipVerifyIncoming, Keys: conf.Keyring.keys,
+		Timeout: conf.TCPTimeout, MaxPerSource: conf.MaxStreamsPerSource,
+		Dialer: link{transport: m.transport}, Framer: m.packets,
+		Tasks: m.loops, Calls: m.calls, Engine: m.engine,
+		App: m.app, Inbox: streamInbox{m.engine.Inbox, m.packets}, Merge: m.mergeCheck,
+		Admission: m.admission, Address: m.address, Rejoin: m.rejoin,
+		Undelivered: m.undelivered, Pinged: m.pingArrived,
+		Log: m.log, Limiter: log, Metrics: m.metrics, History: m.notifier.history,
+	}
+	if m.bulk != nil {
+		o.ReceiveLarge = m.bulk.Receive
+	}
+	if !conf.ProbeByStream { // with ProbeByStream, stream pings are the only probes and cannot be disabled
+		o.PingDisabled = conf.DisableTcpPingsForNode
+	}
+	return o
+}
+
+// params returns the settings of the protocol.
+func params(conf *Config) swim.Params {
+	var without swim.Rule
+	if conf.Label != "" { // the label separates clusters
+		without = swim.Separation
+	}
+	return swim.Params{
+		Without: without,
+		Name:    conf.Name, FirstSeq: rand.Uint32(),
+		Zone: conf.Zone, Distances: true,
+		ProbeInterval: conf.ProbeInterval, ProbeTimeout: conf.ProbeTimeout,
+		IndirectChecks: conf.IndirectChecks, ProbeByStream: conf.ProbeByStream, DisableStreamPings: conf.DisableTcpPings,
+		SuspicionMult: conf.SuspicionMult, SuspicionMaxTimeoutMult: conf.SuspicionMaxTimeoutMult,
+		SuspicionFloor: conf.SuspicionFloor,
+		AwarenessMax:   conf.AwarenessMaxMultiplier,
+		GossipInterval: conf.GossipInterval, GossipNodes: conf.GossipNodes, GossipToTheDeadTime: conf.GossipToTheDeadTime,
+		PacketSize: conf.UDPBufferSize, RetransmitMult: conf.RetransmitMult,
+		PushPullInterval: conf.PushPullInterval, PushPullNodes: conf.PushPullNodes, DeadNodeReclaimTime: conf.DeadNodeReclaimTime,
+		ReconcileTimeout: conf.ReconcileTimeout,
+		Keys:             conf.Keyring.keys,
+		MaxMembers:       conf.MaxMembers,
+		BindPort:         uint16(conf.BindPort), PortFixed: conf.ProtocolVersion == 1, // version 1 ignores the ports of members
+	}
+}
+
+// newBulk returns a Broadcaster for large broadcasts, of up to size bytes.
+func (m *Memberlist) newBulk(size int) *packet.Broadcaster {
+	return packet.NewBroadcaster(packet.BroadcasterOptions{
+		MaxSize: size, Self: m.conf.Name, Members: func() []swim.Peer { return m.engine.Peers() }, Tasks: m.loops,
+		Zones: func() (string, map[string][]swim.Peer) { return m.engine.Zones() },
+		Drop:  func(reason string) { m.metrics.Drop("large broadcasts", reason) },
+		Frame: func(msg []byte) ([]byte, error) { return m.streams.Frame(msg) },
+		Send: func(ctx context.Context, to swim.Peer, framed []byte) error {
+			return m.streams.SendFramed(ctx, to, framed)
+		},
+	})
+}
