@@ -2,7 +2,7 @@
 # repository:
 #
 #   docker build -f examples/service/Dockerfile -t registry.example.com/cache:1 .
-FROM golang:1.25 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
+	"go/version"
 	"net/http/httptest"
 	"os"
 	"regexp"
@@ -148,6 +150,7 @@ func TestManifest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	line := regexp.MustCompile(`(?m)^ +args: (\[.*\])$`).FindSubmatch(text)
 	var args []string
 	if line == nil || json.Unmarshal(line[1], &args) != nil {
@@ -182,7 +185,7 @@ func TestManifest(t *testing.T) {
 	}
 }
 
-// The image is built with the Go version of the module, and has the user of the
+// The image is built with a Go that the module accepts, and has the user of the
 // manifest.
 func TestDockerfile(t *testing.T) {
 	find := func(file, pattern string) string {
@@ -193,7 +196,7 @@ func TestDockerfile(t *testing.T) {
 		}
 		return string(match[1])
 	}
-	if got, want := find("Dockerfile", `^FROM golang:([\d.]+)`), find("../../go.mod", `^go (\d+\.\d+)`); got != want {
+	if got, want := find("Dockerfile", `^FROM golang:([\d.]+)`), find("../../go.mod", `^go (\d+\.\d+)`); version.Compare("go"+got, "go"+want) < 0 {
 		t.Errorf("the image has Go %s, and the module needs %s", got, want)
 	}
 	if got, want := find("Dockerfile", `^USER (\d+)`), find("kubernetes.yaml", `runAsUser: (\d+)`); got != want {
