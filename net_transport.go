@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-metrics"
 	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/errno"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
@@ -187,14 +188,10 @@ func (t *NetTransport) WriteToAddress(b []byte, a Address) (time.Time, error) {
 	return t.WriteTo(b, a.Addr)
 }
 
-// tooLargeOnWindows is the Windows error that corresponds to EMSGSIZE: WSAEMSGSIZE
-// in "Windows Sockets Error Codes".
-const tooLargeOnWindows = syscall.Errno(10040)
-
 // writeTo is WriteTo for a parsed address. It does not allocate memory.
 func (t *NetTransport) writeTo(b []byte, to netip.AddrPort) error {
 	err := t.sockets.Write(b, to)
-	if err != nil && (len(b) > packet.MaxSize || errors.Is(err, syscall.EMSGSIZE) || errors.Is(err, tooLargeOnWindows)) {
+	if err != nil && (len(b) > packet.MaxSize || errno.Is(err, syscall.EMSGSIZE)) {
 		return fmt.Errorf("%w: %w", ErrMessageTooLarge, err)
 	}
 	return err

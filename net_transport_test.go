@@ -17,6 +17,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/errno"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
@@ -601,7 +602,7 @@ func TestPortInUse(t *testing.T) {
 	conf.Name, conf.BindAddr, conf.LogOutput = "m", "127.0.0.1", io.Discard
 	conf.BindPort = int(port)
 	for range 2 { // after an error, conf can be used again
-		if m, err := Create(conf); !errors.Is(err, syscall.EADDRINUSE) {
+		if m, err := Create(conf); !errno.Is(err, syscall.EADDRINUSE) {
 			t.Fatalf("Create returns %v, %v", m, err)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"os"
 	"syscall"
+
+	"github.com/memberlist/memberlist/internal/errno"
 )
 
 // The client starts each connection with a preamble: "MLT1", and the kind of
@@ -90,14 +92,5 @@ func readAdvertised(conn net.Conn) (port uint16, err error) {
 // whether the port is open.
 func isPortCheck(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
-		errors.Is(err, abortedOnWindows) || errors.Is(err, resetOnWindows)
+		errno.Is(err, syscall.ECONNRESET, syscall.EPIPE)
 }
-
-// These errors replace EPIPE and ECONNRESET on Windows: WSAECONNABORTED and
-// WSAECONNRESET in "Windows Sockets Error Codes". No other system uses these
-// numbers.
-const (
-	abortedOnWindows = syscall.Errno(10053)
-	resetOnWindows   = syscall.Errno(10054)
-)

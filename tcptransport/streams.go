@@ -35,8 +35,8 @@ const (
 type token [16]byte
 
 // DialTimeout opens a stream to addr, "host:port". An error that wraps
-// syscall.ECONNREFUSED means that no process listens there, or that a firewall
-// rejects the connection.
+// syscall.ECONNREFUSED, or WSAECONNREFUSED on Windows, means that no process
+// listens there, or that a firewall rejects the connection.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }

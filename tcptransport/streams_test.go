@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/errno"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
@@ -142,7 +143,7 @@ func TestEndedPeer(t *testing.T) {
 		}
 		ended.Shutdown()
 		begun := time.Now()
-		if _, err := remaining.DialTimeout(endedAddr, patience); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := remaining.DialTimeout(endedAddr, patience); !errno.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dialed %v: got %v, want %v", dialed, err, syscall.ECONNREFUSED)
 		}
 		if took := time.Since(begun); took > requestTimeout {
@@ -162,7 +163,7 @@ func TestRejectedByPeer(t *testing.T) {
 	client, _ := listen(t, conf)
 	_, err := client.DialTimeout(addr, patience)
 	var remote *net.OpError
-	if !errors.As(err, &remote) || remote.Op != "remote error" && !errors.Is(err, syscall.ECONNRESET) {
+	if !errors.As(err, &remote) || remote.Op != "remote error" && !errno.Is(err, syscall.ECONNRESET) {
 		t.Errorf("got %v, want the error of the peer", err)
 	}
 }

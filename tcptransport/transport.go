@@ -19,6 +19,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/errno"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
 )
@@ -243,7 +244,7 @@ func (t *Transport) dial(ctx context.Context, to memberlist.Address, preamble []
 		dialer.LocalAddr = &net.TCPAddr{IP: bound.AsSlice(), Zone: bound.Zone()}
 	}
 	conn, err := dialer.DialContext(ctx, "tcp", strings.TrimSpace(to.Addr))
-	if bound.IsLoopback() && errors.Is(err, syscall.EINVAL) {
+	if bound.IsLoopback() && errno.Is(err, syscall.EINVAL, syscall.ENETUNREACH) {
 		err = fmt.Errorf("this node listens only on %v, which other hosts cannot reach: %w", bound, err)
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/errno"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/wire"
 	"github.com/memberlist/memberlist/tcptransport"
@@ -216,9 +217,9 @@ func dialHint(err error) string {
 	switch {
 	case errors.As(err, new(*net.DNSError)):
 		return "The host name was not found. For the URL of a status page, begin with http://."
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		return "Nothing listens at this address: the process has ended, or the address is wrong."
-	case errors.Is(err, syscall.ENETUNREACH):
+	case errno.Is(err, syscall.ENETUNREACH):
 		return "This host has no route to this address."
 	}
 	return "No host answers at this address: it is down or cut off, or the address is wrong."

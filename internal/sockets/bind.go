@@ -2,7 +2,6 @@ package sockets
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/errno"
 )
 
 const (
@@ -174,11 +174,8 @@ func bindFree(bindAll func(port uint16) (bound, error)) (all bound, err error) {
 // isInUse reports whether a port could not be bound because it is in use or
 // reserved.
 func isInUse(err error) bool {
-	const ( // see "Windows Sockets Error Codes"
-		inUseOnWindows    = syscall.Errno(10048) // WSAEADDRINUSE
-		reservedOnWindows = syscall.Errno(10013) // WSAEACCES
-	)
-	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, inUseOnWindows) || errors.Is(err, reservedOnWindows)
+	const reservedOnWindows = syscall.Errno(10013) // WSAEACCES; elsewhere EACCES means a privileged port
+	return errno.Is(err, syscall.EADDRINUSE, reservedOnWindows)
 }
 
 // bindPort opens all sockets on one port. If one of them fails, it closes the

@@ -1,13 +1,13 @@
 package sockets
 
 import (
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"syscall"
 
 	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/errno"
 )
 
 // ChooseAddr returns the address of this host that other hosts can most likely
@@ -229,7 +229,7 @@ func bindError(addr netip.Addr) error {
 // settings. Then only the list of the addresses shows which ones the host has.
 func (s *Sockets) IsForeign(addr netip.Addr) bool {
 	if err := bindError(addr); err != nil {
-		return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, notAvailableOnWindows)
+		return errno.Is(err, syscall.EADDRNOTAVAIL)
 	}
 	example := exampleIPv4
 	if addr.Is6() {
@@ -251,7 +251,3 @@ func containsAddr(listed []net.Addr, addr netip.Addr) bool {
 		return err == nil && address.CanonicalIP(prefix.Addr()) == addr.WithZone("")
 	})
 }
-
-// notAvailableOnWindows is the Windows error that corresponds to EADDRNOTAVAIL:
-// WSAEADDRNOTAVAIL in "Windows Sockets Error Codes".
-const notAvailableOnWindows = syscall.Errno(10049)

@@ -71,11 +71,11 @@ func TestPureClockAndRandom(t *testing.T) {
 var allowedImports = map[string][]string{
 	"engine":          {"address", "logging", "sockets", "swim", "task", "wire"},
 	"packet":          {"engine", "gossip", "hashing", "logging", "recent", "swim", "task", "telemetry", "wire"},
-	"stream":          {"address", "diagnose", "engine", "logging", "swim", "task", "telemetry", "wire"},
+	"stream":          {"address", "diagnose", "engine", "errno", "logging", "swim", "task", "telemetry", "wire"},
 	"inspect":         {"engine", "packet", "stream", "telemetry"},
 	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
 	"swim":            {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
-	"sockets":         {"address", "logging", "telemetry"},
+	"sockets":         {"address", "errno", "logging", "telemetry"},
 	"shared/rpc":      {"logging", "recent", "shared/field", "wire"},
 	"shared/format":   {"shared/entries", "shared/field", "wire"},
 	"shared/spread":   {"recent", "shared/entries", "shared/format"},
