@@ -3,13 +3,8 @@
 package cluster
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
 	"runtime"
 	"sync"
 	"syscall"
@@ -124,38 +119,4 @@ func BenchmarkCostOfOtherMaps(b *testing.B) {
 	}
 	b.ReportMetric(float64(many)/float64(b.N*measured), "ns/op")
 	b.ReportMetric(float64(many)/float64(few), "×200maps")
-}
-
-func BenchmarkCostOfQuery(b *testing.B) {
-	caller := startOnLoopback(b, "a", Options{})
-	called := startOnLoopback(b, "b", Options{Seeds: fixedSeeds(caller.Memberlist().LocalNode().Address())})
-	echo := Query[[]byte, []byte]{Name: "echo"}
-	_ = echo.Handle(called, func(_ context.Context, _ string, body []byte) ([]byte, error) { return body, nil })
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		_, _ = w.Write(body)
-	}))
-	defer server.Close()
-	for _, test := range []struct {
-		name         string
-		size, period int
-	}{{"100 B", 100, 100}, {"100 kB", 100_000, 100_000}, {"100 kB, compressible", 100_000, 1000}} {
-		body := make([]byte, test.period)
-		_, _ = rand.NewChaCha8([32]byte{}).Read(body)
-		body = bytes.Repeat(body, test.size/test.period)
-		b.Run(test.name, func(b *testing.B) {
-			reportRatio(b, "×HTTP", 200, func(int) {
-				if _, err := echo.Call(b.Context(), caller, "b", body); err != nil {
-					b.Fatal(err)
-				}
-			}, func(int) {
-				response, err := http.Post(server.URL, "", bytes.NewReader(body))
-				if err != nil {
-					b.Fatal(err)
-				}
-				_, _ = io.ReadAll(response.Body)
-				_ = response.Body.Close()
-			})
-		})
-	}
 }

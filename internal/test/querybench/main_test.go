@@ -1,0 +1,57 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestBothSidesAreDelayed checks that no call is faster than the round trip,
+// whether it takes packets, streams or net/http.
+func TestBothSidesAreDelayed(t *testing.T) {
+	const roundTrip = 20 * time.Millisecond
+	for name, start := range map[string]func() (side, error){
+		"queries":  func() (side, error) { return startQueries(roundTrip) },
+		"net/http": func() (side, error) { return startHTTP(roundTrip, 1) },
+	} {
+		s, err := start()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, size := range []int{small, small, 100_000, 100_000} { // the second call finds a connection
+			if r := newLoad(1, size).run(s.call, 0); r.succeeded != 1 || r.took < roundTrip {
+				t.Errorf("%s with %d bytes: %+v, want one call of at least %v", name, size, r, roundTrip)
+			}
+		}
+		s.close()
+	}
+}
+
+// TestUpdate checks that the page has a place for each row, and that nothing
+// else in it changes.
+func TestUpdate(t *testing.T) {
+	before, err := os.ReadFile("../../../docs/measurements.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(page, before, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	var lines []line
+	for _, r := range allRows(0) {
+		lines = append(lines, line{r.key, []string{"NEW"}})
+	}
+	if err := update(page, lines); err != nil {
+		t.Fatal(err)
+	}
+	after, _ := os.ReadFile(page)
+	if got := strings.Count(string(after), "| NEW |\n"); got != len(lines) {
+		t.Errorf("%d rows have new figures, want %d", got, len(lines))
+	}
+	if got, want := strings.Count(string(after), "\n"), strings.Count(string(before), "\n"); got != want {
+		t.Errorf("the page has %d lines, want %d", got, want)
+	}
+}
