@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 	"github.com/memberlist/memberlist/internal/test/cputime"
 )
 
@@ -169,7 +170,7 @@ func FuzzProfile(f *testing.F) {
 		jobs := OpenShards(n, "jobs", 4)
 		n.serving.roster.set("self", &rosterEntry{node: new(memberlist.Node), encoded: n.serving.profile().encode()})
 		n.serving.roster.set(name, &rosterEntry{node: new(memberlist.Node), encoded: encoded})
-		jobs.tick()
+		jobs.runner.Tick()
 		m, listed := n.Member(name)
 		owner, hasOwner := jobs.Owner("key")
 		if !listed || m.Status.String() == "" || hasOwner && owner.Name != name {
@@ -189,7 +190,7 @@ func BenchmarkOwners(b *testing.B) {
 	n := New(conf, Options{})
 	defer n.Close()
 	jobs := OpenShards(n, "jobs", 4096)
-	worker := profile{Status: uint8(Serving), Process: jobs.opts.Process, Shards: map[string]offer{"jobs": {Count: 4096, Runs: true}}}
+	worker := profile{Status: uint8(Serving), Process: n.store.Process, Shards: map[string]runner.Offer{"jobs": {Count: 4096, Runs: true}}}
 	var ring []uint32
 	names := make(map[uint32]string)
 	for i := range 100 {
@@ -201,7 +202,7 @@ func BenchmarkOwners(b *testing.B) {
 		}
 	}
 	slices.Sort(ring)
-	jobs.tick()
+	jobs.runner.Tick()
 	var keys [1024]string
 	for i := range keys {
 		keys[i] = fmt.Sprint("user:", i*7919)

@@ -4,21 +4,22 @@ import (
 	"encoding/json"
 
 	"github.com/memberlist/memberlist/internal/shared/owners"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 )
 
 // profile is what a member announces about itself, in its entry of the directory.
 // It is sent as JSON, so later versions can add fields. Its maps are replaced,
 // never modified.
 type profile struct {
-	Status     uint8             `json:"s"`           // a Status, as a number
-	Version    uint8             `json:"v,omitempty"` // profileVersion; 0 from version 0.2.0
-	Age        owners.Age        `json:"a,omitempty"` // of the status Serving or Unhealthy
-	Wavers     bool              `json:"w,omitempty"` // a recent check contradicts that status
-	CheckError string            `json:"e,omitempty"`
-	Tags       map[string]string `json:"t,omitempty"`
-	Shards     map[string]offer  `json:"h,omitempty"` // by name
-	Process    uint64            `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
-	First      bool              `json:"f,omitempty"` // it has found no other member in Start, so it may be a seed that has restarted
+	Status     uint8                   `json:"s"`           // a Status, as a number
+	Version    uint8                   `json:"v,omitempty"` // profileVersion; 0 from version 0.2.0
+	Age        owners.Age              `json:"a,omitempty"` // of the status Serving or Unhealthy
+	Wavers     bool                    `json:"w,omitempty"` // a recent check contradicts that status
+	CheckError string                  `json:"e,omitempty"`
+	Tags       map[string]string       `json:"t,omitempty"`
+	Shards     map[string]runner.Offer `json:"h,omitempty"` // by name
+	Process    uint64                  `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
+	First      bool                    `json:"f,omitempty"` // it has found no other member in Start, so it may be a seed that has restarted
 
 	isOld bool // the member announces no profile, so this one is derived
 }
@@ -26,18 +27,6 @@ type profile struct {
 // profileVersion says that a member knows the age of a status, observers of
 // shards, and their even assignment. These apply only if all members know them.
 const profileVersion = 1
-
-// offer is what a member announces about Shards that it has opened.
-type offer struct {
-	Count       int  `json:"n"`
-	Runs        bool `json:"r,omitempty"` // Shards.Run is in progress
-	Observes    bool `json:"o,omitempty"` // this process has never called Shards.Run
-	FewestMoves bool `json:"m,omitempty"` // it has the option WithFewestMoves
-
-	// These are set only with WithQuorum, and lag by up to a probe interval.
-	Idle  bool `json:"i,omitempty"` // no shard runs on the member
-	Young bool `json:"y,omitempty"` // it is a voter that does not count for moves yet
-}
 
 // encode returns the form in which a profile is sent.
 func (p *profile) encode() string {

@@ -57,7 +57,7 @@ func (n *Node) checkServes() error {
 	case self.Status == Unhealthy && n.awaitsStatuses(): // it serves only if no other member is healthy
 		return errors.New(status)
 	}
-	return n.serving.checkTakesShards()
+	return n.serving.group.CheckTakesShards()
 }
 
 // statusWithin is the time after which a member that has told no status is

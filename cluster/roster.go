@@ -11,6 +11,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/shared/owners"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 )
 
 // roster lists the living members that use this package, with their profiles.
@@ -39,6 +40,8 @@ type view struct {
 	owners   *owners.Table
 	tagged   atomic.Pointer[[]taggedOwners] // tables of the members with certain tags, made on demand
 	outdated chan struct{}                  // closed when the roster changes
+
+	forShards atomic.Pointer[runner.View] // made on demand
 }
 
 // listed is a member in a view.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -22,11 +23,12 @@ type serving struct {
 	draining    context.Context // done when Drain or Close has begun
 	setDraining context.CancelFunc
 
-	opening sync.Mutex                // held while Shards are opened or started
-	shards  atomic.Pointer[[]*Shards] // all that are open; the slice is replaced, never modified
-	started bool                      // guarded by opening
+	group   *runner.Group      // runs the shards
+	opening sync.Mutex         // held while Shards are opened or started
+	shards  map[string]*Shards // by name; guarded by opening
+	started bool               // guarded by opening
 
-	announcing sync.Mutex              // orders the changes of own; taken before Shards.mu and Node.mu
+	announcing sync.Mutex              // orders the changes of own; taken before the locks of shards, and Node.mu
 	own        atomic.Pointer[profile] // nil unless New has created the node
 }
 
@@ -55,10 +57,8 @@ func (s *serving) init(n *Node) {
 			p.Status = uint8(Visiting)
 		}
 	})
-	// The names are valid, and not in use yet.
-	_ = drainQuery.Handle(n, s.answerDrain)
-	_ = surveyQuery.Handle(n, s.answerSurvey)
-	n.rpc.Handle(shardQueryName, maxShardHandlers, s.serveShardRequest)
+	s.group = newShardGroup(n)
+	s.shards = make(map[string]*Shards)
 }
 
 // start is called when Start is about to return nil. It waits for the first

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
-	"time"
 
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
@@ -28,32 +27,10 @@ import (
 //
 // All methods are safe for concurrent use.
 type Shards struct {
-	node     *Node // nil if err is set
-	err      error // of OpenShards; the other fields are then unused
-	opts     shards.Options
-	openedAt time.Time
-	table    atomic.Pointer[ownerTable] // nil while there are no owners
-
-	mu      sync.Mutex // guards the fields below; taken before Node.mu
-	clock   clock
-	machine *shards.Machine
-	timer   *time.Timer   // gives the machine its next Tick
-	changed notifier      // after each input, and when the calls to a member have ended
-	view    *view         // what the machine knows; nil before its first input
-	willing bool          // the machine knows that Run is in progress
-	outbox  []shardPacket // sent when mu is released
-	runner  *runner       // nil unless Run is in progress
-	jobs    jobs
-	leaving shards.Set // what was assigned here or ran here when Drain began or Run ended
-	record  shardRecord
-
-	readiness readiness
-	transfers transfers // of the state of shards that have ended here
-
-	gateOpened notifier // a shard begins to admit requests
-	isCalled   bool     // this member has had a handler or a request of a ShardQuery
-	routes     routes
-	sightings  sightings
+	node   *Node // nil if err is set
+	err    error // of OpenShards; the other fields are then unused
+	count  int
+	runner *runner.Shards
 }
 
 // Shard is a shard that runs on this member.
@@ -67,8 +44,11 @@ type Shard struct {
 	// and fits into an int64.
 	Epoch uint64
 
-	shards *Shards // nil unless the value is from Run
-	gate   *gate   // of the call of the function that has got the value
+	gate *runner.Gate // of the call of the function that has got the value; nil unless it is from Run
+}
+
+func shardAt(g *runner.Gate) Shard {
+	return Shard{Index: g.Index, Count: g.Shards.Options().Count, Epoch: g.Epoch, gate: g}
 }
 
 var errNoShard = errors.New("cluster: the Shard is not from Shards.Run")
@@ -81,15 +61,27 @@ func (s Shard) Has(key string) bool { return shards.Index(key, s.Count) == s.Ind
 // that epoch. A lower epoch has no effect. One above 2^62 is an error.
 func (s Shard) RestartAbove(epoch uint64) error {
 	switch {
-	case s.shards == nil || s.Index < 0 || s.Index >= s.shards.opts.Count:
+	case s.gate == nil || s.Index < 0 || s.Index >= s.gate.Shards.Options().Count:
 		return errNoShard
 	case epoch > shards.MaxEpoch:
 		return fmt.Errorf("cluster: the epoch is %d, and the maximum is 2^62", epoch)
 	case epoch > s.Epoch:
-		s.shards.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Supersede(t, s.Index, epoch) })
+		s.gate.Shards.Supersede(s.Index, epoch)
 	}
 	return nil
 }
+
+// ErrShardLost is the cause of the context of a shard that ends without a
+// planned move: its lease has ended, its process was paused, or it has run
+// elsewhere with a higher epoch. Requests may still be in progress, and another
+// member may run the shard already. Its state in a [Map] may then be newer than
+// that in memory:
+//
+//	<-ctx.Done()
+//	if !errors.Is(context.Cause(ctx), cluster.ErrShardLost) {
+//		positions.Put(key, position)
+//	}
+var ErrShardLost = runner.ErrShardLost
 
 // Run makes this member take shards while it serves. For each of them it calls
 // f on a goroutine of its own. f must work until its context ends, and then
@@ -117,34 +109,26 @@ func (s *Shards) Run(ctx context.Context, f func(ctx context.Context, shard Shar
 		return err
 	case f == nil:
 		return errNoFunc
-	case !s.setRunner(&runner{ctx, f}):
-		return fmt.Errorf("cluster: shards %q: Run is in progress already", s.opts.Name)
 	}
-	defer s.setRunner(nil)
-	s.announce(true)
-	select {
-	case <-ctx.Done():
-		s.announce(false)
-	case <-s.node.serving.draining.Done():
-	}
-	s.await(context.Background(), s.isIdle)
-	return ctx.Err()
+	return s.runner.Run(ctx, func(ctx context.Context, g *runner.Gate) { f(ctx, shardAt(g)) })
 }
 
-// setRunner begins or ends a call of Run. It returns false if there is another.
-func (s *Shards) setRunner(r *runner) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if r != nil && s.runner != nil {
-		return false
+// check returns an error if the shards are not open.
+func (s *Shards) check() error {
+	switch {
+	case s == nil || s.node == nil && s.err == nil:
+		return errNoNode
+	case s.node == nil:
+		return s.err
+	case s.node.closing.Err() != nil:
+		return memberlist.ErrShutdown
 	}
-	s.runner = r
-	return true
+	return nil
 }
 
 // Index returns the shard of a key. It depends only on the key and on the
 // number of shards, also in later versions.
-func (s *Shards) Index(key string) int { return shards.Index(key, s.opts.Count) }
+func (s *Shards) Index(key string) int { return shards.Index(key, s.count) }
 
 // Owner returns the member to which the shard of a key is assigned. ok is false
 // if no member takes shards. This member need not call Run. Owner does not wait
@@ -156,28 +140,10 @@ func (s *Shards) Index(key string) int { return shards.Index(key, s.opts.Count) 
 // can disagree meanwhile. A [ShardQuery] finds the member that runs the shard,
 // or waits for one.
 func (s *Shards) Owner(key string) (owner Member, ok bool) {
-	t := s.table.Load()
-	if t == nil || s.node.closing.Err() != nil {
-		return Member{}, false
+	if s.runner != nil {
+		if m := s.runner.Owner(key); m != nil {
+			return described(m), true
+		}
 	}
-	return *t.members[t.owners[shards.Index(key, len(t.owners))]], true
-}
-
-// ownerTable is a shards.Assignment with Members in the place of names.
-type ownerTable struct {
-	owners  []int32
-	members []*Member
-}
-
-// newOwnerTable returns the table for an assignment that was computed from a
-// view, or nil if there are no owners.
-func newOwnerTable(a *shards.Assignment, v *view) *ownerTable {
-	if len(a.Owners) == 0 {
-		return nil
-	}
-	t := &ownerTable{owners: a.Owners, members: make([]*Member, len(a.Members))}
-	for i, name := range a.Members {
-		t.members[i] = &v.find(name).Member
-	}
-	return t
+	return Member{}, false
 }

@@ -1,15 +1,11 @@
 package cluster
 
 import (
-	"cmp"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/shared/shards"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 )
 
 // ShardsInfo describes Shards as one node sees them.
@@ -40,164 +36,22 @@ type ShardMove struct {
 // name. The status page uses it.
 func (n *Node) InspectShards() (all []ShardsInfo) {
 	for _, s := range n.serving.opened() {
-		all = append(all, s.inspect())
+		all = append(all, shardsInfo(s.runner.Inspect()))
 	}
 	slices.SortFunc(all, func(a, b ShardsInfo) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
-func (s *Shards) inspect() ShardsInfo {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.machine.Assignment()
+func shardsInfo(from runner.Info) ShardsInfo {
 	info := ShardsInfo{
-		Name: s.opts.Name, Count: s.opts.Count, Owners: make([]string, cmp.Or(len(a.Owners), s.opts.Count)),
-		Waiting: slices.Collect(s.machine.Waiting().All), Problem: s.record.problem, Moves: slices.Clone(s.record.moves),
-		Starts: s.record.starts, EarlyReturns: s.record.earlyReturns,
+		Name: from.Name, Count: from.Count, Owners: from.Owners, Ending: from.Ending, Waiting: from.Waiting,
+		Problem: from.Problem, Starts: from.Starts, EarlyReturns: from.EarlyReturns,
 	}
-	for shard := range info.Owners {
-		info.Owners[shard] = a.Owner(shard)
+	for _, g := range from.Running {
+		info.Running = append(info.Running, shardAt(g))
 	}
-	for _, shard := range slices.Sorted(maps.Keys(s.jobs.running)) {
-		if j := s.jobs.running[shard]; j.goesOn() {
-			info.Running = append(info.Running, j.shard)
-		} else {
-			info.Ending = append(info.Ending, shard)
-		}
+	for _, m := range from.Moves {
+		info.Moves = append(info.Moves, ShardMove(m))
 	}
 	return info
-}
-
-// maxMoves is the length of ShardsInfo.Moves. It is enough for a member that
-// joins or leaves a cluster of that size.
-const maxMoves = 32
-
-// shardRecord is what Shards remember to describe themselves and their
-// problems.
-type shardRecord struct {
-	starts, earlyReturns uint64
-	moves                []ShardMove
-	problem              string
-
-	// The numbers of calls of reportProblems in a row that have found waiting
-	// shards, and no lease.
-	waiting, leaseless int
-}
-
-// addMoves records the differences between two assignments.
-func (r *shardRecord) addMoves(before, after *shards.Assignment) {
-	if before == after {
-		return
-	}
-	moved := make(map[[2]string]int)
-	for shard := range max(len(before.Owners), len(after.Owners)) {
-		if from, to := before.Owner(shard), after.Owner(shard); from != to {
-			moved[[2]string{from, to}]++
-		}
-	}
-	now := time.Now()
-	for _, m := range slices.SortedFunc(maps.Keys(moved), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
-		r.moves = append(r.moves, ShardMove{now, m[0], m[1], moved[m]})
-	}
-	r.moves = slices.Delete(r.moves, 0, max(0, len(r.moves)-maxMoves))
-}
-
-const (
-	// stuckIntervals is the number of probe intervals after which shards that
-	// wait are a problem. It is longer than a usual detection of a failure.
-	stuckIntervals = 15
-	// leaselessIntervals is the same for a missing lease. A few lost renewals
-	// do not take that long.
-	leaselessIntervals = 3
-	// returnTimeout is the time after which a function that ignores the end of
-	// its context is a problem. It is twice the default of
-	// Options.LeaveTimeout.
-	returnTimeout = 10 * time.Second
-)
-
-// reportProblems is called in each probe interval.
-func (s *Shards) reportProblems() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	inARow := func(n int, holds bool) int {
-		if holds {
-			return n + 1
-		}
-		return 0
-	}
-	s.record.leaseless = inARow(s.record.leaseless, !s.machine.HasLease())
-	s.record.waiting = inARow(s.record.waiting, s.machine.HasLease() && !s.machine.Waiting().Empty())
-	texts := slices.Concat(
-		s.setProblem(diagnose.NoQuorum, s.quorumProblem()),
-		s.setProblem(diagnose.ShardsDiffer, s.countProblem()),
-		s.setProblem(diagnose.ShardStuck, cmp.Or(s.jobProblem(), s.waitProblem())),
-		s.setProblem(diagnose.ShardStale, s.staleProblem()))
-	s.record.problem = strings.Join(texts, " ")
-}
-
-// setProblem shows a problem, or clears it if it has no description. It returns
-// the sentence that is shown, if any.
-func (s *Shards) setProblem(code diagnose.Code, description string) []string {
-	if description == "" {
-		s.node.problems.Clear(code, s.opts.Name)
-		return nil
-	}
-	sentence := fmt.Sprintf("Shards %q: %s.", s.opts.Name, description)
-	s.node.problems.Set(code, s.opts.Name, sentence)
-	return []string{sentence}
-}
-
-// The following methods describe a problem, or return "". s.mu is held.
-
-func (s *Shards) quorumProblem() string {
-	if s.record.leaseless < leaselessIntervals {
-		return ""
-	}
-	absent := s.votersIn(s.view, func(o offer) bool { return o.Count == 0 })
-	text := fmt.Sprintf("this node runs none, because no majority of the %d voters confirms it", len(s.opts.Voters))
-	if len(absent) > 0 {
-		text += fmt.Sprintf("; no members with these shards: %s", someNames(absent))
-	}
-	return text
-}
-
-func (s *Shards) countProblem() string {
-	for _, p := range s.members() {
-		if p.Count != s.opts.Count {
-			return fmt.Sprintf("this node has %d of them and %q has %d, and only members with %d run them",
-				s.opts.Count, p.Name, p.Count, cmp.Or(len(s.machine.Assignment().Owners), s.opts.Count))
-		}
-	}
-	return ""
-}
-
-func (s *Shards) jobProblem() string {
-	var hanging, serving, retrying []int
-	for shard, j := range s.jobs.running {
-		switch {
-		case j.retries:
-			retrying = append(retrying, shard)
-		case j.stoppedAt.IsZero() || time.Since(j.stoppedAt) <= returnTimeout:
-		case j.shard.gate.admitted > 0:
-			serving = append(serving, shard)
-		default:
-			hanging = append(hanging, shard)
-		}
-	}
-	switch {
-	case len(hanging) > 0:
-		return fmt.Sprintf("%d cannot move, such as shard %d, because their function does not return although its context has ended", len(hanging), slices.Min(hanging))
-	case len(serving) > 0:
-		return fmt.Sprintf("%d cannot move, such as shard %d, because the handler of a request does not return", len(serving), slices.Min(serving))
-	case len(retrying) > 0:
-		return fmt.Sprintf("%d do no work, such as shard %d, because their function has returned before its context ended", len(retrying), slices.Min(retrying))
-	}
-	return ""
-}
-
-func (s *Shards) waitProblem() string {
-	if s.record.waiting < stuckIntervals {
-		return ""
-	}
-	return "some cannot start here, because " + s.startObstacle()
 }

@@ -1,7 +1,5 @@
 package cluster
 
-// This file opens shards, and announces them to the other members.
-
 import (
 	"cmp"
 	"fmt"
@@ -125,26 +123,31 @@ func (s *serving) open(opts shards.Options) (*Shards, error) {
 	}
 	s.opening.Lock()
 	defer s.opening.Unlock()
-	switch known := s.find(opts.Name); {
-	case known == nil && len(s.opened()) >= maxOpenShards:
+	if known := s.shards[opts.Name]; known != nil {
+		return known, checkSameShards(known.runner.Options(), opts)
+	}
+	if len(s.shards) >= maxOpenShards {
 		return nil, fmt.Errorf("cluster: shards %q: a node can open at most %d names", opts.Name, maxOpenShards)
-	case known == nil:
-	case known.opts.Count != opts.Count || known.opts.Lease != opts.Lease || !slices.Equal(known.opts.Voters, opts.Voters):
-		return nil, fmt.Errorf("%w: shards %q were opened with another count or quorum", ErrInvalidName, opts.Name)
-	case known.opts.Method != opts.Method:
-		return nil, fmt.Errorf("%w: shards %q were opened with and without WithFewestMoves", ErrInvalidName, opts.Name)
-	default:
-		return known, nil
 	}
 	opts.Process = s.node.store.Process
-	sh := newShards(s.node, opts)
-	all := append(slices.Clone(s.opened()), sh)
-	s.shards.Store(&all)
-	sh.announce(false)
+	sh := &Shards{node: s.node, count: opts.Count, runner: s.group.Open(opts, newShardsClock())}
+	s.shards[opts.Name] = sh
 	if s.started {
 		sh.start()
 	}
 	return sh, nil
+}
+
+// checkSameShards returns an error if shards are opened again with other
+// arguments.
+func checkSameShards(known, opts shards.Options) error {
+	switch {
+	case known.Count != opts.Count || known.Lease != opts.Lease || !slices.Equal(known.Voters, opts.Voters):
+		return fmt.Errorf("%w: shards %q were opened with another count or quorum", ErrInvalidName, opts.Name)
+	case known.Method != opts.Method:
+		return fmt.Errorf("%w: shards %q were opened with and without WithFewestMoves", ErrInvalidName, opts.Name)
+	}
+	return nil
 }
 
 // startShards starts the Shards that were opened before Start.
@@ -152,52 +155,20 @@ func (s *serving) startShards() {
 	s.opening.Lock()
 	defer s.opening.Unlock()
 	s.started = true
-	for _, sh := range s.opened() {
+	for _, sh := range s.shards {
 		sh.start()
 	}
 }
 
-// opened returns all Shards of the node. The slice must not be modified.
+// start is called when the shards are open and Start has joined the cluster.
+func (s *Shards) start() {
+	s.runner.Start()
+	s.node.serving.lookout.start()
+}
+
+// opened returns all Shards of the node, in no order.
 func (s *serving) opened() []*Shards {
-	if all := s.shards.Load(); all != nil {
-		return *all
-	}
-	return nil
-}
-
-// find returns the Shards with this name, or nil.
-func (s *serving) find(name string) *Shards {
-	for _, sh := range s.opened() {
-		if sh.opts.Name == name {
-			return sh
-		}
-	}
-	return nil
-}
-
-// announce tells the other members that this one has opened the shards, and
-// whether it runs them.
-func (s *Shards) announce(runs bool) {
-	s.changeOffer(func(o *offer) {
-		o.Runs = runs
-		o.Observes = o.Observes && !runs
-	})
-}
-
-// changeOffer changes what this member announces about the shards.
-func (s *Shards) changeOffer(change func(*offer)) {
-	s.node.serving.announce(func(p *profile) {
-		o, isOpen := p.Shards[s.opts.Name]
-		if !isOpen {
-			o = offer{
-				Count: s.opts.Count, FewestMoves: s.opts.Method == shards.Rendezvous, Observes: true,
-				Idle: len(s.opts.Voters) > 0, Young: slices.Contains(s.opts.Voters, s.opts.Self),
-			}
-		}
-		change(&o)
-		offers := make(map[string]offer) // the map of a profile is never modified
-		maps.Copy(offers, p.Shards)
-		offers[s.opts.Name] = o
-		p.Shards, p.Process = offers, s.opts.Process
-	})
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	return slices.Collect(maps.Values(s.shards))
 }

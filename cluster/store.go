@@ -20,6 +20,7 @@ import (
 	"github.com/memberlist/memberlist/internal/gossip"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 )
 
 // watcher is notified of changed keys. It is called with Node.mu held.
@@ -145,8 +146,8 @@ func (n *Node) receive(msg []byte) {
 	switch {
 	case rpc.IsMessage(msg):
 		n.rpc.Receive(msg)
-	case len(msg) > 0 && msg[0] == kindShards:
-		n.serving.receive(msg[1:])
+	case len(msg) > 0 && msg[0] == runner.Kind:
+		n.serving.group.Receive(msg[1:])
 	default:
 		n.updateStore(func(store *replica.Member, t replica.Time) {
 			if err := store.Receive(t, msg); err != nil {

@@ -84,6 +84,7 @@ var allowedImports = map[string][]string{
 	"shared/handover": {"shared/entries", "shared/format", "shared/peers", "shared/repair"},
 	"shared/replica":  {"gossip", "hashing", "shared/entries", "shared/format", "shared/handover", "shared/peers", "shared/repair", "shared/spread"},
 	"shared/shards":   {"hashing", "shared/field", "shared/owners"},
+	"shared/runner":   {"diagnose", "logging", "shared/field", "shared/owners", "shared/replica", "shared/rpc", "shared/shards", "task"},
 	"join":            {"address", "task", "text"},
 	"zone":            {"hashing"},
 	"shared/entries":  {"hashing"},

@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 // This file decides whether shards keep a node from being ready.
 
@@ -15,19 +15,19 @@ type readiness struct {
 	couldTake bool // this member has once been able to take shards
 }
 
-// checkTakesShards returns an error if this node cannot take shards that other
+// CheckTakesShards returns an error if this node cannot take shards that other
 // members run. A rolling update must not stop those members then. While nobody
 // runs the shards, the node may be what they lack, so there is no reason to
 // wait.
-func (s *serving) checkTakesShards() error {
+func (g *Group) CheckTakesShards() error {
 	// A seed that has restarted lists the others before it knows what they run.
-	mayRun := s.node.numMembers.Load() > 1 && s.node.awaitsStatuses()
-	for _, sh := range s.opened() {
-		sh.lockCurrent()
-		obstacle, othersRun := sh.takeObstacle(), mayRun || sh.othersRun()
-		sh.mu.Unlock()
+	mayRun := g.host.Members.AwaitsStatuses()
+	for _, s := range g.opened() {
+		s.lockCurrent()
+		obstacle, othersRun := s.takeObstacle(), mayRun || s.othersRun()
+		s.mu.Unlock()
 		if obstacle != "" && othersRun {
-			return fmt.Errorf("it cannot take the shards %q, because %s", sh.opts.Name, obstacle)
+			return fmt.Errorf("it cannot take the shards %q, because %s", s.opts.Name, obstacle)
 		}
 	}
 	return nil
@@ -46,7 +46,7 @@ func (s *Shards) takeObstacle() string {
 		return s.startObstacle()
 	case s.readiness.couldTake || s.record.starts > 0 || len(running) > 0:
 		return ""
-	case s.runner == nil && s.readiness.hasWaited:
+	case s.run == nil && s.readiness.hasWaited:
 		return ""
 	case s.voterObstacle() != "" || !s.machine.HasLease() || !s.machine.Waiting().Empty():
 		return s.startObstacle()
@@ -58,11 +58,11 @@ func (s *Shards) takeObstacle() string {
 // member asks for no reports, so it also assumes that of each member that calls
 // Run and does not say otherwise. s.mu is held.
 func (s *Shards) othersRun() bool {
-	mayRun := func(m listed) bool {
-		o := m.profile.Shards[s.opts.Name]
-		return m.Name != s.opts.Self && m.Status != Starting && o.Runs && !o.Idle
+	mayRun := func(m Member) bool {
+		o := m.Offers[s.opts.Name]
+		return m.Name != s.opts.Self && !m.Starting && o.Runs && !o.Idle
 	}
-	return len(s.sightings.recent()) > 0 || len(s.opts.Voters) > 0 && slices.ContainsFunc(s.view.members, mayRun)
+	return len(s.sightings.recent()) > 0 || len(s.opts.Voters) > 0 && slices.ContainsFunc(s.view.Members, mayRun)
 }
 
 // updateReadiness is called in each probe interval. A member that waits with
@@ -72,7 +72,7 @@ func (s *Shards) updateReadiness() {
 	s.mu.Lock()
 	s.readiness.hasWaited = true
 	takesShards := slices.Contains(s.machine.Assignment().Members, s.opts.Self)
-	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.node.getsNoPackets()
+	isColdStart := !s.othersRun() && s.machine.HasLease() && !s.host.Link.GetsNoPackets()
 	if takesShards && (isColdStart || s.takeObstacle() == "") {
 		s.readiness.couldTake = true
 	}
@@ -87,7 +87,7 @@ func (s *Shards) announceProgress() {
 	// An interval early, so that no voter is still called young when moves
 	// begin.
 	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
-	s.changeOffer(func(o *offer) {
+	s.changeOffer(func(o *Offer) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		o.Idle, o.Young = s.isIdle(), o.Young && young

@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 // This file makes the contents of maps follow a shard. The report that a shard
 // has ended would overtake what its function has written. So this member keeps
@@ -110,12 +110,12 @@ func (s *Shards) expireTransfers() {
 // version 0.2.0. s.mu is held.
 func (s *Shards) recipient(name string) *recipient {
 	m := s.view.find(name)
-	if m == nil || name == s.opts.Self || !m.profile.isCurrent() {
+	if m == nil || name == s.opts.Self || m.Older {
 		return nil
 	}
 	r := s.transfers.recipients[name]
-	if r == nil || r.process != m.profile.Process {
-		r = &recipient{process: m.profile.Process}
+	if r == nil || r.process != m.Process {
+		r = &recipient{process: m.Process}
 		s.transfers.recipients[name] = r
 	}
 	return r
@@ -140,7 +140,7 @@ func (s *Shards) receiveState(msg *shards.Message) {
 func (s *Shards) addState(to string, msg *shards.Message) {
 	switch msg.Kind {
 	case shards.Ask:
-		msg.MapsDigest = s.node.mapsDigest(to)
+		msg.MapsDigest = s.host.Maps.Digest(to)
 	case shards.Report:
 		if r := s.recipient(to); r != nil {
 			s.withhold(to, r, msg)
@@ -151,14 +151,14 @@ func (s *Shards) addState(to string, msg *shards.Message) {
 // withhold adds the shards to a report whose state the receiver may lack. If it
 // waits for one of them, the state is sent. s.mu is held.
 func (s *Shards) withhold(to string, r *recipient, report *shards.Message) {
-	report.Stale = !r.stalledAt.IsZero() && time.Since(r.stalledAt) < s.node.opts.LeaveTimeout
+	report.Stale = !r.stalledAt.IsZero() && time.Since(r.stalledAt) < s.host.LeaveTimeout
 	lacking := s.lackingAt(to, r)
 	if lacking.Empty() {
 		return
 	}
 	// A member with another number of shards needs all to end, and asks for
 	// none.
-	hasOtherCount := s.view.find(to).profile.Shards[s.opts.Name].Count != s.opts.Count
+	hasOtherCount := s.view.find(to).Offers[s.opts.Name].Count != s.opts.Count
 	if hasOtherCount || lacking.Overlaps(r.takes) {
 		s.beginTransfer(to, r)
 	}
@@ -172,7 +172,7 @@ func (s *Shards) withhold(to string, r *recipient, report *shards.Message) {
 // recipient may lack. s.mu is held.
 func (s *Shards) lackingAt(name string, r *recipient) shards.Set {
 	ended := s.transfers.endedAfter(r.has)
-	if !ended.Empty() && r.digest == s.node.mapsDigest(name) {
+	if !ended.Empty() && r.digest == s.host.Maps.Digest(name) {
 		r.has = s.transfers.lastEnding
 		return nil
 	}
@@ -188,7 +188,7 @@ func (s *Shards) beginTransfer(to string, r *recipient) {
 	r.isReceiving, r.withheld = true, make(map[uint64]shards.Message)
 	covered := s.transfers.lastEnding
 	go func() {
-		stalled := s.node.deliverMaps(to)
+		stalled := s.host.Maps.Deliver(to)
 		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
 			s.endTransfer(to, r, covered, stalled)
 			return m.Tick(t)
@@ -215,28 +215,10 @@ func (s *Shards) endTransfer(to string, r *recipient, covered uint64, stalled bo
 	}
 }
 
-// mapsDigest returns a number that another member computes as well if their
-// maps have the same entries.
-func (n *Node) mapsDigest(member string) uint64 {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return n.store.MapsDigest(member)
-}
-
-// deliverMaps waits until a member has all entries of the maps that both have
-// open, or is gone. It gives up if that makes no progress for LeaveTimeout.
-func (n *Node) deliverMaps(member string) (stalled bool) {
-	var ticket *replica.Ticket
-	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Deliver(t, member) })
-	defer n.release(ticket)
-	isOver := n.awaitTicket(ticket, ticket.Progress, n.opts.LeaveTimeout)
-	return !isOver && !isClosed(n.Memberlist().Done())
-}
-
 // awaitTransfers is for a member that closes, and so may be gone before the
 // next owners ask. It waits until those have the state of its shards.
 func (s *Shards) awaitTransfers() {
-	s.await(s.node.closing, func() bool {
+	s.await(s.host.Closing, func() bool {
 		a := s.machine.Assignment()
 		for _, name := range a.Members {
 			if r := s.recipient(name); r != nil && s.takesAny(name, s.lackingAt(name, r)) {
@@ -264,7 +246,7 @@ func (s *Shards) reportStale(from, to string) {
 	s.transfers.staleText = fmt.Sprintf("some may have started on %q with old state, because the changes of maps on %q have not arrived there in time", to, from)
 	s.transfers.staleUntil = time.Now().Add(staleProblemTTL)
 	s.setProblem(diagnose.ShardStale, s.transfers.staleText)
-	go s.node.log.Warn("stale shards "+s.opts.Name, "shards start without the latest changes of maps", // a log may block
+	go s.host.Log.Warn("stale shards "+s.opts.Name, "shards start without the latest changes of maps", // a log may block
 		slog.String("shards", s.opts.Name), slog.String("from", from), slog.String("to", to))
 }
 

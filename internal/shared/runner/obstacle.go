@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 // This file says why shards cannot start on this member. Problems, the errors
 // of Drain and the readiness of the node all use these sentences. The callers
@@ -15,7 +15,7 @@ func (s *Shards) startObstacle() string {
 	running, late := s.machine.Obstacles()
 	isNoVoter := func(name string) bool { return !slices.Contains(s.opts.Voters, name) }
 	switch voters := s.voterObstacle(); {
-	case s.node.getsNoPackets():
+	case s.host.Link.GetsNoPackets():
 		return "the node has not received any packet"
 	case len(running) > 0:
 		return "they have not ended on " + someNames(running)
@@ -37,8 +37,8 @@ func (s *Shards) voterObstacle() string {
 	if absent := s.absentVoters(s.view); absent != "" {
 		return absent
 	}
-	young := s.votersIn(s.view, func(o offer) bool { return o.Young })
-	counting := s.votersIn(s.view, func(o offer) bool { return o.Count > 0 && !o.Young })
+	young := s.votersIn(s.view, func(o Offer) bool { return o.Young })
+	counting := s.votersIn(s.view, func(o Offer) bool { return o.Count > 0 && !o.Young })
 	if len(s.opts.Voters) > 0 && len(counting) <= len(s.opts.Voters)/2 {
 		return fmt.Sprintf("voters count only %v after their start, and these are new: %s", 2*s.opts.Lease, someNames(young))
 	}
@@ -47,8 +47,8 @@ func (s *Shards) voterObstacle() string {
 
 // absentVoters says which voters are missing if a view has no majority of them,
 // or returns "". It does not need s.mu.
-func (s *Shards) absentVoters(v *view) string {
-	absent := s.votersIn(v, func(o offer) bool { return o.Count == 0 })
+func (s *Shards) absentVoters(v *View) string {
+	absent := s.votersIn(v, func(o Offer) bool { return o.Count == 0 })
 	if len(absent) == 0 || len(s.opts.Voters)-len(absent) > len(s.opts.Voters)/2 {
 		return ""
 	}
@@ -57,11 +57,11 @@ func (s *Shards) absentVoters(v *view) string {
 
 // votersIn selects voters by their offer. That of an absent one is the zero
 // value.
-func (s *Shards) votersIn(v *view, selected func(offer) bool) (names []string) {
+func (s *Shards) votersIn(v *View, selected func(Offer) bool) (names []string) {
 	for _, name := range s.opts.Voters {
-		var o offer
+		var o Offer
 		if m := v.find(name); m != nil {
-			o = m.profile.Shards[s.opts.Name]
+			o = m.Offers[s.opts.Name]
 		}
 		if selected(o) {
 			names = append(names, name)

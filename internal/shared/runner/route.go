@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 // This file finds the member that admits a request for a shard. A request goes
 // to the owner in the assignment. If that does not admit it, the caller surveys
@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
@@ -58,28 +57,34 @@ func (s *Shards) endCall(member string) {
 // errNotRun means that no handler has run for a request, and none will.
 var errNotRun = errors.New("the request has not run")
 
-// call implements ShardQuery.Call.
-func (s *Shards) call(ctx context.Context, r shardRequest) ([]byte, error) {
-	encoded := r.encode()
-	if err := checkRequest(encoded); err != nil {
-		return nil, err
-	}
-	ctx, cancel := withCallTimeout(ctx)
+// CallError is an error of package rpc, and the member that was called.
+type CallError struct {
+	Member string
+	Err    error
+}
+
+// Error implements error.
+func (e *CallError) Error() string { return e.Member + ": " + e.Err.Error() }
+
+// Call sends a request to the member that admits it, and returns the response.
+// The errors are a *CallError, ErrNotAdmitted and rpc.ErrClosed.
+func (s *Shards) Call(ctx context.Context, r Request) ([]byte, error) {
+	ctx, cancel := s.host.WithTimeout(ctx)
 	defer cancel()
 	// The pauses grow slowly, so that a request waits little longer than its
 	// shard: from 1 to 100 ms in a LAN.
 	pause, maxPause := s.opts.ProbeInterval/1000, s.opts.ProbeInterval/10
 	for isPromising := true; ctx.Err() == nil; pause = min(pause*3/2, maxPause) {
 		if isPromising {
-			if response, err := s.tryCall(ctx, r.key, encoded); !errors.Is(err, errNotRun) {
+			if response, err := s.tryCall(ctx, r.key, r.Encoded); !errors.Is(err, errNotRun) {
 				return response, err
 			}
 		}
 		select {
 		case <-time.After(pause):
 			isPromising = s.locate(ctx, r, pause)
-		case <-s.node.closing.Done():
-			return nil, memberlist.ErrShutdown
+		case <-s.host.Closing.Done():
+			return nil, rpc.ErrClosed
 		case <-ctx.Done():
 		}
 	}
@@ -92,7 +97,7 @@ func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byt
 	if !ok {
 		return nil, errNotRun
 	}
-	response, err := s.node.call(ctx, member, shardQueryName, request)
+	response, err := s.host.Queries.Call(ctx, member, shardQueryName, request)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.endCall(member)
@@ -100,7 +105,7 @@ func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byt
 	case err == nil && len(response) > 0:
 		return response[1:], nil
 	case err == nil || rpc.HasNotRun(err):
-		delete(s.routes.detours, s.Index(key))
+		delete(s.routes.detours, s.index(key))
 		return nil, errNotRun
 	case errors.Is(err, rpc.ErrGone) || errors.Is(err, context.DeadlineExceeded):
 		// The member may have failed. Requests that are not sent can wait for
@@ -108,18 +113,16 @@ func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byt
 		s.routes.avoid(member)
 		s.routes.silent[member] = true
 	}
-	return nil, callError(err, member)
+	return nil, &CallError{member, err}
 }
 
 // beginCall selects the member for a request. ok is false if there is none.
 func (s *Shards) beginCall(key string) (member string, ok bool) {
 	s.lockCurrent()
 	defer s.mu.Unlock()
-	member, ok = s.routes.detours[s.Index(key)]
-	if !ok {
-		var owner Member
-		owner, ok = s.Owner(key)
-		member = owner.Name
+	member, ok = s.routes.detours[s.index(key)]
+	if owner := s.Owner(key); !ok && owner != nil {
+		member, ok = owner.Name, true
 	}
 	if !ok || s.routes.silent[member] {
 		return "", false
@@ -130,9 +133,9 @@ func (s *Shards) beginCall(key string) (member string, ok bool) {
 
 // locate reports whether a member admits a request, which beginCall then
 // selects. It uses answers that are younger than maxAge.
-func (s *Shards) locate(ctx context.Context, r shardRequest, maxAge time.Duration) bool {
-	owner, ok := s.Owner(r.key)
-	if !ok {
+func (s *Shards) locate(ctx context.Context, r Request, maxAge time.Duration) bool {
+	owner := s.Owner(r.key)
+	if owner == nil {
 		return false
 	}
 	answer := s.survey(ctx, surveyID{owner.Name, r.query}, maxAge)
@@ -145,12 +148,12 @@ func (s *Shards) locate(ctx context.Context, r shardRequest, maxAge time.Duratio
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.routes.detours[s.Index(r.key)] = other
+	s.routes.detours[s.index(r.key)] = other
 	return true
 }
 
 // surveyQuery asks a member which of its shards admit a ShardQuery.
-var surveyQuery = Query[surveyRequest, surveyAnswer]{Name: "\x00survey"}
+const surveyQuery = "\x00survey"
 
 type surveyRequest struct {
 	Shards string `json:"s"`
@@ -170,16 +173,16 @@ func (a surveyAnswer) index(key string) int { return shards.Index(key, int(a.Cou
 func (a surveyAnswer) admits(key string) bool { return a.Admitting.Has(a.index(key)) }
 
 // answerSurvey handles surveyQuery.
-func (s *serving) answerSurvey(_ context.Context, _ string, r surveyRequest) (surveyAnswer, error) {
-	sh := s.find(r.Shards)
-	if sh == nil {
+func (g *Group) answerSurvey(_ context.Context, _ string, r surveyRequest) (surveyAnswer, error) {
+	s := g.find(r.Shards)
+	if s == nil {
 		return surveyAnswer{}, nil
 	}
-	sh.lockCurrent()
-	defer sh.mu.Unlock()
-	answer := surveyAnswer{Count: uint16(sh.opts.Count), Admitting: sh.admitting(r.Query)}
-	if !sh.machine.Waiting().Empty() {
-		answer.Elsewhere = sh.sightings.recent()
+	s.lockCurrent()
+	defer s.mu.Unlock()
+	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: s.admitting(r.Query)}
+	if !s.machine.Waiting().Empty() {
+		answer.Elsewhere = s.sightings.recent()
 	}
 	return answer, nil
 }
@@ -225,7 +228,7 @@ func (s *Shards) survey(ctx context.Context, id surveyID, maxAge time.Duration) 
 func (s *Shards) carryOut(id surveyID, v *survey) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.opts.ProbeInterval)
 	defer cancel()
-	answer, err := surveyQuery.Call(ctx, s.node, id.member, surveyRequest{s.opts.Name, id.query})
+	answer, err := callJSON[surveyAnswer](ctx, s.host.Queries, id.member, surveyQuery, surveyRequest{s.opts.Name, id.query})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {

@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 import (
 	"context"
@@ -8,11 +8,11 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
-// This file connects a shards.Machine to the roster, the network and the clock.
+// This file connects a shards.Machine to the members, the link and the clock.
 
-// kindShards is the kind of the messages about shards. It is followed by the
+// Kind is the kind of the messages about shards. It is followed by the
 // name of the shards, preceded by its length, and a shards.Message.
-const kindShards = 32
+const Kind = 32
 
 // shardPacket is an encoded message and its receiver.
 type shardPacket struct {
@@ -25,12 +25,12 @@ type shardPacket struct {
 func encodeShards(name string, msg *shards.Message) []byte {
 	b := make([]byte, 0, 128) // enough for most messages
 	b = append(b, replica.Prefix...)
-	b = append(b, kindShards, byte(len(name)))
+	b = append(b, Kind, byte(len(name)))
 	b = append(b, name...)
 	return msg.Append(b)
 }
 
-// decodeShards decodes what follows kindShards.
+// decodeShards decodes what follows Kind.
 func decodeShards(b []byte) (name string, msg shards.Message, err error) {
 	if len(b) == 0 || int(b[0]) >= len(b) {
 		return "", msg, shards.ErrInvalid
@@ -40,35 +40,34 @@ func decodeShards(b []byte) (name string, msg shards.Message, err error) {
 	return string(b[1:nameEnd]), msg, err
 }
 
-// receive handles a message of kindShards.
-func (s *serving) receive(b []byte) {
+// Receive handles what follows Kind in a message.
+func (g *Group) Receive(b []byte) {
 	name, msg, err := decodeShards(b)
 	if err != nil {
-		s.node.drop("shards", err.Error())
-	} else if sh := s.find(name); sh != nil { // otherwise it is for an earlier process
-		sh.step(func(m *shards.Machine, t shards.Time) *shards.Output {
-			sh.noteSighting(&msg)
-			sh.receiveState(&msg)
+		g.host.Dropped(err.Error())
+	} else if s := g.find(name); s != nil { // otherwise it is for an earlier process
+		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
+			s.noteSighting(&msg)
+			s.receiveState(&msg)
 			return m.Receive(t, &msg)
 		})
 	}
 }
 
-func newShards(n *Node, opts shards.Options) *Shards {
-	s := &Shards{node: n, opts: opts, clock: newClock(), openedAt: time.Now(), sightings: make(sightings)}
+func newShards(h *Host, opts shards.Options, now func() shards.Time) *Shards {
+	s := &Shards{host: h, opts: opts, now: now, openedAt: time.Now(), sightings: make(sightings)}
 	s.machine = shards.New(s.now(), opts)
 	s.jobs.running = make(map[int]*job)
 	s.transfers.recipients = make(map[string]*recipient)
-	s.timer = time.AfterFunc(time.Hour, s.tick) // the time does not matter: it is stopped at once
+	s.timer = time.AfterFunc(time.Hour, s.Tick) // the time does not matter: it is stopped at once
 	s.timer.Stop()
 	return s
 }
 
-// start is called when the shards are open and Start has joined the cluster.
-func (s *Shards) start() {
+// Start is called once, when the node has joined the cluster.
+func (s *Shards) Start() {
 	s.step((*shards.Machine).Start)
-	s.node.tasks.Go(s.follow)
-	s.node.serving.lookout.start()
+	s.host.Tasks.Go(s.follow)
 }
 
 // follow passes changes of members to the machine and reports problems, until
@@ -77,19 +76,19 @@ func (s *Shards) follow() {
 	ticker := time.NewTicker(s.opts.ProbeInterval)
 	defer ticker.Stop()
 	for ticks := 0; ; {
-		v := s.node.serving.roster.view()
-		if ticks >= shards.SettleIntervals-1 && s.node.getsNoPackets() { // just before the machine would settle
+		v := s.host.Members.View()
+		if ticks >= shards.SettleIntervals-1 && s.host.Link.GetsNoPackets() { // just before the machine would settle
 			s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Postpone(t, timeToLearn) })
 		}
-		s.tick()
+		s.Tick()
 		select {
-		case <-v.outdated:
+		case <-v.Outdated:
 		case <-ticker.C:
 			ticks++
 			s.reportProblems()
 			s.updateReadiness()
 			s.expireTransfers()
-		case <-s.node.closing.Done():
+		case <-s.host.Closing.Done():
 			return
 		}
 	}
@@ -100,19 +99,8 @@ func (s *Shards) follow() {
 // seconds.
 const timeToLearn = 30 * time.Second
 
-// getsNoPackets reports whether this node has other members, but has not received any
-// packet. It then cannot know which of them run shards.
-func (n *Node) getsNoPackets() bool {
-	return n.numMembers.Load() > 1 && n.host.Load().metrics.Totals().PacketsIn == 0
-}
-
-func (s *Shards) tick() { s.step((*shards.Machine).Tick) }
-
-// now returns the time of an input. s.mu is held.
-func (s *Shards) now() shards.Time {
-	t := s.clock.now()
-	return shards.Time{Now: t.Now, Wall: t.Wall}
-}
+// Tick gives the machine the current members and time.
+func (s *Shards) Tick() { s.step((*shards.Machine).Tick) }
 
 // step passes an input to the machine, after the current members, and carries
 // out its output.
@@ -121,7 +109,7 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	t := s.now()
 	s.updateView(t)
 	s.apply(input(s.machine, t))
-	if at, ok := s.machine.Next(); ok && s.node.closing.Err() == nil {
+	if at, ok := s.machine.Next(); ok && s.host.Closing.Err() == nil {
 		s.timer.Reset(at - t.Now)
 	} else {
 		s.timer.Stop()
@@ -132,20 +120,20 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.mu.Unlock()
 	for _, p := range outbox {
 		if p.alsoByStream {
-			s.node.sendBothWays(p.to, p.msg)
+			s.host.Link.SendBothWays(p.to, p.msg)
 		} else {
-			s.node.send(p.to, p.msg)
+			s.host.Link.Send(p.to, p.msg)
 		}
 	}
 }
 
 // isWilling reports whether this member can start shards. That ends with the
 // context of Run, before Run has announced it. s.mu is held.
-func (s *Shards) isWilling() bool { return s.runner != nil && s.runner.ctx.Err() == nil }
+func (s *Shards) isWilling() bool { return s.run != nil && s.run.ctx.Err() == nil }
 
 // updateView tells the machine about changes of members. s.mu is held.
 func (s *Shards) updateView(t shards.Time) {
-	v, willing := s.node.serving.roster.view(), s.isWilling()
+	v, willing := s.host.Members.View(), s.isWilling()
 	if v == s.view && willing == s.willing {
 		return
 	}
@@ -161,10 +149,10 @@ func (s *Shards) updateView(t shards.Time) {
 
 // members returns the members of s.view that have opened the shards.
 func (s *Shards) members() []shards.Member {
-	list := make([]shards.Member, 0, len(s.view.members))
-	for i := range s.view.members {
-		m := &s.view.members[i]
-		o := m.profile.Shards[s.opts.Name]
+	list := make([]shards.Member, 0, len(s.view.Members))
+	for i := range s.view.Members {
+		m := &s.view.Members[i]
+		o := m.Offers[s.opts.Name]
 		if o.Count < 1 || o.Count > shards.MaxCount {
 			continue
 		}
@@ -174,8 +162,8 @@ func (s *Shards) members() []shards.Member {
 			method = shards.Rendezvous
 		}
 		list = append(list, shards.Member{
-			Name: m.Name, Process: m.profile.Process, Count: o.Count, Method: method,
-			Observer: o.Observes, Willing: runs && m.takesWork(), Health: m.health, Older: !m.profile.isCurrent(),
+			Name: m.Name, Process: m.Process, Count: o.Count, Method: method,
+			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Older: m.Older,
 		})
 	}
 	return list
@@ -205,7 +193,7 @@ func (s *Shards) enqueue(to string, msg shards.Message) {
 // await waits until a condition holds, and returns false if ctx ends before.
 // The condition is checked after each input, with s.mu held.
 func (s *Shards) await(ctx context.Context, condition func() bool) bool {
-	s.tick() // the machine must know the current members
+	s.Tick() // the machine must know the current members
 	for {
 		s.mu.Lock()
 		if condition() {

@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 // This file answers a member that drains or closes.
 
@@ -12,7 +12,7 @@ import (
 // drainQuery asks a member to confirm that it knows that the caller drains, has
 // no call of a ShardQuery to it in progress, and runs the shards that it takes
 // over.
-var drainQuery = Query[drainRequest, drainAnswer]{Name: "\x00drain"}
+const drainQuery = "\x00drain"
 
 type drainRequest struct {
 	// Takes has the shards that the member must run, by their name. It is nil
@@ -34,33 +34,33 @@ type drainAnswer struct {
 
 // answerDrain handles drainQuery. It waits only as long as a move usually
 // takes, so that the caller learns of an obstacle before it gives up.
-func (s *serving) answerDrain(ctx context.Context, from string, r drainRequest) (drainAnswer, error) {
+func (g *Group) answerDrain(ctx context.Context, from string, r drainRequest) (drainAnswer, error) {
 	if r.Takes == nil {
-		return drainAnswer{}, s.awaitOlderDrain(ctx, from)
+		return drainAnswer{}, g.awaitOlderDrain(ctx, from)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.usualMove())
+	ctx, cancel := context.WithTimeout(ctx, g.host.usualMove())
 	defer cancel()
-	obstacle := s.awaitDrain(ctx, from, r.Takes)
+	obstacle := g.awaitDrain(ctx, from, r.Takes)
 	return drainAnswer{&obstacle}, nil
 }
 
 // awaitDrain waits until this node can confirm a drain. If it cannot before ctx
 // ends, it returns why.
-func (s *serving) awaitDrain(ctx context.Context, from string, takes map[string][]int) (obstacle string) {
-	if !s.awaitDraining(ctx, from) {
+func (g *Group) awaitDrain(ctx context.Context, from string, takes map[string][]int) (obstacle string) {
+	if !g.awaitDraining(ctx, from) {
 		return "the status of the draining member has not arrived there"
 	}
 	for _, name := range slices.Sorted(maps.Keys(takes)) {
-		sh := s.find(name)
-		if sh == nil {
+		s := g.find(name)
+		if s == nil {
 			return fmt.Sprintf("shards %.70q are not open there", name)
 		}
-		if obstacle := sh.awaitRunning(ctx, takes[name]); obstacle != "" {
+		if obstacle := s.awaitRunning(ctx, takes[name]); obstacle != "" {
 			return fmt.Sprintf("shards %q cannot start there, because %s", name, obstacle)
 		}
 	}
-	for _, sh := range s.opened() {
-		if !sh.await(ctx, func() bool { return sh.routes.avoid(from) }) {
+	for _, s := range g.opened() {
+		if !s.await(ctx, func() bool { return s.routes.avoid(from) }) {
 			return "its requests to the draining member are unanswered"
 		}
 	}
@@ -69,13 +69,19 @@ func (s *serving) awaitDrain(ctx context.Context, from string, takes map[string]
 
 // awaitDraining waits until a member takes no work in the view of this node, or
 // that is closed. It returns false if ctx ends before.
-func (s *serving) awaitDraining(ctx context.Context, name string) bool {
-	for v := range s.node.views(ctx) {
-		if m := v.find(name); m == nil || m.Status == Draining || m.Status == Visiting {
+func (g *Group) awaitDraining(ctx context.Context, name string) bool {
+	for ctx.Err() == nil && g.host.Closing.Err() == nil {
+		v := g.host.Members.View()
+		if m := v.find(name); m == nil || m.Retired {
 			return true
 		}
+		select {
+		case <-v.Outdated:
+		case <-g.host.Closing.Done():
+		case <-ctx.Done():
+		}
 	}
-	return s.node.closing.Err() != nil
+	return g.host.Closing.Err() != nil
 }
 
 // awaitRunning waits until shards run here. If they do not before ctx ends, or
@@ -101,12 +107,12 @@ func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string)
 // awaitOlderDrain answers a member of version 0.2.0, which does not say what it
 // has run, and takes each answer as a confirmation. If this node closes, the
 // caller need not wait for it.
-func (s *serving) awaitOlderDrain(ctx context.Context, from string) error {
-	s.awaitDraining(ctx, from)
-	for _, sh := range s.opened() {
-		sh.await(ctx, func() bool { return !sh.machine.Awaits(from) })
+func (g *Group) awaitOlderDrain(ctx context.Context, from string) error {
+	g.awaitDraining(ctx, from)
+	for _, s := range g.opened() {
+		s.await(ctx, func() bool { return !s.machine.Awaits(from) })
 	}
-	if s.node.closing.Err() != nil {
+	if g.host.Closing.Err() != nil {
 		return nil
 	}
 	return ctx.Err()

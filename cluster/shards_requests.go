@@ -1,12 +1,32 @@
 package cluster
 
+// This file has the requests that go to the shard of a key.
+
 import (
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/memberlist/memberlist/internal/shared/field"
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/shared/runner"
 )
+
+// ErrNotAdmitted is returned by [ShardQuery.Call] and [Shards.Do] if their
+// context has ended while the request waited for its shard. The request has not
+// run, and never will. The error also wraps that of the context.
+var ErrNotAdmitted = runner.ErrNotAdmitted
+
+// NotOwnerError is returned by [Shards.Do] if the request belongs to another
+// member. It has not run.
+type NotOwnerError struct {
+	Owner Member // the member to which the request should be sent
+}
+
+// Error implements error.
+func (e *NotOwnerError) Error() string {
+	return fmt.Sprintf("cluster: the shard belongs to %q", e.Owner.Name)
+}
 
 // ShardQuery is a request to the member that runs the shard of a key. Declare
 // it once, and use it on both sides:
@@ -22,9 +42,6 @@ import (
 // To call a member by its name, use [Query]. Its limit of requests per second
 // applies to both together.
 type ShardQuery[Req, Resp any] struct{ Name string }
-
-// shardHandler handles an encoded request for a key.
-type shardHandler func(ctx context.Context, key string, request []byte) ([]byte, error)
 
 // Handle registers f for the keys of a shard, and calls [Shard.Ready]. Call it
 // in the function of the shard, when that has loaded its state. The
@@ -49,26 +66,11 @@ func (q ShardQuery[Req, Resp]) Handle(shard Shard, f func(ctx context.Context, k
 	case f == nil:
 		return errNoFunc
 	}
-	if !shard.register(q.Name, encodedHandler(f)) {
+	if !shard.gate.Register(q.Name, encodedHandler(f)) {
 		return fmt.Errorf("%w: query %q has a handler for shard %d", ErrInvalidName, q.Name, shard.Index)
 	}
 	shard.Ready()
 	return nil
-}
-
-// register sets the handler of a query. It returns false if there is one.
-func (s Shard) register(query string, h shardHandler) bool {
-	s.shards.mu.Lock()
-	defer s.shards.mu.Unlock()
-	if s.gate.handlers[query] != nil {
-		return false
-	}
-	if s.gate.handlers == nil {
-		s.gate.handlers = make(map[string]shardHandler)
-	}
-	s.gate.handlers[query] = h
-	s.shards.isCalled = true
-	return true
 }
 
 // Call sends a request to the member that runs the shard of a key, and waits
@@ -92,69 +94,59 @@ func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, 
 	if err != nil {
 		return resp, err
 	}
-	answer, err := s.call(ctx, shardRequest{s.opts.Name, q.Name, key, data})
-	if err != nil {
+	request := s.runner.NewRequest(q.Name, key, data)
+	if err := checkRequest(request.Encoded); err != nil {
 		return resp, err
+	}
+	answer, err := s.runner.Call(ctx, request)
+	if err != nil {
+		return resp, requestError(err)
 	}
 	return decodeBytes[Resp](answer)
 }
 
-const (
-	// shardQueryName is the query that carries each shardRequest. Its response
-	// is empty if the request was not admitted. Otherwise it is the byte 1,
-	// followed by the response of the handler.
-	shardQueryName = "\x00shard"
-	// maxShardHandlers is the number of these requests that a node handles at
-	// once. It is enough for 16 queries with the limit of a Query.
-	maxShardHandlers = 16 * maxHandlers
-)
-
-// shardRequest is a call of a ShardQuery. Its fields are sent in this order,
-// each but the value preceded by its length.
-type shardRequest struct {
-	shards, query, key string
-	value              []byte
+// Ready says that the function of the shard has loaded its state. From now on,
+// [Shards.Do] admits requests, until the shard ends or the function returns.
+// [ShardQuery.Handle] calls Ready. Further calls have no effect.
+func (s Shard) Ready() {
+	if s.gate != nil {
+		s.gate.Open()
+	}
 }
 
-func (r shardRequest) encode() []byte {
-	const lengths = 8 // enough for all but huge keys; otherwise the buffer grows
-	b := make([]byte, 0, lengths+len(r.shards)+len(r.query)+len(r.key)+len(r.value))
-	for _, s := range [...]string{r.shards, r.query, r.key} {
-		b = field.AppendString(b, s)
+// Do calls f if this member runs the shard of a key, and its function has
+// called [Shard.Ready]. It is for requests that do not come from [ShardQuery],
+// such as those of HTTP. A planned move waits until f has returned. If the
+// shard must end at once, for example for lack of a quorum, the context of f
+// ends.
+//
+// If the shard is about to start here, or has no owner, Do waits: until ctx
+// ends, or for 10 seconds if it has no deadline.
+//
+// Do returns nil if it has called f. Otherwise the error is a [*NotOwnerError],
+// [ErrNotAdmitted], memberlist.ErrShutdown, or that of [OpenShards].
+func (s *Shards) Do(ctx context.Context, key string, f func(ctx context.Context, shard Shard)) error {
+	if err := s.check(); err != nil {
+		return err
 	}
-	return append(b, r.value...)
+	if f == nil {
+		return errNoFunc
+	}
+	other, err := s.runner.Do(ctx, key, func(ctx context.Context, g *runner.Gate) { f(ctx, shardAt(g)) })
+	if other != nil {
+		return &NotOwnerError{described(other)}
+	}
+	return requestError(err)
 }
 
-func decodeShardRequest(b []byte) (r shardRequest, ok bool) {
-	in := field.NewReader(b)
-	for _, s := range [...]*string{&r.shards, &r.query, &r.key} {
-		*s = in.String(field.NoLimit)
+// requestError returns the public form of an error of package runner.
+func requestError(err error) error {
+	var call *runner.CallError
+	switch {
+	case errors.As(err, &call):
+		return callError(call.Err, call.Member)
+	case errors.Is(err, rpc.ErrClosed):
+		return memberlist.ErrShutdown
 	}
-	if in.Failed() {
-		return shardRequest{}, false
-	}
-	r.value = in.Rest()
-	return r, r.query != ""
-}
-
-// serveShardRequest handles shardQueryName. It never waits for a shard: the
-// caller could not know whether a request has run if this member then failed.
-func (s *serving) serveShardRequest(ctx context.Context, _ string, encoded []byte) (response []byte, err error) {
-	r, ok := decodeShardRequest(encoded)
-	if !ok {
-		return nil, errors.New("invalid request")
-	}
-	sh := s.find(r.shards)
-	if sh == nil {
-		return nil, nil
-	}
-	sh.lockCurrent()
-	sh.isCalled = true
-	p, admitted := sh.admit(r.query, r.key)
-	sh.mu.Unlock()
-	if !admitted {
-		return nil, nil
-	}
-	p.use(ctx, func(ctx context.Context) { response, err = p.handler(ctx, r.key, r.value) })
-	return append([]byte{1}, response...), err
+	return err
 }

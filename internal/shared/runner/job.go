@@ -1,4 +1,4 @@
-package cluster
+package runner
 
 import (
 	"context"
@@ -27,15 +27,7 @@ const (
 )
 
 // ErrShardLost is the cause of the context of a shard that ends without a
-// planned move: its lease has ended, its process was paused, or it has run
-// elsewhere with a higher epoch. Requests may still be in progress, and another
-// member may run the shard already. Its state in a [Map] may then be newer than
-// that in memory:
-//
-//	<-ctx.Done()
-//	if !errors.Is(context.Cause(ctx), cluster.ErrShardLost) {
-//		positions.Put(key, position)
-//	}
+// planned move.
 var ErrShardLost = errors.New("cluster: the shard was lost")
 
 // lostError is an ErrShardLost with a more exact text.
@@ -57,24 +49,24 @@ var endCauses = [...]error{
 	shards.Paused:     lostError("cluster: the process was paused"),
 }
 
-// runner holds the arguments of Shards.Run.
-type runner struct {
+// run holds the arguments of Shards.Run.
+type run struct {
 	ctx context.Context
-	f   func(context.Context, Shard)
+	f   func(context.Context, *Gate)
 }
 
 // job is a shard that runs on this member. It ends in four steps: its gate
 // closes, the admitted requests return, its context ends, and its function
 // returns.
 type job struct {
-	runner   *runner
+	run      *run
 	ctx      context.Context // of the shard
 	cancel   context.CancelCauseFunc
-	unfollow func() bool   // separates it from the context of the runner
+	unfollow func() bool   // separates it from the context of Run
 	pause    time.Duration // the latest one after an early return; only for the goroutine of the job
 
 	// guarded by Shards.mu
-	shard     Shard     // has another gate for each call of the function
+	gate      *Gate     // another one for each call of the function
 	stoppedAt time.Time // when it has begun to end; zero before
 	retries   bool      // the function has returned early, and is not called at the moment
 }
@@ -91,14 +83,14 @@ func (s *Shards) isIdle() bool { return len(s.jobs.running) == 0 && len(s.jobs.r
 
 // startJob calls the function of a shard. s.mu is held.
 func (s *Shards) startJob(start shards.Start) {
-	j := &job{runner: s.runner, shard: Shard{Index: start.Shard, Count: s.opts.Count, Epoch: start.Epoch, shards: s, gate: newGate()}}
+	j := &job{run: s.run, gate: s.newGate(start.Shard, start.Epoch)}
 	// The end of Run is a planned move, so it must not end the context at once.
-	j.ctx, j.cancel = context.WithCancelCause(context.WithoutCancel(j.runner.ctx))
-	j.unfollow = context.AfterFunc(j.runner.ctx, func() {
+	j.ctx, j.cancel = context.WithCancelCause(context.WithoutCancel(j.run.ctx))
+	j.unfollow = context.AfterFunc(j.run.ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.jobs.running[start.Shard] == j {
-			s.stopJob(j, context.Cause(j.runner.ctx))
+			s.stopJob(j, context.Cause(j.run.ctx))
 		}
 	})
 	if s.isIdle() && len(s.opts.Voters) > 0 {
@@ -106,7 +98,7 @@ func (s *Shards) startJob(start shards.Start) {
 	}
 	s.jobs.running[start.Shard] = j
 	s.record.starts++
-	go s.work(j, j.shard)
+	go s.work(j, j.gate)
 }
 
 // endJobs ends shards. Unless that is planned, it does not wait for their
@@ -127,7 +119,7 @@ func (s *Shards) endJobs(end shards.End) {
 		s.stopJob(j, cause)
 	}
 	if hasInterrupted { // on a goroutine, because a log that blocks must not delay the next step
-		go s.node.log.Warn(cause.Error(), "shards end", slog.String("shards", s.opts.Name), slog.String("cause", cause.Error()))
+		go s.host.Log.Warn(cause.Error(), "shards end", slog.String("shards", s.opts.Name), slog.String("cause", cause.Error()))
 	}
 }
 
@@ -139,7 +131,7 @@ func (s *Shards) stopJob(j *job, cause error) {
 	}
 	j.stoppedAt = time.Now()
 	s.jobs.stopping++
-	g := j.shard.gate
+	g := j.gate
 	g.close()
 	if g.admitted == 0 {
 		j.cancel(cause)
@@ -149,7 +141,7 @@ func (s *Shards) stopJob(j *job, cause error) {
 		select {
 		case <-g.emptied:
 		case <-time.After(maxRequestWait):
-		case <-s.node.closing.Done():
+		case <-s.host.Closing.Done():
 		}
 		j.cancel(cause)
 	}()
@@ -157,18 +149,18 @@ func (s *Shards) stopJob(j *job, cause error) {
 
 // work calls the function of a job once, and continues on a new goroutine: the
 // function may end this one with runtime.Goexit.
-func (s *Shards) work(j *job, shard Shard) {
+func (s *Shards) work(j *job, g *Gate) {
 	begun := time.Now()
 	defer func() {
 		if p := recover(); p != nil {
-			s.node.log.Warn("panic of shards "+s.opts.Name, "the function of a shard panicked", slog.String("shards", s.opts.Name),
-				slog.Int("shard", shard.Index), slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
+			s.host.Log.Warn("panic of shards "+s.opts.Name, "the function of a shard panicked", slog.String("shards", s.opts.Name),
+				slog.Int("shard", g.Index), slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
 		}
 		worked := time.Since(begun)
 		if s.closeGate(j) {
 			s.awaitRetry(j, worked)
 		}
-		<-shard.gate.emptied
+		<-g.emptied
 		if next, ok := s.renewGate(j); ok {
 			go s.work(j, next)
 		} else {
@@ -176,20 +168,20 @@ func (s *Shards) work(j *job, shard Shard) {
 		}
 	}()
 	if j.ctx.Err() == nil {
-		j.runner.f(j.ctx, shard)
+		j.run.f(j.ctx, g)
 	}
 }
 
 // goesOn reports whether the shard of a job shall continue to run. Shards.mu is
 // held.
-func (j *job) goesOn() bool { return j.stoppedAt.IsZero() && j.runner.ctx.Err() == nil }
+func (j *job) goesOn() bool { return j.stoppedAt.IsZero() && j.run.ctx.Err() == nil }
 
 // closeGate is called when the function has returned. It reports whether that
 // was early.
 func (s *Shards) closeGate(j *job) (isEarly bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	j.shard.gate.close()
+	j.gate.close()
 	j.retries = j.goesOn()
 	if j.retries {
 		s.record.earlyReturns++
@@ -199,15 +191,15 @@ func (s *Shards) closeGate(j *job) (isEarly bool) {
 
 // renewGate returns the argument for the next call of the function. ok is false
 // if there is none, because the shard ends.
-func (s *Shards) renewGate(j *job) (next Shard, ok bool) {
+func (s *Shards) renewGate(j *job) (next *Gate, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j.retries = false
 	if !j.goesOn() {
 		return next, false
 	}
-	j.shard.gate = newGate()
-	return j.shard, true
+	j.gate = s.newGate(j.gate.Index, j.gate.Epoch)
+	return j.gate, true
 }
 
 // awaitRetry pauses after an early return, unless the shard ends meanwhile. The
@@ -217,8 +209,8 @@ func (s *Shards) awaitRetry(j *job, worked time.Duration) {
 	if worked > maxRetryPause {
 		j.pause = minRetryPause
 	}
-	s.node.log.Warn("return of shards "+s.opts.Name, "the function of a shard has returned before its context ended",
-		slog.String("shards", s.opts.Name), slog.Int("shard", j.shard.Index), slog.Duration("retry", j.pause))
+	s.host.Log.Warn("return of shards "+s.opts.Name, "the function of a shard has returned before its context ended",
+		slog.String("shards", s.opts.Name), slog.Int("shard", j.gate.Index), slog.Duration("retry", j.pause))
 	select {
 	case <-time.After(j.pause):
 	case <-j.ctx.Done():
@@ -230,8 +222,8 @@ func (s *Shards) finishJob(j *job) {
 	j.unfollow()
 	j.cancel(nil)
 	s.mu.Lock()
-	delete(s.jobs.running, j.shard.Index)
-	s.jobs.returned = append(s.jobs.returned, j.shard.Index)
+	delete(s.jobs.running, j.gate.Index)
+	s.jobs.returned = append(s.jobs.returned, j.gate.Index)
 	if !j.stoppedAt.IsZero() {
 		s.jobs.stopping--
 	}

@@ -1,0 +1,120 @@
+package cluster
+
+// This file gives package runner what it needs of a node.
+
+import (
+	"context"
+	"maps"
+
+	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/shared/shards"
+)
+
+// newShardGroup returns the group for the shards of a node.
+func newShardGroup(n *Node) *runner.Group {
+	h := shardsHost{n}
+	return runner.NewGroup(runner.Host{
+		Self: n.conf.Name, ProbeInterval: n.probeInterval(), LeaveTimeout: n.opts.LeaveTimeout,
+		Draining: n.serving.draining, Closing: n.closing, Tasks: n.tasks,
+		Members: h, Link: h, Queries: h, Maps: h,
+		Problems: &n.problems, Log: n.log,
+		Dropped:     func(reason string) { n.drop("shards", reason) },
+		WithTimeout: withCallTimeout,
+	})
+}
+
+// newShardsClock returns the clock of one Shards.
+func newShardsClock() func() shards.Time {
+	c := newClock()
+	return func() shards.Time {
+		t := c.now()
+		return shards.Time{Now: t.Now, Wall: t.Wall}
+	}
+}
+
+// shardsHost implements the interfaces of a runner.Host.
+type shardsHost struct{ *Node }
+
+// View implements runner.Members.
+func (n shardsHost) View() *runner.View {
+	v := n.serving.roster.view()
+	if v.forShards.Load() == nil {
+		v.forShards.CompareAndSwap(nil, newShardsView(v))
+	}
+	return v.forShards.Load()
+}
+
+func newShardsView(v *view) *runner.View {
+	members := make([]runner.Member, len(v.members))
+	for i := range v.members {
+		m := &v.members[i]
+		members[i] = runner.Member{
+			Name: m.Name, Process: m.profile.Process, Offers: m.profile.Shards,
+			Starting: m.Status == Starting, TakesWork: m.takesWork(), Retired: m.profile.hasFinalStatus(), Health: m.health,
+			Older: !m.profile.isCurrent(), Oldest: m.profile.isOld,
+			Description: &m.Member,
+		}
+	}
+	return &runner.View{Members: members, Outdated: v.outdated}
+}
+
+// described returns the Member for a member of newShardsView.
+func described(m *runner.Member) Member { return *m.Description.(*Member) }
+
+// Announce implements runner.Members.
+func (n shardsHost) Announce(name string, change func(*runner.Offer)) {
+	n.serving.announce(func(p *profile) {
+		o := p.Shards[name]
+		change(&o)
+		offers := make(map[string]runner.Offer) // the map of a profile is never modified
+		maps.Copy(offers, p.Shards)
+		offers[name] = o
+		p.Shards, p.Process = offers, n.store.Process
+	})
+}
+
+// Newcomers implements runner.Members.
+func (n shardsHost) Newcomers() (names []string) {
+	n.updateStore(func(store *replica.Member, t replica.Time) { names = store.Newcomers(t) })
+	return names
+}
+
+// AwaitsStatuses implements runner.Members.
+func (n shardsHost) AwaitsStatuses() bool { return n.numMembers.Load() > 1 && n.awaitsStatuses() }
+
+// Send implements runner.Link.
+func (n shardsHost) Send(to string, msg []byte) { n.send(to, msg) }
+
+// SendBothWays implements runner.Link.
+func (n shardsHost) SendBothWays(to string, msg []byte) { n.sendBothWays(to, msg) }
+
+// GetsNoPackets implements runner.Link.
+func (n shardsHost) GetsNoPackets() bool {
+	return n.numMembers.Load() > 1 && n.host.Load().metrics.Totals().PacketsIn == 0
+}
+
+// Call implements runner.Queries.
+func (n shardsHost) Call(ctx context.Context, member, query string, request []byte) ([]byte, error) {
+	return n.call(ctx, member, query, request)
+}
+
+// Handle implements runner.Queries.
+func (n shardsHost) Handle(query string, limit int, f rpc.HandlerFunc) { n.rpc.Handle(query, limit, f) }
+
+// Digest implements runner.Maps.
+func (n shardsHost) Digest(member string) uint64 {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.store.MapsDigest(member)
+}
+
+// Deliver implements runner.Maps.
+func (n shardsHost) Deliver(member string) (stalled bool) {
+	var ticket *replica.Ticket
+	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Deliver(t, member) })
+	defer n.release(ticket)
+	isOver := n.awaitTicket(ticket, ticket.Progress, n.opts.LeaveTimeout)
+	return !isOver && !isClosed(n.Memberlist().Done())
+}
