@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/memnet"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -34,6 +35,7 @@ func (m *Memberlist) receivePackets() {
 			}
 			handle(p)
 		case <-m.engine.Timer():
+			memnet.AwaitResume(m.conf.Transport, m.loops.Closed()) // only package memberlisttest pauses a node
 			m.tick(packets, handle)
 			updateGauges(time.Now())
 		case <-m.loops.Closed():

@@ -47,7 +47,7 @@ func WithSeed(seed uint64) Option {
 // Outside of tests t may be nil, and the caller must call Close.
 func NewNetwork(t testing.TB, options ...Option) *Network {
 	n := &Network{
-		log:   &testLog{t: t, began: time.Now()},
+		log:   newTestLog(t),
 		addrs: make(map[string]netip.AddrPort),
 		nodes: make(map[string]*Transport),
 	}
@@ -61,7 +61,8 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 		t.Cleanup(func() {
 			n.Close()
 			if t.Failed() {
-				t.Logf("to repeat the same link faults, set %s=%d or use memberlisttest.WithSeed(%[2]d)", seedEnv, n.Seed())
+				t.Logf("to repeat the same link faults, set %s=%d or use memberlisttest.WithSeed(%[2]d); %s=1 adds debug messages",
+					seedEnv, n.Seed(), debugEnv)
 			}
 			n.log.close()
 		})
@@ -133,7 +134,8 @@ func (n *Network) addr(name string) netip.AddrPort {
 //
 // Datagrams across the partition are lost. Open streams block until the
 // partition ends; opening a stream blocks until its timeout. Programs see no
-// errors except timeouts.
+// errors except timeouts. To the other side, an isolated node looks like a host
+// that has lost its cable or its power.
 func (n *Network) Partition(groups ...[]string) { n.net.Partition(groups) }
 
 // Heal ends a partition. It does not change the conditions of links. Members
@@ -141,11 +143,14 @@ func (n *Network) Partition(groups ...[]string) { n.net.Partition(groups) }
 // is 0. In a small cluster this takes some tens of ProbeIntervals.
 func (n *Network) Heal() { n.net.Partition(nil) }
 
-// Pause simulates a stopped process. Datagrams and stream data from and to the
-// node are held back until Resume is called. The amount is limited, as by the
-// buffers of real sockets. Other nodes can open streams to the node, but it
-// receives no data on them. Unlike in a stopped process, the timers of the node
-// keep running, so the node suspects other members.
+// Pause simulates a process that stalls while its host runs on, as after
+// SIGSTOP. Until Resume is called, the node sends and receives nothing, and the
+// timers of its protocol stand still, so it suspects nobody. Its host accepts up
+// to 128 new streams, and keeps as much data as the buffers of real sockets. So
+// the other members suspect the node, but their Config.HostTimeout spares it.
+//
+// Other goroutines continue to run: those of the application, and of package
+// cluster. What they send is held back until Resume.
 func (n *Network) Pause(name string) { n.net.Pause(name) }
 
 // Resume ends a pause and releases the data that was held back.
@@ -154,8 +159,8 @@ func (n *Network) Resume(name string) { n.net.Resume(name) }
 // Crash simulates the end of a process whose host runs on, as after a panic or
 // kill -9. The streams of the node end without a goodbye, and new ones are
 // refused, so the other members know at once. In contrast, they need seconds
-// after Memberlist.Shutdown, and after a Partition, which simulates a host that
-// has vanished.
+// after Memberlist.Shutdown, and after a Partition unless they have a
+// Config.HostTimeout.
 //
 // The goroutines of the node continue to run, but reach nobody: shut it down
 // afterwards. A new node can then use its name. Crash has no effect if no node
@@ -260,6 +265,9 @@ func (l Link) Conditions() Conditions { return Conditions(l.network.net.Conditio
 // a synctest bubble, consider the intervals that you use in production: they
 // take no real time there, and the test covers the behavior that depends on
 // them.
+//
+// The log has no debug messages of the node, unless the environment variable
+// MEMBERLIST_DEBUG is 1.
 func (n *Network) Config(name string) *memberlist.Config {
 	conf := memberlist.DefaultLocalConfig()
 	conf.Name = name
@@ -271,31 +279,4 @@ func (n *Network) Config(name string) *memberlist.Config {
 	conf.PushPullInterval = time.Second
 	conf.SuspicionMaxTimeoutMult = 4
 	return conf
-}
-
-// testLog writes the log lines of the nodes to the test log. Each line begins
-// with the time since the testLog was created. After the test has ended, the
-// lines are discarded, because writing to the test log would then panic.
-type testLog struct {
-	mu    sync.Mutex // guards t; no other mutex of this package is locked while it is held
-	t     testing.TB // nil outside of tests, and after the test has ended
-	began time.Time  // when the testLog was created
-}
-
-// Write implements io.Writer. It is called with one line at a time.
-func (l *testLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.t == nil {
-		return len(b), nil
-	}
-	_, err := fmt.Fprintf(l.t.Output(), "%8.3fs %s", time.Since(l.began).Seconds(), b)
-	return len(b), err
-}
-
-// close makes Write discard all further lines.
-func (l *testLog) close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.t = nil
 }

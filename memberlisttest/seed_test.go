@@ -2,6 +2,7 @@ package memberlisttest_test
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -13,6 +14,13 @@ import (
 type failedTest struct {
 	testing.TB
 	logged string
+}
+
+func (f *failedTest) Output() io.Writer { return f }
+
+func (f *failedTest) Write(b []byte) (int, error) {
+	f.logged += string(b)
+	return len(b), nil
 }
 
 func (f *failedTest) Failed() bool { return true }

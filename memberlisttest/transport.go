@@ -20,10 +20,12 @@ const largestDatagram = 65507
 // Network.Transport and is safe for concurrent use.
 //
 // A node treats it like UDP: without encryption, it does not trust the source
-// addresses of packets. That also applies to a type that embeds a *Transport.
+// addresses of packets. That also applies to a type that embeds a *Transport,
+// and so does Network.Pause.
 type Transport struct {
 	//lint:ignore U1000 its method marks the type
 	likeUDP
+	process
 	network  *Network
 	name     string
 	addrPort netip.AddrPort
@@ -35,6 +37,9 @@ type Transport struct {
 //
 //lint:ignore U1000 it is embedded
 type likeUDP = memnet.LikeUDP
+
+// process is embedded under this name for the same reason.
+type process = memnet.Process
 
 var (
 	_ memberlist.NodeAwareTransport      = (*Transport)(nil)
@@ -55,6 +60,7 @@ func newTransport(n *Network, name string, addr netip.AddrPort) *Transport {
 	packets := make(chan *memberlist.Packet, memnet.InboxSize)
 	t := &Transport{network: n, name: name, addrPort: addr, packets: packets}
 	t.node = n.net.Attach(name, nodeAddr(addr.String()), t.enqueue)
+	t.process = t.node.Process()
 	return t
 }
 
@@ -107,8 +113,8 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 // DialAddressTimeout opens a stream. It fails if there is no such node, after
 // Shutdown, and with the probability Conditions.Refuse. It blocks while the
-// link is cut, while this node is paused, and while the StreamCh of the other
-// node is full, but at most for timeout. A timeout of 0 means no limit.
+// link is cut, while this node is paused, and while 128 streams wait for the
+// other node, but at most for timeout. A timeout of 0 means no limit.
 //
 // A stream buffers 256 KiB in each direction before Write blocks.
 func (t *Transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {

@@ -16,8 +16,8 @@ import (
 //   - this node is paused, or
 //   - the target's backlog is full.
 //
-// A timeout of 0 means no limit. If the target is paused, Dial succeeds: the
-// kernel accepts connections even for a stopped process.
+// A timeout of 0 means no limit. If the target is paused, Dial succeeds
+// BacklogSize times: the kernel accepts connections even for a stopped process.
 func (n *Node) Dial(addr, name string, timeout time.Duration) (net.Conn, error) {
 	to := target{addr, name}
 	var timeoutCh <-chan time.Time
@@ -89,7 +89,7 @@ func (n *Node) nextDialStep(to target, roundTripDone bool) dialStep {
 	}
 	if network.faults.active {
 		reachable := network.passes(n.name, peer.name) && network.passes(peer.name, n.name)
-		if !reachable || network.faults.paused[n.name] {
+		if !reachable || n.paused() {
 			return dialStep{changed: network.nextChange()}
 		}
 		toPeer, fromPeer := network.link(n.name, peer.name), network.link(peer.name, n.name)
@@ -102,6 +102,12 @@ func (n *Node) nextDialStep(to target, roundTripDone bool) dialStep {
 	}
 	if peer.node == nil {
 		return dialStep{err: ErrRefused}
+	}
+	if peer.node.paused() {
+		if peer.node.held.streams == BacklogSize {
+			return dialStep{changed: network.nextChange()}
+		}
+		peer.node.held.streams++
 	}
 	return dialStep{opened: network.connect(n, peer.node)}
 }

@@ -62,9 +62,7 @@ func (n *Network) change(modify func(f *faults)) {
 	defer n.mu.Unlock()
 	n.faults.active = true
 	modify(&n.faults)
-	for s := range n.streams {
-		n.applyFaults(s)
-	}
+	n.applyAllFaults()
 	n.wake()
 }
 
@@ -104,28 +102,6 @@ func (n *Network) Partition(groups [][]string) {
 			}
 			for _, name := range names {
 				f.groups[name] = append(f.groups[name], i)
-			}
-		}
-	})
-}
-
-// Pause delays all traffic from and to a node until Resume is called.
-func (n *Network) Pause(name string) {
-	n.change(func(f *faults) {
-		if f.paused == nil {
-			f.paused = make(map[string]bool)
-		}
-		f.paused[name] = true
-	})
-}
-
-// Resume ends a pause and delivers the delayed traffic.
-func (n *Network) Resume(name string) {
-	n.change(func(f *faults) {
-		delete(f.paused, name)
-		for _, e := range n.byAddr {
-			if e.node != nil && e.name == name {
-				e.node.releaseHeld()
 			}
 		}
 	})
@@ -198,22 +174,29 @@ func (n *Network) newStreamRand(d direction) *rand.Rand {
 	return l.newRand(l.streams)
 }
 
+// applyAllFaults applies the current faults to all open streams. The mutex must
+// be held.
+func (n *Network) applyAllFaults() {
+	for s := range n.streams {
+		n.applyFaults(s)
+	}
+}
+
 // applyFaults applies the current faults to a stream. The mutex must be held.
 func (n *Network) applyFaults(s *stream) {
 	if n.faults.active {
-		n.applyFlowFaults(s.toServer, s.direction)
-		n.applyFlowFaults(s.toClient, s.direction.reverse())
+		n.applyFlowFaults(s.toServer, s.client.node, s.server.node)
+		n.applyFlowFaults(s.toClient, s.server.node, s.client.node)
 	}
 }
 
 // applyFlowFaults applies the current faults to one direction of a stream. The
 // mutex must be held.
-func (n *Network) applyFlowFaults(f *flow, d direction) {
-	paused := n.faults.paused
+func (n *Network) applyFlowFaults(f *flow, from, to *Node) {
 	current := flowFaults{
-		Conditions: n.link(d.from, d.to).Conditions,
-		blocked:    !n.passes(d.from, d.to) || paused[d.from],
-		paused:     paused[d.to],
+		Conditions: n.link(from.name, to.name).Conditions,
+		blocked:    !n.passes(from.name, to.name) || from.paused(),
+		paused:     to.paused(),
 	}
 	f.change(func() { f.setFaults(current) })
 }

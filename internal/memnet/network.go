@@ -59,7 +59,7 @@ type Network struct {
 	byName  map[string]*Node // the latest node with each name
 	streams map[*stream]struct{}
 	faults  faults
-	changed chan struct{} // closed at the next change that may unblock a dial; nil if no dial waits
+	changed chan struct{} // closed at the next change that may unblock a dial or end a pause; nil if nobody waits
 	closed  bool
 }
 
@@ -167,7 +167,7 @@ func (n *Network) Close() {
 	}
 }
 
-// wake wakes all dials that wait until the network changes. The mutex must be
+// wake wakes all goroutines that wait until the network changes. The mutex must be
 // held.
 func (n *Network) wake() {
 	if n.changed != nil {

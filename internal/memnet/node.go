@@ -22,8 +22,7 @@ type Node struct {
 	// The following fields are protected by the network's mutex.
 	closed    bool
 	inTransit delayQueue // datagrams in transit to this node
-	heldOut   []outgoing // datagrams sent while this node is paused
-	heldIn    []datagram // datagrams received while this node is paused
+	held      held       // empty unless this node is paused
 }
 
 // target is the destination of a datagram or stream: an address, a name, or
@@ -49,9 +48,9 @@ func (n *Node) Write(b []byte, addr, name string) (time.Time, error) {
 	switch {
 	case n.closed:
 		return time.Time{}, n.opError("write", to, net.ErrClosed)
-	case n.net.faults.paused[n.name]:
-		if len(n.heldOut) < InboxSize {
-			n.heldOut = append(n.heldOut, out)
+	case n.paused():
+		if len(n.held.out) < InboxSize {
+			n.held.out = append(n.held.out, out)
 		}
 		return now, nil
 	}
@@ -120,25 +119,10 @@ func (n *Node) deliverArrived() {
 // datagram instead. If the queue is full, the datagram is lost. The network's
 // mutex must be held.
 func (n *Node) receive(d datagram) {
-	if !n.net.faults.paused[n.name] {
+	if !n.paused() {
 		n.handle(d.b, d.from, d.arrival)
-	} else if len(n.heldIn) < InboxSize {
-		n.heldIn = append(n.heldIn, d)
-	}
-}
-
-// releaseHeld receives and sends the datagrams that were stored while the
-// node was paused. The network's mutex must be held.
-func (n *Node) releaseHeld() {
-	heldIn, heldOut := n.heldIn, n.heldOut
-	n.heldIn, n.heldOut = nil, nil
-	now := time.Now()
-	for _, d := range heldIn {
-		d.arrival = now
-		n.receive(d)
-	}
-	for _, out := range heldOut {
-		_ = n.send(out, now) // Write has already returned
+	} else if len(n.held.in) < InboxSize {
+		n.held.in = append(n.held.in, d)
 	}
 }
 
@@ -250,9 +234,12 @@ func (n *Node) detach() bool {
 		return false
 	}
 	n.closed = true
-	n.heldOut, n.heldIn = nil, nil
+	n.held = held{}
 	n.inTransit.clear()
 	n.net.remove(n)
+	if n.net.faults.paused[n.name] {
+		n.net.applyAllFaults()
+	}
 	n.net.wake()
 	return true
 }
