@@ -14,8 +14,11 @@ import (
 //   - While a node is paused, its timers do not run either. They fire late,
 //     after the pause. This happens to a process in a suspended virtual
 //     machine, in a long garbage collection, or in a throttled container.
+//
+// The host of a stalled node accepts connections, until its backlog is full.
 type stalls struct {
 	held, paused bool
+	backlog      int        // connections that the host has accepted in this pause
 	in           []event    // received, but not processed yet
 	out          []sendable // sent, but not on the network yet
 }
@@ -70,6 +73,20 @@ func (n *Node) DeliverDelayed() {
 	n.catchUp()
 }
 
+// backlogSize is the number of connections that a host accepts for a paused
+// process. It is the traditional SOMAXCONN (listen(2)).
+const backlogSize = 128
+
+// acceptConnection reports whether the host of the node accepts another
+// connection. It ignores those for which the backlog has no place.
+func (n *Node) acceptConnection() bool {
+	if !n.stalls.paused {
+		return true
+	}
+	n.stalls.backlog++
+	return n.stalls.backlog <= backlogSize
+}
+
 // Pause stops the node, including its timers, until Resume.
 func (n *Node) Pause() {
 	if n.gone || n.stalls.paused {
@@ -88,7 +105,7 @@ func (n *Node) Resume() {
 		return
 	}
 	n.trace("is resumed")
-	n.stalls.paused = false
+	n.stalls.paused, n.stalls.backlog = false, 0
 	n.checked.resumed = n.sim.now
 	n.wakeup.isSet = false
 	n.catchUp()

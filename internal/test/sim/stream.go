@@ -116,7 +116,7 @@ func (x *stream) transmit(s *Sim) {
 		x.refused = true
 		x.fail(s, s.now+roundTrip)
 		return
-	case !open || h.node == nil:
+	case !open || h.node == nil || !h.node.acceptConnection():
 		x.fail(s, x.deadline)
 		return
 	case s.chance(s.opt.Network.DialFail):
