@@ -185,8 +185,8 @@ func TestAddressForms(t *testing.T) {
 		{"no IP address", &net.TCPAddr{Port: 80}, ":80"},
 	} {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
-			var written stringRecorder
-			tr := &Interceptor{Write: func(_ []byte, to Address) error { written.add(to.Addr); return ErrLost }}
+			var written StringRecorder
+			tr := &Interceptor{Write: func(_ []byte, to Address) error { written.Add(to.Addr); return ErrLost }}
 			m := env.Create("m", NoTimers, Intercept(tr), TrustedTransport)
 			if _, err := m.Ping("x", test.addr); err == nil {
 				t.Errorf("%s: a ping was answered", test.desc)
@@ -196,7 +196,7 @@ func TestAddressForms(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			if got := written.sorted(); got != test.want+", "+test.want {
+			if got := written.Sorted(); got != test.want+", "+test.want {
 				t.Errorf("%s: a ping and an ack were written to %q, want both to %q", test.desc, got, test.want)
 			}
 		})
@@ -207,16 +207,16 @@ func TestAddressForms(t *testing.T) {
 // not receive node names. It records the addresses.
 type plainTransport struct {
 	Transport
-	used stringRecorder
+	used StringRecorder
 }
 
 func (p *plainTransport) WriteTo(_ []byte, addr string) (time.Time, error) {
-	p.used.add("packet to " + addr)
+	p.used.Add("packet to " + addr)
 	return time.Time{}, nil
 }
 
 func (p *plainTransport) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
-	p.used.add("stream to " + addr)
+	p.used.Add("stream to " + addr)
 	return nil, net.ErrClosed
 }
 
@@ -225,13 +225,13 @@ func TestTransportWithoutNames(t *testing.T) {
 	to := NodeAt("10.0.0.7:7946", "alpha")
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		plain := new(plainTransport)
-		var aware stringRecorder
+		var aware StringRecorder
 		for i, tweak := range []func(*Config){
 			func(c *Config) { plain.Transport, c.Transport = c.Transport, plain },
 			Intercept(&Interceptor{
-				Write: func(_ []byte, a Address) error { aware.add("packet to " + a.String()); return ErrLost },
+				Write: func(_ []byte, a Address) error { aware.Add("packet to " + a.String()); return ErrLost },
 				Dial: func(a Address, _ time.Duration) (net.Conn, bool, error) {
-					aware.add("stream to " + a.String())
+					aware.Add("stream to " + a.String())
 					return nil, true, net.ErrClosed
 				},
 			}),
@@ -244,10 +244,10 @@ func TestTransportWithoutNames(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		}
-		if got := plain.used.sorted(); got != "packet to 10.0.0.7:7946, stream to 10.0.0.7:7946" {
+		if got := plain.used.Sorted(); got != "packet to 10.0.0.7:7946, stream to 10.0.0.7:7946" {
 			t.Errorf("Transport: %s", got)
 		}
-		if got := aware.sorted(); got != "packet to alpha (10.0.0.7:7946), stream to alpha (10.0.0.7:7946)" {
+		if got := aware.Sorted(); got != "packet to alpha (10.0.0.7:7946), stream to alpha (10.0.0.7:7946)" {
 			t.Errorf("NodeAwareTransport: %s", got)
 		}
 	})

@@ -1,5 +1,7 @@
 package memberlist
 
+// This file creates the parts of a node from its Config, and connects them.
+
 import (
 	"context"
 	"log/slog"
@@ -28,13 +30,21 @@ import (
 // goroutines.
 func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	m := &Memberlist{
-		conf: conf, transport: nodeAware(transport), log: log,
-		metrics: telemetry.New(conf.MetricLabels), started: time.Now(),
-		calls: task.NewGroup(), loops: task.NewGroup(), ended: make(chan struct{}), leaving: make(chan struct{}, 1),
-		delegates: new(atomic.Pointer[delegates]), list: memberList{readers: new(int)}, resolver: newResolver(conf, log),
+		conf:      conf,
+		started:   time.Now(),
+		list:      memberList{readers: new(int)},
+		transport: nodeAware(transport),
+		resolver:  newResolver(conf, log),
+		leaving:   make(chan struct{}, 1),
+		delegates: new(atomic.Pointer[delegates]),
+		log:       log,
+		metrics:   telemetry.New(conf.MetricLabels),
+		calls:     task.NewGroup(),
+		loops:     task.NewGroup(),
+		ended:     make(chan struct{}),
 	}
 	if conf.Meta != nil {
-		m.meta.Store(&conf.Meta)
+		m.meta.fixed.Store(&conf.Meta)
 	}
 	limiter := logging.NewLimiter(log)
 	m.reach = engine.NewReach(limiter)
@@ -75,13 +85,26 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	m.streams = stream.NewServer(m.streamOptions(limiter))
 	m.recordRejections()
 	m.inspectable = inspect.NewHandle(inspect.Parts[Config]{
-		Config: conf, Engine: m.engine, Streams: m.streams, Bulk: m.bulk, Metrics: m.metrics, Log: log,
+		Config: conf, Engine: m.engine, Streams: m.streams, Bulk: m.bulk, Resolver: m.resolver, Metrics: m.metrics, Log: log,
 	})
 	if d, ok := conf.Delegate.(clusterDelegate); ok {
 		m.packets.Shared = d.Attach(m.metrics, m.packets.NotifyBroadcasts, m.sendReliable, m.packets.MaxUserMessage())
 	}
 	return m
 }
+
+// handles let other packages of this module reach parts of a node without an
+// exported name: see join.Of and inspect.Node. The aliases keep the names of
+// the fields unexported.
+type handles struct {
+	joinable    // for packages discover and cluster
+	inspectable // for tests
+}
+
+type (
+	joinable    = join.Handle
+	inspectable = inspect.Handle[Config]
+)
 
 // gossipsRarely reports whether gossip rounds are disabled, or rarer than probes.
 func (c *Config) gossipsRarely() bool {

@@ -304,6 +304,12 @@ func (m *Memberlist) startDelegates() {
 	m.engine.Inbox.Enable(d.conflict != nil, d.ping != nil) // events without a delegate are not queued
 }
 
+// adoption is the state of adoptDelegates.
+type adoption struct {
+	mu   sync.Mutex
+	conf *Config // the Config that was passed to Create
+}
+
 // nodeByConfig maps each *Config to the running *Memberlist that was last
 // created from it.
 var nodeByConfig sync.Map
@@ -313,9 +319,9 @@ var nodeByConfig sync.Map
 // the program can set delegates at any other time without a data race. Programs
 // that set a delegate after Join call Members sooner or later.
 func (m *Memberlist) adoptDelegates() {
-	m.adopting.Lock()
-	defer m.adopting.Unlock()
-	if owner, _ := nodeByConfig.Load(m.callerConf); owner != m {
+	m.adoption.mu.Lock()
+	defer m.adoption.mu.Unlock()
+	if owner, _ := nodeByConfig.Load(m.adoption.conf); owner != m {
 		return
 	}
 	app, others := m.setDelegates()
@@ -331,7 +337,7 @@ func (m *Memberlist) adoptDelegates() {
 // before. app reports whether the Delegate is one of them, and others whether
 // there are others for which startDelegates must be called.
 func (m *Memberlist) setDelegates() (app, others bool) {
-	conf, d := m.callerConf, *m.delegates.Load()
+	conf, d := m.adoption.conf, *m.delegates.Load()
 	events, merge := adopt(&d.events, &conf.Events), adopt(&d.merge, &conf.Merge)
 	alive, conflict, ping := adopt(&d.alive, &conf.Alive), adopt(&d.conflict, &conf.Conflict), adopt(&d.ping, &conf.Ping)
 	if ping {

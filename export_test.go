@@ -1,13 +1,11 @@
 package memberlist
 
 import (
-	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // What the tests of this folder need besides the API and package nodetest.
 
-func ResolverOf(m *Memberlist) *join.Resolver    { return m.resolver }
 func NetTransportOf(m *Memberlist) *NetTransport { return m.transport.(*NetTransport) }
 func KeysInUse(m *Memberlist) []*wire.Key        { return m.packets.Keys() }
 func MonitorsAddress(m *Memberlist) bool         { return m.address != nil }

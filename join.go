@@ -189,9 +189,6 @@ func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 	})
 }
 
-// joinable is embedded under this name, so that the field is not exported.
-type joinable = join.Handle
-
 // joinNode implements join.Node.
 type joinNode struct{ m *Memberlist }
 

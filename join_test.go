@@ -138,16 +138,16 @@ func TestJoinAddressForms(t *testing.T) {
 		strings.Repeat("x", 4e4): "",
 	} {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
-			var dialed stringRecorder
+			var dialed StringRecorder
 			m := env.Create("m", Intercept(&Interceptor{Dial: func(to Address, _ time.Duration) (net.Conn, bool, error) {
-				dialed.add(to.String())
+				dialed.Add(to.String())
 				return nil, true, errors.New("connection refused")
 			}}))
-			ResolverOf(m).System = fakeResolver("some", "10.0.0.8", "10.0.0.9")
+			Parts(m).Resolver.System = fakeResolver("some", "10.0.0.8", "10.0.0.9")
 			if n, err := m.Join([]string{text}); n != 0 || err == nil || len(err.Error()) > 1000 {
 				t.Errorf("%.40q: %d, %.1000v", text, n, err)
 			}
-			if got := dialed.sorted(); got != want {
+			if got := dialed.Sorted(); got != want {
 				t.Errorf("%.40q: dialed %q, want %q", text, got, want)
 			}
 		})
@@ -429,7 +429,7 @@ func replacedSeed(t *testing.T, env *Env, seed string) (m *Memberlist) {
 		conn, err := dialer.DialTimeout(next.LocalNode().Address(), limit)
 		return conn, true, err
 	}}))
-	ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+	Parts(m).Resolver.System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 		if replaced.Load() {
 			return fakeResolver("some", append(failed, "10.0.0.2")...)(ctx, "", host)
 		}
@@ -477,7 +477,7 @@ func TestHealthyClusterRetriesNoSeeds(t *testing.T) {
 		nodes := env.Cluster(3)
 		for _, m := range nodes {
 			var lookups atomic.Int64
-			ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+			Parts(m).Resolver.System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 				lookups.Add(1)
 				return fakeResolver("some", "127.0.0.1")(ctx, "", host)
 			}
@@ -514,7 +514,7 @@ func TestRecreatedSeedIsFound(t *testing.T) {
 			var others []*Memberlist
 			for _, name := range []string{"a", "b"} {
 				m := create(name, name)
-				ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+				Parts(m).Resolver.System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 					lookups.Add(1)
 					return fakeResolver("some", "127.0.0.1")(ctx, "", host)
 				}
@@ -552,7 +552,7 @@ func TestJoinMissing(t *testing.T) {
 			dialed.Add(1)
 			return nil, false, nil
 		}}))
-		ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+		Parts(m).Resolver.System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 			lookups.Add(1)
 			return fakeResolver("some", "127.0.0.1")(ctx, "", host)
 		}
@@ -597,7 +597,7 @@ func TestJoinMissingWithSlowLookup(t *testing.T) {
 		hosts := strings.Fields(strings.Repeat("slow:1 ", 30))
 		for name, seed := range map[string]string{"joins": other.LocalNode().Address(), "alone": "127.0.0.1:9999"} {
 			m := env.Create(name)
-			ResolverOf(m).System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			Parts(m).Resolver.System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
@@ -628,7 +628,7 @@ func TestNotReadyDuringJoin(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		for _, addrs := range [][]string{{"slow:1"}, {"unknown:1", env.SilentAddr("silent")}} {
 			m := env.Create(addrs[0], func(c *Config) { c.TCPTimeout = time.Minute })
-			ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+			Parts(m).Resolver.System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 				if host == "slow" {
 					<-ctx.Done()
 				}
@@ -659,7 +659,7 @@ func TestProblemsOfFirstNode(t *testing.T) {
 		} {
 			m := env.Create(name)
 			seed := fmt.Sprintf("peers:%d", Self(m).Addr.Port())
-			setHost := func(host string) { ResolverOf(m).System = fakeResolver(host, "127.0.0.1") }
+			setHost := func(host string) { Parts(m).Resolver.System = fakeResolver(host, "127.0.0.1") }
 			setHost("other")
 			if err, problems := joinWith(m, seed), fmt.Sprint(m.Problems()); err == nil || !strings.Contains(problems, "could not join "+seed) {
 				t.Errorf("%s: an unknown host: %v, %s", name, err, problems)
@@ -681,7 +681,7 @@ func TestJoinMissingAfterLeave(t *testing.T) {
 		m := nodes[0]
 		// JoinMissing checks first that the node has not left, and then resolves
 		// the addresses. Leave may be called in between.
-		ResolverOf(m).System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
+		Parts(m).Resolver.System = func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 			if err := m.Leave(time.Minute); err != nil {
 				t.Error(err)
 			}

@@ -8,11 +8,24 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/text"
 	"github.com/memberlist/memberlist/internal/wire"
 )
+
+// metadata has the sources of the metadata of this node.
+type metadata struct {
+	fixed    atomic.Pointer[[]byte] // from UpdateMeta or Config.Meta; nil if Delegate.NodeMeta returns the metadata
+	assigned atomic.Pointer[[]byte] // assigned to LocalNode().Meta; nil if none
+	// returned has the field Meta of the latest results of LocalNode. When this
+	// node changes, LocalNode returns a new Node. But a program may have kept an
+	// old one, and may still assign metadata to it. Guarded by the lock of the
+	// engine.
+	returned engine.AssignedFields
+	updates  updates // orders concurrent changes
+}
 
 // UpdateNode is UpdateNodeContext with a timeout. 0 and negative values mean no
 // timeout.
@@ -37,9 +50,9 @@ func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 // ctx.
 func (m *Memberlist) UpdateNodeContext(ctx context.Context) error {
 	m.adoptDelegates()
-	number := m.updates.begun.Add(1)
+	number := m.meta.updates.begun.Add(1)
 	for {
-		lastAnnounced := m.updates.announced.Load()
+		lastAnnounced := m.meta.updates.announced.Load()
 		m.keepAssignedMeta()
 		meta, err := m.nodeMeta()
 		if err != nil {
@@ -49,12 +62,12 @@ func (m *Memberlist) UpdateNodeContext(ctx context.Context) error {
 		// is not announced, and skipped is true.
 		skipped, err := m.update(ctx, metaUpdate{
 			number: number, meta: meta,
-			confirm: func() bool { return m.updates.announced.Load() == lastAnnounced },
+			confirm: func() bool { return m.meta.updates.announced.Load() == lastAnnounced },
 		})
 		if !skipped {
 			return err
 		}
-		if m.updates.announced.Load() > number { // a later update has replaced this one
+		if m.meta.updates.announced.Load() > number { // a later update has replaced this one
 			return nil
 		}
 	}
@@ -68,14 +81,14 @@ func (m *Memberlist) UpdateMeta(ctx context.Context, meta []byte) error {
 		return fmt.Errorf("update: %w: %d bytes exceed %d", ErrMetaTooLarge, len(meta), MetaMaxSize)
 	}
 	copied := append(make([]byte, 0, len(meta)), meta...) // like bytes.Clone, but never nil
-	number := m.updates.begun.Add(1)
+	number := m.meta.updates.begun.Add(1)
 	_, err := m.update(ctx, metaUpdate{number: number, meta: copied, byMeta: true, confirm: func() bool {
-		if m.updates.meta > number {
+		if m.meta.updates.meta > number {
 			return false
 		}
-		m.updates.meta = number
-		m.meta.Store(&copied)
-		m.returned = nil // ignore metadata that was assigned to earlier results of LocalNode
+		m.meta.updates.meta = number
+		m.meta.fixed.Store(&copied)
+		m.meta.returned = nil // ignore metadata that was assigned to earlier results of LocalNode
 		return true
 	}})
 	return err
@@ -120,7 +133,7 @@ func (m *Memberlist) update(ctx context.Context, u metaUpdate) (skipped bool, er
 		if skipped {
 			return false
 		}
-		m.updates.announced.Store(u.number)
+		m.meta.updates.announced.Store(u.number)
 		return u.apply(c, now, sent) && !u.byJoin
 	})
 	if left {
@@ -155,10 +168,10 @@ func (m *Memberlist) announceAssignedMeta(ctx context.Context) {
 	if !changed {
 		return
 	}
-	number := m.updates.begun.Add(1)
+	number := m.meta.updates.begun.Add(1)
 	_, err := m.update(ctx, metaUpdate{
 		number: number, meta: meta, byJoin: true,
-		confirm: func() bool { return m.updates.announced.Load() < number },
+		confirm: func() bool { return m.meta.updates.announced.Load() < number },
 	})
 	if err != nil {
 		m.log.Error("the metadata assigned to LocalNode().Meta is not announced", logging.Error(err))
@@ -169,9 +182,9 @@ func (m *Memberlist) announceAssignedMeta(ctx context.Context) {
 // last, and stores it for nodeMeta. changed reports whether it must be
 // announced.
 func (m *Memberlist) keepAssignedMeta() (meta []byte, changed bool) {
-	kept := &m.assigned
-	if m.meta.Load() != nil { // nodeMeta then ignores m.assigned
-		kept = &m.meta
+	kept := &m.meta.assigned
+	if m.meta.fixed.Load() != nil { // nodeMeta then ignores m.meta.assigned
+		kept = &m.meta.fixed
 	}
 	if assigned, _ := m.assignedMeta(); assigned != nil {
 		kept.Store(&assigned)
@@ -189,7 +202,7 @@ func (m *Memberlist) keepAssignedMeta() (meta []byte, changed bool) {
 //   - the result of Delegate.NodeMeta, unless it is empty
 //   - metadata that was assigned to LocalNode().Meta
 func (m *Memberlist) nodeMeta() (meta []byte, err error) {
-	if set := m.meta.Load(); set != nil {
+	if set := m.meta.fixed.Load(); set != nil {
 		return *set, nil
 	}
 	if d := m.delegates.Load().app; d != nil {
@@ -201,8 +214,8 @@ func (m *Memberlist) nodeMeta() (meta []byte, err error) {
 		return nil, fmt.Errorf("%w: %d bytes exceed %d", ErrMetaTooLarge, len(meta), MetaMaxSize)
 	}
 	if len(meta) > 0 {
-		m.assigned.Store(nil) // replaced by the result of NodeMeta
-	} else if assigned := m.assigned.Load(); assigned != nil {
+		m.meta.assigned.Store(nil) // replaced by the result of NodeMeta
+	} else if assigned := m.meta.assigned.Load(); assigned != nil {
 		return *assigned, nil
 	}
 	return meta, nil

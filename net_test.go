@@ -418,15 +418,15 @@ func TestFullEventChannel(t *testing.T) {
 
 func TestAckPayload(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
-		var seen stringRecorder
+		var seen StringRecorder
 		answers := &App{Payload: func() []byte { return []byte("coordinates") }}
 		pings := &App{Pinged: func(n *Node, rtt time.Duration, payload []byte) {
-			seen.add(fmt.Sprintf("%s %v %s", n.Name, rtt, payload))
+			seen.Add(fmt.Sprintf("%s %v %s", n.Name, rtt, payload))
 		}}
 		a, z := env.Create("a", func(c *Config) { c.Ping = answers }), env.Create("z", func(c *Config) { c.Ping = pings })
 		env.Join(z, a)
 		time.Sleep(2500 * time.Millisecond) // at least two probes
-		if got := seen.sorted(); !strings.HasPrefix(got, "a 0s coordinates, a 0s coordinates") {
+		if got := seen.Sorted(); !strings.HasPrefix(got, "a 0s coordinates, a 0s coordinates") {
 			t.Errorf("NotifyPingComplete was called with %q, want the payload of a at least twice", got)
 		}
 	})

@@ -631,7 +631,7 @@ func TestBindAddrCombinations(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s and %s by %s", test.a, test.z, test.via), func(t *testing.T) {
 			SkipWithoutIPv6(t, []string{test.a, test.z, test.via})
-			a, z := startOnSockets(t, "a", test.a), startOnSockets(t, "z", test.z)
+			a, z := StartOnSockets(t, "a", test.a), StartOnSockets(t, "z", test.z)
 			at := a.LocalNode().Address()
 			if test.via != "" {
 				at = net.JoinHostPort(test.via, fmt.Sprint(a.LocalNode().Port))
@@ -657,18 +657,4 @@ func TestBindAddrCombinations(t *testing.T) {
 			}
 		})
 	}
-}
-
-// startOnSockets starts a node with a NetTransport on a free port.
-func startOnSockets(t *testing.T, name, bind string) *Memberlist {
-	t.Helper()
-	conf := DefaultLocalConfig()
-	conf.Name, conf.BindAddr, conf.BindPort, conf.LogOutput = name, bind, 0, io.Discard
-	conf.ProbeInterval, conf.ProbeTimeout, conf.TCPTimeout = time.Minute, time.Minute, time.Minute // so that the test does not fail on a busy host
-	m, err := Create(conf)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { m.Shutdown() })
-	return m
 }

@@ -222,7 +222,7 @@ func (m *Memberlist) nodeOfSelf(self swim.Member) *Node {
 		state = NodeStateType(self.State)
 	}
 	n := cachedNode(self, state)
-	m.returned.Add(&n.Meta, self.Meta)
+	m.meta.returned.Add(&n.Meta, self.Meta)
 	return n
 }
 
@@ -234,7 +234,7 @@ func (m *Memberlist) assignedMeta() (meta []byte, ok bool) {
 	m.engine.View(func(c *swim.Machine) {
 		self := c.Self()
 		announced = self.Meta
-		meta = m.returned.Assigned()
+		meta = m.meta.returned.Assigned()
 		if current, ok := self.CallerCache.(*Node); ok && !bytes.Equal(current.Meta, announced) {
 			meta = append([]byte{}, current.Meta...) // assigned to the present result
 		}

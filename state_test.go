@@ -186,7 +186,7 @@ func TestOnlyHelperIsUsed(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		nodes := env.Cluster(3, breakPathToC("a", ErrLost), func(c *Config) { c.DisableTcpPings = true })
 		time.Sleep(longtest.Pick[time.Duration](20, 90) * time.Minute)
-		if state, incarnation := memberState(nodes[2], "c"); incarnation != 1 {
+		if state, incarnation := MemberState(nodes[2], "c"); incarnation != 1 {
 			t.Errorf("c is %s and had to refute %d suspicions, although b reaches it", state, incarnation-1)
 		}
 		if score := nodes[0].GetHealthScore(); score != 0 {
@@ -207,7 +207,7 @@ func TestFailedWriteCausesSuspicion(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T, env *Env) {
 				nodes := env.Cluster(3, breakPathToC("", test.err), func(c *Config) { c.DisableTcpPings, c.PushPullInterval = true, 0 })
 				env.Eventually(10*time.Second, "c is a suspect", func() bool {
-					state, _ := memberState(nodes[0], "c")
+					state, _ := MemberState(nodes[0], "c")
 					return state == "suspect"
 				})
 			})

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/telemetry"
@@ -14,12 +15,13 @@ import (
 
 // Parts are parts of a node. C is memberlist.Config.
 type Parts[C any] struct {
-	Config  *C // with defaults
-	Engine  *engine.Engine
-	Streams *stream.Server
-	Bulk    *packet.Broadcaster // nil if large broadcasts are disabled
-	Metrics *telemetry.Recorder
-	Log     *slog.Logger
+	Config   *C // with defaults
+	Engine   *engine.Engine
+	Streams  *stream.Server
+	Bulk     *packet.Broadcaster // nil if large broadcasts are disabled
+	Resolver *join.Resolver
+	Metrics  *telemetry.Recorder
+	Log      *slog.Logger
 }
 
 // Handle is embedded in a node. It adds no exported field or method to it.

@@ -872,3 +872,42 @@ func IsBusy(err error) bool {
 
 // ErrorOf returns the error of a call that also returns a value.
 func ErrorOf[T any](_ T, err error) error { return err }
+
+// PanicValue returns the value with which f panics, or nil.
+func PanicValue(f func()) (what any) {
+	defer func() { what = recover() }()
+	f()
+	return nil
+}
+
+// StringRecorder is a list of strings that is safe for concurrent use.
+type StringRecorder struct {
+	mu  sync.Mutex
+	all []string
+}
+
+// Add appends a string.
+func (s *StringRecorder) Add(what string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = append(s.all, what)
+}
+
+// Sorted returns all strings in alphabetical order.
+func (s *StringRecorder) Sorted() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := slices.Sorted(slices.Values(s.all))
+	return strings.Join(all, ", ")
+}
+
+// MemberState returns the state and incarnation of a member in the table of m.
+// The state is "" if the name is unknown.
+func MemberState(m *memberlist.Memberlist, name string) (state string, incarnation uint32) {
+	Engine(m).View(func(c *swim.Machine) {
+		if row, ok := c.Lookup(name); ok {
+			state, incarnation = row.State.String(), row.Incarnation
+		}
+	})
+	return state, incarnation
+}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/memberlist/memberlist"
 	"go.uber.org/goleak"
@@ -65,4 +66,18 @@ func FreePort(t testing.TB) uint16 {
 	}
 	t.Fatal("no port is free")
 	return 0
+}
+
+// StartOnSockets starts a node with a NetTransport on a free port.
+func StartOnSockets(t *testing.T, name, bind string) *memberlist.Memberlist {
+	t.Helper()
+	conf := memberlist.DefaultLocalConfig()
+	conf.Name, conf.BindAddr, conf.BindPort, conf.LogOutput = name, bind, 0, io.Discard
+	conf.ProbeInterval, conf.ProbeTimeout, conf.TCPTimeout = time.Minute, time.Minute, time.Minute // so that the test does not fail on a busy host
+	m, err := memberlist.Create(conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.Shutdown() })
+	return m
 }

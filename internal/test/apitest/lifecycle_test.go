@@ -1,4 +1,4 @@
-package memberlist_test
+package apitest
 
 import (
 	"context"
@@ -535,7 +535,7 @@ func TestLocalNodeAfterLeave(t *testing.T) {
 			if n := m.LocalNode(); n == nil || n.Name != "a" || n.State != StateLeft {
 				t.Fatalf("the local node is %+v", n)
 			}
-			if state, _ := memberState(m, "a"); state != "left" {
+			if state, _ := MemberState(m, "a"); state != "left" {
 				t.Fatalf("the state in the member table is %q", state)
 			}
 			if err := m.UpdateNode(time.Second); !errors.Is(err, ErrLeft) {
@@ -577,7 +577,7 @@ func TestBindToAllIPv6Addresses(t *testing.T) {
 		t.Skipf("this host has no IPv6: %v", err)
 	}
 	listener.Close()
-	m, z := startOnSockets(t, "m", "::"), startOnSockets(t, "z", "::")
+	m, z := StartOnSockets(t, "m", "::"), StartOnSockets(t, "z", "::")
 	if ip := m.LocalNode().Addr; ip.IsUnspecified() {
 		t.Fatalf("%v is advertised", ip)
 	}

@@ -1,4 +1,4 @@
-package memberlist_test
+package apitest
 
 import (
 	"bytes"
@@ -254,13 +254,6 @@ func TestDelegateEndsItsGoroutine(t *testing.T) {
 			})
 		})
 	}
-}
-
-// panicValue returns the value with which f panics, or nil.
-func panicValue(f func()) (what any) {
-	defer func() { what = recover() }()
-	f()
-	return nil
 }
 
 func TestLogAddress(t *testing.T) {

@@ -1,4 +1,4 @@
-package memberlist_test
+package apitest
 
 import (
 	"bytes"
@@ -296,7 +296,7 @@ func TestExplainAddressOfRemovedMember(t *testing.T) {
 		cluster.nodes["c"].Shutdown()
 		time.Sleep(10 * time.Minute)
 		for name, want := range map[string]string{"b": "b failed", "c": "c left"} {
-			if state, _ := memberState(a, name); state != "" {
+			if state, _ := MemberState(a, name); state != "" {
 				t.Fatalf("%s is still in the table: %s", name, state)
 			}
 			if text := a.Explain(cluster.Addr(name)); !strings.HasPrefix(text, want) {
