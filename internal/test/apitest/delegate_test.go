@@ -291,7 +291,7 @@ func nodeFaults() (all []fault) {
 			c.Logger, c.LogOutput = nil, blockedWriter{w.stuck}
 		}, begin: func(*faultyCluster) {}},
 		fault{desc: "DNS never answers", begin: func(w *faultyCluster) {
-			ResolverOf(w.nodes[0]).System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+			Parts(w.nodes[0]).Resolver.System = func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -296,7 +297,7 @@ func TestExplainAddressOfRemovedMember(t *testing.T) {
 		cluster.nodes["c"].Shutdown()
 		time.Sleep(10 * time.Minute)
 		for name, want := range map[string]string{"b": "b failed", "c": "c left"} {
-			if state, _ := MemberState(a, name); state != "" {
+			if state, _ := nodetest.MemberState(a, name); state != "" {
 				t.Fatalf("%s is still in the table: %s", name, state)
 			}
 			if text := a.Explain(cluster.Addr(name)); !strings.HasPrefix(text, want) {
