@@ -73,20 +73,29 @@ func (m *Member) equal(o *Member) bool {
 		m.Serves == o.Serves && m.CheckError == o.CheckError && maps.Equal(m.Tags, o.Tags)
 }
 
-// Filter selects members. The zero value selects all.
-type Filter struct {
-	Status Status            // unless 0, the member has this status; Serving selects all members that serve
-	Tags   map[string]string // the member has all these tags, with exactly these values
-}
-
-// matches reports whether the filter selects a member.
-func (f Filter) matches(m *Member) bool {
-	for key, want := range f.Tags {
+// hasTags reports whether the member has all these tags, with these values.
+func (m *Member) hasTags(tags map[string]string) bool {
+	for key, want := range tags {
 		if value, ok := m.Tags[key]; !ok || value != want {
 			return false
 		}
 	}
-	return f.Status == 0 || f.Status == m.Status || f.Status == Serving && m.Serves
+	return true
+}
+
+// hasStatus reports whether the member matches Filter.Status.
+func (m *Member) hasStatus(s Status) bool {
+	return s == 0 || s == m.Status || s == Serving && m.Serves
+}
+
+// Filter selects members. The zero value selects all.
+//
+// Only the members with the tags count for [Member.Serves] in the result, as
+// for [Node.OwnersWithTags]. So if the checks of all workers fail, a filter for
+// serving workers selects all of them, even if a gateway is healthy.
+type Filter struct {
+	Status Status            // unless 0, the member has this status; Serving selects all members that serve
+	Tags   map[string]string // the member has all these tags, with exactly these values
 }
 
 // Self describes this node, also before Start and after Close.

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"maps"
-	"slices"
 
 	"github.com/memberlist/memberlist/internal/shared/owners"
 )
@@ -38,7 +37,8 @@ func (n *Node) Owners(key string, count int) []string {
 //	node.OwnersWithTags(key, 2, map[string]string{"role": "cache"})
 //
 // The health of the other members does not matter: if no member with the tags
-// is healthy, those that are Unhealthy own the keys.
+// is healthy, those that are Unhealthy own the keys. A [Filter] with these
+// tags and the status Serving follows the same rule.
 func (n *Node) OwnersWithTags(key string, count int, tags map[string]string) []string {
 	return n.view().ownersWith(tags).Owners(key, count)
 }
@@ -64,7 +64,7 @@ func (v *view) ownersWith(tags map[string]string) *owners.Table {
 			return t.table
 		}
 	}
-	group := slices.DeleteFunc(slices.Clone(v.members), func(m listed) bool { return !Filter{Tags: tags}.matches(&m.Member) })
+	group := v.withTags(tags)
 	table := ownersAmong(group)
 	if len(group) > 0 { // the view of closed nodes is shared, so it must not change
 		known = append([]taggedOwners{{maps.Clone(tags), table}}, known[:min(len(known), maxTaggedOwners-1)]...)

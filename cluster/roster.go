@@ -151,10 +151,15 @@ func (r *roster) list() []listed {
 			m.health.Age, m.health.Wavers = m.profile.Age, m.profile.Wavers
 		}
 	}
-	for _, m := range atWork(members) {
+	markServing(members)
+	return members
+}
+
+// markServing sets Serves for the members of a group that get its work.
+func markServing(group []listed) {
+	for _, m := range atWork(group) {
 		m.Serves = true
 	}
-	return members
 }
 
 // takesWork reports whether a member gets work, if its health permits.
@@ -198,11 +203,28 @@ func (v *view) find(name string) *listed {
 	return &v.members[i]
 }
 
+// withTags returns the members that have all these tags, as a group of their
+// own: a healthy member outside of the group relieves none of them. So a member
+// that serves in the view also serves in the group. The result must not be
+// modified.
+func (v *view) withTags(tags map[string]string) (group []listed) {
+	if len(tags) == 0 {
+		return v.members
+	}
+	for _, m := range v.members {
+		if m.hasTags(tags) {
+			group = append(group, m)
+		}
+	}
+	markServing(group)
+	return group
+}
+
 // matching returns the members that a filter selects.
 func (v *view) matching(f Filter) (members []Member) {
-	for i := range v.members {
-		if m := &v.members[i].Member; f.matches(m) {
-			members = append(members, *m)
+	for _, m := range v.withTags(f.Tags) {
+		if m.hasStatus(f.Status) {
+			members = append(members, m.Member)
 		}
 	}
 	return members
