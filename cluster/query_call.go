@@ -40,11 +40,6 @@ func (q queryNetwork) IsMember(name string) bool { return q.node.memberNode(name
 // Send implements rpc.Network.
 func (q queryNetwork) Send(to string, msg []byte) { q.node.send(to, msg) }
 
-// Queue implements rpc.Network.
-func (q queryNetwork) Queue(to string, msg []byte) {
-	q.node.outbox.add(replica.Message{To: to, Msg: msg})
-}
-
 // Stream implements rpc.Network.
 func (q queryNetwork) Stream(ctx context.Context, to string, msg []byte) error {
 	member := q.node.memberNode(to)

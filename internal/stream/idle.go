@@ -17,10 +17,11 @@ const (
 	// the receiver does not close it while the sender uses it again.
 	idleGrace = 5 * time.Second
 	// maxIdle is the maximum number of idle connections, and maxIdlePerPeer the
-	// maximum number to one node. Together they use a small part of the 1,024
-	// files that a process may usually open.
-	maxIdle        = 128
-	maxIdlePerPeer = 4
+	// maximum number to one node. The second is the number of streams that
+	// package link uses side by side. The first is a quarter of the 1,024 files
+	// that some systems let a process open.
+	maxIdle        = 256
+	maxIdlePerPeer = 64
 )
 
 // idleConns contains the connections that wait for the next user message. The

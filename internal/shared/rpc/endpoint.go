@@ -13,11 +13,9 @@ import (
 type Network interface {
 	// IsMember reports whether a member is alive.
 	IsMember(name string) bool
-	// Send sends a message in a packet if it is short, and otherwise like
-	// Queue.
+	// Send sends a message in a packet if it is short, and otherwise over a
+	// stream, in the background.
 	Send(to string, msg []byte)
-	// Queue sends a message over a stream, in the background.
-	Queue(to string, msg []byte)
 	// Stream sends a message over a stream, and waits for its acknowledgement.
 	// ErrGone means that no process of the member can answer.
 	Stream(ctx context.Context, to string, msg []byte) error

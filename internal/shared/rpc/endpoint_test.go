@@ -25,8 +25,6 @@ func (n network) Send(to string, msg []byte) {
 	}
 }
 
-func (n network) Queue(to string, msg []byte) { go n.Send(to, msg) }
-
 func (n network) Stream(_ context.Context, to string, msg []byte) error {
 	n.Send(to, msg)
 	return nil

@@ -33,6 +33,7 @@ type history struct {
 type record struct {
 	receivedAt time.Time // zero when it has expired
 	response   []byte    // nil while the handler runs, and after it was discarded
+	isSending  bool      // the response is on a stream
 }
 
 // find is called for each request that is received. It returns nil if the

@@ -50,7 +50,7 @@ func (e *Endpoint) receiveRequest(id messageID, r request) {
 	known, h := e.history.find(time.Now(), id), e.handlers[r.query]
 	switch {
 	case known != nil && known.response != nil:
-		e.opts.Network.Queue(id.from, known.response)
+		e.streamResponse(id.from, known, known.response)
 	case known != nil:
 	case h == nil:
 		e.refuse(id, response{status: statusNoHandler})
@@ -98,8 +98,29 @@ func (e *Endpoint) serve(h *handler, id messageID, rec *record, value []byte) {
 	msg := e.encodeResponse(id, r)
 	e.mu.Lock()
 	e.history.keepResponse(rec, msg)
+	takesPacket := e.opts.TakesPacket(msg, false)
+	if !takesPacket {
+		e.streamResponse(id.from, rec, msg)
+	}
 	e.mu.Unlock()
-	e.opts.Network.Send(id.from, msg)
+	if takesPacket {
+		e.opts.Network.Send(id.from, msg)
+	}
+}
+
+// streamResponse sends a response over a stream of its own, unless it is on its
+// way already. e.mu is held.
+func (e *Endpoint) streamResponse(to string, rec *record, msg []byte) {
+	if rec.isSending {
+		return
+	}
+	rec.isSending = true
+	go func() {
+		_ = e.opts.Network.Stream(e.opts.Closing, to, msg) // the caller repeats its request
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		rec.isSending = false
+	}()
 }
 
 // endHandler records that a call of a handler has returned.
