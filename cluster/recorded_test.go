@@ -67,7 +67,14 @@ func (r *recordedMember) NotifyMsg(msg []byte) {
 const (
 	messagesOf010 = "testdata/messages-499da43.json"
 	messagesOf020 = "testdata/messages-cccbd06.json"
+	messagesOf030 = "testdata/messages-2410b8ef.json"
 )
+
+// sinceVersion020 calls f for each file of version 0.2.0 or later.
+func sinceVersion020(t *testing.T, f func(t *testing.T, old *recordedMember, n *Node)) {
+	t.Run("0.2.0", func(t *testing.T) { withRecordedMember(t, messagesOf020, f) })
+	t.Run("0.3.0", func(t *testing.T) { withRecordedMember(t, messagesOf030, f) })
+}
 
 // withRecordedMember calls f with a node "n1" that has met a recordedMember.
 func withRecordedMember(t *testing.T, file string, f func(t *testing.T, old *recordedMember, n *Node)) {
@@ -268,8 +275,8 @@ func TestRecordedQueries(t *testing.T) {
 	})
 }
 
-func TestRecordedChangesOf020(t *testing.T) {
-	withRecordedMember(t, messagesOf020, func(t *testing.T, old *recordedMember, n *Node) {
+func TestRecordedChangesSince020(t *testing.T) {
+	sinceVersion020(t, func(t *testing.T, old *recordedMember, n *Node) {
 		prices := OpenMap[string](n, "prices")
 		old.send("value")
 		old.wantValue(prices.Get, "tea", "250")
@@ -290,10 +297,10 @@ func TestRecordedChangesOf020(t *testing.T) {
 	})
 }
 
-// No message of 0.2.0 is dropped as invalid, which withRecordedMember checks,
+// No message is dropped as invalid, which withRecordedMember checks,
 // and the steps of a comparison are answered.
-func TestRecordedMessagesOf020(t *testing.T) {
-	withRecordedMember(t, messagesOf020, func(t *testing.T, old *recordedMember, n *Node) {
+func TestRecordedMessagesSince020(t *testing.T) {
+	sinceVersion020(t, func(t *testing.T, old *recordedMember, n *Node) {
 		old.firstOfKind(old.send("digests"), "buckets")
 		old.firstOfKind(old.send("summary"), "digests")
 		for _, name := range slices.Sorted(maps.Keys(old.messages)) {
@@ -304,10 +311,17 @@ func TestRecordedMessagesOf020(t *testing.T) {
 	})
 }
 
-// The folder was written by 0.2.0, in a bubble, by a member "n0" with Rejoin.
-func TestRecordedFolderOf020(t *testing.T) {
+// The folders were written in a bubble, by a member "n0" with Rejoin.
+func TestRecordedFolders(t *testing.T) {
+	prices := map[string]string{"tea": "270", "coffee": "300", "session": "open", "large": strings.Repeat("x", 1500)}
+	t.Run("0.2.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-cccbd06", prices) })
+	prices["before"], prices["own"] = "1", "a value of n1"
+	t.Run("0.3.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-2410b8ef", prices) })
+}
+
+func openRecordedFolder(t *testing.T, folder string, prices map[string]string) {
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("testdata/folder-cccbd06")); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(folder)); err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -318,7 +332,7 @@ func TestRecordedFolderOf020(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, want := range map[string]map[string]string{
-			"prices": {"tea": "270", "coffee": "300", "session": "open", "large": strings.Repeat("x", 1500)},
+			"prices": prices,
 			"größen": {"klein": "0,2 l"},
 		} {
 			if got := maps.Collect(OpenMap[string](n, name).All()); !maps.Equal(got, want) {

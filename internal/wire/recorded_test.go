@@ -1,0 +1,42 @@
+package wire
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"os"
+	"reflect"
+	"testing"
+)
+
+// recordedExtensions are the messages in testdata/messages-2410b8ef.json, which
+// version 0.3.0 has encoded. Their fields are not in the vectors of
+// hashicorp/memberlist.
+var recordedExtensions = map[string]message{
+	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
+	"stream ping of a watch":     &Ping{SeqNo: 2, Node: "a", Watch: true},
+	"ack that accepts a watch":   &Ack{SeqNo: 1, Watch: true},
+	"ack with coordinate":        &Ack{SeqNo: 3, Coordinate: []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13}},
+	"dead message after a crash": &Dead{Incarnation: 4, Node: "a", From: "b", Crashed: true},
+	"alive message with zone":    &Alive{Incarnation: 5, Node: "a", Addr: []byte{10, 0, 0, 1}, Port: 7946, Meta: []byte("m"), Vsn: usualVersions, Via: []byte{10, 0, 0, 2, 31, 10}, Zone: "z"},
+}
+
+func TestRecordedExtensions(t *testing.T) {
+	content, err := os.ReadFile("testdata/messages-2410b8ef.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var recorded map[string]string
+	if err := json.Unmarshal(content, &recorded); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range recordedExtensions {
+		encoded := want.Append(nil)
+		if got := hex.EncodeToString(encoded); got != recorded[name] {
+			t.Errorf("%s is encoded as %s, want %s", name, got, recorded[name])
+		}
+		got := reflect.New(reflect.TypeOf(want).Elem()).Interface().(message)
+		if !decodesAll(got, encoded[1:]) || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s is decoded as %+v, want %+v", name, got, want)
+		}
+	}
+}
