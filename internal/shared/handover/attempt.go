@@ -45,8 +45,8 @@ func (t *Tracker) Tick(now time.Duration, moreMembers bool) (msgs []format.Messa
 	token := t.newToken()
 	for _, g := range t.active {
 		a := g.attempt
-		if a.to.Token != 0 { // its messages may wait behind those of other attempts
-			a.until = max(a.until, t.answeredAt+a.timeout)
+		if a.to.Token != 0 { // its messages may wait behind those of other attempts with the same member
+			a.until = max(a.until, t.answeredAt[a.to.To]+a.timeout)
 		}
 		if now < a.until || g.isReached(g.changes) {
 			continue
@@ -79,6 +79,9 @@ func (t *Tracker) removeNeedless() {
 		g.attempt = nil
 		return true
 	})
+	if len(t.active) == 0 {
+		clear(t.answeredAt)
+	}
 }
 
 func (t *Tracker) newToken() uint64 {
@@ -206,7 +209,7 @@ func (t *Tracker) ReceiveDigest(c *repair.Comparer, sp *Space, from format.Route
 	if g == nil {
 		return result, false
 	}
-	t.answeredAt = c.Now
+	t.answeredAt[from.To] = c.Now
 	switch a := g.attempt; {
 	case theirs == format.Absent && g.receiver != "": // it needs nothing
 		t.confirm(c.Now, g, g.changes)
@@ -228,7 +231,7 @@ func (t *Tracker) ReceiveHashes(c *repair.Comparer, sp *Space, msg *format.Messa
 	if g == nil {
 		return nil
 	}
-	t.answeredAt = c.Now
+	t.answeredAt[msg.From] = c.Now
 	a := g.attempt
 	if a.receipts > 0 { // a copy of the message
 		return nil
@@ -249,7 +252,7 @@ func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
 	if g == nil || g.attempt.to.To != msg.From {
 		return
 	}
-	t.answeredAt = now
+	t.answeredAt[msg.From] = now
 	if msg.Flags.Has(format.IsRefused) {
 		t.failAttempt(g.attempt, now+MinTimeout)
 		return

@@ -53,11 +53,11 @@ type Tracker struct {
 	recheck     bool     // members have changed since updateUnconfirmed
 	progress    uint64   // grows whenever a handover comes closer to its end
 
-	active     []*goal          // those for which a ticket waits
-	sending    map[uint64]*goal // those that wait for receipts, by token
-	token      uint64           // the latest one
-	checkAt    time.Duration    // when Tick is due
-	answeredAt time.Duration    // when an attempt has last made a step
+	active     []*goal                  // those for which a ticket waits
+	sending    map[uint64]*goal         // those that wait for receipts, by token
+	token      uint64                   // the latest one
+	checkAt    time.Duration            // when Tick is due
+	answeredAt map[string]time.Duration // by member: when an attempt with it has last made a step
 }
 
 // NewTracker returns a tracker without spaces. It only reads roster and
@@ -67,6 +67,7 @@ func NewTracker(roster *peers.Roster, departures *peers.Departures, random *rand
 	return &Tracker{
 		roster: roster, departures: departures, random: random,
 		sending: make(map[uint64]*goal), token: process >> 32, checkAt: entries.Never,
+		answeredAt: make(map[string]time.Duration),
 	}
 }
 

@@ -103,3 +103,31 @@ func TestDeliverNeedsItsReceiver(t *testing.T) {
 		t.Errorf("after the receiver has failed, the ticket waits for %v, and is confirmed: %v", ticket.Waiting(), ticket.IsConfirmed())
 	}
 }
+
+// Member 1 accepts messages, but its answers never come. That member 2 answers
+// other attempts all the time is no reason to wait longer for member 1.
+func TestAttemptTimesOutBesideBusyOnes(t *testing.T) {
+	g := newGroup(t, 4, Map)
+	m := g.members[0]
+	for _, i := range []int{1, 3} {
+		_, err := g.members[i].Open(g.time(i), Map, "other")
+		g.must(err)
+	}
+	other, err := m.Open(g.time(0), Map, "other")
+	g.must(err)
+	g.run(10 * time.Second)
+	g.lose = func(from, to int, msg []byte) bool { return from == 1 || onlyHandovers(from, to, msg) }
+	for round := range 20 { // the first attempt asks member 1 or 3
+		g.must(m.Put(g.time(0), other, "k", fmt.Sprint(round), 0))
+		ticket := m.Confirm(g.time(0))
+		for range 10 {
+			busy := m.Deliver(g.time(0), "m2")
+			g.run(100 * time.Millisecond)
+			m.Release(busy)
+		}
+		if !ticket.IsConfirmed() {
+			t.Fatalf("in round %d, the change is not confirmed after a second", round)
+		}
+		m.Release(ticket)
+	}
+}
