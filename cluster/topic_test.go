@@ -1,12 +1,17 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // The subscriber is n1, and n0 and n2 have the topic open, too. n3 has not.
@@ -121,4 +126,45 @@ func TestGapOfSubscriberThatIsCutOff(t *testing.T) {
 			})
 		})
 	}
+}
+
+// No order is promised. But the end of a row takes the tree, which is faster
+// than gossip, and must not overtake its beginning on each healthy network.
+func TestMessagesInARowKeepTheirOrder(t *testing.T) {
+	rows := map[string][]int{"small, then large": {1, 1, 5000}}
+	for _, count := range []int{12, 30, 500} {
+		rows[fmt.Sprint(count, " small")] = make([]int, count)
+	}
+	run(t, 7, func(t *testing.T, c *testCluster) {
+		c.net.SetAll(memberlisttest.Conditions{Latency: 250 * time.Microsecond})
+		var topics []*Topic[string]
+		for _, n := range c.nodes {
+			topics = append(topics, OpenTopic[string](n, "t"))
+		}
+		for name, sizes := range rows {
+			time.Sleep(10 * time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			var subscribers sync.WaitGroup
+			for i, topic := range topics {
+				messages := topic.Subscribe(ctx)
+				subscribers.Go(func() {
+					var order []uint64
+					for m := range messages {
+						order = append(order, m.Seq)
+					}
+					if len(order) != len(sizes) || !slices.IsSorted(order) {
+						t.Errorf("%s: n%d receives %v", name, i, order)
+					}
+				})
+			}
+			time.Sleep(time.Second) // members disagree a little about the time of a message
+			for _, size := range sizes {
+				if err := topics[0].Publish(strings.Repeat("x", size)); err != nil {
+					t.Error(err)
+				}
+			}
+			subscribers.Wait()
+			cancel()
+		}
+	})
 }

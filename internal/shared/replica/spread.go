@@ -20,6 +20,9 @@ func (m *Member) spread(sp *Space, e *entries.Entry) {
 		m.enqueue(item)
 	default:
 		sp.Burst.Extend(m.now)
+		for _, earlier := range m.gossip.TakeLatest(m.now, sp.ID) {
+			m.burst.Add(m.now, earlier)
+		}
 		m.burst.Add(m.now, item)
 	}
 }

@@ -1,6 +1,7 @@
 package spread
 
 import (
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
@@ -15,6 +16,9 @@ const (
 	// busyQueuedBytes is the size of the queue above which a member gossips
 	// none of its own changes: they would wait for several rounds.
 	busyQueuedBytes = 32 << 10
+	// rowGap is the time within which two changes of a member count as made in
+	// a row. Gossip needs about as long to reach all members of a LAN.
+	rowGap = 2 * burstInterval
 )
 
 // Item is an entry with its space. It is not sent if the entry is replaced
@@ -33,6 +37,7 @@ type Gossip struct {
 	queue     queue
 	allowance allowance
 	manyUntil time.Duration // until then, further changes belong to the burst
+	latest    []queued      // what Admit has admitted within rowGap, oldest first
 	unknown   Recent        // entries of spaces that this member does not have
 }
 
@@ -47,9 +52,27 @@ type Gossip struct {
 // to the same member.
 func (g *Gossip) Admit(now time.Duration, i Item, maxBroadcast int) bool {
 	if g.queue.size > busyQueuedBytes || !g.allowance.take(now, i.Length(), maxBroadcast) {
-		g.manyUntil = now + 2*burstInterval
+		g.manyUntil = now + rowGap
 	}
-	return now >= g.manyUntil
+	if now < g.manyUntil {
+		return false
+	}
+	g.latest = slices.DeleteFunc(g.latest, func(q queued) bool { return now-q.since >= rowGap })
+	g.latest = append(g.latest, queued{i, now})
+	return true
+}
+
+// TakeLatest returns the changes of a space that Admit has just admitted, oldest
+// first, and each only once. A burst begins with them, because it would overtake
+// their broadcasts. They are gossiped nevertheless.
+func (g *Gossip) TakeLatest(now time.Duration, space uint32) (items []Item) {
+	g.latest = slices.DeleteFunc(g.latest, func(q queued) bool {
+		if q.Space.ID == space && now-q.since < rowGap {
+			items = append(items, q.Item)
+		}
+		return q.Space.ID == space
+	})
+	return items
 }
 
 // IsNew reports whether an entry of a space that this member does not have is
