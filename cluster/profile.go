@@ -24,9 +24,12 @@ type profile struct {
 	isOld bool // the member announces no profile, so this one is derived
 }
 
-// profileVersion says that a member knows the age of a status, observers of
-// shards, and their even assignment. These apply only if all members know them.
-const profileVersion = 1
+// profileVersion says what a member knows:
+//
+//   - 1 (0.3.0): the age of a status, observers of shards, and their even
+//     assignment. These apply only if all members know them.
+//   - 2 (0.4.0): the requests that handlers of shards make.
+const profileVersion = 2
 
 // encode returns the form in which a profile is sent.
 func (p *profile) encode() string {
@@ -52,7 +55,7 @@ func (p *profile) status() Status { return Status(p.Status) }
 func (p *profile) hasFinalStatus() bool { return p.status() == Draining || p.status() == Visiting }
 
 // isCurrent reports whether the member is of version 0.3.0 or later.
-func (p *profile) isCurrent() bool { return p.Version >= profileVersion }
+func (p *profile) isCurrent() bool { return p.Version >= 1 }
 
 // member describes the member with this profile, without Addr and Serves.
 func (p *profile) member(name, zone string) Member {

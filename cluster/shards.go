@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/runner"
@@ -30,6 +31,7 @@ type Shards struct {
 	node   *Node // nil if err is set
 	err    error // of OpenShards; the other fields are then unused
 	count  int
+	grace  time.Duration
 	runner *runner.Shards
 }
 
@@ -56,9 +58,25 @@ var errNoShard = errors.New("cluster: the Shard is not from Shards.Run")
 // Has reports whether a key belongs to the shard.
 func (s Shard) Has(key string) bool { return shards.Index(key, s.Count) == s.Index }
 
-// RestartAbove is for an owner that a database has refused, because it knows a
-// higher epoch. The context of the shard ends, and the shard starts again above
-// that epoch. A lower epoch has no effect. One above 2^62 is an error.
+// Ending returns a channel that is closed as soon as the shard wants to move or
+// is lost, or its function has returned. The shard then admits no new request,
+// and a move waits for those in progress. So a handler that lasts, such as a
+// long poll or a WebSocket, should select on Ending, and send its client to the
+// next owner. The function of the shard waits for its context instead.
+func (s Shard) Ending() <-chan struct{} {
+	if s.gate == nil {
+		return nil
+	}
+	return s.gate.Ending()
+}
+
+// RestartAbove is for a function that claims its shard in a database when it
+// starts, and is refused because the database knows a higher epoch. The context
+// of the shard ends, and the shard starts again above that epoch. A lower epoch
+// has no effect. One above 2^62 is an error.
+//
+// Do not call it after a later refusal. Another owner has then claimed the shard,
+// and the two would take turns. Stop writing, and wait until the context ends.
 func (s Shard) RestartAbove(epoch uint64) error {
 	switch {
 	case s.gate == nil || s.Index < 0 || s.Index >= s.gate.Shards.Options().Count:

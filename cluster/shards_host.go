@@ -53,7 +53,7 @@ func newShardsView(v *view) *runner.View {
 		members[i] = runner.Member{
 			Name: m.Name, Process: m.profile.Process, Offers: m.profile.Shards,
 			Starting: m.Status == Starting, TakesWork: m.takesWork(), Retired: m.profile.hasFinalStatus(), Health: m.health,
-			Older: !m.profile.isCurrent(), Oldest: m.profile.isOld,
+			Version: m.profile.Version, Older: !m.profile.isCurrent(), Oldest: m.profile.isOld,
 			Description: &m.Member,
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/shards"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
 // ShardOption is an option of OpenShards.
@@ -18,6 +19,7 @@ type ShardOption struct {
 	voters      []string // nil unless the option is WithQuorum
 	lease       time.Duration
 	fewestMoves bool
+	grace       time.Duration
 }
 
 // WithFewestMoves assigns shards by rendezvous hashing alone. When a member
@@ -50,6 +52,20 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 	return ShardOption{voters: slices.Compact(names), lease: lease}
 }
 
+// WithGracePeriod sets the time that the handlers of a [ShardQuery] and of
+// [Shards.Do] have to finish in a planned move. Then their contexts end. 0 means
+// 7 seconds. Other requests for the shard wait meanwhile, and so does
+// [Node.Drain]: with a longer time, give both a later deadline. Each member may
+// have another time.
+//
+// A handler that waits for events should not use up this time, but return when
+// [Shard.Ending] tells it to.
+func WithGracePeriod(d time.Duration) ShardOption { return ShardOption{grace: d} }
+
+// defaultGracePeriod leaves the requests that wait for a move 3 seconds of
+// their callTimeout, in which the shard stores and loads its state.
+const defaultGracePeriod = 7 * time.Second
+
 // maxOpenShards limits the calls of OpenShards, because all members store the
 // names. A program has one name for each kind of work, so it needs only a few.
 const maxOpenShards = 32
@@ -71,7 +87,9 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 		return &Shards{err: errNoNode}
 	}
 	opts := shards.Options{Name: name, Self: n.conf.Name, Count: count, ProbeInterval: n.probeInterval()}
+	grace := defaultGracePeriod
 	for _, o := range options {
+		grace = cmp.Or(o.grace, grace)
 		if o.fewestMoves {
 			opts.Method = shards.Rendezvous
 		}
@@ -80,7 +98,7 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 			opts.Lease = cmp.Or(o.lease, min(leaseIntervals*opts.ProbeInterval, shards.MaxLease))
 		}
 	}
-	s, err := n.serving.open(opts)
+	s, err := n.serving.open(opts, grace)
 	if err != nil {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -117,20 +135,23 @@ func checkShards(o *shards.Options) error {
 }
 
 // open implements OpenShards.
-func (s *serving) open(opts shards.Options) (*Shards, error) {
+func (s *serving) open(opts shards.Options, grace time.Duration) (*Shards, error) {
 	if err := checkShards(&opts); err != nil {
+		return nil, err
+	}
+	if err := text.CheckDuration(fmt.Sprintf("cluster: shards %q: the grace period", opts.Name), grace, text.MinTime); err != nil {
 		return nil, err
 	}
 	s.opening.Lock()
 	defer s.opening.Unlock()
 	if known := s.shards[opts.Name]; known != nil {
-		return known, checkSameShards(known.runner.Options(), opts)
+		return known, known.checkSame(opts, grace)
 	}
 	if len(s.shards) >= maxOpenShards {
 		return nil, fmt.Errorf("cluster: shards %q: a node can open at most %d names", opts.Name, maxOpenShards)
 	}
 	opts.Process = s.node.store.Process
-	sh := &Shards{node: s.node, count: opts.Count, runner: s.group.Open(opts, newShardsClock())}
+	sh := &Shards{node: s.node, count: opts.Count, grace: grace, runner: s.group.Open(opts, grace, newShardsClock())}
 	s.shards[opts.Name] = sh
 	if s.started {
 		sh.start()
@@ -138,10 +159,12 @@ func (s *serving) open(opts shards.Options) (*Shards, error) {
 	return sh, nil
 }
 
-// checkSameShards returns an error if shards are opened again with other
+// checkSame returns an error if the shards are opened again with other
 // arguments.
-func checkSameShards(known, opts shards.Options) error {
-	switch {
+func (s *Shards) checkSame(opts shards.Options, grace time.Duration) error {
+	switch known := s.runner.Options(); {
+	case s.grace != grace:
+		return fmt.Errorf("%w: shards %q were opened with another grace period", ErrInvalidName, opts.Name)
 	case known.Count != opts.Count || known.Lease != opts.Lease || !slices.Equal(known.Voters, opts.Voters):
 		return fmt.Errorf("%w: shards %q were opened with another count or quorum", ErrInvalidName, opts.Name)
 	case known.Method != opts.Method:

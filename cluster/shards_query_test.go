@@ -208,7 +208,7 @@ func TestHandlerThatHangsIsAProblem(t *testing.T) {
 		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
 		ended := make(chan error)
 		go func() {
-			ended <- n0.jobs.Do(t.Context(), "key", func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
+			ended <- n0.jobs.Do(t.Context(), "key", func(context.Context, cluster.Shard) { time.Sleep(time.Minute) })
 		}()
 		time.Sleep(10 * time.Second)
 		n0.stop()
@@ -410,6 +410,7 @@ func TestInvalidInternalRequests(t *testing.T) {
 		f.drain(f.get("n1"))
 		for name, valid := range map[string]string{
 			"\x00shard":  "\x04jobs\x03add\x03key{}",
+			"\x00nested": "\x7f\x04jobs\x03add\x03key{}",
 			"\x00survey": `{"s":"jobs","q":"add"}`,
 			"\x00drain":  `{"t":{"jobs":[0,-1,99999999999]}}`,
 		} {

@@ -35,9 +35,10 @@ func (e *NotOwnerError) Error() string {
 //
 // The function of each shard loads its state, and then calls Handle. In a
 // planned move, the shard stops admitting requests, its handlers return, and
-// then its context ends. Further requests wait for the next owner. So none
-// fails, none runs twice, and the function can store the final state when its
-// context ends.
+// then its context ends. Further requests wait for the next owner. So none runs
+// twice, none fails if the handlers finish within the time of
+// [WithGracePeriod], and the function can store the final state when its context
+// ends.
 //
 // To call a member by its name, use [Query]. Its limit of requests per second
 // applies to both together.
@@ -49,11 +50,15 @@ type ShardQuery[Req, Resp any] struct{ Name string }
 // requests wait.
 //
 // f must be safe for concurrent use. Its errors, its panics and its context are
-// as for [Query.Handle]. A planned move waits up to 30 seconds for f before the
-// context of the shard ends, and [Node.Close] for Options.LeaveTimeout. After a
-// failure, it ends at once. The context of f then ends, too. f must not wait
-// for a request to its own shard, also through other shards: in a planned move,
-// that request would wait for f until it times out.
+// as for [Query.Handle]. In a planned move, [Shard.Ending] tells f at once. Its
+// context ends after the time of [WithGracePeriod], and in [Node.Close] at the
+// latest after Options.LeaveTimeout. It ends at once if the shard is lost, or
+// its function returns or panics. If f ignores that, the shard runs nowhere else
+// until f returns.
+//
+// f may call other shards. It must pass its context, or one derived from it, for
+// example by context.WithoutCancel. Otherwise, two shards that move can wait for
+// each other until the calls time out.
 //
 // Handle returns [ErrInvalidName] if the name is invalid or has a handler for
 // this shard. It is no error if the shard has just ended.
@@ -94,7 +99,7 @@ func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, 
 	if err != nil {
 		return resp, err
 	}
-	request := s.runner.NewRequest(q.Name, key, data)
+	request := s.runner.NewRequest(ctx, q.Name, key, data)
 	if err := checkRequest(request.Encoded); err != nil {
 		return resp, err
 	}
@@ -116,9 +121,9 @@ func (s Shard) Ready() {
 
 // Do calls f if this member runs the shard of a key, and its function has
 // called [Shard.Ready]. It is for requests that do not come from [ShardQuery],
-// such as those of HTTP. A planned move waits until f has returned. If the
-// shard must end at once, for example for lack of a quorum, the context of f
-// ends.
+// such as those of HTTP. A planned move waits until f has returned. The context
+// of f ends with ctx, and as described at [ShardQuery.Handle]. If f lasts, it
+// should return when [Shard.Ending] tells it to.
 //
 // If the shard is about to start here, or has no owner, Do waits: until ctx
 // ends, or for 10 seconds if it has no deadline.

@@ -17,95 +17,34 @@ import (
 // context ended.
 var ErrNotAdmitted = errors.New("cluster: the shard has not admitted the request")
 
-// Gate admits the requests for one call of the function of a shard. It opens
-// and closes at most once.
-type Gate struct {
-	Shards *Shards
-	Index  int
-	Epoch  uint64
-
-	// guarded by Shards.mu
-	opened   bool               // the function has loaded its state
-	closed   bool               // the shard ends, or the function has returned
-	handlers map[string]Handler // by the name of their ShardQuery
-	admitted int                // requests that have not returned
-	emptied  chan struct{}      // closed when the gate is closed, and admitted is 0
-}
-
-func (s *Shards) newGate(index int, epoch uint64) *Gate {
-	return &Gate{Shards: s, Index: index, Epoch: epoch, emptied: make(chan struct{})}
-}
-
-// admits reports whether the gate admits a query, or for "" a call of
-// Shards.Do.
-func (g *Gate) admits(query string) bool {
-	return g.opened && !g.closed && (query == "" || g.handlers[query] != nil)
-}
-
-// leave records that an admitted request has returned.
-func (g *Gate) leave() {
-	g.admitted--
-	if g.closed && g.admitted == 0 {
-		close(g.emptied)
-	}
-}
-
-// close stops the admission.
-func (g *Gate) close() {
-	if !g.closed && g.admitted == 0 {
-		close(g.emptied)
-	}
-	g.closed = true
-}
-
-// Open begins the admission, when the function has loaded its state.
-func (g *Gate) Open() {
-	g.Shards.mu.Lock()
-	defer g.Shards.mu.Unlock()
-	g.opened = true
-	g.Shards.gateOpened.notify()
-}
-
-// Do calls f if this member admits a request for a key. If
-// the request belongs to another member, Do returns that member. The errors are
-// ErrNotAdmitted and rpc.ErrClosed.
+// Do calls f if this member admits a request for a key. If the request belongs
+// to another member, Do returns that member. The errors are ErrNotAdmitted and
+// rpc.ErrClosed.
 func (s *Shards) Do(ctx context.Context, key string, f func(context.Context, *Gate)) (other *Member, err error) {
 	p, other, err := s.awaitPass(ctx, key)
-	if other == nil && err == nil {
+	if p != nil {
 		p.use(ctx, func(ctx context.Context) { f(ctx, p.gate) })
 	}
 	return other, err
 }
 
-// pass stands for a request that a gate has admitted. It must be used once.
-type pass struct {
-	gate     *Gate
-	shardCtx context.Context
-	handler  Handler // nil for Shards.Do
-}
-
-// admit admits a query, or for "" a call of Do. s.mu is held by lockCurrent.
-func (s *Shards) admit(query, key string) (p pass, ok bool) {
-	j := s.jobs.running[s.index(key)]
-	if j == nil || !j.gate.admits(query) {
-		return p, false
+// gateFor returns the gate that would admit a query, or for "" a call of Do. It
+// returns nil if there is none. s.mu is held by lockCurrent.
+func (s *Shards) gateFor(query, key string, nestedAt time.Time) *Gate {
+	if j := s.jobs.running[s.index(key)]; j != nil && j.gate.admits(query, nestedAt) {
+		return j.gate
 	}
-	j.gate.admitted++
-	return pass{j.gate, j.ctx, j.gate.handlers[query]}, true
+	return nil
 }
 
-// use calls f with a context that also ends with that of the shard.
-func (p pass) use(ctx context.Context, f func(context.Context)) {
-	defer func() {
-		p.gate.Shards.mu.Lock()
-		defer p.gate.Shards.mu.Unlock()
-		p.gate.leave()
-	}()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stop := context.AfterFunc(p.shardCtx, func() { cancel(context.Cause(p.shardCtx)) })
-	defer stop()
-	f(ctx)
+// admit admits a request at gateFor, or returns nil.
+func (s *Shards) admit(query, key string, nestedAt time.Time) *pass {
+	g := s.gateFor(query, key, nestedAt)
+	if g == nil {
+		return nil
+	}
+	g.admitted++
+	return &pass{g, g.handlers[query], nestedAt}
 }
 
 // lockCurrent locks s.mu when the machine knows the current members and time. A
@@ -122,13 +61,13 @@ func (s *Shards) lockCurrent() {
 }
 
 // awaitPass waits until a call of Do is admitted, or belongs to another member.
-func (s *Shards) awaitPass(ctx context.Context, key string) (p pass, other *Member, err error) {
+func (s *Shards) awaitPass(ctx context.Context, key string) (p *pass, other *Member, err error) {
 	ctx, cancel := s.host.WithTimeout(ctx)
 	defer cancel()
-	isHeldUp := false
+	nestedAt, isHeldUp := nestedTime(ctx), false
 	for {
 		s.lockCurrent()
-		if p, ok := s.admit("", key); ok {
+		if p := s.admit("", key, nestedAt); p != nil {
 			s.mu.Unlock()
 			return p, nil, nil
 		}
@@ -136,7 +75,7 @@ func (s *Shards) awaitPass(ctx context.Context, key string) (p pass, other *Memb
 		opened, outdated := s.gateOpened.next(), s.view.Outdated
 		s.mu.Unlock()
 		if other != nil {
-			return pass{}, other, nil
+			return nil, other, nil
 		}
 		select {
 		case <-opened:
@@ -144,9 +83,9 @@ func (s *Shards) awaitPass(ctx context.Context, key string) (p pass, other *Memb
 		case <-time.After(s.host.usualMove()):
 			isHeldUp = true
 		case <-s.host.Closing.Done():
-			return pass{}, nil, rpc.ErrClosed
+			return nil, nil, rpc.ErrClosed
 		case <-ctx.Done():
-			return pass{}, nil, s.notAdmitted(ctx, key)
+			return nil, nil, s.notAdmitted(ctx, key)
 		}
 	}
 }
@@ -182,15 +121,20 @@ func (s *Shards) notAdmitted(ctx context.Context, key string) error {
 		ErrNotAdmitted, s.index(key), s.opts.Name, owner.Name, ctx.Err())
 }
 
-// admitting returns the shards that admit a query. s.mu is held.
-func (s *Shards) admitting(query string) shards.Set {
-	var list []int
+// admitting returns the shards that admit all requests of a query, and the
+// shards that admit only some nested ones. s.mu is held.
+func (s *Shards) admitting(query string) (all, nested shards.Set) {
+	var open, ending []int
 	for shard, j := range s.jobs.running {
-		if j.gate.admits(query) {
-			list = append(list, shard)
+		switch g := j.gate; {
+		case !g.handles(query):
+		case !g.hasEnded():
+			open = append(open, shard)
+		case g.awaitsRequests():
+			ending = append(ending, shard)
 		}
 	}
-	return shards.SetOf(list...)
+	return shards.SetOf(open...), shards.SetOf(ending...)
 }
 
 // notifier wakes the goroutines that wait for an event. Its user has the lock.

@@ -7,8 +7,8 @@
 //
 //   - open.go announces them, and step.go passes inputs to their machine.
 //   - job.go calls the function of a shard, and ends it.
-//   - admit.go and query.go admit requests at a [Gate], and route.go finds the
-//     member that does.
+//   - admit.go and query.go bring requests to a [Gate], which admits them
+//     (gate.go). route.go finds the member with that gate.
 //   - state.go brings the maps to the next owner.
 //   - drain.go and drain_answer.go hand all shards over.
 //   - ready.go, obstacle.go and inspect.go say why something does not happen.

@@ -270,6 +270,7 @@ func (g *Group) Close() error {
 	for _, s := range g.opened() {
 		s.step((*shards.Machine).Close)
 	}
+	g.endRequests()
 	ctx, cancel := context.WithTimeout(context.Background(), g.host.LeaveTimeout)
 	defer cancel()
 	if err := g.awaitIdle(ctx); err != nil {

@@ -103,8 +103,9 @@ type Member struct {
 	Retired   bool // it drains or visits, and so never takes work again
 	Health    owners.Health
 
-	Older  bool // it is of version 0.2.0 or earlier
-	Oldest bool // it is of version 0.1.0, which knows no status
+	Version uint8 // of what it announces: 1 in 0.3.0, and 2 in 0.4.0
+	Older   bool  // it is of version 0.2.0 or earlier
+	Oldest  bool  // it is of version 0.1.0, which knows no status
 
 	Description any // for the program; this package only passes it on
 }

@@ -21,14 +21,19 @@ const (
 	// collectReturns is how long the return of a function waits for those of
 	// other canceled ones, so that the next owner gets one message for many.
 	collectReturns = time.Millisecond
-	// maxRequestWait is how long the context of a shard outlasts its admission
-	// in a planned move. By then, the requests of other members have timed out.
+	// maxRequestWait is how long the context of a shard waits for handlers that
+	// ignore the end of their context, counted from the end of the admission.
+	// By then, the requests of other members have timed out.
 	maxRequestWait = rpc.RequestTTL
 )
 
 // ErrShardLost is the cause of the context of a shard that ends without a
 // planned move.
 var ErrShardLost = errors.New("cluster: the shard was lost")
+
+// errReturned is the cause of the contexts of requests whose function has
+// returned.
+var errReturned = errors.New("cluster: the function of the shard has returned")
 
 // lostError is an ErrShardLost with a more exact text.
 type lostError string
@@ -56,7 +61,7 @@ type run struct {
 }
 
 // job is a shard that runs on this member. It ends in four steps: its gate
-// closes, the admitted requests return, its context ends, and its function
+// ends, the admitted requests return, its context ends, and its function
 // returns.
 type job struct {
 	run      *run
@@ -73,6 +78,7 @@ type job struct {
 
 // jobs are the shards that run on this member.
 type jobs struct {
+	grace    time.Duration // the time that requests get in a planned move; never changes
 	running  map[int]*job
 	stopping int   // number of those with stoppedAt
 	returned []int // no longer in running, but the machine does not know that yet
@@ -83,9 +89,10 @@ func (s *Shards) isIdle() bool { return len(s.jobs.running) == 0 && len(s.jobs.r
 
 // startJob calls the function of a shard. s.mu is held.
 func (s *Shards) startJob(start shards.Start) {
-	j := &job{run: s.run, gate: s.newGate(start.Shard, start.Epoch)}
+	j := &job{run: s.run}
 	// The end of Run is a planned move, so it must not end the context at once.
 	j.ctx, j.cancel = context.WithCancelCause(context.WithoutCancel(j.run.ctx))
+	j.gate = s.newGate(j.ctx, start.Shard, start.Epoch)
 	j.unfollow = context.AfterFunc(j.run.ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -131,20 +138,69 @@ func (s *Shards) stopJob(j *job, cause error) {
 	}
 	j.stoppedAt = time.Now()
 	s.jobs.stopping++
-	g := j.gate
-	g.close()
-	if g.admitted == 0 {
+	j.gate.end()
+	if j.gate.admitted == 0 {
 		j.cancel(cause)
 		return
 	}
-	go func() {
+	go s.awaitRequests(j, j.gate, cause)
+}
+
+// awaitRequests gives the requests of a job the grace period, and then ends
+// their contexts. The context of the shard ends after they have returned, so
+// that the function stores all that they have answered.
+func (s *Shards) awaitRequests(j *job, g *Gate, cause error) {
+	defer j.cancel(cause)
+	isOverWithin := func(d time.Duration) bool {
 		select {
 		case <-g.emptied:
-		case <-time.After(maxRequestWait):
-		case <-s.host.Closing.Done():
+		case <-j.ctx.Done():
+		case <-time.After(d):
+			return false
 		}
-		j.cancel(cause)
-	}()
+		return true
+	}
+	if !isOverWithin(s.jobs.grace) {
+		g.cancel(cause)
+		isOverWithin(max(maxRequestWait-s.jobs.grace, s.host.usualMove()))
+	}
+}
+
+// endRequests is called when Close has stopped all jobs. It waits at most
+// LeaveTimeout for their requests, and then ends the contexts of these. The
+// functions have another LeaveTimeout. They get half of it even if a handler
+// ignores its context: otherwise they could store nothing.
+func (g *Group) endRequests() {
+	waiting, cancel := context.WithTimeout(context.Background(), g.host.LeaveTimeout)
+	defer cancel()
+	busy := g.jobsWithRequests()
+	for _, gate := range busy {
+		select {
+		case <-gate.emptied:
+		case <-gate.ctx.Done():
+		case <-waiting.Done():
+		}
+	}
+	cause := endCauses[shards.Closed]
+	for j, gate := range busy {
+		gate.cancel(cause)
+		time.AfterFunc(g.host.LeaveTimeout/2, func() { j.cancel(cause) })
+	}
+}
+
+// jobsWithRequests returns the jobs that have admitted requests, and their gates.
+func (g *Group) jobsWithRequests() map[*job]*Gate {
+	busy := make(map[*job]*Gate)
+	for _, s := range g.opened() {
+		s.mu.Lock()
+		for _, j := range s.jobs.running {
+			if j.gate.admitted > 0 {
+				busy[j] = j.gate
+			}
+		}
+		s.mu.Unlock()
+	}
+	return busy
 }
 
 // work calls the function of a job once, and continues on a new goroutine: the
@@ -157,7 +213,7 @@ func (s *Shards) work(j *job, g *Gate) {
 				slog.Int("shard", g.Index), slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
 		}
 		worked := time.Since(begun)
-		if s.closeGate(j) {
+		if s.endGate(j) {
 			s.awaitRetry(j, worked)
 		}
 		<-g.emptied
@@ -176,12 +232,13 @@ func (s *Shards) work(j *job, g *Gate) {
 // held.
 func (j *job) goesOn() bool { return j.stoppedAt.IsZero() && j.run.ctx.Err() == nil }
 
-// closeGate is called when the function has returned. It reports whether that
-// was early.
-func (s *Shards) closeGate(j *job) (isEarly bool) {
+// endGate is called when the function has returned. Its requests end, because
+// their state is gone. endGate reports whether the return was early.
+func (s *Shards) endGate(j *job) (isEarly bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	j.gate.close()
+	j.gate.end()
+	j.gate.cancel(errReturned)
 	j.retries = j.goesOn()
 	if j.retries {
 		s.record.earlyReturns++
@@ -198,7 +255,7 @@ func (s *Shards) renewGate(j *job) (next *Gate, ok bool) {
 	if !j.goesOn() {
 		return next, false
 	}
-	j.gate = s.newGate(j.gate.Index, j.gate.Epoch)
+	j.gate = s.newGate(j.ctx, j.gate.Index, j.gate.Epoch)
 	return j.gate, true
 }
 

@@ -5,6 +5,7 @@ package runner
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/shards"
 )
@@ -22,13 +23,16 @@ func NewGroup(h Host) *Group {
 	h.Queries.Handle(drainQuery, maxOwnHandlers, jsonHandler(g.answerDrain))
 	h.Queries.Handle(surveyQuery, maxOwnHandlers, jsonHandler(g.answerSurvey))
 	h.Queries.Handle(shardQueryName, maxShardHandlers, g.serveShardRequest)
+	h.Queries.Handle(nestedQueryName, maxShardHandlers, g.serveNestedRequest)
 	return g
 }
 
-// Open opens shards with valid options and a new name, and announces them. now
-// is their clock, which need not be safe for concurrent use.
-func (g *Group) Open(opts shards.Options, now func() shards.Time) *Shards {
+// Open opens shards with valid options and a new name, and announces them. grace
+// is the time that requests get in a planned move. now is the clock of the
+// shards, which need not be safe for concurrent use.
+func (g *Group) Open(opts shards.Options, grace time.Duration, now func() shards.Time) *Shards {
 	s := newShards(g.host, opts, now)
+	s.jobs.grace = grace
 	all := append(slices.Clone(g.opened()), s)
 	g.shards.Store(&all)
 	s.announce(false)

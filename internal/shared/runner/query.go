@@ -2,9 +2,13 @@ package runner
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"math"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/field"
+	"github.com/memberlist/memberlist/internal/shared/rpc"
 )
 
 // Handler handles an encoded request for a key.
@@ -26,12 +30,17 @@ func (g *Gate) Register(query string, h Handler) bool {
 }
 
 const (
-	// shardQueryName is the query that carries each shardRequest. Its response
-	// is empty if the request was not admitted. Otherwise it is the byte 1,
+	// shardQueryName is the query that carries a shardRequest. Its response is
+	// empty if the request was not admitted. Otherwise it is statusAdmitted,
 	// followed by the response of the handler.
 	shardQueryName = "\x00shard"
-	// maxShardHandlers is the number of these requests that a node handles at
-	// once. It is enough for 16 queries with the limit of a Query.
+	statusAdmitted = 1
+	// nestedQueryName is the same for a nested request, which is preceded by its
+	// age in microseconds, as a varint. Members know it from nestedVersion on.
+	nestedQueryName = "\x00nested"
+	nestedVersion   = 2
+	// maxShardHandlers is the number of requests of each of the two that a node
+	// handles at once. It is enough for 16 queries with the limit of a Query.
 	maxShardHandlers = 16 * 256
 )
 
@@ -45,13 +54,27 @@ type shardRequest struct {
 // Request is a call of a ShardQuery that is ready to be sent.
 type Request struct {
 	query, key string
+	nestedAt   time.Time // zero unless a handler makes the call
 	Encoded    []byte
 }
 
-// NewRequest returns the request of a query for the shard of a key.
-func (s *Shards) NewRequest(query, key string, value []byte) Request {
-	return Request{query, key, shardRequest{s.opts.Name, query, key, value}.encode()}
+// NewRequest returns the request of a query for the shard of a key. ctx is that
+// of the call.
+func (s *Shards) NewRequest(ctx context.Context, query, key string, value []byte) Request {
+	return Request{query, key, nestedTime(ctx), shardRequest{s.opts.Name, query, key, value}.encode()}
 }
+
+// encodeFor returns the query and the value that carry a request to a member,
+// which is nil if it is gone.
+func (r *Request) encodeFor(m *Member) (query string, value []byte) {
+	if r.nestedAt.IsZero() || !knowsNested(m) || binary.MaxVarintLen64+len(r.Encoded) > rpc.MaxValue {
+		return shardQueryName, r.Encoded
+	}
+	age := binary.AppendUvarint(nil, uint64(time.Since(r.nestedAt).Microseconds()))
+	return nestedQueryName, append(age, r.Encoded...)
+}
+
+func knowsNested(m *Member) bool { return m != nil && m.Version >= nestedVersion }
 
 func (r shardRequest) encode() []byte {
 	const lengths = 8 // enough for all but huge keys; otherwise the buffer grows
@@ -74,12 +97,29 @@ func decodeShardRequest(b []byte) (r shardRequest, ok bool) {
 	return r, r.query != ""
 }
 
-// serveShardRequest handles shardQueryName. It never waits for a shard: the
-// caller could not know whether a request has run if this member then failed.
-func (g *Group) serveShardRequest(ctx context.Context, _ string, encoded []byte) (response []byte, err error) {
+var errInvalidRequest = errors.New("invalid request")
+
+// serveShardRequest handles shardQueryName.
+func (g *Group) serveShardRequest(ctx context.Context, _ string, encoded []byte) ([]byte, error) {
+	return g.serve(ctx, encoded, time.Time{})
+}
+
+// serveNestedRequest handles nestedQueryName.
+func (g *Group) serveNestedRequest(ctx context.Context, _ string, encoded []byte) ([]byte, error) {
+	in := field.NewReader(encoded)
+	age := time.Duration(in.UvarintUpTo(math.MaxInt64/1000)) * time.Microsecond
+	if in.Failed() {
+		return nil, errInvalidRequest
+	}
+	return g.serve(ctx, in.Rest(), time.Now().Add(-age))
+}
+
+// serve handles an encoded shardRequest. It never waits for a shard: the caller
+// could not know whether a request has run if this member then failed.
+func (g *Group) serve(ctx context.Context, encoded []byte, nestedAt time.Time) (response []byte, err error) {
 	r, ok := decodeShardRequest(encoded)
 	if !ok {
-		return nil, errors.New("invalid request")
+		return nil, errInvalidRequest
 	}
 	s := g.find(r.shards)
 	if s == nil {
@@ -87,11 +127,11 @@ func (g *Group) serveShardRequest(ctx context.Context, _ string, encoded []byte)
 	}
 	s.lockCurrent()
 	s.isCalled = true
-	p, admitted := s.admit(r.query, r.key)
+	p := s.admit(r.query, r.key, nestedAt)
 	s.mu.Unlock()
-	if !admitted {
+	if p == nil {
 		return nil, nil
 	}
 	p.use(ctx, func(ctx context.Context) { response, err = p.handler(ctx, r.key, r.value) })
-	return append([]byte{1}, response...), err
+	return append([]byte{statusAdmitted}, response...), err
 }

@@ -4,9 +4,10 @@ package runner
 // to the owner in the assignment. If that does not admit it, the caller surveys
 // the owner until it does, and sends the request again. While a move is held
 // up, the owner names the member that still runs the shard, and requests take
-// that detour.
+// that detour. A nested request takes it also to a shard that ends.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -74,15 +75,16 @@ func (s *Shards) Call(ctx context.Context, r Request) ([]byte, error) {
 	// The pauses grow slowly, so that a request waits little longer than its
 	// shard: from 1 to 100 ms in a LAN.
 	pause, maxPause := s.opts.ProbeInterval/1000, s.opts.ProbeInterval/10
+	via := ""
 	for isPromising := true; ctx.Err() == nil; pause = min(pause*3/2, maxPause) {
 		if isPromising {
-			if response, err := s.tryCall(ctx, r.key, r.Encoded); !errors.Is(err, errNotRun) {
+			if response, err := s.tryCall(ctx, &r, via); !errors.Is(err, errNotRun) {
 				return response, err
 			}
 		}
 		select {
 		case <-time.After(pause):
-			isPromising = s.locate(ctx, r, pause)
+			via, isPromising = s.locate(ctx, &r, pause)
 		case <-s.host.Closing.Done():
 			return nil, rpc.ErrClosed
 		case <-ctx.Done():
@@ -91,13 +93,14 @@ func (s *Shards) Call(ctx context.Context, r Request) ([]byte, error) {
 	return nil, s.notAdmitted(ctx, r.key)
 }
 
-// tryCall sends a request to one member.
-func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byte, error) {
-	member, ok := s.beginCall(key)
+// tryCall sends a request to one member: to via, unless that is "".
+func (s *Shards) tryCall(ctx context.Context, r *Request, via string) ([]byte, error) {
+	member, ok := s.beginCall(r.key, via)
 	if !ok {
 		return nil, errNotRun
 	}
-	response, err := s.host.Queries.Call(ctx, member, shardQueryName, request)
+	query, request := r.encodeFor(s.host.Members.View().find(member))
+	response, err := s.host.Queries.Call(ctx, member, query, request)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.endCall(member)
@@ -105,7 +108,7 @@ func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byt
 	case err == nil && len(response) > 0:
 		return response[1:], nil
 	case err == nil || rpc.HasNotRun(err):
-		delete(s.routes.detours, s.index(key))
+		delete(s.routes.detours, s.index(r.key))
 		return nil, errNotRun
 	case errors.Is(err, rpc.ErrGone) || errors.Is(err, context.DeadlineExceeded):
 		// The member may have failed. Requests that are not sent can wait for
@@ -117,39 +120,56 @@ func (s *Shards) tryCall(ctx context.Context, key string, request []byte) ([]byt
 }
 
 // beginCall selects the member for a request. ok is false if there is none.
-func (s *Shards) beginCall(key string) (member string, ok bool) {
+func (s *Shards) beginCall(key, via string) (member string, ok bool) {
 	s.lockCurrent()
 	defer s.mu.Unlock()
-	member, ok = s.routes.detours[s.index(key)]
-	if owner := s.Owner(key); !ok && owner != nil {
-		member, ok = owner.Name, true
+	member = cmp.Or(via, s.routes.detours[s.index(key)])
+	if owner := s.Owner(key); member == "" && owner != nil {
+		member = owner.Name
 	}
-	if !ok || s.routes.silent[member] {
+	if member == "" || s.routes.silent[member] {
 		return "", false
 	}
 	s.routes.begin(member)
 	return member, true
 }
 
-// locate reports whether a member admits a request, which beginCall then
-// selects. It uses answers that are younger than maxAge.
-func (s *Shards) locate(ctx context.Context, r Request, maxAge time.Duration) bool {
+// locate returns a member that may admit a request. ok is false if there is
+// none. It uses answers that are younger than maxAge.
+func (s *Shards) locate(ctx context.Context, r *Request, maxAge time.Duration) (member string, ok bool) {
+	if s.admitsNested(r) {
+		return s.opts.Self, true
+	}
 	owner := s.Owner(r.key)
 	if owner == nil {
-		return false
+		return "", false
 	}
 	answer := s.survey(ctx, surveyID{owner.Name, r.query}, maxAge)
-	if answer.admits(r.key) {
-		return true
+	if answer.mayAdmit(r) {
+		return owner.Name, true
 	}
 	other := runnerOf(answer.Elsewhere, answer.index(r.key))
-	if other == "" || !s.survey(ctx, surveyID{other, r.query}, maxAge).admits(r.key) {
+	if other == "" {
+		return "", false
+	}
+	answer = s.survey(ctx, surveyID{other, r.query}, maxAge)
+	if answer.admits(r.key) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.routes.detours[s.index(r.key)] = other
+	}
+	return other, answer.mayAdmit(r)
+}
+
+// admitsNested reports whether a request is nested, and this member admits it.
+// The shard may have no next owner that could be asked.
+func (s *Shards) admitsNested(r *Request) bool {
+	if r.nestedAt.IsZero() {
 		return false
 	}
-	s.mu.Lock()
+	s.lockCurrent()
 	defer s.mu.Unlock()
-	s.routes.detours[s.index(r.key)] = other
-	return true
+	return s.gateFor(r.query, r.key, r.nestedAt) != nil
 }
 
 // surveyQuery asks a member which of its shards admit a ShardQuery.
@@ -165,6 +185,7 @@ type surveyRequest struct {
 type surveyAnswer struct {
 	Count     uint16                `json:"n"` // the member's number of shards
 	Admitting shards.Set            `json:"a,omitempty"`
+	Nested    shards.Set            `json:"x,omitempty"` // they end, and admit only some nested requests
 	Elsewhere map[string]shards.Set `json:"e,omitempty"` // what runs on other members, as far as it knows
 }
 
@@ -172,15 +193,24 @@ func (a surveyAnswer) index(key string) int { return shards.Index(key, int(a.Cou
 
 func (a surveyAnswer) admits(key string) bool { return a.Admitting.Has(a.index(key)) }
 
+// mayAdmit reports whether it is worth sending a request to the member.
+func (a surveyAnswer) mayAdmit(r *Request) bool {
+	return a.admits(r.key) || !r.nestedAt.IsZero() && a.Nested.Has(a.index(r.key))
+}
+
 // answerSurvey handles surveyQuery.
-func (g *Group) answerSurvey(_ context.Context, _ string, r surveyRequest) (surveyAnswer, error) {
+func (g *Group) answerSurvey(_ context.Context, from string, r surveyRequest) (surveyAnswer, error) {
 	s := g.find(r.Shards)
 	if s == nil {
 		return surveyAnswer{}, nil
 	}
 	s.lockCurrent()
 	defer s.mu.Unlock()
-	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: s.admitting(r.Query)}
+	all, nested := s.admitting(r.Query)
+	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: all}
+	if knowsNested(s.host.Members.View().find(from)) {
+		answer.Nested = nested
+	}
 	if !s.machine.Waiting().Empty() {
 		answer.Elsewhere = s.sightings.recent()
 	}

@@ -1,0 +1,142 @@
+package runner
+
+// A gate that ends waits for its requests, and these may wait for other shards
+// that end as well. If no ending gate admitted anything, two transfers in
+// opposite directions would wait for each other. So a call from a handler, a
+// nested request, has a time: the earliest of its own begin, the end of the
+// gate of its handler, and the time of the request of that handler.
+//
+//	A gate that waits for requests still admits the nested ones from before its
+//	end.
+//
+// A handler at an ending gate thus waits only for gates that have ended earlier,
+// so there is no cycle. And no gate waits for ever, because the calls that
+// handlers at open gates begin later are too young.
+
+import (
+	"context"
+	"time"
+)
+
+// Gate admits the requests for one call of the function of a shard. It opens
+// and ends at most once.
+type Gate struct {
+	Shards *Shards
+	Index  int
+	Epoch  uint64
+
+	ctx     context.Context // ends the contexts of the requests; a child of that of the shard
+	cancel  context.CancelCauseFunc
+	ending  chan struct{} // closed when endedAt is set
+	emptied chan struct{} // closed when the gate has ended, and admitted is 0
+
+	// guarded by Shards.mu
+	opened   bool               // the function has loaded its state
+	endedAt  time.Time          // when the shard began to end, or the function returned; zero before
+	handlers map[string]Handler // by the name of their ShardQuery
+	admitted int                // requests that have not returned
+}
+
+// newGate returns the gate for a call of a function with the context ctx.
+func (s *Shards) newGate(ctx context.Context, index int, epoch uint64) *Gate {
+	g := &Gate{Shards: s, Index: index, Epoch: epoch, ending: make(chan struct{}), emptied: make(chan struct{})}
+	g.ctx, g.cancel = context.WithCancelCause(ctx)
+	return g
+}
+
+// Open begins the admission, when the function has loaded its state.
+func (g *Gate) Open() {
+	g.Shards.mu.Lock()
+	defer g.Shards.mu.Unlock()
+	g.opened = true
+	g.Shards.gateOpened.notify()
+}
+
+// Ending returns a channel that is closed when the gate ends.
+func (g *Gate) Ending() <-chan struct{} { return g.ending }
+
+func (g *Gate) hasEnded() bool { return !g.endedAt.IsZero() }
+
+// handles reports whether the function has become ready for a query, or for ""
+// for calls of Shards.Do.
+func (g *Gate) handles(query string) bool {
+	return g.opened && (query == "" || g.handlers[query] != nil)
+}
+
+// awaitsRequests reports whether the gate has ended, and gives its requests
+// time to return.
+func (g *Gate) awaitsRequests() bool { return g.hasEnded() && g.admitted > 0 && g.ctx.Err() == nil }
+
+// admits reports whether the gate admits a request. nestedAt is zero unless the
+// request is nested.
+func (g *Gate) admits(query string, nestedAt time.Time) bool {
+	if !g.hasEnded() {
+		return g.handles(query)
+	}
+	// A request looks younger by the time of its way here.
+	isOlder := !nestedAt.IsZero() && nestedAt.Before(g.endedAt.Add(g.Shards.host.usualMove()))
+	return isOlder && g.handles(query) && g.awaitsRequests()
+}
+
+// leave records that an admitted request has returned.
+func (g *Gate) leave() {
+	g.admitted--
+	if g.hasEnded() && g.admitted == 0 {
+		close(g.emptied)
+	}
+}
+
+// end stops the admission of new requests. Further calls have no effect.
+func (g *Gate) end() {
+	if g.hasEnded() {
+		return
+	}
+	g.endedAt = time.Now()
+	close(g.ending)
+	if g.admitted == 0 {
+		close(g.emptied)
+	}
+}
+
+// pass stands for a request that a gate has admitted. It must be used once.
+type pass struct {
+	gate     *Gate
+	handler  Handler   // nil for Shards.Do
+	nestedAt time.Time // zero unless the request is nested
+}
+
+// passKey is the key of the *pass in the context of a handler.
+type passKey struct{}
+
+// use calls f with a context that also ends with that of the gate.
+func (p *pass) use(ctx context.Context, f func(context.Context)) {
+	defer func() {
+		p.gate.Shards.mu.Lock()
+		defer p.gate.Shards.mu.Unlock()
+		p.gate.leave()
+	}()
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, passKey{}, p))
+	defer cancel(nil)
+	stop := context.AfterFunc(p.gate.ctx, func() { cancel(context.Cause(p.gate.ctx)) })
+	defer stop()
+	f(ctx)
+}
+
+// nestedTime returns the time of a request that begins now, or zero if ctx is
+// not from a handler.
+func nestedTime(ctx context.Context) time.Time {
+	p, ok := ctx.Value(passKey{}).(*pass)
+	if !ok {
+		return time.Time{}
+	}
+	at := time.Now()
+	select {
+	case <-p.gate.ending: // so endedAt does not change any more
+		at = p.gate.endedAt
+	default:
+	}
+	if !p.nestedAt.IsZero() && p.nestedAt.Before(at) {
+		return p.nestedAt
+	}
+	return at
+}
