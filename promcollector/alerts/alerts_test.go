@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -242,5 +243,41 @@ func TestFailures(t *testing.T) {
 				j.run(9 * time.Minute)
 			}).verify(some, []string{promtest.Fired(fmt.Sprintf("code!~%q", right)), promtest.Fired(fmt.Sprintf("cause!~%q", right))})
 		})
+	}
+}
+
+// Clusters in several namespaces have the same job, if one manifest describes
+// them. Each fires its own alerts.
+func TestNamespacesStayApart(t *testing.T) {
+	t.Parallel()
+	var all promtest.Recording
+	for namespace, size := range map[string]int{"small": 2, "large": 3} {
+		all.Include(namespace, &record(t, func(j *job) {
+			for _, name := range names[:size] {
+				j.runShards(j.startNode(name, cluster.Options{}), untilMoved)
+			}
+			j.run(10 * time.Minute)
+		}).Recording)
+	}
+	all.Include("stopped", &record(t, func(j *job) {
+		cluster.OpenShards(j.startNode("a", cluster.Options{}), "jobs", 8)
+		j.run(10 * time.Minute)
+	}).Recording)
+	all.Verify(t, rulesFile,
+		[]string{promtest.Fired(`alertname="MemberlistShardsNotRunning",namespace="stopped"`)},
+		[]string{promtest.Fired(`namespace!="stopped"`)})
+}
+
+// This also covers the rules that no scenario fires in two namespaces.
+func TestRulesKeepTheLabelsOfTheCluster(t *testing.T) {
+	rules, err := os.ReadFile(rulesFile)
+	groupings := regexp.MustCompile(`\b(by|on) \(.*?\)`).FindAllString(string(rules), -1)
+	if len(groupings) == 0 {
+		t.Fatalf("no rule groups series: %v", err)
+	}
+	for _, grouping := range groupings {
+		if !strings.Contains(grouping, "(namespace, job") {
+			t.Errorf("%q mixes clusters", grouping)
+		}
 	}
 }

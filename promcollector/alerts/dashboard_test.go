@@ -12,6 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/test/promtest"
 )
 
 // panel is a panel in the "Dashboard JSON model" of Grafana.
@@ -59,9 +60,10 @@ func (p panel) emptyColor() string {
 }
 
 // dashboardQueries returns the queries of all panels, with values for the
-// variables. top has those of the single numbers in the top row.
-func dashboardQueries(t *testing.T) (queries, top []string) {
-	variables := strings.NewReplacer("$job", "shop", "$instance", ".*", "$__rate_interval", "2m")
+// variables. top has those of the single numbers in the top row. namespace is
+// empty for targets without this label.
+func dashboardQueries(t *testing.T, namespace string) (queries, top []string) {
+	variables := strings.NewReplacer("$namespace", namespace, "$job", "shop", "$instance", ".*", "$__rate_interval", "2m")
 	fallback := regexp.MustCompile(` or (vector\(0\)|0 \* .*)$`) // it would hide a wrong query
 	for _, panel := range readPanels(t) {
 		if len(panel.Targets) == 0 && panel.Type != "row" {
@@ -85,7 +87,7 @@ func dashboardQueries(t *testing.T) (queries, top []string) {
 // When no node runs, the top row has no number except that of the nodes, which is 0.
 func TestDashboardAfterTotalOutage(t *testing.T) {
 	t.Parallel()
-	_, top := dashboardQueries(t)
+	_, top := dashboardQueries(t, "")
 	var some, none []string
 	for _, query := range top {
 		if strings.HasPrefix(query, "count(memberlist_ready") {
@@ -113,14 +115,15 @@ func TestDashboardIsRedWithoutData(t *testing.T) {
 	}
 }
 
-// Each query has a result for a cluster in which everything happens.
+// Each query has a result for a cluster in which everything happens, with and
+// without a namespace, and none for another namespace.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
-	queries, _ := dashboardQueries(t)
+	queries, _ := dashboardQueries(t, "")
 	if len(queries) < 20 {
 		t.Fatalf("there are only %d queries", len(queries))
 	}
-	record(t, func(j *job) {
+	j := record(t, func(j *job) {
 		for _, name := range names[:3] {
 			node := j.startNode(name, cluster.Options{})
 			j.check(cluster.OpenMap[int](node, "prices").Put(name, 1))
@@ -131,5 +134,12 @@ func TestDashboard(t *testing.T) {
 		j.kill("c")
 		j.start("x", func(c *memberlist.Config) { c.Label = "test" })
 		j.run(time.Minute)
-	}).verify(queries, nil)
+	})
+	j.verify(queries, nil)
+
+	var inProd promtest.Recording
+	inProd.Include("prod", &j.Recording)
+	own, _ := dashboardQueries(t, "prod")
+	foreign, _ := dashboardQueries(t, "test")
+	inProd.Verify(t, rulesFile, own, foreign)
 }

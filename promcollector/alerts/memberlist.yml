@@ -1,7 +1,7 @@
-# Alerting rules for the metrics of the packages promcollector and status. Each
-# cluster must be a job of its own, in which all members are scraped. Load this
-# file with rule_files in the configuration of Prometheus. docs/codes.md
-# explains the labels code and cause.
+# Alerting rules for the metrics of the packages promcollector and status. A
+# cluster is the targets with the same labels namespace and job; namespace may be
+# missing. All its members must be scraped. Load this file with rule_files in the
+# configuration of Prometheus. docs/codes.md explains the labels code and cause.
 groups:
   - name: memberlist
     rules:
@@ -32,13 +32,13 @@ groups:
       - alert: MemberlistMemberFailed
         # Only the members that have probed a failed one know the cause.
         expr: >-
-          max by (job, cause) (memberlist_recent_failures{cause!="unknown"})
-          or on (job) max by (job, cause) (memberlist_recent_failures)
+          max by (namespace, job, cause) (memberlist_recent_failures{cause!="unknown"})
+          or on (namespace, job) max by (namespace, job, cause) (memberlist_recent_failures)
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "Failed members of {{ $labels.job }}: {{ $value }}, probable cause: {{ $labels.cause }}"
+          summary: "Failed members of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}: {{ $value }}, probable cause: {{ $labels.cause }}"
           description: >-
             The status page names them. A process that ends without Leave counts
             as failed. The alert ends when they return or are removed with
@@ -77,12 +77,14 @@ groups:
             instance is cut off from the network.
 
       - alert: MemberlistSplit
-        expr: min by (job) (memberlist:members:settled) < count by (job) (memberlist:members:settled)
+        expr: >-
+          min by (namespace, job) (memberlist:members:settled)
+          < count by (namespace, job) (memberlist:members:settled)
         for: 3m
         labels:
           severity: critical
         annotations:
-          summary: The nodes of {{ $labels.job }} do not form one cluster
+          summary: "The nodes of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} do not form one cluster"
           description: >-
             A node sees {{ $value }} members, although more nodes run. The
             network is partitioned, or some nodes have never joined the others.
@@ -90,13 +92,13 @@ groups:
 
       - alert: MemberlistMembersDisagree
         expr: >-
-          max by (job) (min_over_time(memberlist:members:present[2m]) and memberlist:members:settled)
-          > min by (job) (memberlist:members:settled)
+          max by (namespace, job) (min_over_time(memberlist:members:present[2m]) and memberlist:members:settled)
+          > min by (namespace, job) (memberlist:members:settled)
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: The members of {{ $labels.job }} see different numbers of members
+          summary: "The members of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} see different numbers of members"
           description: >-
             One instance sees {{ $value }} members, others see fewer. The cluster
             may be partitioned, or some nodes may never have joined it. Compare
@@ -106,25 +108,25 @@ groups:
       # Version 0.2.0 does not export which.
       - alert: MemberlistShardsNotRunning
         expr: >-
-          (max by (job, shards) (memberlist_shards_effective)
-          or min by (job, shards) (memberlist_shards_configured))
-          - sum by (job, shards) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
+          (max by (namespace, job, shards) (memberlist_shards_effective)
+          or min by (namespace, job, shards) (memberlist_shards_configured))
+          - sum by (namespace, job, shards) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
         for: 3m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} shards of {{ $labels.shards }} in {{ $labels.job }} run nowhere"
+          summary: "{{ $value }} shards of {{ $labels.shards }} in {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} run nowhere"
           description: >-
             No member serves and calls Shards.Run, there is no quorum, or a
             function does not return. The status page shows owners and problems.
 
       - alert: MemberlistMemberFlaps
-        expr: max by (job) (memberlist_suppressed_members) > 0
+        expr: max by (namespace, job) (memberlist_suppressed_members) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: A member of {{ $labels.job }} fails again and again
+          summary: "A member of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} fails again and again"
           description: >-
             {{ $value }} members have failed so often that flap damping delays
             their return. The history on the status page names them. Typical
@@ -154,7 +156,7 @@ groups:
             The network loses packets, or several members are overloaded.
 
       - alert: MemberlistMessagesRefused
-        expr: sum by (job, instance, queue) (increase(memberlist_dropped_total{queue=~"seal|policy|label"}[10m])) > 10
+        expr: sum by (namespace, job, instance, queue) (increase(memberlist_dropped_total{queue=~"seal|policy|label"}[10m])) > 10
         for: 5m
         labels:
           severity: warning
@@ -165,7 +167,7 @@ groups:
             label (queue label) contacts this node. The log names its address.
 
       - alert: MemberlistQueueFull
-        expr: sum by (job, instance, queue) (increase(memberlist_dropped_total{reason=~".*queue full"}[5m])) > 0
+        expr: sum by (namespace, job, instance, queue) (increase(memberlist_dropped_total{reason=~".*queue full"}[5m])) > 0
         for: 5m
         labels:
           severity: warning

@@ -18,6 +18,8 @@ import (
 	"github.com/memberlist/memberlist/status"
 )
 
+const rulesFile = "memberlist.yml"
+
 // names are the nodes of a cluster.
 var names = []string{"a", "b", "c", "d", "e", "f"}
 
@@ -146,5 +148,5 @@ func (j *job) scrape(instance string) {
 // verify is promtest.Recording.Verify with the rules of this folder.
 func (j *job) verify(some, none []string) {
 	j.t.Helper()
-	j.Verify(j.t, "memberlist.yml", some, none)
+	j.Verify(j.t, rulesFile, some, none)
 }

@@ -46,6 +46,18 @@ func (r *Recording) Add(instance, metrics string) {
 // EndRound ends a round of scrapes, which stands for one Interval.
 func (r *Recording) EndRound() { r.rounds++ }
 
+// Include adds the scrapes of another recording, as those of a namespace. Both
+// begin at the same time.
+func (r *Recording) Include(namespace string, other *Recording) {
+	if r.series == nil {
+		r.series = make(map[string]map[int]string)
+	}
+	for name, values := range other.series {
+		r.series[strings.Replace(name, "{", fmt.Sprintf("{namespace=%q,", namespace), 1)] = values
+	}
+	r.rounds = max(r.rounds, other.rounds)
+}
+
 // Fired returns a query for the alerts that have fired at any time, and match
 // labels such as `alertname="MemberlistProblem",code="disk_full"`.
 func Fired(labels string) string {
