@@ -52,7 +52,8 @@ spec:
   replicas: 3
   serviceName: cache-members
   # With the default, a pod that is not ready blocks a rollback and the replacement
-  # of lost pods. An update still replaces one pod at a time.
+  # of lost pods. An update still replaces one pod at a time, but it does so even
+  # while another pod is down: begin it only when all pods are ready.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: cache}
