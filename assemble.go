@@ -17,7 +17,6 @@ import (
 	"github.com/memberlist/memberlist/internal/inspect"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/memnet"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -53,7 +52,6 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 			"one that is set in the Config after Create is used from the next Join, UpdateNode or Members on")
 	})
 	nt, _ := transport.(*NetTransport) // nil for other transports
-	_, substitute := transport.(memnet.UDPSubstitute)
 	if nt != nil {
 		conf.UDPBufferSize = min(conf.UDPBufferSize, packet.MaxSize) // the maximum size of a UDP packet
 	}
@@ -61,7 +59,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	m.notifier = &notifier{delegates: m.delegates, reportSuspects: conf.ReportSuspects, calls: m.calls, limiter: limiter, history: diagnose.NewHistory(conf.Name)}
 	m.eventLog = diagnose.Recorder{Self: conf.Name, Log: limiter, Metrics: m.metrics, History: m.notifier.history}
 	m.admission = &admission{conf: conf, delegates: m.delegates, caller: task.Caller{Group: m.calls}, metrics: m.metrics}
-	packetOptions := m.packetOptions(nt, nt != nil || substitute, limiter)
+	packetOptions := m.packetOptions(nt, overUDP(transport), limiter)
 	if size := min(conf.LargeBroadcastSize, maxUserMessage-packet.BulkHeaderSize); size > 0 {
 		m.bulk = m.newBulk(size)
 		packetOptions.Large = m.bulk
@@ -71,7 +69,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 		Params:         params(conf),
 		UserBroadcasts: conf.Delegate != nil, Apply: m.apply, Drop: m.metrics.Drop, QueueDepth: conf.HandoffQueueDepth,
 	}
-	engineOptions.Params.Watches = watchMode(conf, transport, nt != nil || substitute)
+	engineOptions.Params.Watches = watchMode(conf, transport)
 	engineOptions.Params.Room, engineOptions.Params.MaxBroadcast = m.packets.Room, packetOptions.MaxBroadcast()
 	m.engine = engine.New(engineOptions)
 	m.notifier.engine = m.engine
@@ -187,7 +185,7 @@ func params(conf *Config) swim.Params {
 		ProbeInterval: conf.ProbeInterval, ProbeTimeout: conf.ProbeTimeout,
 		IndirectChecks: conf.IndirectChecks, ProbeByStream: conf.ProbeByStream, DisableStreamPings: conf.DisableTcpPings,
 		SuspicionMult: conf.SuspicionMult, SuspicionMaxTimeoutMult: conf.SuspicionMaxTimeoutMult,
-		SuspicionFloor: conf.SuspicionFloor,
+		SuspicionFloor: conf.SuspicionFloor, HostTimeout: conf.HostTimeout,
 		AwarenessMax:   conf.AwarenessMaxMultiplier,
 		GossipInterval: conf.GossipInterval, GossipNodes: conf.GossipNodes, GossipToTheDeadTime: conf.GossipToTheDeadTime,
 		PacketSize: conf.UDPBufferSize, RetransmitMult: conf.RetransmitMult,

@@ -44,8 +44,9 @@ const MetaMaxSize = 512
 //
 // The minimum of all times is 1 ms, because a number without a unit is in
 // nanoseconds: ProbeInterval = 1 is not a second. For shorter times, Create logs
-// an error and uses the value of DefaultLANConfig. For ReconcileTimeout and
-// SuspicionFloor, which hashicorp/memberlist does not have, it returns an error.
+// an error and uses the value of DefaultLANConfig. For HostTimeout,
+// ReconcileTimeout and SuspicionFloor, which hashicorp/memberlist does not have,
+// it returns an error.
 type Config struct {
 	// Name identifies this node. It must be unique in the cluster and should
 	// stay the same after a restart. The default configurations use the host
@@ -134,18 +135,13 @@ type Config struct {
 	// disable it.
 	SuspicionMaxTimeoutMult int
 
-	// SuspicionFloor speeds up the detection of hosts that are down or cut off.
-	// A suspected member is declared dead after this time if three other
-	// members have pinged it without an answer, or all other members if there
-	// are fewer than three. In a cluster of two it has no effect.
+	// SuspicionFloor shortens a suspicion to this time if three other members
+	// have pinged the suspect without an answer, or all other members if there
+	// are fewer than three. It has no effect in a cluster of two, nor for ten
+	// minutes after the member has refuted a suspicion. 0 disables it.
 	//
-	// The disadvantage: a member that pauses for longer than SuspicionFloor may
-	// be wrongly declared dead. When a suspected or dead member is alive again,
-	// SuspicionFloor does not apply to it for the next ten minutes.
-	//
-	// With 2.5s, a cluster of 128 members detects a failed host in a third of
-	// the usual time, and a pause of up to 2 seconds does no harm. 0 disables
-	// it. docs/experiments.md has measurements.
+	// Deprecated: use HostTimeout, which finds a lost host sooner. With
+	// SuspicionFloor, a process that only stalls for that long is dead, too.
 	SuspicionFloor time.Duration
 
 	// PushPullInterval is the time between two push/pulls. In a push/pull, this
@@ -438,6 +434,23 @@ type Config struct {
 	// The same applies with DisableTcpPings, ProbeByStream, a ProbeInterval of
 	// 0, and a custom Transport that is no WatchableTransport.
 	DisableFastCrashDetection bool
+
+	// HostTimeout is the time after which a member is dead if its host gives no
+	// sign of life: it answers no ping, directly or through other members, and
+	// neither accepts nor refuses a connection. All members know that after
+	// about 1.2 times HostTimeout. The kernel of a process that only stalls
+	// still accepts connections, so that process keeps its whole suspicion.
+	//
+	// A frozen virtual machine and an outage of the network look like a lost
+	// host, so choose twice the longest that a member must survive. Each node
+	// sends and answers 10 more pings per HostTimeout, in a cluster of any
+	// size. The minimum is 100 ms. 0, the default, leaves lost hosts to probes.
+	//
+	// HostTimeout needs what DisableFastCrashDetection turns off, and has no
+	// effect with a custom Transport. Probes also remain for members that run
+	// hashicorp/memberlist, have no UDP or are behind a proxy, and if half of
+	// the hosts or more are lost at once, except in a cluster of two.
+	HostTimeout time.Duration
 }
 
 // CompressionAlgorithm is the name of a compression algorithm.

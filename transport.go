@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/memnet"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -319,14 +320,20 @@ type WatchableTransport interface {
 	AllowsWatches() bool
 }
 
-// watchMode returns how a node uses watch streams. overUDP is true if its
-// packets have a path of their own.
-func watchMode(conf *Config, transport Transport, overUDP bool) swim.WatchMode {
+// overUDP reports whether the packets of a transport have a path of their own.
+func overUDP(transport Transport) bool {
+	_, isNet := transport.(*NetTransport)
+	_, substitute := transport.(memnet.UDPSubstitute)
+	return isNet || substitute
+}
+
+// watchMode returns how a node uses watch streams.
+func watchMode(conf *Config, transport Transport) swim.WatchMode {
 	custom, declared := transport.(WatchableTransport)
 	switch {
 	case conf.DisableFastCrashDetection, declared && !custom.AllowsWatches():
 		return swim.NoWatches
-	case overUDP:
+	case overUDP(transport):
 		return swim.WatchToDeclare
 	case declared:
 		return swim.WatchToSuspect

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/sockets"
+	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/text"
 	"github.com/memberlist/memberlist/internal/zone"
 )
@@ -28,7 +29,7 @@ func Validate(c *Config) error {
 	if c == nil {
 		return errNoConfig
 	}
-	return errors.Join(c.checkRequired(), errors.Join(c.checkText()...), c.checkIdentity(), c.checkTimes(), c.checkProbing(), c.checkGossip(), c.checkSecurity())
+	return errors.Join(c.checkRequired(), errors.Join(c.checkText()...), c.checkIdentity(), c.checkTimes(), c.checkProbing(), c.checkHostTimeout(), c.checkGossip(), c.checkSecurity())
 }
 
 // Validate returns only the problems for which Create returns an error, and nil
@@ -62,6 +63,8 @@ func (c *Config) checkRequired() error {
 			p = append(p, err)
 		}
 	}
+	p.addIf(c.HostTimeout > 0 && c.HostTimeout < swim.MinHostTimeout,
+		"HostTimeout is %v, but the minimum is %v: a busy host may need that long to answer", c.HostTimeout, swim.MinHostTimeout)
 	if len(c.SecretKey) > 0 {
 		p.add("SecretKey", ValidateKey(c.SecretKey))
 	}
@@ -140,6 +143,29 @@ func (c *Config) checkProbing() error {
 	p.addIf(c.ProbeByStream && (c.DisableTcpPings || c.DisableTcpPingsForNode != nil),
 		"ProbeByStream is set, so DisableTcpPings and DisableTcpPingsForNode have no effect")
 	return p.err()
+}
+
+// checkHostTimeout returns an error if another setting leaves HostTimeout without
+// an effect. Create logs it.
+func (c *Config) checkHostTimeout() error {
+	var obstacle string
+	switch {
+	case c.HostTimeout <= 0:
+		return nil
+	case c.DisableFastCrashDetection:
+		obstacle = "DisableFastCrashDetection"
+	case c.DisableTcpPings:
+		obstacle = "DisableTcpPings"
+	case c.ProbeByStream:
+		obstacle = "ProbeByStream"
+	case c.ProbeInterval <= 0:
+		obstacle = "a ProbeInterval of 0"
+	case c.Transport != nil && !overUDP(c.Transport):
+		obstacle = "a custom Transport"
+	default:
+		return nil
+	}
+	return fmt.Errorf("HostTimeout has no effect with %s: it needs pings over both UDP and TCP, and watch streams", obstacle)
 }
 
 // checkGossip checks the settings of gossip, push/pulls and queues.
@@ -287,6 +313,7 @@ func (c *Config) times() []timeSetting {
 	return []timeSetting{
 		{"TCPTimeout", &c.TCPTimeout, true, 50 * ms, time.Hour},
 		{"SuspicionFloor", &c.SuspicionFloor, false, 50 * ms, day},
+		{"HostTimeout", &c.HostTimeout, false, 250 * ms, day},
 		{"PushPullInterval", &c.PushPullInterval, true, time.Second, 7 * day},
 		{"ProbeInterval", &c.ProbeInterval, true, 50 * ms, day},
 		{"ProbeTimeout", &c.ProbeTimeout, true, 5 * ms, time.Hour},
