@@ -146,6 +146,7 @@ func hangAt(files *disktest.FS, number int64) (hangs func() bool, release func()
 // with its context, SaveError must report the disk, and Close must leave the
 // cluster. When the operation ends, the folder must be free.
 func TestHangAtEachOperation(t *testing.T) {
+	t.Parallel()
 	for number, reached := int64(1), true; reached; number++ {
 		run(t, 1, func(t *testing.T, c *testCluster) {
 			files := disktest.New()

@@ -61,6 +61,7 @@ func (c *testCluster) killAll() {
 // expired, and deletions must win over the older data of a member that was
 // stopped earlier.
 func TestRestartFromDisk(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		c.put(maps[0], "tea", 250)
@@ -123,6 +124,7 @@ func TestUnopenedMap(t *testing.T) {
 // map, for longer than TombstoneTTL. The map must be the same afterwards. Then one
 // member opens it, and deletes a key: the key must not return from the others.
 func TestMapsThatNobodyOpens(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		c.put(maps[0], "tea", 250)
@@ -152,6 +154,7 @@ func TestMapsThatNobodyOpens(t *testing.T) {
 // TestStopOrder stops n0, which then runs alone for longer than TombstoneTTL while the
 // others are stopped. It has never received their latest change, so that must remain.
 func TestStopOrder(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		c.put(maps[0], "milk", 100)
@@ -176,6 +179,7 @@ func TestStopOrder(t *testing.T) {
 // TombstoneTTL. Another one opens the map meanwhile, and adds a key. It cannot have
 // deleted those that it does not know.
 func TestOnlyCopyOfMap(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
 		c.put(openMaps(c.nodes[2:])[0], "tea", 250)
 		time.Sleep(time.Minute)
@@ -233,6 +237,7 @@ func TestKilledWhileWriting(t *testing.T) {
 // changed or deleted since may return, even if the other members have forgotten
 // the deletions.
 func TestOldCopyOfFolder(t *testing.T) {
+	t.Parallel()
 	for name, age := range map[string]time.Duration{"shorter than TombstoneTTL": time.Minute, "longer than TombstoneTTL": 5 * time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			runWithDisk(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
@@ -344,6 +349,7 @@ func TestSampleFolders(t *testing.T) {
 // TestStoredChangesReachOthers checks that a node that stores its data also
 // sends it, and that restored data does not replace newer data.
 func TestStoredChangesReachOthers(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 2, Options{}, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Loss: 0.3})
 		maps := openMaps(c.nodes)

@@ -201,6 +201,7 @@ func TestWaitEnds(t *testing.T) {
 // map again. The others must remove the value of the previous process, but keep
 // the values of members that are alive.
 func TestMemberMapOfRestartedMember(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		var roles []*MemberMap[string]
 		for _, n := range c.nodes {
@@ -254,6 +255,7 @@ func (c *testCluster) startMany(count int, pause time.Duration, keys int) {
 // they ask are new as well. In some cases, the network loses packets, or the only
 // member that has the data is paused.
 func TestManyNewMembers(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		members int // that have the data
 		pause   time.Duration

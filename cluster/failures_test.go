@@ -157,6 +157,7 @@ func TestMergeClusters(t *testing.T) {
 // keep its value in a member map, and what it has written meanwhile. After its return,
 // it must receive each topic message once.
 func TestLongDisconnection(t *testing.T) {
+	t.Parallel()
 	runWith(t, 3, Options{TombstoneTTL: 2 * time.Minute}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		roles := OpenMemberMap[string](c.nodes[0], "role")
@@ -239,6 +240,7 @@ func TestRingOfSeeds(t *testing.T) {
 // TestPartitions changes data on both sides of a partition, and checks the
 // values on which the members agree afterwards.
 func TestPartitions(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		length    time.Duration // of the partition
 		tombstone time.Duration // how long deletions are remembered
@@ -348,6 +350,7 @@ func TestFullStore(t *testing.T) {
 // published. It must then get the latest ones, and the number of those that it
 // has missed.
 func TestSlowSubscriber(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		topics := make([]*Topic[int], 2)
 		for i, n := range c.nodes {
@@ -400,6 +403,7 @@ func TestTopicLimit(t *testing.T) {
 // The handler of the query "hang" in this test does not return. Callers must
 // get an error in time, and other queries and Close must not be affected.
 func TestHangingHandler(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		hang, echo := Query[int, int]{Name: "hang"}, Query[int, int]{Name: "echo"}
 		var runs atomic.Int32

@@ -25,6 +25,7 @@ func (t observedTransport) WriteToAddress(b []byte, a memberlist.Address) (time.
 // A change is sent a limited number of times. Each copy that shares a packet with
 // another one makes it about four times as likely that a member misses the change.
 func TestTransmissionsReachDifferentMembers(t *testing.T) {
+	t.Parallel()
 	run(t, 10, func(t *testing.T, c *testCluster) {
 		var mu sync.Mutex
 		const changes = 50

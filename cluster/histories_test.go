@@ -33,6 +33,7 @@ var (
 // and keep the bounds of histories_costs_test.go.
 // A seed selects the steps, but the members have random numbers of their own.
 func TestHistories(t *testing.T) {
+	t.Parallel()
 	count := *numHistories
 	if count == 0 {
 		count = longtest.Pick(24, 300)

@@ -55,6 +55,7 @@ func (c *testCluster) wantKeys(n *Node, want ...[]byte) {
 // One member is paused in the middle. RotateKey must stop, and later continue.
 // All members must receive all messages.
 func TestRotateKey(t *testing.T) {
+	t.Parallel()
 	members := longtest.Pick(8, 30)
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		var topics []*Topic[string]
@@ -213,6 +214,7 @@ func TestRotateKeyAfterRollingRestart(t *testing.T) {
 // TestRotateKeyWithoutMembersThatDoNotReturn ends n2 in ways after which nobody
 // expects it back. Neither a member that has seen that nor a new one waits for it.
 func TestRotateKeyWithoutMembersThatDoNotReturn(t *testing.T) {
+	t.Parallel()
 	removeAfter := func(d time.Duration) func(*testCluster) error {
 		return func(c *testCluster) error {
 			c.kill("n2")

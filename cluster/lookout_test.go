@@ -73,6 +73,7 @@ func TestIdleLookoutsRarelyResolveSeeds(t *testing.T) {
 // The seed restarts, and nobody notices that its streams end. Random probes
 // alone would leave it out for more than an interval in a third of the restarts.
 func TestLookoutsPingFirstMember(t *testing.T) {
+	t.Parallel()
 	const members = 8
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		f.unwatched = true

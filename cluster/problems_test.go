@@ -23,6 +23,7 @@ func wantProblem(t *testing.T, n *Node, code diagnose.Code, want bool) {
 }
 
 func TestFullStoreIsAProblemUntilThereIsRoom(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		size  int
 		ttl   time.Duration

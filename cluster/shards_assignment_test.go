@@ -75,6 +75,7 @@ func TestWithFewestMoves(t *testing.T) {
 // All workers use one database, which fails and returns. A healthy gateway does
 // not make their shards move.
 func TestOutageHistories(t *testing.T) {
+	t.Parallel()
 	forEachShardSeed(t, 2, 12, func(t *testing.T, seed uint64, r *rand.Rand) {
 		withSeededFleet(t, seed, 0, 64, func(t *testing.T, f *fleet) {
 			var down atomic.Bool

@@ -87,6 +87,7 @@ func (f *fleet) playPlanned(r *rand.Rand, largest int) {
 }
 
 func TestShardHistories(t *testing.T) {
+	t.Parallel()
 	for _, loss := range []float64{0, 0.05} {
 		var gaps []time.Duration
 		forEachShardSeed(t, 2, 15, func(t *testing.T, seed uint64, r *rand.Rand) {
@@ -108,6 +109,7 @@ func TestShardHistories(t *testing.T) {
 // Workers crash and restart. n0 is the seed and joins nobody, so the others must
 // find it before it starts shards, alone or with a new worker.
 func TestCrashHistories(t *testing.T) {
+	t.Parallel()
 	forEachShardSeed(t, 2, 15, func(t *testing.T, seed uint64, r *rand.Rand) {
 		withSeededFleet(t, seed, 3+r.IntN(4), 32, func(t *testing.T, f *fleet) {
 			for i := range 4 {
@@ -130,6 +132,7 @@ func TestCrashHistories(t *testing.T) {
 }
 
 func TestQuorumHistories(t *testing.T) {
+	t.Parallel()
 	forEachShardSeed(t, 1, 8, func(t *testing.T, seed uint64, r *rand.Rand) {
 		withSeededFleet(t, seed, 0, 32, func(t *testing.T, f *fleet) {
 			requests := &ledger{fleet: f}

@@ -149,6 +149,7 @@ func TestLostRequestIsAnswered(t *testing.T) {
 // The others find a restarted seed, and may call it before it has their
 // announcements.
 func TestDrainAwaitsUnannouncedCaller(t *testing.T) {
+	t.Parallel()
 	for range 5 { // the order of the announcements is random
 		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 			f.startAll(3, handleWhere(t, 0))

@@ -33,6 +33,7 @@ func (f *fleet) wantReadyFor(d time.Duration) {
 // With one shard, the new member has none assigned, but must stop the update,
 // too.
 func TestMemberWithMisspeltVotersIsNotReady(t *testing.T) {
+	t.Parallel()
 	for _, count := range []int{1, 32} {
 		withFleet(t, 4, count, func(t *testing.T, f *fleet) {
 			odd := f.start("odd", cluster.Options{}, f.misspeltVoters)
@@ -51,6 +52,7 @@ func TestMemberWithMisspeltVotersIsNotReady(t *testing.T) {
 
 // If each voter stops when the previous one is ready, a majority always counts.
 func TestUpdateOfVotersWaitsForThem(t *testing.T) {
+	t.Parallel()
 	for _, count := range []int{1, 32} {
 		withFleet(t, 3, count, func(t *testing.T, f *fleet) {
 			time.Sleep(time.Minute)
@@ -88,6 +90,7 @@ func TestMemberThatReachesNoOwnerIsNotReady(t *testing.T) {
 // Whatever stops shards on all members must not take them out of a load
 // balancer.
 func TestShardsLeaveMembersReady(t *testing.T) {
+	t.Parallel()
 	t.Run("cold start", func(t *testing.T) {
 		withFleet(t, 0, 32, func(t *testing.T, f *fleet) {
 			for i := range 3 { // as in a StatefulSet, which waits for each

@@ -72,6 +72,7 @@ func (f *fleet) startAll(n int, change func(*worker)) {
 }
 
 func TestStateFollowsShard(t *testing.T) {
+	t.Parallel()
 	for name, move := range map[string]func(*fleet, *worker, *positions){
 		"join":       func(f *fleet, _ *worker, p *positions) { f.start("new", cluster.Options{}, p.keep) },
 		"Drain":      func(f *fleet, w *worker, _ *positions) { f.drain(w); f.remove(w) },
@@ -179,6 +180,7 @@ func TestStateArrivesWithoutStreams(t *testing.T) {
 
 // The next owner has no room for the state.
 func TestStalledStateIsAProblem(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 2, func(t *testing.T, f *fleet) {
 		p := &positions{padding: 100_000}
 		n0 := f.start("n0", cluster.Options{LeaveTimeout: 3 * time.Second}, p.keep)

@@ -19,6 +19,7 @@ import (
 )
 
 func TestShardsFollowMembers(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 4, 64, func(t *testing.T, f *fleet) {
 		want := func(w *worker, runs bool) {
 			t.Helper()
@@ -105,6 +106,7 @@ func TestShardsMoveAfterKill(t *testing.T) {
 
 // The only seed restarts alone, and a new member joins it there.
 func TestSeedRestarts(t *testing.T) {
+	t.Parallel()
 	for _, killed := range []bool{false, true} {
 		for _, downtime := range []time.Duration{0, 3 * time.Second, 3 * time.Minute} {
 			withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
@@ -147,6 +149,7 @@ func TestNamesakeRunsNoShards(t *testing.T) {
 // Two members stay alive if no packet passes between them, so that must not stop
 // moves or leases.
 func TestShardsWithoutPackets(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 4, 32, func(t *testing.T, f *fleet) {
 		f.net.Link("n0", "n1").Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.999999})
 		time.Sleep(20 * time.Second)
@@ -161,6 +164,7 @@ func TestShardsWithoutPackets(t *testing.T) {
 // A new member or a restarted seed whose UDP port is blocked joins over a stream, but
 // does not learn who has shards. It must not conclude that nobody has.
 func TestMemberWithoutPacketsRunsNoShards(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"n3", "n0"} {
 		withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 			setLoss := func(loss float64) {
@@ -214,6 +218,7 @@ func TestNewMemberDoesNotWaitForPackets(t *testing.T) {
 }
 
 func TestShardsInPartition(t *testing.T) {
+	t.Parallel()
 	majority, minority := []string{"n0", "n1", "n3"}, []string{"n2", "n4"}
 	t.Run("without quorum", func(t *testing.T) {
 		withFleet(t, 5, 32, func(t *testing.T, f *fleet) {
@@ -393,6 +398,7 @@ func TestInvalidShards(t *testing.T) {
 
 // A node can open its maximum of shards, with the longest names, after Start.
 func TestManySingletons(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		for _, w := range f.all() {
 			for i := range 32 {

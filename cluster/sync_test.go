@@ -290,6 +290,7 @@ func TestBurstOfMessages(t *testing.T) {
 // One member publishes 1,000 messages per second while packets are lost. In the
 // long test, the first ones expire meanwhile.
 func TestRateOfMessages(t *testing.T) {
+	t.Parallel()
 	run(t, 6, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.02})
 		var subscribers []func() []Message[int]

@@ -16,6 +16,7 @@ import (
 
 // The subscriber is n1, and n0 and n2 have the topic open, too. n3 has not.
 func TestTopicGaps(t *testing.T) {
+	t.Parallel()
 	cut := func(d time.Duration, side ...string) func(*testCluster) {
 		return func(c *testCluster) {
 			c.net.Partition(side)
@@ -82,6 +83,7 @@ func TestTopicGaps(t *testing.T) {
 // A subscriber that is cut off gets no confirmations of its suspicions, so it
 // declares few members dead, and late. It also does not see who opens the topic.
 func TestGapOfSubscriberThatIsCutOff(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		timing    *memberlist.Config
 		cut       time.Duration

@@ -71,6 +71,7 @@ func (c *testCluster) medianTimeToAll(maps []*Map[string], size int) time.Durati
 // A change is gossiped at once: it waits neither for GossipInterval nor for a
 // comparison.
 func TestPutSpreadsInMilliseconds(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(30, asUsual)
 		c.net.SetAll(memberlisttest.Conditions{Latency: 250 * time.Microsecond})
@@ -83,6 +84,7 @@ func TestPutSpreadsInMilliseconds(t *testing.T) {
 
 // Members that do not have a map gossip its changes nevertheless.
 func TestMapOfFewMembers(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(20, asUsual)
 		median := c.medianTimeToAll(openTexts(c.nodes[:3]), 10)
@@ -199,6 +201,7 @@ func TestCloseAfterValueHasExpired(t *testing.T) {
 // Gossip misses a member now and then, and moves of shards would wait for it.
 // So a member also tells each other one about a change of its status or tags.
 func TestAllLearnOfStatusAtOnce(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(9, asUsual)
 		time.Sleep(10 * time.Second)
