@@ -4,6 +4,7 @@ package stream
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -14,6 +15,11 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
+// errReconnectRefused ends a push/pull that has not failed. A process that has
+// restarted refuses a reconnect, because it remembers nobody. Only the sender
+// finds out whether the two belong together, and logs it if they do not.
+var errReconnectRefused = errors.New("the reconnect is refused")
+
 // answerPushPull answers a push/pull of another node.
 func (c *conn) answerPushPull() error {
 	s := c.server
@@ -23,6 +29,9 @@ func (c *conn) answerPushPull() error {
 	}
 	theirs, err := c.mergePushPull()
 	s.PushPullSlots.Leave(c.progress) // the application may be slow
+	if errors.Is(err, errReconnectRefused) {
+		return nil
+	}
 	if err != nil || len(theirs.User) == 0 {
 		return err
 	}
@@ -64,6 +73,9 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
 	if err != nil {
 		c.sendError(err)
+		if errors.Is(err, swim.ErrOtherCluster) && theirs.Features&wire.FeatureReconnect != 0 {
+			err = errReconnectRefused
+		}
 		return nil, err
 	}
 	s.logRestart(theirs)

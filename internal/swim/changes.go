@@ -246,13 +246,13 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 	case d.From == m.self.Name && sus != nil && !d.Crashed:
 		missing = max(0, sus.need-sus.confirmations())
 	}
-	crashed, watcher := d.Crashed && to == Dead, m.watches.covers(x)
+	crashed := d.Crashed && to == Dead
 	x.incarnation = d.Incarnation
+	if crashed {
+		m.handleCrash(x)
+	}
 	m.change(x, to)
 	m.broadcast(x, bytes.Clone(d.Append(newBody())), nil)
-	if crashed {
-		m.handleCrash(x, watcher)
-	}
 	m.tellLost(x)
 	if was.present() {
 		m.emitFor(x, Event{Kind: Departed, From: m.nameOf(d.From), Confirmations: sus.confirmations(),
@@ -289,7 +289,6 @@ func (m *Machine) change(x *member, to State) {
 	if was == Alive && to != Left {
 		m.scheduleZoneRepeats(x)
 	}
-	m.neighborChanged(x)
 	switch to {
 	case Alive:
 		m.endNameDispute(x)
@@ -305,10 +304,12 @@ func (m *Machine) change(x *member, to State) {
 			missedAt = since
 		}
 		m.beginSearch(x, r, missedAt)
+		m.expectRestart(x, r)
 	case Left:
 		m.endNameDispute(x)
 		m.forget(m.records.find(x.Name))
 	}
+	m.neighborChanged(x) // last, because expectRestart asks whether x is watched
 }
 
 // markReturned records that a member is alive. It was a false alarm if the member

@@ -13,11 +13,6 @@ import "time"
 //
 // If a fact is missing, the ask goes on like a probe, and may begin a
 // suspicion.
-//
-// A process that restarts after a crash may join nobody, as a seed does. While
-// it was listed, probes found it, and the members merged with whatever cluster
-// it had begun. So for restartIntervals its watchers ping its address, and all
-// members trust it as if it were listed.
 const (
 	// A check has checkAttempts attempts, each with pingsPerAttempt direct
 	// pings and an indirect one. If 30 % of all packets are lost, a living
@@ -36,13 +31,6 @@ const (
 	// process by some tens of milliseconds.
 	attemptGapParts = 64
 	minAttemptGap   = 7 * time.Millisecond
-
-	// restartIntervals is about as long as hashicorp/memberlist lists a member
-	// after a crash, in probe intervals.
-	restartIntervals = 10
-	// restartPings is the number of pings that a watcher sends to the address
-	// in each of these intervals. Probes would reach it about once.
-	restartPings = 2
 )
 
 // crashCheck is the progress of the pings to a member whose watch stream has
@@ -72,11 +60,4 @@ func (c *crashCheck) noteWitness(rtt time.Duration) {
 	if !c.witnessed {
 		c.witnessed, c.minAge = true, multiply(rtt, checkRoundTrips, 1)
 	}
-}
-
-// restartSearch is the timer for the next ping to the address of a member that
-// has crashed.
-type restartSearch struct {
-	timer
-	name string
 }

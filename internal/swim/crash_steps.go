@@ -113,34 +113,12 @@ func (m *Machine) concludeCrash(a *ask) {
 	}
 }
 
-// handleCrash is called when a member is dead because it has crashed. watcher
-// is true if this node has watched it.
-func (m *Machine) handleCrash(x *member, watcher bool) {
+// handleCrash is called before a member is marked dead because it has crashed.
+func (m *Machine) handleCrash(x *member) {
 	if m.sweep.countSuspicion(m.clock.now, m.table.churnSize()) { // some may have crashed with both of their watchers
 		m.scheduleSweep()
 	}
 	r := m.record(x)
+	r.crashed = true
 	r.alarm = 0 // the false alarms were not about the next process
-	r.restartBy = m.clock.now.after(m.params.intervals(restartIntervals))
-	if watcher {
-		m.scheduleRestartSearch(&restartSearch{name: x.Name})
-	}
-}
-
-func (m *Machine) scheduleRestartSearch(s *restartSearch) {
-	m.timers.set(&s.timer, s, m.clock.now.after(m.params.unit()/restartPings))
-}
-
-// searchRestart pings the address of a member that has crashed. An answer leads
-// to a reconnect. That also happens if reconnects are disabled, because these
-// pings replace probes.
-func (m *Machine) searchRestart(s *restartSearch) {
-	r := m.records.find(s.name)
-	if !r.mayRestart(m.clock.now) || m.HasLeft() {
-		return
-	}
-	if r.mayPing(m.clock.now) && !m.table.hasAddress(r.Addr, m.table.find(r.Name)) {
-		m.asks.ping(m.asks.add(pingFailed, nil, r.Identity, 0), nil, m.params.ProbeTimeout)
-	}
-	m.scheduleRestartSearch(s)
 }

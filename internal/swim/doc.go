@@ -84,7 +84,7 @@
 //
 //   - Failures: verification, watch, crash, reply.
 //   - Broadcasts: dissemination, userbroadcasts.
-//   - Returns: reconnect, returntest, holddown, takeover.
+//   - Returns: restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: pushpull, antientropy, inquiry.
 //   - This node: leave, move.
 //

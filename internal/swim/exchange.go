@@ -29,6 +29,9 @@ var (
 	ErrOtherCluster = errors.New("this node belongs to another cluster")
 	// ErrNewNode ends a reconnect that may succeed later, see minAloneTime.
 	ErrNewNode = errors.New("the node has just started, and may be about to join another cluster")
+	// errNotListed ends an inquiry. The other node may have listed this one until
+	// a moment ago, and then reconnects.
+	errNotListed = errors.New("the other node does not list this one")
 )
 
 // Request describes a request in a push/pull.
@@ -76,6 +79,8 @@ func (m *Machine) Response(x *Exchange, theirs *wire.State) (again bool, err err
 	case x.Purpose == Inquiry && m.listedIn(theirs.Rows), x.Purpose == Reconnect && m.recognizes(theirs.Rows):
 		x.Request = Request{Join: x.Purpose.Joins()}
 		return true, nil
+	case x.Purpose == Inquiry:
+		return false, errNotListed
 	case len(theirs.Rows) == 1:
 		return false, ErrNewNode
 	}

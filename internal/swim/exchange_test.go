@@ -57,7 +57,7 @@ func TestLookBeforeMerging(t *testing.T) {
 		want    error // nil: a request with our table follows
 	}{
 		{Reconnect, "b", nil}, {Reconnect, "b c x", nil}, {Reconnect, "b x", ErrOtherCluster}, {Reconnect, "x", ErrNewNode},
-		{Inquiry, "x a", nil}, {Inquiry, "x a+", ErrOtherCluster}, {Inquiry, "x a'", ErrOtherCluster}, {Inquiry, "x b", ErrOtherCluster},
+		{Inquiry, "x a", nil}, {Inquiry, "x a+", errNotListed}, {Inquiry, "x a'", errNotListed}, {Inquiry, "x b", errNotListed},
 	} {
 		m := newTestMachine(t)
 		m.addMembers("b", "c")

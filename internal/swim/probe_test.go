@@ -375,6 +375,7 @@ func TestOnlyPresentMembersAreProbed(t *testing.T) {
 	m.addMembers("b", "c")
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "x"}) // b has failed
 	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "c", From: "c"}) // c has left
+	m.run(restartIntervals*time.Second, func(*Output) {})
 	m.run(5*time.Second, func(out *Output) {
 		if len(out.Packets) != 0 {
 			t.Errorf("sent %+v, want no packets", out.Packets)

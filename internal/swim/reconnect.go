@@ -15,8 +15,8 @@ import (
 // But most failed members never return, and pings to them fill logs: that of
 // the transport, or that of the node that gets the address. So only the side of
 // a partition that has lost at least half of the members keeps the full pace.
-// There is always such a side. All other pings become rarer as the failure
-// grows older, see search.pause.
+// There is always such a side. Members whose crash was seen are on neither side.
+// All other pings become rarer as the failure grows older, see search.pause.
 const (
 	// At the full pace, a node pings one failed member after another. The time
 	// between two such pings is a multiple of a base interval, which is
@@ -150,6 +150,19 @@ func (r *record) mayPing(now instant) bool {
 	return r.failed && r.test == nil && r.search.next <= now
 }
 
+// mayBeCutOff reports whether a member has failed, and its process may still run.
+func (r *record) mayBeCutOff() bool { return r.failed && !r.crashed }
+
+// countCutOff returns the number of members that may be cut off.
+func (rs *records) countCutOff() (n int) {
+	for _, r := range rs.list {
+		if r.mayBeCutOff() {
+			n++
+		}
+	}
+	return n
+}
+
 // searches iterates over the searches for all failed members.
 func (rs *records) searches(yield func(*search) bool) {
 	for _, r := range rs.list {
@@ -165,7 +178,7 @@ func (rs *records) searches(yield func(*search) bool) {
 func (rs *records) markSplit(now instant) {
 	isFirst := rs.countSplit() == 0
 	for _, r := range rs.list {
-		if r.failed && now < r.failedAt.after(splitTime) {
+		if r.mayBeCutOff() && now < r.failedAt.after(splitTime) {
 			r.search.split = true
 		}
 	}

@@ -24,6 +24,14 @@ func (m *testMachine) fail(names ...string) {
 	m.takeOutput()
 }
 
+// crash is fail for members whose watchers have seen their processes end.
+func (m *testMachine) crash(names ...string) {
+	for _, name := range names {
+		m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: name, From: "x", Crashed: true})
+	}
+	m.takeOutput()
+}
+
 // countMessages counts the packets and streams during d. All stream pings have
 // the given outcome.
 func (m *testMachine) countMessages(d time.Duration, outcome Outcome) (n int) {
@@ -51,6 +59,10 @@ func TestPaceOfReconnects(t *testing.T) {
 		{"half are cut off", func(m *testMachine) { m.fail("b", "c") }, NoAnswer, 2500, 2900},
 		{"a firewall rejects half", func(m *testMachine) { m.fail("b", "c") }, Refused, 2500, 2900},
 		{"this node is cut off", func(m *testMachine) { m.fail("b", "c", "d") }, NoAnswer, 6800, 7600},
+		{"half have crashed", func(m *testMachine) { m.crash("b", "c") }, NoAnswer, 0, 25},
+		{"all others have crashed", func(m *testMachine) { m.crash("b", "c", "d") }, Refused, 5, 60},
+		{"one has crashed, and one host is lost", func(m *testMachine) { m.crash("b"); m.fail("c") }, NoAnswer, 0, 25},
+		{"one is cut off, and the others crash", func(m *testMachine) { m.fail("b"); m.crash("c", "d") }, NoAnswer, 3400, 3800},
 		{"other nodes have the addresses of half", func(m *testMachine) { m.fail("b", "c") }, OtherNode, 0, 2},
 		{"half are cut off, and replaced", func(m *testMachine) {
 			m.fail("b", "c")

@@ -15,11 +15,16 @@ import (
 func (m *Machine) beginSearch(x *member, r *record, missedAt instant) {
 	m.records.setFailed(r, true, m.clock.now)
 	r.search.mayBeForged = !x.answered && x.proof == noProof
-	r.search.passive = x.sendsNoCoordinate()
-	if m.LostHalf() || x.proof == aliveForLong && m.lostHalfWithoutNewcomers(missedAt) {
+	r.search.passive = r.mayBeCutOff() && x.sendsNoCoordinate()
+	if m.halfMayBeCutOff() || x.proof == aliveForLong && m.lostHalfWithoutNewcomers(missedAt) {
 		m.records.markSplit(m.clock.now)
 	}
 	m.scheduleReconnects()
+}
+
+// halfMayBeCutOff is LostHalf without the members whose crash was seen.
+func (m *Machine) halfMayBeCutOff() bool {
+	return m.LostHalf() && m.records.countCutOff() >= m.table.present
 }
 
 // lostHalfWithoutNewcomers reports whether half of the members have failed since
@@ -33,7 +38,7 @@ func (n *node) lostHalfWithoutNewcomers(missedAt instant) bool {
 	}
 	failed, stayed := 0, 0
 	for _, r := range n.records.list {
-		if r.failed && isRecent(r.failedAt) {
+		if r.mayBeCutOff() && isRecent(r.failedAt) {
 			failed++
 		}
 	}
@@ -53,7 +58,7 @@ func (n *node) lostHalfWithoutNewcomers(missedAt instant) bool {
 func (m *Machine) endSearch(r *record) {
 	wasSplit := r.failed && r.search.split
 	m.records.setFailed(r, false, 0)
-	if wasSplit && !m.LostHalf() && m.records.countSplit() < m.records.half {
+	if wasSplit && !m.halfMayBeCutOff() && m.records.countSplit() < m.records.half {
 		for s := range m.records.searches {
 			s.split = false
 		}

@@ -39,9 +39,10 @@ type record struct {
 
 	failed   bool    // it was declared dead, and has neither returned nor left
 	failedAt instant // when it was declared dead
+	crashed  bool    // it has failed, and a member has seen its process end; so it is not behind a partition
 	search   search  // valid while failed is true
 
-	restartBy instant // until when a restart after its crash is expected, see crash.go
+	restartBy instant // until when a restart after its failure is expected, see restart.go
 
 	extraWait time.Duration // for its distance at the time of its failure, see node.extraWait
 
@@ -70,10 +71,6 @@ func (r *record) expires(reconcileTimeout time.Duration) instant {
 	}
 	return until
 }
-
-// mayRestart reports whether a member has crashed so recently that a process with
-// its name and address is trusted like a member. r may be nil.
-func (r *record) mayRestart(now instant) bool { return r != nil && r.failed && now < r.restartBy }
 
 // search is what this node knows about its pings to one failed member.
 type search struct {
@@ -183,7 +180,7 @@ func (rs *records) setFailed(x *record, failed bool, now instant) {
 	case stored && !failed && x.failed:
 		rs.failed--
 	}
-	x.failed = failed
+	x.failed, x.crashed = failed, failed && x.crashed
 	if failed {
 		x.failedAt, x.search = now, search{began: now}
 	}

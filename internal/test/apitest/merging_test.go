@@ -166,8 +166,8 @@ func (w *world) check(limit time.Duration) {
 }
 
 // Members of cluster a end, and their addresses go to new members of cluster b,
-// with other names, or with the old ones after cluster a has dropped them. The
-// clusters must not merge.
+// with other names, or with the old ones after cluster a has stopped trusting
+// them. The clusters must not merge.
 func TestRandomClustersStaySeparate(t *testing.T) {
 	histories(t, func(t *testing.T, w *world) {
 		for i := range 3 + w.IntN(4) { // a pair that loses a member follows its seed
@@ -187,6 +187,7 @@ func TestRandomClustersStaySeparate(t *testing.T) {
 			name = "b9"
 		} else {
 			w.check(time.Minute)
+			time.Sleep(trustTime)
 		}
 		w.start("b", name, victim.host)
 		if len(w.members("b")) == 1 {
