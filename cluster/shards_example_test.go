@@ -30,7 +30,7 @@ func newWorker(network *memberlisttest.Network, name string, tags map[string]str
 }
 
 // A job that runs on one member continues at its position when that member
-// stops.
+// stops or crashes.
 func ExampleShards_Run() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
@@ -43,14 +43,11 @@ func ExampleShards_Run() {
 		go importer.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
 			position, _ := positions.Get("orders")
 			started <- fmt.Sprint(name, " starts at ", position)
-			position += 100 // work until ctx ends
-			<-ctx.Done()
-			if errors.Is(context.Cause(ctx), cluster.ErrShardLost) {
-				return // another member may have stored a later position
-			}
-			if err := positions.Put("orders", position); err != nil {
+			// After each step of the work. With Sync, it also survives a crash.
+			if err := errors.Join(positions.Put("orders", position+100), node.Sync(ctx)); err != nil {
 				log.Print(err)
 			}
+			<-ctx.Done()
 		})
 		return node
 	}
@@ -75,20 +72,30 @@ func ExampleShardQuery() {
 	worker, gateway := newWorker(network, "a", nil), newWorker(network, "gateway", nil)
 	defer worker.Close()
 	defer gateway.Close()
+	counts := cluster.OpenMap[int](worker, "counts")
+	cluster.OpenMap[int](gateway, "counts") // so it has a copy
 	start(worker, gateway)
-	nextID := cluster.ShardQuery[struct{}, int64]{Name: "next-id"}
+	add := cluster.ShardQuery[int, int]{Name: "add"}
 
-	go cluster.OpenShards(worker, "ids", 16).Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
-		var last atomic.Int64 // the state of the shard; load it here
-		err := nextID.Handle(shard, func(context.Context, string, struct{}) (int64, error) { return last.Add(1), nil })
+	go cluster.OpenShards(worker, "counters", 16).Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
+		err := add.Handle(shard, func(ctx context.Context, key string, n int) (total int, err error) {
+			err = counts.Update(key, func(old int, _ bool) (int, error) {
+				total = old + n
+				return total, nil
+			})
+			if err != nil {
+				return 0, err
+			}
+			return total, worker.Sync(ctx) // the next owner sees it even after a crash
+		})
 		if err != nil {
 			log.Fatal(err)
 		}
-		<-ctx.Done() // the handlers have returned; store the state here
+		<-ctx.Done()
 	})
 
-	ids := cluster.OpenShards(gateway, "ids", 16)
-	fmt.Println(nextID.Call(context.Background(), ids, "customer-17", struct{}{}))
+	counters := cluster.OpenShards(gateway, "counters", 16)
+	fmt.Println(add.Call(context.Background(), counters, "customer-17", 1))
 	// Output: 1 <nil>
 }
 
@@ -123,6 +130,36 @@ func ExampleShards_Do() {
 	handler(response, httptest.NewRequest("GET", "/?cart=17", nil))
 	fmt.Println(response.Code, response.Body)
 	// Output: 200 42
+}
+
+// A long poll returns as soon as its shard wants to move.
+func ExampleShard_Ending() {
+	network := memberlisttest.NewNetwork(nil)
+	defer network.Close()
+	node := newWorker(network, "a", nil)
+	defer node.Close()
+	rooms := cluster.OpenShards(node, "rooms", 16)
+	start(node)
+	go rooms.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
+		shard.Ready()
+		<-ctx.Done()
+	})
+
+	events := make(chan string)
+	err := rooms.Do(context.Background(), "lobby", func(ctx context.Context, shard cluster.Shard) {
+		go node.Drain(context.Background()) // an update begins
+		select {
+		case event := <-events:
+			fmt.Println(event)
+		case <-shard.Ending():
+			fmt.Println("ask again")
+		case <-ctx.Done():
+		}
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: ask again
 }
 
 func ExampleNode_Owners() {
