@@ -164,11 +164,13 @@ func TestSystemDecides(t *testing.T) {
 	config := serveDNS(t, zone(map[string][]string{
 		"seed.dev.": {"seed.dev. 1 IN A 10.0.0.7", "seed.dev. 1 IN A 10.0.0.8", "seed.dev. 1 IN AAAA fd00::7"},
 	}))
-	for system, want := range map[string]string{
-		"10.0.0.8":    "10.0.0.8:7946 10.0.0.7:7946 [fd00::7]:7946",
-		"203.0.113.9": "203.0.113.9:7946",
+	for system, want := range map[string][]string{
+		"10.0.0.8":    {"10.0.0.8:7946", "10.0.0.7:7946", "[fd00::7]:7946"},
+		"203.0.113.9": {"203.0.113.9:7946"},
 	} {
-		if got := resolveToText(t, testResolver(config, system), "seed.dev"); got != want {
+		got := strings.Fields(resolveToText(t, testResolver(config, system), "seed.dev"))
+		slices.Sort(got[1:]) // package net orders these by the routes of the host (RFC 6724)
+		if !slices.Equal(got, want) {
 			t.Errorf("the system returns %s: got %s, want %s", system, got, want)
 		}
 	}
