@@ -121,6 +121,7 @@ func TestAttemptTimesOutBesideBusyOnes(t *testing.T) {
 		g.must(m.Put(g.time(0), other, "k", fmt.Sprint(round), 0))
 		ticket := m.Confirm(g.time(0))
 		for range 10 {
+			g.put(0, "busy", fmt.Sprint(g.now))
 			busy := m.Deliver(g.time(0), "m2")
 			g.run(100 * time.Millisecond)
 			m.Release(busy)
