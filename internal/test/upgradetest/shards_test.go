@@ -21,35 +21,63 @@ func TestShardsUpgradeAndBack(t *testing.T) {
 	t.Parallel()
 	old, current := build(t, checkOut(t, "cccbd06"), "./programs/worker"), build(t, ".", "./testdata/worker")
 	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
-	for _, name := range []string{"a", "b", "c", "gateway"} {
-		c.start(old, name)
-	}
-	oldOwners := c.awaitShards()
-	replace := func(program string, names ...string) (owners map[string]string) {
-		for _, name := range names {
-			c.stop(name)
-			c.start(program, name)
-			owners = c.awaitShards()
-		}
-		return owners
-	}
+	oldOwners := c.startWorkers(old)
 	wantOldOwners := func(when string, owners map[string]string) {
 		if !maps.Equal(owners, oldOwners) {
 			t.Errorf("the owners %s: %s", when, difference(owners, oldOwners))
 		}
 	}
 
-	wantOldOwners("while the gateway is old", replace(current, "a", "b", "c"))
+	wantOldOwners("while the gateway is old", c.replaceWorkers(current, "a", "b", "c"))
 	loads := make(map[string]int)
-	for _, owner := range replace(current, "gateway") {
+	for _, owner := range c.replaceWorkers(current, "gateway") {
 		loads[owner]++
 	}
 	if loads["a"] != loads["b"] || loads["a"] != loads["c"] {
 		t.Errorf("the loads after the upgrade: %v", loads)
 	}
-	replace(current, "c") // without the reports of the gateway
-	wantOldOwners("with one old worker", replace(old, "a"))
-	wantOldOwners("after the way back", replace(old, "gateway", "b", "c"))
+	c.replaceWorkers(current, "c") // without the reports of the gateway
+	wantOldOwners("with one old worker", c.replaceWorkers(old, "a"))
+	wantOldOwners("after the way back", c.replaceWorkers(old, "gateway", "b", "c"))
+}
+
+// TestCountersUpgradeAndBack does the same with 0.3.0, while all members send
+// requests to shards with state. A member also exits if a request fails, or a
+// count is wrong. The owners are the same in each mix of the versions.
+func TestCountersUpgradeAndBack(t *testing.T) {
+	longtest.Require(t)
+	longtest.RequireProgram(t, "git")
+	t.Parallel()
+	old := build(t, checkOut(t, "2410b8ef"), "./programs/worker", "counter")
+	current := build(t, ".", "./testdata/worker", "counter")
+	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
+	want := c.startWorkers(old)
+	for _, program := range []string{current, old} {
+		for _, name := range []string{"a", "gateway", "b", "c"} {
+			if owners := c.replaceWorkers(program, name); !maps.Equal(owners, want) {
+				t.Errorf("the owners after %s was replaced: %s", name, difference(owners, want))
+			}
+		}
+	}
+}
+
+// startWorkers starts three workers and a gateway, and returns the owners.
+func (c *cluster) startWorkers(program string) (owners map[string]string) {
+	for _, name := range []string{"a", "b", "c", "gateway"} {
+		c.start(program, name)
+	}
+	return c.awaitShards()
+}
+
+// replaceWorkers restarts members with a program, one by one, and returns the
+// owners after that.
+func (c *cluster) replaceWorkers(program string, names ...string) (owners map[string]string) {
+	for _, name := range names {
+		c.stop(name)
+		c.start(program, name)
+		owners = c.awaitShards()
+	}
+	return owners
 }
 
 // awaitShards waits until all members name the same owners, each worker is

@@ -20,7 +20,7 @@ import (
 )
 
 // releases are the versions from which clusters can be upgraded.
-var releases = []struct{ version, commit string }{{"0.1.0", "499da43"}, {"0.2.0", "cccbd06"}}
+var releases = []struct{ version, commit string }{{"0.1.0", "499da43"}, {"0.2.0", "cccbd06"}, {"0.3.0", "2410b8ef"}}
 
 const (
 	// patience only ends a test that fails.
@@ -30,9 +30,10 @@ const (
 )
 
 // TestUpgradeAndBack replaces the members of a cluster one by one by the current
-// version, and then by a released one, while the others write. After each
-// step, all must have each change, and messages, queries and owners must work. Finally
-// each version reads the folders that the other one has written.
+// version, and then by a released one, while the others write and call.
+// No call between members that stay may fail. After each step, all must have
+// each change, and messages, queries and owners must work. Finally each version
+// reads the folders that the other one has written.
 func TestUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
@@ -51,7 +52,7 @@ func upgradeAndBack(t *testing.T, old, current string) {
 	for _, name := range names {
 		c.start(old, name)
 	}
-	c.await(c.members["a"], map[string]string{"b": "ready", "c": "ready"}, "call ready")
+	c.awaitCalls("ready")
 	c.awaitOwners()
 	for _, program := range []string{current, old} {
 		for _, name := range names {
@@ -94,9 +95,9 @@ func checkOut(t *testing.T, commit string) string {
 }
 
 // build builds a program, and returns its path.
-func build(t *testing.T, dir, pkg string) string {
+func build(t *testing.T, dir, pkg string, tags ...string) string {
 	program := filepath.Join(t.TempDir(), "member.exe")
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", program, pkg)
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags="+strings.Join(tags, ","), "-o", program, pkg)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -179,7 +180,8 @@ func (c *cluster) stop(name string) {
 	check(c.t, m.cmd.Wait())
 }
 
-// replace restarts a member with a program, while all running members write.
+// replace restarts a member with a program, while all running members write and
+// call.
 func (c *cluster) replace(program, name string) {
 	done := make(chan struct{})
 	var writer sync.WaitGroup
@@ -192,6 +194,7 @@ func (c *cluster) replace(program, name string) {
 				return
 			case <-time.After(20 * time.Millisecond):
 				c.write()
+				c.call(name)
 			}
 		}
 	})
@@ -227,16 +230,47 @@ func (c *cluster) write() {
 	}
 }
 
+// call makes each running member call the others, with short and long values at
+// once. Only calls from and to the member that is being replaced may fail.
+func (c *cluster) call(replaced string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for from, m := range c.members {
+		for _, to := range names {
+			switch {
+			case to == from:
+			case to == replaced || from == replaced:
+				m.do("try", to)
+			default:
+				for size, failure := range m.do("query", to) {
+					c.t.Errorf("%s calls %s with %s bytes: %s", from, to, size, failure)
+				}
+			}
+		}
+	}
+}
+
+// awaitCalls waits until each member gets a text back from all others.
+func (c *cluster) awaitCalls(text string) {
+	for name, m := range c.members {
+		others := make(map[string]string)
+		for other := range c.members {
+			others[other] = text
+		}
+		delete(others, name)
+		c.await(m, others, "call", text)
+	}
+}
+
 // verify waits until all members have the same data, and can reach each other.
 func (c *cluster) verify() {
 	round, all := fmt.Sprint("round-", c.rounds), make(map[string]string)
 	for name := range c.members {
 		all[name] = round
 	}
-	for name, m := range c.members {
-		others := maps.Clone(all)
-		delete(others, name)
-		c.await(m, others, "call", round)
+	c.awaitCalls(round)
+	c.call("")
+	for _, m := range c.members {
 		c.await(m, c.want, "values")
 	}
 	for _, m := range c.members {

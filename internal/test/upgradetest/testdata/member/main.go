@@ -4,12 +4,14 @@
 //	member name folder [seed...]
 //
 // It writes its address, and then answers each line of its input with a JSON
-// object. At the end of the input, it closes its node.
+// object. At the end of the input, it closes its node. It fails if a handler
+// runs twice, or if a response is wrong.
 package main
 
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -24,7 +26,13 @@ import (
 	"github.com/memberlist/memberlist/discover"
 )
 
-var echo = cluster.Query[string, string]{Name: "echo"}
+var (
+	echo = cluster.Query[string, string]{Name: "echo"}
+	// once is an echo whose requests begin with a random text of idLength bytes.
+	once = cluster.Query[string, string]{Name: "once"}
+)
+
+const idLength = 26 // that of rand.Text
 
 type member struct {
 	node   *cluster.Node
@@ -50,6 +58,13 @@ func main() {
 		topic: cluster.OpenTopic[string](node, "topic"), heard: make(map[string]string),
 	}
 	check(echo.Handle(node, func(_ context.Context, _, text string) (string, error) { return text, nil }))
+	var handled sync.Map
+	check(once.Handle(node, func(_ context.Context, from, text string) (string, error) {
+		if _, twice := handled.LoadOrStore(strings.Clone(text[:idLength]), true); twice {
+			log.Fatalf("%s handles a request of %s twice", conf.Name, from)
+		}
+		return text, nil
+	}))
 	messages := m.topic.Subscribe(context.Background())
 	go func() {
 		for msg := range messages {
@@ -99,6 +114,11 @@ func (m *member) do(words []string) (map[string]string, error) {
 			answers[r.From] = r.Value
 		}
 		return answers, nil
+	case "query":
+		return m.query(words[1]), nil
+	case "try":
+		go m.query(words[1])
+		return nil, nil
 	case "owners":
 		owners := make(map[string]string)
 		for _, key := range words[1:] {
@@ -107,6 +127,29 @@ func (m *member) do(words []string) (map[string]string, error) {
 		return owners, nil
 	}
 	return nil, fmt.Errorf("unknown command %q", words[0])
+}
+
+// query calls a member several times at once. It returns the errors by the size
+// of the request.
+func (m *member) query(to string) map[string]string {
+	var mu sync.Mutex
+	var calls sync.WaitGroup
+	failures := make(map[string]string)
+	for _, size := range []int{100, 2000, 2001, 50_000} {
+		calls.Go(func() {
+			request := rand.Text()[:idLength] + strings.Repeat("x", size-idLength)
+			response, err := once.Call(context.Background(), m.node, to, request)
+			if err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				failures[fmt.Sprint(size)] = err.Error()
+			} else if response != request {
+				log.Fatalf("%s answers %.30q with %.30q", to, request, response)
+			}
+		})
+	}
+	calls.Wait()
+	return failures
 }
 
 func check(err error) {
