@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/engine"
@@ -85,6 +86,9 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 	for i := range events {
 		if e := &events[i]; e.Member.Local && changesMembers(*e) {
 			m.reach.Restart()
+		}
+		if e := &events[i]; e.Kind == swim.ProbeDone {
+			m.probes.note(e, time.Since(m.started))
 		}
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:

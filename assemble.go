@@ -86,7 +86,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 		Config: conf, Engine: m.engine, Streams: m.streams, Bulk: m.bulk, Resolver: m.resolver, Metrics: m.metrics, Log: log,
 	})
 	if d, ok := conf.Delegate.(clusterDelegate); ok {
-		m.packets.Shared = d.Attach(m.metrics, m.packets.NotifyBroadcasts, m.sendReliable, m.packets.MaxUserMessage())
+		m.packets.Shared = d.Attach(core{m}, m.metrics, m.packets.NotifyBroadcasts)
 	}
 	return m
 }

@@ -167,11 +167,6 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 // Errors: ErrShutdown, ErrMessageTooLarge, ErrNameRequired, *RemoteError, those
 // of the transport, and the error of ctx.
 func (m *Memberlist) SendReliableContext(ctx context.Context, to *Node, msg []byte) error {
-	return m.sendReliable(ctx, to, msg, wire.WithSnappy)
-}
-
-// sendReliable implements SendReliableContext. See stream.Server.Send for how.
-func (m *Memberlist) sendReliable(ctx context.Context, to *Node, msg []byte, how wire.Compression) error {
 	if to == nil {
 		return errNoNode
 	}
@@ -182,7 +177,7 @@ func (m *Memberlist) sendReliable(ctx context.Context, to *Node, msg []byte, how
 	if len(msg) > maxUserMessage {
 		return fmt.Errorf("send %d bytes to %.200s: %w: the maximum is %d", len(msg), to.Name, ErrMessageTooLarge, maxUserMessage)
 	}
-	err := m.streams.Send(ctx, peer, msg, how)
+	err := m.streams.Send(ctx, peer, msg, wire.WithSnappy)
 	if err == nil {
 		return nil
 	}

@@ -115,7 +115,7 @@ func (m *Memberlist) withStatus(member, text string) string {
 // row in the member table, and a function that pings it.
 func (m *Memberlist) subject(name string) diagnose.Subject {
 	s := diagnose.Subject{Name: name, Surroundings: m.notifier.history.Surroundings(m.condition())}
-	s.Ping = func(addr netip.AddrPort) { m.streamPingNow(swim.Peer{Name: name, Addr: addr}) }
+	s.Ping = func(addr netip.AddrPort) { m.streamPingNow(context.Background(), swim.Peer{Name: name, Addr: addr}) }
 	m.engine.View(func(c *swim.Machine) {
 		row, ok := c.Lookup(name)
 		if !ok {
@@ -133,14 +133,17 @@ func (m *Memberlist) subject(name string) diagnose.Subject {
 
 // streamPingNow sends a stream ping, unless stream pings to the node are
 // disabled. Its result is recorded in the history.
-func (m *Memberlist) streamPingNow(to swim.Peer) {
+func (m *Memberlist) streamPingNow(ctx context.Context, to swim.Peer) {
 	disabledFor := m.conf.DisableTcpPingsForNode
 	if !m.conf.ProbeByStream && (m.conf.DisableTcpPings || disabledFor != nil && disabledFor(to.Name)) {
 		return
 	}
 	for range 2 { // if a packet is lost, TCP repeats it only after a second
-		ctx, cancel := context.WithTimeout(context.Background(), m.conf.ProbeTimeout)
-		_ = m.streams.Ping(ctx, swim.StreamPing{Peer: to})
+		if ctx.Err() != nil {
+			return
+		}
+		limited, cancel := context.WithTimeout(ctx, m.conf.ProbeTimeout)
+		_ = m.streams.Ping(limited, swim.StreamPing{Peer: to})
 		cancel()
 		if m.notifier.history.LatestStreamPing(to.Name) != diagnose.Unanswered {
 			return

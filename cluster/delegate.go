@@ -2,14 +2,13 @@ package cluster
 
 import (
 	"bytes"
-	"context"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/telemetry"
-	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // delegate receives the messages of this package and passes everything else to
@@ -24,23 +23,19 @@ var prefix = []byte(replica.Prefix)
 
 // host is what the Memberlist offers to this package besides its API.
 type host struct {
-	metrics   *telemetry.Recorder
-	wake      func() // makes the Memberlist take the broadcasts soon
-	send      sendFunc
-	maxPacket int       // length of the longest message that fits into a packet
-	since     time.Time // when it began to receive
+	core    link.Core
+	metrics *telemetry.Recorder
+	wake    func()    // makes the Memberlist take the broadcasts soon
+	since   time.Time // when it began to receive
 }
 
-// sendFunc sends a message over a stream, like Memberlist.SendReliableContext.
-type sendFunc = func(context.Context, *memberlist.Node, []byte, wire.Compression) error
-
 // Attach is called by package memberlist before it starts.
-func (d *delegate) Attach(metrics *telemetry.Recorder, wake func(), send sendFunc, maxPacket int) gossip.Supplier {
-	d.node.host.Store(&host{metrics, wake, send, maxPacket, time.Now()})
+func (d *delegate) Attach(core link.Core, metrics *telemetry.Recorder, wake func()) gossip.Supplier {
+	d.node.host.Store(&host{core, metrics, wake, time.Now()})
 	d.node.mu.Lock()
 	defer d.node.mu.Unlock()
 	if conf := &d.node.conf; conf.GossipInterval > 0 && conf.GossipNodes > 0 { // otherwise all changes take the tree
-		d.node.store.MaxBroadcast = maxPacket * 2 / 3 // leaves room for other messages in the packet
+		d.node.store.MaxBroadcast = core.MaxPacket() * 2 / 3 // leaves room for other messages in the packet
 	}
 	return broadcasts{d.node}
 }
@@ -56,7 +51,9 @@ func (d *delegate) NodeMeta(limit int) []byte {
 // NotifyMsg implements memberlist.Delegate.
 func (d *delegate) NotifyMsg(msg []byte) {
 	if body, ours := bytes.CutPrefix(msg, prefix); ours {
-		d.node.receive(body)
+		if err := link.Unpack(body, d.node.receive); err != nil {
+			d.node.drop("shared data", err.Error())
+		}
 	} else if d.app != nil {
 		d.app.NotifyMsg(msg)
 	}

@@ -5,15 +5,12 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/task"
 )
 
@@ -80,27 +77,13 @@ func (n *Node) findEnded(ctx context.Context) {
 	n.mu.RLock()
 	names := n.store.Unreachable()
 	n.mu.RUnlock()
-	list := n.Memberlist()
-	if list == nil || len(names) == 0 {
-		return
-	}
-	asked := make(chan struct{})
-	go func() {
-		defer close(asked)
-		task.ForEach(names, maxCalls, func(_ int, name string) { list.Explain(name) }) // it records the cause
-	}()
-	select {
-	case <-asked:
-	case <-ctx.Done():
-	}
-	rows := list.MemberTable()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, row := range rows {
-		if row.Node.State == memberlist.StateDead && row.CauseCode == string(diagnose.ProcessEnded) {
-			n.store.Ended(row.Node.Name)
+	task.ForEach(names, maxCalls, func(_ int, name string) {
+		if n.link.HasEnded(ctx, name) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.store.Ended(name)
 		}
-	}
+	})
 }
 
 // haveAllEnded reports whether the processes of some members have ended,
@@ -111,8 +94,8 @@ func (n *Node) haveAllEnded(names []string) bool {
 	defer cancel()
 	var mayRun atomic.Bool
 	task.ForEach(names, maxCalls, func(_ int, name string) {
-		err := queryNetwork{n}.Stream(ctx, name, replica.EmptyMessage())
-		if !errors.Is(err, rpc.ErrGone) {
+		hasEnded := n.link.HasEnded(ctx, name)
+		if _, isMember := n.link.Member(name); isMember && !hasEnded {
 			mayRun.Store(true)
 		}
 	})

@@ -24,6 +24,10 @@ var (
 	ErrInvalidName = errors.New("cluster: invalid name")
 	// ErrNoResponse is returned when a member has not responded in time.
 	ErrNoResponse = errors.New("cluster: no response")
+	// ErrOverloaded is returned when the called member has more requests than its
+	// handler takes. The handler has not run, so the call can be repeated later, or
+	// with another member. errors.Is also reports it as ErrNoResponse.
+	ErrOverloaded error = overloadedError{}
 	// ErrUndecodable is returned by Update if the current value cannot be decoded.
 	ErrUndecodable = errors.New("cluster: the value cannot be decoded")
 	// ErrMemberGone is returned when the called member is not in the cluster,
@@ -48,3 +52,13 @@ func (topicLimitError) Error() string {
 // Is reports that the error is also an ErrFull, which Publish has returned in
 // earlier versions.
 func (topicLimitError) Is(target error) bool { return target == ErrFull }
+
+// overloadedError is the type of ErrOverloaded.
+type overloadedError struct{}
+
+// Error implements error.
+func (overloadedError) Error() string { return "cluster: the member is overloaded" }
+
+// Is reports that the error is also an ErrNoResponse, which a call has returned
+// in earlier versions.
+func (overloadedError) Is(target error) bool { return target == ErrNoResponse }

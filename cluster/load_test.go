@@ -42,13 +42,13 @@ func TestIdleTraffic(t *testing.T) {
 		time.Sleep(time.Minute) // until the changes have reached all members
 		before := make([]int64, len(c.nodes))
 		for i, n := range c.nodes {
-			before[i] = n.sentBytes.Load()
+			before[i] = n.link.Sent()
 		}
 		const seconds = 600
 		time.Sleep(seconds * time.Second)
 		total := int64(0)
 		for i, n := range c.nodes {
-			total += n.sentBytes.Load() - before[i]
+			total += n.link.Sent() - before[i]
 		}
 		perSecond := float64(total) / float64(len(c.nodes)) / seconds
 		t.Logf("%.1f bytes per member and second", perSecond)

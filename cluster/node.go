@@ -19,6 +19,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/task"
@@ -36,8 +37,7 @@ type Node struct {
 	host     atomic.Pointer[host]
 	list     atomic.Pointer[memberlist.Memberlist]
 	rpc      *rpc.Endpoint
-	outbox   outbox
-	acks     ackWatch // guarded by mu
+	link     *link.Link
 	serving  serving
 
 	started    context.Context // done when Start has returned nil
@@ -59,7 +59,6 @@ type Node struct {
 	disk    disk
 
 	numMembers atomic.Int64
-	sentBytes  atomic.Int64 // size of the messages to single members, without broadcasts
 
 	namesake atomic.Pointer[memberlist.Node] // a process with the name of this node that was seen last, or nil
 
@@ -120,14 +119,15 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.closing, n.close = context.WithCancel(context.Background())
 	n.stopping, n.stop = context.WithCancel(context.Background())
 	n.disk.init(n)
-	n.outbox.init(n)
+	n.link = newLink(n)
 	n.store = replica.NewMember(replica.Options{
 		Self: conf.Name, Zone: opts.Zone, MaxBytes: opts.MaxBytes, TombstoneTTL: opts.TombstoneTTL,
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
-		RetransmitMult: conf.RetransmitMult, OutboxSize: n.outbox.size.Load, PacketsFail: n.packetsFail,
-		ProbeFailed: func() bool { return n.host.Load().metrics.ProbeFailed() },
+		RetransmitMult: conf.RetransmitMult, OutboxSize: n.link.Backlog,
+		PacketsFail: func() bool { return n.link.Contact().PacketsFail },
+		ProbeFailed: func() bool { return n.link.Contact().ProbeFailed },
 	})
 	n.rpc = newEndpoint(n)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
@@ -215,6 +215,7 @@ func (n *Node) create(ctx context.Context) (*memberlist.Memberlist, error) {
 		return nil, err
 	}
 	n.list.Store(list)
+	n.link.Start(n.host.Load().core)
 	return list, nil
 }
 

@@ -31,6 +31,10 @@ type profile struct {
 //   - 2 (0.4.0): the requests that handlers of shards make.
 const profileVersion = 2
 
+// linkVersion is the profileVersion from which a member knows bundles of
+// messages, and requests with a slot.
+const linkVersion = 2
+
 // encode returns the form in which a profile is sent.
 func (p *profile) encode() string {
 	b, _ := json.Marshal(p) // cannot fail for these types

@@ -1,19 +1,17 @@
 package cluster
 
-// This file connects the calls of package rpc to the members, the network and
-// the errors of this package.
+// This file connects the calls of package rpc to the members and the errors
+// of this package.
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
-	"github.com/memberlist/memberlist/internal/stream"
 )
 
 // callTimeout applies to calls whose context has no deadline. It is longer than
@@ -25,70 +23,10 @@ const callTimeout = 10 * time.Second
 func newEndpoint(n *Node) *rpc.Endpoint {
 	return rpc.New(rpc.Options{
 		Self: n.conf.Name, Process: n.store.Process, Closing: n.closing, Log: n.log,
-		Network: queryNetwork{n}, TakesPacket: n.takesPacket,
+		Link:    n.link,
 		Uptime:  func() time.Duration { return time.Since(n.host.Load().since) },
 		Dropped: n.reportDroppedQuery,
 	})
-}
-
-// queryNetwork implements rpc.Network.
-type queryNetwork struct{ node *Node }
-
-// IsMember implements rpc.Network.
-func (q queryNetwork) IsMember(name string) bool { return q.node.memberNode(name) != nil }
-
-// Send implements rpc.Network.
-func (q queryNetwork) Send(to string, msg []byte) { q.node.send(to, msg) }
-
-// Stream implements rpc.Network.
-func (q queryNetwork) Stream(ctx context.Context, to string, msg []byte) error {
-	member := q.node.memberNode(to)
-	if member == nil {
-		return rpc.ErrGone
-	}
-	begun := time.Now()
-	err := q.node.sendOverStream(ctx, member, msg)
-	if stream.IsConnectionRefused(err) && !q.answersPings(ctx, member, time.Since(begun)) {
-		return rpc.ErrGone
-	}
-	return err
-}
-
-const (
-	// checkPings is the number of pings that a member must miss to count as
-	// gone. If 30 % of all packets are lost, one that runs misses them once in
-	// 3,000 times.
-	checkPings = 12
-	// checkPingGap is the least time between two of them. Together with the
-	// packets before the stream, a call to an ended process takes a second.
-	checkPingGap = 20 * time.Millisecond
-)
-
-// answersPings reports whether a member answers packets although its host
-// refuses connections, as a firewall may do. refusal is how long that has taken.
-// If ctx ends first, it returns true, because nothing is proved.
-func (q queryNetwork) answersPings(ctx context.Context, member *memberlist.Node, refusal time.Duration) bool {
-	measured, _ := q.node.Memberlist().Distance(q.node.conf.Name, member.Name)
-	roundTrip := max(refusal, measured) // the firewall may be nearer than the member
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	answered := make(chan struct{}, checkPings)
-	for range checkPings {
-		go func() {
-			addr := &net.UDPAddr{IP: member.Addr, Port: int(member.Port)}
-			if _, err := q.node.Memberlist().PingContext(ctx, member.Name, addr); err == nil {
-				answered <- struct{}{}
-			}
-		}()
-		select {
-		case <-answered:
-			return true
-		case <-ctx.Done():
-			return true
-		case <-time.After(max(checkPingGap, roundTrip/2)):
-		}
-	}
-	return false
 }
 
 // withCallTimeout returns ctx with callTimeout, unless it has a deadline.
@@ -134,15 +72,13 @@ func (n *Node) awaitProcess(ctx context.Context, name string) (uint64, error) {
 
 // processOf is awaitProcess without waiting.
 func (n *Node) processOf(name string) (uint64, error) {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	peer, announced := n.store.Peer(name)
+	peer, isMember := n.link.Member(name)
 	switch {
 	case n.closing.Err() != nil:
 		return 0, rpc.ErrClosed
-	case n.members[name] == nil:
+	case !isMember:
 		return 0, rpc.ErrNoMember
-	case !announced: // it does not use this package, or has not said so yet
+	case !peer.Shares: // it does not use this package, or has not said so yet
 		return 0, rpc.ErrNoHandler
 	}
 	return peer.Process, nil
@@ -163,7 +99,7 @@ func callError(err error, member string) error {
 	case errors.Is(err, rpc.ErrRestarted):
 		return fmt.Errorf("%w: %s has restarted", ErrMemberGone, member)
 	case errors.Is(err, rpc.ErrBusy):
-		return fmt.Errorf("%w: %v", ErrNoResponse, err)
+		return fmt.Errorf("%w: %s", ErrOverloaded, member)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%w from %s", ErrNoResponse, member)
 	}

@@ -56,9 +56,8 @@ func TestDistantMemberIsNotGoneAfterImmediateRefusal(t *testing.T) {
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: 200 * time.Millisecond})
 		time.Sleep(time.Minute) // until probes have measured the round trip
-		n := c.nodes[0]
-		if !(queryNetwork{n}).answersPings(t.Context(), n.memberNode("n1"), 0) {
-			t.Error("the member counts as gone")
+		if got := c.nodes[0].host.Load().core.RoundTrip("n1"); got < 300*time.Millisecond {
+			t.Errorf("the link expects an answer within %v, so the member would count as gone", got)
 		}
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/telemetry"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -46,7 +47,7 @@ const (
 	recordedIDEnd  = 16
 )
 
-func (r *recordedMember) Attach(*telemetry.Recorder, func(), sendFunc, int) gossip.Supplier {
+func (r *recordedMember) Attach(link.Core, *telemetry.Recorder, func()) gossip.Supplier {
 	return nil
 }
 func (r *recordedMember) ReportedProblems() []diagnose.Problem { return nil }

@@ -51,9 +51,10 @@ type listed struct {
 	health  owners.Health // as far as all members understand it
 }
 
-// updateRoster updates the roster when a member has joined, changed or left, or
-// its entry in the directory has changed. n.mu is held.
+// updateRoster updates the roster and the link when a member has joined, changed
+// or left, or its entry in the directory has changed. n.mu is held.
 func (n *Node) updateRoster(name string) {
+	n.updateLink(name, n.members[name])
 	a, announced := n.store.Announcement(name)
 	if name == n.conf.Name { // the entry may still be that of an earlier process
 		a.Zone, a.Profile = n.opts.Zone, n.serving.profile().encode()

@@ -1,102 +1,85 @@
 package cluster
 
-// This file sends the messages for single members: those of shared data, of
-// queries and of shards. It alone decides between packet and stream. A packet
-// is cheaper, but the network may drop all of them, or all long ones. So a
-// message takes a stream if it is too long, or if its protocol repeats it or
-// needs to know that it has failed.
+// This file connects package link to the members and the store of a node.
 
 import (
-	"cmp"
-	"context"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/shared/rpc"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// takesPacket reports whether a message is sent as a packet, and not over a
-// stream. reliable is true if a packet is not good enough for it.
-func (n *Node) takesPacket(msg []byte, reliable bool) bool {
-	return !reliable && len(msg) <= n.host.Load().maxPacket
+const (
+	// minOutbox is the least total size of the messages of shared data that may
+	// wait to be sent. It is twice Options.MaxBytes if that is more. Half of it
+	// may be for one member, which is enough for the longest answer to a message.
+	minOutbox = 32 << 20
+	// minDelay is the time in a queue from which the ages of entries are
+	// corrected, which needs a copy of the message. A shorter wait matters no
+	// more than the time in transit, which is not corrected either.
+	minDelay = 50 * time.Millisecond
+)
+
+// newLink returns the link of a node.
+func newLink(n *Node) *link.Link {
+	const maxCounted = 1 << 40 // so that twice a MaxBytes of math.MaxInt does not overflow
+	return link.New(link.Options{
+		Stopping: n.stopping,
+		Limit:    max(minOutbox, 2*min(int64(n.opts.MaxBytes), maxCounted)),
+		Hello:    replica.EmptyMessage(),
+		Dropped:  func() { n.drop("shared data", "too much to send") },
+		Ended:    func(name string) { n.rpc.MemberGone(name) },
+	})
 }
 
-// send sends a message to one member, without waiting for a stream. Messages
-// may be lost. That does no harm, because members compare their data regularly
-// and repeat their requests.
-func (n *Node) send(to string, msg []byte) { n.sendMessage(replica.Message{To: to, Msg: msg}) }
+// updateLink tells the link about a member, which is gone if node is nil. n.mu
+// is held.
+func (n *Node) updateLink(name string, node *memberlist.Node) {
+	if node == nil {
+		n.link.RemoveMember(name)
+		return
+	}
+	a, shares := n.store.Peer(name)
+	peer := swim.Peer{Name: name, Addr: address.FromBytes(node.Addr, node.Port)}
+	n.link.SetMember(link.Member{
+		Target:  swim.Target{Peer: peer, Checksum: node.PMax >= swim.ChecksumSince},
+		Process: a.Process,
+		Shares:  shares,
+		Current: decodeProfile(name, a.Profile).Version >= linkVersion,
+		Near:    a.Zone == n.opts.Zone,
+	})
+}
 
-// sendMessage is send for a message that may need a stream.
+// sendMessage sends a message of shared data. It may be lost. That does no harm,
+// because members compare their data regularly.
 func (n *Node) sendMessage(m replica.Message) {
-	n.sentBytes.Add(int64(len(m.Msg)))
-	if !n.takesPacket(m.Msg, m.Stream) {
-		n.outbox.add(m)
-	} else if member := n.memberNode(m.To); member != nil {
-		_ = n.list.Load().SendBestEffort(member, m.Msg)
+	since := time.Now()
+	current := func() []byte {
+		if waited := time.Since(since); waited >= minDelay {
+			return replica.Delayed(m.Msg, waited)
+		}
+		return m.Msg
 	}
+	out := link.Message{To: m.To, Data: m.Msg, Ordered: true, Refresh: current}
+	if m.Stream {
+		undelivered := sync.OnceFunc(func() { n.undelivered(replica.Message{To: m.To, Msg: current(), Stream: true}) })
+		out.Need, out.Late = link.Reliable, undelivered
+		out.Done = func(err error) {
+			if err != nil {
+				undelivered()
+			}
+		}
+	}
+	n.link.Send(out)
 }
 
-// sendBothWays is send for a message that does no harm if it arrives twice, and
-// must not wait for either path to fail.
-func (n *Node) sendBothWays(to string, msg []byte) {
-	if n.takesPacket(msg, false) {
-		n.send(to, msg)
+// undelivered tells the store that a message has failed, or is late.
+func (n *Node) undelivered(m replica.Message) {
+	if n.stopping.Err() == nil {
+		n.updateStore(func(store *replica.Member, t replica.Time) { store.Undelivered(t, m) })
 	}
-	n.sendMessage(replica.Message{To: to, Msg: msg, Stream: true})
-}
-
-// sendOverStream sends a message and waits for its acknowledgement. Queries
-// within a zone are not compressed: that would take more CPU time than the
-// whole call.
-func (n *Node) sendOverStream(ctx context.Context, to *memberlist.Node, msg []byte) error {
-	how := wire.WithSnappy
-	if rpc.IsMessage(msg[len(prefix):]) && n.isInZone(to.Name) {
-		how = wire.Uncompressed
-	}
-	return n.host.Load().send(ctx, to, msg, how)
-}
-
-// isInZone reports whether a member has the zone of this node.
-func (n *Node) isInZone(name string) bool {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	peer, _ := n.store.Peer(name)
-	return peer.Zone == n.opts.Zone
-}
-
-// memberNode returns the living member with this name, or nil if there is none.
-// Before Start it always returns nil.
-func (n *Node) memberNode(name string) *memberlist.Node {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	if n.list.Load() == nil {
-		return nil
-	}
-	return n.members[name]
-}
-
-// ackSilence is the number of probe intervals without a direct ack after which
-// packets count as blocked. One probe may fail by chance, and a second one may
-// be that of a failed member.
-const ackSilence = 3
-
-// ackWatch records when the number of direct acks was last seen to grow.
-type ackWatch struct {
-	count  uint64
-	grewAt time.Time
-}
-
-// packetsFail reports whether the probes of this node get no answers in
-// packets. n.mu is held.
-func (n *Node) packetsFail() bool {
-	var count uint64
-	for _, acks := range n.host.Load().metrics.Totals().RTT {
-		count += acks
-	}
-	if count != n.acks.count || n.acks.grewAt.IsZero() {
-		n.acks = ackWatch{count, time.Now()}
-	}
-	return time.Since(n.acks.grewAt) > ackSilence*cmp.Or(n.conf.ProbeInterval, time.Second)
 }

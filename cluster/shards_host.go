@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 
+	"github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
 	"github.com/memberlist/memberlist/internal/shared/runner"
@@ -85,14 +86,19 @@ func (n shardsHost) Newcomers() (names []string) {
 func (n shardsHost) AwaitsStatuses() bool { return n.numMembers.Load() > 1 && n.awaitsStatuses() }
 
 // Send implements runner.Link.
-func (n shardsHost) Send(to string, msg []byte) { n.send(to, msg) }
+func (n shardsHost) Send(to string, msg []byte) { n.link.Send(link.Message{To: to, Data: msg}) }
 
 // SendBothWays implements runner.Link.
-func (n shardsHost) SendBothWays(to string, msg []byte) { n.sendBothWays(to, msg) }
+func (n shardsHost) SendBothWays(to string, msg []byte) {
+	n.link.Send(link.Message{To: to, Data: msg, Need: link.Repeated})
+}
+
+// Answers implements runner.Link.
+func (n shardsHost) Answers(member string) bool { return n.link.Answers(member) }
 
 // GetsNoPackets implements runner.Link.
 func (n shardsHost) GetsNoPackets() bool {
-	return n.numMembers.Load() > 1 && n.host.Load().metrics.Totals().PacketsIn == 0
+	return n.numMembers.Load() > 1 && !n.link.Contact().GotPacket
 }
 
 // Call implements runner.Queries.

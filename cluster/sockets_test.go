@@ -78,7 +78,7 @@ func (c *socketCluster) start() time.Duration {
 // without broadcasts.
 func (c *socketCluster) sent() (bytes int64) {
 	for _, n := range c.nodes {
-		bytes += n.sentBytes.Load()
+		bytes += n.link.Sent()
 	}
 	return bytes
 }

@@ -157,5 +157,5 @@ func (n *Node) flush() {
 func (n *Node) sending() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.members) > 1 && (n.store.IsSending() || n.outbox.size.Load() > 0)
+	return len(n.members) > 1 && (n.store.IsSending() || n.link.IsSending())
 }

@@ -147,7 +147,7 @@ func TestBurstOverSlowLink(t *testing.T) {
 		time.Sleep(time.Minute)
 		var sent int64
 		for _, n := range c.nodes {
-			sent += n.sentBytes.Load()
+			sent += n.link.Sent()
 		}
 		copies := float64(sent) / keys / size / 3
 		if copies > 1.2 {

@@ -110,11 +110,12 @@ type Endpoint struct {
 	// sent at once, and never for large broadcasts.
 	Shared gossip.Supplier
 
-	engine     *engine.Engine // runs the protocol
-	prefetched *prefetched    // user messages for the next protocol packet, such as a ping
-	sendQueue  *sendQueue     // if Direct is set, only for peers without an IP address
-	sent       sentBroadcasts // empty unless HasZone is set
-	buffers    sync.Pool      // of *buffer
+	engine      *engine.Engine // runs the protocol
+	prefetched  *prefetched    // user messages for the next protocol packet, such as a ping
+	sendQueue   *sendQueue     // if Direct is set, only for peers without an IP address
+	sent        sentBroadcasts // empty unless HasZone is set
+	hasReceived atomic.Bool    // a packet has arrived
+	buffers     sync.Pool      // of *buffer
 
 	mu     sync.Mutex // held by updateQueues
 	queues atomic.Pointer[queues]

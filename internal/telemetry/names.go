@@ -138,12 +138,8 @@ func (r *Recorder) Probe(d time.Duration, ok bool) {
 	if !ok {
 		r.count(failedProbes, 1)
 	}
-	r.probeFailed.Store(!ok)
 	r.duration(probeKey, d)
 }
-
-// ProbeFailed reports whether the latest probe has failed.
-func (r *Recorder) ProbeFailed() bool { return r.probeFailed.Load() }
 
 // Suspicion counts a suspicion that this node or another one has reported.
 func (r *Recorder) Suspicion() { r.count(suspicions, 1) }

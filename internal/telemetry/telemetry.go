@@ -50,8 +50,6 @@ type Recorder struct {
 	rtt    [rttBuckets]atomic.Uint64
 	rttSum atomic.Int64
 
-	probeFailed atomic.Bool // the latest one
-
 	mu    sync.RWMutex // guards drops, but not the counters in it
 	drops map[drop]*total
 

@@ -4,39 +4,25 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
-)
-
-const (
-	// packetRetry is the time after which a request in a packet is repeated. It
-	// is above the round trip between most regions.
-	packetRetry = 250 * time.Millisecond
-	// streamRetry is the same for a stream, which repairs losses itself.
-	streamRetry = 2 * time.Second
-	// packetTries is how often a short request is sent in a packet. After that,
-	// packets are probably blocked, and it takes a stream.
-	packetTries = 3
-	// repeatFor is how long a request is repeated. The rest of RequestTTL is
-	// for the last copy to arrive: the receiver must not have forgotten the
-	// first.
-	repeatFor = RequestTTL / 2
 )
 
 // The errors of a call, besides a HandlerError and that of its context.
 var (
 	ErrClosed    = errors.New("this member is closing")
 	ErrNoHandler = errors.New("the member has no handler for the query")
-	ErrBusy      = errors.New("the handler has its limit of requests") // only from CallSelf
+	ErrBusy      = errors.New("the member has too many requests") // the handler has not run, and will not
 	ErrNoMember  = errors.New("the member was gone before the request was sent")
 	ErrGone      = errors.New("the member is gone")
 	ErrRestarted = errors.New("the member has restarted")
 )
 
-// HasNotRun reports whether an error of a call shows that the handler has not
-// run. After ErrNoHandler, a late copy of the request could still reach a
-// handler that is registered meanwhile.
+// HasNotRun reports whether an error of a call shows that the member is the
+// wrong one for a request, and has not run it. With members of earlier versions,
+// a late copy could still reach a handler that is registered meanwhile.
 func HasNotRun(err error) bool {
-	return errors.Is(err, ErrNoHandler) || errors.Is(err, ErrBusy) || errors.Is(err, ErrNoMember)
+	return errors.Is(err, ErrNoHandler) || errors.Is(err, ErrNoMember)
 }
 
 // HandlerError is the text of the error that a handler has returned.
@@ -47,8 +33,43 @@ func (e HandlerError) Error() string { return string(e) }
 
 // call is a request that waits for its response.
 type call struct {
-	member string
-	done   chan result // has room for the only result
+	member    string
+	number    uint64
+	slot      uint32
+	isCrowded bool // many other calls to the member were in progress when it began
+	began     time.Time
+	done      chan result   // has room for the only result
+	ended     chan struct{} // closed when nobody waits for the result any more
+
+	isUnknown   atomic.Bool // the member has answered a reminder with statusUnknown
+	hasReminded atomic.Bool // a reminder was sent to a member of an earlier version
+}
+
+// maxSlots limits the calls in progress to one member. It is a quarter of
+// maxRequests, so that one caller cannot fill the history.
+const maxSlots = maxRequests / 4
+
+// slots numbers the calls in progress to one member. The slots from 0 to
+// used+len(free)-1 exist. The zero value has none.
+type slots struct {
+	used int
+	free []uint32
+}
+
+// take returns a slot that no call has. It prefers the latest free one, so that
+// the member remembers few.
+func (s *slots) take() (slot uint32) {
+	slot = uint32(s.used)
+	if last := len(s.free) - 1; last >= 0 {
+		slot, s.free = s.free[last], s.free[:last]
+	}
+	s.used++
+	return slot
+}
+
+func (s *slots) release(slot uint32) {
+	s.used--
+	s.free = append(s.free, slot)
 }
 
 // result is the response to a call, or the reason why there is none.
@@ -66,6 +87,8 @@ func (r result) unpack() ([]byte, error) {
 		return r.value, nil
 	case r.status == statusNoHandler:
 		return nil, ErrNoHandler
+	case r.status == statusBusy:
+		return nil, ErrBusy
 	}
 	return nil, HandlerError(r.value)
 }
@@ -90,28 +113,22 @@ func (e *Endpoint) Call(ctx context.Context, member string, process uint64, quer
 
 // callProcess sends a request that only one process of a member accepts.
 func (e *Endpoint) callProcess(ctx context.Context, member string, r request) result {
-	number, c := e.begin(member)
-	defer e.forget(number)
-	if !e.opts.Network.IsMember(member) { // from now on, MemberGone ends the call
+	c := e.begin(member)
+	if c == nil {
+		return result{err: ErrBusy}
+	}
+	defer e.end(c)
+	m, ok := e.opts.Link.Member(member) // from now on, MemberGone ends the call
+	if !ok {
 		return result{err: ErrNoMember}
 	}
-	msg := e.buffers.Get().(*[]byte)
-	*msg = r.append(header{kindRequest, messageID{e.opts.Self, number}}.append((*msg)[:0]))
-	ended := make(chan struct{})
-	defer close(ended)
-	sending, abort := context.WithCancel(e.opts.Closing)
-	go func() {
-		defer abort()
-		defer e.buffers.Put(msg)
-		if gone := e.sendRepeatedly(sending, ended, member, *msg); gone {
-			e.finish(messageID{member, number}, result{err: ErrGone})
-		}
-	}()
+	if m.Current && m.Process == r.process {
+		r.hasSlot, r.slot, r.caller, r.patience = true, c.slot, e.opts.Process, patience(ctx)
+	}
+	go e.newRepeater(c, r).run()
 	res := e.wait(ctx, c.done)
-	// A response often overtakes the acknowledgement of its request. To abort
-	// then would close a connection that the next call can use.
-	if res.err != nil {
-		abort()
+	if errors.Is(res.err, context.DeadlineExceeded) { // it may have come before the first repetition
+		e.opts.Link.Doubt(member)
 	}
 	return res
 }
@@ -128,56 +145,51 @@ func (e *Endpoint) wait(ctx context.Context, done <-chan result) result {
 	}
 }
 
-// sendRepeatedly sends a request until the call has ended, but at most for
-// repeatFor. A short request is sent in packets first, and then over streams.
-// The result is true if the network has found that the process is gone.
-func (e *Endpoint) sendRepeatedly(ctx context.Context, ended <-chan struct{}, member string, msg []byte) (gone bool) {
-	begun := time.Now()
-	for try := 0; ctx.Err() == nil && time.Since(begun) < repeatFor; try++ {
-		pause := packetRetry
-		if e.opts.TakesPacket(msg, try >= packetTries) {
-			e.opts.Network.Send(member, msg)
-		} else {
-			if err := e.opts.Network.Stream(ctx, member, msg); errors.Is(err, ErrGone) {
-				return true
-			}
-			pause = streamRetry
-		}
-		select {
-		case <-time.After(pause):
-		case <-ended:
-			return false
-		}
+// begin registers a call, so that its response can be received. It returns nil
+// if there is no slot.
+func (e *Endpoint) begin(member string) *call {
+	c := &call{member: member, began: time.Now(), done: make(chan result, 1), ended: make(chan struct{})}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := e.slots[member]
+	if s == nil {
+		s = new(slots)
+		e.slots[member] = s
 	}
-	return false
-}
-
-// begin registers a call, so that its response can be received.
-func (e *Endpoint) begin(member string) (number uint64, c *call) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	if s.used >= maxSlots {
+		return nil
+	}
 	e.lastNumber++
-	c = &call{member: member, done: make(chan result, 1)}
-	e.calls[e.lastNumber] = c
-	return e.lastNumber, c
+	c.number, c.isCrowded = e.lastNumber, s.used >= maxPacketCalls
+	c.slot = s.take()
+	e.calls[c.number] = c
+	return c
 }
 
-// forget removes a call that has ended.
-func (e *Endpoint) forget(number uint64) {
+// end removes a call, and frees its slot.
+func (e *Endpoint) end(c *call) {
+	close(c.ended)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.calls, number)
+	delete(e.calls, c.number)
+	if s := e.slots[c.member]; s.used > 1 {
+		s.release(c.slot)
+	} else {
+		delete(e.slots, c.member)
+	}
 }
 
 // receiveResponse passes a response to the call that waits for it.
-func (e *Endpoint) receiveResponse(id messageID, r response) { e.finish(id, result{response: r}) }
-
-// finish passes a result to a call of the member id.from, if it still waits.
-func (e *Endpoint) finish(id messageID, r result) {
+func (e *Endpoint) receiveResponse(id messageID, r response) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if c := e.calls[id.number]; c != nil && c.member == id.from {
-		c.done <- r
+	switch c := e.calls[id.number]; {
+	case c == nil || c.member != id.from:
+	case r.status == statusUnknown:
+		c.isUnknown.Store(true)
+	case r.status == statusNoHandler && c.hasReminded.Load(): // it is about the reminder
+	default:
+		c.done <- result{response: r}
 		delete(e.calls, id.number)
 	}
 }
@@ -197,7 +209,7 @@ func (e *Endpoint) MemberGone(name string) {
 // CallSelf is Call for a request to this member. The handler gets ctx. When
 // that is done, CallSelf returns even if the handler still runs.
 func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]byte, error) {
-	h, err := e.reserveHandler(query)
+	h, err := e.enterHandler(ctx, query)
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +218,7 @@ func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]
 	done := make(chan result, 1)
 	value = bytes.Clone(value)
 	go func() {
-		defer e.endHandler(h)
+		defer h.leave()
 		out, err := e.run(ctx, h, e.opts.Self, value)
 		if err != nil {
 			done <- result{err: HandlerError(err.Error())}
@@ -217,19 +229,20 @@ func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]
 	return e.wait(ctx, done).unpack()
 }
 
-// reserveHandler counts a further call of a handler, which endHandler must end.
-func (e *Endpoint) reserveHandler(query string) (*handler, error) {
+// enterHandler takes a place of a handler for a call of this member.
+func (e *Endpoint) enterHandler(ctx context.Context, query string) (*handler, error) {
 	e.mu.Lock()
-	defer e.mu.Unlock()
 	h := e.handlers[query]
+	e.mu.Unlock()
 	switch {
 	case e.opts.Closing.Err() != nil:
 		return nil, ErrClosed
 	case h == nil:
 		return nil, ErrNoHandler
-	case h.running >= h.limit:
-		return nil, ErrBusy
+	case h.enter() || h.await(ctx, time.Now().Add(patience(ctx))):
+		return h, nil
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
 	}
-	h.running++
-	return h, nil
+	return nil, ErrBusy
 }

@@ -7,18 +7,15 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/shared/link"
 )
 
-// Network reaches other members by their names. Messages may be lost.
-type Network interface {
-	// IsMember reports whether a member is alive.
-	IsMember(name string) bool
-	// Send sends a message in a packet if it is short, and otherwise over a
-	// stream, in the background.
-	Send(to string, msg []byte)
-	// Stream sends a message over a stream, and waits for its acknowledgement.
-	// ErrGone means that no process of the member can answer.
-	Stream(ctx context.Context, to string, msg []byte) error
+// Link reaches other members by their names. See link.Link for the methods.
+type Link interface {
+	Member(name string) (m link.Member, ok bool)
+	Send(link.Message) (takesStream bool)
+	PacketsPass(name string) bool
+	Doubt(name string)
 }
 
 // Options are the settings of an Endpoint.
@@ -27,13 +24,9 @@ type Options struct {
 	Process uint64               // random; another one after a restart
 	Uptime  func() time.Duration // since this process began to receive
 	Closing context.Context      // ends all calls, and the contexts of handlers
-	Network Network
+	Link    Link
 	Log     *logging.Limiter
 	Dropped func() // counts a request for which there was no room
-
-	// TakesPacket reports whether a message is sent in a packet. reliable is
-	// true if packets have failed for it.
-	TakesPacket func(msg []byte, reliable bool) bool
 }
 
 // Endpoint calls other members, and handles their requests. It is safe for
@@ -42,11 +35,15 @@ type Endpoint struct {
 	opts    Options
 	buffers sync.Pool // of *[]byte, for requests
 
-	mu         sync.Mutex
+	mu         sync.Mutex          // is not held while the Link is called
 	lastNumber uint64              // the number of the latest call
 	calls      map[uint64]*call    // those that wait for a response, by number
+	slots      map[string]*slots   // of the members with calls in progress
 	handlers   map[string]*handler // by query; never removed
-	history    history
+
+	history      history // of the requests with a slot
+	olderHistory history // of those of earlier versions; it fills with their rate
+	sendingBytes int     // total length of the responses that the link has
 }
 
 // New returns an Endpoint without handlers.
@@ -56,6 +53,7 @@ func New(o Options) *Endpoint {
 		buffers:    sync.Pool{New: func() any { return new([]byte) }},
 		lastNumber: rand.Uint64(), // others may remember the numbers of an earlier process
 		calls:      make(map[uint64]*call),
+		slots:      make(map[string]*slots),
 		handlers:   make(map[string]*handler),
 	}
 }

@@ -1,44 +1,76 @@
 package rpc
 
 import (
+	"container/list"
+	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/recent"
+	"github.com/memberlist/memberlist/internal/shared/link"
 )
 
 const (
-	// RequestTTL is how long the receiver remembers a request and its response,
-	// and how long the context of its handler lasts. It is three times the
-	// usual timeout of a call.
+	// RequestTTL is how long the receiver remembers a request after its latest
+	// copy or its response, and how long the context of its handler lasts. It is
+	// three times the usual timeout of a call.
 	RequestTTL = 30 * time.Second
-	// maxRequests limits the memory of the history to about 40 MB. When it is
+	// maxRequests limits the memory of a history to about 70 MB. When it is
 	// reached, new requests are dropped.
 	maxRequests = 1 << 18
-	// maxResponseBytes limits the memory of the responses: 16 of the longest.
-	// Above it, the oldest ones are discarded. Their requests are still
-	// remembered, so that no handler runs twice.
+	// maxResponseBytes limits the memory of the responses that may have been
+	// lost: 16 of the longest. Above it, the oldest ones are discarded. Their
+	// requests are still remembered, so that no handler runs twice.
 	maxResponseBytes = 16 * MaxValue
 )
 
 // history remembers the requests of other members. The zero value is empty.
 type history struct {
-	records       recent.Map[messageID, *record]
-	answered      []*record // in the order of their responses; some may have expired
-	responseBytes int       // total size of the responses
+	records       map[key]*record
+	byUse         list.List // of *record, in the order of usedAt
+	answered      list.List // of the *record that have a response, the oldest first
+	responseBytes int       // total size of these responses
 	receivedAt    time.Time // of the latest request, even if it was a copy
 	keepUntil     time.Time // no record expires before
 }
 
-// record is a request for which the handler was called.
-type record struct {
-	receivedAt time.Time // zero when it has expired
-	response   []byte    // nil while the handler runs, and after it was discarded
-	isSending  bool      // the response is on a stream
+// key identifies a slot of a process. A request without a slot has a key of its
+// own.
+type key struct {
+	from    string
+	id      uint64 // the process of the caller; without a slot, the number of the call
+	slot    uint32
+	hasSlot bool
 }
 
-// find is called for each request that is received. It returns nil if the
-// request is new.
-func (h *history) find(now time.Time, id messageID) *record {
+func keyOf(id messageID, r *request) key {
+	if r.hasSlot {
+		return key{from: id.from, id: r.caller, slot: r.slot, hasSlot: true}
+	}
+	return key{from: id.from, id: id.number}
+}
+
+// record is the latest request with a key. Endpoint.mu guards the fields that
+// change and are not atomic.
+type record struct {
+	key        key
+	number     uint64
+	acceptedAt time.Time
+	usedAt     time.Time
+	need       link.Need // of the first response
+
+	// At most one of these is not nil. Both are nil before the response, and
+	// after it has arrived or was discarded.
+	sending  []byte // the response, while the link has it
+	response []byte // the response, while it may have been lost
+
+	isRunning   atomic.Bool // the request waits for its handler or is handled, so it does not expire
+	isForgotten atomic.Bool // it has expired, or a later call has its slot
+
+	inByUse, inAnswered *list.Element
+}
+
+// find is called for each request that is received. It returns nil if its key is
+// new.
+func (h *history) find(now time.Time, k key) *record {
 	// After a long pause, the process may have been suspended. Copies of
 	// earlier requests may then still wait in the buffers of the operating
 	// system.
@@ -46,50 +78,82 @@ func (h *history) find(now time.Time, id messageID) *record {
 		h.keepUntil = now.Add(streamRetry)
 	}
 	h.receivedAt = now
-	r, _ := h.records.Get(id)
+	r := h.records[k]
+	if r != nil {
+		h.touch(now, r)
+	}
 	return r
 }
 
-// add remembers a new request. It returns nil if there is no room.
-func (h *history) add(now time.Time, id messageID) *record {
+// add remembers a new request in place of the previous one with its key. It
+// returns nil if there is no room.
+func (h *history) add(now time.Time, k key, number uint64) *record {
+	if previous := h.records[k]; previous != nil {
+		h.remove(previous)
+	}
 	h.expire(now)
-	if h.records.Len() >= maxRequests {
+	if len(h.records) >= maxRequests {
 		return nil
 	}
-	r := &record{receivedAt: now}
-	h.records.Add(id, r, maxRequests)
+	if h.records == nil {
+		h.records = make(map[key]*record)
+	}
+	r := &record{key: k, number: number, acceptedAt: now, usedAt: now}
+	r.isRunning.Store(true)
+	r.inByUse = h.byUse.PushBack(r)
+	h.records[k] = r
 	return r
 }
 
-// expire forgets the requests that are older than RequestTTL.
-func (h *history) expire(now time.Time) {
-	for h.records.Len() > 0 && !now.Before(h.keepUntil) {
-		_, oldest := h.records.Oldest()
-		if now.Sub(oldest.receivedAt) <= RequestTTL {
-			return
-		}
-		h.discardResponse(oldest)
-		oldest.receivedAt = time.Time{}
-		h.records.RemoveOldest()
+// touch postpones the expiry of a record.
+func (h *history) touch(now time.Time, r *record) {
+	if !r.isForgotten.Load() {
+		r.usedAt = now
+		h.byUse.MoveToBack(r.inByUse)
 	}
 }
 
-// keepResponse stores the response to a request, unless that has expired.
+// expire forgets the requests that were not used for RequestTTL.
+func (h *history) expire(now time.Time) {
+	for h.byUse.Len() > 0 && !now.Before(h.keepUntil) {
+		switch oldest := h.byUse.Front().Value.(*record); {
+		case now.Sub(oldest.usedAt) <= RequestTTL:
+			return
+		case oldest.isRunning.Load():
+			h.touch(now, oldest)
+		default:
+			h.remove(oldest)
+		}
+	}
+}
+
+// remove forgets a request that is remembered.
+func (h *history) remove(r *record) {
+	r.isForgotten.Store(true)
+	h.takeResponse(r)
+	h.byUse.Remove(r.inByUse)
+	delete(h.records, r.key)
+}
+
+// keepResponse stores the response to a request, unless that is forgotten.
 func (h *history) keepResponse(r *record, msg []byte) {
-	if r.receivedAt.IsZero() {
+	if r.isForgotten.Load() {
 		return
 	}
-	r.response = msg
+	r.response, r.inAnswered = msg, h.answered.PushBack(r)
 	h.responseBytes += len(msg)
-	h.answered = append(h.answered, r)
-	for h.responseBytes > maxResponseBytes || h.answered[0].receivedAt.IsZero() {
-		h.discardResponse(h.answered[0])
-		h.answered[0] = nil
-		h.answered = h.answered[1:]
+	for h.responseBytes > maxResponseBytes {
+		h.takeResponse(h.answered.Front().Value.(*record))
 	}
 }
 
-func (h *history) discardResponse(r *record) {
-	h.responseBytes -= len(r.response)
-	r.response = nil
+// takeResponse removes the response of a record, and returns it. It may be nil.
+func (h *history) takeResponse(r *record) []byte {
+	msg := r.response
+	if msg != nil {
+		h.responseBytes -= len(msg)
+		h.answered.Remove(r.inAnswered)
+		r.response, r.inAnswered = nil, nil
+	}
+	return msg
 }

@@ -5,18 +5,20 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/shared/field"
+	"github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // The kinds of messages. They follow wire.SharedDataPrefix, like the kinds of
 // shared data and shards.
 //
-//	request  = kind, sender, number, query, value, [process]
+//	request  = kind, sender, number, query, value, [process, [caller, slot, patience, flags]]
 //	response = kind, sender, number, status, value
 //
-// number and process have 8 bytes, in little-endian order. Names and values are
-// preceded by their length, as a varint. Version 0.1.0 neither sends nor reads
-// the process.
+// number, process and caller have 8 bytes, in little-endian order. Names and
+// values are preceded by their length, as a varint. slot and patience, which is
+// in milliseconds, are varints. Version 0.1.0 neither sends nor reads the
+// process. What follows it goes only to members of version 0.4.0 or later.
 const (
 	kindRequest  = 8
 	kindResponse = 9
@@ -28,6 +30,17 @@ const (
 	statusError     = 1 // the value is the text of the error
 	statusNoHandler = 2
 	statusRestarted = 3 // the value is an encoded successor
+
+	// Only for requests with a slot:
+	statusBusy    = 4 // the handler has not run, and will not
+	statusUnknown = 5 // the request of a reminder has not arrived
+)
+
+// The flags of a request.
+const (
+	flagReminder = 1 << iota
+	flagByStream // the response shall take a stream
+	flagBothWays // the response shall take a packet and a stream
 )
 
 const (
@@ -80,12 +93,47 @@ type request struct {
 	value      []byte
 	process    uint64 // of the receiver, as far as the caller knows
 	anyProcess bool   // the caller has sent no process
+
+	hasSlot    bool          // the following fields are sent
+	caller     uint64        // the process of the caller
+	slot       uint32        // below maxSlots
+	patience   time.Duration // how long the request may wait for its handler
+	isReminder bool          // it asks for the response, but starts no handler
+	answer     link.Need     // of the response
 }
 
 func (r request) append(b []byte) []byte {
 	b = field.AppendString(b, r.query)
 	b = field.AppendString(b, r.value)
-	return binary.LittleEndian.AppendUint64(b, r.process)
+	b = binary.LittleEndian.AppendUint64(b, r.process)
+	if !r.hasSlot {
+		return b
+	}
+	b = binary.LittleEndian.AppendUint64(b, r.caller)
+	b = binary.AppendUvarint(b, uint64(r.slot))
+	b = binary.AppendUvarint(b, uint64(r.patience.Milliseconds()))
+	return append(b, r.flags())
+}
+
+func (r request) flags() (flags byte) {
+	if r.isReminder {
+		flags |= flagReminder
+	}
+	switch r.answer {
+	case link.Reliable:
+		flags |= flagByStream
+	case link.Repeated:
+		flags |= flagBothWays
+	}
+	return flags
+}
+
+// setAnswer changes the field answer in the encoded form of r.
+func (r request) setAnswer(encoded []byte, answer link.Need) {
+	if r.hasSlot {
+		r.answer = answer
+		encoded[len(encoded)-1] = r.flags()
+	}
 }
 
 func decodeRequest(body []byte) (r request, ok bool) {
@@ -96,8 +144,22 @@ func decodeRequest(body []byte) (r request, ok bool) {
 		return r, false
 	}
 	r.process = in.Uint64()
-	r.anyProcess = in.Failed()
-	return r, true
+	r.anyProcess, r.patience = in.Failed(), maxPatience
+	if in.Empty() {
+		return r, true
+	}
+	r.hasSlot, r.caller = true, in.Uint64()
+	r.slot = uint32(in.UvarintUpTo(maxSlots - 1))
+	r.patience = time.Duration(min(in.Uvarint(), uint64(maxPatience.Milliseconds()))) * time.Millisecond
+	flags := in.Byte()
+	r.isReminder = flags&flagReminder != 0
+	switch {
+	case flags&flagBothWays != 0:
+		r.answer = link.Repeated
+	case flags&flagByStream != 0:
+		r.answer = link.Reliable
+	}
+	return r, !in.Failed()
 }
 
 // response is the body of a message of kindResponse.

@@ -3,146 +3,204 @@ package rpc
 import (
 	"context"
 	"errors"
-	"fmt"
-	"log/slog"
-	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/link"
 )
 
-// maxErrorText is the length of the longest text of an error in a response.
-// Such a response still fits into a packet.
-const maxErrorText = 1024
+const (
+	// maxErrorText is the length of the longest text of an error in a response.
+	// Such a response still fits into a packet.
+	maxErrorText = 1024
+	// maxSendingBytes is the total length of the responses on streams above which
+	// a request keeps the place of its handler until its response has arrived.
+	// So handlers do not outrun the network.
+	maxSendingBytes = 64 * MaxValue
+)
 
-// HandlerFunc handles a request of the member from.
-type HandlerFunc func(ctx context.Context, from string, request []byte) (response []byte, err error)
+var errNoAck = errors.New("a packet is not acknowledged")
 
-// handler is the registered handler of a query.
-type handler struct {
-	query   string
-	f       HandlerFunc
-	limit   int
-	running int // calls of f that have not returned, at most limit; guarded by Endpoint.mu
-}
-
-// Handle registers the handler of a query, which then handles up to limit
-// requests at once. It returns false if the query has a handler already.
-func (e *Endpoint) Handle(query string, limit int, f HandlerFunc) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.handlers[query] != nil {
-		return false
-	}
-	e.handlers[query] = &handler{query: query, f: f, limit: limit}
-	return true
-}
-
-// receiveRequest starts the handler of a new request. The response to a copy
-// goes over a stream, because the first one may have been lost in a packet.
+// receiveRequest starts the handler of a new request, and answers a copy or a
+// reminder with the same response. It does not wait for the network.
 func (e *Endpoint) receiveRequest(id messageID, r request) {
 	if !r.anyProcess && r.process != e.opts.Process {
 		self := successor{e.opts.Process, e.opts.Uptime()}
-		e.refuse(id, response{statusRestarted, self.encode()})
+		go e.refuse(id, r.answer, response{statusRestarted, self.encode()})
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	known, h := e.history.find(time.Now(), id), e.handlers[r.query]
-	switch {
-	case known != nil && known.response != nil:
-		e.streamResponse(id.from, known, known.response)
-	case known != nil:
-	case h == nil:
-		e.refuse(id, response{status: statusNoHandler})
-	case !e.startHandler(h, id, r.value):
-		e.opts.Dropped() // the caller repeats the request
+	now, past := time.Now(), e.historyOf(r.hasSlot)
+	switch known := past.find(now, keyOf(id, &r)); {
+	case known != nil && known.number == id.number:
+		e.answerAgain(known, r.answer)
+	case known != nil && isBefore(id.number, known.number): // its call has ended
+	case r.isReminder:
+		go e.refuse(id, r.answer, response{status: statusUnknown})
+	case !r.hasSlot && e.handlers[r.query] == nil:
+		go e.refuse(id, r.answer, response{status: statusNoHandler})
+	default:
+		e.accept(now, id, &r)
 	}
 }
 
-// refuse answers a request without a handler. It does not wait for the network.
-func (e *Endpoint) refuse(id messageID, r response) {
-	go e.opts.Network.Send(id.from, e.encodeResponse(id, r))
-}
+// isBefore compares the numbers of two calls of a process. They may wrap around.
+func isBefore(a, b uint64) bool { return int64(a-b) < 0 }
 
-func (e *Endpoint) encodeResponse(to messageID, r response) []byte {
-	return r.append(header{kindResponse, messageID{e.opts.Self, to.number}}.append(nil))
-}
-
-// startHandler handles a new request on a goroutine of its own. It returns
-// false if there is no room. e.mu is held.
-func (e *Endpoint) startHandler(h *handler, id messageID, value []byte) bool {
-	if h.running >= h.limit {
-		return false
+func (e *Endpoint) historyOf(hasSlot bool) *history {
+	if hasSlot {
+		return &e.history
 	}
-	rec := e.history.add(time.Now(), id)
+	return &e.olderHistory
+}
+
+// refuse answers a request that is not remembered.
+func (e *Endpoint) refuse(id messageID, need link.Need, r response) {
+	e.opts.Link.Send(link.Message{To: id.from, Data: e.encodeResponse(id.number, r), Need: need, Plain: true})
+}
+
+func (e *Endpoint) encodeResponse(number uint64, r response) []byte {
+	const fields = 32 // enough for all but the name and the value
+	b := make([]byte, 0, fields+len(e.opts.Self)+len(r.value))
+	return r.append(header{kindResponse, messageID{e.opts.Self, number}}.append(b))
+}
+
+// accept remembers a new request, and handles it on a goroutine of its own. e.mu
+// is held.
+func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
+	rec := e.historyOf(r.hasSlot).add(now, keyOf(id, r), id.number)
 	if rec == nil {
-		return false
+		e.opts.Dropped() // the caller repeats the request
+		return
 	}
-	h.running++
-	go e.serve(h, id, rec, value)
-	return true
+	rec.need = r.answer
+	value, deadline := r.value, now.Add(r.patience)
+	switch h := e.handlers[r.query]; {
+	case h == nil:
+		go e.respond(rec, response{status: statusNoHandler})
+	case h.enter(): // now, so that the requests count that wait for the processor
+		go e.serve(h, rec, value)
+	default:
+		go e.serveLater(h, rec, value, deadline)
+	}
 }
 
-// serve runs the handler of a request, and sends its response.
-func (e *Endpoint) serve(h *handler, id messageID, rec *record, value []byte) {
-	defer e.endHandler(h) // also if the handler calls runtime.Goexit
+// serveLater serves a request if it gets a place by the deadline, and otherwise
+// refuses it.
+func (e *Endpoint) serveLater(h *handler, rec *record, value []byte, deadline time.Time) {
+	hasPlace := h.awaitWith(e.opts.Closing, deadline, value)
+	switch {
+	case hasPlace && rec.isForgotten.Load(): // the caller has given up
+		h.leave()
+	case hasPlace:
+		e.serve(h, rec, value)
+	case rec.key.hasSlot:
+		e.opts.Dropped()
+		e.respond(rec, response{status: statusBusy})
+	default: // earlier versions know no refusal, and repeat the request
+		e.opts.Dropped()
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.olderHistory.remove(rec)
+	}
+}
+
+// serve runs the handler of a request that has a place, and sends its response.
+func (e *Endpoint) serve(h *handler, rec *record, value []byte) {
+	defer h.leave()
+	defer rec.isRunning.Store(false) // also if the handler calls runtime.Goexit
 	ctx, cancel := context.WithTimeout(e.opts.Closing, RequestTTL)
 	defer cancel()
-	out, err := e.run(ctx, h, id.from, value)
+	out, err := e.run(ctx, h, rec.key.from, value)
 	r := response{statusOK, out}
 	if err != nil {
 		text := err.Error()
 		text = strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
 		r = response{statusError, []byte(text)}
 	}
-	msg := e.encodeResponse(id, r)
+	if sent := e.respond(rec, r); sent != nil {
+		<-sent
+	}
+}
+
+// respond sends the first response to a request. If too many responses are on
+// their way, it returns a channel that is closed when this one no longer is, or
+// its receiver is silent.
+func (e *Endpoint) respond(rec *record, r response) (sent <-chan struct{}) {
+	defer rec.isRunning.Store(false)
+	if rec.isForgotten.Load() {
+		return nil
+	}
+	msg := e.encodeResponse(rec.number, r)
 	e.mu.Lock()
-	e.history.keepResponse(rec, msg)
-	takesPacket := e.opts.TakesPacket(msg, false)
-	if !takesPacket {
-		e.streamResponse(id.from, rec, msg)
+	if time.Since(rec.acceptedAt) > streamRetry { // earlier versions may have stopped asking
+		rec.need = link.Repeated
 	}
+	e.historyOf(rec.key.hasSlot).touch(time.Now(), rec)
+	m := e.beginSending(rec, msg, rec.need)
+	isJammed := e.sendingBytes > maxSendingBytes
 	e.mu.Unlock()
-	if takesPacket {
-		e.opts.Network.Send(id.from, msg)
+	if !isJammed {
+		e.sendResponse(m)
+		return nil
+	}
+	over, done := make(chan struct{}), m.Done
+	m.Late = sync.OnceFunc(func() { close(over) })
+	m.Done = func(err error) {
+		done(err)
+		m.Late()
+	}
+	e.sendResponse(m)
+	return over
+}
+
+// answerAgain answers a copy of a request, or a reminder. The response may have
+// been lost in a packet, so it also takes a stream, unless it is on one. e.mu is
+// held.
+func (e *Endpoint) answerAgain(rec *record, need link.Need) {
+	switch {
+	case rec.sending != nil:
+		go e.opts.Link.Send(link.Message{To: rec.key.from, Data: rec.sending, Need: link.Spare})
+	case rec.response != nil:
+		m := e.beginSending(rec, e.historyOf(rec.key.hasSlot).takeResponse(rec), link.Repeated)
+		go func() {
+			e.opts.Link.Doubt(m.To)
+			e.sendResponse(m)
+		}()
+	default:
+		rec.need = need
 	}
 }
 
-// streamResponse sends a response over a stream of its own, unless it is on its
-// way already. e.mu is held.
-func (e *Endpoint) streamResponse(to string, rec *record, msg []byte) {
-	if rec.isSending {
-		return
+// beginSending returns the message with a response, for sendResponse. e.mu is
+// held.
+func (e *Endpoint) beginSending(rec *record, msg []byte, need link.Need) link.Message {
+	rec.sending = msg
+	e.sendingBytes += len(msg)
+	return link.Message{
+		To: rec.key.from, Data: msg, Need: need, Plain: true,
+		Obsolete: rec.isForgotten.Load,
+		Done:     func(err error) { e.endSending(rec, err == nil) },
 	}
-	rec.isSending = true
-	go func() {
-		_ = e.opts.Network.Stream(e.opts.Closing, to, msg) // the caller repeats its request
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		rec.isSending = false
-	}()
 }
 
-// endHandler records that a call of a handler has returned.
-func (e *Endpoint) endHandler(h *handler) {
+// sendResponse sends a message of beginSending.
+func (e *Endpoint) sendResponse(m link.Message) {
+	if takesStream := e.opts.Link.Send(m); !takesStream {
+		m.Done(errNoAck)
+	}
+}
+
+// endSending keeps a response for the next copy of its request, unless it is
+// known to have arrived.
+func (e *Endpoint) endSending(rec *record, hasArrived bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	h.running--
-}
-
-// run calls a handler. It returns an error if the handler panics, or if its
-// response is too large.
-func (e *Endpoint) run(ctx context.Context, h *handler, from string, value []byte) (out []byte, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = errors.New("the handler panicked")
-			e.opts.Log.Warn("panic "+h.query, "a query handler panicked", slog.String("query", h.query),
-				slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
-		}
-	}()
-	out, err = h.f(ctx, from, value)
-	if err == nil && len(out) > MaxValue {
-		return nil, fmt.Errorf("the response is too large: it has %d bytes, and the maximum is %d", len(out), MaxValue)
+	e.sendingBytes -= len(rec.sending)
+	if !hasArrived {
+		e.historyOf(rec.key.hasSlot).keepResponse(rec, rec.sending)
 	}
-	return out, err
+	rec.sending = nil
 }

@@ -62,6 +62,8 @@ type Link interface {
 	Send(to string, msg []byte)
 	// SendBothWays sends a message as a packet and over a stream.
 	SendBothWays(to string, msg []byte)
+	// Answers returns false while a member is known not to answer.
+	Answers(member string) bool
 	// GetsNoPackets reports whether this node has other members, but has not
 	// received any packet. It then cannot know which of them run shards.
 	GetsNoPackets() bool

@@ -23,8 +23,7 @@ import (
 type routes struct {
 	detours  map[int]string // the member that has admitted a shard in place of its owner
 	surveys  map[surveyID]*survey
-	inFlight map[string]int  // requests and surveys without an answer, by member; never 0
-	silent   map[string]bool // members that get no request until they answer a survey
+	inFlight map[string]int // requests and surveys without an answer, by member; never 0
 }
 
 // begin records that a member is called.
@@ -33,7 +32,6 @@ func (r *routes) begin(member string) {
 		r.detours = make(map[int]string)
 		r.surveys = make(map[surveyID]*survey)
 		r.inFlight = make(map[string]int)
-		r.silent = make(map[string]bool)
 	}
 	r.inFlight[member]++
 }
@@ -111,10 +109,7 @@ func (s *Shards) tryCall(ctx context.Context, r *Request, via string) ([]byte, e
 		delete(s.routes.detours, s.index(r.key))
 		return nil, errNotRun
 	case errors.Is(err, rpc.ErrGone) || errors.Is(err, context.DeadlineExceeded):
-		// The member may have failed. Requests that are not sent can wait for
-		// the next owner.
-		s.routes.avoid(member)
-		s.routes.silent[member] = true
+		s.routes.avoid(member) // it may have failed
 	}
 	return nil, &CallError{member, err}
 }
@@ -127,7 +122,7 @@ func (s *Shards) beginCall(key, via string) (member string, ok bool) {
 	if owner := s.Owner(key); member == "" && owner != nil {
 		member = owner.Name
 	}
-	if member == "" || s.routes.silent[member] {
+	if member == "" || !s.host.Link.Answers(member) { // a request that is not sent can wait for the next owner
 		return "", false
 	}
 	s.routes.begin(member)
@@ -263,9 +258,7 @@ func (s *Shards) carryOut(id surveyID, v *survey) {
 	defer s.mu.Unlock()
 	if err == nil {
 		v.answer = answer
-		delete(s.routes.silent, id.member)
 	}
-	maps.DeleteFunc(s.routes.silent, func(member string, _ bool) bool { return s.view.find(member) == nil })
 	maps.DeleteFunc(s.routes.surveys, func(_ surveyID, old *survey) bool { return old.isOlder(s.opts.ProbeInterval) })
 	v.answeredAt = time.Now()
 	s.endCall(id.member)

@@ -1,0 +1,14 @@
+// Package link carries the messages of shared data, queries and shards to single
+// members, and knows which of these members answer.
+//
+//   - A sender says what its protocol needs, and the link chooses between packet
+//     and stream (send.go).
+//   - Messages for streams wait in the queues of their member, and take several
+//     streams side by side unless their order matters (queue.go). Short ones
+//     share a stream (bundle.go).
+//   - If a message stays unanswered, the link asks the member (inquiry.go). So it
+//     learns whether packets pass, and whether the process answers or has ended.
+//
+// A message may be lost, and may arrive twice. core.go has all that the link
+// knows of the node below it.
+package link

@@ -1,0 +1,365 @@
+package link
+
+// This file finds out whether a member answers. An unanswered message is a
+// reason to ask, never a verdict. An inquiry pings the member, and usually ends
+// with the first ack. Otherwise it also sends a message over a stream, and pings
+// other members, the witnesses:
+//
+//	stream        witness    result after checkPings pings
+//	acknowledged             answering, but packets do not pass
+//	refused                  ended
+//	no answer     answers    silent
+//	no answer     no answer  unreached
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+const (
+	// checkPings is the number of pings that a member must miss. If 30 % of all
+	// packets are lost, one that runs misses them once in 3,000 times.
+	checkPings = 12
+	// pingsPerRoundTrip makes these pings last for four round trips: one before
+	// the stream is tried, two for the stream, and one to spare.
+	pingsPerRoundTrip = 3
+	// minPingGap is the least time between two pings, because a busy host delays
+	// a process by some tens of milliseconds.
+	minPingGap = 20 * time.Millisecond
+	// askPause is the least time between two inquiries that doubts cause, and
+	// between the further pings to a member that does not answer.
+	askPause = 250 * time.Millisecond
+	// packetsPause is the time after which blocked packets are tried again.
+	packetsPause = 5 * time.Second
+	// minPatience plus two round trips is how long streams may make no progress
+	// before the member is asked.
+	minPatience = 100 * time.Millisecond
+)
+
+// status says whether a member answers.
+type status uint8
+
+const (
+	answering status = iota // as far as this node knows
+	unreached               // the fault may be that of this node, or of its busy network
+	silent                  // other members answer, so its host is gone or its process stalls
+	ended                   // its host refuses connections
+)
+
+// reach is what inquiries have found out about the process of a member at its
+// address. The zero value assumes the best.
+type reach struct {
+	status    status
+	noPackets bool          // streams work, but packets do not pass in both directions
+	roundTrip time.Duration // as of the latest inquiry
+	inquiry   *inquiry      // in progress, or nil
+	askedAt   time.Time     // when the latest inquiry has ended
+}
+
+// inquiry is a question to a member. Link.mu guards the fields below done.
+type inquiry struct {
+	to   swim.Peer
+	path context.Context // peer.path when it began
+	done chan struct{}   // closed at its end
+
+	gap       time.Duration // between two pings
+	missed    int           // pings without an ack
+	hasDialed bool          // Options.Hello is sent, or has been
+	hasResult bool          // that has ended, with the error streamErr
+	streamErr error
+	hasAck    bool // the member has acknowledged any message since the inquiry began
+	witnessed bool // another member has answered
+}
+
+// Doubt is called if a member has not answered a message in time.
+func (l *Link) Doubt(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.find(name); p != nil {
+		l.askAfter(p, askPause)
+	}
+}
+
+// Answers returns false if a member was found not to answer. It does not wait,
+// but asks such a member again.
+func (l *Link) Answers(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.find(name)
+	if p == nil || p.status == answering {
+		return true
+	}
+	l.askAfter(p, askPause)
+	return false
+}
+
+// PacketsPass returns false if a member was found to answer only over streams.
+func (l *Link) PacketsPass(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.find(name)
+	return p == nil || l.packetsPass(p)
+}
+
+// packetsPass implements PacketsPass. l.mu is held.
+func (l *Link) packetsPass(p *peer) bool {
+	if p.noPackets {
+		l.askAfter(p, packetsPause)
+	}
+	return !p.noPackets
+}
+
+// HasEnded asks whether the process of a member has ended, which may be listed or
+// have failed. It returns false if that is not known when ctx is done.
+func (l *Link) HasEnded(ctx context.Context, name string) bool {
+	l.mu.Lock()
+	core, p := l.core, l.find(name)
+	if p == nil {
+		l.mu.Unlock()
+		return core != nil && core.HasEnded(ctx, name)
+	}
+	q := l.ask(p)
+	l.mu.Unlock()
+	select {
+	case <-q.done:
+	case <-ctx.Done():
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return p.status == ended
+}
+
+// watchProgress is called before a stream begins. l.mu is held.
+func (l *Link) watchProgress(p *peer) {
+	if !p.isStreaming() {
+		p.progressAt = time.Now()
+	}
+	if !p.hasTimer {
+		p.hasTimer = true
+		time.AfterFunc(p.patience(), func() { l.checkProgress(p) })
+	}
+}
+
+// checkProgress asks a member whose streams make no progress.
+func (l *Link) checkProgress(p *peer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !p.isStreaming() || p.isGone {
+		p.hasTimer = false
+		return
+	}
+	wait := p.patience() - time.Since(p.progressAt)
+	if wait <= 0 {
+		l.askAfter(p, askPause)
+		wait = p.patience()
+	}
+	time.AfterFunc(wait, func() { l.checkProgress(p) })
+}
+
+func (p *peer) isStreaming() bool { return p.ordered.streams+p.short.streams+p.long.streams > 0 }
+
+func (p *peer) patience() time.Duration { return minPatience + 2*p.roundTrip }
+
+// noteAck records that a member has acknowledged a message. l.mu is held.
+func (l *Link) noteAck(p *peer) {
+	p.progressAt = time.Now()
+	if p.inquiry != nil {
+		p.inquiry.hasAck = true
+	}
+	l.setStatus(p, answering)
+}
+
+// setStatus changes the status of a member. l.mu is held.
+func (l *Link) setStatus(p *peer, s status) {
+	if s == p.status {
+		return
+	}
+	if p.status == silent {
+		l.backlog += p.ordered.size
+	}
+	if s == silent {
+		l.backlog -= p.ordered.size
+	}
+	p.status = s
+	l.startSender(p, &p.short)
+	l.startSender(p, &p.long)
+}
+
+// askAfter asks a member, unless an inquiry has ended within pause. l.mu is held.
+func (l *Link) askAfter(p *peer, pause time.Duration) {
+	if time.Since(p.askedAt) >= pause {
+		l.ask(p)
+	}
+}
+
+// ask returns the inquiry in progress, or begins one. l.mu is held.
+func (l *Link) ask(p *peer) *inquiry {
+	if p.inquiry == nil {
+		p.inquiry = &inquiry{to: p.Peer, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
+		go l.inquire(p, p.inquiry)
+	}
+	return p.inquiry
+}
+
+// inquire carries out an inquiry. While the stream has no result, it lasts until
+// a ping is answered.
+func (l *Link) inquire(p *peer, q *inquiry) {
+	defer close(q.done)
+	ctx, cancel := context.WithCancel(q.path)
+	defer cancel()
+	roundTrip := l.core.RoundTrip(q.to.Name)
+	l.during(p, q, func() {
+		p.roundTrip = roundTrip
+		q.gap = max(minPingGap, roundTrip/pingsPerRoundTrip)
+	})
+	for ctx.Err() == nil {
+		var pause time.Duration
+		l.during(p, q, func() { pause = l.sendQuestions(ctx, cancel, p, q) })
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+		afterwards := func() {}
+		if !l.during(p, q, func() { afterwards = l.judge(p, q) }) {
+			return
+		}
+		afterwards()
+	}
+}
+
+// during calls f with l.mu held, unless the inquiry is over. It reports whether
+// the inquiry was in progress.
+func (l *Link) during(p *peer, q *inquiry, f func()) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p.inquiry != q || q.path.Err() != nil {
+		return false
+	}
+	f()
+	return true
+}
+
+// sendQuestions sends the next ping and what goes with it, and returns how long
+// to wait for answers. An ack calls end. l.mu is held.
+func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquiry) time.Duration {
+	go func() {
+		if l.core.Ping(ctx, q.to) {
+			l.during(p, q, func() { l.conclude(p, answering, false) })
+			end()
+		}
+	}()
+	if q.missed >= pingsPerRoundTrip && !q.hasDialed {
+		q.hasDialed = true
+		go l.sendHello(ctx, p, q)
+	}
+	if q.hasDialed && !q.witnessed && !q.hasAck {
+		if witness := l.anyWitness(p); witness != nil {
+			go l.askWitness(ctx, p, q, witness.Peer)
+		}
+	}
+	if q.missed >= checkPings {
+		return max(q.gap, askPause)
+	}
+	return q.gap
+}
+
+// sendHello tries a stream. If its answer takes longer than the round trip that
+// the pings assume, these begin again.
+func (l *Link) sendHello(ctx context.Context, p *peer, q *inquiry) {
+	begun := time.Now()
+	err := l.core.SendStream(ctx, q.to, l.opts.Hello, wire.Uncompressed)
+	gap := time.Since(begun) / pingsPerRoundTrip
+	l.during(p, q, func() {
+		q.hasResult, q.streamErr = true, err
+		if err == nil {
+			l.noteAck(p)
+		}
+		if isAnswer := err == nil || errors.Is(err, ErrRefused); isAnswer && gap > 2*q.gap {
+			q.gap, q.missed = min(gap, askPause), 0
+		}
+	})
+}
+
+// anyWitness returns a random other member that answers, or nil. l.mu is held.
+func (l *Link) anyWitness(except *peer) *peer {
+	for _, p := range l.peers {
+		if p != except && p.Shares && p.status == answering {
+			return p
+		}
+	}
+	return nil
+}
+
+// askWitness records whether another member answers.
+func (l *Link) askWitness(ctx context.Context, p *peer, q *inquiry, witness swim.Peer) {
+	var answers bool
+	if l.core.Contact().PacketsFail {
+		answers = l.core.SendStream(ctx, witness, l.opts.Hello, wire.Uncompressed) == nil
+	} else {
+		answers = l.core.Ping(ctx, witness)
+	}
+	l.during(p, q, func() { q.witnessed = q.witnessed || answers })
+}
+
+// judge is called when a ping is missed. l.mu is held. The result must be called
+// without it.
+func (l *Link) judge(p *peer, q *inquiry) (afterwards func()) {
+	q.missed++
+	if q.missed < checkPings {
+		return func() {}
+	}
+	s := q.verdict()
+	if s == answering || q.hasResult {
+		l.conclude(p, s, s == answering || p.noPackets)
+	} else {
+		l.setStatus(p, s)
+	}
+	switch s {
+	case ended:
+		return func() { l.opts.Ended(q.to.Name) }
+	case silent:
+		return p.takeLate()
+	}
+	return func() {}
+}
+
+// verdict returns the status of a member that has missed all pings.
+func (q *inquiry) verdict() status {
+	switch {
+	case errors.Is(q.streamErr, ErrRefused):
+		return ended
+	case q.hasAck:
+		return answering
+	case q.witnessed:
+		return silent
+	}
+	return unreached
+}
+
+// conclude ends the inquiry of a member. l.mu is held.
+func (l *Link) conclude(p *peer, s status, noPackets bool) {
+	l.setStatus(p, s)
+	p.noPackets, p.inquiry, p.askedAt = noPackets, nil, time.Now()
+}
+
+// takeLate empties p.watched, and returns a function that calls Late of its
+// messages.
+func (p *peer) takeLate() func() {
+	var late []func()
+	for p.watched.Len() > 0 {
+		m := p.watched.Remove(p.watched.Front()).(*pending)
+		m.watch = nil
+		late = append(late, m.Late)
+	}
+	return func() {
+		for _, f := range late {
+			f()
+		}
+	}
+}

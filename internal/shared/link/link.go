@@ -1,0 +1,149 @@
+package link
+
+import (
+	"container/list"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
+)
+
+// Options are the settings of a Link.
+type Options struct {
+	Stopping context.Context // ends all streams and inquiries
+	// Limit bounds the memory of Ordered messages, in bytes. Half of it may be
+	// for one member.
+	Limit int64
+	// Hello is a message that has no effect on its receiver, in any version.
+	Hello []byte
+
+	Dropped func()            // counts a message for which there was no room
+	Ended   func(name string) // the process of a member has ended, although it is still listed
+}
+
+// Link sends messages to other members. It is safe for concurrent use, and holds
+// no lock while it calls a function of its user.
+type Link struct {
+	opts Options
+
+	mu        sync.Mutex
+	core      Core // nil before Start, and constant after it
+	maxPacket int
+	peers     map[string]*peer
+	size      int64 // memory of all messages that wait for a stream or its acknowledgement
+	backlog   int64 // the part of size that is Ordered, and not for silent members
+	sent      int64 // total length of all messages
+}
+
+// Member is a living member.
+type Member struct {
+	swim.Target
+	Process uint64 // random, and another one after a restart; 0 if it is not known
+	Shares  bool   // it has announced that it uses package cluster
+	Current bool   // it is of version 0.4.0 or later
+	Near    bool   // it is in the zone of this node
+}
+
+// peer is the state of the link to one member. Link.mu guards it.
+type peer struct {
+	Member
+	isGone bool
+	// path lasts until the member is gone, or has another address or process. It
+	// is nil until a stream or an inquiry needs it.
+	path    context.Context
+	abandon context.CancelFunc
+
+	ordered, short, long queue
+	watched              list.List // of *pending: the messages whose Late is still to be called
+	progressAt           time.Time // of the latest acknowledgement, or of the first stream after a pause
+	hasTimer             bool      // Link.checkProgress will be called
+
+	reach
+}
+
+// New returns a Link without members. It sends nothing before Start.
+func New(o Options) *Link { return &Link{opts: o, peers: make(map[string]*peer)} }
+
+// Start is called when the node can send.
+func (l *Link) Start(core Core) {
+	maxPacket := core.MaxPacket()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.core, l.maxPacket = core, maxPacket
+}
+
+// SetMember adds or updates a member. If it has another address or process, the
+// streams to the previous one are abandoned, and their messages are sent again.
+func (l *Link) SetMember(m Member) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.peers[m.Name]
+	if p == nil {
+		l.peers[m.Name] = &peer{Member: m}
+		return
+	}
+	hasRestarted := m.Process != p.Process && m.Process != 0 && p.Process != 0
+	hasMoved := m.Peer != p.Peer
+	p.Member = m
+	if hasRestarted || hasMoved {
+		p.abandonPath()
+		l.setStatus(p, answering)
+		p.reach = reach{}
+	}
+}
+
+// RemoveMember removes a member that has left or failed. Its messages fail.
+func (l *Link) RemoveMember(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.peers[name]; p != nil {
+		delete(l.peers, name)
+		p.isGone = true
+		p.abandonPath()
+	}
+}
+
+// Member returns a living member. ok is false if there is none with this name.
+func (l *Link) Member(name string) (m Member, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.find(name); p != nil {
+		return p.Member, true
+	}
+	return Member{}, false
+}
+
+// find returns a living member, or nil. Before Start there is none. l.mu is held.
+func (l *Link) find(name string) *peer {
+	if l.core == nil {
+		return nil
+	}
+	return l.peers[name]
+}
+
+// Contact describes the network of this node. It is the zero value before Start.
+func (l *Link) Contact() Contact {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.core == nil {
+		return Contact{}
+	}
+	return l.core.Contact()
+}
+
+// currentPath returns p.path, which it creates if necessary.
+func (p *peer) currentPath(stopping context.Context) context.Context {
+	if p.path == nil {
+		p.path, p.abandon = context.WithCancel(stopping)
+	}
+	return p.path
+}
+
+// abandonPath ends the streams and the inquiry that are in progress.
+func (p *peer) abandonPath() {
+	if p.path != nil {
+		p.abandon()
+		p.path, p.abandon = nil, nil
+	}
+}
