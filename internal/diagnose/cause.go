@@ -35,7 +35,7 @@ func (l *History) Cause(member string, alive bool, s Surroundings) Cause {
 // opens streams, and closes those of the local node. The lock must be held.
 func (l *History) causeOf(c *contact, s Surroundings) Cause {
 	for _, r := range l.refusedFrom(c.addr.Addr()) {
-		isMember := r.packet == c.addr || !r.packet.IsValid() && c.stream == Closed
+		isMember := r.packet == c.addr || !r.packet.IsValid() && c.stream.closed()
 		if (isMember || r.code == CertificateRefused) && r.time.After(c.since) {
 			return r.cause()
 		}
@@ -87,7 +87,7 @@ func (c *contact) cause(s Surroundings) Cause {
 		return Cause{Overloaded, "the process is overloaded", fmt.Sprintf("It pinged this node %s, and accepts connections, but does not answer in time.", ago(heard))}
 	case runs:
 		return Cause{OneWay, "packets pass in one direction only", fmt.Sprintf("A message from the process arrived %s, but nothing that is sent to %s is answered. A firewall or a wrong route is likely.", ago(heard), c.addr)}
-	case s.Isolated && c.stream != Refused && c.stream != Accepted && c.stream != Closed:
+	case s.Isolated && !c.stream.reachedHost() && !c.ended:
 		return Cause{CutOff, "this node itself is cut off from the network", "It receives nothing from any other member. They may also have failed all at once."}
 	}
 	// Two periods, because the ping of one may be lost.
@@ -121,8 +121,12 @@ func (c *contact) silentCause(ended bool) Cause {
 		return Cause{Unreachable, "the process ended soon after its start, or it advertises a wrong address", fmt.Sprintf("Connections to %s, the address that it advertises, are refused. It has never answered there.", c.addr)}
 	case c.stream == Accepted:
 		return Cause{ProcessPaused, "the process is paused or hangs", fmt.Sprintf("Its host accepts connections to %s, but the process does not answer.", c.addr)}
+	case c.stream == OtherNode:
+		return Cause{ProcessEnded, "the process has ended, and another one uses its address", fmt.Sprintf("A process accepts connections to %s, but does not answer as this member. The member itself does that, too, if it has another key or label now.", c.addr)}
 	case c.stream == Closed:
-		return Cause{ProcessEnded, "the process has ended, and another one uses its address", fmt.Sprintf("Connections to %s are accepted, and then closed without an answer. A proxy, or a member with another key or label, may do that, too.", c.addr)}
+		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("Connections to %s are accepted, and then closed without an answer. A proxy does that if nothing runs behind it, and so does a node with another name, key or label.", c.addr)}
+	case c.ended && (c.stream == NoStream || c.stream == Unanswered):
+		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It has closed its connection to a member that watched it, so its host was up then. Since then, it does not answer at %s.", c.addr)}
 	case c.stream == Failed && CodeOf(c.err, "") != "":
 		return (&refusal{code: CodeOf(c.err, ""), detail: errorText(c.err)}).cause()
 	case c.stream == Failed:
@@ -132,7 +136,7 @@ func (c *contact) silentCause(ended bool) Cause {
 	case c.pingedFromElsewhere():
 		return Cause{Unreachable, "its host is down, it is cut off, or it advertises a wrong address", fmt.Sprintf("Nothing answers at %s, the address that it advertises. Earlier it pinged this node from %s.", c.addr, c.pingedFrom.Addr())}
 	case c.answered:
-		return Cause{HostDown, "the host is down, or cut off from the network", fmt.Sprintf("It answered until then. Now nothing at %s answers, neither over UDP nor over TCP.", c.addr)}
+		return Cause{HostDown, "the host is down, or cut off from the network", fmt.Sprintf("It answered until then. Now nothing at %s answers, neither over UDP nor over TCP. If the host refuses no connections, as by default on Windows, only the process may have ended.", c.addr)}
 	}
 	return Cause{Unreachable, "it advertises a wrong address, a firewall blocks it, or its host is down", fmt.Sprintf("Nothing has ever answered at %s, the address that it advertises.", c.addr)}
 }

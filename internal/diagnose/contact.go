@@ -24,7 +24,23 @@ const (
 	Answered                     // the process answered
 	Closed                       // the connection was accepted and then closed without an answer
 	Failed                       // there was another error
+	OtherNode                    // another node or service has the address
 )
+
+// StreamPingOf returns the result of a stream ping with that outcome.
+func StreamPingOf(o swim.Outcome) StreamPing {
+	return [...]StreamPing{
+		swim.NoAnswer: Unanswered, swim.Unreachable: Unanswered, swim.Accepted: Accepted, swim.Refused: Refused,
+		swim.Answered: Answered, swim.Closed: Closed, swim.OtherNode: OtherNode, swim.Failed: Failed,
+	}[o]
+}
+
+// closed reports whether the other side has accepted the connection, and then
+// ended it without an ack.
+func (p StreamPing) closed() bool { return p == Closed || p == OtherNode }
+
+// reachedHost reports whether a host has accepted or refused the connection.
+func (p StreamPing) reachedHost() bool { return p == Refused || p == Accepted || p.closed() }
 
 // maxPingAge is the maximum age of a stream ping whose result is still used to
 // explain a new failure. With the default settings, that is longer than a
@@ -38,6 +54,7 @@ type contact struct {
 	since     time.Time      // of the first sign that it has failed; zero if there is none
 	suspected bool           // there was another sign than failed probes
 	answered  bool           // the member has answered at addr, or was long alive there
+	ended     bool           // a member has seen its process end, so its host was up then
 	health    uint8          // highest health score of the local node since then
 
 	stream   StreamPing // result of the latest stream ping
@@ -96,8 +113,15 @@ func (c *contact) noteFailure(e *Entry) {
 	}
 	c.answered = c.answered || e.Answered
 	c.health = max(c.health, e.Health)
-	if e.Crashed { // the watcher has had an answer, and then a refusal
-		c.answered, c.stream, c.streamAt = true, Refused, e.Time
+	c.ended = c.ended || e.Ended || e.Crashed
+	switch { // a watcher has had an answer before
+	case e.Silent:
+		c.answered, c.stream, c.streamAt = true, Unanswered, e.Time
+	case e.Crashed:
+		c.answered = true
+		if c.stream != Refused && c.stream != Closed { // it stems from before the crash
+			c.stream = NoStream
+		}
 	}
 }
 
@@ -112,7 +136,7 @@ func (c *contact) noteSignOfLife(e *Entry) {
 		c.rival = netip.AddrPort{}
 	}
 	if !c.since.IsZero() {
-		c.since, c.suspected, c.health, c.stream, c.err = time.Time{}, false, 0, NoStream, nil
+		c.since, c.suspected, c.ended, c.health, c.stream, c.err = time.Time{}, false, false, 0, NoStream, nil
 	}
 }
 
@@ -200,7 +224,7 @@ func (l *History) hostResponds(since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, c := range l.contacts.all {
-		if c.streamAt.After(since) && (c.stream == Refused || c.stream == Accepted || c.stream == Closed) {
+		if c.streamAt.After(since) && c.stream.reachedHost() {
 			return true
 		}
 	}

@@ -205,7 +205,10 @@ func (x *explanation) story(entries []Entry) {
 	if probe != nil {
 		x.say("A probe by this node at %s failed: %s.", clock(probe.Time), probe.Detail())
 	}
-	if died != nil && died.For > 0 {
+	switch {
+	case died != nil && died.Silent:
+		x.say("Its host gave %s no sign of life within HostTimeout.", x.name(died.By))
+	case died != nil && died.For > 0:
 		x.say("It did not refute the suspicion within %s.", span(died.For))
 	}
 }
@@ -237,7 +240,10 @@ func (e *Entry) Detail() string {
 		return text + streamDetails[e.Stream]
 	case Died:
 		if e.Crashed {
-			return "its connection ended, a new one was refused, and pings had no answer"
+			return "its connection ended, a new one failed, and pings had no answer"
+		}
+		if e.Silent {
+			return "its host answered no ping and no connection within HostTimeout"
 		}
 		if e.For > 0 {
 			return "suspected for " + span(e.For)
@@ -251,6 +257,7 @@ func (e *Entry) Detail() string {
 var streamDetails = [...]string{
 	NoStream: "", Unanswered: ", tcp: no answer", Accepted: ", tcp: connected, but no answer", Refused: ", tcp: connection refused",
 	Answered: ", tcp: answered", Closed: ", tcp: connected, but closed without an answer", Failed: ", tcp: error",
+	OtherNode: ", tcp: another process answered",
 }
 
 // confirmedBy returns the end of a sentence about a suspicion, for example

@@ -91,6 +91,8 @@ type Entry struct {
 	// without a suspicion.
 	Answered bool
 	Crashed  bool       // Died: a watcher has seen the process end
+	Silent   bool       // Died: its host has given a watcher no sign of life for HostTimeout
+	Ended    bool       // a member has seen it close a watch stream, or say goodbye
 	Stream   StreamPing // result of the latest stream ping
 	Asked    uint8      // ProbeFailed: number of members that were asked to ping the target
 	Nacks    uint8      // ProbeFailed: number of these members that got no answer and reported that
@@ -151,7 +153,8 @@ func (l *History) Record(e *swim.Event) {
 		Time: time.Now(), Member: truncateName(e.Member.Name), By: truncateName(l.reporter(e)), Addr: e.Member.Addr,
 		For:  e.SuspectFor,
 		Kind: kind, Health: clamp(e.Health),
-		Answered: e.Answered, Crashed: e.Crashed, Asked: clamp(e.Asked), Nacks: clamp(e.Nacks),
+		Answered: e.Answered, Crashed: e.Crashed, Silent: e.Silent, Ended: e.Ended,
+		Asked: clamp(e.Asked), Nacks: clamp(e.Nacks),
 	}
 	if kind == ProbeFailed {
 		entry.For = e.RTT

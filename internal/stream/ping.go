@@ -2,10 +2,8 @@ package stream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
-	"syscall"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
@@ -24,18 +22,21 @@ func (s *Server) RunPing(p swim.StreamPing) {
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), p.Until)
 	defer cancel()
-	ping := s.Ping
-	if p.NonMember {
-		ping = s.PingUnrecorded
+	accepted := func() {
+		s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamAccepted(now, p.Seq) })
 	}
-	begun := time.Now()
-	err := ping(ctx, p)
+	var outcome swim.Outcome
+	var err error
+	if p.NonMember {
+		outcome, err = s.identify(ctx, p, accepted)
+	} else {
+		outcome, err = s.record(p.Name, func(connected func()) (swim.Outcome, error) {
+			err := s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, func() { accepted(); connected() })
+			return OutcomeOf(err), err
+		})
+	}
 	if err != nil {
 		s.Log.Debug("stream ping failed", "member", p.Name, logging.Error(err))
-	}
-	outcome := OutcomeOf(err)
-	if p.NonMember && s.showsOtherNode(p.Peer, err, time.Since(begun)) {
-		outcome = swim.OtherNode
 	}
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPingDone(now, p.Seq, outcome) })
 }
@@ -51,61 +52,38 @@ func (s *Server) mayPing(name string) bool {
 	return !disabled
 }
 
-// showsOtherNode reports whether the error of a stream ping, which has taken
-// the given time, shows that another node has the address. A proxy that cannot
-// reach its destination is none. A failed handshake of the transport shows
-// nothing either: the certificate of the member may have expired.
-func (s *Server) showsOtherNode(at swim.Peer, err error, took time.Duration) bool {
-	if err == nil || isAlert(err) || diagnose.CodeOf(err, "") != "" {
-		return false
-	}
+// identify pings by stream. If the connection is closed without an answer, it
+// finds out whether another node has the address, or only a proxy that cannot
+// reach its destination. That takes another connection, and some time.
+func (s *Server) identify(ctx context.Context, p swim.StreamPing, connected func()) (swim.Outcome, error) {
+	begun := time.Now()
+	err := s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, connected)
 	const overTCP = false
-	return s.Refused(context.Background(), at, err, took, overTCP)
-}
-
-// connRefusedOnWindows is WSAECONNREFUSED, the error of a refused connection on
-// Windows, where syscall.ECONNREFUSED is another number. No other system uses
-// this number.
-const connRefusedOnWindows = syscall.Errno(10061)
-
-// OutcomeOf returns the outcome of a stream ping that ended with err.
-func OutcomeOf(err error) swim.Outcome {
-	switch {
-	case err == nil:
-		return swim.Answered
-	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, connRefusedOnWindows):
-		return swim.Refused
+	if isClosed(err) && !isHandshakeError(err) && s.Refused(context.WithoutCancel(ctx), p.Peer, err, time.Since(begun), overTCP) {
+		return swim.OtherNode, err
 	}
-	return swim.NoAnswer
+	return OutcomeOf(err), err
 }
 
-// Ping sends a stream ping and waits for the answer. It returns nil if the
-// member has answered. A failure is recorded in Options.History.
+// Ping sends a stream ping, and waits for the answer. It returns nil if the
+// member has answered. What it finds at the address is recorded in
+// Options.History.
 func (s *Server) Ping(ctx context.Context, p swim.StreamPing) error {
-	result := diagnose.Unanswered
-	record := func(err error) {
-		s.Calls.Do(func() { s.History.RecordStreamPing(p.Name, result, err) }) // not after Shutdown, which ends all pings
-	}
-	if s.History.LatestStreamPing(p.Name) == diagnose.NoStream { // otherwise the earlier result holds until there is a new one
-		record(nil)
-	}
-	err := s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, func() { result = diagnose.Accepted; record(nil) })
-	var timeout interface{ Timeout() bool }
-	switch outcome := OutcomeOf(err); {
-	case outcome == swim.Refused:
-		result = diagnose.Refused
-	case outcome == swim.Answered:
-		result = diagnose.Answered
-	case ctx.Err() != nil, errors.As(err, &timeout) && timeout.Timeout(),
-		errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		// result is Unanswered or Accepted
-	case result == diagnose.Accepted:
-		result = diagnose.Closed
-	default:
-		result = diagnose.Failed
-	}
-	record(err)
+	_, err := s.record(p.Name, func(connected func()) (swim.Outcome, error) { return s.identify(ctx, p, connected) })
 	return err
+}
+
+// record calls ping, and records its progress and its outcome in Options.History.
+func (s *Server) record(member string, ping func(connected func()) (swim.Outcome, error)) (swim.Outcome, error) {
+	note := func(outcome swim.Outcome, err error) {
+		s.Calls.Do(func() { s.History.RecordStreamPing(member, diagnose.StreamPingOf(outcome), err) }) // not after Shutdown, which ends all pings
+	}
+	if s.History.LatestStreamPing(member) == diagnose.NoStream { // otherwise the earlier result holds until there is a new one
+		note(swim.NoAnswer, nil)
+	}
+	outcome, err := ping(func() { note(swim.Accepted, nil) })
+	note(outcome, err)
+	return outcome, err
 }
 
 // PingUnrecorded is Ping without the record. It is for an address at which the
@@ -124,7 +102,7 @@ func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connect
 	defer end()
 	connected()
 	if _, err := c.ping(ping); err != nil && !IsBusy(err) { // a busy member is alive
-		return err
+		return &acceptedError{err: err, received: c.received > 0}
 	}
 	return nil
 }

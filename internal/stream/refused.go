@@ -3,13 +3,9 @@ package stream
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
-	"os"
-	"syscall"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -37,7 +33,7 @@ func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time
 		return s.awaitsRequest(ctx, by, 2*took+closeMargin, overTCP)
 	}
 	invalidAnswer := errors.As(err, new(*wire.Error)) || errors.Is(err, errUnexpected)
-	return invalidAnswer || isAlert(err) || diagnose.CodeOf(err, "") != "" // package tcptransport gives codes to failed handshakes
+	return invalidAnswer || isHandshakeError(err)
 }
 
 // awaitsRequest reports whether the other side keeps a connection open for the
@@ -59,30 +55,4 @@ func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Dura
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(longAgo) })()
 	_, err = conn.Read(make([]byte, 1))
 	return !isClosed(err)
-}
-
-// IsConnectionRefused reports whether the host of a node has refused a connection.
-func IsConnectionRefused(err error) bool { return OutcomeOf(err) == swim.Refused }
-
-// isClosed reports whether the other side has closed or reset a connection.
-func isClosed(err error) bool {
-	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, syscall.EPIPE, syscall.ECONNRESET, connResetOnWindows} {
-		if errors.Is(err, closed) {
-			return true
-		}
-	}
-	return false
-}
-
-// isAlert reports whether the other side has sent a TLS alert, usually because it
-// rejects the certificate of this node. Package tls returns it as a net.OpError.
-func isAlert(err error) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "remote error"
-}
-
-// isTimeout reports whether a deadline has passed.
-func isTimeout(err error) bool {
-	var network net.Error
-	return errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &network) && network.Timeout()
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/errno"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -216,11 +217,6 @@ const (
 	refusalWait = 10 * time.Millisecond
 )
 
-// connResetOnWindows is WSAECONNRESET, the error of a reset connection on
-// Windows, where syscall.ECONNRESET is another number. No other system uses
-// this number.
-const connResetOnWindows = syscall.Errno(10054)
-
 // awaitAnswer waits briefly for the answer to a message, and returns why the
 // other side refused the message. A node with wire.FeatureAck acknowledges the
 // message. Another node closes the stream after it has read the message. A node
@@ -250,7 +246,7 @@ func (c *conn) awaitAnswer(writeErr error, id uint64) error {
 		return nil
 	case writeErr != nil || c.received > 0: // the answer gives no reason
 		return writeErr
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, connResetOnWindows):
+	case errno.Is(err, syscall.ECONNRESET):
 		return fmt.Errorf("the other side closed the stream before it had read the message: %w", err)
 	}
 	if isAlert(err) {

@@ -140,10 +140,11 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 	x.incarnation = s.Incarnation
 	m.change(x, Suspect)
 	x.suspicion = &suspicion{began: m.clock.now, accusers: []string{from}, enough: m.accusersNeeded(x)}
+	x.suspicion.ended = s.Ended || m.watches.sawEnd(x)
 	x.suspicion.min, x.suspicion.max, x.suspicion.need = m.params.suspicionBounds(len(m.table.order))
 	m.scheduleDeath(x)
 	m.announceSuspect(x, s)
-	m.emitFor(x, Event{Kind: Suspected, From: from})
+	m.emitFor(x, Event{Kind: Suspected, From: from, Ended: x.suspicion.ended})
 	m.verify(x)
 }
 
@@ -151,6 +152,7 @@ func (m *Machine) markSuspect(x *member, s *wire.Suspect) {
 // timeout.
 func (m *Machine) confirm(x *member, s *wire.Suspect) {
 	sus := x.suspicion
+	sus.ended = sus.ended || s.Ended || m.watches.sawEnd(x)
 	if !sus.accepts(s.From) {
 		return
 	}
@@ -161,7 +163,7 @@ func (m *Machine) confirm(x *member, s *wire.Suspect) {
 		return // in a small cluster the accuser has sent its message to all members itself
 	}
 	m.announceSuspect(x, s)
-	m.emitFor(x, Event{Kind: Confirmed, From: from, Confirmations: sus.confirmations()})
+	m.emitFor(x, Event{Kind: Confirmed, From: from, Confirmations: sus.confirmations(), Ended: sus.ended})
 }
 
 // scheduleDeath sets the time at which a suspect is asked again or declared dead.
@@ -208,7 +210,7 @@ func (m *Machine) mayBeOutdated(x *member, d *wire.Dead) bool {
 		return false
 	}
 	accuser, r := m.table.find(d.From), m.records.find(d.From)
-	if d.Crashed && accuser != nil && accuser.state == Alive { // such a message is not queued for long
+	if d.Checked() && accuser != nil && accuser.state == Alive { // such a message is not queued for long
 		return r != nil && r.back > m.clock.now && m.clock.since(accuser.since) < m.params.intervals(resumeGrace)
 	}
 	return accuser != nil && accuser.state == Suspect || r != nil && (r.failed || r.back > m.clock.now)
@@ -243,10 +245,10 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 	switch {
 	case d.From == d.Node:
 		to = Left
-	case d.From == m.self.Name && sus != nil && !d.Crashed:
+	case d.From == m.self.Name && sus != nil && !d.Checked():
 		missing = max(0, sus.need-sus.confirmations())
 	}
-	crashed := d.Crashed && to == Dead
+	crashed, covered := d.Crashed && to == Dead, m.watches.covers(x)
 	x.incarnation = d.Incarnation
 	if crashed {
 		m.handleCrash(x)
@@ -256,7 +258,11 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 	m.tellLost(x)
 	if was.present() {
 		m.emitFor(x, Event{Kind: Departed, From: m.nameOf(d.From), Confirmations: sus.confirmations(),
-			MissingConfirmations: missing, SuspectFor: sus.age(m.clock.now), Crashed: crashed})
+			MissingConfirmations: missing, SuspectFor: sus.age(m.clock.now),
+			Crashed: crashed, Silent: d.Silent && to == Dead, Ended: sus != nil && sus.ended})
+	}
+	if covered && d.Checked() {
+		m.checkOrphans(true)
 	}
 }
 

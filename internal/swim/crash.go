@@ -7,12 +7,14 @@ import "time"
 // only on three facts:
 //
 //  1. Its watch stream has ended without a goodbye.
-//  2. Its host refuses a new connection.
+//  2. Its host refuses a new connection, or new ones are closed at once without
+//     a byte, as by a proxy whose destination refuses them.
 //  3. It answers none of many direct and indirect pings for some round trips,
 //     while another member, the witness, answers this node.
 //
 // If a fact is missing, the ask goes on like a probe, and may begin a
-// suspicion.
+// suspicion. A missing ack is the second reason for a check (host.go), and the
+// loss of a member's watchers may replace the first fact (orphans_steps.go).
 const (
 	// A check has checkAttempts attempts, each with pingsPerAttempt direct
 	// pings and an indirect one. If 30 % of all packets are lost, a living
@@ -31,14 +33,26 @@ const (
 	// process by some tens of milliseconds.
 	attemptGapParts = 64
 	minAttemptGap   = 7 * time.Millisecond
+	// enoughClosed connections that are closed at once count as a refusal. One
+	// alone may have met a proxy at the moment of its restart. A check dials
+	// again after up to maxClosed: a process that is ending closes its listener
+	// last, and resets the connections that it has accepted until then.
+	enoughClosed = 2
+	maxClosed    = 4
 )
 
-// crashCheck is the progress of the pings to a member whose watch stream has
-// ended.
+// crashCheck is the progress of the pings to a member that may have crashed.
 type crashCheck struct {
-	attempts  int           // that remain
-	gap       time.Duration // between two attempts
-	dialing   bool          // a stream ping is in progress
+	attempts    int           // that remain
+	gap         time.Duration // between two attempts
+	attemptedAt instant       // time of the latest attempt
+	orphan      bool          // no watch stream has ended, see orphans_steps.go
+
+	dialing      bool    // a stream ping is in progress
+	dialedAt     instant // when it began
+	closed       int     // number of connections that were closed without a byte
+	closedAtOnce int     // those of them that were closed within checkAttempts gaps
+
 	witnessed bool          // another member has answered since the check began
 	minAge    time.Duration // of the check at its verdict, for the round trip of the witness
 }
@@ -54,10 +68,27 @@ func newCrashCheck(probeTimeout, rtt time.Duration, careful bool) *crashCheck {
 	return c
 }
 
-// noteWitness records the ack of a witness. If the first one is slow, the
-// network or this host is busy now, and the member needs that time, too.
-func (c *crashCheck) noteWitness(rtt time.Duration) {
-	if !c.witnessed {
-		c.witnessed, c.minAge = true, multiply(rtt, checkRoundTrips, 1)
+// noteClosed records a connection that was closed without a byte, and reports
+// whether to dial again. A slow close shows nothing: a proxy also gives up on a
+// process that only stalls.
+func (c *crashCheck) noteClosed(now instant) (again bool) {
+	c.closed++
+	if now <= c.dialedAt.after(multiply(c.gap, checkAttempts, 1)) {
+		c.closedAtOnce++
+	}
+	return c.closedAtOnce < enoughClosed && c.closed < maxClosed
+}
+
+// noteWitness records the ack of a witness that was pinged at askedAt. If the
+// first one is slow, the network or this host is busy now, and the member needs
+// that time, too. If it was pinged after the last attempt, the attempts may have
+// met a fault of this node, so they are repeated.
+func (c *crashCheck) noteWitness(askedAt instant, rtt time.Duration) {
+	if c.witnessed {
+		return
+	}
+	c.witnessed, c.minAge = true, multiply(rtt, checkRoundTrips, 1)
+	if askedAt > c.attemptedAt {
+		c.attempts = checkAttempts
 	}
 }

@@ -32,7 +32,9 @@ func (m *Machine) announceDead(x *member, accuser string, done chan struct{}) (b
 // announceSuspect broadcasts a suspect message. The message still names the
 // original accuser, because other members count the accusers.
 func (m *Machine) announceSuspect(x *member, s *wire.Suspect) {
-	m.broadcast(x, bytes.Clone(s.Append(newBody())), nil)
+	msg := *s
+	msg.Ended = x.suspicion.ended
+	m.broadcast(x, bytes.Clone(msg.Append(newBody())), nil)
 }
 
 // newBody returns an empty buffer that is large enough for most broadcasts. The

@@ -54,6 +54,7 @@
 // A process that ends while its host runs on is found sooner. Each node keeps an
 // idle stream to two members. If one ends, a new one is refused, and pings stay
 // unanswered, the member is dead without a suspicion (watch.go, crash.go).
+// With Params.HostTimeout, so is a member whose host is silent (host.go).
 //
 // # Dissemination
 //
@@ -82,7 +83,8 @@
 // get facts as arguments, and know neither the machine nor each other. The one
 // with the suffix _steps carries out the decisions:
 //
-//   - Failures: verification, watch, crash, reply.
+//   - Failures: verification, watch, crash, host, reply. orphans_steps extends
+//     crash and host to members whose watchers have failed, too.
 //   - Broadcasts: dissemination, userbroadcasts.
 //   - Returns: restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: pushpull, antientropy, inquiry.

@@ -39,19 +39,24 @@ func (m *Machine) isolated() bool {
 	return m.params.enabled(Corroboration) && m.params.intervals(m.link.idle-silenceLimit) > max(longest, m.params.intervals(m.health))
 }
 
-// loseContact lists all other members as dead, because this node is isolated. The
-// fault is probably its own, so it tells nobody, and keeps an incarnation below
-// the known one. Then any message that lists a member as alive is newer.
+// loseContact lists all other members as dead, because this node is isolated.
 func (m *Machine) loseContact() {
 	for _, x := range m.table.order {
 		if x != m.self && x.state.present() {
-			sus := x.suspicion
-			x.incarnation--
-			m.change(x, Dead)
-			m.record(x).incarnation++ // so that the member can refute our state
-			m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now), LocalOnly: true})
+			m.lose(x)
 		}
 	}
+}
+
+// lose lists a member as dead while this node receives nothing. The fault may be
+// its own, so it tells nobody, and keeps an incarnation below the known one. Then
+// any message that lists the member as alive is newer.
+func (m *Machine) lose(x *member) {
+	sus := x.suspicion
+	x.incarnation--
+	m.change(x, Dead)
+	m.record(x).incarnation++ // so that the member can refute our state
+	m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now), LocalOnly: true})
 }
 
 // testLink is called in every probe interval. While this node receives nothing,

@@ -58,10 +58,14 @@ type Outcome uint8
 
 // The outcomes of a stream ping.
 const (
-	NoAnswer  Outcome = iota // no ack, or a wrong one
-	Answered                 // the member has sent an ack
-	Refused                  // the host has refused the connection: no process listens there
-	OtherNode                // a node with another name, label or key has the address; only for StreamPing.NonMember
+	NoAnswer    Outcome = iota // the host has not answered the connection
+	Answered                   // the member has sent an ack
+	Refused                    // the host has refused the connection: no process listens there
+	OtherNode                  // a node with another name, label or key has the address, or another service
+	Accepted                   // the host has accepted the connection, but no ack has come in time
+	Closed                     // the connection was accepted, and then closed or reset without a byte
+	Unreachable                // a router or a firewall reports that the host cannot be reached
+	Failed                     // another error, which may be one of this node
 )
 
 // Watch is a request to open a watch stream. Its progress goes to

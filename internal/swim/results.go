@@ -83,6 +83,10 @@ func (m *Machine) suspicionDue(x *member) {
 // askDue begins the next phase of an ask, or ends it.
 func (m *Machine) askDue(a *ask) {
 	switch {
+	case a.why == pingHost:
+		m.continueHostCheck(a)
+	case a.phase == delayed && a.why == pingRemaining:
+		m.askLastTime(a)
 	case a.phase == delayed:
 		m.askSuspect(a)
 	case a.phase == repeating:
@@ -102,6 +106,10 @@ func (m *Machine) askDue(a *ask) {
 // answered lists what follows from the answer to an ask. at is the time at which
 // it has arrived.
 func (m *Machine) answered(a *ask, at instant, payload []byte) {
+	if a.why == pingHost && !a.watchable { // only a direct ack agrees to a watch
+		a.host.spared = true
+		return
+	}
 	m.asks.end(a)
 	if x := a.target; x != nil && a.why != pingRival && a.why != pingForUser && m.table.find(x.Name) == x {
 		m.table.setAnswered(x, true)
@@ -131,9 +139,11 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	case pingWithOffer:
 		m.offerAnswered(a, at)
 	case pingCrashed:
-		m.offerAgainLater(a)
+		m.crashCheckAnswered(a)
+	case pingHost:
+		m.hostAnswered(a, at)
 	case pingWitness:
-		a.crash.noteWitness(m.clock.since(a.began))
+		m.witnessAnswered(a)
 	case pingWithLeave:
 		m.leaveAcked(a.target)
 	case pingForOther:
@@ -168,6 +178,8 @@ func (m *Machine) unanswered(a *ask) {
 		m.offerAgainLater(a)
 	case pingCrashed:
 		m.crashCheckFailed(a)
+	case pingRemaining:
+		m.remainingSilent(a)
 	case pingForUser:
 		m.out.Answers = append(m.out.Answers, Answer{To: a.user})
 	}
@@ -196,6 +208,8 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 		m.link.probes.streamed.setLatest()
 	}
 	switch {
+	case a.why == pingHost:
+		a.host.noteDial(how)
 	case how == Answered && (a.why != pingAsProbe || m.params.ProbeByStream):
 		m.answered(a, m.clock.now, nil)
 	case how == Answered:
@@ -205,6 +219,6 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 		a.refused = true
 		m.endWait(a)
 	case a.why == pingCrashed:
-		a.crash.dialing = false
+		m.crashDialed(a, how)
 	}
 }

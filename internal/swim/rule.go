@@ -55,6 +55,9 @@ func (p *Params) disableUnusable() {
 	if p.ProbeInterval <= 0 || p.ProbeByStream || p.DisableStreamPings { // a check needs both kinds of pings
 		p.Watches = NoWatches
 	}
+	if p.Watches != WatchToDeclare {
+		p.HostTimeout = 0
+	}
 }
 
 // enabled reports whether a rule is enabled.

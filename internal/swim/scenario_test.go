@@ -438,6 +438,9 @@ func messageText(t testing.TB, msg []byte) string {
 		if x.Crashed {
 			text += ", crashed"
 		}
+		if x.Silent {
+			text += ", silent"
+		}
 	}
 	if err != nil || text == "" {
 		t.Fatalf("message %x: %v", msg, err)

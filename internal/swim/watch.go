@@ -20,7 +20,8 @@ import (
 //
 // The offer is a ping in a packet. It shows that packets pass between the two
 // nodes. And other implementations answer it like any ping, so they get no
-// stream.
+// stream. Each neighbor gets one offer even if no watch is needed, so that this
+// node knows whom it may check as an orphan.
 const (
 	// numWatched is the number of members that a node watches. With two, a
 	// member still has a watcher if it crashes together with one of them.
@@ -47,7 +48,17 @@ const (
 	offered                     // the ask neighbor.seq is the offer
 	opening                     // the caller opens the stream neighbor.seq
 	watched                     // that stream is open, until neighbor.due at most
-	checked                     // it has ended, and the ask neighbor.seq checks for a crash
+	checked                     // the ask neighbor.seq checks for a crash
+)
+
+// consent is the answer of a neighbor to the offer of a watch. One that agrees
+// says goodbye when it shuts down.
+type consent uint8
+
+const (
+	notAsked consent = iota // it has not answered an offer, or has said goodbye since
+	agreed
+	declined
 )
 
 // neighbor is one of the next members on the ring. It is alive or suspect.
@@ -60,7 +71,27 @@ type neighbor struct {
 	openedAt instant       // when the latest stream was opened
 	pause    time.Duration // the latest pause before an offer; 0: the next one is short
 	rtt      time.Duration // of the latest offer
+	consent  consent
+	ended    bool       // it has ended its stream or said goodbye, and has not answered since
+	hostAsk  *ask       // the check of its host, or nil; it outlasts the replacement of a stream
+	hostRTTs roundTrips // of the latest of these checks
 }
+
+// roundTrip returns the round-trip time to the neighbor.
+func (n *neighbor) roundTrip() time.Duration {
+	if p := n.member.place; p != nil && p.rtts.usual() > 0 { // two probes say more than one offer
+		return p.rtts.usual()
+	}
+	return n.rtt
+}
+
+// isMissing reports whether a check of the neighbor may end in a verdict.
+func (n *neighbor) isMissing() bool {
+	return n.state == checked || n.hostAsk != nil && n.hostAsk.host.missing()
+}
+
+// saidGoodbye records that the neighbor may end without a crash.
+func (n *neighbor) saidGoodbye() { n.consent, n.ended = notAsked, true }
 
 // opened records that the stream is open.
 func (n *neighbor) opened(now instant) {
@@ -85,7 +116,7 @@ func (n *neighbor) retry(now instant, unit time.Duration) {
 // decline schedules the next offer to a member that does not agree to a watch.
 // It may restart with another version.
 func (n *neighbor) decline(now instant, unit time.Duration) {
-	n.pause = multiply(unit, maxOfferPause, 1)
+	n.consent, n.pause = declined, multiply(unit, maxOfferPause, 1)
 	n.retry(now, unit)
 }
 
@@ -107,7 +138,39 @@ func (w *watches) of(x *member) *neighbor {
 // covers reports whether this node watches a member, or checks it for a crash.
 func (w *watches) covers(x *member) bool {
 	n := w.of(x)
-	return n != nil && (n.state == watched || n.state == checked)
+	return n != nil && (n.state == watched || n.isMissing())
+}
+
+// sawEnd reports whether the process of a member has shown this node that it
+// ends.
+func (w *watches) sawEnd(x *member) bool {
+	n := w.of(x)
+	return n != nil && n.ended
+}
+
+// before returns the neighbors that are nearer than n.
+func (w *watches) before(n *neighbor) []*neighbor { return w.neighbors[:slices.Index(w.neighbors, n)] }
+
+// agreedBefore returns the nearest neighbor before n that can be watched, or nil.
+func (w *watches) agreedBefore(n *neighbor) *neighbor {
+	for _, nearer := range w.before(n) {
+		if nearer.consent == agreed {
+			return nearer
+		}
+	}
+	return nil
+}
+
+// needs reports whether too few watches of nearer neighbors are open or on their
+// way to do without that of n.
+func (w *watches) needs(n *neighbor) bool {
+	count := 0
+	for _, nearer := range w.before(n) {
+		if nearer.state != unwatched {
+			count++
+		}
+	}
+	return count < numWatched
 }
 
 // bySeq returns the neighbor to which an ask or a stream belongs, or nil.

@@ -15,6 +15,7 @@ func (m *Machine) WatchOpened(now time.Time, seq uint32) (wanted bool) {
 		return false
 	}
 	n.opened(m.clock.now)
+	m.beginHostCheck(n, m.clock.now, false)
 	m.adjustWatches()
 	return true
 }
@@ -31,9 +32,14 @@ func (m *Machine) WatchEnded(now time.Time, seq uint32, how WatchEnd) {
 	}
 	switch {
 	case how == WatchBroken && wasOpen:
-		m.beginCrashCheck(n)
+		n.ended = true
+		m.beginCrashCheck(n, false)
 	case how == WatchDeclined:
 		n.decline(m.clock.now, m.params.unit())
+	case wasOpen:
+		m.endHostCheck(n)
+		n.saidGoodbye()
+		n.retry(m.clock.now, m.params.unit())
 	default:
 		n.retry(m.clock.now, m.params.unit())
 	}
@@ -47,7 +53,7 @@ func (m *Machine) neighborChanged(x *member) {
 		return
 	}
 	if n := w.of(x); n != nil && !isPresent(x) {
-		m.unwatch(n)
+		m.release(n)
 		w.remove(n)
 	}
 	m.findNeighborsSoon()
@@ -57,7 +63,7 @@ func (m *Machine) neighborChanged(x *member) {
 // or moved. Its streams may then end although no process does.
 func (m *Machine) restartWatches() {
 	for _, n := range m.watches.neighbors {
-		m.unwatch(n)
+		m.release(n)
 	}
 	m.watches.neighbors = nil
 	m.out.Goodbye = true
@@ -93,25 +99,26 @@ func (m *Machine) findNeighbors() {
 			continue
 		}
 		if displaced := m.watches.add(x, ringDistance(m.self.Name, x.Name)); displaced != nil {
-			m.unwatch(displaced)
+			m.release(displaced)
 		}
 	}
 }
 
 // adjustWatches makes offers until numWatched watches are open or on their way.
 // It ends a watch only when enough nearer ones are open, or to replace its
-// stream.
+// stream. It also makes the first offer to each neighbor.
 func (m *Machine) adjustWatches() {
 	w := &m.watches
 	if w.outdated { // the timer is set
 		return
 	}
-	open, pending, next := 0, 0, never
+	open, next := 0, never
 	for _, n := range w.neighbors {
 		if n.state == watched && (open >= numWatched || n.due <= m.clock.now) {
 			m.unwatch(n)
 		}
-		needed := n.state == unwatched && open+pending < numWatched && isAlive(n.member)
+		unknown := n.consent == notAsked && m.params.Watches == WatchToDeclare
+		needed := n.state == unwatched && isAlive(n.member) && (unknown || w.needs(n))
 		if needed && n.due <= m.clock.now {
 			m.offerWatch(n)
 		}
@@ -119,9 +126,7 @@ func (m *Machine) adjustWatches() {
 		case n.state == watched:
 			open++
 			next = min(next, n.due)
-		case n.state != unwatched:
-			pending++
-		case needed:
+		case n.state == unwatched && needed:
 			next = min(next, n.due)
 		}
 	}
@@ -142,6 +147,12 @@ func (m *Machine) unwatch(n *neighbor) {
 	n.state, n.due = unwatched, m.clock.now
 }
 
+// release is unwatch for a neighbor whose host must not be checked either.
+func (m *Machine) release(n *neighbor) {
+	m.unwatch(n)
+	m.endHostCheck(n)
+}
+
 // offerWatch asks a neighbor whether it can be watched.
 func (m *Machine) offerWatch(n *neighbor) {
 	a := m.asks.add(pingWithOffer, n.member, n.member.Identity, 0)
@@ -151,15 +162,19 @@ func (m *Machine) offerWatch(n *neighbor) {
 	m.timers.set(&a.timer, a, m.clock.now.after(m.params.ProbeTimeout).after(a.extra))
 }
 
-// offerAnswered opens the stream to a neighbor, if it has agreed. at is when
-// its ack has arrived.
+// offerAnswered opens the stream to a neighbor, if it has agreed and the watch
+// is needed. at is when its ack has arrived.
 func (m *Machine) offerAnswered(a *ask, at instant) {
 	n := m.watches.bySeq(a.seq)
-	if a.watchable {
-		n.state, n.rtt = opening, m.clock.between(a.began, at)
-		m.out.Watches = append(m.out.Watches, Watch{Peer: n.member.target().Peer, Seq: n.seq})
-	} else {
+	n.ended, n.rtt = false, m.clock.between(a.began, at)
+	switch {
+	case !a.watchable:
 		n.decline(m.clock.now, m.params.unit())
+	case m.watches.needs(n):
+		n.state, n.consent = opening, agreed
+		m.out.Watches = append(m.out.Watches, Watch{Peer: n.member.target().Peer, Seq: n.seq})
+	default:
+		n.state, n.consent = unwatched, agreed
 	}
 	m.adjustWatches()
 }

@@ -19,7 +19,9 @@ func dropExtensions(m message) {
 	case *Ping:
 		m.Watch = false
 	case *Dead:
-		m.Crashed = false
+		m.Crashed, m.Silent = false, false
+	case *Suspect:
+		m.Ended = false
 	}
 }
 
@@ -47,6 +49,8 @@ func TestOthersSkipExtensions(t *testing.T) {
 		{&Ping{SeqNo: 1, Node: "a", Watch: true}, 1},
 		{&Ping{SeqNo: 1, Node: "a", SourceAddr: addr, SourcePort: 1, SourceNode: "b", Watch: true}, 1},
 		{&Dead{Incarnation: 1, Node: "a", From: "b", Crashed: true}, 1},
+		{&Dead{Incarnation: 1, Node: "a", From: "b", Silent: true}, 1},
+		{&Suspect{Incarnation: 1, Node: "a", From: "b", Ended: true}, 1},
 	} {
 		body, kind := c.m.Append(nil)[c.head:], reflect.TypeOf(c.m).Elem()
 		ours, theirs := reflect.New(kind).Interface().(message), reflect.New(kind).Interface()

@@ -10,12 +10,17 @@ type Suspect struct {
 	Incarnation uint32
 	Node        string // the suspect
 	From        string // the member that suspects it
+	// Ended means that the suspect has closed a watch stream or said goodbye, so
+	// its host was up when it failed. It only serves to name the cause. It is not
+	// sent if it is false. hashicorp/memberlist ignores it.
+	Ended bool `codec:"-"`
 }
 
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Suspect) Append(b []byte) []byte {
-	return x.appendFields(append(b, byte(TypeSuspect), fixMap|3))
+	b = append(b, byte(TypeSuspect), fixMap|(3+count(x.Ended)))
+	return x.appendFields(appendFlag(b, keyEnded, x.Ended))
 }
 
 // appendFields appends the three fields, which a dead message has, too.
@@ -35,11 +40,14 @@ func (x *Suspect) Decode(body []byte) error {
 // DecodeNext is like Decode but returns the bytes that follow the message. The
 // error wraps ErrShort if b ends inside the message.
 func (x *Suspect) DecodeNext(b []byte) (rest []byte, err error) {
-	m, r := readMap(b, 3).suspectFields()
-	if r == nil { // invalid, or encoded differently than by Append
+	r, fields := readMapLen(b)
+	ended, fields, r := r.flag(keyEnded, fields)
+	m, r := r.suspectFields()
+	if r == nil || fields != 3 { // invalid, or encoded differently than by Append
 		return decodeGeneric(b, x)
 	}
 	*x = m
+	x.Ended = ended
 	return r, nil
 }
 
@@ -64,7 +72,14 @@ type Dead struct {
 	// is not sent if it is false. hashicorp/memberlist ignores it, and does not
 	// pass it on.
 	Crashed bool `codec:"-"`
+	// Silent means that the host of the node has given From no sign of life for
+	// its HostTimeout. It is sent and ignored like Crashed.
+	Silent bool `codec:"-"`
 }
+
+// Checked reports whether the message is the verdict of a check, and not the end
+// of a suspicion.
+func (x *Dead) Checked() bool { return (x.Crashed || x.Silent) && x.From != x.Node }
 
 // Suspicion returns the suspect message with the same fields.
 func (x *Dead) Suspicion() *Suspect {
@@ -74,8 +89,9 @@ func (x *Dead) Suspicion() *Suspect {
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Dead) Append(b []byte) []byte {
-	b = append(b, byte(TypeDead), fixMap|(3+count(x.Crashed)))
-	return x.Suspicion().appendFields(appendFlag(b, keyCrashed, x.Crashed))
+	b = append(b, byte(TypeDead), fixMap|(3+count(x.Crashed)+count(x.Silent)))
+	b = appendFlag(b, keyCrashed, x.Crashed)
+	return x.Suspicion().appendFields(appendFlag(b, keySilent, x.Silent))
 }
 
 // Decode is like Suspect.Decode.
@@ -88,11 +104,12 @@ func (x *Dead) Decode(body []byte) error {
 func (x *Dead) DecodeNext(b []byte) (rest []byte, err error) {
 	r, fields := readMapLen(b)
 	crashed, fields, r := r.flag(keyCrashed, fields)
+	silent, fields, r := r.flag(keySilent, fields)
 	m, r := r.suspectFields()
 	if r == nil || fields != 3 { // invalid, or encoded differently than by Append
 		return decodeGeneric(b, x)
 	}
-	*x = Dead{Incarnation: m.Incarnation, Node: m.Node, From: m.From, Crashed: crashed}
+	*x = Dead{Incarnation: m.Incarnation, Node: m.Node, From: m.From, Crashed: crashed, Silent: silent}
 	return r, nil
 }
 

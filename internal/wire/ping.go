@@ -20,6 +20,11 @@ type Ping struct {
 // node sends it before it closes the stream on purpose.
 const Goodbye byte = 201
 
+// GoodbyeSeq is the SeqNo of a Ping with Watch that is the same goodbye in a
+// packet, for members that have no watch stream to the sender. It needs no Ack.
+// No other Ping with Watch has this number.
+const GoodbyeSeq = 0
+
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
 func (x *Ping) Append(b []byte) []byte {

@@ -1,0 +1,147 @@
+package swim
+
+import "time"
+
+// Silent hosts. With Params.HostTimeout, the check of crash.go has a second
+// reason: a watcher pings the members that it watches, and a missing ack begins
+// the attempts. The member is dead on three facts:
+//
+//  1. It has answered the previous ping directly.
+//  2. For the whole timeout, nothing answers: no direct or indirect ping, and
+//     no new connection, which the kernel accepts even for a stalled process.
+//  3. Most of the other members, the witnesses, answer this node meanwhile. So
+//     a rack that is cut off judges nobody, and has no dead messages to spread
+//     when it returns.
+//
+// Only a direct ack ends the check. After any other sign of life, or without the
+// third fact, the member is spared: it is left to probes until it answers
+// directly again. Further connections would fill the backlog of a stalled
+// process, whose host would then be silent, too.
+//
+// The attempts are counted, not timed. A watcher that stalls makes the rest of
+// them afterwards, so its own absence is no silence of the member.
+const (
+	// hostPings is the number of pings to a watched member in each timeout. On
+	// average, half a pause between them passes before a failure shows.
+	hostPings = 5
+	// The attempts are HostTimeout/hostGaps apart. There is one more than that,
+	// so that the last one comes after an outage that lasts for the timeout.
+	// Each opens a connection, because the kernel repeats a lost SYN only
+	// after a second.
+	hostGaps     = 16
+	hostAttempts = hostGaps + 1
+	// pingsPerHostAttempt is the number of direct pings of an attempt. It is
+	// low, because Linux rejects only six packets in a row with ICMP, and the
+	// first connection must be among them.
+	pingsPerHostAttempt = 2
+	// witnessesPerAttempt are pinged in turn, from at most maxWitnesses. A
+	// third of 100 members then takes itself for the majority once in 10,000
+	// checks.
+	witnessesPerAttempt = 4
+	maxWitnesses        = witnessesPerAttempt * hostGaps
+	// After missingAttempts, mere loss is unlikely, and the check of orphans
+	// may begin.
+	missingAttempts = 4
+	// rejectTime is the least duration of a check in which the host is reported
+	// as unreachable. A router does that for a lost host, but so does a
+	// firewall while its rules are reloaded.
+	rejectTime = 2 * time.Second
+)
+
+// hostCheck is the progress of the pings to a member whose ack is due.
+type hostCheck struct {
+	gap       time.Duration // between two attempts
+	roundTrip time.Duration // within which an ack usually arrives
+	made      int           // number of attempts so far
+	remaining int           // number of attempts until the verdict
+
+	orphan      bool // this node does not watch the member, see orphans_steps.go
+	spared      bool // there will be no verdict
+	silent      bool // the host has not answered a connection
+	unreachable bool // a router or a firewall has answered instead
+
+	witnesses []witness // a random sample of the other members
+	turn      int       // number of pings to witnesses so far
+}
+
+// witness is a member whose acks show that this node reaches the cluster.
+type witness struct {
+	member          *member
+	asked, answered int // number of pings
+}
+
+// newHostCheck returns the check of a member with that round-trip time. It lasts
+// for at least checkRoundTrips. The attempts that would come before an ack can
+// arrive are left out.
+func newHostCheck(timeout, rtt time.Duration, orphan bool) *hostCheck {
+	c := &hostCheck{
+		gap:       max(1, timeout/hostGaps, multiply(rtt, checkRoundTrips, hostGaps)),
+		roundTrip: multiply(rtt, 3, 2), // with a margin for jitter
+		orphan:    orphan,
+	}
+	c.remaining = hostAttempts - int(c.roundTrip/c.gap)
+	return c
+}
+
+// firstWait returns the time from the first ping to the first attempt.
+func (c *hostCheck) firstWait() time.Duration {
+	return multiply(c.gap, 1+hostAttempts-c.remaining, 1)
+}
+
+// countAttempt counts an attempt, and returns the time until the next one, or
+// until the verdict.
+func (c *hostCheck) countAttempt() time.Duration {
+	c.made++
+	c.remaining = max(0, c.remaining-1)
+	if c.remaining == 0 {
+		return c.gap + c.roundTrip
+	}
+	return c.gap
+}
+
+// dialTime returns how long a connection of the check waits for an answer.
+func (c *hostCheck) dialTime() time.Duration { return multiply(c.gap, hostGaps, 2) + c.roundTrip }
+
+// continues reports whether a check of that age needs another attempt.
+func (c *hostCheck) continues(age time.Duration) bool {
+	return c.remaining > 0 || c.unreachable && age < rejectTime
+}
+
+// missing reports whether the member has been silent for several attempts. c may
+// be nil.
+func (c *hostCheck) missing() bool { return c != nil && !c.spared && c.made >= missingAttempts }
+
+// noteDial records the outcome of a connection. An error of this node, such as a
+// lack of file descriptors, spares the member, too.
+func (c *hostCheck) noteDial(how Outcome) {
+	switch how {
+	case NoAnswer:
+		c.silent = true
+	case Unreachable:
+		c.silent, c.unreachable = true, true
+	default:
+		c.spared = true
+	}
+}
+
+// nextWitness returns the witness whose turn it is, and counts a ping to it.
+// There must be one.
+func (c *hostCheck) nextWitness() *witness {
+	w := &c.witnesses[c.turn%len(c.witnesses)]
+	c.turn++
+	w.asked++
+	return w
+}
+
+// reachesMost reports whether more than half of the witnesses have answered at
+// least half of their pings. In a cluster of two there are none, and each side
+// carries on alone.
+func (c *hostCheck) reachesMost() bool {
+	asked, reached := c.witnesses[:min(c.turn, len(c.witnesses))], 0
+	for _, w := range asked {
+		if 2*w.answered >= w.asked {
+			reached++
+		}
+	}
+	return len(asked) == 0 || 2*reached > len(asked)
+}
