@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -182,7 +183,7 @@ func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
 // newJoiner returns the Joiner of this node.
 func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 	return join.NewJoiner(join.Options{
-		Node: joinNode{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt,
+		Node: joinNode{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt, Lists: joinNode{m}.lists,
 		Slow:    func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
 		Labeled: m.conf.Label != "", LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
 		ProbeInterval: cmp.Or(max(m.conf.ProbeInterval, 0), time.Second), // as in package cluster
@@ -229,6 +230,14 @@ func (j joinNode) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) er
 		return streams.Discover(ctx, to)
 	}
 	return streams.Reconnect(to)
+}
+
+// lists implements join.Options.Lists.
+func (j joinNode) lists(ctx context.Context, node join.Peer) (bool, error) {
+	rows, err := j.m.streams.Members(ctx, swim.Peer{Name: node.Name, Addr: node.Addr})
+	return slices.ContainsFunc(rowNodes(rows, j.m.conf), func(n *Node) bool {
+		return n.Name == j.m.conf.Name && n.State <= StateSuspect
+	}), err
 }
 
 // checkSeed reports whether the node at a seed has the expected name, if any,

@@ -17,7 +17,8 @@ import (
 //   - It is the first node of its cluster: it is alone, and has received nothing
 //     for 10 seconds. This takes a minute if a DNS lookup for the latest join
 //     has failed, or if it has lost all other members. So call Join within 10
-//     seconds after Create.
+//     seconds after Create. With discover.Run, the node also waits up to 30
+//     seconds for the first answer of the source, and tries its addresses.
 //
 // A node does not become ready while its seeds refuse it, for example because of
 // another key or label: while more addresses refuse its joins than it has other

@@ -22,8 +22,8 @@ const recheckInterval = 250 * time.Millisecond
 
 // waitForData waits until the node has the data of the other members, or until it
 // is clear that it is the first node. After Options.BootstrapTimeout, it returns
-// an error if another member has the name of this node, because the other
-// members do not answer this node then.
+// an error if another member has the name of this node, or if the members cannot
+// reach it, because it gets no data then.
 func (n *Node) waitForData(ctx context.Context) error {
 	begun := time.Now()
 	bootstrap := time.NewTimer(cmp.Or(n.opts.BootstrapTimeout, join.FirstAfter))
@@ -36,14 +36,17 @@ func (n *Node) waitForData(ctx context.Context) error {
 			searched = true
 			n.endSearch(verdict.Search)
 		}
-		if !timedOut && verdict.TimedOut(time.Since(begun), n.opts.BootstrapTimeout) {
+		if !timedOut && verdict.TimedOut(begun, time.Now(), n.opts.BootstrapTimeout) {
 			if n.nameInUse(ctx) {
 				return fmt.Errorf("%w: %q", ErrNameInUse, n.conf.Name)
 			}
 			timedOut = ctx.Err() == nil && n.closing.Err() == nil // these may have ended during the ping
 		}
-		if done, err := n.mayStart(verdict, timedOut); done || err != nil {
+		switch done, err := n.mayStart(verdict, timedOut); {
+		case err != nil:
 			return err
+		case done:
+			return n.checkAddress(ctx)
 		}
 		select {
 		case <-changed:
@@ -51,7 +54,7 @@ func (n *Node) waitForData(ctx context.Context) error {
 		case <-recheck.C:
 		case <-bootstrap.C:
 		case <-ctx.Done():
-			return ctx.Err()
+			return n.interrupted(ctx)
 		case <-n.closing.Done():
 			return memberlist.ErrShutdown
 		}

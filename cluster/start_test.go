@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // startTime starts a node with seeds, and returns how long Start took.
@@ -104,6 +107,144 @@ func TestSlowLookup(t *testing.T) {
 		begun := time.Now()
 		if err := n.Start(t.Context()); err != nil || time.Since(begun) < time.Minute {
 			t.Errorf("Start returned %v after %v, want at least %v", err, time.Since(begun), time.Minute)
+		}
+	})
+}
+
+// slowSeeds is fixedSeeds for a source that needs some time.
+func slowSeeds(delay time.Duration, list ...string) func(context.Context) ([]string, error) {
+	return func(ctx context.Context) ([]string, error) {
+		select {
+		case <-time.After(delay):
+			return list, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// TestStartWaitsForSlowSource starts nodes whose source needs longer than
+// BootstrapTimeout for its first answer.
+func TestStartWaitsForSlowSource(t *testing.T) {
+	const s = time.Second
+	for name, test := range map[string]struct {
+		delay, timeout, latency time.Duration
+		seed                    string
+		members                 int
+		took                    time.Duration // or up to a second longer
+	}{
+		"default timeout": {20 * s, 0, 0, "n0", 2, 20 * s},
+		"short timeout":   {20 * s, time.Millisecond, 0, "n0", 2, 20 * s},
+		"slow join":       {20 * s, 0, 400 * time.Millisecond, "n0", 2, 0},
+		"own address":     {20 * s, 0, 0, "a", 1, 20 * s},
+		"no answer":       {time.Hour, 0, 0, "n0", 1, 30 * s},
+	} {
+		run(t, 1, func(t *testing.T, c *testCluster) {
+			c.net.SetAll(memberlisttest.Conditions{Latency: test.latency})
+			n := c.new("a")
+			n.opts.Seeds, n.opts.BootstrapTimeout = slowSeeds(test.delay, c.net.Addr(test.seed)), test.timeout
+			begun := time.Now()
+			err := n.Start(t.Context())
+			took, members := time.Since(begun), n.Memberlist().NumMembers()
+			if err != nil || members != test.members || test.took > 0 && (took < test.took || took > test.took+s) {
+				t.Errorf("%s: %v after %v, with %d members", name, err, took, members)
+			}
+		})
+	}
+}
+
+// misadvertised is a transport that advertises the address of another host.
+type misadvertised struct {
+	*memberlisttest.Transport
+	advertised netip.AddrPort
+}
+
+func (t misadvertised) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return t.advertised.Addr().AsSlice(), int(t.advertised.Port()), nil
+}
+
+// newUnreachable creates a node that advertises an address without a node.
+func (c *testCluster) newUnreachable(change func(*memberlist.Config)) *Node {
+	c.net.Transport("nobody").Shutdown() // the network would deliver by name to an address that it does not know
+	return c.newWith("a", func(conf *memberlist.Config) {
+		conf.Transport = misadvertised{conf.Transport.(*memberlisttest.Transport), netip.MustParseAddrPort(c.net.Addr("nobody"))}
+		change(conf)
+	})
+}
+
+func TestStartFailsIfNoMemberReachesNode(t *testing.T) {
+	for name, test := range map[string]struct {
+		members       int
+		timeout       time.Duration
+		noStreamPings bool
+		latency       time.Duration
+		limit         time.Duration // of the context
+	}{
+		"one member":      {1, 0, false, 0, time.Minute},
+		"five members":    {5, 0, false, 0, time.Minute},
+		"short timeout":   {2, time.Second, false, 0, time.Minute},
+		"no stream pings": {1, 0, true, 0, time.Minute},
+		"slow link":       {1, 0, false, 150 * time.Millisecond, time.Minute},
+		"short context":   {2, 0, false, 0, 5 * time.Second},
+	} {
+		run(t, test.members, func(t *testing.T, c *testCluster) {
+			c.net.SetAll(memberlisttest.Conditions{Latency: test.latency})
+			n := c.newUnreachable(func(conf *memberlist.Config) { conf.DisableTcpPings = test.noStreamPings })
+			n.opts.BootstrapTimeout = test.timeout
+			ctx, cancel := context.WithTimeout(t.Context(), test.limit)
+			defer cancel()
+			begun := time.Now()
+			err := n.Start(ctx)
+			if !strings.Contains(fmt.Sprint(err), "advertised address "+c.net.Addr("nobody")) ||
+				errors.Is(err, context.DeadlineExceeded) != (test.limit < time.Minute) {
+				t.Errorf("%s: after %v: %v", name, time.Since(begun), err)
+			}
+		})
+	}
+}
+
+// The node is ready as the first one before its seed runs, but Start waits longer.
+func TestStartFailsIfLateMemberCannotReachNode(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		n, seed := c.newUnreachable(func(*memberlist.Config) {}), c.new("n0")
+		n.opts.BootstrapTimeout = time.Minute
+		time.AfterFunc(11*time.Second, func() { _ = seed.Start(t.Context()) })
+		if err := n.Start(t.Context()); !errors.Is(err, join.ErrUnreached) {
+			t.Error(err)
+		}
+	})
+}
+
+// The only member falls silent after the join, before it can reach the node.
+func TestStartWithSilentMember(t *testing.T) {
+	for name, silence := range map[string]func(*memberlisttest.Network){
+		"crash":     func(net *memberlisttest.Network) { net.Crash("n0") },
+		"pause":     func(net *memberlisttest.Network) { net.Pause("n0") },
+		"partition": func(net *memberlisttest.Network) { net.Partition([]string{"n0"}) },
+	} {
+		run(t, 1, func(t *testing.T, c *testCluster) {
+			n := c.newUnreachable(func(*memberlist.Config) {})
+			time.AfterFunc(time.Second, func() { silence(c.net) })
+			if took, err := c.startTime(n, c.net.Addr("n0")); err != nil || took > 12*time.Second {
+				t.Errorf("%s: after %v: %v", name, took, err)
+			}
+		})
+	}
+}
+
+// The only member shares no data and probes nobody, but the address of the node is
+// right.
+func TestStartWithMemberThatSendsNothing(t *testing.T) {
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		conf := c.net.Config("plain")
+		conf.ProbeInterval = 0
+		plain, err := memberlist.Create(conf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer plain.Shutdown()
+		if took, err := c.startTime(c.new("a"), c.net.Addr("plain")); err != nil || took > 11*time.Second {
+			t.Errorf("after %v: %v", took, err)
 		}
 	})
 }

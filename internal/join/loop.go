@@ -13,6 +13,10 @@ import (
 // its search list (resolv.conf(5)).
 const lookupTimeout = 30 * time.Second
 
+// sourceTimeout is how long a new node waits for the first answer of a source.
+// One that heeds its context has returned by then, and may still have addresses.
+const sourceTimeout = lookupTimeout + answerTime
+
 // Run is the loop of a node. It returns when Options.Tasks is closed.
 func (j *Joiner) Run() {
 	timer := time.NewTimer(never)
@@ -179,6 +183,7 @@ func (j *Joiner) poll(s *source) {
 	}
 	answer := s.call()
 	if answer.sourceErr == nil {
+		j.noteAnswer(s)
 		j.joinAnswer(s.ctx, answer)
 	}
 	status := j.Node.Status()
@@ -194,6 +199,16 @@ func (j *Joiner) poll(s *source) {
 		}
 	})
 	s.problems.add(s.ctx, answer)
+}
+
+// noteAnswer records that a source has returned addresses, which are joined next.
+func (j *Joiner) noteAnswer(s *source) {
+	j.change(func() {
+		if s.answeredAt.IsZero() {
+			s.answeredAt = time.Now()
+			j.readiness.expectAnswer(s.answeredAt)
+		}
+	})
 }
 
 // joinAnswer joins the addresses that a source has returned, and adds the result
@@ -228,7 +243,8 @@ func (j *Joiner) Poll(ctx context.Context, addresses func(context.Context) ([]st
 	ctx, cancel := context.WithCancel(ctx)
 	s := newSource(ctx, polled)
 	s.addresses, s.problems.log = addresses, j.Log
-	s.regular.due = time.Now()
+	s.addedAt = time.Now()
+	s.regular.due = s.addedAt
 	j.change(func() {
 		j.sources = append(j.sources, s)
 		j.readiness.expectAnswer(time.Now())

@@ -192,3 +192,11 @@ func earliest(a, b time.Time) time.Time {
 	}
 	return a
 }
+
+// latest returns the later one of two times.
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 )
 
 // kind says where the seeds of a source come from.
@@ -35,6 +36,8 @@ type source struct {
 	// Guarded by Joiner.mu:
 	seeds        seeds
 	latest       *pollResult // the latest regular attempt of a polled source; nil before the first one has ended
+	addedAt      time.Time   // when Poll has added it
+	answeredAt   time.Time   // when it has first returned addresses; zero before
 	regular      schedule
 	quick        schedule
 	trying       bool // a regular attempt is in progress
@@ -143,6 +146,17 @@ type Search struct {
 	Usable   bool            // they have a valid address
 	Invalid  []*AddressError // the errors of their invalid addresses
 	Err      error           // all errors
+
+	// Of the sources whose first attempt has not ended; zero if there is none:
+	answerDue  time.Time // the latest time at which one can still give its first answer
+	answeredAt time.Time // the latest first answer
+}
+
+// busyUntil returns until when the node has not looked for members yet, however
+// old it is. It awaits the first answer of each source, and then the joins of its
+// addresses, for at most joinTime.
+func (s Search) busyUntil(joinTime time.Duration) time.Time {
+	return latest(s.answerDue, s.answeredAt.Add(joinTime))
 }
 
 // searchOf sums up the latest attempts of the polled sources.
@@ -151,8 +165,12 @@ func searchOf(sources []*source) (sum Search) {
 	for _, s := range sources {
 		switch r := s.latest; {
 		case s.kind != polled:
+		case r == nil && s.answeredAt.IsZero():
+			waiting = true
+			sum.answerDue = latest(sum.answerDue, s.addedAt.Add(sourceTimeout))
 		case r == nil:
 			waiting = true
+			sum.answeredAt = latest(sum.answeredAt, s.answeredAt)
 		default:
 			sum.Done = true
 			sum.Usable = sum.Usable || len(r.valid) > 0

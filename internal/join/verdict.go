@@ -26,6 +26,9 @@ const (
 	FirstInDoubt = time.Minute
 )
 
+// ErrUnreached is the reason of the state Unreached.
+var ErrUnreached = errors.New("this node knows other members, but none has reached it yet")
+
 // State says whether a node is ready, and why.
 type State uint8
 
@@ -48,6 +51,7 @@ type Verdict struct {
 	State      State
 	Since      time.Time // when the node has started, left or joined again
 	Met        time.Time // since when it has had other members; zero while it has none
+	Reached    bool      // a member has pinged it; that can be false for a node that was First and has members now
 	Refusal    error     // in the state Refused, the latest refusal; it wraps ErrRefused
 	Unresolved bool      // a lookup is in progress, or one of the latest attempt has failed
 	Search     Search
@@ -66,7 +70,7 @@ func (v Verdict) Err() error {
 	case Deserted:
 		return fmt.Errorf("this node has lost all other members, and goes on alone after %v without a message", FirstInDoubt)
 	case Unreached:
-		return errors.New("this node knows other members, but none has reached it yet")
+		return ErrUnreached
 	case Refused:
 		return v.Refusal
 	case Left:
@@ -80,8 +84,11 @@ func (v Verdict) Err() error {
 // searchError is Err for the state Searching.
 func (v Verdict) searchError() error {
 	text := fmt.Sprintf("this node has found no other member, and is the first one after %v without a message", FirstAfter)
-	if v.Unresolved {
+	switch {
+	case v.Unresolved:
 		text = fmt.Sprintf("this node has not resolved all its seeds, and is the first one after %v", FirstInDoubt)
+	case !v.Search.answerDue.IsZero():
+		text = fmt.Sprintf("the source of its seeds has not answered yet, and this node waits for that for up to %v", lookupTimeout)
 	}
 	if v.Search.Err == nil {
 		return errors.New(text)
@@ -89,14 +96,15 @@ func (v Verdict) searchError() error {
 	return fmt.Errorf("%s: %w", text, v.Search.Err)
 }
 
-// TimedOut reports whether a caller that looks for members has waited long
-// enough. A timeout of 0 means as long as a node waits before it is the first
-// one.
-func (v Verdict) TimedOut(waited, timeout time.Duration) bool {
-	if timeout == 0 && v.Unresolved {
-		return waited >= FirstInDoubt
+// TimedOut reports whether a caller that has looked for members since begun has
+// waited long enough. A timeout of 0 means as long as a node waits before it is
+// the first one. No timeout ends the wait for the first answer of a source.
+func (v Verdict) TimedOut(begun, now time.Time, timeout time.Duration) bool {
+	if timeout == 0 && v.Unresolved && now.Sub(begun) < FirstInDoubt {
+		return false
 	}
-	return waited >= cmp.Or(timeout, FirstAfter)
+	timeout = cmp.Or(timeout, FirstAfter)
+	return now.Sub(begun) >= timeout && !now.Before(v.Search.busyUntil(timeout))
 }
 
 // readiness is the verdict of a node with its evidence. Only review changes the
@@ -133,12 +141,12 @@ func (r *readiness) answered() { r.awaitedUntil = time.Time{} }
 // review brings the verdict up to date.
 func (r *readiness) review(s *Status, search Search, now time.Time) {
 	expiry := r.refusals.expire(now)
-	v := Verdict{Since: s.Since, Unresolved: r.unresolved || r.lookups > 0, Search: search}
+	v := Verdict{Since: s.Since, Reached: r.reached, Unresolved: r.unresolved || r.lookups > 0, Search: search}
 	if s.Living > 1 {
 		v.Met = earliest(r.verdict.Met, now)
 	}
 	var until time.Time
-	v.State, until = r.judge(s, v.Unresolved, now)
+	v.State, until = r.judge(s, &v, now)
 	switch {
 	case v.State == Refused:
 		v.Refusal = r.refusals.latest()
@@ -151,8 +159,9 @@ func (r *readiness) review(s *Status, search Search, now time.Time) {
 	r.verdict, r.recheck = v, earliest(until, expiry)
 }
 
-// judge returns the state of the node, and when it ends without an event.
-func (r *readiness) judge(s *Status, unresolved bool, now time.Time) (state State, until time.Time) {
+// judge returns the state of the node, and when it ends without an event. v is
+// the next verdict, without its state.
+func (r *readiness) judge(s *Status, v *Verdict, now time.Time) (state State, until time.Time) {
 	others := s.Living - 1
 	switch {
 	case s.Stopped:
@@ -171,11 +180,12 @@ func (r *readiness) judge(s *Status, unresolved bool, now time.Time) (state Stat
 		return Unreached, until
 	case s.HadMembers: // the attempts to join them again may show that they live
 		state, until = Deserted, s.Received.Add(FirstInDoubt)
-	case unresolved:
+	case v.Unresolved:
 		state, until = Searching, s.Since.Add(FirstInDoubt)
 	default:
 		state, until = Searching, earliest(s.Received.Add(FirstAfter), s.Since.Add(FirstInDoubt))
 	}
+	until = latest(until, v.Search.busyUntil(FirstAfter))
 	if now.Before(until) {
 		return state, until
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -21,6 +22,20 @@ func pollFailing(j *Joiner, err error) {
 	j.Poll(context.Background(), func(context.Context) ([]string, error) { return nil, err })
 }
 
+// pollSlowly adds a source that returns no address after a delay, unless its
+// time is over before.
+func pollSlowly(j *Joiner, delay time.Duration) {
+	j.Poll(context.Background(), func(ctx context.Context) ([]string, error) {
+		select {
+		case <-time.After(delay):
+			return nil, nil
+		case <-ctx.Done():
+		case <-j.Tasks.Closed():
+		}
+		return nil, errNoAnswer
+	})
+}
+
 func TestWhenLoneNodeIsFirst(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -34,13 +49,24 @@ func TestWhenLoneNodeIsFirst(t *testing.T) {
 		{"source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, errNoAnswer) }, Searching, FirstAfter},
 		{"lookup of the source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, &net.DNSError{}) }, Searching, FirstInDoubt},
 		{"lost members", func(j *Joiner, n *fakeNode) { n.change(j, func() { n.status.HadMembers = true }) }, Deserted, FirstInDoubt},
+		{"source hangs", func(j *Joiner, _ *fakeNode) { pollSlowly(j, time.Hour) }, Searching, lookupTimeout},
+		{"source ignores its context", func(j *Joiner, _ *fakeNode) {
+			j.Poll(context.Background(), func(context.Context) ([]string, error) {
+				<-j.Tasks.Closed()
+				return nil, errNoAnswer
+			})
+		}, Searching, sourceTimeout},
+		{"slow source without seeds", func(j *Joiner, _ *fakeNode) { pollSlowly(j, 20*time.Second) }, Searching, 20 * time.Second},
 		{"a message", func(_ *Joiner, n *fakeNode) {
 			time.AfterFunc(5*time.Second, func() { n.set(func() { n.status.Received = time.Now() }) })
 		}, Searching, 5*time.Second + FirstAfter},
 	} {
 		withJoiner(t, func(j *Joiner, n *fakeNode) {
 			test.begin(j, n)
-			if before, after := stateAfter(j, test.after-1), stateAfter(j, 1); before != test.before || after != First {
+			before := stateAfter(j, test.after-1)
+			time.Sleep(1)
+			synctest.Wait() // for a source that answers now
+			if after := stateAfter(j, 0); before != test.before || after != First {
 				t.Errorf("%s: state %d before %v, and then %d", test.name, before, test.after, after)
 			}
 		})
