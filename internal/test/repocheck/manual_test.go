@@ -141,6 +141,25 @@ func TestManualLinks(t *testing.T) {
 	}
 }
 
+// Readers find an example on the page of its subject.
+func TestManualNamesEachExample(t *testing.T) {
+	var manual strings.Builder
+	for name, text := range pages(t) {
+		if name == "README.md" || strings.HasPrefix(name, "docs/") {
+			manual.WriteString(text)
+		}
+	}
+	programs, err := filepath.Glob(filepath.Join(root, "examples", "*", "main.go"))
+	if len(programs) == 0 {
+		t.Fatalf("there are no examples: %v", err)
+	}
+	for _, program := range programs {
+		if name := "examples/" + filepath.Base(filepath.Dir(program)); !strings.Contains(manual.String(), name) {
+			t.Errorf("no page names %s", name)
+		}
+	}
+}
+
 // anchorsOf returns the names by which links refer to the headings of a page.
 func anchorsOf(text string) map[string]bool {
 	anchors := make(map[string]bool)
