@@ -3,7 +3,6 @@ package memberlist_test
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -144,12 +144,12 @@ func broadcastReach(t *testing.T, nodes, retransmitMult int, forward bool) (reac
 
 // TestPagesShowThisCode compares the last block of code of each page with this file.
 func TestPagesShowThisCode(t *testing.T) {
-	source, err := os.ReadFile("manual_test.go")
+	source, err := textfile.Read("manual_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"docs/delegates.md", "docs/testing.md"} {
-		page, err := os.ReadFile(name)
+		page, err := textfile.Read(name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -332,7 +332,8 @@ func TestBindToHostName(t *testing.T) {
 		if ip, _, err := tr.FinalAdvertiseAddr("", 0); err != nil || ip.String() != "127.0.0.1" {
 			t.Errorf("a transport that is bound to %q advertises %v, %v", host, ip, err)
 		}
-		if conn, err := net.Dial("tcp", at(tr, "127.0.0.2").String()); err == nil {
+		// macOS has no 127.0.0.2, and neither accepts nor refuses.
+		if conn, err := net.DialTimeout("tcp", at(tr, "127.0.0.2").String(), 5*time.Second); err == nil {
 			t.Errorf("a transport that is bound to %q also listens on 127.0.0.2", host)
 			conn.Close()
 		}

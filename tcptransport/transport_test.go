@@ -167,7 +167,7 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 func TestInvalidConfig(t *testing.T) {
 	for want, conf := range map[string]Config{
 		"must be set together": {CertFile: "node.crt"},
-		"no such file":         {CertFile: "missing", KeyFile: "missing", CAFile: "missing"},
+		"open missing":         {CertFile: "missing", KeyFile: "missing", CAFile: "missing"},
 		"both TLS and":         {CertFile: "node.crt", TLS: new(tls.Config)},
 		"VerifyNames needs":    {VerifyNames: true},
 		"bind address":         {BindAddr: "no address"},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/test/cputime"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/textfile"
 )
 
 // TestExperiments runs the commands in docs/experiments.md and checks that
@@ -27,7 +28,7 @@ func TestExperiments(t *testing.T) {
 		t.Skip("takes a minute; set MEMBERLIST_LONG_TESTS=1")
 	}
 	const page = "../../docs/experiments.md"
-	text, err := os.ReadFile(page)
+	text, err := textfile.Read(page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func TestExperiments(t *testing.T) {
 // or more where a smaller core was worth it.
 func TestScenarios(t *testing.T) {
 	longtest.Require(t)
-	text, err := os.ReadFile("testdata/scenarios.txt")
+	text, err := textfile.Read("testdata/scenarios.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

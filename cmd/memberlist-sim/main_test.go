@@ -15,6 +15,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/textfile"
 )
 
 var updateGolden = flag.Bool("update", false, "update the golden files")
@@ -45,7 +46,7 @@ func TestOutput(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want, err := os.ReadFile(file)
+	want, err := textfile.Read(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +241,7 @@ func TestWithoutBuddy(t *testing.T) {
 func TestDocumentedCommands(t *testing.T) {
 	command := regexp.MustCompile("-scenario [^`#\n]*")
 	for _, name := range []string{"docs/testing.md", "docs/experiments.md"} {
-		text, err := os.ReadFile(filepath.Join("../..", name))
+		text, err := textfile.Read(filepath.Join("../..", name))
 		if err != nil {
 			t.Fatal(err)
 		}

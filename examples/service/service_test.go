@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"go/version"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +17,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -146,11 +145,10 @@ func TestDrain(t *testing.T) {
 // TestManifest checks the command-line arguments in kubernetes.yaml. They must
 // be valid, and match the ports and names in the rest of the file.
 func TestManifest(t *testing.T) {
-	text, err := os.ReadFile("kubernetes.yaml")
+	text, err := textfile.Read("kubernetes.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	line := regexp.MustCompile(`(?m)^ +args: (\[.*\])$`).FindSubmatch(text)
 	var args []string
 	if line == nil || json.Unmarshal(line[1], &args) != nil {
@@ -189,7 +187,7 @@ func TestManifest(t *testing.T) {
 // manifest.
 func TestDockerfile(t *testing.T) {
 	find := func(file, pattern string) string {
-		text, err := os.ReadFile(file)
+		text, err := textfile.Read(file)
 		match := regexp.MustCompile("(?m)" + pattern).FindSubmatch(text)
 		if match == nil {
 			t.Fatalf("%s has no %s: %v", file, pattern, err)
@@ -207,7 +205,7 @@ func TestDockerfile(t *testing.T) {
 // The manual creates key files in the folder from which the image is built.
 func TestKeysStayOutOfImageAndRepository(t *testing.T) {
 	for file, pattern := range map[string]string{"Dockerfile.dockerignore": "**/*.key", "../../.gitignore": "*.key"} {
-		text, err := os.ReadFile(file)
+		text, err := textfile.Read(file)
 		if !slices.Contains(strings.Fields(string(text)), pattern) {
 			t.Errorf("%s does not exclude %s: %v", file, pattern, err)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/shared/entries"
 	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/test/textfile"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
@@ -28,7 +29,7 @@ func TestScenarios(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(file)
+			text, err := textfile.Read(file)
 			if err != nil {
 				t.Fatal(err)
 			}

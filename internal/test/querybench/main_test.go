@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/test/textfile"
 )
 
 // TestBothSidesAreDelayed checks that no call is faster than the round trip,
@@ -32,7 +34,7 @@ func TestBothSidesAreDelayed(t *testing.T) {
 // TestUpdate checks that the page has a place for each row, and that nothing
 // else in it changes.
 func TestUpdate(t *testing.T) {
-	before, err := os.ReadFile("../../../docs/measurements.md")
+	before, err := textfile.Read("../../../docs/measurements.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +49,7 @@ func TestUpdate(t *testing.T) {
 	if err := update(page, lines); err != nil {
 		t.Fatal(err)
 	}
-	after, _ := os.ReadFile(page)
+	after, _ := textfile.Read(page)
 	if got := strings.Count(string(after), "| NEW |\n"); got != len(lines) {
 		t.Errorf("%d rows have new figures, want %d", got, len(lines))
 	}
