@@ -13,6 +13,12 @@ import (
 // If no other member takes these shards, they only end. The node still answers
 // queries. Call Close next, also after an error.
 //
+// Drain returns an error if the state of the shards has not followed: the
+// transfer of maps has stalled for Options.LeaveTimeout, a shard has ended with
+// [ErrShardLost] meanwhile, or the node is cut off ([ErrNotConfirmed]). A next
+// owner of version 0.2.0 does not wait for the state, and is no reason for an
+// error.
+//
 // If a member has failed, Drain waits until that is detected. If ctx ends
 // first, the error wraps that of ctx, and names the members or voters for which
 // Drain waits. The shards continue to move. If they have ended and cannot start

@@ -109,6 +109,21 @@ func (n shardsHost) Call(ctx context.Context, member, query string, request []by
 // Handle implements runner.Queries.
 func (n shardsHost) Handle(query string, limit int, f rpc.HandlerFunc) { n.rpc.Handle(query, limit, f) }
 
+// AreShared implements runner.Maps.
+func (n shardsHost) AreShared(member string) bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.store.SharesMaps(member)
+}
+
+// CheckReached implements runner.Maps.
+func (n shardsHost) CheckReached(ctx context.Context) error {
+	var ticket *replica.Ticket
+	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.ConfirmMaps(t) })
+	defer n.release(ticket)
+	return n.checkReached(ctx, ticket)
+}
+
 // Digest implements runner.Maps.
 func (n shardsHost) Digest(member string) uint64 {
 	n.mu.RLock()

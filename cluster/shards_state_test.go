@@ -13,6 +13,9 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
+// noStreams is a link on which only packets pass.
+var noStreams = memberlisttest.Conditions{Latency: time.Millisecond, Refuse: 1, BreakAfter: 1}
+
 // positions checks that each function of a shard reads what the previous one
 // has written to a map.
 type positions struct {
@@ -102,20 +105,19 @@ func TestStateFollowsShard(t *testing.T) {
 	}
 }
 
-// No stream reaches the next owner for a while, so Close must wait for it.
+// No stream of the closing member reaches the next owner for a while, and none of
+// the others for longer. So only Close can bring the state, and must wait.
 func TestStateOutlivesClose(t *testing.T) {
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		p := &positions{padding: 100_000}
 		f.startAll(4, p.keep)
-		setLinks := func(c memberlisttest.Conditions) {
-			for _, other := range []string{"n1", "n2", "n3"} {
-				f.net.Link("n0", other).Set(c)
-			}
+		for _, other := range []string{"n1", "n2", "n3"} {
+			f.net.Link("n0", other).Set(noStreams)
 		}
-		setLinks(memberlisttest.Conditions{Latency: time.Millisecond, Refuse: 1, BreakAfter: 1})
-		time.AfterFunc(3*time.Second, func() { setLinks(memberlisttest.Conditions{Latency: time.Millisecond}) })
+		time.AfterFunc(3*time.Second, func() { f.net.Link("n0", "n3").Set(memberlisttest.Conditions{Latency: time.Millisecond}) })
 		f.remove(f.get("n3"))
 		time.Sleep(10 * time.Second)
+		f.wantOnce()
 		p.wantCurrent(t)
 	})
 }
@@ -165,7 +167,7 @@ func TestStateArrivesWithoutStreams(t *testing.T) {
 	withFleet(t, 0, 4, func(t *testing.T, f *fleet) {
 		p := new(positions)
 		f.startAll(2, p.keep)
-		f.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Refuse: 1, BreakAfter: 1})
+		f.net.SetAll(noStreams)
 		f.drain(f.get("n1"))
 		time.Sleep(10 * time.Second)
 		p.wantCurrent(t)
@@ -186,7 +188,7 @@ func TestStalledStateIsAProblem(t *testing.T) {
 		n0 := f.start("n0", cluster.Options{LeaveTimeout: 3 * time.Second}, p.keep)
 		n1 := f.start("n1", cluster.Options{MaxBytes: 4096}, p.keep)
 		time.Sleep(10 * time.Second)
-		f.drain(n0)
+		f.wantDrainError(n0, 20*time.Second, `state of shards "jobs" has not followed`, `to "n1" has stalled`)
 		if longest := f.longestGap(); longest < 3*time.Second || longest > 4*time.Second {
 			t.Errorf("a shard pauses for %v, want LeaveTimeout", longest)
 		}

@@ -22,7 +22,9 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // Without Options.Dir, a node that has lost its network holds the only copy. So
 // Sync returns ErrNotConfirmed if no member with the map or topic is left, and one
 // has become unreachable within the past 5 minutes. Members do not count if they
-// have left, were closing or were removed, or if their process has ended.
+// have left, were closing or were removed, or if their process has ended. The
+// same holds with Options.Dir while the node runs shards with a quorum, and lists
+// no majority of their voters: the shards are about to start elsewhere.
 //
 // On a healthy network, Sync takes one to three round trips and one write to the
 // disk. Before Start has returned, it also waits for Start.
@@ -51,14 +53,16 @@ func (n *Node) Sync(ctx context.Context) error {
 	case !confirmed:
 		return memberlist.ErrLeft
 	}
-	if err := n.checkReached(ctx, ticket); err != nil {
-		return err
+	if n.opts.Dir == "" || n.serving.group.IsCutOff() {
+		if err := n.checkReached(ctx, ticket); err != nil {
+			return err
+		}
 	}
 	return n.syncDisk(ctx) // last, because drafts have their final form only now
 }
 
-// checkReached returns an error if changes of a ticket are only in the memory of
-// this node, because it is cut off from the other members that have their space.
+// checkReached returns an error if changes of a ticket are only on this node,
+// because it is cut off from the other members that have their space.
 func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
 	unreached := func() (space *replica.Space, holders []string) {
 		n.mu.RLock()
@@ -126,6 +130,9 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 	n.mu.Unlock()
 	if space != nil && (!isMember || !n.haveAllEnded(awaited)) {
 		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
+	}
+	if n.opts.Dir != "" {
+		return nil
 	}
 	return n.checkReached(n.stopping, own)
 }

@@ -22,6 +22,13 @@ func (m *Member) Confirm(t Time) *Ticket {
 	return m.handovers.Confirm(m.now, Map, MemberMap, Topic)
 }
 
+// ConfirmMaps is like Confirm, but only for maps.
+func (m *Member) ConfirmMaps(t Time) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.handovers.Confirm(m.now, Map)
+}
+
 // Deliver begins to make sure that a member has all entries that this one has
 // now in the maps that both have. The ticket stops waiting when they are
 // confirmed, or when that member is gone or closing. The caller must Release
@@ -39,6 +46,9 @@ func (m *Member) Deliver(t Time, to string) *Ticket {
 // MapsDigest returns a digest of the maps that another member may have as well.
 // If that one returns the same for this member, neither needs Deliver.
 func (m *Member) MapsDigest(with string) uint64 { return m.summarize(m.mapsSharedWith(with)) }
+
+// SharesMaps reports whether another member may have a map of this one.
+func (m *Member) SharesMaps(with string) bool { return len(m.mapsSharedWith(with)) > 0 }
 
 func (m *Member) mapsSharedWith(name string) []*Space {
 	return slices.DeleteFunc(m.sharedWith(name), func(sp *Space) bool { return sp.Kind != Map })
@@ -64,12 +74,8 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 
 // Unreached returns a space in which changes of a ticket are not confirmed,
 // with the members that had it and have become unreachable within
-// UnreachableTimeout. It returns nil if there is none, or if this member stores
-// its changes.
+// UnreachableTimeout. It returns nil if there is none.
 func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
-	if m.Persistent {
-		return nil, nil
-	}
 	for space := range t.Unconfirmed {
 		if holders := m.departures.UnreachableHolders(space.ID, m.now); len(holders) > 0 {
 			return m.spaces[space.ID], holders

@@ -31,7 +31,7 @@ func (s *Shards) Do(ctx context.Context, key string, f func(context.Context, *Ga
 // gateFor returns the gate that would admit a query, or for "" a call of Do. It
 // returns nil if there is none. s.mu is held by lockCurrent.
 func (s *Shards) gateFor(query, key string, nestedAt time.Time) *Gate {
-	if j := s.jobs.running[s.index(key)]; j != nil && j.gate.admits(query, nestedAt) {
+	if j := s.jobs.running[s.index(key)]; j != nil && j.gate.admits(query, nestedAt) && !s.machine.InDoubt() {
 		return j.gate
 	}
 	return nil
@@ -127,7 +127,7 @@ func (s *Shards) admitting(query string) (all, nested shards.Set) {
 	var open, ending []int
 	for shard, j := range s.jobs.running {
 		switch g := j.gate; {
-		case !g.handles(query):
+		case !g.handles(query) || s.machine.InDoubt():
 		case !g.hasEnded():
 			open = append(open, shard)
 		case g.awaitsRequests():

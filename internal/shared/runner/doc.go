@@ -9,7 +9,7 @@
 //   - job.go calls the function of a shard, and ends it.
 //   - admit.go and query.go bring requests to a [Gate], which admits them
 //     (gate.go). route.go finds the member with that gate.
-//   - state.go brings the maps to the next owner.
+//   - state.go brings the maps to the next owner, also after a failure.
 //   - drain.go and drain_answer.go hand all shards over.
 //   - ready.go, obstacle.go and inspect.go say why something does not happen.
 package runner

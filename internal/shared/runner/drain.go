@@ -5,7 +5,6 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,13 +26,49 @@ func (g *Group) NoteLeaving() {
 }
 
 // Drain is called when the node has announced that it drains. It waits until
-// its shards run on other members, and all members know its status.
+// its shards run on other members, and all members know its status. It returns
+// an error if their state has not followed.
 func (g *Group) Drain(ctx context.Context) error {
 	d := newDrainer(g, g.opened())
 	if err := d.awaitEnd(ctx); err != nil {
 		return err
 	}
-	return d.awaitTakeover(ctx)
+	if err := d.awaitTakeover(ctx); err != nil {
+		return err
+	}
+	for _, s := range d.shards {
+		if err := s.checkState(ctx); err != nil {
+			return fmt.Errorf("the state of shards %q has not followed: %w", s.opts.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkState returns an error if shards that have left this member may run
+// elsewhere without their state.
+func (s *Shards) checkState(ctx context.Context) error {
+	s.lockCurrent()
+	loss, missedBy := s.loss, s.machine.MissedBy(s.leaving)
+	isAlone := len(s.view.Members) == 1 && !s.leaving.Empty()
+	s.mu.Unlock()
+	switch {
+	case loss != nil:
+		return loss
+	case len(missedBy) > 0:
+		return fmt.Errorf("the transfer of maps to %s has stalled for %v", someNames(missedBy), s.host.LeaveTimeout)
+	case isAlone: // it may be cut off from members that have taken the shards
+		return s.host.Maps.CheckReached(ctx)
+	}
+	return nil
+}
+
+// noteLoss records that shards for which another member waits end without a
+// planned move, so that their functions store nothing. s.mu is held.
+func (s *Shards) noteLoss(end shards.End) {
+	isOther := func(name string) bool { return name != s.opts.Self }
+	if !end.Reason.IsPlanned() && end.Shards.Overlaps(s.leaving) && slices.ContainsFunc(s.machine.Assignment().Members, isOther) {
+		s.loss = endCauses[end.Reason]
+	}
 }
 
 // noteLeaving records the shards of this member before it loses them. s.mu is
@@ -223,9 +258,8 @@ func (d *drainer) ask(ctx context.Context, requests map[string]drainRequest, tim
 func (g *Group) askDrained(ctx context.Context, member string, r drainRequest) string {
 	isNewcomer := slices.Contains(g.newcomers(), member) // it seems to have no handler
 	answer, err := callJSON[drainAnswer](ctx, g.host.Queries, member, drainQuery, r)
-	isAbsent := errors.Is(err, rpc.ErrNoMember) || errors.Is(err, rpc.ErrGone) || errors.Is(err, rpc.ErrRestarted) || errors.Is(err, rpc.ErrNoHandler)
 	switch {
-	case isAbsent && !isNewcomer && len(r.Takes) == 0:
+	case isAbsent(err) && !isNewcomer && len(r.Takes) == 0:
 		return ""
 	case err != nil:
 		return noAnswer

@@ -84,12 +84,12 @@ func (g *Group) awaitDraining(ctx context.Context, name string) bool {
 	return g.host.Closing.Err() != nil
 }
 
-// awaitRunning waits until shards run here. If they do not before ctx ends, or
-// are not about to, it returns why.
+// awaitRunning waits until shards run here, except those that are delayed after
+// a crash. If they do not before ctx ends, or are not about to, it returns why.
 func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string) {
-	isMissing := func(shard int) bool { return s.jobs.running[shard] == nil }
 	s.await(ctx, func() bool {
-		waiting := s.machine.Waiting()
+		waiting, delayed := s.machine.Waiting(), s.machine.Delayed()
+		isMissing := func(shard int) bool { return s.jobs.running[shard] == nil && (shard < 0 || !delayed.Has(shard)) }
 		switch {
 		case !slices.ContainsFunc(list, isMissing):
 			obstacle = ""

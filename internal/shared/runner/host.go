@@ -12,6 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/shared/owners"
 	"github.com/memberlist/memberlist/internal/shared/rpc"
+	"github.com/memberlist/memberlist/internal/shared/shards"
 	"github.com/memberlist/memberlist/internal/task"
 )
 
@@ -80,12 +81,17 @@ type Queries interface {
 
 // Maps are the maps of the node, which hold the state of shards.
 type Maps interface {
+	// AreShared reports whether a member may have one of the maps open.
+	AreShared(member string) bool
 	// Digest returns a number that a member computes as well if the maps that
 	// both have open have the same entries.
 	Digest(member string) uint64
 	// Deliver waits until a member has all entries of these maps, or is gone. It
 	// gives up if that makes no progress for LeaveTimeout.
 	Deliver(member string) (stalled bool)
+	// CheckReached returns an error if changes of the maps are only on this node,
+	// because the members that have them open have become unreachable.
+	CheckReached(ctx context.Context) error
 }
 
 // View lists the members at one moment. It is never modified.
@@ -110,6 +116,20 @@ type Member struct {
 	Oldest  bool  // it is of version 0.1.0, which knows no status
 
 	Description any // for the program; this package only passes it on
+}
+
+// isCurrent reports whether the member is of version 0.4.0 or later.
+func (m *Member) isCurrent() bool { return m.Version >= 2 }
+
+// shardsVersion returns the version of the member for the machine.
+func (m *Member) shardsVersion() shards.Version {
+	switch {
+	case m.Older:
+		return shards.Version020
+	case !m.isCurrent():
+		return shards.Version030
+	}
+	return shards.Current
 }
 
 // find returns the member with this name, or nil.

@@ -40,7 +40,7 @@ func (s *Shards) Inspect() Info {
 	a := s.machine.Assignment()
 	info := Info{
 		Name: s.opts.Name, Count: s.opts.Count, Owners: make([]string, cmp.Or(len(a.Owners), s.opts.Count)),
-		Waiting: slices.Collect(s.machine.Waiting().All), Problem: s.record.problem, Moves: slices.Clone(s.record.moves),
+		Waiting: slices.Collect(s.machine.Unstarted().All), Problem: s.record.problem, Moves: slices.Clone(s.record.moves),
 		Starts: s.record.starts, EarlyReturns: s.record.earlyReturns,
 	}
 	for shard := range info.Owners {
@@ -66,6 +66,9 @@ type shardRecord struct {
 	starts, earlyReturns uint64
 	moves                []Move
 	problem              string
+
+	stall     shards.Stall // the latest one
+	stalledAt time.Time    // zero if there was none
 
 	// The numbers of calls of reportProblems in a row that have found waiting
 	// shards, and no lease.
@@ -114,11 +117,12 @@ func (s *Shards) reportProblems() {
 		return 0
 	}
 	s.record.leaseless = inARow(s.record.leaseless, !s.machine.HasLease())
-	s.record.waiting = inARow(s.record.waiting, s.machine.HasLease() && !s.machine.Waiting().Empty())
+	couldStart := s.machine.HasLease() && s.youngVoters() == "" // each new cluster waits for its voters
+	s.record.waiting = inARow(s.record.waiting, couldStart && !s.machine.Waiting().Empty())
 	texts := slices.Concat(
 		s.setProblem(diagnose.NoQuorum, s.quorumProblem()),
 		s.setProblem(diagnose.ShardsDiffer, s.countProblem()),
-		s.setProblem(diagnose.ShardStuck, cmp.Or(s.jobProblem(), s.waitProblem())),
+		s.setProblem(diagnose.ShardStuck, cmp.Or(s.crashProblem(), s.jobProblem(), s.waitProblem())),
 		s.setProblem(diagnose.ShardStale, s.staleProblem()))
 	s.record.problem = strings.Join(texts, " ")
 }
@@ -157,6 +161,26 @@ func (s *Shards) countProblem() string {
 		}
 	}
 	return ""
+}
+
+func (s *Shards) crashProblem() string {
+	delayed := slices.Collect(s.machine.Delayed().All)
+	if len(delayed) == 0 {
+		return ""
+	}
+	highest := s.machine.CrashCount(slices.MaxFunc(delayed, func(a, b int) int { return s.machine.CrashCount(a) - s.machine.CrashCount(b) }))
+	var suspects []string
+	for _, shard := range delayed {
+		if s.machine.CrashCount(shard) == highest {
+			suspects = append(suspects, fmt.Sprint("shard ", shard))
+		}
+	}
+	const maxSuspects = 16 // more than a crash usually adds to one member
+	if len(suspects) > maxSuspects {
+		suspects = append(suspects[:maxSuspects], fmt.Sprint(len(suspects)-maxSuspects, " more"))
+	}
+	return fmt.Sprintf("%d wait before their next start, because a function may crash its process; %d owners in a row have failed with %s",
+		len(delayed), highest, strings.Join(suspects, ", "))
 }
 
 func (s *Shards) jobProblem() string {

@@ -49,7 +49,8 @@ var endCauses = [...]error{
 	shards.Moved:      errors.New("cluster: the shard moves to another member"),
 	shards.Unassigned: errors.New("cluster: the shard has no owner any more"),
 	shards.Closed:     errors.New("cluster: the node is closed"),
-	shards.Superseded: lostError("cluster: the shard has run with a higher epoch elsewhere"),
+	shards.Renewed:    errors.New("cluster: the shard starts again with a higher epoch"),
+	shards.Superseded: lostError("cluster: the shard has run elsewhere, or with a higher epoch"),
 	shards.LeaseEnded: lostError("cluster: no majority of the voters has confirmed this member"),
 	shards.Paused:     lostError("cluster: the process was paused"),
 }
@@ -112,7 +113,7 @@ func (s *Shards) startJob(start shards.Start) {
 // requests, because the shards may run elsewhere soon. s.mu is held.
 func (s *Shards) endJobs(end shards.End) {
 	cause := endCauses[end.Reason]
-	isPlanned := !errors.Is(cause, ErrShardLost)
+	isPlanned := end.Reason.IsPlanned()
 	hasInterrupted := false
 	for shard := range end.Shards.All {
 		j := s.jobs.running[shard]
@@ -296,7 +297,6 @@ func (s *Shards) finishJob(j *job) {
 	s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
 		returned := shards.SetOf(s.jobs.returned...)
 		s.jobs.returned = nil
-		s.transfers.addEnding(returned)
 		return m.Ended(t, returned)
 	})
 }

@@ -5,6 +5,7 @@ package runner
 // of its methods hold s.mu, unless a comment says otherwise.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ func (s *Shards) startObstacle() string {
 		return "the node has not received any packet"
 	case len(running) > 0:
 		return "they have not ended on " + someNames(running)
+	case s.machine.IsFetching() && len(late) == 0:
+		return "the changes of maps have not arrived from all members"
 	case voters != "":
 		return voters
 	case !s.machine.HasLease():
@@ -34,9 +37,11 @@ func (s *Shards) startObstacle() string {
 // voterObstacle says why the voters permit no move, as far as their profiles
 // show, or returns "".
 func (s *Shards) voterObstacle() string {
-	if absent := s.absentVoters(s.view); absent != "" {
-		return absent
-	}
+	return cmp.Or(s.absentVoters(s.view), s.youngVoters())
+}
+
+// youngVoters says which voters are new if too few others count, or returns "".
+func (s *Shards) youngVoters() string {
 	young := s.votersIn(s.view, func(o Offer) bool { return o.Young })
 	counting := s.votersIn(s.view, func(o Offer) bool { return o.Count > 0 && !o.Young })
 	if len(s.opts.Voters) > 0 && len(counting) <= len(s.opts.Voters)/2 {
@@ -53,6 +58,19 @@ func (s *Shards) absentVoters(v *View) string {
 		return ""
 	}
 	return fmt.Sprintf("no majority of the %d voters has opened them, since these are missing: %s", len(s.opts.Voters), someNames(absent))
+}
+
+// IsCutOff reports whether shards still run on this node although it lists no
+// majority of their voters. It takes Shards.mu.
+func (g *Group) IsCutOff() bool {
+	return slices.ContainsFunc(g.opened(), func(s *Shards) bool {
+		if s.absentVoters(s.host.Members.View()) == "" {
+			return false
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return !s.isIdle()
+	})
 }
 
 // votersIn selects voters by their offer. That of an absent one is the zero

@@ -21,6 +21,7 @@ type Group struct {
 func NewGroup(h Host) *Group {
 	g := &Group{host: &h}
 	h.Queries.Handle(drainQuery, maxOwnHandlers, jsonHandler(g.answerDrain))
+	h.Queries.Handle(fetchQuery, maxShardHandlers, jsonHandler(g.answerFetch))
 	h.Queries.Handle(surveyQuery, maxOwnHandlers, jsonHandler(g.answerSurvey))
 	h.Queries.Handle(shardQueryName, maxShardHandlers, g.serveShardRequest)
 	h.Queries.Handle(nestedQueryName, maxShardHandlers, g.serveNestedRequest)

@@ -29,10 +29,11 @@ type Shards struct {
 	run     *run          // nil unless Run is in progress
 	jobs    jobs
 	leaving shards.Set // what was assigned here or ran here when Drain began or Run ended
+	loss    error      // says that shards in leaving were lost, or nil
 	record  shardRecord
 
-	readiness readiness
-	transfers transfers // of the state of shards that have ended here
+	readiness   readiness
+	cancelFetch func() // ends the latest fetch
 
 	gateOpened notifier // a shard begins to admit requests
 	isCalled   bool     // this member has had a handler or a request of a ShardQuery
@@ -68,6 +69,9 @@ func (s *Shards) setRun(r *run) bool {
 		return false
 	}
 	s.run = r
+	if r != nil && s.host.Draining.Err() == nil { // the shards of an earlier call no longer concern Drain
+		s.leaving, s.loss = nil, nil
+	}
 	return true
 }
 

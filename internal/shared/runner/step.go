@@ -48,17 +48,16 @@ func (g *Group) Receive(b []byte) {
 	} else if s := g.find(name); s != nil { // otherwise it is for an earlier process
 		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
 			s.noteSighting(&msg)
-			s.receiveState(&msg)
 			return m.Receive(t, &msg)
 		})
 	}
 }
 
 func newShards(h *Host, opts shards.Options, now func() shards.Time) *Shards {
-	s := &Shards{host: h, opts: opts, now: now, openedAt: time.Now(), sightings: make(sightings)}
+	opts.MapsDigest = h.Maps.Digest
+	s := &Shards{host: h, opts: opts, now: now, openedAt: time.Now(), cancelFetch: func() {}, sightings: make(sightings)}
 	s.machine = shards.New(s.now(), opts)
 	s.jobs.running = make(map[int]*job)
-	s.transfers.recipients = make(map[string]*recipient)
 	s.timer = time.AfterFunc(time.Hour, s.Tick) // the time does not matter: it is stopped at once
 	s.timer.Stop()
 	return s
@@ -87,7 +86,6 @@ func (s *Shards) follow() {
 			ticks++
 			s.reportProblems()
 			s.updateReadiness()
-			s.expireTransfers()
 		case <-s.host.Closing.Done():
 			return
 		}
@@ -108,7 +106,11 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.mu.Lock()
 	t := s.now()
 	s.updateView(t)
+	wasInDoubt := s.machine.InDoubt()
 	s.apply(input(s.machine, t))
+	if wasInDoubt && !s.machine.InDoubt() {
+		s.gateOpened.notify()
+	}
 	if at, ok := s.machine.Next(); ok && s.host.Closing.Err() == nil {
 		s.timer.Reset(at - t.Now)
 	} else {
@@ -163,7 +165,7 @@ func (s *Shards) members() []shards.Member {
 		}
 		list = append(list, shards.Member{
 			Name: m.Name, Process: m.Process, Count: o.Count, Method: method,
-			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Older: m.Older,
+			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Version: m.shardsVersion(),
 		})
 	}
 	return list
@@ -172,22 +174,27 @@ func (s *Shards) members() []shards.Member {
 // apply carries out an output of the machine. s.mu is held.
 func (s *Shards) apply(out *shards.Output) {
 	for _, end := range out.Ends {
+		s.noteLoss(end)
 		s.endJobs(end)
 	}
+	s.noteLoss(out.Overdue)
 	s.endJobs(out.Overdue)
 	for _, start := range out.Starts {
 		s.startJob(start)
 	}
 	for i := range out.Messages {
-		s.enqueue(out.Messages[i].To, out.Messages[i].Message)
+		e := &out.Messages[i]
+		s.outbox = append(s.outbox, shardPacket{e.To, encodeShards(s.opts.Name, &e.Message), e.Message.AlsoByStream})
 	}
-}
-
-// enqueue completes a message of the machine, and adds it to the outbox. s.mu
-// is held.
-func (s *Shards) enqueue(to string, msg shards.Message) {
-	s.addState(to, &msg)
-	s.outbox = append(s.outbox, shardPacket{to, encodeShards(s.opts.Name, &msg), msg.AlsoByStream})
+	for _, tr := range out.Transfers {
+		go s.transfer(tr)
+	}
+	for _, stall := range out.Stalls {
+		s.reportStall(stall)
+	}
+	if out.Fetch != 0 {
+		s.beginFetch(out.Fetch)
+	}
 }
 
 // await waits until a condition holds, and returns false if ctx ends before.

@@ -37,7 +37,7 @@ type life struct {
 	name    string // a, b or c; a second life with a name begins when the first is over
 	phases  []phase
 	initial uint8 // the number of phases that have passed when the search begins
-	older   bool
+	version Version
 }
 
 // setup is a system to explore. It has one shard, which belongs to the last
@@ -49,6 +49,7 @@ type setup struct {
 	goal   int // the process to which the shard must be able to move
 
 	waits     uint8  // how often time passes
+	writes    uint8  // how often the function of the shard writes to a map
 	removable string // the names of the members that can be declared dead although they live
 	timeouts  bool   // members can settle because SettleIntervals have passed
 }
@@ -83,10 +84,11 @@ var exploredName = func() string {
 
 func processID(process int) uint64 { return hashing.Mix(uint64(process + 1)) }
 
-func (s *setup) options(process int) Options {
+func (e *explorer) options(process int) Options {
 	return Options{
-		Name: exploredName, Self: s.lives[process].name, Process: processID(process), Count: 1,
-		ProbeInterval: time.Second, Voters: s.voters, Lease: exploredLease,
+		Name: exploredName, Self: e.lives[process].name, Process: processID(process), Count: 1,
+		ProbeInterval: time.Second, Voters: e.voters, Lease: exploredLease,
+		MapsDigest: func(string) uint64 { return uint64(e.has) },
 	}
 }
 
@@ -100,11 +102,11 @@ func (s *setup) members(phases [maxProcesses]phase) (members []Member) {
 			}
 		}
 		if latest >= 0 && phases[latest].isAlive() {
-			p, older := phases[latest], s.lives[latest].older
+			p, version := phases[latest], s.lives[latest].version
 			members = append(members, Member{
 				Name: name, Process: processID(latest), Count: 1,
-				Older:    older,
-				Observer: p == observing && !older, Willing: p == serving || p == failing, Health: owners.Health{Unhealthy: p == failing},
+				Version:  version,
+				Observer: p == observing && version != Version020, Willing: p == serving || p == failing, Health: owners.Health{Unhealthy: p == failing},
 			})
 		}
 	}
@@ -123,7 +125,7 @@ func (s *setup) phase(process int, changes uint8) phase {
 type action struct {
 	kind    actionKind
 	process uint8
-	other   uint8   // for hear and remove
+	other   uint8   // for hear, remove, write and transfer
 	changes uint8   // for hear; for change, the new number
 	packet  *packet // for receive
 }
@@ -136,6 +138,9 @@ const (
 	remove                           // it declares another process dead, or lists it again
 	receive                          // a packet arrives
 	finish                           // its canceled function returns
+	write                            // its function writes, and another process confirms that, or none
+	transfer                         // its transfer to another process ends
+	fetchAll                         // its fetch ends
 	wait                             // time passes, for all processes
 	waitAfterStart                   // SettleIntervals have passed since it started
 	waitAfterRun                     // the same since it called Run
@@ -192,6 +197,7 @@ func (e *explorer) appendInputs(actions []action, s *state, i uint8) []action {
 	if !s.processes[i].canceled.Empty() {
 		actions = append(actions, action{kind: finish, process: i})
 	}
+	actions = e.appendMapActions(actions, s, i)
 	if e.timeouts && e.hasNewsArrived(s, int(i)) {
 		if s.processes[i].waitsAfterStart {
 			actions = append(actions, action{kind: waitAfterStart, process: i})
@@ -200,6 +206,38 @@ func (e *explorer) appendInputs(actions []action, s *state, i uint8) []action {
 		}
 	}
 	return actions
+}
+
+// appendMapActions appends all that can happen to the maps of a living process.
+func (e *explorer) appendMapActions(actions []action, s *state, i uint8) []action {
+	p := s.processes[i]
+	for j := range uint8(len(e.lives)) {
+		if !p.running.Empty() && s.writes < e.writes && e.reaches(s, int(i), int(j)) {
+			actions = append(actions, action{kind: write, process: i, other: j})
+		}
+		if _, ok := p.transfers[e.lives[j].name]; ok && s.processes[j] != nil {
+			actions = append(actions, action{kind: transfer, process: i, other: j})
+		}
+	}
+	if p.fetch != 0 {
+		actions = append(actions, action{kind: fetchAll, process: i})
+	}
+	return actions
+}
+
+// reaches reports whether a process lists another one that lives.
+func (e *explorer) reaches(s *state, i, j int) bool {
+	return s.processes[j] != nil && e.phase(j, s.knows[i][j]).isAlive() && !s.removed[i][j]
+}
+
+// newestInReach returns the latest write that a process can get.
+func (e *explorer) newestInReach(s *state, i int) (newest uint8) {
+	for j := range e.lives {
+		if e.reaches(s, i, j) {
+			newest = max(newest, s.has[j])
+		}
+	}
+	return newest
 }
 
 // hasNewsArrived is the one assumption about the speed of news: when a member
@@ -236,6 +274,16 @@ func (e *explorer) perform(s state, a action) state {
 		e.pass(&s, i, input{method: callReceive, now: now, packet: a.packet})
 	case finish:
 		e.pass(&s, i, input{method: callEnded, now: now})
+	case write:
+		s.writes++
+		s.has[i], s.has[a.other] = s.writes, s.writes
+	case transfer:
+		sent := s.processes[i].transfers[e.lives[a.other].name]
+		s.has[a.other] = max(s.has[a.other], sent.has)
+		e.pass(&s, i, input{method: callTransferred, now: now, transfer: sent.Transfer})
+	case fetchAll:
+		s.has[i], s.fetches[i] = max(s.has[i], s.fetches[i]), 0
+		e.pass(&s, i, input{method: callFetched, now: now, ref: s.processes[i].fetch})
 	case wait:
 		s.waits++
 		e.tickAll(&s, e.now(&s))
@@ -255,7 +303,7 @@ func (e *explorer) answerAll(s *state) {
 			if process == nil || p.To != e.lives[i].name || p.Message.Kind != Ask && p.Message.Kind != Renew {
 				continue
 			}
-			if in := (input{method: callReceive, now: e.now(s), packet: p}); e.transition(process, in).to == process {
+			if in := (input{method: callReceive, now: e.now(s), has: s.has[i], packet: p}); e.transition(process, in).to == process {
 				e.pass(s, i, in)
 			}
 		}
@@ -264,10 +312,18 @@ func (e *explorer) answerAll(s *state) {
 
 // pass passes an input to a process, and sends its messages.
 func (e *explorer) pass(s *state, i int, in input) {
+	in.has = s.has[i]
 	t := e.transition(s.processes[i], in)
 	s.processes[i] = t.to
 	for _, p := range t.sent {
 		s.network = e.add(s.network, p)
+	}
+	s.isStale = s.isStale || t.starts && s.has[i] < e.newestInReach(s, i)
+	if t.fetches { // it is worst if all members answer at once
+		s.fetches[i] = e.newestInReach(s, i)
+		if e.writes == 0 || in.now < warmUp { // it is no action then
+			e.pass(s, i, input{method: callFetched, now: in.now, ref: t.to.fetch})
+		}
 	}
 }
 
@@ -288,7 +344,7 @@ func (e *explorer) enterPhase(s *state, i int, now time.Duration) {
 	}
 	changes := s.knows[i][i] // what else it knew makes no difference any more
 	s.processes[i], s.knows[i], s.removed[i] = nil, [maxProcesses]uint8{}, [maxProcesses]bool{}
-	s.knows[i][i] = changes
+	s.knows[i][i], s.has[i], s.fetches[i] = changes, 0, 0
 }
 
 // setMembers tells the machine of a process whom it lists.
@@ -361,6 +417,12 @@ func (e *explorer) format(a action) string {
 		return fmt.Sprintf("%s → %s  %s", a.packet.Message.From, name, formatMessage(&a.packet.Message))
 	case finish:
 		return "the function returns on " + name
+	case write:
+		return fmt.Sprintf("%s writes, and %s has the change", name, other)
+	case transfer:
+		return fmt.Sprintf("%s transfers its maps to %s", name, other)
+	case fetchAll:
+		return name + " fetches the maps of all members"
 	case waitAfterStart:
 		return name + " has waited since its start"
 	case waitAfterRun:

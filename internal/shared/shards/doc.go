@@ -26,15 +26,23 @@
 // returned (move.go). So a shard pauses for the time of one packet, however
 // long the views take to agree, and only members that gain shards ask.
 //
-// Three additions cover what the rule does not:
+// The state of a shard is in maps, and a second rule makes it follow:
+//
+//	A member starts a shard only when it has the changes of the previous owner:
+//	from that member if it lives (transfer.go), and otherwise from all others
+//	(fetch.go).
+//
+// Some additions cover what the rules do not:
 //
 //   - A group of new members waits before its first shard, so that the cluster
 //     can find it if there is one. Then it asks the observers, too (settle.go).
 //   - With voters, a member runs shards only while it has a lease (lease.go).
+//   - A process that wakes from a pause ends its shards (pause.go).
 //   - Epochs order the owners of a shard (epoch.go). When two groups merge, the
-//     owner continues with the highest one (notice.go).
+//     copy of the larger one stays, with the highest epoch (notice.go).
+//   - A shard whose owners fail soon after its start waits (crash.go).
 //
 // The files in testdata show each message of a join, a move, a failure and the
 // end of a lease. TestRuleExhaustively tries all orders of messages for three
-// members.
+// members, and checks both rules.
 package shards

@@ -21,7 +21,7 @@ func from(name string, phases ...phase) life { return life{name: name, phases: p
 func joins(name string, phases ...phase) life { return life{name: name, phases: phases} }
 
 func asOlder(l life) life {
-	l.older = true
+	l.version = Version020
 	return l
 }
 
@@ -56,7 +56,7 @@ var checks = []check{
 		lives: []life{always("a", observing), from("b", observing, serving), from("c", observing, serving)}}},
 	{9, setup{name: "observer and newcomers", goal: 2, timeouts: true,
 		lives: []life{joins("a", serving), joins("b", observing, serving), from("c", observing, serving)}}},
-	{9, setup{name: "observer misses a move", goal: 1,
+	{10, setup{name: "observer misses a move", goal: 1,
 		lives: []life{from("a", serving, killed), joins("b", serving), from("c", observing, serving)}}},
 	{9, setup{name: "observer fails", goal: 1, waits: 1,
 		lives: []life{from("a", serving, draining, left), joins("b", observing, serving), from("c", observing, killed)}}},
@@ -77,8 +77,19 @@ var checks = []check{
 		lives: []life{always("a", observing), from("b", serving, draining), joins("c", serving)}}},
 	{9, setup{name: "three voters, removal", goal: 1, voters: allVoters, waits: 2, removable: "c",
 		lives: []life{always("a", observing), always("b", serving), always("c", serving)}}},
-	{8, setup{name: "three voters, drain and failure", goal: 1, voters: allVoters, waits: 2,
+	{9, setup{name: "three voters, drain and failure", goal: 1, voters: allVoters, waits: 2,
 		lives: []life{always("a", observing), always("b", serving), from("c", serving, draining, killed)}}},
+
+	{11, setup{name: "state, drain", goal: 1, waits: 1, writes: 2,
+		lives: []life{always("a", serving), always("b", serving), from("c", serving, draining, left)}}},
+	{11, setup{name: "state, failure", goal: 1, waits: 1, writes: 2,
+		lives: []life{always("a", serving), always("b", serving), from("c", serving, killed)}}},
+	{10, setup{name: "state, observer", goal: 1, waits: 1, writes: 2,
+		lives: []life{always("a", observing), always("b", serving), from("c", serving, draining, killed)}}},
+	{10, setup{name: "state, join and failure", goal: 1, waits: 1, writes: 1,
+		lives: []life{joins("a", serving), always("b", serving), from("c", serving, killed)}}},
+	{10, setup{name: "state, one voter", goal: 1, voters: []string{"b"}, waits: 2, writes: 1, removable: "c",
+		lives: []life{always("a", observing), always("b", serving), always("c", serving)}}},
 }
 
 // TestRuleExhaustively tries all orders of all that can happen, with the real
@@ -92,8 +103,8 @@ func TestRuleExhaustively(t *testing.T) {
 			e := newExplorer(&c.setup, nil)
 			r := e.search(c.depth + *deeper)
 			t.Logf("depth %d: %d states", c.depth+*deeper, r.states)
-			if r.twice != nil {
-				t.Errorf("the shard runs twice:\n%s", e.formatAll(r.twice))
+			if r.fault != "" {
+				t.Errorf("%s:\n%s", r.fault, e.formatAll(r.way))
 			} else if !r.moved {
 				t.Error("the search is too short for the shard to move")
 			}
@@ -138,16 +149,42 @@ func TestExhaustiveCheckFindsWeakenedRules(t *testing.T) {
 			}
 		}},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			c := checks[slices.IndexFunc(checks, func(c check) bool { return c.name == tc.setup })]
-			e := newExplorer(&c.setup, tc.weaken)
-			r := e.search(c.depth + *deeper)
-			if r.twice == nil {
-				t.Fatalf("the shard runs twice in none of %d states", r.states)
-			}
-			t.Logf("the shard runs twice after %d actions:\n%s", len(r.twice), e.formatAll(r.twice))
-		})
+		t.Run(tc.name, func(t *testing.T) { wantFault(t, tc.setup, tc.weaken, runsTwice) })
 	}
+}
+
+// The same holds for the rule about state.
+func TestExhaustiveCheckFindsMissingState(t *testing.T) {
+	skipWithRaceDetector(t)
+	for _, tc := range []struct {
+		name, setup string
+		weaken      weakening
+	}{
+		{"no transfer in a planned move", "state, drain", func(_ *Machine, msg *Message) { msg.Shards = msg.Shards.minus(msg.Ended) }},
+		{"no fetch after a failure", "state, failure", func(m *Machine, msg *Message) {
+			if msg.Kind == Report {
+				m.fetch.state = fetchNeedless
+			}
+		}},
+		{"no fetch after the end of a lease", "state, one voter", func(m *Machine, _ *Message) {
+			if !m.orphans.Empty() {
+				m.fetch.state = fetchDone
+			}
+		}},
+	} {
+		t.Run(tc.name, func(t *testing.T) { wantFault(t, tc.setup, tc.weaken, lacksState) })
+	}
+}
+
+// wantFault explores the check with a name, in which a rule is weakened.
+func wantFault(t *testing.T, name string, weaken weakening, want string) {
+	c := checks[slices.IndexFunc(checks, func(c check) bool { return c.name == name })]
+	e := newExplorer(&c.setup, weaken)
+	r := e.search(c.depth + *deeper)
+	if r.fault != want {
+		t.Fatalf("found %q in %d states, want %q", r.fault, r.states, want)
+	}
+	t.Logf("%s after %d actions:\n%s", r.fault, len(r.way), e.formatAll(r.way))
 }
 
 func skipWithRaceDetector(t *testing.T) {

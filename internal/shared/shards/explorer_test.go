@@ -5,6 +5,7 @@ package shards
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -27,7 +28,12 @@ type state struct {
 	// removed[i][j] means that i has declared j dead, although it may live.
 	removed [maxProcesses][maxProcesses]bool
 
-	waits, removals uint8 // so far
+	// Writes are numbered from 1.
+	has     [maxProcesses]uint8 // the latest write that each process has
+	fetches [maxProcesses]uint8 // the latest write that its fetch brings
+	isStale bool                // a shard has started without a write that was within reach
+
+	waits, removals, writes uint8 // so far
 }
 
 // snapshot is one state of a process. A Machine cannot be copied, so it is
@@ -41,25 +47,38 @@ type snapshot struct {
 	running, canceled Set
 	unconfirmedSince  time.Duration // when the lease for the running ones ended, or 0
 
+	transfers map[string]sending // in progress, by receiver
+	fetch     uint64             // in progress, or 0
+
 	// The machine has not settled, and waits for these times to pass.
 	waitsAfterStart, waitsAfterRun bool
 
 	next map[input]transition // known results
 }
 
+// sending is a Transfer, and the latest write that it brings.
+type sending struct {
+	Transfer
+	has uint8
+}
+
 // transition is the result of an input.
 type transition struct {
-	to   *snapshot
-	sent []*packet
+	to              *snapshot
+	sent            []*packet
+	starts, fetches bool
 }
 
 // input is a call of a method of a Machine.
 type input struct {
-	method inputMethod
-	now    time.Duration
-	packet *packet             // for Receive
-	lists  [maxProcesses]phase // for SetMembers
-	shard  int                 // for Ended
+	method   inputMethod
+	now      time.Duration
+	has      uint8               // the latest write in the maps of the process
+	transfer Transfer            // for Transferred
+	ref      uint64              // for Fetched
+	packet   *packet             // for Receive
+	lists    [maxProcesses]phase // for SetMembers
+	shard    int                 // for Ended
 }
 
 type inputMethod uint8
@@ -71,6 +90,8 @@ const (
 	callTick
 	callEnded
 	callClose
+	callTransferred
+	callFetched
 	skipSettleTime // as if SettleIntervals had passed since the start of the process
 	skipKnownTime  // the same since it has called Run
 )
@@ -92,6 +113,7 @@ type network struct {
 type explorer struct {
 	*setup
 	weaken weakening
+	has    uint8 // of the current input
 
 	snapshots map[string]*snapshot
 	packets   map[string]*packet
@@ -103,7 +125,7 @@ type explorer struct {
 type weakening func(m *Machine, msg *Message)
 
 func newExplorer(s *setup, weaken weakening) *explorer {
-	return &explorer{s, weaken, make(map[string]*snapshot), make(map[string]*packet), make(map[string]*network)}
+	return &explorer{s, weaken, 0, make(map[string]*snapshot), make(map[string]*packet), make(map[string]*network)}
 }
 
 // call passes an input to a machine.
@@ -111,7 +133,9 @@ func (e *explorer) call(m *Machine, in input) *Output {
 	t, msg := Time{Now: in.now}, Message{}
 	if in.packet != nil {
 		msg = in.packet.Message
+		msg.Tries = nil // they only delay starts, but would make each Ask an action
 	}
+	e.has = in.has
 	if e.weaken != nil {
 		e.weaken(m, &msg)
 	}
@@ -126,6 +150,10 @@ func (e *explorer) call(m *Machine, in input) *Output {
 		return m.Ended(t, SetOf(in.shard))
 	case callClose:
 		return m.Close(t)
+	case callTransferred:
+		return m.Transferred(t, in.transfer, false)
+	case callFetched:
+		return m.Fetched(t, in.ref)
 	case skipSettleTime:
 		return m.Postpone(t, 0)
 	case skipKnownTime:
@@ -151,7 +179,8 @@ func (e *explorer) transition(from *snapshot, in input) transition {
 	}
 	m := e.machine(from)
 	out := e.call(m, in)
-	to := &snapshot{process: from.process, previous: from, input: in, running: from.running, canceled: from.canceled}
+	to := &snapshot{process: from.process, previous: from, input: in, running: from.running, canceled: from.canceled,
+		transfers: maps.Clone(from.transfers), fetch: from.fetch}
 	to.follow(in, out)
 	if !to.running.Empty() && !m.lease.isConfirmed(in.now) {
 		to.unconfirmedSince = m.lease.until
@@ -162,12 +191,13 @@ func (e *explorer) transition(from *snapshot, in input) transition {
 	for _, envelope := range out.Messages {
 		sent = append(sent, unique(e.packets, describe(envelope), &packet{len(e.packets), envelope}))
 	}
+	starts, fetches := len(out.Starts) > 0, out.Fetch != 0
 	m.out = Output{}
-	to = unique(e.snapshots, describe(m, to.running, to.canceled, to.unconfirmedSince), to)
+	to = unique(e.snapshots, describe(m, to.running, to.canceled, to.unconfirmedSince, to.transfers, to.fetch), to)
 	if from.next == nil {
 		from.next = make(map[input]transition)
 	}
-	from.next[in] = transition{to, sent}
+	from.next[in] = transition{to, sent, starts, fetches}
 	return from.next[in]
 }
 
@@ -177,11 +207,26 @@ func (s *snapshot) follow(in input, out *Output) {
 		s.running = s.running.minus(SetOf(in.shard))
 		s.canceled = s.canceled.minus(SetOf(in.shard))
 	}
+	s.followMaps(in, out)
 	for _, end := range out.Ends {
 		s.canceled = s.canceled.Union(end.Shards)
 	}
 	for _, start := range out.Starts {
 		s.running = s.running.Union(SetOf(start.Shard))
+	}
+}
+
+// followMaps begins and ends transfers and fetches.
+func (s *snapshot) followMaps(in input, out *Output) {
+	delete(s.transfers, in.transfer.To)
+	for _, tr := range out.Transfers {
+		if s.transfers == nil {
+			s.transfers = make(map[string]sending)
+		}
+		s.transfers[tr.To] = sending{tr, in.has}
+	}
+	if in.method == callFetched || out.Fetch != 0 {
+		s.fetch = out.Fetch
 	}
 }
 
@@ -226,6 +271,7 @@ func appendValue(b []byte, v reflect.Value) []byte {
 		b = strconv.AppendUint(b, v.Uint(), 36)
 	case kind == reflect.Bool:
 		b = strconv.AppendBool(b, v.Bool())
+	case kind == reflect.Func: // it has no state
 	case kind == reflect.String:
 		b = append(b, v.String()...)
 	case kind == reflect.Pointer || kind == reflect.Interface:
@@ -257,7 +303,8 @@ func appendValue(b []byte, v reflect.Value) []byte {
 type result struct {
 	states int
 	moved  bool     // in one of them, the shard runs on the process setup.goal
-	twice  []action // a shortest way to a state in which it runs twice, or nil
+	fault  string   // what is wrong in one of them, or ""
+	way    []action // a shortest way to that state
 }
 
 // search visits all states that are up to depth actions away, nearest first.
@@ -286,9 +333,9 @@ func (e *explorer) search(depth int) (r result) {
 				queue = append(queue, arrival{next, i, a})
 				r.states++
 				r.moved = r.moved || next.processes[e.goal] != nil && !next.processes[e.goal].running.Empty()
-				if next.runsTwice() {
+				if r.fault = next.fault(); r.fault != "" {
 					for j := len(queue) - 1; j > 0; j = queue[j].from {
-						r.twice = slices.Insert(r.twice, 0, queue[j].by)
+						r.way = slices.Insert(r.way, 0, queue[j].by)
 					}
 					return r
 				}
@@ -296,6 +343,23 @@ func (e *explorer) search(depth int) (r result) {
 		}
 	}
 	return r
+}
+
+// The ways in which a state can break the rules.
+const (
+	runsTwice  = "the shard runs twice"
+	lacksState = "the shard starts without its state"
+)
+
+// fault returns how a state breaks the rules, or "".
+func (s *state) fault() string {
+	switch {
+	case s.runsTwice():
+		return runsTwice
+	case s.isStale:
+		return lacksState
+	}
+	return ""
 }
 
 // runsTwice reports whether the function of a shard runs in two processes.

@@ -34,13 +34,15 @@ func (w *world) pick() *member {
 // others have found it, and new members join it there.
 func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member, *Message)) *world {
 	w := newWorld(seed, []int{1, 7, 64, 256}[seed%4])
-	w.loss, w.tamper = loss, tamper
+	w.loss, w.tamper, w.hasState = loss, tamper, seed%3 > 0
 	size := 2 + w.rand.IntN([]int{2, 4, 4, 12, 12, 49}[w.rand.IntN(6)])%(largest-1)
 	names, seedGroup := 0, 0
-	withOlder := w.rand.IntN(3) == 0
+	withOlder := seed%3 == 0 // no state follows them
 	vary := func(m *member) {
 		m.skew = w.upTo(time.Hour)
-		m.Older = withOlder && !m.Observer && m.Name != "n1" && w.rand.IntN(4) == 0
+		if withOlder && !m.Observer && m.Name != "n1" && w.rand.IntN(4) == 0 {
+			m.Version = Version020
+		}
 	}
 	join := func(change ...func(*member)) {
 		w.start(fmt.Sprint("n", names), seedGroup, append(change, vary)...)
@@ -191,13 +193,23 @@ func faultyHistory(seed uint64, withVoters bool) *world {
 	if withVoters {
 		w.voters = []string{"n0", "n1", "n2", "n3", "n4"}[:1+w.rand.IntN(min(size, 5))]
 	}
-	w.loss = 0.05
+	w.loss, w.hasState = 0.05, withVoters
 	if seed%2 == 1 {
 		w.linger = 2 * time.Second // so that faults interrupt moves
 	}
-	w.startAll(size)
+	for i := range size {
+		w.start(fmt.Sprint("n", i), 0, func(m *member) {
+			if !withVoters && seed%3 == 0 && i%2 == 0 {
+				m.Version = Version030
+			}
+		})
+	}
+	w.sleep(15 * time.Second)
 	for range 20 {
 		a, b := w.pick(), w.pick()
+		if a != nil {
+			w.sync(a)
+		}
 		switch kind := w.rand.IntN(8); {
 		case kind <= 1:
 			sides := w.rand.Uint64()

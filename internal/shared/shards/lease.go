@@ -57,6 +57,9 @@ func (l *lease) hasVoters() bool { return len(l.voters) > 0 }
 
 func (l *lease) isVoter(name string) bool { return slices.Contains(l.voters, name) }
 
+// isSoleVoter reports whether no round concludes without this member.
+func (l *lease) isSoleVoter(name string) bool { return len(l.voters) == 1 && l.isVoter(name) }
+
 func (l *lease) isMajority(n int) bool { return !l.hasVoters() || n > len(l.voters)/2 }
 
 // isConfirmed reports whether this member may bid for shards, and keep those

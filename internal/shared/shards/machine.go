@@ -12,10 +12,6 @@ import (
 // KiB in a message.
 const MaxCount = 16384
 
-// pauseIntervals is the number of probe intervals without an input after which
-// the process counts as paused. Other members need longer to declare it dead.
-const pauseIntervals = 3
-
 // Options are the settings of a Machine.
 type Options struct {
 	Name          string // of the shards
@@ -26,6 +22,10 @@ type Options struct {
 	ProbeInterval time.Duration // all times but Lease are multiples of it
 	Voters        []string      // different names, or none
 	Lease         time.Duration
+
+	// MapsDigest returns a number that a member computes as well if the maps
+	// that both have open have the same entries.
+	MapsDigest func(member string) uint64
 }
 
 // Time is the time of an input.
@@ -40,11 +40,16 @@ type Reason uint8
 const (
 	Moved      Reason = iota // another member takes them
 	Unassigned               // no member can take them, or most have another number of shards
-	Superseded               // another member has run them with a higher epoch
+	Superseded               // another member has run them at the same time, or with a higher epoch
 	LeaseEnded               // no majority of the voters has confirmed this member in time
 	Paused                   // the process was paused, so the others may have declared it dead
 	Closed                   // Close was called
+	Renewed                  // they start again, above the epoch of another copy that was lost
 )
+
+// IsPlanned reports whether shards that end for this reason have the latest
+// state, and run nowhere else until their functions have returned.
+func (r Reason) IsPlanned() bool { return r != Superseded && r != LeaseEnded && r != Paused }
 
 // Output is what the caller of a Machine must do, in this order.
 type Output struct {
@@ -52,6 +57,14 @@ type Output struct {
 	Overdue  End     // shards that were ending already, and now must not wait for anything
 	Starts   []Start // each must be followed by a call of Ended
 	Messages []Envelope
+
+	Transfers []Transfer
+	Stalls    []Stall // are problems
+
+	// Fetch tells the caller, unless it is 0, to get the changes of maps that
+	// any other member has, and then to call Fetched with this number. It
+	// replaces an earlier fetch.
+	Fetch uint64
 }
 
 // Start tells the caller to call the function of a shard.
@@ -92,6 +105,7 @@ type Machine struct {
 
 	own     Set      // assigned to this member
 	bids    Set      // own, but not in runs; empty unless the voters confirm it
+	orphans Set      // own, and known to run nowhere since a failure
 	granted Set      // bids that a round has permitted
 	runs    Set      // started, and the function has not returned
 	ending  Set      // in runs, and canceled
@@ -100,11 +114,18 @@ type Machine struct {
 	round    *round // nil if there is none
 	askTimer backoff
 
-	awaited     map[string]move // granted shards, by the participant on which they run
-	takers      map[string]move // ending shards, by the participant that waits for them
-	grantOffset uint64          // clock.offset at the oldest grant in awaited; the participants know it
-	takeTimer   backoff
-	tickAt      time.Duration // for notices, and to notice a pause
+	awaited     map[string]move  // granted shards, by the participant on which they run
+	takers      map[string]move  // ending shards, by the participant that waits for them
+	rivals      map[string]rival // running shards, by the participant that must end its copies
+	grantOffset uint64           // clock.offset at the oldest grant in awaited; the participants know it
+	takeTimer   backoff          // for awaited and rivals
+	tickAt      time.Duration    // for notices, and to notice a pause
+
+	transfers transfers
+	fetch     fetch
+	crashes   crashes
+	side      recentSide
+	doubt     *doubt // nil unless it has just woken from a pause
 
 	lease   lease
 	holders holders // if this member is a voter
@@ -116,10 +137,19 @@ const never = time.Duration(math.MaxInt64)
 // New returns a machine that lists no member.
 func New(t Time, o Options) *Machine {
 	return &Machine{
-		opts: o, now: t.Now, created: t.Now, lastRef: o.Process, newcomer: newcomer{foundAt: never},
-		assignment: new(Assignment), epochs: make([]uint64, o.Count),
-		awaited: make(map[string]move), takers: make(map[string]move), holders: make(holders),
-		lease: lease{voters: o.Voters, duration: o.Lease, key: o.Process, ends: make(map[string]time.Duration)},
+		opts:       o,
+		now:        t.Now,
+		created:    t.Now,
+		lastRef:    o.Process,
+		newcomer:   newcomer{foundAt: never},
+		assignment: new(Assignment),
+		epochs:     make([]uint64, o.Count),
+		awaited:    make(map[string]move),
+		takers:     make(map[string]move),
+		rivals:     make(map[string]rival),
+		transfers:  transfers{recipients: make(map[string]*recipient)},
+		lease:      lease{voters: o.Voters, duration: o.Lease, key: o.Process, ends: make(map[string]time.Duration)},
+		holders:    make(holders),
 	}
 }
 
@@ -142,7 +172,7 @@ func (m *Machine) Postpone(t Time, d time.Duration) *Output {
 // modified afterwards. Unless this process is among them, it runs nothing.
 func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	m.begin(t)
-	before := m.members
+	before, side := m.members, Side{len(m.participants), len(m.members)}
 	m.members = members
 	if !m.members.lists(m.opts.Self, m.opts.Process) {
 		m.members = nil
@@ -151,12 +181,22 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	if before.hasOlder() && m.mustAskObservers() { // the last older member is gone
 		m.settled = false
 	}
+	gone := before.without(m.members)
 	if !m.settled {
-		m.updateNewcomer(before)
+		m.updateNewcomer(gone)
 	}
-	m.revokeAwaited(before)
+	for _, p := range gone {
+		m.remove(p)
+	}
+	for _, p := range m.members.without(before) {
+		if p.Name != m.opts.Self {
+			m.transfers.add(p)
+			m.noteGrowth(side)
+		}
+	}
 	if hash := m.participants.hash(); hash != m.viewHash {
 		m.viewHash, m.round = hash, nil
+		m.fetch.noteView(gone.mayRun())
 		m.holders.forget(m.now)
 		// Two groups may have merged, so notices are due as soon as the views
 		// have had a moment to agree.
@@ -164,6 +204,22 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	}
 	m.assign()
 	return m.finish()
+}
+
+// remove forgets a process that is no longer listed. It may have failed, or be
+// cut off. The assignment is still that of the view with it.
+func (m *Machine) remove(p Member) {
+	m.granted = m.granted.minus(m.awaited[p.Name].shards) // they need another round
+	delete(m.awaited, p.Name)
+	delete(m.takers, p.Name)
+	delete(m.transfers.recipients, p.Name)
+	m.advanceRival(p.Name, nil)
+	hasFailed := p.Willing && len(m.members) > 0 // one that leaves has drained before
+	if hasFailed && len(m.assignment.Owners) == m.opts.Count {
+		assigned := m.assignment.shardsOf(p.Name)
+		m.crashes.noteFailure(m.now, process{p.Name, p.Process}, assigned)
+		m.orphans = m.orphans.Union(assigned)
+	}
 }
 
 // assign computes the owners of the shards.
@@ -193,6 +249,8 @@ func (m *Machine) Receive(t Time, msg *Message) *Output {
 			m.receiveReport(msg)
 		case Notice:
 			m.receiveNotice(msg)
+		case Introduce:
+			m.receiveIntroduce(msg)
 		case Renew:
 			m.receiveRenew(msg)
 		case Confirm:
@@ -206,6 +264,7 @@ func (m *Machine) Receive(t Time, msg *Message) *Output {
 func (m *Machine) Ended(t Time, shards Set) *Output {
 	m.begin(t)
 	m.runs, m.ending = m.runs.minus(shards), m.ending.minus(shards)
+	m.transfers.addEnding(m.now, shards)
 	m.tellTakers()
 	if m.closed && m.runs.Empty() {
 		m.releaseLease()
@@ -224,7 +283,8 @@ func (m *Machine) Supersede(t Time, shard int, epoch uint64) *Output {
 	return m.finish()
 }
 
-// Close ends all shards, and starts none any more. The machine still reports.
+// Close ends all shards, and starts none any more. The machine still reports,
+// and transfers their state to the next owners.
 func (m *Machine) Close(t Time) *Output {
 	m.begin(t)
 	m.closed = true
@@ -243,7 +303,7 @@ func (m *Machine) Tick(t Time) *Output {
 
 // Next returns when Tick must be called. ok is false if no call is necessary.
 func (m *Machine) Next() (at time.Duration, ok bool) {
-	at = never
+	at = m.crashes.next(m.now, m.bids)
 	if !m.runs.Empty() {
 		at = m.tickAt
 	}
@@ -253,8 +313,11 @@ func (m *Machine) Next() (at time.Duration, ok bool) {
 	if m.mustAsk() {
 		at = min(at, m.askTimer.at)
 	}
-	if len(m.awaited) > 0 {
+	if len(m.awaited) > 0 || len(m.rivals) > 0 {
 		at = min(at, m.takeTimer.at)
+	}
+	if m.doubt != nil {
+		at = min(at, m.doubt.timer.at)
 	}
 	if m.needsVoters() {
 		at = min(at, m.lease.renewAt)
@@ -272,9 +335,11 @@ func (m *Machine) begin(t Time) {
 	paused := t.Now-m.now > pauseIntervals*m.opts.ProbeInterval
 	m.now = max(m.now, t.Now)
 	m.clock.observe(m.now, t.Wall)
+	m.transfers.expire(m.now)
+	m.crashes.expire(m.now, m.opts.Lease)
 	switch {
 	case paused:
-		m.abandon(Paused)
+		m.wake()
 	case !m.lease.isConfirmed(m.now):
 		m.abandon(LeaseEnded)
 	}
@@ -285,12 +350,17 @@ func (m *Machine) begin(t Time) {
 
 // finish follows each input. It derives the bids, and pursues them.
 func (m *Machine) finish() *Output {
+	m.pursueDoubt()
 	m.renewLease()
 	if !m.closed && m.lease.isConfirmed(m.now) {
 		m.setBids(m.own.minus(m.runs))
 	}
+	m.orphans = m.orphans.intersect(m.Unstarted())
 	m.pursueBids()
 	m.pursueMoves()
+	if m.closed && m.runs.Empty() {
+		m.transferToOwners()
+	}
 	if m.now >= m.tickAt {
 		m.tickAt = m.now + m.opts.ProbeInterval
 		m.sendNotices()
@@ -313,6 +383,7 @@ func (m *Machine) abandon(why Reason) {
 	}
 	m.end(m.runs, why)
 	m.setBids(nil)
+	m.fetch.state = fetchNeeded // a participant may have come and failed unnoticed
 }
 
 // start starts granted shards.
@@ -321,12 +392,16 @@ func (m *Machine) start(shards Set) {
 		m.out.Starts = append(m.out.Starts, Start{shard, m.epochs[shard]})
 	}
 	m.runs = m.runs.Union(shards)
+	m.transfers.noteStart(shards)
 	m.setBids(m.bids.minus(shards))
 }
 
+// active returns the shards that run and are not canceled.
+func (m *Machine) active() Set { return m.runs.minus(m.ending) }
+
 // end cancels those of the shards that run and are not canceled yet.
 func (m *Machine) end(shards Set, why Reason) {
-	shards = shards.intersect(m.runs).minus(m.ending)
+	shards = shards.intersect(m.active())
 	if !shards.Empty() {
 		m.ending = m.ending.Union(shards)
 		m.out.Ends = append(m.out.Ends, End{shards, why})
@@ -336,7 +411,19 @@ func (m *Machine) end(shards Set, why Reason) {
 func (m *Machine) send(to string, msg Message) {
 	msg.From, msg.Process = m.opts.Self, m.opts.Process
 	msg.Count, msg.Clock = m.opts.Count, m.clock.read(m.now)
+	if msg.Kind == Ask {
+		msg.MapsDigest = m.opts.MapsDigest(to)
+	}
+	if !m.isCurrent(to) {
+		msg.Extension = Extension{}
+	}
 	m.out.Messages = append(m.out.Messages, Envelope{to, msg})
+}
+
+// isCurrent reports whether a member is listed, and understands all messages.
+func (m *Machine) isCurrent(name string) bool {
+	p := m.members.find(name)
+	return p != nil && p.Version == Current
 }
 
 // newRef returns a Ref that no other Ask of this member has, also in an earlier
@@ -350,9 +437,12 @@ func (m *Machine) newRef() uint64 {
 // changes only if they may have changed.
 func (m *Machine) Assignment() *Assignment { return m.assignment }
 
-// Waiting returns the shards that are assigned to this member, but do not run
+// Unstarted returns the shards that are assigned to this member, but do not run
 // here.
-func (m *Machine) Waiting() Set { return m.own.minus(m.runs) }
+func (m *Machine) Unstarted() Set { return m.own.minus(m.runs) }
+
+// Waiting returns the Unstarted shards that are not Delayed.
+func (m *Machine) Waiting() Set { return m.Unstarted().minus(m.Delayed()) }
 
 // HasLease reports whether this member has a lease, could get one, or needs
 // none.

@@ -14,12 +14,13 @@ type Kind uint8
 // The kinds of messages, and the fields that they use in addition to From,
 // Process, Count and Clock.
 const (
-	Ask     Kind = iota + 1 // requests a Report, and that the receiver ends Shards; Ref
-	Report                  // Shards that run, Bids, View, Settled, Vouches, Span (the uptime); the Ref of the Ask
-	Notice                  // Shards that run on the sender but belong to the receiver; Ref is their epoch (from 0.2.0: the highest)
-	Renew                   // requests a Confirm; Span is how long the voter must remember it; Ref
-	Confirm                 // the voter lists the receiver; the Ref of the Renew
-	Release                 // the sender will never run a shard again
+	Ask       Kind = iota + 1 // requests a Report, and that the receiver ends Shards; Ref, MapsDigest
+	Report                    // Shards that it holds, Bids, View, Settled, Vouches, Stale, Span (the uptime); the Ref of the Ask
+	Notice                    // Shards that run on the sender, and maybe on the receiver; View; Ref is their epoch (from 0.2.0: the highest)
+	Renew                     // requests a Confirm; Span is how long the voter must remember it; Ref
+	Confirm                   // the voter lists the receiver; the Ref of the Renew
+	Release                   // the sender will never run a shard again
+	Introduce                 // requests a Notice for Shards to Rival
 )
 
 // Message is a message to one participant. It may be lost, duplicated or late.
@@ -42,10 +43,24 @@ type Message struct {
 	// by TCP.
 	AlsoByStream bool
 
-	// The caller of the Machine sets and reads these, so that the contents of
-	// maps follow a shard.
-	MapsDigest uint64 // in an Ask: of the maps that the sender shares with the receiver
-	Stale      bool   // in a Report: the receiver may lack changes of shards that have ended
+	MapsDigest uint64 // of the maps that the sender shares with the receiver
+	Stale      bool   // a transfer to the receiver has stalled
+
+	Extension
+}
+
+// Extension has the fields that only Current members get.
+type Extension struct {
+	Tries    Set     // in an Ask: the orphans that the sender is about to start
+	LostUpTo uint64  // in an Ask, unless 0: Shards end as lost, and only if their epoch is not higher
+	Ended    Set     // in a Report: the Shards whose function has returned
+	Crashes  []Crash // in a Report
+	Side     Side    // in a Notice
+	Rival    string  // in an Introduce
+}
+
+func (e *Extension) isZero() bool {
+	return e.Tries.Empty() && e.LostUpTo == 0 && e.Ended.Empty() && len(e.Crashes) == 0 && e.Side == Side{} && e.Rival == ""
 }
 
 // ErrInvalid is returned for a message that cannot be decoded.
@@ -62,12 +77,13 @@ const (
 // Append appends the encoded message to b:
 //
 //	kind, flags, process, clock, ref, view, count, span, from, shards, bids,
-//	[digest]
+//	[digest, [extension]]
 //
 // Kind and flags have 1 byte, and the next four numbers 8, in little-endian
 // order. Count and span, in milliseconds, are varints. The rest are strings
 // that are preceded by their length; see appendSet. The digest has 8 bytes, and
-// is absent if it is 0. Later versions may append fields, after a digest.
+// is absent if it and the extension are zero. Later versions may append fields,
+// after an extension.
 func (m *Message) Append(b []byte) []byte {
 	var flags byte
 	if m.Settled {
@@ -90,10 +106,54 @@ func (m *Message) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(m.Span/time.Millisecond))
 	b = field.AppendString(b, m.From)
 	b = appendSet(appendSet(b, m.Shards), m.Bids)
-	if m.MapsDigest != 0 {
+	if m.MapsDigest != 0 || !m.isZero() {
 		b = binary.LittleEndian.AppendUint64(b, m.MapsDigest)
 	}
+	if !m.isZero() {
+		b = m.Extension.append(b)
+	}
 	return b
+}
+
+// append appends the encoded extension to b:
+//
+//	tries, ended, rival, lost up to, participants, members, number of crashes,
+//	and for each crash: shards, count, age in milliseconds
+//
+// The numbers are varints.
+func (e *Extension) append(b []byte) []byte {
+	b = appendSet(appendSet(b, e.Tries), e.Ended)
+	b = field.AppendString(b, e.Rival)
+	for _, n := range [...]uint64{e.LostUpTo, uint64(e.Side.Participants), uint64(e.Side.Members), uint64(len(e.Crashes))} {
+		b = binary.AppendUvarint(b, n)
+	}
+	for _, c := range e.Crashes {
+		b = appendSet(b, c.Shards)
+		b = binary.AppendUvarint(b, uint64(c.Count))
+		b = binary.AppendUvarint(b, uint64(min(-c.At, maxSpan)/time.Millisecond))
+	}
+	return b
+}
+
+// maxSide limits the numbers of a Side, so that their sums fit into 32 bits.
+const maxSide = 1 << 24
+
+// readExtension reads the extension of a message about count shards.
+func readExtension(r *field.Reader, count int) (e Extension) {
+	e.Tries = readSet(r, count)
+	e.Ended = readSet(r, count)
+	e.Rival = r.String(field.NoLimit)
+	e.LostUpTo = r.Uvarint()
+	e.Side.Participants = int(r.UvarintUpTo(maxSide))
+	e.Side.Members = int(r.UvarintUpTo(maxSide))
+	for range r.UvarintUpTo(maxCrashes) {
+		c := Crash{Shards: readSet(r, count), Count: int(r.UvarintUpTo(maxCrashCount)), At: -readSpan(r)}
+		if c.Count == 0 {
+			r.Fail()
+		}
+		e.Crashes = append(e.Crashes, c)
+	}
+	return e
 }
 
 // The first byte of an encoded set that is not empty.
@@ -133,19 +193,28 @@ func Decode(b []byte) (m Message, err error) {
 		*n = r.Uint64()
 	}
 	m.Count = int(r.UvarintUpTo(MaxCount))
-	m.Span = time.Duration(r.UvarintUpTo(uint64(maxSpan/time.Millisecond))) * time.Millisecond
+	m.Span = readSpan(&r)
 	m.From = r.String(field.NoLimit)
 	m.Shards = readSet(&r, m.Count)
 	m.Bids = readSet(&r, m.Count)
+	if !r.Empty() {
+		m.MapsDigest = r.Uint64()
+	}
+	if !r.Empty() {
+		m.Extension = readExtension(&r, m.Count)
+	}
 	if r.Failed() {
 		return Message{}, ErrInvalid
 	}
-	m.MapsDigest = r.Uint64() // 0 if it is absent
 	return m, nil
 }
 
 // maxSpan is the longest Span of a message: no voter remembers a holder longer.
 const maxSpan = 2 * MaxLease
+
+func readSpan(r *field.Reader) time.Duration {
+	return time.Duration(r.UvarintUpTo(uint64(maxSpan/time.Millisecond))) * time.Millisecond
+}
 
 // readSet reads a set of shards below count.
 func readSet(r *field.Reader, count int) (s Set) {

@@ -11,7 +11,7 @@ import (
 
 // Members of different versions must understand each other.
 func TestFormat(t *testing.T) {
-	msg := Message{Report, "a", 1, 200, 2, 3, 4, time.Second, true, true, SetOf(0, 199), SetOf(0, 1, 2, 3, 4, 5, 6, 7, 9), true, 0, false}
+	msg := Message{Report, "a", 1, 200, 2, 3, 4, time.Second, true, true, SetOf(0, 199), SetOf(0, 1, 2, 3, 4, 5, 6, 7, 9), true, 0, false, Extension{}}
 	const want = "0207" + "0100000000000000" + "0200000000000000" + "0300000000000000" + "0400000000000000" +
 		"c801" + "e807" + "0161" + "040000c601" + "0901ff02000000000000"
 	if got := hex.EncodeToString(msg.Append(nil)); got != want {
@@ -22,6 +22,12 @@ func TestFormat(t *testing.T) {
 	decoded, err := Decode(msg.Append(nil))
 	if got := hex.EncodeToString(msg.Append(nil)); got != wantState || err != nil || !reflect.DeepEqual(decoded, msg) {
 		t.Errorf("encoded as\n%s, want\n%s; decoded as %+v, %v", got, wantState, decoded, err)
+	}
+	msg.Extension = Extension{SetOf(1), 6, SetOf(2), []Crash{{SetOf(3), 2, -time.Second}}, Side{7, 8}, "b"}
+	wantExtension := wantState + "020001" + "020002" + "0162" + "060708" + "01" + "020003" + "02" + "e807"
+	decoded, err = Decode(msg.Append(nil))
+	if got := hex.EncodeToString(msg.Append(nil)); got != wantExtension || err != nil || !reflect.DeepEqual(decoded, msg) {
+		t.Errorf("encoded as\n%s, want\n%s; decoded as %+v, %v", got, wantExtension, decoded, err)
 	}
 }
 
@@ -43,7 +49,9 @@ func TestMessagesAreDecoded(t *testing.T) {
 
 // FuzzReceive passes any message to a member that runs shards.
 func FuzzReceive(f *testing.F) {
-	for kind := range Release + 2 {
+	for kind := range Introduce + 2 {
+		extension := Extension{SetOf(1), 1 << 61, SetOf(15), []Crash{{SetOf(3), 2, -time.Second}}, Side{1, 2}, "n1"}
+		f.Add((&Message{Kind: kind, Count: 16, Shards: SetOf(1, 15), Extension: extension}).Append(nil))
 		f.Add((&Message{Kind: kind, Count: 16, Ref: 1 << 61, Shards: SetOf(1, 15), Bids: SetOf(2)}).Append(nil))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -59,6 +67,9 @@ func FuzzReceive(f *testing.F) {
 		msg.From, msg.Process = "n1", w.byName["n1"].Process
 		w.send(Envelope{"n0", msg})
 		w.sleep(5 * time.Second)
+		if len(msg.Crashes) > 0 {
+			w.sleep(maxCrashWait * 3 / 2)
+		}
 		if err := w.check(); err != nil || w.overlaps > 0 {
 			t.Errorf("after %+v: %d shards ran twice: %v", msg, w.overlaps, err)
 		}

@@ -7,8 +7,9 @@ import (
 
 // A granted shard that still runs on another member moves in three steps: the
 // new owner asks that member to end it, the member cancels the function, and it
-// reports when the function has returned. The new owner repeats its Ask until
-// then, and keeps its bid, so that nobody else can start the shard.
+// reports when the function has returned and its state is transferred. The new
+// owner repeats its Ask until then, and keeps its bid, so that nobody else can
+// start the shard.
 
 // move is what a new owner and a previous one remember about each other: the
 // shards that the previous one shall end, and the Ref of the Ask that says so.
@@ -25,10 +26,10 @@ func sortedNames[T any](m map[string]T) []string {
 	return slices.Sorted(maps.Keys(m))
 }
 
-// grant records that a round has permitted bids. runs are the shards that run
-// on each participant. Nobody else can start a granted shard, because the bid
+// grant records that a round has permitted bids. holds are the shards that each
+// participant holds. Nobody else can start a granted shard, because the bid
 // stays.
-func (m *Machine) grant(granted Set, runs map[string]Set) {
+func (m *Machine) grant(granted Set, holds map[string]Set) {
 	m.granted = m.granted.Union(granted)
 	epoch := m.clock.next(m.now)
 	if len(m.awaited) == 0 {
@@ -38,7 +39,7 @@ func (m *Machine) grant(granted Set, runs map[string]Set) {
 		m.epochs[shard] = epoch
 	}
 	ref := m.newRef()
-	for name, theirs := range runs {
+	for name, theirs := range holds {
 		if shards := theirs.intersect(granted); !shards.Empty() {
 			m.awaited[name] = move{m.awaited[name].shards.Union(shards), ref}
 			m.takeTimer = backoff{}
@@ -60,12 +61,21 @@ func (m *Machine) pursueMoves() {
 		free = free.minus(mv.shards)
 	}
 	m.start(free)
-	if len(m.awaited) > 0 && m.takeTimer.fire(m.now, m.opts.ProbeInterval) {
+	m.pruneRivals()
+	if len(m.awaited)+len(m.rivals) > 0 && m.takeTimer.fire(m.now, m.opts.ProbeInterval) {
 		for _, name := range sortedNames(m.awaited) {
-			mv := m.awaited[name]
-			m.send(name, Message{Kind: Ask, Ref: mv.ref, Shards: mv.shards, AlsoByStream: m.takeTimer.isLongest(m.opts.ProbeInterval)})
+			m.askToEnd(name, m.awaited[name], 0)
+		}
+		for _, name := range sortedNames(m.rivals) {
+			m.askToEnd(name, m.rivals[name].move, m.rivals[name].epoch)
 		}
 	}
+}
+
+// askToEnd sends the Ask of a move.
+func (m *Machine) askToEnd(name string, mv move, lostUpTo uint64) {
+	seemsLost := m.takeTimer.isLongest(m.opts.ProbeInterval)
+	m.send(name, Message{Kind: Ask, Ref: mv.ref, Shards: mv.shards, AlsoByStream: seemsLost, Extension: Extension{LostUpTo: lostUpTo}})
 }
 
 // advanceMove records which awaited shards have ended on the sender of a
@@ -89,35 +99,53 @@ func (m *Machine) advanceMove(report *Message) {
 	m.awaited[report.From] = move{mv.shards.intersect(report.Shards), mv.ref}
 }
 
-// revokeAwaited sends shards back to a round if the member that runs them is no
-// longer in the view: it may have failed, or be cut off.
-func (m *Machine) revokeAwaited(before view) {
-	for name, mv := range m.awaited {
-		if !m.members.lists(name, before.find(name).Process) {
-			m.granted = m.granted.minus(mv.shards)
-			delete(m.awaited, name)
-		}
-	}
-}
-
 // receiveAsk reports, and ends the shards that the sender takes over.
 func (m *Machine) receiveAsk(msg *Message) {
-	if taken := msg.Shards.intersect(m.runs); !taken.Empty() && msg.Count == m.opts.Count {
-		m.takers[msg.From] = move{taken, msg.Ref}
-		m.end(taken, Moved)
+	if r := m.transfers.recipients[msg.From]; r != nil {
+		r.digest = msg.MapsDigest
 	}
-	report := m.report(msg.Ref)
+	if msg.Count == m.opts.Count {
+		m.crashes.noteTry(try{process{msg.From, msg.Process}, msg.Tries, m.now})
+		m.handOver(msg)
+	} else { // it needs all shards to end, and asks for none
+		m.transfer(msg.From, m.owed(msg.From))
+	}
+	report := m.report(msg.From, msg.Ref)
 	report.AlsoByStream = msg.AlsoByStream
 	m.send(msg.From, report)
 }
 
-// tellTakers reports to the participants that wait for shards which have ended.
+// handOver ends the shards of an Ask, or transfers their state if they have
+// ended.
+func (m *Machine) handOver(ask *Message) {
+	taken := ask.Shards.intersect(m.held(ask.From))
+	if taken.Empty() {
+		return
+	}
+	m.takers[ask.From] = move{taken, ask.Ref}
+	m.transfer(ask.From, taken)
+	if ask.LostUpTo == 0 {
+		m.end(taken, Moved)
+		return
+	}
+	var lost Set
+	for shard := range taken.All {
+		if m.epochs[shard] <= ask.LostUpTo { // otherwise the Ask is late, and meant an earlier copy
+			lost.add(shard)
+		}
+	}
+	m.end(lost, Superseded)
+}
+
+// tellTakers reports to the participants that wait for shards which this member
+// no longer holds, and transfers the state of those that have only ended.
 func (m *Machine) tellTakers() {
 	for _, name := range sortedNames(m.takers) {
 		mv := m.takers[name]
-		rest := mv.shards.intersect(m.runs)
+		rest := mv.shards.intersect(m.held(name))
+		m.transfer(name, rest)
 		if !slices.Equal(rest, mv.shards) {
-			m.send(name, m.report(mv.ref))
+			m.send(name, m.report(name, mv.ref))
 		}
 		m.takers[name] = move{rest, mv.ref}
 		if rest.Empty() {

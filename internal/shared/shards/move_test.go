@@ -6,6 +6,14 @@ import (
 	"time"
 )
 
+// newMachine returns a machine without maps that has nothing to fetch.
+func newMachine(name string, process uint64, count int) *Machine {
+	noMaps := func(string) uint64 { return 0 }
+	m := New(Time{}, Options{Name: "jobs", Self: name, Process: process, Count: count, ProbeInterval: time.Second, MapsDigest: noMaps})
+	m.fetch.state = fetchNeedless
+	return m
+}
+
 // newAndOld are a member that takes the only shard, and one that drains.
 var newAndOld = []Member{{Name: "new", Process: 1, Count: 1, Willing: true}, {Name: "old", Process: 2, Count: 1}}
 
@@ -23,7 +31,7 @@ func TestEpochAfterInterruptedMove(t *testing.T) {
 		{"invalid clock", math.MaxUint64, 1, MaxEpoch},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m := New(Time{}, Options{Name: "jobs", Self: "new", Process: 1, Count: 1, ProbeInterval: time.Second})
+			m := newMachine("new", 1, 1)
 			m.Postpone(Time{}, 0)
 			report := func(at time.Duration, ask Envelope, clock uint64, runs Set) *Output {
 				return m.Receive(Time{Now: at}, &Message{
@@ -44,7 +52,7 @@ func TestEpochAfterInterruptedMove(t *testing.T) {
 // learn that before the shard starts, or a later owner could get a lower epoch.
 func TestClockJumpDuringMove(t *testing.T) {
 	const jumped = 60_000_000
-	m := New(Time{}, Options{Name: "jobs", Self: "new", Process: 1, Count: 1, ProbeInterval: time.Second})
+	m := newMachine("new", 1, 1)
 	m.Postpone(Time{}, 0)
 	report := func(ask Envelope, clock uint64, runs Set) *Output {
 		return m.Receive(Time{}, &Message{

@@ -9,7 +9,7 @@ import (
 // A notice with the highest epoch of several shards would make an owner give up
 // one that it runs with a higher epoch than the sender.
 func TestNoticesHaveExactEpochs(t *testing.T) {
-	m := New(Time{}, Options{Name: "jobs", Self: "old", Process: 2, Count: 2, ProbeInterval: time.Second})
+	m := newMachine("old", 2, 2)
 	self := Member{Name: "old", Process: 2, Count: 2, Willing: true}
 	m.SetMembers(Time{}, []Member{self})
 	first := m.Postpone(Time{}, 0).Starts[0]

@@ -79,7 +79,7 @@ func TestObserversHoldUpTheFirstWorkerOnce(t *testing.T) {
 // An older member counts the observers, so they must report while it is there.
 func TestObserversTakePartForOlderMembers(t *testing.T) {
 	w := newWorld(1, 16)
-	older := w.start("older", 0, func(m *member) { m.Older = true })
+	older := w.start("older", 0, func(m *member) { m.Version = Version020 })
 	w.start("observer", 0, asObserver)
 	w.startAll(2)
 	for _, want := range []int{4, 2} {

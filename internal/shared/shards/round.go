@@ -10,12 +10,14 @@ import (
 type round struct {
 	ref    uint64 // of its Asks; no other round has it
 	shards Set    // the bids that were made before it began, and have lasted since
+	tries  Set    // the orphans among them, which its Asks announce
 	began  time.Duration
 	offset uint64 // of the epochClock when it began
 
 	missing map[string]bool // members that must report before it can conclude
 	silent  map[string]bool // members that have not answered their latest Ask
-	runs    map[string]Set  // what runs on each member that has reported
+	holds   map[string]Set  // what each member that has reported holds
+	runs    map[string]Set  // the part of that which has not ended
 	refused Set             // shards that another member has reported to bid for
 	vouched []string        // voters that have vouched for the view, each once
 }
@@ -23,8 +25,15 @@ type round struct {
 // newRound returns a round for the bids that are not granted.
 func (m *Machine) newRound() *round {
 	r := &round{
-		ref: m.newRef(), shards: m.ungranted(), began: m.now, offset: m.clock.offset,
-		missing: make(map[string]bool), silent: make(map[string]bool), runs: make(map[string]Set),
+		ref:     m.newRef(),
+		shards:  m.ungranted(),
+		tries:   m.ungranted().intersect(m.orphans),
+		began:   m.now,
+		offset:  m.clock.offset,
+		missing: make(map[string]bool),
+		silent:  make(map[string]bool),
+		holds:   make(map[string]Set),
+		runs:    make(map[string]Set),
 	}
 	asked := m.participants
 	if !m.settled {
@@ -40,7 +49,8 @@ func (m *Machine) newRound() *round {
 // add records a report. count is the own number of shards.
 func (r *round) add(report *Message, count int, vouches bool) {
 	delete(r.missing, report.From)
-	r.runs[report.From] = report.Shards
+	r.holds[report.From] = report.Shards
+	r.runs[report.From] = report.Shards.minus(report.Ended)
 	r.refused = r.refused.Union(report.Bids)
 	if report.Count != count && !report.Shards.Union(report.Bids).Empty() {
 		r.refused = r.shards // its shards have other keys
@@ -50,8 +60,17 @@ func (r *round) add(report *Message, count int, vouches bool) {
 	}
 }
 
+// orphans returns the bids of the round that run on no member.
+func (r *round) orphans() Set {
+	orphans := r.shards
+	for _, runs := range r.runs {
+		orphans = orphans.minus(runs)
+	}
+	return orphans
+}
+
 // ungranted returns the bids that wait for a round, or for its end.
-func (m *Machine) ungranted() Set { return m.bids.minus(m.granted) }
+func (m *Machine) ungranted() Set { return m.bids.minus(m.granted).minus(m.Delayed()) }
 
 // needsRound reports whether this member has bids for which it can ask now.
 func (m *Machine) needsRound() bool {
@@ -86,10 +105,13 @@ func (m *Machine) pursueBids() {
 	if m.round == nil {
 		m.round = m.newRound()
 	}
+	if !m.round.tries.Empty() && m.settled && !m.lease.hasVoters() {
+		m.beginFetch()
+	}
 	for name := range m.late {
 		// While views differ, all are late, which no stream repairs.
 		seemsLost := m.round.silent[name] && m.askTimer.isLongest(m.opts.ProbeInterval)
-		m.send(name, Message{Kind: Ask, Ref: m.round.ref, AlsoByStream: seemsLost})
+		m.send(name, Message{Kind: Ask, Ref: m.round.ref, AlsoByStream: seemsLost, Extension: Extension{Tries: m.round.tries}})
 		m.round.silent[name] = true
 	}
 	m.concludeRound() // this member may be the only one
@@ -130,15 +152,20 @@ func (m *Machine) concludeRound() {
 	if r == nil || len(r.missing) > 0 || !m.isVouchedFor(r) {
 		return
 	}
+	granted := r.shards.minus(r.refused).minus(m.Delayed())
+	orphans := granted.intersect(r.orphans())
+	if !orphans.Empty() && !m.hasFetched() {
+		return
+	}
 	m.round = nil
-	granted := r.shards.minus(r.refused)
+	granted = granted.minus(m.announceLater(orphans.minus(r.tries))).minus(m.introduceRivals(r))
 	if granted.Empty() {
 		return
 	}
 	m.settle()
 	m.askTimer = backoff{}
 	if m.lease.permitsShards() {
-		m.grant(granted, r.runs)
+		m.grant(granted, r.holds)
 	} else {
 		m.requestLease() // another round follows when the voters have confirmed it
 	}
@@ -148,29 +175,52 @@ func (m *Machine) concludeRound() {
 // round.
 func (m *Machine) isVouchedFor(r *round) bool {
 	vouched := len(r.vouched)
-	if own := m.report(0); m.lease.counts(&own) {
+	if own := m.standing(); m.lease.counts(&own) {
 		vouched++
 	}
 	return m.lease.isMajority(vouched)
 }
 
-// report returns the report of this member.
-func (m *Machine) report(ref uint64) Message {
+// standing returns the part of a report that is the same for all receivers.
+func (m *Machine) standing() Message {
 	return Message{
-		Kind: Report, From: m.opts.Self, Ref: ref, View: m.viewHash, Shards: m.runs, Bids: m.bids,
+		Kind: Report, From: m.opts.Self, View: m.viewHash, Bids: m.bids,
 		Settled: m.settled, Vouches: m.holders.allListed(m.now, m.participants), Span: min(m.now-m.created, maxSpan),
 	}
+}
+
+// report returns the answer of this member to an Ask.
+func (m *Machine) report(to string, ref uint64) Message {
+	report := m.standing()
+	report.Ref = ref
+	report.Shards = m.held(to)
+	report.Ended = report.Shards.minus(m.runs)
+	report.Crashes = m.crashes.report(m.now)
+	if r := m.transfers.recipients[to]; r != nil {
+		report.Stale = m.now < r.staleUntil
+	}
+	return report
 }
 
 // receiveReport handles the report of another member.
 func (m *Machine) receiveReport(msg *Message) {
 	m.advanceMove(msg)
+	if r, ok := m.rivals[msg.From]; ok && msg.Ref == r.ref {
+		m.advanceRival(msg.From, msg.Shards)
+	}
+	if msg.Stale {
+		m.out.Stalls = append(m.out.Stalls, Stall{msg.From, m.opts.Self})
+	}
+	if msg.Count == m.opts.Count {
+		m.crashes.adopt(m.now, msg.Crashes)
+	}
 	if m.round != nil {
 		delete(m.round.silent, msg.From)
 	}
 	if msg.View != m.viewHash {
 		return // it is asked again
 	}
+	m.doubt.add(msg)
 	if msg.Settled {
 		m.settle()
 	}

@@ -8,7 +8,7 @@ import (
 // After a mass failure, views differ for seconds. Streams between all members
 // would then add to the overload.
 func TestOnlySilentMembersGetStreams(t *testing.T) {
-	m := New(Time{}, Options{Name: "jobs", Self: "a", Process: 1, Count: 1, ProbeInterval: time.Second})
+	m := newMachine("a", 1, 1)
 	m.Start(Time{})
 	m.SetMembers(Time{}, []Member{{Name: "a", Process: 1, Count: 1, Willing: true}, {Name: "differs", Process: 2, Count: 1}, {Name: "silent", Process: 3, Count: 1}})
 	streams := make(map[string]int)

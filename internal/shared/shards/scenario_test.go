@@ -77,6 +77,12 @@ func (s *scenario) do(words []string) {
 		s.trace = s.write
 	case "voters":
 		s.voters = args
+	case "maps": // the functions of shards write when they end
+		s.hasState = true
+	case "sync": // the shards of a member write, and one other member confirms that
+		s.sync(s.byName[args[0]])
+	case "heal":
+		s.heal()
 	case "start":
 		for _, name := range args {
 			s.start(name, 0)
@@ -125,12 +131,19 @@ func formatSet(s Set) string { return fmt.Sprint(slices.Collect(s.All)) }
 // formatMessage describes the parts of a message that the rule depends on.
 func formatMessage(msg *Message) string {
 	switch {
+	case msg.Kind == Ask && !msg.Tries.Empty():
+		return "ask, tries " + formatSet(msg.Tries)
 	case msg.Kind == Ask && msg.Shards.Empty():
 		return "ask"
+	case msg.Kind == Ask && msg.LostUpTo > 0:
+		return "ask to end " + formatSet(msg.Shards) + " as lost"
 	case msg.Kind == Ask:
 		return "ask to end " + formatSet(msg.Shards)
 	case msg.Kind == Report:
-		text := fmt.Sprintf("report: view %04x, runs %s, bids %s", uint16(msg.View), formatSet(msg.Shards), formatSet(msg.Bids))
+		text := fmt.Sprintf("report: view %04x, runs %s, bids %s", uint16(msg.View), formatSet(msg.Shards.minus(msg.Ended)), formatSet(msg.Bids))
+		if !msg.Ended.Empty() {
+			text += ", holds " + formatSet(msg.Ended)
+		}
 		if !msg.Settled {
 			text += ", not settled"
 		}
@@ -140,6 +153,8 @@ func formatMessage(msg *Message) string {
 		return text
 	case msg.Kind == Notice:
 		return "notice: still runs " + formatSet(msg.Shards)
+	case msg.Kind == Introduce:
+		return fmt.Sprintf("introduce %s, which also runs %s", msg.Rival, formatSet(msg.Shards))
 	case msg.Kind == Renew && msg.Span == 0:
 		return "renew, without a lease"
 	case msg.Kind == Renew:
@@ -151,5 +166,5 @@ func formatMessage(msg *Message) string {
 }
 
 func formatReason(r Reason) string {
-	return [...]string{"moved", "unassigned", "superseded", "lease ended", "paused", "closed"}[r]
+	return [...]string{"moved", "unassigned", "superseded", "lease ended", "paused", "closed", "renewed"}[r]
 }

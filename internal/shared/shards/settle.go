@@ -74,15 +74,15 @@ func (m *Machine) mustAskObservers() bool {
 func (m *Machine) settleTime() time.Duration { return SettleIntervals * m.opts.ProbeInterval }
 
 // updateNewcomer is called when the members of a member that has not settled
-// have changed.
-func (m *Machine) updateNewcomer(before view) {
+// have changed. gone are those that it no longer lists.
+func (m *Machine) updateNewcomer(gone view) {
 	if m.round != nil {
 		// The round goes on if only observers come and go, or a series of
 		// their failures would hold it up. One that has come asks this member
 		// before it starts a shard.
 		maps.DeleteFunc(m.round.missing, func(name string, _ bool) bool { return m.members.find(name) == nil })
 	}
-	if m.members.hasLost(before) {
+	if gone.mayRun() {
 		m.newcomer.missesOne = true
 	}
 	self := m.members.find(m.opts.Self)

@@ -23,10 +23,17 @@ type Member struct {
 	Willing bool
 	Health  owners.Health
 
-	// Older means that it is of version 0.2.0, which knows neither observers
-	// nor the method Even.
-	Older bool
+	Version Version
 }
+
+// Version is the release of a member, as far as it matters for shards.
+type Version uint8
+
+const (
+	Current    Version = iota
+	Version030         // knows no extension of a Message
+	Version020         // also knows no observers, no transfers, and not the method Even
+)
 
 // view is a list of members, sorted by name.
 type view []Member
@@ -47,7 +54,9 @@ func (v view) lists(name string, process uint64) bool {
 }
 
 // hasOlder reports whether a member is of version 0.2.0.
-func (v view) hasOlder() bool { return slices.ContainsFunc(v, func(m Member) bool { return m.Older }) }
+func (v view) hasOlder() bool {
+	return slices.ContainsFunc(v, func(m Member) bool { return m.Version == Version020 })
+}
 
 // participants returns the members that take part in rounds: all but the
 // observers. An older member counts observers in its hash, so while there is
@@ -68,15 +77,24 @@ func (v view) hash() (sum uint64) {
 	return sum
 }
 
-// hasLost reports whether an earlier view has a process that is gone from this
-// one, and that may have run shards.
-func (v view) hasLost(earlier view) bool {
-	return slices.ContainsFunc(earlier, func(m Member) bool { return !m.Observer && !v.lists(m.Name, m.Process) })
+// without returns the processes of the view that another view does not list.
+func (v view) without(other view) (rest view) {
+	for _, m := range v {
+		if !other.lists(m.Name, m.Process) {
+			rest = append(rest, m)
+		}
+	}
+	return rest
+}
+
+// mayRun reports whether a member of the view may run shards.
+func (v view) mayRun() bool {
+	return slices.ContainsFunc(v, func(m Member) bool { return !m.Observer })
 }
 
 // method returns Even if all participants can use it, and want to.
 func (v view) method() Method {
-	if slices.ContainsFunc(v, func(m Member) bool { return m.Older || m.Method == Rendezvous }) {
+	if slices.ContainsFunc(v, func(m Member) bool { return m.Version == Version020 || m.Method == Rendezvous }) {
 		return Rendezvous
 	}
 	return Even

@@ -27,41 +27,52 @@ type world struct {
 	tamper func(to *member, msg *Message)   // changes messages, unless nil
 	trace  func(format string, args ...any) // is told what happens, unless nil
 
+	hasState bool                 // the functions of shards write to maps
+	onStart  func(*member, Start) // is called for each start, unless nil
+
 	members []*member
 	byName  map[string]*member
 	left    map[string]entry   // whoever lists such a process learns that it is gone
 	cut     map[[2]string]bool // links that lose all messages
 
-	running   []int           // for each shard, on how many members it runs
-	endedAt   []time.Duration // for each shard; 0 if it has never run
-	epochs    []uint64        // the latest of each shard
-	gaps      []time.Duration
-	startedAt time.Duration // the latest start of a shard
-	overlaps  int
-	regress   int           // starts with an epoch that is not above the previous one
-	lag       time.Duration // the most by which such an epoch was lower, except on waking from a pause
-	packets   int
-	bytes     int // only if measure is set
-	measure   bool
+	running     []int           // for each shard, on how many members it runs
+	endedAt     []time.Duration // for each shard; 0 if it has never run
+	epochs      []uint64        // the latest of each shard
+	gaps        []time.Duration
+	startedAt   time.Duration // the latest start of a shard
+	overlaps    int
+	regress     int           // starts with an epoch that is not above the previous one
+	lag         time.Duration // the most by which such an epoch was lower, except on waking from a pause
+	promises    [][]promise   // for each shard
+	stale       int           // starts without a promised write
+	losers      []*member     // those on which shards have ended as lost
+	storedTwice []*member     // those on which shards have ended as planned while they also ran elsewhere
+	packets     int
+	bytes       int // only if measure is set
+	measure     bool
 }
 
 // member is a process that has opened the shards.
 type member struct {
 	Member
-	machine  *Machine
-	group    int // changes spread only within a group
-	skew     time.Duration
-	entry    entry
-	known    map[string]entry
-	alive    []Member        // of known, sorted
-	failed   map[string]bool // members that it has declared dead
-	jobs     map[int]uint64  // the epochs of the shards that run
-	tickAt   time.Duration
-	wakeAt   time.Duration // the end of a pause
-	frozen   Set           // shards that do not count as running, after a long pause
-	draining bool
-	gone     bool
-	onGone   func()
+	machine    *Machine
+	group      int // changes spread only within a group
+	skew       time.Duration
+	entry      entry
+	known      map[string]entry
+	alive      []Member        // of known, sorted
+	failed     map[string]bool // members that it has declared dead
+	jobs       map[int]uint64  // the epochs of the shards that run
+	tickAt     time.Duration
+	wakeAt     time.Duration // the end of a pause
+	frozen     Set           // shards that do not count as running, after a long pause
+	lost       Set           // shards that have been canceled as lost
+	data       []int         // for each shard, its latest write here
+	sum        uint64        // of data
+	hasStalled bool          // a transfer to it has
+	draining   bool
+	gone       bool
+	onGone     func()
 }
 
 // entry is a version of what members know about a member.
@@ -96,6 +107,7 @@ func newWorld(seed uint64, count int) *world {
 	return &world{
 		rand: rand.New(rand.NewPCG(seed, 0)), count: count, linger: 40 * ms, byName: make(map[string]*member), left: make(map[string]entry), cut: make(map[[2]string]bool),
 		running: make([]int, count), endedAt: make([]time.Duration, count), epochs: make([]uint64, count),
+		promises: make([][]promise, count),
 	}
 }
 
@@ -133,13 +145,14 @@ func (w *world) run(m *member) {
 func (w *world) start(name string, group int, change ...func(*member)) *member {
 	m := &member{
 		Member: Member{Name: name, Process: w.rand.Uint64(), Count: w.count, Willing: true}, group: group,
-		known: make(map[string]entry), failed: make(map[string]bool), jobs: make(map[int]uint64),
+		known: make(map[string]entry), failed: make(map[string]bool), jobs: make(map[int]uint64), data: make([]int, w.count),
 	}
 	for _, f := range change {
 		f(m)
 	}
 	m.machine = New(w.time(m), Options{
 		Name: "jobs", Self: name, Process: m.Process, Count: m.Count, ProbeInterval: time.Second, Voters: w.voters, Lease: 5 * time.Second,
+		MapsDigest: m.digest,
 	})
 	w.members, w.byName[name] = append(w.members, m), m
 	w.input(m, m.machine.Start)
@@ -230,6 +243,12 @@ func (w *world) traceOutput(m *member, out *Output) {
 	for _, s := range out.Starts {
 		w.trace("%s starts [%d]", m.Name, s.Shard)
 	}
+	for _, tr := range out.Transfers {
+		w.trace("%s transfers its maps to %s", m.Name, tr.To)
+	}
+	if out.Fetch != 0 && w.hasState {
+		w.trace("%s fetches the maps of all members", m.Name)
+	}
 	for _, e := range out.Messages {
 		if w.cut[[2]string{m.Name, e.To}] || w.byName[e.To] == nil {
 			w.trace("%s → %s  %s (lost)", m.Name, e.To, formatMessage(&e.Message))
@@ -276,11 +295,24 @@ func (w *world) input(m *member, f func(Time) *Output) {
 	if w.trace != nil {
 		w.traceOutput(m, out)
 	}
-	if !m.frozen.minus(m.machine.ending).intersect(m.machine.runs).Empty() {
-		w.overlaps++ // it continues after a long pause
+	if !m.machine.InDoubt() {
+		w.resume(m)
+	}
+	if !out.Overdue.Reason.IsPlanned() {
+		m.lost = m.lost.Union(out.Overdue.Shards)
 	}
 	for _, end := range out.Ends {
+		if !end.Reason.IsPlanned() {
+			m.lost = m.lost.Union(end.Shards)
+			w.losers = append(w.losers, m)
+		}
 		w.after(w.upTo(w.linger), func() { w.input(m, func(t Time) *Output { return w.ended(m, t, end.Shards) }) })
+	}
+	for _, tr := range out.Transfers {
+		w.transfer(m, tr)
+	}
+	if out.Fetch != 0 {
+		w.fetch(m, out.Fetch)
 	}
 	for _, s := range out.Starts {
 		w.begin(m, s)
@@ -300,6 +332,17 @@ func (w *world) input(m *member, f func(Time) *Output) {
 		m.draining = false
 		w.after(5*ms+w.upTo(100*ms), func() { w.leave(m) })
 	}
+}
+
+// resume counts the shards as running that continue after a long pause.
+func (w *world) resume(m *member) {
+	for shard := range m.frozen.intersect(m.machine.active()).All {
+		if w.epochs[shard] != m.jobs[shard] {
+			w.overlaps++
+		}
+		w.running[shard]++
+	}
+	m.frozen = m.frozen.minus(m.machine.active())
 }
 
 func (w *world) send(e Envelope) {
@@ -323,6 +366,12 @@ func (w *world) send(e Envelope) {
 func (w *world) begin(m *member, s Start) {
 	m.jobs[s.Shard] = s.Epoch
 	w.startedAt = w.now
+	if w.isStale(m, s.Shard) {
+		w.stale++
+	}
+	if w.onStart != nil {
+		w.onStart(m, s)
+	}
 	switch {
 	case w.running[s.Shard] > 0:
 		w.overlaps++
@@ -344,7 +393,14 @@ func (w *world) ended(m *member, t Time, shards Set) *Output {
 		w.trace("%s has ended %s", m.Name, formatSet(shards))
 	}
 	w.stop(m, shards)
-	m.frozen = m.frozen.minus(shards)
+	stored := shards.minus(m.lost)
+	w.write(stored, m)
+	for shard := range stored.All {
+		if w.running[shard] > 0 {
+			w.storedTwice = append(w.storedTwice, m)
+		}
+	}
+	m.frozen, m.lost = m.frozen.minus(shards), m.lost.minus(shards)
 	for shard := range shards.All {
 		delete(m.jobs, shard)
 	}
@@ -366,7 +422,13 @@ func (w *world) drain(m *member, then func()) {
 }
 
 func (w *world) leave(m *member) {
-	w.input(m, m.machine.Close)
+	if !m.machine.closed {
+		w.input(m, m.machine.Close)
+	}
+	if m.machine.IsTransferring() && !m.gone {
+		w.after(ms, func() { w.leave(m) })
+		return
+	}
 	w.kill(m)
 	w.announce(m)
 	if m.onGone != nil {
@@ -376,6 +438,9 @@ func (w *world) leave(m *member) {
 
 // kill ends a process. The others notice that with announce.
 func (w *world) kill(m *member) {
+	if m.gone {
+		return
+	}
 	w.stop(m, m.machine.runs)
 	m.gone = true
 	w.members = slices.DeleteFunc(w.members, func(other *member) bool { return other == m })
@@ -461,8 +526,12 @@ func (w *world) checkLoads() error {
 	return nil
 }
 
-// checkAlways is like check, and requires that no shard has ever run twice.
+// checkAlways is like check, and requires that no shard has ever run twice, or
+// started without its state.
 func (w *world) checkAlways() error {
+	if w.stale > 0 {
+		return fmt.Errorf("%d starts without a promised write", w.stale)
+	}
 	if w.overlaps > 0 || w.regress > 0 {
 		return fmt.Errorf("%d starts of shards that ran, and %d without a higher epoch", w.overlaps, w.regress)
 	}

@@ -1,0 +1,69 @@
+package shards
+
+// An orphan is a shard that runs nowhere. If its owner has failed, any member
+// may have the only copy of a change that it has confirmed. So a member that has
+// lost a participant fetches the changes of all members before it next starts an
+// orphan. The round waits for the fetch as for a further report.
+//
+// The fetch must begin after the last write of the failed member:
+//
+//   - With voters, that is certain when the round has all reports.
+//   - Without voters, a member that is no longer listed counts as ended. So the
+//     fetch begins with the round, and takes no time if no change is missing.
+//
+// A shard that still runs elsewhere needs no fetch, because its owner has all
+// changes, and transfers them.
+
+// fetchState says whether this member has the changes of failed participants.
+type fetchState uint8
+
+const (
+	fetchNeeded   fetchState = iota // it may lack some
+	fetchRunning                    // it has asked the caller for them, in the current view
+	fetchDone                       // it has those of all members in the current view
+	fetchNeedless                   // a round has confirmed that view, and no participant has failed since
+)
+
+// fetch is the state of the fetches of a member.
+type fetch struct {
+	state fetchState
+	ref   uint64 // of the latest one
+}
+
+// noteView is called when the participants have changed. A new one may have
+// changes that an unconfirmed fetch has missed.
+func (f *fetch) noteView(hasLostOne bool) {
+	if hasLostOne || f.state != fetchNeedless {
+		f.state = fetchNeeded
+	}
+}
+
+// beginFetch begins a fetch if one is needed.
+func (m *Machine) beginFetch() {
+	if m.fetch.state == fetchNeeded {
+		m.fetch = fetch{fetchRunning, m.newRef()}
+		m.out.Fetch = m.fetch.ref
+	}
+}
+
+// hasFetched reports whether a round with all reports may grant orphans.
+// Otherwise it begins the fetch.
+func (m *Machine) hasFetched() bool {
+	m.beginFetch()
+	if m.fetch.state == fetchDone {
+		m.fetch.state = fetchNeedless
+	}
+	return m.fetch.state == fetchNeedless
+}
+
+// Fetched records the end of the fetch with a number, also if it has stalled.
+func (m *Machine) Fetched(t Time, ref uint64) *Output {
+	m.begin(t)
+	if m.fetch == (fetch{fetchRunning, ref}) {
+		m.fetch.state = fetchDone
+	}
+	return m.finish()
+}
+
+// IsFetching reports whether shards wait for a fetch.
+func (m *Machine) IsFetching() bool { return m.round != nil && m.fetch.state == fetchRunning }
