@@ -34,12 +34,18 @@ func (c *checker) minSuspicion(n *Node, row *rowState) time.Duration {
 	return shortest
 }
 
-// noteRefused records that a member's host has refused a connection of the
-// node.
-func (n *Node) noteRefused(name string) {
-	if n.sim.checker != nil {
-		row := n.checked.row(name)
+// noteDial records what a stream ping of the node to a member has met.
+func (n *Node) noteDial(name string, met swim.Outcome) {
+	if n.sim.checker == nil {
+		return
+	}
+	switch row := n.checked.row(name); met {
+	case swim.Refused:
 		row.refusedAt, row.wasRefused = n.sim.now, true
+	case swim.Closed:
+		row.closedAt = n.sim.now
+	case swim.NoAnswer:
+		row.silentAt = n.sim.now
 	}
 }
 
@@ -51,9 +57,20 @@ func (n *Node) noteBrokenWatch(name string) {
 	}
 }
 
-// checkCrash checks the facts of a crash that the node has found itself.
-func (c *checker) checkCrash(n *Node, e *swim.Event, row *rowState) {
-	if n.checked.byTimer && (row.brokenAt == 0 || row.refusedAt < row.brokenAt) {
-		c.sim.violate(n, e.Member.Name, invCrash, "its stream ended at %v, a connection was refused at %v", row.brokenAt, row.refusedAt)
+// checkVerdict checks the facts of a death without a suspicion, if the node has
+// found them itself.
+func (c *checker) checkVerdict(n *Node, e *swim.Event, row *rowState) {
+	silent := c.sim.opt.Settings.HostTimeout > 0 && row.silentAt > row.joinedAt
+	ended := row.brokenAt > 0 && (max(row.refusedAt, row.closedAt) >= row.brokenAt || silent)
+	orphan := row.refusedAt > row.joinedAt && n.checked.verdictAt > row.joinedAt
+	switch name := e.Member.Name; {
+	case !n.checked.byTimer:
+	case c.noSuspicions:
+		c.sim.violate(n, name, invFalseSuspicion, "declared dead without a suspicion")
+	case e.Silent && !silent:
+		c.sim.violate(n, name, invCrash, "it joined at %v, a connection timed out at %v", row.joinedAt, row.silentAt)
+	case e.Crashed && !ended && !orphan:
+		c.sim.violate(n, name, invCrash, "its stream ended at %v, a connection was refused at %v", row.brokenAt, row.refusedAt)
 	}
+	n.checked.verdictAt = c.sim.now
 }

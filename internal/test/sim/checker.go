@@ -53,7 +53,8 @@ type nodeState struct {
 	wokenAt    time.Duration // time of the latest wakeup by a timer
 	wakeups    int           // number of wakeups at wokenAt
 
-	answered time.Duration // when another node last answered a ping of this node
+	answered  time.Duration // when another node last answered a ping of this node
+	verdictAt time.Duration // when a member last became dead without a suspicion
 }
 
 // rowState is one row of a node's table after the latest step.
@@ -61,11 +62,14 @@ type rowState struct {
 	swim.Member
 	inTable         bool          // the row exists
 	joined          bool          // the latest event was a join, not a leave
+	joinedAt        time.Duration // time of the latest join
 	suspectedAt     time.Duration // start of the latest suspicion
 	minTimeout      time.Duration // minimum duration of that suspicion
 	private         bool          // the state was not broadcast
 	refusedAt       time.Duration // when the member's host last refused a connection of the node
 	wasRefused      bool          // refusedAt is valid
+	closedAt        time.Duration // when a connection to the member was last closed without an answer
+	silentAt        time.Duration // when a connection to the member last met silence
 	brokenAt        time.Duration // when the watch stream to the member last ended without a goodbye; 0: never
 	leftIncarnation uint32        // highest incarnation of a leave message
 	leftAt          time.Duration // time of the latest leave message
@@ -171,7 +175,7 @@ func (c *checker) checkEvents(n *Node, out *swim.Output) {
 				s.violate(n, e.Member.Name, invEvents, "joined while it was a member")
 			}
 			c.checkReturn(n, e, row)
-			row.joined = true
+			row.joined, row.joinedAt = true, s.now
 		case swim.Departed:
 			if !row.joined {
 				s.violate(n, e.Member.Name, invEvents, "departed while it was not a member")
@@ -212,8 +216,8 @@ func (c *checker) checkSuspected(n *Node, e *swim.Event, row *rowState) {
 // the node declares the member dead. It ignores steps that no timer has
 // triggered: in these the node has received the death from another node.
 func (c *checker) checkDeath(n *Node, e *swim.Event, row *rowState) {
-	if e.Crashed {
-		c.checkCrash(n, e, row)
+	if e.Crashed || e.Silent {
+		c.checkVerdict(n, e, row)
 		return
 	}
 	if !n.checked.byTimer || e.LocalOnly || e.Member.State != swim.Dead || !c.sim.opt.Settings.follows(n.index, swim.Takeover) {

@@ -25,7 +25,7 @@ var (
 	invBounds         = &Invariant{"queues are bounded", "a node queues at most one membership broadcast per name"}
 	invReap           = &Invariant{"dead members are removed in time", "no row is dead or left for longer than GossipToTheDeadTime, and no other row is removed"}
 	invMinSuspicion   = &Invariant{"suspicions have a minimum", "a suspicion lasts at least for the minimum timeout"}
-	invCrash          = &Invariant{"crashes need facts", "a node declares a crash only after the watch stream has ended without a goodbye, and a connection was refused since then"}
+	invCrash          = &Invariant{"verdicts need facts", "a crash needs a refused or closed connection after the watch stream has ended without a goodbye, or a refusal and the verdict about another member; a silent host needs HostTimeout and a connection without an answer"}
 	invMaxSuspicion   = &Invariant{"suspicions have a maximum", "a suspicion lasts at most for the maximum timeout, or about twice that if the node receives nothing"}
 	invDeadline       = &Invariant{"deadlines are sensible", "a running node has a deadline within a ProbeInterval, and does not wake up again and again at the same instant"}
 	invCounts         = &Invariant{"counters are right", "the counters of a node match its table"}

@@ -56,6 +56,11 @@ type Network struct {
 	DialFail        float64 // share of connections that are not accepted
 	Reject          bool    // hosts that cannot reach each other refuse connections at once, as if a firewall sent resets
 	Break           float64 // share of streams that are interrupted
+
+	// SYNTimeout is the time after which a SYN without an answer is first sent
+	// again: a second in TCP (RFC 6298). With 0, it is never sent again, and loss
+	// only delays it like the data of a stream.
+	SYNTimeout time.Duration
 }
 
 // Links has the shares of incoming and outgoing packets that one host loses, in

@@ -19,6 +19,10 @@ func (n *Node) Kill() {
 // Shutdown is like Kill, but the process says goodbye to its watchers. So only
 // probes find that it has ended.
 func (n *Node) Shutdown() {
+	if !n.gone && !n.stalls.paused {
+		n.machine.SayGoodbye(n.sim.time())
+		n.act()
+	}
 	n.endWatchers(swim.WatchClosed)
 	n.end(true)
 }

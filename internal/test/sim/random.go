@@ -113,6 +113,9 @@ func startRandomRun(seed uint64, inject func(*runner), watch func(string) bool, 
 	set.Without, set.Classic = randomRules(seed)
 	set.SuspicionFloor = randomFloor(seed, set.ProbeInterval)
 	opt := Options{Seed: seed, Settings: set, Network: w.network(), CheckInvariants: true, Watch: watch, Trace: trace}
+	if timeout := randomHostTimeout(seed); timeout > 0 && !set.DisableStreamPings && !set.ProbeByStream {
+		opt.Settings.HostTimeout, opt.Network.SYNTimeout = timeout, time.Second
+	}
 	w.Sim = New(opt)
 	w.out = Outcome{Seed: seed, Nodes: w.nodes}
 	w.mixed = w.withProbability(0.2)
@@ -155,6 +158,16 @@ func randomFloor(seed uint64, probeInterval time.Duration) time.Duration {
 		return 0
 	}
 	return probeInterval + time.Duration(rng.Int64N(int64(3*probeInterval)))
+}
+
+// randomHostTimeout draws Settings.HostTimeout. With three quarters of all seeds
+// it is 0. It has its own random source, like randomFloor.
+func randomHostTimeout(seed uint64) time.Duration {
+	rng := rand.New(rand.NewPCG(seed, 1<<35))
+	if rng.IntN(4) > 0 {
+		return 0
+	}
+	return time.Second + time.Duration(rng.Int64N(int64(3*time.Second)))
 }
 
 // run runs the phases that RandomRun describes.

@@ -31,27 +31,29 @@ const (
 // stream is one simulated connection. The dialer sends one request, and the
 // peer sends one response.
 type stream struct {
-	purpose  purpose
-	stage    stage
-	dialer   *Node
-	hostNum  int           // number of the dialed host
-	peer     *Node         // the node that has accepted the connection
-	seq      uint32        // sequence number of a stream ping
-	name     string        // expected node name in a stream ping
-	state    []byte        // the data that is being sent: an encoded table, or a message
-	exchange swim.Exchange // of a push/pull
-	deadline time.Duration
-	breaksAt stage                        // the stage in which the connection breaks, or the value failing if it does not break
-	ended    bool                         // the dialer has the result
-	refused  bool                         // the host has refused the connection
-	err      error                        // the answer of a peer that has rejected the request
-	watch    *watch                       // that the peer has agreed to, or nil
-	done     func(learned int, err error) // learned: number of new members
+	purpose   purpose
+	stage     stage
+	dialer    *Node
+	hostNum   int           // number of the dialed host
+	peer      *Node         // the node that has accepted the connection
+	seq       uint32        // sequence number of a stream ping
+	name      string        // expected node name in a stream ping
+	state     []byte        // the data that is being sent: an encoded table, or a message
+	exchange  swim.Exchange // of a push/pull
+	deadline  time.Duration
+	breaksAt  stage                        // the stage in which the connection breaks, or the value failing if it does not break
+	ended     bool                         // the dialer has the result
+	met       swim.Outcome                 // what the dialer has met, if it gets no response
+	resent    int                          // number of times that the SYN was sent again
+	nonMember bool                         // see swim.StreamPing
+	err       error                        // the answer of a peer that has rejected the request
+	watch     *watch                       // that the peer has agreed to, or nil
+	done      func(learned int, err error) // learned: number of new members
 }
 
 // streamPing starts a stream ping.
 func (n *Node) streamPing(k *swim.StreamPing) {
-	n.open(&stream{purpose: toPing, hostNum: n.sim.hostAt(k.Addr), seq: k.Seq, name: k.Name, deadline: since(k.Until)})
+	n.open(&stream{purpose: toPing, hostNum: n.sim.hostAt(k.Addr), seq: k.Seq, name: k.Name, nonMember: k.NonMember, deadline: since(k.Until)})
 }
 
 // encodeTable encodes a request or a response of a push/pull.
@@ -94,41 +96,18 @@ func (n *Node) open(x *stream) {
 	n.sendOrHold(x)
 }
 
-// transmit puts the request or the response on the network. Before the request,
-// transmit decides whether the host accepts the connection, and whether the
-// connection will break later.
+// transmit puts the request or the response on the network. The request needs a
+// connection first.
 func (x *stream) transmit(s *Sim) {
 	switch {
 	case x.dialer.gone:
-		return
 	case x.stage == answering:
 		x.proceed(s, x.hostNum, x.dialer.host)
-		return
 	case x.hostNum < 0: // there is no such host
 		x.fail(s, x.deadline)
-		return
+	default:
+		x.dial(s)
 	}
-	h := s.hosts[x.hostNum]
-	open := s.reaches(x.dialer.host, x.hostNum) && s.reaches(x.hostNum, x.dialer.host)
-	roundTrip := s.latency(x.dialer.host, x.hostNum) + s.latency(x.hostNum, x.dialer.host)
-	switch {
-	case open && h.node == nil && h.refuses, !open && s.opt.Network.Reject:
-		x.refused = true
-		x.fail(s, s.now+roundTrip)
-		return
-	case !open || h.node == nil || !h.node.acceptConnection():
-		x.fail(s, x.deadline)
-		return
-	case s.chance(s.opt.Network.DialFail):
-		s.faults[DialFailed]++
-		x.fail(s, s.now+roundTrip)
-		return
-	}
-	x.peer, x.breaksAt = h.node, failing // failing: the connection does not break
-	if s.chance(s.opt.Network.Break) {
-		x.breaksAt = stage(s.netRand.IntN(int(failing))) // asking or answering
-	}
-	x.proceed(s, x.dialer.host, x.hostNum)
 }
 
 // proceed sends the next message of the stream from one host to the other. Lost
@@ -157,6 +136,7 @@ func (x *stream) proceed(s *Sim, from, to int) {
 		x.fail(s, x.deadline)
 	case x.breaksAt == x.stage:
 		s.faults[Broken]++
+		x.met = swim.Closed
 		x.fail(s, arrives)
 	default:
 		s.events.add(arrives, x)
@@ -209,6 +189,9 @@ func (x *stream) asked(s *Sim) {
 	n := x.peer
 	switch {
 	case n.gone:
+		if h := s.hosts[x.hostNum]; h.refuses || h.node != nil { // the host runs
+			x.met = swim.Closed
+		}
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
 		return
 	case n.postpones(x):
@@ -229,6 +212,10 @@ func (x *stream) asked(s *Sim) {
 	// The request is a stream ping.
 	x.stage = answering
 	if x.name != "" && x.name != n.Name {
+		x.met = swim.Closed
+		if x.nonMember {
+			x.met = swim.OtherNode
+		}
 		x.fail(s, s.now+s.latency(x.hostNum, x.dialer.host))
 		return
 	}
@@ -356,19 +343,7 @@ func (x *stream) end(s *Sim, learned int, ok bool) {
 		return
 	}
 	if x.purpose == toPing {
-		result := x.outcome(ok)
-		if result == swim.Answered {
-			x.dialer.noteReceived()
-		}
-		if result == swim.Refused {
-			x.dialer.noteRefused(x.name)
-		}
-		x.dialer.trace("stream ping of %s: %v", x.name, result)
-		if result == swim.Answered {
-			x.dialer.checked.answered = s.now // for the checker
-		}
-		x.dialer.machine.StreamPingDone(s.time(), x.seq, result)
-		x.dialer.act()
+		x.pingEnded(s, ok)
 	}
 	if !ok && x.purpose != toPing {
 		x.err = cmp.Or(x.err, errStream)
@@ -379,15 +354,18 @@ func (x *stream) end(s *Sim, learned int, ok bool) {
 	}
 }
 
-// outcome returns the result of a stream ping.
-func (x *stream) outcome(ok bool) swim.Outcome {
-	switch {
-	case ok:
-		return swim.Answered
-	case x.refused:
-		return swim.Refused
+// pingEnded passes the result of a stream ping to the dialer.
+func (x *stream) pingEnded(s *Sim, answered bool) {
+	n, result := x.dialer, x.met
+	if answered {
+		result = swim.Answered
+		n.noteReceived()
+		n.checked.answered = s.now
 	}
-	return swim.NoAnswer
+	n.noteDial(x.name, result)
+	n.trace("stream ping of %s: %v", x.name, result)
+	n.machine.StreamPingDone(s.time(), x.seq, result)
+	n.act()
 }
 
 // merge merges another node's table into that of node n. It returns the number
