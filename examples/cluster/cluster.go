@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,6 +42,11 @@ func (c *cluster) run(cmd command) (event string, err error) {
 		return n.name + " wrote " + cmd.color, nil
 	case "kill":
 		err = n.kill()
+	case "unplug":
+		err = c.unplug(n, side(-cmd.nodes[0]))
+		if err != nil {
+			return "", err
+		}
 	case "pause":
 		err = n.pause()
 	case "continue":
@@ -82,34 +88,56 @@ func (c *cluster) partition(numbers []int) (event string, err error) {
 	}
 	var cutOff, others []string
 	for i, n := range c.nodes {
-		n.cutOff = chosen[i]
 		n.setAction("was disconnected")
-		if n.cutOff {
-			cutOff = append(cutOff, n.name)
+		if chosen[i] {
+			n.side, cutOff = otherSide, append(cutOff, n.name)
 		} else {
-			others = append(others, n.name)
+			n.side, others = mainSide, append(others, n.name)
 		}
 	}
-	c.net.Partition(cutOff)
+	c.applySides()
 	return fmt.Sprintf("nothing passes between %s and %s", strings.Join(cutOff, ", "), strings.Join(others, ", ")), nil
 }
 
-// heal ends the partition.
+// unplug pulls the cable of a node, which is then alone on its side.
+func (c *cluster) unplug(n *node, own side) error {
+	if !slices.ContainsFunc(c.nodes, func(other *node) bool { return other != n && other.status == running && !other.cutOff() }) {
+		return fmt.Errorf("cannot unplug %s: no other node would notice", n.name)
+	}
+	n.side = own
+	n.setAction(lostCable)
+	c.applySides()
+	return nil
+}
+
+// applySides splits the network into the sides of the nodes. Nodes that are
+// added later are on the main side.
+func (c *cluster) applySides() {
+	groups := make(map[side][]string)
+	for _, n := range c.nodes {
+		if n.cutOff() {
+			groups[n.side] = append(groups[n.side], n.name)
+		}
+	}
+	c.net.Partition(slices.Collect(maps.Values(groups))...)
+}
+
+// heal ends the partition, and plugs all cables in.
 func (c *cluster) heal() (event string, err error) {
 	if !c.partitioned() {
 		return "", errors.New("heal: there is no partition")
 	}
 	for _, n := range c.nodes {
-		n.cutOff = false
+		n.side = mainSide
 		n.setAction("was connected again")
 	}
-	c.net.Heal()
+	c.applySides()
 	return "the partition has ended", nil
 }
 
 // partitioned reports whether there is a partition.
 func (c *cluster) partitioned() bool {
-	return slices.ContainsFunc(c.nodes, func(n *node) bool { return n.cutOff })
+	return slices.ContainsFunc(c.nodes, (*node).cutOff)
 }
 
 // find returns the node of a command that applies to a single node. It returns
@@ -120,8 +148,8 @@ func (c *cluster) find(cmd command) (*node, error) {
 		return nil, fmt.Errorf("%s: there is no node%d", cmd.verb, number)
 	}
 	n := c.nodes[number-1]
-	if !possible(cmd.verb, n.status) {
-		return nil, fmt.Errorf("cannot %s %s: it is %s", cmd.verb, n.name, n.status)
+	if !possible(cmd.verb, n) {
+		return nil, fmt.Errorf("cannot %s %s: it is %s", cmd.verb, n.name, n.condition())
 	}
 	return n, nil
 }
@@ -129,17 +157,18 @@ func (c *cluster) find(cmd command) (*node, error) {
 // candidates returns the numbers of the nodes for which a command is possible.
 func (c *cluster) candidates(verb string) (numbers []string) {
 	for i, n := range c.nodes {
-		if verb == "partition" || possible(verb, n.status) {
+		if verb == "partition" || possible(verb, n) {
 			numbers = append(numbers, strconv.Itoa(i+1))
 		}
 	}
 	return numbers
 }
 
-// possible reports whether a command can be executed for a node with this
-// status.
-func possible(verb string, s status) bool {
-	switch verb {
+// possible reports whether a command can be executed for a node.
+func possible(verb string, n *node) bool {
+	switch s := n.status; verb {
+	case "unplug":
+		return s == running && !n.cutOff()
 	case "kill":
 		return s == running || s == paused
 	case "pause", "leave", "write":
@@ -155,7 +184,7 @@ func possible(verb string, s status) bool {
 // reach.
 func (c *cluster) reachable(joining *node) (addrs []string) {
 	for _, n := range c.nodes {
-		if n != joining && n.status == running && n.cutOff == joining.cutOff {
+		if n != joining && n.status == running && n.side == joining.side {
 			addrs = append(addrs, n.address())
 		}
 	}
@@ -189,7 +218,7 @@ func (c *cluster) memberTables() memberTables {
 // failure of subject, or "".
 func (c *cluster) causeOfFailure(subject *node) string {
 	for _, n := range c.nodes {
-		if n.status != running || n.cutOff {
+		if n.status != running || n.cutOff() {
 			continue
 		}
 		for _, m := range n.list.MemberTable() {

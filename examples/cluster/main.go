@@ -1,14 +1,20 @@
 // Cluster runs several nodes in one process, on an in-memory network. It shows
 // in which state each node sees the others, and how 16 shards move between them,
-// while you kill, pause and restart nodes.
+// while you kill processes, stall them, and pull cables. A shard is a piece of
+// work that should run on exactly one node.
 //
 //	go run ./examples/cluster -http 127.0.0.1:8080    a picture in the browser
 //	go run ./examples/cluster                 a live table; type a command and Enter
 //	go run ./examples/cluster -n 8 -for 20s   the same for 20 s; a script kills the last node
 //	go run ./examples/cluster -script "agreed kill 2; 15s restart 2; agreed leave 3; agreed quit"
+//	go run ./examples/cluster -script "agreed kill 1; agreed pause 2; agreed unplug 3; agreed quit"
+//
+// The last script shows three failures. The nodes have a Config.HostTimeout of
+// 1 s. So they know of a crash at once, and of a pulled cable after a second,
+// while they spare a stalled process for five seconds.
 //
 // The page in the browser draws the nodes with their packets, their shards and a
-// shared color. It has a button for each command, and links to the status pages
+// shared color. It has buttons for the commands, and links to the status pages
 // of the nodes. With -http, only a script kills a node by itself.
 //
 // In a terminal the program shows a table with the latest events below it. If
@@ -17,13 +23,14 @@
 // the states in which it sees the other nodes, and the shards that it runs. They
 // start after 5 seconds. Commands may be shortened, such as k 2 for kill 2:
 //
-//	kill 2         end node2 without notice; the others detect it and mark it dead
-//	pause 2        hold all that node2 sends and receives; it is suspected, then marked dead
+//	kill 2         end the process of node2 without notice; the others mark it dead at once
+//	unplug 2       pull the cable of node2; its host is silent, so it is dead after a second
+//	pause 2        stall the process of node2; its host answers, so it is suspected first, then dead
 //	continue 2     resume node2 after pause; it refutes its death
 //	leave 2        node2 hands its shards over and leaves; the others mark it left immediately
 //	restart 2      start node2 again after kill or leave, at its old address
 //	partition 1 2  disconnect node1 and node2 from the others; each side marks the other dead
-//	heal           end the partition; the two sides reconnect
+//	heal           end the partition, and plug all cables in; the nodes reconnect
 //	write 2 blue   change the shared color on node2: blue, green, yellow or violet
 //	add            start one more node
 //	status         show how the nodes see each other; also list or members
@@ -138,7 +145,7 @@ func newApp(screen *screen, typed <-chan string, script []step, limit time.Durat
 		cluster: cluster{net: newNetwork()}, web: newWeb(), typed: typed, screen: screen,
 		script: script, begun: time.Now(), limit: limit,
 	}
-	s.watch.disagreeSince = s.begun
+	s.watch = watch{took: make(map[string]float64), disagreeSince: s.begun}
 	return s
 }
 
@@ -288,7 +295,7 @@ func (s *app) execute(cmd command) error {
 	if event != "" && cmd.verb != "write" {
 		s.watch.endAgreement() // the nodes have not seen this event yet
 	}
-	if err == nil && (cmd.verb == "partition" || cmd.verb == "heal") { // even if the nodes did not agree before
+	if err == nil && (cmd.verb == "partition" || cmd.verb == "unplug" || cmd.verb == "heal") { // even if the nodes did not agree before
 		s.watch.disagreeSince = time.Now()
 	}
 	return err

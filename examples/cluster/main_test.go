@@ -60,6 +60,23 @@ func TestClusterRecovers(t *testing.T) {
 		`^ .* see node2 as alive$`, `^ .* all 4 running nodes have marked node3 left, `)
 }
 
+func TestThreeFailuresTakeThreeTimes(t *testing.T) {
+	output, err := runScript(t, 5, 5*time.Minute, "agreed kill 1; agreed pause 2; agreed unplug 3; agreed continue 2; agreed heal; agreed quit")
+	if err != nil {
+		t.Error(err)
+	}
+	wantLines(t, output, ` marked node1 dead, 0\.[01]\d+ s after it was killed$`,
+		` marked node2 dead, ([4-9]|\d\d)\.\d+ s after it was paused$`,
+		` all 2 running nodes have marked node3 dead, (0\.[5-9]|1\.[0-4])\d+ s after it lost its cable$`, ` 4 nodes agree, after `)
+}
+
+// Unlike the nodes of a partition, those without a cable do not reach each other.
+func TestUnpluggedNodesAreAlone(t *testing.T) {
+	output, _ := runScript(t, 3, time.Minute, "5s unplug 1; 5s unplug 2; 7s unplug 2; 8s unplug 3; 25s status; 26s quit")
+	wantLines(t, output, ` cannot unplug node2: it is cut off$`, ` cannot unplug node3: no other node would notice$`,
+		` node1, .* is cut off; node2 and node3 see it as dead$`)
+}
+
 func TestPartitionMerges(t *testing.T) {
 	output, err := runScript(t, 3, 5*time.Minute, "agreed partition 3; agreed heal; agreed quit")
 	if err != nil {

@@ -24,6 +24,26 @@ const (
 	left    status = "left"
 )
 
+// side is a part of the network. A node without a cable has its own side: the
+// negative of its number.
+type side int
+
+const (
+	mainSide  side = iota
+	otherSide      // of the command partition
+)
+
+// The actions of the three failures that the nodes tell apart.
+const (
+	wasKilled = "was killed"
+	lostCable = "lost its cable"
+	wasPaused = "was paused"
+)
+
+// hostTimeout is the time after which a silent host is dead. A paused process
+// keeps its whole suspicion, because its host accepts connections.
+const hostTimeout = time.Second
+
 // leaveTimeout is the timeout for handing the shards over, and again for the
 // leave. It is short, because somebody watches a node that may be cut off.
 const leaveTimeout = 2 * time.Second
@@ -44,7 +64,7 @@ type node struct {
 	values *shared.Map[string]    // has the key colorKey
 	page   http.Handler           // the node's status page
 	net    *network
-	cutOff bool // a partition separates this node from those whose cutOff is false
+	side   side // nodes reach each other if their sides are equal
 
 	closing sync.WaitGroup // of the processes that were stopped
 
@@ -59,10 +79,13 @@ type node struct {
 
 func (n *node) address() string { return n.net.Addr(n.name) }
 
+// cutOff reports whether the node cannot reach the main side.
+func (n *node) cutOff() bool { return n.side != mainSide }
+
 // condition returns the status of the node, or "cut off" if it runs but a
 // partition separates it from the others.
 func (n *node) condition() string {
-	if n.status == running && n.cutOff {
+	if n.status == running && n.cutOff() {
 		return "cut off"
 	}
 	return string(n.status)
@@ -89,6 +112,7 @@ func (n *node) start(addrs []string) error {
 	n.net.Resume(n.name) // it may have been killed during a pause
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport = n.name, n.net.attach(n.name)
+	conf.HostTimeout = hostTimeout
 	conf.ReportSuspects = true // the table shows suspected members
 	conf.Ping = n.net          // stores the round-trip times
 	conf.LogOutput = io.Discard
@@ -122,7 +146,7 @@ func (n *node) color() string {
 
 // kill stops the node without notice to the others, like a crash.
 func (n *node) kill() error {
-	n.setStatus(killed, "was killed", memberlist.StateDead.String())
+	n.setStatus(killed, wasKilled, memberlist.StateDead.String())
 	n.net.Crash(n.name)
 	return n.stop()
 }
@@ -136,10 +160,10 @@ func (n *node) leave() error {
 	return errors.Join(n.shared.Close(), n.stop())
 }
 
-// pause stops all traffic of the node until resume.
+// pause stalls the process until resume. Its host still accepts connections.
 func (n *node) pause() error {
 	n.net.Pause(n.name)
-	n.setStatus(paused, "was paused", memberlist.StateDead.String())
+	n.setStatus(paused, wasPaused, memberlist.StateDead.String())
 	return nil
 }
 

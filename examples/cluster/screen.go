@@ -18,6 +18,9 @@ type screen struct {
 // the table in a usual terminal.
 const maxShown = 15
 
+// legend explains the last column of the table.
+const legend = "A shard is a piece of work that should run on exactly one node."
+
 // colors are the ANSI color codes of the states.
 var colors = map[string]int{"alive": 32, "suspect": 33, "dead": 31, "left": 36}
 
@@ -65,7 +68,7 @@ func (s *screen) draw(c *cluster, tables memberTables, progress string) {
 	}
 	lines := []string{progress + "; each row shows what that node sees; type help or a command", ""}
 	lines = append(lines, table(c, tables)...)
-	lines = append(lines, "")
+	lines = append(lines, legend, "")
 	lines = append(lines, s.events...)
 	var b strings.Builder
 	b.WriteString("\x1b7") // saves the position of the cursor

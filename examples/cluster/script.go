@@ -33,13 +33,14 @@ const anyNumber = 1000
 
 // verbs contains all commands.
 var verbs = []verb{
-	{"kill", "2", "end node2 without notice; the others detect it and mark it dead", 1},
-	{"pause", "2", "hold all that node2 sends and receives; it is suspected, then marked dead", 1},
+	{"kill", "2", "end the process of node2 without notice; the others mark it dead at once", 1},
+	{"unplug", "2", "pull the cable of node2; its host is silent, so it is dead after a second", 1},
+	{"pause", "2", "stall the process of node2; its host answers, so it is suspected first, then dead", 1},
 	{"continue", "2", "resume node2 after pause; it refutes its death", 1},
 	{"leave", "2", "node2 hands its shards over and leaves; the others mark it left immediately", 1},
 	{"restart", "2", "start node2 again after kill or leave, at its old address", 1},
 	{"partition", "1 2", "disconnect node1 and node2 from the others; each side marks the other dead", anyNumber},
-	{"heal", "", "end the partition; the two sides reconnect", 0},
+	{"heal", "", "end the partition, and plug all cables in; the nodes reconnect", 0},
 	{"write", "2 blue", "change the shared color on node2: blue, green, yellow or violet", 1},
 	{"add", "", "start one more node", 0},
 	{"status", "", "show how the nodes see each other; list and members do the same", 0},
@@ -59,6 +60,7 @@ func names() string {
 // otherNames maps further names of commands to those in verbs.
 var otherNames = map[string]string{
 	"list": "status", "ls": "status", "members": "status", "nodes": "status", "start": "restart", "stop": "leave", "exit": "quit", "resume": "continue",
+	"stall": "pause", "pull": "unplug", "plug": "heal",
 }
 
 // findVerb returns the verb whose name is text, in any case. text may also be

@@ -13,6 +13,9 @@ import (
 type watch struct {
 	tables memberTables // at the latest update
 
+	// took has the seconds until all knew of the latest failure, by its action.
+	took map[string]float64
+
 	// nodesAgree is true while each running node sees all others in the correct
 	// state.
 	nodesAgree bool
@@ -109,9 +112,8 @@ func (w *watch) newAgreements(c *cluster, tables memberTables) (lines []string) 
 			allAgree = false
 			continue
 		}
-		if !n.seenByAll && n.wantState != "alive" {
-			lines = append(lines, fmt.Sprintf("%s marked %s %s, %.3f s after it %s",
-				allHave(c.countObservers(n)), n.name, n.wantState, time.Since(n.since).Seconds(), n.action))
+		if !n.seenByAll && (n.wantState != "alive" || n.action == lostCable) {
+			lines = append(lines, w.noteGone(n, c.countObservers(n)))
 		}
 		n.seenByAll = true
 	}
@@ -130,6 +132,17 @@ func (w *watch) newAgreements(c *cluster, tables memberTables) (lines []string) 
 		lines = append(lines, fmt.Sprintf("%d nodes %s, after %.3f s", runningCount, what, time.Since(w.disagreeSince).Seconds()))
 	}
 	return lines
+}
+
+// noteGone records that all observers have marked a node dead or left, and
+// returns a line about it.
+func (w *watch) noteGone(n *node, observers int) string {
+	state, took := "dead", time.Since(n.since).Seconds()
+	if n.status == left {
+		state = "left"
+	}
+	w.took[n.action] = took
+	return fmt.Sprintf("%s marked %s %s, %.3f s after it %s", allHave(observers), n.name, state, took, n.action)
 }
 
 // allHave returns the subject of a sentence about n running nodes.
@@ -200,7 +213,7 @@ func (c *cluster) wrongObservers(subject *node, tables memberTables) (wrong []*n
 // expectedState returns the state in which node n should see another node
 // eventually.
 func (n *node) expectedState(other *node) string {
-	if other.wantState == "alive" && n.cutOff != other.cutOff { // a partition separates them
+	if other.wantState == "alive" && n.side != other.side { // a partition separates them
 		return "dead"
 	}
 	return other.wantState

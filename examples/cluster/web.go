@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -121,6 +122,9 @@ type clusterView struct {
 	Shards      placement  `json:"shards"`
 	Events      []event    `json:"events"`
 	Packets     []packet   `json:"packets"`
+
+	// Took has the seconds until all knew of the latest failure, by its action.
+	Took map[string]float64 `json:"took"`
 }
 
 // nodeView is a node on the page.
@@ -131,6 +135,7 @@ type nodeView struct {
 	RTT      float64  `json:"rtt"`  // in milliseconds
 	Seen     []string `json:"seen"` // the state in which this node sees each node; nil if it does not run
 	CutOff   bool     `json:"cutOff"`
+	Side     side     `json:"side"`
 	Color    string   `json:"color"`    // the shared value, as this node has it
 	Cause    string   `json:"cause"`    // why the others think that it has failed
 	Commands []string `json:"commands"` // the commands that are possible now
@@ -153,14 +158,16 @@ func (w *web) serveCluster(out http.ResponseWriter, r *http.Request) {
 func (s *app) pageData() clusterView {
 	c, tables := &s.cluster, s.cluster.memberTables()
 	data := clusterView{Summary: s.summary(), Partitioned: c.partitioned(), Shards: c.placement(), Events: s.events}
+	data.Took = maps.Clone(s.watch.took) // another goroutine encodes it
 	for i, n := range c.nodes {
 		row := nodeView{Name: n.name, Address: n.address(), Status: n.condition(), Commands: []string{}}
-		row.CutOff, row.Color, row.Cause = n.cutOff, n.color(), c.causeOfFailure(n)
+		row.CutOff, row.Side = n.cutOff(), n.side
+		row.Color, row.Cause = n.color(), c.causeOfFailure(n)
 		if n.status == running {
 			row.RTT = c.net.rtt(n.name).Seconds() * 1000
 		}
-		for _, verb := range []string{"kill", "pause", "continue", "leave", "restart", "write"} {
-			if possible(verb, n.status) {
+		for _, verb := range []string{"kill", "unplug", "pause", "continue", "leave", "restart", "write"} {
+			if possible(verb, n) {
 				row.Commands = append(row.Commands, verb)
 			}
 		}

@@ -89,7 +89,7 @@ function drawPacket(packet, nodes) {
   const [from, to] = [packet.from, packet.to].map(address => nodes.findIndex(n => n.address === address));
   if (from < 0 || to < 0 || nodes[from].status === "paused") return;
   const start = placeOf(from, nodes.length), end = placeOf(to, nodes.length);
-  const lost = nodes[from].cutOff !== nodes[to].cutOff || !nodes[to].seen;
+  const lost = nodes[from].side !== nodes[to].side || !nodes[to].seen;
   const stop = lost ? {x: (start.x + end.x) / 2, y: (start.y + end.y) / 2} : end;
   const timing = {duration: flightTime, delay: packet.kind === "ack" ? flightTime : 0};
   const trail = shape($("packets"), "line", {class: packet.kind, x1: start.x, y1: start.y, x2: stop.x, y2: stop.y});

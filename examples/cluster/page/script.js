@@ -1,15 +1,15 @@
 // This file reads the state of the cluster, and sends the commands of the visitor.
 "use strict";
-const commands = ["kill", "restart", "pause", "continue", "leave"];
+const commands = ["kill", "restart", "unplug", "pause", "continue", "leave"];
 
 // hints say what to try next. Each is shown until its command has been used.
 const hints = [
   ["kill", "Press Kill. The others know at once, and take over the shards."],
   ["restart", "Restart the node, and it gets its share of the shards back."],
-  ["write", "Write a color. Gossip takes it to all nodes."],
-  ["partition", "Cut a node off, and write another color on each side."],
+  ["unplug", "Pull a cable. The host falls silent, and the others know in a second."],
+  ["write", "Write a color on each side of the cut. Gossip takes it to all nodes in reach."],
   ["heal", "Heal the network. The nodes find each other, and the later color wins."],
-  ["pause", "Select another node and pause it. It is suspected first, then dead."],
+  ["pause", "Pause a node. Its process stalls, but its host answers, so the others wait for seconds."],
   [null, "Open a status page to see what a node knows, and why."],
 ];
 const used = new Set();
@@ -22,9 +22,6 @@ async function run(verb, ...args) {
   if (answer.ok) used.add(verb);
 }
 
-// cutOffWith returns the numbers of a node and of those that are already cut off.
-const cutOffWith = index => cluster.nodes.flatMap((node, i) => node.cutOff || i === index ? [i + 1] : []);
-
 function showControls() {
   const node = cluster.nodes[selected], can = verb => node.commands.includes(verb);
   $("hint").textContent = refusal || hints.find(([verb]) => !used.has(verb))[1];
@@ -33,8 +30,15 @@ function showControls() {
   $("status").hidden = !node.seen;
   for (const verb of commands) $(verb).hidden = !can(verb);
   for (const button of $("colors").querySelectorAll("button")) button.disabled = !can("write");
-  $("partition").hidden = node.cutOff || !node.seen || cutOffWith(selected).length === cluster.nodes.length;
   $("heal").disabled = !cluster.partitioned;
+}
+
+// showTimes shows how long the latest failure of each kind took to become known.
+function showTimes() {
+  for (const cell of $("times").querySelectorAll("dd")) {
+    const seconds = cluster.took[cell.dataset.action];
+    cell.textContent = seconds ? seconds.toFixed(1) + " s" : "–";
+  }
 }
 
 // showEvents adds the new events at the top, so that old ones can be selected.
@@ -54,6 +58,7 @@ function show() {
   drawNodes(cluster.nodes, selected, index => { selected = index; show(); });
   drawShards(cluster.shards, cluster.nodes);
   showControls();
+  showTimes();
   showEvents();
   $("summary").textContent = cluster.summary;
 }
@@ -77,5 +82,4 @@ async function watch() {
 for (const verb of commands) $(verb).onclick = () => run(verb, selected + 1);
 for (const verb of ["add", "heal"]) $(verb).onclick = () => run(verb);
 for (const button of $("colors").querySelectorAll("button")) button.onclick = () => run("write", selected + 1, button.className);
-$("partition").onclick = () => run("partition", ...cutOffWith(selected));
 watch();
