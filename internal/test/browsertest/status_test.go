@@ -396,7 +396,7 @@ func BenchmarkPage(b *testing.B) {
 	}
 }
 
-// inventShards distributes 256 shards among the members that serve.
+// inventShards distributes 256 shards evenly among the members that serve.
 func inventShards(members []map[string]any, movedAt string) map[string]any {
 	var serving []string
 	for _, m := range members[:min(len(members), 12)] {
@@ -405,8 +405,8 @@ func inventShards(members []map[string]any, movedAt string) map[string]any {
 		}
 	}
 	owners, random := make(map[string][]int), rand.New(rand.NewPCG(1, 2))
-	for shard := range 256 {
-		name := serving[random.IntN(len(serving))]
+	for i, shard := range random.Perm(256) {
+		name := serving[i%len(serving)]
 		owners[name] = append(owners[name], shard)
 	}
 	return map[string]any{"name": "jobs", "count": 256, "owners": owners, "running": len(owners["web-1"]), "moves": []map[string]any{
