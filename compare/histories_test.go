@@ -3,14 +3,16 @@ package compare
 import (
 	"flag"
 	"fmt"
+	"path"
 	"runtime/debug"
 	"testing"
+	"time"
 
 	"github.com/memberlist/memberlist/compare/history"
 )
 
 var (
-	histories    = flag.Int("histories", 200, "number of histories that TestHistories plays")
+	histories    = flag.Int("histories", 200, "number of histories that the tests play")
 	firstHistory = flag.Uint64("first", 1, "seed of the first history")
 	control      = flag.Bool("control", false, "compare the reference with itself, to see what happens by chance")
 	once         = flag.Bool("once", false, "only count the worse histories, and do not repeat them")
@@ -19,7 +21,12 @@ var (
 
 // TestHistories checks that no random history is worse with this library than
 // with the reference. Each subtest is named after its seed.
-func TestHistories(t *testing.T) {
+func TestHistories(t *testing.T) { testHistories(t, 0) }
+
+func TestHistoriesWithHostTimeout(t *testing.T) { testHistories(t, time.Second) }
+
+// testHistories plays the histories that the flags select.
+func testHistories(t *testing.T, hostTimeout time.Duration) {
 	if raceDetector {
 		t.Skip("the reference has data races")
 	}
@@ -29,8 +36,8 @@ func TestHistories(t *testing.T) {
 		h := history.Random(*firstHistory + i)
 		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
 			if *logOf != "" {
-				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", Log: t.Output()}))
-			} else if worse := worseThanReference(t, h); len(worse) > 0 {
+				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", HostTimeout: hostTimeout, Log: t.Output()}))
+			} else if worse := worseThanReference(t, h, hostTimeout); len(worse) > 0 {
 				numWorse++
 				if worse.AboutLists() {
 					numWorseLists++
@@ -38,7 +45,7 @@ func TestHistories(t *testing.T) {
 				if *control || *once {
 					t.Skipf("worse than the reference:\n%v", worse)
 				}
-				repeat(t, h, worse)
+				repeat(t, h, hostTimeout, worse)
 			}
 		})
 	}
@@ -51,8 +58,8 @@ func TestHistories(t *testing.T) {
 // worseThanReference plays a history with this library, and returns the errors
 // that are worse than in each of three runs of the reference. The reference takes
 // most of the time, so it runs only while there are such errors.
-func worseThanReference(t *testing.T, h *history.History) history.Errors {
-	worse := h.Play(t, history.Options{Reference: *control}).WorseThan(nil)
+func worseThanReference(t *testing.T, h *history.History, hostTimeout time.Duration) history.Errors {
+	worse := h.Play(t, history.Options{Reference: *control, HostTimeout: hostTimeout}).WorseThan(nil)
 	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
 	for i := 0; i < 3 && len(worse) > 0; i++ {
 		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Enough: noneWorse}))
@@ -65,11 +72,11 @@ func worseThanReference(t *testing.T, h *history.History) history.Errors {
 // It is played until its worse runs are behind, or ahead by failingLead. As in
 // the gambler's ruin, a history that is worse in two fifths of its runs fails in one
 // of 10,000 tests, and one that is worse in nine tenths in 89 %.
-func repeat(t *testing.T, h *history.History, worse history.Errors) {
+func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse history.Errors) {
 	const failingLead = 20
 	lead, runs := 1, 1
 	for ; lead >= 0 && lead < failingLead; runs++ {
-		if again := worseThanReference(t, h); len(again) > 0 {
+		if again := worseThanReference(t, h, hostTimeout); len(again) > 0 {
 			lead, worse = lead+1, again
 		} else {
 			lead--
@@ -77,6 +84,6 @@ func repeat(t *testing.T, h *history.History, worse history.Errors) {
 	}
 	t.Logf("worse than the reference in %d of %d runs:\n%v", (runs+lead)/2, runs, worse)
 	if lead == failingLead {
-		t.Errorf("%vlogs: go test -run Histories -v -histories 1 -first %d -log ours", h, h.Seed)
+		t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours", h, path.Dir(t.Name()), h.Seed)
 	}
 }

@@ -50,6 +50,7 @@ type Timers struct {
 	PushPullInterval            time.Duration
 	GossipToTheDead             time.Duration // Config.GossipToTheDeadTime
 	Stream                      time.Duration // Config.TCPTimeout
+	HostTimeout                 time.Duration // the reference has no such setting
 	SuspicionMult               int
 	SuspicionMaxTimeoutMult     int
 }

@@ -34,10 +34,11 @@ const (
 
 // Options are the settings of a run.
 type Options struct {
-	Reference bool              // all processes run the reference
-	Enough    func(Errors) bool // if not nil, ends the run early by returning true
-	Hook      *harness.Hook     // if not nil, the delegates of all nodes, unless the history has LastBroadcasts
-	Log       io.Writer         // if not nil, gets the events and the logs of all nodes
+	Reference   bool              // all processes run the reference
+	HostTimeout time.Duration     // of the processes of this library
+	Enough      func(Errors) bool // if not nil, ends the run early by returning true
+	Hook        *harness.Hook     // if not nil, the delegates of all nodes, unless the history has LastBroadcasts
+	Log         io.Writer         // if not nil, gets the events and the logs of all nodes
 }
 
 // Play runs the history in virtual time.
@@ -184,6 +185,7 @@ func (r *run) settings(p *Process) harness.Settings {
 		Name: p.Name, Bind: addr.Addr().String(), Port: int(addr.Port()), Timers: harness.LANTimers(),
 		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400, Hook: r.Hook,
 	}
+	s.HostTimeout = r.HostTimeout
 	if r.history.Key {
 		s.Key = []byte("0123456789abcdef")
 	}

@@ -50,6 +50,7 @@ type (
 	mSuspect struct {
 		Incarnation uint32
 		Node, From  string
+		Ended       bool `codec:"-"`
 	}
 	mAlive struct {
 		Incarnation uint32

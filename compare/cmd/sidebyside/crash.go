@@ -62,15 +62,22 @@ func killProcesses(library harness.Kind, count int, victims []int) (time.Duratio
 	}
 	defer stop()
 	time.Sleep(crashSettleTime)
-	var names []string
 	killed := time.Now()
 	for _, i := range victims {
-		names = append(names, nameOf(i))
 		if err := nodes[i].command.Process.Kill(); err != nil {
 			return 0, err
 		}
 	}
-	var longest time.Duration
+	return untilAllKnow(nodes, victims, killed)
+}
+
+// untilAllKnow returns the time from a failure until all other nodes know of all
+// victims. It fails if a node declares another member dead.
+func untilAllKnow(nodes []*process, victims []int, failed time.Time) (longest time.Duration, err error) {
+	var names []string
+	for _, i := range victims {
+		names = append(names, nameOf(i))
+	}
 	for i, p := range nodes {
 		if slices.Contains(victims, i) {
 			continue
@@ -79,7 +86,7 @@ func killProcesses(library harness.Kind, count int, victims []int) (time.Duratio
 		if err := p.Call("Worker.WaitForDepartures", names, &known); err != nil {
 			return 0, fmt.Errorf("%s: %w", nameOf(i), err)
 		}
-		longest = max(longest, known.Sub(killed))
+		longest = max(longest, known.Sub(failed))
 	}
 	return longest, nil
 }

@@ -3,7 +3,7 @@
 //
 //	go run ./cmd/sidebyside -o table.md
 //
-// It takes about 55 minutes. Use -only to run some of the benchmarks. No
+// It takes about an hour. Use -only to run some of the benchmarks. No
 // other programs should run at the same time.
 //
 // The table shows the median of both libraries, the median of the ratios of all
@@ -48,6 +48,17 @@
 //     which LZW compresses to a third.
 //   - join with state: two nodes send each other 15 MB. The peak memory is that
 //     of the node that uses more.
+//
+// # A network namespace for each process
+//
+// These need Linux, the programs unshare, nsenter and ip, and the permission to
+// create user namespaces. -only HostTimeout selects them, and takes five minutes.
+// This library has a Config.HostTimeout of 1 s, and the reference its defaults.
+//
+//   - pulled cable: the time until the last member has called NotifyLeave for a
+//     host that has lost its port at the bridge.
+//   - a process stops: it gets SIGSTOP, and SIGCONT later. The result is the
+//     number of members for which any node has called NotifyLeave.
 package main
 
 import (

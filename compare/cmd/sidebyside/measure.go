@@ -25,13 +25,15 @@ type benchmark struct {
 // 0.
 const defaultPairs = 5
 
-// quantity is a row of the table. A quantity has one target: minRatio or
-// maxVsReference.
+// quantity is a row of the table. A quantity has one target: minRatio,
+// maxVsReference, maxOurs or never.
 type quantity struct {
 	name           string // is appended to the name of the benchmark
 	unit           string
 	minRatio       float64 // the reference's value should be at least this many times ours; 0 means 1
 	maxVsReference float64 // if not 0: our value should be at most this many times the reference's
+	maxOurs        float64 // if not 0: the median of our values should be at most this
+	never          bool    // the values count events, and all of ours should be 0
 }
 
 // result holds the measured values of a quantity, for our library and for

@@ -71,13 +71,15 @@ type process struct {
 	addr    string // of the node
 }
 
-// startProcess starts a process with a node.
-func startProcess(s Setup) (*process, error) {
+// startProcess starts a process with a node. wrapper is a command that executes
+// its further arguments, or empty.
+func startProcess(s Setup, wrapper ...string) (*process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	p := &process{command: exec.Command(self, workerArg)}
+	args := slices.Concat(wrapper, []string{self, workerArg})
+	p := &process{command: exec.Command(args[0], args[1:]...)}
 	p.command.Stderr = os.Stderr
 	stdin, err := p.command.StdinPipe()
 	if err != nil {
@@ -127,7 +129,12 @@ func startProcesses(count int, s Setup) (nodes []*process, stop func(), err erro
 	}
 	for i := range count {
 		s.Name = nameOf(i)
-		p, err := startProcess(s)
+		var p *process
+		if s.lan != nil {
+			p, err = s.lan.startHost(i, count, s)
+		} else {
+			p, err = startProcess(s)
+		}
 		if err != nil {
 			stop()
 			return nil, nil, err

@@ -16,7 +16,10 @@ import (
 func (r result) ratios() []float64 {
 	all := make([]float64, len(r.ours))
 	for i := range r.ours {
-		all[i] = r.reference[i] / max(r.ours[i], 1e-9) // the minimum avoids a division by 0
+		all[i] = 1
+		if r.ours[i] != r.reference[i] { // both may be 0
+			all[i] = r.reference[i] / max(r.ours[i], 1e-9) // the minimum avoids a division by 0
+		}
 	}
 	slices.Sort(all)
 	return all
@@ -26,13 +29,18 @@ func (r result) ratios() []float64 {
 func (r result) targetMet() string {
 	ratio := median(r.ratios())
 	met := ratio >= max(r.minRatio, 1)
-	if r.maxVsReference > 0 {
+	switch {
+	case r.maxVsReference > 0:
 		met = 1/ratio <= r.maxVsReference
+	case r.maxOurs > 0:
+		met = median(r.ours) <= r.maxOurs
+	case r.never:
+		met = slices.Max(r.ours) == 0
 	}
 	switch {
 	case met:
 		return "yes"
-	case ratio >= 1:
+	case ratio > 1:
 		return "ahead, but misses it"
 	default:
 		return "no"
@@ -44,6 +52,10 @@ func (r result) targetText() string {
 	switch {
 	case r.maxVsReference > 0:
 		return fmt.Sprintf("at most %g of it", r.maxVsReference)
+	case r.maxOurs > 0:
+		return fmt.Sprintf("at most %g", r.maxOurs)
+	case r.never:
+		return "never"
 	case r.minRatio > 0:
 		return fmt.Sprintf("%.0f ×", r.minRatio)
 	default:

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -59,6 +60,10 @@ type Setup struct {
 	StateSize   int  // size of the application state in bytes
 	ClusterSize int  // number of nodes in the cluster; 0 disables broadcasts
 	Departures  bool // record them, for WaitForDepartures
+
+	HostTimeout time.Duration
+	Bind        string // IP address; "" for loopback
+	lan         *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
 }
 
 // Nothing is the argument or the result of methods that have none. net/rpc
@@ -70,6 +75,7 @@ func (w *Worker) Start(s Setup, addr *string) error {
 	w.states.Expect(1)
 	nodes, _, err := startNodes(s.Library, 1, func(c *harness.Settings) {
 		c.Name, c.Key, c.Compress = s.Name, s.Key, s.Compress
+		c.HostTimeout, c.Bind = s.HostTimeout, cmp.Or(s.Bind, c.Bind)
 		c.Hook = &harness.Hook{
 			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
 		}
@@ -109,6 +115,14 @@ func (w *Worker) noteDeparture(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.departed[name] = time.Now()
+}
+
+// Departures returns the names of the members that have ever failed or left.
+func (w *Worker) Departures(_ Nothing, names *[]string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	*names = slices.Collect(maps.Keys(w.departed))
+	return nil
 }
 
 // WaitForDepartures waits until the given members have failed or left, and returns
