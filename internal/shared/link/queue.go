@@ -7,6 +7,7 @@ package link
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"time"
 
@@ -56,12 +57,16 @@ func (p *peer) mayTake(q *queue) bool {
 func (l *Link) startSender(p *peer, q *queue) {
 	if len(q.waiting) > 0 && !q.isStarting && p.mayTake(q) {
 		q.isStarting = true
-		go l.runSender(p, q)
+		go l.runSender(p, q, q == &p.short && q.streams > 0)
 	}
 }
 
-// runSender sends batches until there are none for it.
-func (l *Link) runSender(p *peer, q *queue) {
+// runSender sends batches until there are none for it. isBusy means that further
+// short messages are likely.
+func (l *Link) runSender(p *peer, q *queue, isBusy bool) {
+	if isBusy {
+		runtime.Gosched() // goroutines that are ready add their messages first, which saves system calls
+	}
 	for isNew := true; ; isNew = false {
 		b, obsolete := l.take(p, q, isNew)
 		finish(obsolete, errObsolete)
