@@ -154,12 +154,13 @@ func (t *Tracker) failAttempt(a *attempt, next time.Duration) {
 }
 
 // RetryWith ends the attempts with a member that is gone or cannot be reached.
-// The next ones begin at the given time.
+// The next ones begin at the given time, unless they are due before: each message
+// for a silent member is a reason for this call.
 func (t *Tracker) RetryWith(name string, next time.Duration) {
 	for _, g := range t.active {
-		if g.attempt.to.To == name {
-			t.failAttempt(g.attempt, next)
-			g.attempt.timeout = 0
+		if a := g.attempt; a.to.To == name {
+			t.failAttempt(a, min(next, a.until))
+			a.timeout = 0
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/handover"
 )
 
 // The directory lists only hashes, so the other member seems to have the map.
@@ -128,6 +130,26 @@ func TestAttemptTimesOutBesideBusyOnes(t *testing.T) {
 		}
 		if !ticket.IsConfirmed() {
 			t.Fatalf("in round %d, the change is not confirmed after a second", round)
+		}
+		m.Release(ticket)
+	}
+}
+
+// The link reports each message for a silent member, such as those of a burst.
+// That must not put the attempt with another member off again and again.
+func TestUndeliveredMessagesDelayNoAttempt(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	m := g.members[0]
+	g.lose = func(from, to int, msg []byte) bool { return to == 1 || onlyHandovers(from, to, msg) }
+	for round := range 20 { // the first attempt asks member 1 or 2
+		g.put(0, "k", fmt.Sprint(round))
+		ticket := m.Confirm(g.time(0))
+		for range 10 {
+			m.Undelivered(g.time(0), Message{To: "m1", Msg: EmptyMessage(), Stream: true})
+			g.run(handover.Pause / 2)
+		}
+		if !ticket.IsConfirmed() {
+			t.Fatalf("in round %d, the change is not confirmed", round)
 		}
 		m.Release(ticket)
 	}
