@@ -125,9 +125,8 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
-		RetransmitMult: conf.RetransmitMult, OutboxSize: n.link.Backlog,
-		PacketsFail: func() bool { return n.link.Contact().PacketsFail },
-		ProbeFailed: func() bool { return n.link.Contact().ProbeFailed },
+		RetransmitMult: conf.RetransmitMult,
+		Link:           n.link,
 	})
 	n.rpc = newEndpoint(n)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet

@@ -97,7 +97,8 @@ func (l *Link) Answers(name string) bool {
 	return false
 }
 
-// PacketsPass returns false if a member was found to answer only over streams.
+// PacketsPass returns false if a member was found to answer only over streams, or
+// if all members do.
 func (l *Link) PacketsPass(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +111,9 @@ func (l *Link) packetsPass(p *peer) bool {
 	if p.noPackets {
 		l.askAfter(p, packetsPause)
 	}
-	return !p.noPackets
+	own := l.core.Contact()
+	onlyStreamsWork := own.PacketsFail && !own.ProbeFailed
+	return !p.noPackets && !onlyStreamsWork
 }
 
 // HasEnded asks whether the process of a member has ended, which may be listed or

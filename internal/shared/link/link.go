@@ -132,6 +132,10 @@ func (l *Link) Contact() Contact {
 	return l.core.Contact()
 }
 
+// HasContact returns false if the latest probe of this node got no answer on any
+// path.
+func (l *Link) HasContact() bool { return !l.Contact().ProbeFailed }
+
 // currentPath returns p.path, which it creates if necessary.
 func (p *peer) currentPath(stopping context.Context) context.Context {
 	if p.path == nil {

@@ -65,11 +65,10 @@ func (m *Member) othersMayHaveRun() bool {
 	return len(m.roster.Alive) > 0
 }
 
-// tickContact counts answered probes as contact, because idle members exchange
+// tickContact asks the link for contact, because idle members exchange
 // too few messages of their own.
 func (m *Member) tickContact() {
-	probeFailed := m.ProbeFailed != nil && m.ProbeFailed()
-	if len(m.roster.Alive) > 0 && !probeFailed {
+	if len(m.roster.Alive) > 0 && m.Link.HasContact() {
 		m.checkContact()
 	}
 }

@@ -38,12 +38,19 @@ func TestGapAfterSuspension(t *testing.T) {
 	}
 }
 
+type contactLink struct {
+	idealLink
+	has bool
+}
+
+func (l contactLink) HasContact() bool { return l.has }
+
 // The member receives no messages, and lists the other one as alive.
 func TestGapAfterFailedProbes(t *testing.T) {
 	for failFor, want := range map[time.Duration]bool{0: false, 30 * time.Second: false, time.Minute: true} {
 		m := withTopic(t)
-		m.ProbeFailed = func() bool { return m.now < failFor }
 		for now := time.Duration(0); now < 3*time.Minute; now += SyncInterval {
+			m.Link = contactLink{has: now >= failFor}
 			m.Tick(Time{Now: now})
 			if got := hasGap(m); got != (want && now == failFor) {
 				t.Errorf("probes fail for %v; got a gap after %v: %v", failFor, now, got)

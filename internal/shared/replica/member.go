@@ -22,16 +22,31 @@ type Options struct {
 	RetransmitMult int           // times the logarithm of the number of members: how often a broadcast is sent
 	Rand           *rand.Rand
 	Persistent     bool // the member stores the data on disk: see Unsaved
-	// OutboxSize, unless nil, returns the size of the messages that wait to be
-	// sent over streams.
-	OutboxSize func() int64
-	// PacketsFail, unless nil, reports whether packets seem to be blocked. All
-	// comparisons that this member begins then take streams.
-	PacketsFail func() bool
-	// ProbeFailed, unless nil, reports whether the latest probe of this member
-	// got no answer, neither directly, nor through others, nor over a stream.
-	ProbeFailed func() bool
+	Link           Link // nil: one that never waits or fails
 }
+
+// Link carries the messages of a Member. Its methods must not call the Member.
+type Link interface {
+	// Backlog returns the size of the messages that wait for streams, without
+	// those for silent members.
+	Backlog() int64
+	// PacketsPass returns false if a member answers only over streams.
+	PacketsPass(name string) bool
+	// HasContact returns false while other members do not answer on any path.
+	HasContact() bool
+}
+
+// idealLink is the Link of Options without one.
+type idealLink struct{}
+
+// Backlog implements Link.
+func (idealLink) Backlog() int64 { return 0 }
+
+// PacketsPass implements Link.
+func (idealLink) PacketsPass(string) bool { return true }
+
+// HasContact implements Link.
+func (idealLink) HasContact() bool { return true }
 
 // phase says how far a member has started.
 type phase uint8
@@ -95,7 +110,8 @@ type Message struct {
 	To  string
 	Msg []byte
 	// Stream is true if the message must be sent over a stream even if it is
-	// short. If that fails, Member.Undelivered should be called.
+	// short. If that fails, or its receiver is silent, Member.Undelivered should
+	// be called once.
 	Stream bool
 }
 
@@ -114,6 +130,9 @@ const MinTombstoneTTL = time.Minute
 // NewMember returns a member without data that has not started.
 func NewMember(o Options) *Member {
 	o.TombstoneTTL = max(MinTombstoneTTL, min(o.TombstoneTTL, MaxTTL))
+	if o.Link == nil {
+		o.Link = idealLink{}
+	}
 	process := o.Rand.Uint64() | 1 // never 0
 	m := &Member{
 		Options: o, Process: process, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),

@@ -65,9 +65,9 @@ func (m *Member) receive(msg *format.Message) error {
 }
 
 // routeTo returns the route of a message that begins a conversation with a
-// member.
+// member. If packets do not pass, the route asks for answers over streams, too.
 func (m *Member) routeTo(p *peers.Peer) format.Route {
-	return format.Route{To: p.Name, Stream: m.PacketsFail != nil && m.PacketsFail()}
+	return format.Route{To: p.Name, Stream: !m.Link.PacketsPass(p.Name)}
 }
 
 // routeRequest is routeTo for a message that the member must answer. If it has
@@ -107,9 +107,10 @@ func (m *Member) post(msg *format.Message, encoded []byte) {
 	m.out.Messages = append(m.out.Messages, Message{To: msg.To, Msg: encoded, Stream: msg.NeedsStream()})
 }
 
-// Undelivered is called if a Message could not be sent over a stream. The
-// members to which its receiver should have forwarded it get it from another
-// one.
+// Undelivered is called if a Message could not be sent over a stream, or waits
+// for a silent member. The members to which its receiver should have forwarded
+// it get it from this one, and handovers turn to another member. It does no harm
+// if the message arrives nevertheless.
 func (m *Member) Undelivered(t Time, msg Message) {
 	m.begin(t)
 	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {

@@ -89,11 +89,7 @@ func (m *Member) tickBurst() {
 	if m.now < m.burst.Next() {
 		return
 	}
-	var outboxSize int64
-	if m.OutboxSize != nil {
-		outboxSize = m.OutboxSize()
-	}
-	for _, batch := range m.burst.Take(m.now, outboxSize) {
+	for _, batch := range m.burst.Take(m.now, m.Link.Backlog()) {
 		for _, item := range batch.Items {
 			m.spaces[item.Space.ID].Burst.Extend(m.now)
 		}

@@ -16,10 +16,10 @@ const (
 	burstPortion  = 1 << 20
 	// While earlier messages wait to be sent, a member sends a portion only
 	// every slowBurstInterval, because fewer and longer messages are cheaper.
-	// Above maxOutboxSize bytes, it sends none. That is eight portions, and
-	// leaves room in the outbox for the answers of comparisons.
+	// Above maxBacklog bytes, it sends none. That is eight portions, and
+	// leaves room in the link for the answers of comparisons.
 	slowBurstInterval = 250 * time.Millisecond
-	maxOutboxSize     = 8 << 20
+	maxBacklog        = 8 << 20
 )
 
 // Burst holds the changes of this member that are too large or too many for
@@ -68,11 +68,11 @@ type Batch struct {
 	Encoded format.Entries
 }
 
-// Take removes and returns the next portion. outboxSize is the size of the
-// messages that still wait for their streams.
-func (b *Burst) Take(now time.Duration, outboxSize int64) (portion []Batch) {
+// Take removes and returns the next portion. backlog is the size of the
+// messages that still wait for their streams, unless their member is silent.
+func (b *Burst) Take(now time.Duration, backlog int64) (portion []Batch) {
 	b.sendAt = now + burstInterval
-	if outboxSize > maxOutboxSize || outboxSize > 0 && now-b.sentAt < slowBurstInterval {
+	if backlog > maxBacklog || backlog > 0 && now-b.sentAt < slowBurstInterval {
 		return nil
 	}
 	for size := 0; len(b.pending) > 0 && size < burstPortion; {

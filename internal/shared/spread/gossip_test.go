@@ -7,7 +7,7 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/entries"
 )
 
-// Gossip passes a member that hangs, and the tree waits for it. So one batch
+// Gossip passes a member that hangs, and the tree waits a moment for it. So one batch
 // must not keep a steady writer on the tree, unless it exceeds gossipRate.
 func TestWriterAfterBatch(t *testing.T) {
 	const maxBroadcast = 900
