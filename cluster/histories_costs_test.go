@@ -75,6 +75,7 @@ const (
 type costs struct {
 	nodes   []*cluster.Node // of all processes so far
 	written int             // size of all changes in bytes
+	queried int             // size of all calls in bytes
 	stopped time.Duration   // for how long no process has run
 }
 
@@ -89,10 +90,11 @@ func (c *costs) sent() (bytes int) {
 
 // checkTraffic checks the traffic of the whole history. Each member may gossip
 // each change, and each process may fetch all of them from each other member.
+// A call may be sent twice.
 func (h *history) checkTraffic() {
 	c, members := &h.costs, len(h.hosts)
 	seconds := int((time.Since(h.begun) - c.stopped).Seconds())
-	limit := members*seconds*idleBytes + len(c.nodes)*startBytes + members*(transmissions+len(c.nodes))*c.written
+	limit := members*seconds*idleBytes + len(c.nodes)*startBytes + members*(transmissions+len(c.nodes))*c.written + 2*c.queried
 	if sent := c.sent(); sent > limit {
 		h.check(h.hosts[0], fmt.Errorf("all processes have sent %d bytes, and the bound is %d", sent, limit))
 	}

@@ -28,9 +28,10 @@ var (
 	onlySetup    = flag.String("setup", "", "setup of all histories in TestHistories: plain, small-packets, no-udp or large-broadcasts; by default they take turns")
 )
 
-// TestHistories plays random histories of changes and failures. After each step,
-// the model must explain all that members show. At the end they must agree,
-// and keep the bounds of histories_costs_test.go.
+// TestHistories plays random histories of changes, queries and failures. After
+// each step, the model must explain all that members show. At the end they must
+// agree, and keep the bounds of histories_costs_test.go and
+// histories_queries_test.go.
 // A seed selects the steps, but the members have random numbers of their own.
 func TestHistories(t *testing.T) {
 	t.Parallel()
@@ -59,15 +60,16 @@ var historyKeys = []string{"k1", "k2", "k3", "k4", "burst-first", "burst-last"}
 
 // history is a cluster with its model.
 type history struct {
-	t     *testing.T
-	r     *rand.Rand
-	net   *memberlisttest.Network
-	setup setup
-	costs costs
-	hosts []*host
-	model model
-	begun time.Time
-	log   []string
+	t       *testing.T
+	r       *rand.Rand
+	net     *memberlisttest.Network
+	setup   setup
+	costs   costs
+	queries queries
+	hosts   []*host
+	model   model
+	begun   time.Time
+	log     []string
 
 	splitAt   time.Time      // when the current partition began; zero if there is none
 	calmSince int            // changes from this one on were made in a healthy cluster; -1 if it is not healthy
@@ -105,6 +107,7 @@ func newHistory(t *testing.T, seed uint64, setup setup) *history {
 	h := &history{
 		t: t, setup: setup, r: rand.New(rand.NewPCG(seed, 0)), net: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed)),
 		model: model{changes: make(map[string][]*change)}, begun: time.Now(), calmSince: -1,
+		queries: queries{r: rand.New(rand.NewPCG(seed, 1))},
 	}
 	wrongClocks := h.oneIn(3)
 	for i := range 2 + h.r.IntN(3) {
@@ -155,6 +158,7 @@ func (h *history) reachable(x *host) []*host {
 }
 
 func (h *history) play() {
+	defer h.queries.running.Wait()
 	defer h.killed.Wait()
 	defer func() {
 		for _, x := range h.running() {
@@ -165,16 +169,28 @@ func (h *history) play() {
 		h.start(x)
 	}
 	for range historySteps {
-		h.step()
+		h.beginQueries()
+		h.disturb(h.step)
 		h.observe()
 	}
 	h.partition(1)
-	h.start(h.stopped()...)
+	h.disturb(func() { h.start(h.stopped()...) })
 	h.settle()
 	h.wait(3 * time.Second)
 	h.observe()
+	h.checkQueries()
 	h.checkTraffic()
 	h.checkSmallChanges()
+	h.checkSteadyQueries()
+}
+
+// disturb calls f, and records if that ends the health of the cluster.
+func (h *history) disturb(f func()) {
+	begun, wasCalm := time.Now(), h.calmSince >= 0
+	f()
+	if wasCalm && h.calmSince < 0 {
+		h.queries.disturbed = append(h.queries.disturbed, begun)
+	}
 }
 
 // step makes something happen.
@@ -444,6 +460,7 @@ func (h *history) create(x *host) {
 	})
 	x.process = &process{node: node, files: x.folder.files.AfterKill(), has: knowledge{}, rank: uncertain}
 	h.costs.nodes = append(h.costs.nodes, node)
+	h.check(x, historyQuery.Handle(node, h.queries.handler(x)))
 	cluster.SetComputer(node, x.files, x.ahead)
 	h.calmSince = -1
 	h.noteContacts()
