@@ -345,7 +345,7 @@ func TestChangesWithoutGossipRounds(t *testing.T) {
 	}
 }
 
-func countKeys(m *Map[string]) (n int) {
+func countKeys[T any](m *Map[T]) (n int) {
 	for range m.All() {
 		n++
 	}
