@@ -209,9 +209,12 @@ func (c *conn) serve() error {
 }
 
 // isPortCheck reports whether the other side closed the connection before it
-// sent anything. Load balancers do so every few seconds to see whether the port
-// is open.
+// sent more than a byte. Load balancers do so every few seconds to see whether
+// the port is open, and so does awaitsRequest.
 func (c *conn) isPortCheck(err error) bool {
+	if c.received == 1 {
+		return errors.Is(err, io.ErrUnexpectedEOF)
+	}
 	return c.received == 0 && !errors.Is(err, os.ErrDeadlineExceeded)
 }
 

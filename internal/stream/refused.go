@@ -37,7 +37,9 @@ func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time
 }
 
 // awaitsRequest reports whether the other side keeps a connection open for the
-// given time although nothing is sent.
+// given time although no request is sent. Some proxies connect or give up only
+// after the first byte. So it sends the first byte of a label, after which a node
+// keeps waiting, unless the other side expects a handshake.
 func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Duration, overTCP bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, min(wait, s.Timeout/2)) // a node closes it after its own Timeout
 	defer cancel()
@@ -53,6 +55,9 @@ func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Dura
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(longAgo) })()
+	if !overTCP {
+		_, _ = conn.Write([]byte{byte(wire.TypeLabel)}) // Read meets the same error
+	}
 	_, err = conn.Read(make([]byte, 1))
 	return !isClosed(err)
 }

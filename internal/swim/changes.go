@@ -271,6 +271,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 func (m *Machine) change(x *member, to State) {
 	was, since := x.state, x.since
 	ended := was == Suspect && x.suspicion.refused // its process has ended
+	crashed := ended && x.suspicion.ended          // and a watcher has got no goodbye
 
 	if was == Alive && m.clock.since(since) >= m.params.intervals(proofTime) {
 		x.proof = aliveForLong
@@ -305,6 +306,7 @@ func (m *Machine) change(x *member, to State) {
 		if ended { // the false alarms were not about the next process
 			r.alarm = 0
 		}
+		r.crashed = r.crashed || crashed
 		missedAt := m.clock.now
 		if was == Suspect {
 			missedAt = since

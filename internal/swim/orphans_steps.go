@@ -111,6 +111,7 @@ func (m *Machine) askLastTime(a *ask) {
 // remainingSilent handles such a member that has not answered.
 func (m *Machine) remainingSilent(a *ask) {
 	if a.refused && m.watches.of(a.target) != nil && m.clock.since(m.link.received) >= aloneTime {
+		m.record(a.target).crashed = true // these asks follow the end of a watch stream
 		m.lose(a.target)
 	}
 }

@@ -113,25 +113,49 @@ func (s *search) suspend(now instant, d time.Duration, random *rand.Rand) {
 	s.next = now.after(d/2 + time.Duration(random.Int64N(int64(d))))
 }
 
+// noteOutcome records the outcome of the latest stream ping.
+func (s *search) noteOutcome(how Outcome, now instant) {
+	if how != OtherNode || s.outcome != OtherNode {
+		s.otherSince = now
+	}
+	s.streamed, s.outcome, s.outcomeAt = true, how, now
+}
+
 // pause returns the mean time between two pings of all members together. 0
 // means the full pace. The more a ping disturbs, the longer is the pause.
+//
+// Another node logs a warning for each ping. But a proxy that closes late looks
+// like one now and then, and so does the member at the moment of its return. So
+// the pause grows only with the time in which each ping has met another node.
 func (s *search) pause(now instant) time.Duration {
+	if s.outcome == OtherNode {
+		return max(s.usualPause(now), multiply(time.Duration(s.outcomeAt-s.otherSince), 2, 1))
+	}
+	return s.usualPause(now)
+}
+
+// usualPause is pause for an address that no other node has.
+func (s *search) usualPause(now instant) time.Duration {
 	age := time.Duration(now - s.began)
 	switch {
-	case s.outcome == OtherNode: // it logs a warning for each ping
-		return multiply(age, 2, 1)
 	case age < fullPaceTime:
 		return 0
 	case s.mayBeForged:
 		return age / 2
 	case s.split, s.passive:
 		return 0
-	case s.outcome == Refused: // only a kernel answers, and the process may restart there
+	case s.outcome.showsHost(): // a kernel or a proxy answers, and the process may restart behind it
 		return min(age/30, maxQuietPause) // this adds about 3 % to its downtime
 	case s.streamed:
 		return min(age/2, maxQuietPause)
 	}
 	return age / 2 // packets do not show whether another node has the address
+}
+
+// showsHost reports whether something at the address has refused or accepted the
+// connection.
+func (o Outcome) showsHost() bool {
+	return o == Refused || o == Closed || o == Accepted || o == OtherNode
 }
 
 // share returns which part of the pings of the full pace is sent, from 0 to 1.

@@ -120,6 +120,32 @@ func TestPauseAtQuietAddressIsLimited(t *testing.T) {
 	}
 }
 
+// A member has been down for a minute. Its three members together must ping it
+// about every two seconds, whatever stands in for the refusal of its host.
+func TestPaceBehindProxy(t *testing.T) {
+	for name, outcomes := range map[string][]Outcome{
+		"no proxy":                       {Refused},
+		"it closes":                      {Closed},
+		"it closes too late":             {Accepted},
+		"it sometimes looks like a node": {OtherNode, Closed},
+	} {
+		m, pings := newSearchingMachine(t), 0
+		answer := func(out *Output) {
+			for _, p := range out.StreamPings {
+				m.StreamPingDone(m.now, p.Seq, outcomes[pings%len(outcomes)])
+				pings++
+			}
+		}
+		m.fail("b")
+		m.run(time.Minute, answer)
+		before := pings
+		m.run(9*time.Minute, answer)
+		if got := pings - before; got < 12 || got > 36 { // 30 * ln(10) / 3 = 23
+			t.Errorf("%s: %d pings of this node in nine minutes", name, got)
+		}
+	}
+}
+
 // A transport over TCP may log each packet that it cannot deliver, also on
 // helpers. Such applications disable stream pings.
 func TestLostHostGetsSinglePackets(t *testing.T) {

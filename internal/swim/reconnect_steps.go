@@ -166,7 +166,7 @@ func (m *Machine) askFailedOnce(r *record) {
 func (m *Machine) noteSearchOutcome(seq uint32, how Outcome) {
 	for s := range m.records.searches {
 		if s.seq == seq {
-			s.streamed, s.outcome = true, how
+			s.noteOutcome(how, m.clock.now)
 		}
 	}
 }

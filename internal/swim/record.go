@@ -78,9 +78,11 @@ type search struct {
 	next    instant // earliest time of the next ping
 	answers int     // number of pings that the member has answered
 
-	seq      uint32  // sequence number of the latest ping
-	streamed bool    // a stream ping has ended, so they are allowed for this member
-	outcome  Outcome // of the latest stream ping
+	seq        uint32  // sequence number of the latest ping
+	streamed   bool    // a stream ping has ended, so they are allowed for this member
+	outcome    Outcome // of the latest stream ping
+	outcomeAt  instant // when that ping has ended
+	otherSince instant // if outcome is OtherNode, the end of the first ping in a row with that outcome
 
 	split       bool // it failed when this node lost half of the members, so it may be behind a partition
 	passive     bool // it runs hashicorp/memberlist, and so does not look for this node

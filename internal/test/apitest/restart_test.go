@@ -3,13 +3,16 @@ package apitest
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // trustTime is how long the members trust a restarted process after a failure,
@@ -123,4 +126,47 @@ func TestRestartIsNoOtherCluster(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Half or more of the members crash. At the pace of a partition, the others would
+// dial them once per second or two.
+func TestCrashesAreNoPartition(t *testing.T) {
+	names := []string{"a", "b", "c", "d", "e", "f"}
+	for _, survivors := range []int{1, 2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s, dials := newVirtualCluster(t), new(atomic.Int64)
+			for _, name := range names {
+				s.start(name, lan, func(c *memberlist.Config) {
+					c.Transport = counted{c.Transport.(*memberlisttest.Transport), dials}
+				})
+			}
+			time.Sleep(15 * time.Second)
+			for _, name := range names[survivors:] {
+				s.Crash(name)
+			}
+			for _, name := range names[survivors:] {
+				s.nodes[name].Shutdown()
+			}
+			time.Sleep(5 * time.Minute)
+			dials.Store(0)
+			time.Sleep(5 * time.Minute)
+			if got := dials.Load(); got > 60 { // 30 * ln(2) = 21 are expected
+				t.Errorf("%d survivors: %d failed dials in five minutes", survivors, got)
+			}
+		})
+	}
+}
+
+// counted is a transport that counts its failed dials.
+type counted struct {
+	*memberlisttest.Transport
+	failedDials *atomic.Int64
+}
+
+func (c counted) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	conn, err := c.Transport.DialAddressTimeout(to, timeout)
+	if err != nil {
+		c.failedDials.Add(1)
+	}
+	return conn, err
 }
