@@ -157,8 +157,9 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 // fails, ErrNameInUse or ErrTooFewMembers. If some seeds are valid and others are
 // not, it returns an error only if it finds no other member. If the seeds still
 // refuse the node after BootstrapTimeout, as described at Memberlist.WaitReady, it
-// returns memberlist.ErrRefused. After an error, the node is closed: create a new
-// one. A second call of Start returns an error and has no effect.
+// returns memberlist.ErrRefused. If members answer the node but cannot reach it,
+// the error names its advertised address. After an error, the node is closed:
+// create a new one. A second call of Start returns an error and has no effect.
 func (n *Node) Start(ctx context.Context) error {
 	list, err := n.create(ctx)
 	if err != nil {
