@@ -3,9 +3,11 @@ package packet_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -248,5 +250,29 @@ func TestLargeBroadcastsWithoutOption(t *testing.T) {
 		if apps[1].count(body) != 1 {
 			t.Error("a member without the option must receive the message unchanged")
 		}
+	})
+}
+
+// The process may exit as soon as Leave has returned.
+func TestLeaveWaitsForLargeBroadcasts(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		var slow atomic.Bool
+		nodes, apps := broadcasters(env, 2, 1<<16, func(c *Config) {
+			Intercept(&Interceptor{Dial: func(Address, time.Duration) (net.Conn, bool, error) {
+				if slow.Load() {
+					time.Sleep(3 * c.GossipInterval)
+				}
+				return nil, false, nil
+			}})(c)
+		})
+		slow.Store(true)
+		body := randomText(1, 10_000)
+		apps[0].broadcast(body, nil)
+		if err := nodes[0].Leave(0); err != nil {
+			t.Fatal(err)
+		}
+		nodes[0].Shutdown()
+		time.Sleep(time.Second)
+		wantOnce(t, apps, 0, body)
 	})
 }

@@ -47,3 +47,78 @@ func TestCrashVerdictWaitsForItsFacts(t *testing.T) {
 		})
 	}
 }
+
+// crashTime is the time until the verdict of a usual check.
+const crashTime = 70 * time.Millisecond
+
+func TestClosedConnections(t *testing.T) {
+	const ms = time.Millisecond
+	t.Run("a proxy closes them at once", func(t *testing.T) {
+		r := newTestRing(t, 5, 0)
+		r.set(conduct{dial: Closed}, r.names[0])
+		r.endStreams(WatchBroken, r.names[0])
+		r.wait(crashTime)
+		r.wantDead(r.names[0])
+	})
+	t.Run("a process resets one when it has ended", func(t *testing.T) {
+		r := newTestRing(t, 5, 0)
+		r.set(conduct{dial: Closed, dialDelay: 300 * ms}, r.names[0])
+		r.endStreams(WatchBroken, r.names[0])
+		r.wait(200 * ms)
+		r.set(refusing, r.names[0])
+		r.wait(120 * ms)
+		r.wantDead(r.names[0])
+	})
+	t.Run("a proxy gives up on a stalled process", func(t *testing.T) {
+		r := newTestRing(t, 5, 0)
+		r.set(conduct{dial: Closed, dialDelay: 100 * ms}, r.names[0])
+		r.endStreams(WatchBroken, r.names[0])
+		r.wait(4 * time.Second)
+		r.wantDead()
+	})
+	t.Run("a proxy closes one when it restarts", func(t *testing.T) {
+		r := newTestRing(t, 5, 0)
+		r.set(conduct{dial: Closed, dialDelay: 5 * ms}, r.names[0])
+		r.endStreams(WatchBroken, r.names[0])
+		r.wait(ms)
+		r.set(stalled, r.names[0])
+		r.wait(4 * time.Second)
+		r.wantDead()
+	})
+}
+
+// The facts are about the process that has ended, not about its successor.
+func TestNewIncarnationRestartsTheCheck(t *testing.T) {
+	r := newTestRing(t, 5, 0)
+	name := r.names[0]
+	r.crash(name)
+	r.wait(crashTime - 15*time.Millisecond)
+	r.set(stalled, name)
+	r.announceAgain(name)
+	r.wait(time.Second)
+	r.wantDead()
+}
+
+func TestCheckIsCarefulAfterSignsOfTrouble(t *testing.T) {
+	for name, sign := range map[string]func(*testRing){
+		"a probe has missed its ack": func(r *testRing) {
+			r.set(conduct{dial: Answered}, r.names...)
+			r.wait(1500 * time.Millisecond)
+			r.set(running, r.names...)
+		},
+		"the member has refuted a suspicion": func(r *testRing) {
+			r.Suspect(r.now, &wire.Suspect{Incarnation: 1, Node: r.names[0], From: r.names[1]})
+			r.announceAgain(r.names[0])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newTestRing(t, 5, 0)
+			sign(r)
+			r.crash(r.names[0])
+			r.wait(2 * crashTime)
+			r.wantDead()
+			r.wait(crashTime)
+			r.wantDead(r.names[0])
+		})
+	}
+}

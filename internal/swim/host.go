@@ -88,15 +88,17 @@ func (c *hostCheck) firstWait() time.Duration {
 	return multiply(c.gap, 1+hostAttempts-c.remaining, 1)
 }
 
-// countAttempt counts an attempt, and returns the time until the next one, or
-// until the verdict.
-func (c *hostCheck) countAttempt() time.Duration {
+// countAttempt counts the attempt that was due at the given time. It returns the
+// time of the next one, or of the verdict. Timers that are a little late do not
+// add up, but after a stall the attempts keep their distance.
+func (c *hostCheck) countAttempt(due, now instant) (next instant) {
 	c.made++
 	c.remaining = max(0, c.remaining-1)
+	earliest := now.after(c.gap / 2)
 	if c.remaining == 0 {
-		return c.gap + c.roundTrip
+		return earliest.after(c.roundTrip)
 	}
-	return c.gap
+	return max(earliest, due.after(c.gap))
 }
 
 // dialTime returns how long a connection of the check waits for an answer.

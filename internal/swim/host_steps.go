@@ -53,7 +53,7 @@ func (m *Machine) continueHostCheck(a *ask) {
 // attempt only repeats the ping, which was most likely lost.
 func (m *Machine) sendHostAttempt(a *ask) {
 	c := a.host
-	m.timers.set(&a.timer, a, m.clock.now.after(c.countAttempt()))
+	m.timers.set(&a.timer, a, c.countAttempt(a.at, m.clock.now))
 	if c.made == 1 {
 		m.asks.pingNeighbor(a)
 		return
