@@ -16,11 +16,10 @@ import (
 //
 // To call the member that runs the shard of a key, use [ShardQuery].
 //
-// A member accepts at most 262,144 requests of other members within 30 seconds,
-// for all queries together: 8,738 per second on average. It remembers each for
-// that time, so that no handler runs twice. Further requests are dropped, and
-// counted in Dropped of Memberlist.Stats. Their callers repeat them for up to
-// 15 seconds, so Call takes longer, or returns ErrNoResponse.
+// Only the processor and the network limit the rate of calls. Members of versions
+// before 0.4.0 have a limit: all calls from them to one member, and all calls to
+// one of them, are at most 262,144 within 30 seconds. Further calls take longer,
+// or return ErrNoResponse.
 type Query[Req, Resp any] struct{ Name string }
 
 // Response is the result of a call to one member.
@@ -41,10 +40,11 @@ const (
 
 // Handle registers f as the handler of the query on this node. f must be safe
 // for concurrent use: up to 256 requests are handled at once. Further requests
-// of other members are dropped, and their callers repeat them for up to 15
-// seconds. If f returns an error, its text is sent to the caller. The caller
-// also receives an error if the encoded response exceeds 1 MiB, or if f panics.
-// A panic is logged.
+// wait for a second, or for a quarter of the time of their call if that is less.
+// Then their callers get ErrOverloaded, and Dropped of Memberlist.Stats counts
+// those of other members. If f returns an error, its text is sent to the caller.
+// The caller also receives an error if the encoded response exceeds 1 MiB, or if
+// f panics. A panic is logged.
 //
 // For requests of other members, the context of f is done after 30 seconds or
 // when the node is closed. For a call from this node, it is the context of the
@@ -93,11 +93,11 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 
 // Call sends a request to a member and waits for the response. The handler runs
 // at most once, even if its process restarts. It may have run if Call returns
-// ErrNoResponse or ErrMemberGone. If ctx has no deadline, Call waits for up to
-// 10 seconds. Long requests and responses are compressed only if the member has
-// another Config.Zone.
+// ErrNoResponse or ErrMemberGone, but not after ErrOverloaded. If ctx has no
+// deadline, Call waits for up to 10 seconds. Long requests and responses are
+// compressed only if the member has another Config.Zone.
 //
-// Call returns ErrNoResponse, ErrMemberGone, ErrNoHandler,
+// Call returns ErrNoResponse, ErrOverloaded, ErrMemberGone, ErrNoHandler,
 // memberlist.ErrMessageTooLarge for a request over 1 MiB,
 // memberlist.ErrShutdown, ctx.Err() when ctx is canceled, or a
 // *memberlist.RemoteError with the text of the handler's error. Errors of the

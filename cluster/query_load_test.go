@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -33,5 +37,132 @@ func TestLongResponsesDoNotWaitForEachOther(t *testing.T) {
 			})
 		}
 		calls.Wait()
+	})
+}
+
+func TestOverloadedMemberSaysSo(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		work := Query[int, int]{Name: "work"}
+		var runs, served atomic.Int32
+		_ = work.Handle(c.nodes[1], func(context.Context, string, int) (int, error) {
+			runs.Add(1)
+			time.Sleep(700 * time.Millisecond)
+			return 0, nil
+		})
+		var calls sync.WaitGroup
+		for i := range 4 * maxHandlers {
+			calls.Go(func() {
+				begun := time.Now()
+				_, err := work.Call(t.Context(), c.nodes[i%2], "n1", 0) // half of them are its own
+				if err == nil {
+					served.Add(1)
+				} else if took := time.Since(begun); !errors.Is(err, ErrOverloaded) || !errors.Is(err, ErrNoResponse) || took > 1100*time.Millisecond {
+					t.Errorf("Call returned %v after %v, want ErrOverloaded after a second", err, took)
+				}
+			})
+		}
+		calls.Wait()
+		time.Sleep(time.Minute)
+		if served.Load() != 2*maxHandlers || runs.Load() != served.Load() {
+			t.Errorf("%d calls were served and the handler ran %d times, want %d", served.Load(), runs.Load(), 2*maxHandlers)
+		}
+	})
+}
+
+// The packets of so many calls would overflow the queue of the receiver.
+func TestManyCallsAtOnceLoseNoPackets(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		handleFetch(c.nodes[1])
+		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+		time.Sleep(time.Second)
+		packetsBefore, begun := c.nodes[1].Memberlist().Stats().Packets.In, time.Now()
+		var calls sync.WaitGroup
+		for range 3000 {
+			calls.Go(func() {
+				if _, err := fetch.Call(t.Context(), c.nodes[0], "n1", 10); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		if took, packets := time.Since(begun), c.nodes[1].Memberlist().Stats().Packets.In-packetsBefore; took > 100*time.Millisecond || packets > 200 {
+			t.Errorf("3,000 calls took %v and %d packets", took, packets)
+		}
+	})
+}
+
+// blockingTransport loses the packets for one member.
+type blockingTransport struct {
+	*memberlisttest.Transport
+	blocked string
+}
+
+func (b blockingTransport) WriteToAddress(packet []byte, to memberlist.Address) (time.Time, error) {
+	if to.Name == b.blocked {
+		return time.Now(), nil
+	}
+	return b.Transport.WriteToAddress(packet, to)
+}
+
+// Both members exchange packets with a third one, so their probes look well.
+func TestShardQueryBetweenMembersWithoutPackets(t *testing.T) {
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		sleep := ShardQuery[time.Duration, int]{Name: "sleep"}
+		start := func(name, blocked string) *Shards {
+			n := c.newWith(name, func(conf *memberlist.Config) {
+				conf.Transport = blockingTransport{conf.Transport.(*memberlisttest.Transport), blocked}
+			})
+			shards := OpenShards(n, "jobs", 1)
+			if err := n.Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			return shards
+		}
+		owner, caller := start("owner", "caller"), start("caller", "owner")
+		go owner.Run(t.Context(), func(ctx context.Context, shard Shard) {
+			_ = sleep.Handle(shard, func(_ context.Context, _ string, d time.Duration) (int, error) { time.Sleep(d); return 0, nil })
+			<-ctx.Done()
+		})
+		time.Sleep(time.Minute)
+		call := func(work time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			_, err := sleep.Call(ctx, caller, "key", work)
+			return err
+		}
+		if err := call(time.Second); !errors.Is(err, ErrNoResponse) {
+			t.Errorf("the slow call returned %v", err)
+		}
+		for i := range 20 {
+			time.Sleep(time.Second)
+			if err := call(0); err != nil {
+				t.Fatalf("call %d after the timeout: %v", i, err)
+			}
+		}
+	})
+}
+
+// A host vanishes while a long value is on its way there. Its member returns on
+// another host before that stream times out.
+func TestMemberOnNewHostGetsDataAtOnce(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		texts := openTexts(c.nodes)[0]
+		time.Sleep(5 * time.Second)
+		c.net.Partition([]string{"n1"})
+		long := strings.Repeat("x", 10_000)
+		_ = texts.Put("lost", long)
+		time.Sleep(time.Second)
+		begun := time.Now()
+		moved := c.newWith("new host", func(conf *memberlist.Config) { conf.Name = "n1" })
+		moved.opts.BootstrapTimeout = 10 * time.Second
+		copied := OpenMap[string](moved, "texts")
+		if err := moved.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_ = texts.Put("new", long)
+		c.eventually(time.Second, "the new process has both values", func() bool { return countKeys(copied) == 2 })
+		if took := time.Since(begun); took > 6*time.Second {
+			t.Errorf("that took %v", took)
+		}
 	})
 }

@@ -29,6 +29,7 @@ func newLink(n *Node) *link.Link {
 	const maxCounted = 1 << 40 // so that twice a MaxBytes of math.MaxInt does not overflow
 	return link.New(link.Options{
 		Stopping: n.stopping,
+		Tasks:    n.tasks,
 		Limit:    max(minOutbox, 2*min(int64(n.opts.MaxBytes), maxCounted)),
 		Hello:    replica.EmptyMessage(),
 		Dropped:  func() { n.drop("shared data", "too much to send") },

@@ -40,8 +40,8 @@ func (e *NotOwnerError) Error() string {
 // [WithGracePeriod], and the function can store the final state when its context
 // ends.
 //
-// To call a member by its name, use [Query]. Its limit of requests per second
-// applies to both together.
+// To call a member by its name, use [Query]. Its limit for members of earlier
+// versions applies to both together.
 type ShardQuery[Req, Resp any] struct{ Name string }
 
 // Handle registers f for the keys of a shard, and calls [Shard.Ready]. Call it
@@ -84,10 +84,10 @@ func (q ShardQuery[Req, Resp]) Handle(shard Shard, f func(ctx context.Context, k
 // Call waits. If ctx has no deadline, it takes up to 10 seconds in all. The
 // handler runs at most once.
 //
-// After [ErrNotAdmitted], the handler has not run. The other errors are those
-// of [Query.Call] and [OpenShards]. After ErrMemberGone or ErrNoResponse, it
-// may have run: the owner has failed, or is too slow. The request, its key and
-// the names have at most 1 MiB together.
+// After [ErrNotAdmitted] or [ErrOverloaded], the handler has not run. The other
+// errors are those of [Query.Call] and [OpenShards]. After ErrMemberGone or
+// another ErrNoResponse, it may have run: the owner has failed, or is too slow.
+// The request, its key and the names have at most 1 MiB together.
 func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, req Req) (resp Resp, err error) {
 	if err := s.check(); err != nil {
 		return resp, err

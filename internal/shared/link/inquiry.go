@@ -203,8 +203,9 @@ func (l *Link) askAfter(p *peer, pause time.Duration) {
 // ask returns the inquiry in progress, or begins one. l.mu is held.
 func (l *Link) ask(p *peer) *inquiry {
 	if p.inquiry == nil {
-		p.inquiry = &inquiry{to: p.Peer, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
-		go l.inquire(p, p.inquiry)
+		q := &inquiry{to: p.Peer, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
+		p.inquiry = q
+		l.spawn(func() { l.inquire(p, q) })
 	}
 	return p.inquiry
 }
@@ -251,19 +252,20 @@ func (l *Link) during(p *peer, q *inquiry, f func()) bool {
 // sendQuestions sends the next ping and what goes with it, and returns how long
 // to wait for answers. An ack calls end. l.mu is held.
 func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquiry) time.Duration {
-	go func() {
+	l.spawn(func() {
 		if l.core.Ping(ctx, q.to) {
 			l.during(p, q, func() { l.conclude(p, answering, false) })
 			end()
 		}
-	}()
+	})
 	if q.missed >= pingsPerRoundTrip && !q.hasDialed {
 		q.hasDialed = true
-		go l.sendHello(ctx, p, q)
+		l.spawn(func() { l.sendHello(ctx, p, q) })
 	}
 	if q.hasDialed && !q.witnessed && !q.hasAck {
 		if witness := l.anyWitness(p); witness != nil {
-			go l.askWitness(ctx, p, q, witness.Peer)
+			to := witness.Peer
+			l.spawn(func() { l.askWitness(ctx, p, q, to) })
 		}
 	}
 	if q.missed >= checkPings {

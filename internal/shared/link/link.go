@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/task"
 )
 
 // Options are the settings of a Link.
 type Options struct {
 	Stopping context.Context // ends all streams and inquiries
+	Tasks    *task.Group     // runs the goroutines; is closed after Stopping is done
 	// Limit bounds the memory of Ordered messages, in bytes. Half of it may be
 	// for one member.
 	Limit int64
@@ -135,6 +137,14 @@ func (l *Link) Contact() Contact {
 // HasContact returns false if the latest probe of this node got no answer on any
 // path.
 func (l *Link) HasContact() bool { return !l.Contact().ProbeFailed }
+
+// spawn calls f on a new goroutine. After Options.Tasks is closed, f no longer
+// reaches the network, but must still tell the senders of messages.
+func (l *Link) spawn(f func()) {
+	if !l.opts.Tasks.Go(f) {
+		go f()
+	}
+}
 
 // currentPath returns p.path, which it creates if necessary.
 func (p *peer) currentPath(stopping context.Context) context.Context {

@@ -57,7 +57,8 @@ func (p *peer) mayTake(q *queue) bool {
 func (l *Link) startSender(p *peer, q *queue) {
 	if len(q.waiting) > 0 && !q.isStarting && p.mayTake(q) {
 		q.isStarting = true
-		go l.runSender(p, q, q == &p.short && q.streams > 0)
+		isBusy := q == &p.short && q.streams > 0
+		l.spawn(func() { l.runSender(p, q, isBusy) })
 	}
 }
 

@@ -76,7 +76,7 @@ var allowedImports = map[string][]string{
 	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
 	"swim":            {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
 	"sockets":         {"address", "errno", "logging", "telemetry"},
-	"shared/link":     {"shared/field", "swim", "wire"},
+	"shared/link":     {"shared/field", "swim", "task", "wire"},
 	"shared/rpc":      {"logging", "shared/field", "shared/link", "wire"},
 	"shared/format":   {"shared/entries", "shared/field", "wire"},
 	"shared/spread":   {"recent", "shared/entries", "shared/format"},
