@@ -14,7 +14,7 @@ type Need uint8
 
 // The needs.
 const (
-	Cheap    Need = iota // a packet, unless packets do not reach the member
+	Cheap    Need = iota // a packet; a stream if packets do not reach the member, and both if they seem to reach nobody
 	Repeated             // a packet and a stream: an earlier copy was not answered, and either way may be blocked
 	Reliable             // a stream
 	Spare                // a packet or nothing: another copy is on a stream already
@@ -118,8 +118,7 @@ func (l *Link) choose(p *peer, m *Message) (packet, stream bool) {
 	fits := len(m.Data) <= l.maxPacket
 	switch m.Need {
 	case Cheap:
-		packet = fits && l.packetsPass(p)
-		return packet, !packet
+		return fits && !p.noPackets, !fits || !l.packetsPass(p)
 	case Repeated:
 		return fits, true
 	case Spare:
