@@ -27,6 +27,8 @@ func position(zone, name string) string { return zone + "\x00" + name }
 // who is alive. The sender divides the members into a few ranges, and sends the
 // burst to the first member of each. That one does the same with the rest of
 // its range. The members are ordered by zone, so a burst enters each zone once.
+//
+// If that first member fails or is silent, the sender calls PassOn in its place.
 type Tree struct {
 	self, zone string
 	receivers  []Receiver // sorted by position
