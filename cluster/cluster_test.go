@@ -123,6 +123,7 @@ func sameData[T any](maps []*Map[T]) bool {
 // that all members see each change. Then a new member puts a value, which must
 // be the last change that Watch returns on another member.
 func TestMap(t *testing.T) {
+	t.Parallel()
 	run(t, 5, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -163,6 +164,7 @@ func TestMap(t *testing.T) {
 // In the configuration, UDPBufferSize 0 means 1400. The size up to which
 // messages are broadcast must be the same for both.
 func TestDefaultPacketSize(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		want := c.new("n0").store.MaxBroadcast
 		n := c.newWith("n1", func(conf *memberlist.Config) { conf.UDPBufferSize = 0 })
@@ -174,6 +176,7 @@ func TestDefaultPacketSize(t *testing.T) {
 
 // When Start returns, a new member must have the data of the others.
 func TestStartReturnsWithData(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		const keys = 5000
 		m := openMaps(c.nodes[:1])[0]
@@ -203,6 +206,7 @@ func TestStartReturnsWithData(t *testing.T) {
 // TestMemberMap checks that all members receive the value of each member, and
 // that the value of a member is removed some time after it has left.
 func TestMemberMap(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		var loads []*MemberMap[float64]
 		for i, n := range c.nodes {
@@ -235,6 +239,7 @@ func TestMemberMap(t *testing.T) {
 
 // Each member publishes 20 messages, and each must receive all messages once.
 func TestTopic(t *testing.T) {
+	t.Parallel()
 	run(t, 4, func(t *testing.T, c *testCluster) {
 		received := make([][]string, len(c.nodes))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -278,6 +283,7 @@ func TestTopic(t *testing.T) {
 // TestQuery checks responses and errors. Then the network loses 30 % of the
 // packets: each call must still get a response, and run the handler only once.
 func TestQuery(t *testing.T) {
+	t.Parallel()
 	run(t, 4, func(t *testing.T, c *testCluster) {
 		echo := Query[string, string]{Name: "echo"}
 		var runs atomic.Int32
@@ -342,6 +348,7 @@ func TestQuery(t *testing.T) {
 // TestQuorum checks that a node gains quorum after the grace period, loses it
 // in the smaller part of a partition, and regains it afterwards.
 func TestQuorum(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		q := c.nodes[0].Quorum([]string{"n0", "n1", "n2"}, 5*time.Second)
 		if q.State().HasQuorum {
@@ -361,6 +368,7 @@ func TestQuorum(t *testing.T) {
 // TestQuorumAfterClose closes a node that has quorum. It must lose the quorum for
 // good, because it no longer learns which members are present.
 func TestQuorumAfterClose(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
 		q := n.Quorum([]string{"n0", "n1", "n2"}, time.Second)
@@ -404,6 +412,7 @@ func TestQuorumWatch(t *testing.T) {
 // TestLargeResponse checks that a response over 1 MiB is refused, even if a
 // node calls itself.
 func TestLargeResponse(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		repeat := Query[int, string]{Name: "repeat"}
 		if err := repeat.Handle(c.nodes[0], func(_ context.Context, _ string, size int) (string, error) {
@@ -426,6 +435,7 @@ func TestLargeResponse(t *testing.T) {
 // TestExpiredValue puts a value that has expired already. It must replace the
 // previous value, and not be stored.
 func TestExpiredValue(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		c.put(maps[0], "tea", 250)
@@ -438,6 +448,7 @@ func TestExpiredValue(t *testing.T) {
 }
 
 func TestInvalidNames(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
 		for range 2 { // a map can be opened several times
@@ -461,6 +472,7 @@ func TestInvalidNames(t *testing.T) {
 // New and OpenTopic return no errors. Start must return the errors that they
 // have found.
 func TestStartReportsEarlierErrors(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		unnamed := c.newWith("a", func(conf *memberlist.Config) { conf.Name = "" })
 		invalid := c.new("b")
@@ -482,6 +494,7 @@ func TestStartReportsEarlierErrors(t *testing.T) {
 
 // A node whose seeds are all invalid must not start a cluster of its own.
 func TestStartWithInvalidSeeds(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n := c.new("n1")
 		n.opts.Seeds = fixedSeeds("10.0.0.7:http", "10.0.0.8/8")
@@ -495,6 +508,7 @@ func TestStartWithInvalidSeeds(t *testing.T) {
 // TestNameInUse starts a node with the name of another member. The other member
 // must stay in the cluster all the time.
 func TestNameInUse(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		quorum := c.nodes[0].Quorum([]string{"n0", "n1"}, time.Second)
 		time.Sleep(2 * time.Second)
@@ -519,6 +533,7 @@ func TestNameInUse(t *testing.T) {
 // TestLeaveOfMemberlist calls Leave of the Memberlist. The node must not join
 // again by itself, but may join again later.
 func TestLeaveOfMemberlist(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		other, list := c.nodes[0].Memberlist(), c.nodes[1].Memberlist()
 		if err := list.Leave(time.Second); err != nil {
@@ -542,6 +557,7 @@ func TestLeaveOfMemberlist(t *testing.T) {
 // other member does not use this package, so Start waits for BootstrapTimeout.
 // It must not return an error, although it has seen the previous process.
 func TestRestartAtNewAddress(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		other, err := memberlist.Create(c.net.Config("n0"))
 		if err != nil {
@@ -560,6 +576,7 @@ func TestRestartAtNewAddress(t *testing.T) {
 // TestFirstNode checks that the first node of a cluster starts immediately if it
 // has no seeds.
 func TestFirstNode(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n := c.new("first")
 		n.opts.Seeds = fixedSeeds("", " ")

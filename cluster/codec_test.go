@@ -116,6 +116,7 @@ func TestValuesThatCannotBeStored(t *testing.T) {
 
 // TestValuesOfQueries sends values of type any to a handler that returns them.
 func TestValuesOfQueries(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		echo := Query[any, any]{Name: "echo"}
 		if err := echo.Handle(c.nodes[1], func(_ context.Context, _ string, v any) (any, error) { return v, nil }); err != nil {

@@ -69,6 +69,7 @@ func methodsOf(values ...any) iter.Seq[reflect.Value] {
 // hang, and the race detector must find nothing. The methods are listed by
 // reflection, so that new ones are included.
 func TestWholeAPIDuringStartAndClose(t *testing.T) {
+	t.Parallel()
 	for i, closeAfter := range []time.Duration{0, time.Millisecond, 300 * time.Millisecond} {
 		run(t, 0, func(t *testing.T, c *testCluster) {
 			c.startEncrypted("n0")

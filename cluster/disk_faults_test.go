@@ -62,6 +62,7 @@ func diskProblem(n *Node) (text string) {
 // TestFailingDisk lets writes fail for a while. The node must say so and work,
 // and store the data when the disk works again.
 func TestFailingDisk(t *testing.T) {
+	t.Parallel()
 	for code, cause := range map[string]error{"disk_full": syscall.ENOSPC, "disk_failing": syscall.EIO} {
 		run(t, 1, func(t *testing.T, c *testCluster) {
 			files, other := disktest.New(), openMaps(c.nodes)
@@ -96,6 +97,7 @@ func TestFailingDisk(t *testing.T) {
 
 // Close makes a last attempt at once, and reports its result.
 func TestCloseWithFullDisk(t *testing.T) {
+	t.Parallel()
 	for _, room := range []int64{0, 1 << 20} {
 		run(t, 0, func(t *testing.T, c *testCluster) {
 			files := disktest.New()
@@ -114,6 +116,7 @@ func TestCloseWithFullDisk(t *testing.T) {
 }
 
 func TestSyncStoresAtOnce(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		files := disktest.New()
 		n, m := c.startOnDisk("n0", files)
@@ -200,6 +203,7 @@ func useHangingDisk(t *testing.T, m *Map[price], hangs func() bool) {
 }
 
 func TestDiskContinuesAfterHang(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		files := disktest.New()
 		n, m := c.startOnDisk("n0", files)
@@ -221,6 +225,7 @@ func TestDiskContinuesAfterHang(t *testing.T) {
 }
 
 func TestCloseEndsStartOnHangingDisk(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		files := disktest.New()
 		_, release := hangAt(files, 1)

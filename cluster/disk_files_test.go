@@ -14,6 +14,7 @@ import (
 
 // Changes in quick succession cost one write, which a power failure may tear.
 func TestOneWriteForManyChanges(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		files := disktest.New()
 		_, m := c.startOnDisk("n0", files)
@@ -38,6 +39,7 @@ func TestOneWriteForManyChanges(t *testing.T) {
 
 // A change writes as many bytes with 1,000 other maps as without them.
 func TestWritesIgnoreOtherMaps(t *testing.T) {
+	t.Parallel()
 	written := make(map[int]int64)
 	for _, others := range []int{0, 1000} {
 		run(t, 0, func(t *testing.T, c *testCluster) {
@@ -61,6 +63,7 @@ func TestWritesIgnoreOtherMaps(t *testing.T) {
 }
 
 func TestErasedValuesLeaveTheDisk(t *testing.T) {
+	t.Parallel()
 	for name, erase := range map[string]func(*Map[string]) error{
 		"deleted": func(m *Map[string]) error { defer time.Sleep(35 * time.Second); return m.Delete("key") },
 		"expired": func(*Map[string]) error { time.Sleep(45 * time.Second); return nil },
@@ -83,6 +86,7 @@ func TestErasedValuesLeaveTheDisk(t *testing.T) {
 
 // What a member discards after a long absence can be read from a copy.
 func TestDiscardedEntriesAreKept(t *testing.T) {
+	t.Parallel()
 	runWith(t, 2, Options{TombstoneTTL: time.Minute}, func(t *testing.T, c *testCluster) {
 		files, others := disktest.New(), openMaps(c.nodes)
 		n, m := c.startOnDisk("absent", files)

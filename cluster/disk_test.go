@@ -105,6 +105,7 @@ func TestRestartFromDisk(t *testing.T) {
 // TestUnopenedMap restarts a node with a program that does not open its map, and
 // changes so much data that the file is replaced. The map must remain on disk.
 func TestUnopenedMap(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 0, Options{}, func(t *testing.T, c *testCluster) {
 		c.put(c.startWithMap("n0")[0], "tea", 250)
 		c.kill("n0")
@@ -198,6 +199,7 @@ func TestOnlyCopyOfMap(t *testing.T) {
 // TestKilledWhileWriting changes data all the time. At any moment, the file must
 // have all changes that are more than a second old.
 func TestKilledWhileWriting(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 1, Options{}, func(t *testing.T, c *testCluster) {
 		m := openMaps(c.nodes)[0]
 		large := OpenMap[string](c.nodes[0], "large") // so that the file is replaced several times
@@ -279,6 +281,7 @@ func TestOldCopyOfFolder(t *testing.T) {
 // TestDamagedFolder starts a node with a damaged file, and with one of a newer
 // version. Start must return an error and leave the file unchanged.
 func TestDamagedFolder(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 1, Options{}, func(t *testing.T, c *testCluster) {
 		c.put(openMaps(c.nodes)[0], "tea", 250)
 		c.kill("n0")
@@ -310,6 +313,7 @@ func TestDamagedFolder(t *testing.T) {
 
 // TestFolderOfTwoNodes starts a second node with the folder of the first one.
 func TestFolderOfTwoNodes(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 1, Options{}, func(t *testing.T, c *testCluster) {
 		second := c.new("n1")
 		second.opts.Dir = filepath.Join(c.dir, "n0")
@@ -324,6 +328,7 @@ func TestFolderOfTwoNodes(t *testing.T) {
 // TestSampleFolders opens a folder that was written in each version of the
 // format.
 func TestSampleFolders(t *testing.T) {
+	t.Parallel()
 	for version := 1; version <= journal.Version; version++ {
 		runWithDisk(t, 0, Options{}, func(t *testing.T, c *testCluster) {
 			content, err := os.ReadFile(fmt.Sprintf("testdata/data-%d", version))

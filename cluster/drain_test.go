@@ -34,6 +34,7 @@ func (f *fleet) wantDrainError(w *worker, timeout time.Duration, texts ...string
 }
 
 func TestDrainWithoutMajority(t *testing.T) {
+	t.Parallel()
 	for _, pause := range []time.Duration{time.Second, time.Minute} { // before and after its lease ends
 		withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
 			f.remove(f.get("n1"))
@@ -51,6 +52,7 @@ func TestDrainWithoutMajority(t *testing.T) {
 
 // A program often gives Run the context that a signal ends, and drains next.
 func TestDrainAfterEndOfRun(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
 		f.remove(f.get("n1"))
 		f.remove(f.get("n2"))
@@ -62,6 +64,7 @@ func TestDrainAfterEndOfRun(t *testing.T) {
 }
 
 func TestDrainNamesWhomItAwaits(t *testing.T) {
+	t.Parallel()
 	t.Run("a member that is cut off", func(t *testing.T) {
 		withFleet(t, 4, 32, func(t *testing.T, f *fleet) {
 			f.net.Partition([]string{"n0", "n1", "n2"}, []string{"n3"})
@@ -97,6 +100,7 @@ func TestDrainNamesWhomItAwaits(t *testing.T) {
 
 // When Drain returns, the shards run, even if their next owner drains, too.
 func TestDrainsAtOnce(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 		n1 := f.get("n1")
 		its := n1.InspectShards()[0].Running
@@ -118,6 +122,7 @@ func TestDrainsAtOnce(t *testing.T) {
 // Version 0.2.0 names no shards in its request, and takes each answer as a
 // confirmation.
 func TestDrainOfOlderMember(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 		f.startAll(2, func(w *worker) {
 			work := w.work

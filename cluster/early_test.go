@@ -33,6 +33,7 @@ func (c *testCluster) wantIgnored(m *Map[price], want ...string) {
 // On other nodes they must fill only the keys without a value, even if the clock
 // of the node that joins is ahead.
 func TestPutBeforeStart(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		joining := c.new("n1")
 		late := openMaps([]*Node{joining})
@@ -82,6 +83,7 @@ func (c *testCluster) startWithDefaults(name string, keys ...string) []*Map[pric
 // The values of the other members must stay. A deletion that the node makes
 // before it has a value must not delete the value.
 func TestMapOpenedLate(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: 20 * time.Millisecond})
 		maps := openMaps(c.nodes[:1])
@@ -111,6 +113,7 @@ func TestMapOpenedLate(t *testing.T) {
 // TestPutAfterRestart changes a restored value before the member has joined. This
 // is a change as in a partition, so the later one wins.
 func TestPutAfterRestart(t *testing.T) {
+	t.Parallel()
 	runWithDisk(t, 3, Options{}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		time.Sleep(30 * time.Second) // until all members have compared the empty maps
@@ -140,6 +143,7 @@ func TestPutAfterRestart(t *testing.T) {
 // TestMapOpenedDuringMerge opens a map on a member when another cluster, which has
 // the map, has just joined. A Put must not replace the value of that cluster.
 func TestMapOpenedDuringMerge(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		other := c.new("other")
 		other.opts.Seeds = nil
@@ -163,6 +167,7 @@ func TestMapOpenedDuringMerge(t *testing.T) {
 // Values of a map that no other member has opened are not early: a member that
 // opens the map later must not replace them, although its clock is behind.
 func TestOnlyMemberWithMap(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		time.Sleep(time.Minute)
 		first := openMaps(c.nodes[:1])
@@ -176,6 +181,7 @@ func TestOnlyMemberWithMap(t *testing.T) {
 
 // TestWaitEnds checks that Wait returns if there is nothing to wait for.
 func TestWaitEnds(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		c.wantIgnored(openMaps(c.nodes)[0])
 		if err := OpenMemberMap[int](c.nodes[0], "load").Wait(t.Context()); err != nil {
@@ -321,6 +327,7 @@ func (c slowConn) Write(b []byte) (int, error) {
 // TestStartOverSlowLink starts a member that receives the data within half a minute. Start
 // must wait for all of it.
 func TestStartOverSlowLink(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		first := c.newWith("n0", func(conf *memberlist.Config) {
 			conf.Transport = slowTransport{conf.Transport.(*memberlisttest.Transport)}
@@ -355,6 +362,7 @@ func TestStartOverSlowLink(t *testing.T) {
 // TestAllMembersAreNew starts members at the same moment that find no other ones. They
 // must not wait for each other.
 func TestAllMembersAreNew(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		const nodes = 15
 		var addresses []string
@@ -382,6 +390,7 @@ func TestAllMembersAreNew(t *testing.T) {
 // TestOpenOnIdleMember opens maps on a member that has been idle for 15 seconds, and
 // changes them immediately. The values of the other member must stay.
 func TestOpenOnIdleMember(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		const maps = 10
 		open := func(i, member int) *Map[price] { return OpenMap[price](c.nodes[member], fmt.Sprint("map", i)) }

@@ -71,6 +71,7 @@ func (c *testCluster) crash(name string) {
 // A member is killed and restarted. The others keep the data that it has
 // written to a Map, but remove its value from a MemberMap.
 func TestKilledMember(t *testing.T) {
+	t.Parallel()
 	run(t, 4, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		loads := OpenMemberMap[int](c.nodes[0], "load")
@@ -95,6 +96,7 @@ func TestKilledMember(t *testing.T) {
 // TestRestartOfAll kills and restarts all members. Their data is lost, because
 // it is in memory only. New data must be shared as before.
 func TestRestartOfAll(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		c.put(openMaps(c.nodes)[0], "tea", 250)
 		time.Sleep(time.Second)
@@ -116,6 +118,7 @@ func TestRestartOfAll(t *testing.T) {
 // is the other node of the pair, so there are two clusters. Later the seeds are
 // all four nodes, and the clusters must merge.
 func TestMergeClusters(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		var complete atomic.Bool
 		for i := range 4 {
@@ -199,6 +202,7 @@ func TestLongDisconnection(t *testing.T) {
 // TestMissedChanges cuts a member off for so short a time that nobody notices, while
 // another one changes a key. It must have the change within a minute.
 func TestMissedChanges(t *testing.T) {
+	t.Parallel()
 	run(t, 8, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		time.Sleep(time.Minute)
@@ -215,6 +219,7 @@ func TestMissedChanges(t *testing.T) {
 // TestRingOfSeeds starts six nodes one after another. The only seed of each
 // node is the next one, which is not ready yet.
 func TestRingOfSeeds(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		const nodes = 6
 		var starts sync.WaitGroup
@@ -288,6 +293,7 @@ func TestPartitions(t *testing.T) {
 // queue, no message may be delivered twice, and later changes must reach all
 // members.
 func TestSuspendedProcess(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		topic := make([]*Topic[string], 3)
 		for i, n := range c.nodes {
@@ -324,6 +330,7 @@ func TestSuspendedProcess(t *testing.T) {
 
 // A full store must refuse new keys, but accept changes and deletions.
 func TestFullStore(t *testing.T) {
+	t.Parallel()
 	runWith(t, 2, Options{MaxBytes: 50_000}, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		var err error
@@ -384,6 +391,7 @@ func TestSlowSubscriber(t *testing.T) {
 
 // The messages of a minute may fill three quarters of the memory, and not more.
 func TestTopicLimit(t *testing.T) {
+	t.Parallel()
 	runWith(t, 1, Options{MaxBytes: 1 << 20}, func(t *testing.T, c *testCluster) {
 		topic := OpenTopic[string](c.nodes[0], "flood")
 		sent := 0
@@ -460,6 +468,7 @@ func TestHangingHandler(t *testing.T) {
 
 // A call must end when the called member fails, long before its context ends.
 func TestCalledMemberFails(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		q := Query[int, int]{Name: "q"}
 		if err := q.Handle(c.nodes[2], func(ctx context.Context, _ string, _ int) (int, error) { <-ctx.Done(); return 0, nil }); err != nil {
@@ -480,6 +489,7 @@ func TestCalledMemberFails(t *testing.T) {
 // Close must send the latest changes of a node to other members before it
 // returns.
 func TestCloseHandsOver(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: 5 * time.Millisecond})
 		notes := OpenMap[string](c.nodes[0], "notes")
@@ -506,6 +516,7 @@ func TestCloseHandsOver(t *testing.T) {
 // The watcher in this test reads nothing until ten keys were changed a hundred
 // times each. It must then get one change of each key, with the latest value.
 func TestSlowWatcher(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -533,6 +544,7 @@ func TestSlowWatcher(t *testing.T) {
 // TestSeedFailsDuringStart kills the only other member before it has sent its
 // data. Start must still return.
 func TestSeedFailsDuringStart(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		c.put(openMaps(c.nodes)[0], "tea", 250)
 		c.net.SetAll(memberlisttest.Conditions{Latency: 200 * time.Millisecond})

@@ -27,6 +27,7 @@ func setClock(n *Node, d time.Duration) {
 // of the writer is behind. Of two other concurrent writes to a key, the one with
 // the later clock wins."
 func TestWritesWithWrongClocks(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		time.Sleep(30 * time.Second) // until all members have compared the empty maps
@@ -67,6 +68,7 @@ func collect(c *testCluster, topic *Topic[int]) (received func() []Message[int])
 // "Messages can arrive in any order. Message.Seq shows the order of the messages
 // of one sender. New subscribers receive no earlier messages."
 func TestOrderOfMessages(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		received := collect(c, OpenTopic[int](c.nodes[0], "numbers"))
 		publish := func(from *Node, first int) {
@@ -109,6 +111,7 @@ func TestOrderOfMessages(t *testing.T) {
 // "It misses messages if its member cannot be reached for a minute, or if its
 // member has no room for more data." Otherwise, it receives them.
 func TestMissedMessages(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		var topics []*Topic[int]
 		for _, n := range c.nodes {
@@ -144,6 +147,7 @@ func TestMissedMessages(t *testing.T) {
 // "Once both sides of a partition have noticed it, at most one of them has
 // quorum." With four voters and two on each side, none has it.
 func TestQuorumOfBothSides(t *testing.T) {
+	t.Parallel()
 	run(t, 5, func(t *testing.T, c *testCluster) {
 		for _, voters := range [][]string{{"n0", "n1", "n2", "n3"}, {"n0", "n1", "n2", "n3", "n4"}} {
 			var quorums []*Quorum
@@ -175,6 +179,7 @@ func TestQuorumOfBothSides(t *testing.T) {
 // "Set SecretKey, so that no other host can become a member." Nodes without the
 // key must receive no data, and change none.
 func TestOtherHosts(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		maps := openMaps([]*Node{c.startEncrypted("n0")})
 		c.put(maps[0], "tea", 250)
@@ -225,6 +230,7 @@ func TestUnusedQuorums(t *testing.T) {
 
 // TestUpdateTTL updates values that expire.
 func TestUpdateTTL(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		add := func(ttl time.Duration) error {
@@ -244,6 +250,7 @@ func TestUpdateTTL(t *testing.T) {
 }
 
 func TestQueriesAreCompressedOnlyBetweenZones(t *testing.T) {
+	t.Parallel()
 	const size = 100_000
 	echo := Query[string, string]{Name: "echo"}
 	run(t, 1, func(t *testing.T, c *testCluster) {

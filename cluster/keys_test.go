@@ -112,6 +112,7 @@ func TestRotateKey(t *testing.T) {
 // TestRotateKeyAfterFailure replaces the key after a member has failed. RotateKey
 // must wait for it, because it would return with the old key.
 func TestRotateKeyAfterFailure(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		for i := range 4 {
 			c.startEncrypted(fmt.Sprint("n", i))
@@ -145,6 +146,7 @@ func TestRotateKeyAfterFailure(t *testing.T) {
 // TestRotateKeyDuringJoin starts a member while the new key is being installed on
 // the others. It must receive the key before they use it.
 func TestRotateKeyDuringJoin(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n, late := c.startEncrypted("n0"), c.newWith("late", encrypted)
 		slow := c.newWith("n1", encrypted)
@@ -180,6 +182,7 @@ func (c *testCluster) startWithFailedMember() {
 // TestRotateKeyByNewMember rotates the key on a member that has started after another one
 // has failed, as the command memberlist does. The failed one may return with its old key.
 func TestRotateKeyByNewMember(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWithFailedMember()
 		c.startEncrypted("n3")
@@ -196,6 +199,7 @@ func TestRotateKeyByNewMember(t *testing.T) {
 // TestRotateKeyAfterRollingRestart restarts all members that have seen a failure.
 // n0 has no seeds, so it finds the other member only after its Start.
 func TestRotateKeyAfterRollingRestart(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWithFailedMember()
 		for _, name := range []string{"n1", "n0", "n1"} {
@@ -293,6 +297,7 @@ func TestRotateKeyWithoutMembersThatDoNotReturn(t *testing.T) {
 
 // A member that was removed while it runs returns. Its next failure counts.
 func TestRotateKeyAfterRemovedMemberHasReturned(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n := c.startEncrypted("n0")
 		c.startEncrypted("n1")
@@ -314,6 +319,7 @@ func TestRotateKeyAfterRemovedMemberHasReturned(t *testing.T) {
 
 // The command of version 0.2.0 asks the members who has failed.
 func TestOlderMemberLearnsOfFailures(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWithFailedMember()
 		ages, err := olderAbsentQuery.Call(t.Context(), c.nodes[0], "n1", struct{}{})
@@ -325,6 +331,7 @@ func TestOlderMemberLearnsOfFailures(t *testing.T) {
 
 // TestChangeKeys checks the single changes, and that programs can store the keys.
 func TestChangeKeys(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n := c.newWith("n0", encrypted)
 		var stored [][]byte
@@ -365,6 +372,7 @@ func TestChangeKeys(t *testing.T) {
 
 // TestKeysOfNoMember tries to rotate the key before Start and after Close.
 func TestKeysOfNoMember(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		if results, err := c.newWith("a", encrypted).RotateKey(t.Context(), newKey); err == nil {
 			t.Errorf("before Start: %v and no error", results)
@@ -381,6 +389,7 @@ func TestKeysOfNoMember(t *testing.T) {
 
 // TestKeysWithoutEncryption tries to rotate the key of a cluster without one.
 func TestKeysWithoutEncryption(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		time.Sleep(2 * time.Second)
 		if results, err := c.nodes[0].RotateKey(t.Context(), newKey); err == nil || results[0].Err == nil || results[1].Err == nil {
@@ -401,6 +410,7 @@ func TestKeysWithoutEncryption(t *testing.T) {
 // In the first two steps of introducing encryption, a member accepts plain text.
 // So its handler must refuse everybody, whatever name a request has.
 func TestKeysAreHiddenFromNodesWithoutKey(t *testing.T) {
+	t.Parallel()
 	for _, encrypts := range []bool{false, true} {
 		run(t, 0, func(t *testing.T, c *testCluster) {
 			n := c.newWith("n0", func(conf *memberlist.Config) {
@@ -426,6 +436,7 @@ func TestKeysAreHiddenFromNodesWithoutKey(t *testing.T) {
 }
 
 func TestMemberAcceptsOnlyKeysThatItCanReadAgain(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n := c.startEncrypted("n0")
 		for i := range wire.MaxKeys - 2 {

@@ -18,6 +18,7 @@ import (
 // Four members start within a second. Their source lists each of them 4.7 s
 // after its start, when its shards are about to start.
 func TestLateSeeds(t *testing.T) {
+	t.Parallel()
 	const members, gap, lag = 4, 200 * time.Millisecond, 4700 * time.Millisecond
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		begun := time.Now()
@@ -42,6 +43,7 @@ func TestLateSeeds(t *testing.T) {
 
 // One seed is the host name of a member, and one has never existed.
 func TestIdleLookoutsRarelyResolveSeeds(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		var lookups atomic.Int64
 		first := netip.MustParseAddrPort(f.net.Addr("n0"))

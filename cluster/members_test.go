@@ -38,6 +38,7 @@ func (f *fleet) wantOwners(want ...string) {
 }
 
 func TestStatusFollowsCheck(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		failFor := func(w *worker, d time.Duration) {
 			f.setCheck(w, errors.New("no database"))
@@ -77,6 +78,7 @@ func TestStatusFollowsCheck(t *testing.T) {
 }
 
 func TestBadChecksFail(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
 		release := make(chan struct{})
 		var calls atomic.Int32
@@ -106,6 +108,7 @@ func TestBadChecksFail(t *testing.T) {
 }
 
 func TestOnlyServingMembersOwnKeys(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		f.start("visitor", cluster.Options{Visitor: true})
 		slow := f.create("slow", cluster.Options{CheckTimeout: time.Minute, Check: func(ctx context.Context) error { <-ctx.Done(); return nil }})
@@ -124,6 +127,7 @@ func TestOnlyServingMembersOwnKeys(t *testing.T) {
 }
 
 func TestTagsAndWatchMembers(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 2, 0, func(t *testing.T, f *fleet) {
 		n0, n1 := f.get("n0"), f.get("n1")
 		role := map[string]string{"role": "worker"}
@@ -179,6 +183,7 @@ func TestTagsAndWatchMembers(t *testing.T) {
 }
 
 func TestInvalidServingOptions(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 0, func(t *testing.T, f *fleet) {
 		for text, opts := range map[string]cluster.Options{
 			"the maximum is 512": {Tags: map[string]string{"a": strings.Repeat("x", 512)}},
@@ -196,6 +201,7 @@ func TestInvalidServingOptions(t *testing.T) {
 }
 
 func TestRejoin(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	withFleet(t, 3, 0, func(t *testing.T, f *fleet) {
 		members := func(opts cluster.Options) int {
@@ -228,6 +234,7 @@ func TestRejoin(t *testing.T) {
 
 // Gossip alone would miss a member now and then, and Drain would wait for seconds.
 func TestChangesReachAllMembersAtOnce(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 8, 0, func(t *testing.T, f *fleet) {
 		for _, w := range f.all() {
 			begun := time.Now()

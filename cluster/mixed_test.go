@@ -57,6 +57,7 @@ func (b bytesBroadcast) Finished()                             {}
 // messages of the application and no others. The same applies to the
 // application's delegate on a member that uses the package.
 func TestOtherMembers(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		old := newRecorder()
 		conf := memberlist.DefaultLANConfig()
@@ -167,6 +168,7 @@ func (d *deathCounter) NotifyLeave(m *memberlist.Node) {
 // that use this package. No member may fail, and each delegate receives the
 // messages of the application and no others.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		const size = 4
 		deaths := new(deathCounter)
@@ -213,6 +215,7 @@ func TestRollingUpgrade(t *testing.T) {
 // Then another member opens a map that only the previous process had. Wait must not
 // wait for it forever.
 func TestRolledBackMember(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		openMaps(c.nodes[2:])
 		time.Sleep(time.Minute)
@@ -233,6 +236,7 @@ func TestRolledBackMember(t *testing.T) {
 // TestRestartWithoutPackage closes two members, and starts them again at once. Only
 // the one that still uses this package may remain listed and have a value.
 func TestRestartWithoutPackage(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		set := func(n *Node) *MemberMap[int] {
 			loads := OpenMemberMap[int](n, "load")

@@ -11,6 +11,7 @@ import (
 )
 
 func TestOwnersWithTags(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
 		gateway, caches := f.get("n0"), map[string]string{"role": "cache"}
 		want := func(tags map[string]string, names ...string) {
@@ -47,6 +48,7 @@ func TestOwnersWithTags(t *testing.T) {
 
 // A healthy gateway does not hide workers whose checks all fail.
 func TestFilterSelectsTheOwnersWithItsTags(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
 		workers := cluster.Filter{Status: cluster.Serving, Tags: map[string]string{"role": "worker"}}
 		a := f.start("a", cluster.Options{Tags: workers.Tags})

@@ -44,6 +44,7 @@ func (c *testCluster) wantSameOwners(count int) [][]string {
 // about the same number, and that only the keys of a member that joins or leaves
 // get other owners.
 func TestOwners(t *testing.T) {
+	t.Parallel()
 	run(t, 9, func(t *testing.T, c *testCluster) {
 		time.Sleep(5 * time.Second)
 		before := c.wantSameOwners(2)
@@ -75,6 +76,7 @@ func TestOwners(t *testing.T) {
 
 // TestOwnersArguments calls Owners with ordinary and unusual arguments.
 func TestOwnersArguments(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		time.Sleep(5 * time.Second)
 		for _, tc := range []struct {
@@ -115,6 +117,7 @@ func (c *testCluster) wantMoved(before, after [][]string, member string) {
 
 // TestOwnersInZones checks that the owners of a key are in different zones.
 func TestOwnersInZones(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		zones := make(map[string]string)
 		for i := range 7 {
@@ -139,6 +142,7 @@ func TestOwnersInZones(t *testing.T) {
 // A member of 0.1.0 knows no status. It counts as serving, takes no shards, and
 // must agree with the others on the owners of keys.
 func TestOwnersWithOlderMember(t *testing.T) {
+	t.Parallel()
 	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		jobs := OpenShards(n, "jobs", 4)
 		go jobs.Run(t.Context(), func(ctx context.Context, _ Shard) { <-ctx.Done() })

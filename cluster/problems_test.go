@@ -60,6 +60,7 @@ func TestFullStoreIsAProblemUntilThereIsRoom(t *testing.T) {
 }
 
 func TestValueThatCanNeverFitIsNoFullStore(t *testing.T) {
+	t.Parallel()
 	runWith(t, 1, Options{MaxBytes: 64 << 10}, func(t *testing.T, c *testCluster) {
 		if err := OpenMap[string](c.nodes[0], "m").Put("k", strings.Repeat("x", 100<<10)); !errors.Is(err, ErrFull) {
 			t.Fatalf("got %v, want ErrFull", err)
@@ -69,6 +70,7 @@ func TestValueThatCanNeverFitIsNoFullStore(t *testing.T) {
 }
 
 func TestFullTopicsAreAProblem(t *testing.T) {
+	t.Parallel()
 	runWith(t, 1, Options{MaxBytes: 64 << 10}, func(t *testing.T, c *testCluster) {
 		for topic := OpenTopic[string](c.nodes[0], "flood"); topic.Publish("x") == nil; {
 		}
@@ -79,6 +81,7 @@ func TestFullTopicsAreAProblem(t *testing.T) {
 }
 
 func TestMapThatCannotBeOpenedIsAProblem(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		OpenMap[string](c.nodes[0], "m")
 		wantProblem(t, c.nodes[0], diagnose.InvalidName, false)
@@ -88,6 +91,7 @@ func TestMapThatCannotBeOpenedIsAProblem(t *testing.T) {
 }
 
 func TestHandlersThatHangAreAProblem(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		query := Query[int, int]{Name: "hangs"}
 		_ = query.Handle(c.nodes[0], func(ctx context.Context, _ string, _ int) (int, error) {

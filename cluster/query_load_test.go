@@ -21,6 +21,7 @@ func handleFetch(n *Node) {
 }
 
 func TestLongResponsesDoNotWaitForEachOther(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		const roundTrip = 20 * time.Millisecond
 		handleFetch(c.nodes[1])

@@ -15,6 +15,7 @@ var requestSizes = map[string]int{"short": 10, "long": 10_000}
 
 // After Shutdown, the member is still listed for some seconds.
 func TestCallToEndedProcessFailsWithinASecond(t *testing.T) {
+	t.Parallel()
 	for name, size := range requestSizes {
 		t.Run(name, func(t *testing.T) {
 			run(t, 3, func(t *testing.T, c *testCluster) {
@@ -31,6 +32,7 @@ func TestCallToEndedProcessFailsWithinASecond(t *testing.T) {
 }
 
 func TestCallOutlastsRefusedConnectionsWhilePacketsPass(t *testing.T) {
+	t.Parallel()
 	for name, size := range requestSizes {
 		t.Run(name, func(t *testing.T) {
 			run(t, 2, func(t *testing.T, c *testCluster) {
@@ -53,6 +55,7 @@ func TestCallOutlastsRefusedConnectionsWhilePacketsPass(t *testing.T) {
 // A firewall on or near this host refuses a connection at once, however far away
 // the member is.
 func TestDistantMemberIsNotGoneAfterImmediateRefusal(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: 200 * time.Millisecond})
 		time.Sleep(time.Minute) // until probes have measured the round trip

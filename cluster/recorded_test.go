@@ -185,6 +185,7 @@ func (r *recordedMember) wantValue(get func(string) (string, bool), key, want st
 }
 
 func TestRecordedChanges(t *testing.T) {
+	t.Parallel()
 	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		prices := OpenMap[string](n, "prices")
 		old.send("value")
@@ -209,6 +210,7 @@ func TestRecordedChanges(t *testing.T) {
 }
 
 func TestRecordedTopicMessage(t *testing.T) {
+	t.Parallel()
 	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		time.Sleep(4 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -226,6 +228,7 @@ func TestRecordedTopicMessage(t *testing.T) {
 // TestRecordedComparison sends each step of a comparison of different data. The
 // node must answer with the next step.
 func TestRecordedComparison(t *testing.T) {
+	t.Parallel()
 	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		prices := OpenMap[string](n, "prices")
 		old.firstOfKind(old.send("digests"), "buckets")
@@ -242,6 +245,7 @@ func TestRecordedComparison(t *testing.T) {
 }
 
 func TestRecordedQueries(t *testing.T) {
+	t.Parallel()
 	withRecordedMember(t, messagesOf010, func(t *testing.T, old *recordedMember, n *Node) {
 		echo := Query[string, string]{Name: "echo"}
 		old.check(echo.Handle(n, func(_ context.Context, _, text string) (string, error) { return text, nil }))

@@ -43,6 +43,7 @@ func (f *fleet) moves() int {
 }
 
 func TestWithFewestMoves(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 6, 64, func(t *testing.T, f *fleet) {
 		f.wantEvenLoads()
 		odd := f.start("odd", cluster.Options{}, func(w *worker) {
@@ -116,6 +117,7 @@ func TestOutageHistories(t *testing.T) {
 }
 
 func TestKilledGatewayHoldsUpNoMove(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 		f.start("gateway", cluster.Options{}, f.asGateway)
 		time.Sleep(time.Second)
@@ -130,6 +132,7 @@ func TestKilledGatewayHoldsUpNoMove(t *testing.T) {
 }
 
 func TestCrashLoopHoldsUpNoMove(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 4, 32, func(t *testing.T, f *fleet) {
 		failing := cluster.Options{Check: func(context.Context) error { return errors.New("no database") }}
 		for range 2 {

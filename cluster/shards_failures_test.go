@@ -78,6 +78,7 @@ var witnesses = map[string]func(*fleet, *worker){
 
 // Only the witness has the change when the owner fails.
 func TestConfirmedChangeFollowsShard(t *testing.T) {
+	t.Parallel()
 	for kind, become := range witnesses {
 		for name, fail := range map[string]func(*fleet, *worker){"crash": (*fleet).crash, "kill": (*fleet).kill} {
 			t.Run(kind+"/"+name, func(t *testing.T) {
@@ -108,6 +109,7 @@ func TestConfirmedChangeFollowsShard(t *testing.T) {
 }
 
 func TestStalledFetchIsAProblem(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		r := new(register)
 		f.startAll(2, r.open)
@@ -128,6 +130,7 @@ func TestStalledFetchIsAProblem(t *testing.T) {
 
 // An observer that has failed may have had a change, but is not reachable.
 func TestFailedObserverHoldsUpNoFailover(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		r := new(register)
 		f.startAll(2, r.open)
@@ -148,6 +151,7 @@ func TestFailedObserverHoldsUpNoFailover(t *testing.T) {
 
 // The disk of a member that is cut off is of no use to the next owner.
 func TestSyncOfCutOffOwnerFails(t *testing.T) {
+	t.Parallel()
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		r := new(register)
@@ -164,6 +168,7 @@ func TestSyncOfCutOffOwnerFails(t *testing.T) {
 }
 
 func TestShardThatCrashesItsProcess(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		var isBad atomic.Bool
 		var crashes sync.WaitGroup
@@ -204,6 +209,7 @@ func TestShardThatCrashesItsProcess(t *testing.T) {
 
 // Each copy of a shard has a name, which it stores when it ends as planned.
 func TestPulledCableCostsOthersNothing(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		var mu sync.Mutex
 		var lost []string
@@ -248,6 +254,7 @@ func TestPulledCableCostsOthersNothing(t *testing.T) {
 }
 
 func TestDrainWithoutState(t *testing.T) {
+	t.Parallel()
 	t.Run("no member takes the shards", func(t *testing.T) {
 		withFleet(t, 0, 4, func(_ *testing.T, f *fleet) {
 			f.startAll(2, new(positions).keep)
@@ -277,6 +284,7 @@ func TestDrainWithoutState(t *testing.T) {
 
 // A new cluster waits two leases for its voters.
 func TestStartWithQuorumIsNoProblem(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 4, func(t *testing.T, f *fleet) {
 		for range 30 {
 			time.Sleep(time.Second)

@@ -48,6 +48,7 @@ func (f *fleet) wantCount(w *worker, key string, want int) {
 // A long poll costs neither the state of its shard nor the requests that wait,
 // whether it returns when the shard wants to move, or only with its context.
 func TestLongPollInPlannedMove(t *testing.T) {
+	t.Parallel()
 	for name, move := range plannedMoves {
 		for _, watchesEnding := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, "/", watchesEnding), func(t *testing.T) {
@@ -80,6 +81,7 @@ func TestLongPollInPlannedMove(t *testing.T) {
 
 // The function must also store what a handler does after its context has ended.
 func TestGracePeriod(t *testing.T) {
+	t.Parallel()
 	for option, want := range map[time.Duration]time.Duration{0: 7 * time.Second, time.Second: time.Second, 30 * time.Second: 30 * time.Second} {
 		withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 			n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
@@ -103,6 +105,7 @@ func TestGracePeriod(t *testing.T) {
 }
 
 func TestInvalidGracePeriod(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 1, 1, func(t *testing.T, f *fleet) {
 		for _, c := range []struct {
 			name  string
@@ -118,6 +121,7 @@ func TestInvalidGracePeriod(t *testing.T) {
 
 // A handler that ignores its context keeps its shard, but Close saves the state.
 func TestHandlerIgnoresItsContext(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 2, func(t *testing.T, f *fleet) {
 		next, owner, key := f.startLobby()
 		go owner.jobs.Do(t.Context(), key, func(context.Context, cluster.Shard) { <-t.Context().Done() })
@@ -137,6 +141,7 @@ func TestHandlerIgnoresItsContext(t *testing.T) {
 // The requests of a function that has returned end, and the next call of the
 // function waits for them: otherwise the shard would have two states.
 func TestRequestsEndWithTheirFunction(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(){"return": func() {}, "panic": func() { panic("boom") }} {
 		withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 			var calls atomic.Int32
@@ -193,6 +198,7 @@ func handleRelay(d time.Duration) func(*worker) {
 // Chains of calls in all directions, through shards that move and shards that
 // stay, neither fail nor keep a move waiting.
 func TestHandlersCallEachOther(t *testing.T) {
+	t.Parallel()
 	moves := maps.Clone(plannedMoves)
 	moves["join"] = func(f *fleet, _ *worker) error { f.start("new", cluster.Options{}); return nil }
 	moves["two Drains"] = func(f *fleet, w *worker) error {
@@ -242,6 +248,7 @@ func TestHandlersCallEachOther(t *testing.T) {
 // Calls from the handlers of shards that stay must not keep another shard from
 // ending, even if it is never without one of them.
 func TestNestedRequestsLetShardEnd(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 2, func(t *testing.T, f *fleet) {
 		f.startAll(2, handleRelay(500*time.Millisecond))
 		n0 := f.get("n0")
@@ -270,6 +277,7 @@ func TestNestedRequestsLetShardEnd(t *testing.T) {
 
 // The last member has no next owner that could name the shards that end.
 func TestHandlersCallEachOtherOnLastMember(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 2, func(t *testing.T, f *fleet) {
 		f.startAll(1, handleRelay(time.Second))
 		n0 := f.get("n0")
@@ -294,6 +302,7 @@ func TestHandlersCallEachOtherOnLastMember(t *testing.T) {
 // A member that has not heard of the Close still sends requests. They must be
 // turned away, so that the caller can repeat them at the next owner.
 func TestCloseAwaitsCallers(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 2, func(t *testing.T, f *fleet) {
 		f.startAll(2, handleWhere(t, 0))
 		gateway := f.startGateway("gateway")

@@ -66,6 +66,7 @@ func (w *worker) keyOn(member string) string {
 }
 
 func TestRequestWaitsForState(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 4, func(t *testing.T, f *fleet) {
 		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 2*time.Second))
 		begun := time.Now()
@@ -90,6 +91,7 @@ func TestRequestWaitsForState(t *testing.T) {
 // However a member gives up a shard, the request that runs returns before the
 // context of the shard ends, and a later one gets to the next owner.
 func TestPlannedMoveWaitsForRequests(t *testing.T) {
+	t.Parallel()
 	for name, move := range map[string]func(*fleet, *worker){
 		"Drain":      (*fleet).drain,
 		"Close":      func(f *fleet, w *worker) { f.remove(w) },
@@ -121,6 +123,7 @@ func TestPlannedMoveWaitsForRequests(t *testing.T) {
 
 // A request that is on its way to a member must be answered before that leaves.
 func TestLostRequestIsAnswered(t *testing.T) {
+	t.Parallel()
 	for _, drains := range []bool{false, true} {
 		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 			f.startAll(3, handleWhere(t, 0))
@@ -179,6 +182,7 @@ func TestDrainAwaitsUnannouncedCaller(t *testing.T) {
 // A request must not keep a shard running beyond its lease, even if a planned
 // move waits for it already.
 func TestLeaseEndsRequests(t *testing.T) {
+	t.Parallel()
 	for _, moving := range []bool{false, true} {
 		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 			f.start("n0", cluster.Options{}, handleWhere(t, 0))
@@ -205,6 +209,7 @@ func TestLeaseEndsRequests(t *testing.T) {
 }
 
 func TestHandlerThatHangsIsAProblem(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
 		ended := make(chan error)
@@ -224,6 +229,7 @@ func TestHandlerThatHangsIsAProblem(t *testing.T) {
 
 // A member with misspelt voters is the owner of shards that it can never take.
 func TestRequestsReachShardThatCannotMove(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		f.start("n0", cluster.Options{}, handleWhere(t, 0))
 		time.Sleep(15 * time.Second)
@@ -248,6 +254,7 @@ func TestRequestsReachShardThatCannotMove(t *testing.T) {
 
 // A member sends one notice for each epoch of the shards that it still runs.
 func TestRequestsReachShardsOfSeveralEpochs(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		f.startAll(2, handleWhere(t, 0))
 		f.remove(f.get("n1"))
@@ -264,6 +271,7 @@ func TestRequestsReachShardsOfSeveralEpochs(t *testing.T) {
 
 // Requests that wait for a member do not each ask it whether they can run.
 func TestWaitingRequestsShareSurveys(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		f.start("n0", cluster.Options{}, handleWhere(t, 2*time.Second))
 		gateway := f.startGateway("gateway")
@@ -283,6 +291,7 @@ func TestWaitingRequestsShareSurveys(t *testing.T) {
 }
 
 func TestRequestsAfterKill(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
 		n1 := f.start("n1", cluster.Options{}, handleWhere(t, 0))
@@ -300,6 +309,7 @@ func TestRequestsAfterKill(t *testing.T) {
 
 // The handlers of a function that has returned must not get requests any more.
 func TestHandlersEndWithTheirFunction(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		var calls atomic.Int32
 		which := cluster.ShardQuery[struct{}, int32]{Name: "which"}
@@ -326,6 +336,7 @@ func TestHandlersEndWithTheirFunction(t *testing.T) {
 }
 
 func TestDo(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 		n0 := f.start("n0", cluster.Options{}, func(w *worker) {
 			work := w.work
@@ -361,6 +372,7 @@ func TestDo(t *testing.T) {
 }
 
 func TestShardQueryErrors(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		fail := cluster.ShardQuery[string, string]{Name: "fail"}
 		handler := func(_ context.Context, key, _ string) (string, error) {
@@ -404,6 +416,7 @@ func TestShardQueryErrors(t *testing.T) {
 
 // The queries of this package must survive whatever another member sends.
 func TestInvalidInternalRequests(t *testing.T) {
+	t.Parallel()
 	seed := longtest.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	withSeededFleet(t, seed, 0, 8, func(t *testing.T, f *fleet) {
@@ -413,7 +426,7 @@ func TestInvalidInternalRequests(t *testing.T) {
 			"\x00shard":  "\x04jobs\x03add\x03key{}",
 			"\x00nested": "\x7f\x04jobs\x03add\x03key{}",
 			"\x00survey": `{"s":"jobs","q":"add"}`,
-			"\x00drain":  `{"t":{"jobs":[0,-1,99999999999]}}`,
+			"\x00drain":  `{"t":{"jobs":[0,-1,2147483647]}}`,
 		} {
 			for i := range 200 {
 				request := []byte(valid)

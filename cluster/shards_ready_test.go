@@ -73,6 +73,7 @@ func TestUpdateOfVotersWaitsForThem(t *testing.T) {
 }
 
 func TestMemberThatReachesNoOwnerIsNotReady(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 		link := f.net.Link("n2", "n3")
 		link.Set(memberlisttest.Conditions{Latency: time.Hour})

@@ -108,6 +108,7 @@ func TestStateFollowsShard(t *testing.T) {
 // No stream of the closing member reaches the next owner for a while, and none of
 // the others for longer. So only Close can bring the state, and must wait.
 func TestStateOutlivesClose(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		p := &positions{padding: 100_000}
 		f.startAll(4, p.keep)
@@ -125,6 +126,7 @@ func TestStateOutlivesClose(t *testing.T) {
 // The shards of the new number start with what those of the old one have
 // written.
 func TestStateFollowsNewCount(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 0, func(t *testing.T, f *fleet) {
 		seen := make(chan int, 8)
 		start := func(name string, count int) {
@@ -153,6 +155,7 @@ func TestStateFollowsNewCount(t *testing.T) {
 
 // A move takes one message from the previous owner unless the maps differ.
 func TestMoveWithoutStateIsNotDelayed(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		f.startAll(3, func(w *worker) { cluster.OpenMap[string](w.Node, "settings").Put(w.name, "on") })
 		f.drain(f.get("n2"))
@@ -164,6 +167,7 @@ func TestMoveWithoutStateIsNotDelayed(t *testing.T) {
 
 // If gossip has brought the state, nothing waits for the stream.
 func TestStateArrivesWithoutStreams(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 4, func(t *testing.T, f *fleet) {
 		p := new(positions)
 		f.startAll(2, p.keep)

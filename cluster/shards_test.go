@@ -80,6 +80,7 @@ func TestShardsFollowMembers(t *testing.T) {
 // If nobody else can take the shards, an unhealthy member keeps them, and one that
 // drains ends them.
 func TestLastWorker(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 1, 4, func(t *testing.T, f *fleet) {
 		n0 := f.get("n0")
 		f.start("web", cluster.Options{}, func(w *worker) { w.work = nil })
@@ -92,6 +93,7 @@ func TestLastWorker(t *testing.T) {
 }
 
 func TestShardsMoveAfterKill(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 5, 64, func(t *testing.T, f *fleet) {
 		go f.kill(f.get("n3"))
 		for c := range f.get("n0").WatchMembers(t.Context(), cluster.Filter{}) {
@@ -131,6 +133,7 @@ func TestSeedRestarts(t *testing.T) {
 // A second process with the name of a member is refused, and must not take its
 // shards or make the others take them.
 func TestNamesakeRunsNoShards(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
 		conf := memberlist.DefaultLANConfig()
 		conf.Name, conf.Transport, conf.LogOutput = "n1", f.net.Transport("namesake"), io.Discard
@@ -197,6 +200,7 @@ func TestMemberWithoutPacketsRunsNoShards(t *testing.T) {
 // A member that has only just joined has not received a packet either. That must not
 // delay its shards.
 func TestNewMemberDoesNotWaitForPackets(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		noShards := func(w *worker) { w.work = nil }
 		f.start("n0", cluster.Options{}, noShards)
@@ -255,6 +259,7 @@ func TestShardsInPartition(t *testing.T) {
 }
 
 func TestFunctionReturnsEarly(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
 		var calls atomic.Int32
 		w := f.start("n0", cluster.Options{}, func(w *worker) {
@@ -283,6 +288,7 @@ func TestFunctionReturnsEarly(t *testing.T) {
 }
 
 func TestFunctionNeverReturns(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 		release := make(chan struct{})
 		defer close(release)
@@ -314,6 +320,7 @@ func TestFunctionNeverReturns(t *testing.T) {
 }
 
 func TestShardCountsDiffer(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 2, 16, func(t *testing.T, f *fleet) {
 		odd := f.start("odd", cluster.Options{}, func(w *worker) { w.jobs = cluster.OpenShards(w.Node, "jobs", 32) })
 		time.Sleep(10 * time.Second)
@@ -328,6 +335,7 @@ func TestShardCountsDiffer(t *testing.T) {
 }
 
 func TestRestartAbove(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 2, 1, func(t *testing.T, f *fleet) {
 		running := func() cluster.Shard {
 			return slices.Concat(f.get("n0").InspectShards()[0].Running, f.get("n1").InspectShards()[0].Running)[0]
@@ -353,6 +361,7 @@ func TestRestartAbove(t *testing.T) {
 }
 
 func TestInvalidShards(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 1, 4, func(t *testing.T, f *fleet) {
 		work := func(context.Context, cluster.Shard) {}
 		for text, open := range map[string]func(*cluster.Node) *cluster.Shards{

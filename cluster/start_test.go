@@ -28,6 +28,7 @@ func (c *testCluster) startTime(n *Node, seeds ...string) (time.Duration, error)
 // TestUnusableSeeds starts nodes with seeds that are no valid addresses. If there
 // is no valid one, Start must fail immediately.
 func TestUnusableSeeds(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		if took, err := c.startTime(c.new("a"), "10.0.0.1:70000"); err == nil || !strings.Contains(err.Error(), "70000") || took > time.Second {
 			t.Errorf("only a seed with an invalid port: after %v: %v", took, err)
@@ -44,6 +45,7 @@ func TestUnusableSeeds(t *testing.T) {
 // TestRefusedStart starts a node with another label than its seed. It is not the
 // first one of its cluster, however short BootstrapTimeout is.
 func TestRefusedStart(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		for _, timeout := range []time.Duration{time.Millisecond, 10 * time.Second} {
 			n := c.newWith(fmt.Sprint("a", timeout), func(conf *memberlist.Config) { conf.Label = "other" })
@@ -59,6 +61,7 @@ func TestRefusedStart(t *testing.T) {
 // member although another seed does not answer. Only the log of the first one may
 // say that no other member was found.
 func TestLogOfSeeds(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		for name, seed := range map[string]string{"a": "nobody", "b": "n0"} {
 			var log strings.Builder
@@ -82,6 +85,7 @@ func TestLogOfSeeds(t *testing.T) {
 // TestOwnAddressAsSeed starts the first node with its own address as seed. It
 // must not wait for other members.
 func TestOwnAddressAsSeed(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		if took, err := c.startTime(c.new("a"), c.net.Addr("a")); err != nil || took > time.Second {
 			t.Errorf("only its own address: after %v: %v", took, err)
@@ -95,6 +99,7 @@ func TestOwnAddressAsSeed(t *testing.T) {
 // TestSlowLookup starts a node while the name server does not answer. The node
 // must not conclude that it is the first one before the lookup has ended.
 func TestSlowLookup(t *testing.T) {
+	t.Parallel()
 	_, _ = net.LookupHost("localhost") // package net then creates its channels outside of the synctest bubbles
 	defer func(old *net.Resolver) { net.DefaultResolver = old }(net.DefaultResolver)
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -126,6 +131,7 @@ func slowSeeds(delay time.Duration, list ...string) func(context.Context) ([]str
 // TestStartWaitsForSlowSource starts nodes whose source needs longer than
 // BootstrapTimeout for its first answer.
 func TestStartWaitsForSlowSource(t *testing.T) {
+	t.Parallel()
 	const s = time.Second
 	for name, test := range map[string]struct {
 		delay, timeout, latency time.Duration
@@ -173,6 +179,7 @@ func (c *testCluster) newUnreachable(change func(*memberlist.Config)) *Node {
 }
 
 func TestStartFailsIfNoMemberReachesNode(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		members       int
 		timeout       time.Duration
@@ -205,6 +212,7 @@ func TestStartFailsIfNoMemberReachesNode(t *testing.T) {
 
 // The node is ready as the first one before its seed runs, but Start waits longer.
 func TestStartFailsIfLateMemberCannotReachNode(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		n, seed := c.newUnreachable(func(*memberlist.Config) {}), c.new("n0")
 		n.opts.BootstrapTimeout = time.Minute
@@ -217,6 +225,7 @@ func TestStartFailsIfLateMemberCannotReachNode(t *testing.T) {
 
 // The only member falls silent after the join, before it can reach the node.
 func TestStartWithSilentMember(t *testing.T) {
+	t.Parallel()
 	for name, silence := range map[string]func(*memberlisttest.Network){
 		"crash":     func(net *memberlisttest.Network) { net.Crash("n0") },
 		"pause":     func(net *memberlisttest.Network) { net.Pause("n0") },
@@ -235,6 +244,7 @@ func TestStartWithSilentMember(t *testing.T) {
 // The only member shares no data and probes nobody, but the address of the node is
 // right.
 func TestStartWithMemberThatSendsNothing(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		conf := c.net.Config("plain")
 		conf.ProbeInterval = 0
@@ -251,6 +261,7 @@ func TestStartWithMemberThatSendsNothing(t *testing.T) {
 
 // TestMinMembersWithoutSeeds starts two members that the application joins.
 func TestMinMembersWithoutSeeds(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		var starts sync.WaitGroup
 		for i := range 2 {
@@ -276,6 +287,7 @@ func TestMinMembersWithoutSeeds(t *testing.T) {
 
 // TestMinMembers requires members that are not there, and then start.
 func TestMinMembers(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		alone := c.new("alone")
 		alone.opts.MinMembers = 2
@@ -305,6 +317,7 @@ func TestMinMembers(t *testing.T) {
 // TestErrorsOfFullStore distinguishes a full store, which lasts, from too many
 // messages, which can be sent later.
 func TestErrorsOfFullStore(t *testing.T) {
+	t.Parallel()
 	runWith(t, 1, Options{MaxBytes: 2 << 20}, func(t *testing.T, c *testCluster) {
 		topic, large := OpenTopic[int](c.nodes[0], "t"), OpenMap[string](c.nodes[0], "m")
 		var err error

@@ -26,6 +26,7 @@ func wantKeys[T any](t *testing.T, m *Map[T], want int) {
 
 // Hardly any packet arrives, and the node is killed as soon as Sync has returned.
 func TestSync(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		prices := openMaps(c.nodes)
 		received := collect(c, OpenTopic[int](c.nodes[0], "t"))
@@ -45,6 +46,7 @@ func TestSync(t *testing.T) {
 }
 
 func TestSyncErrors(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		prices, n := openMaps(c.nodes), c.nodes[1]
 		syncWithin := func(n *Node, d time.Duration) error {
@@ -79,6 +81,7 @@ func TestSyncErrors(t *testing.T) {
 // A job loses the only other member, and then puts a key. That is an error only
 // if the key would be lost although the other member may still run.
 func TestChangesOfNodeThatIsAlone(t *testing.T) {
+	t.Parallel()
 	cutOff := func(c *testCluster) { c.net.Partition([]string{"job"}) }
 	for name, test := range map[string]struct {
 		opts  Options
@@ -120,6 +123,7 @@ func TestChangesOfNodeThatIsAlone(t *testing.T) {
 
 // The job has just joined, so it has probed hardly any of the members that crash.
 func TestLastMemberAfterCrashOfAllOthers(t *testing.T) {
+	t.Parallel()
 	run(t, 6, func(t *testing.T, c *testCluster) {
 		openMaps(c.nodes)
 		job := c.start("job")
@@ -137,6 +141,7 @@ func TestLastMemberAfterCrashOfAllOthers(t *testing.T) {
 
 // Close gives up before the failures of so many members are detected.
 func TestCloseJustAfterOthersHaveEnded(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		last func(c *testCluster, name string) // what happens to n2; n0 and n1 are killed
 		want error
@@ -164,6 +169,7 @@ func TestCloseJustAfterOthersHaveEnded(t *testing.T) {
 
 // A node that is cut off loses nothing that was confirmed, or that only it has.
 func TestCutOffNodeWithoutChangesForOthers(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		n := c.nodes[1]
 		c.put(openMaps(c.nodes)[1], "tea", 250)
@@ -182,6 +188,7 @@ func TestCutOffNodeWithoutChangesForOthers(t *testing.T) {
 
 // No member answers a node that has left or is shut down.
 func TestSyncWithoutMembership(t *testing.T) {
+	t.Parallel()
 	for want, end := range map[error]func(*memberlist.Memberlist) error{
 		memberlist.ErrShutdown: (*memberlist.Memberlist).Shutdown,
 		memberlist.ErrLeft:     func(list *memberlist.Memberlist) error { return list.Leave(time.Second) },
@@ -205,6 +212,7 @@ func TestSyncWithoutMembership(t *testing.T) {
 // A job opens a map, puts keys until Close refuses them, and leaves. Each Put that
 // has returned nil must arrive.
 func TestPutDuringClose(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.05})
 		others := openMaps(c.nodes[:2])
@@ -236,6 +244,7 @@ func TestPutDuringClose(t *testing.T) {
 }
 
 func TestCloseWithoutConfirmation(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		prices := openMaps(c.nodes)
 		time.Sleep(time.Second)
@@ -249,6 +258,7 @@ func TestCloseWithoutConfirmation(t *testing.T) {
 }
 
 func TestAllCloseAtOnce(t *testing.T) {
+	t.Parallel()
 	for _, pause := range []time.Duration{0, 3 * time.Millisecond, 40 * time.Millisecond} {
 		run(t, 6, func(t *testing.T, c *testCluster) {
 			c.net.SetAll(memberlisttest.Conditions{Latency: 2 * time.Millisecond})
@@ -272,6 +282,7 @@ func TestAllCloseAtOnce(t *testing.T) {
 // Thousands of messages arrive in one step. A subscriber that keeps reading must
 // miss none.
 func TestBurstOfMessages(t *testing.T) {
+	t.Parallel()
 	run(t, 3, func(t *testing.T, c *testCluster) {
 		received := collect(c, OpenTopic[int](c.nodes[2], "t"))
 		topic := OpenTopic[int](c.nodes[0], "t")
@@ -316,6 +327,7 @@ func TestRateOfMessages(t *testing.T) {
 }
 
 func TestUpdateOfUndecodableValue(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		newer, older := OpenMap[string](c.nodes[0], "prices"), openMaps(c.nodes[1:])[0]
 		if err := newer.Put("tea", "2.50"); err != nil {
@@ -333,6 +345,7 @@ func TestUpdateOfUndecodableValue(t *testing.T) {
 // The called process is killed while its handler runs, and is restarted before
 // the request is repeated.
 func TestQueryOfRestartedMember(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		pay, runs := Query[int, int]{Name: "pay"}, make(chan struct{}, 10)
 		handle := func(n *Node) {
@@ -364,6 +377,7 @@ func TestQueryOfRestartedMember(t *testing.T) {
 // Get keeps decoded values. A reader must not be able to change them for others,
 // and must see each change.
 func TestDecodedValuesAreNotShared(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		type order struct{ Items [1][]int }
 		orders, prices := OpenMap[order](c.nodes[0], "orders"), openMaps(c.nodes)

@@ -133,6 +133,7 @@ func TestGapOfSubscriberThatIsCutOff(t *testing.T) {
 // No order is promised. But the end of a row takes the tree, which is faster
 // than gossip, and must not overtake its beginning on each healthy network.
 func TestMessagesInARowKeepTheirOrder(t *testing.T) {
+	t.Parallel()
 	rows := map[string][]int{"small, then large": {1, 1, 5000}}
 	for _, count := range []int{12, 30, 500} {
 		rows[fmt.Sprint(count, " small")] = make([]int, count)

@@ -8,6 +8,7 @@ import (
 // A value with a lifetime must be there until it ends, and then disappear on
 // all nodes.
 func TestPutTTL(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		maps := openMaps(c.nodes)
 		if err := maps[0].PutTTL("tea", price{250}, 5*time.Minute); err != nil {
@@ -23,6 +24,7 @@ func TestPutTTL(t *testing.T) {
 // Another program has stored a text under a key. For a map of numbers, Watch
 // must report this key as deleted, and continue with the next one.
 func TestWatchUndecodableValue(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		texts, numbers := OpenMap[string](c.nodes[0], "m"), OpenMap[int](c.nodes[1], "m")
 		changes := numbers.Watch(t.Context())
