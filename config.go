@@ -322,11 +322,13 @@ type Config struct {
 	// failed member at its last address. If the member answers, a push/pull
 	// follows as in a Join. This merges the parts of a cluster after a
 	// partition. Members that have left, or were removed by ForceRemove, are
-	// not contacted. 0 disables reconnects.
+	// not contacted. 0 disables reconnects, except in the ten probe intervals
+	// after a failure, in which a process may restart.
 	//
 	// A node that has lost at least half of the members tries every few seconds,
-	// so a partition heals at once. Other attempts become rarer after 30 s, and
-	// so do those at an address that another node has received.
+	// so a partition heals at once. Crashes that were seen do not count. Other
+	// attempts become rarer after 30 s, and so do those at an address that
+	// another node has received.
 	//
 	// For the same time, the node tries its seeds again: the latest 64
 	// addresses of successful calls of Join. While at least half of the cluster
