@@ -26,9 +26,14 @@ func TestSnappyFormat(t *testing.T) {
 	if err != nil || string(got) != "before aaaaaaaaaa" {
 		t.Errorf("%q, %v", got, err)
 	}
-	m, _ := (&Compressor{Algorithm: Snappy}).compress(bytes.Repeat([]byte("a"), 100))
-	if m.Algo != 1 || len(m.Buf) > 10 || m.Buf[0] != 100 {
-		t.Errorf("algorithm %d, data %x; want algorithm 1 and the size 100 first", m.Algo, m.Buf)
+	const longest = 16 // the encoder in Go needs so many bytes, and the one in assembly fewer
+	text := bytes.Repeat([]byte("a"), 100)
+	m, _ := (&Compressor{Algorithm: Snappy}).compress(text)
+	if m.Algo != 1 || len(m.Buf) > longest || m.Buf[0] != 100 {
+		t.Errorf("algorithm %d, data %x; want algorithm 1, the size 100 first, and at most %d bytes", m.Algo, m.Buf, longest)
+	}
+	if got, err := decodeSnappy(nil, m.Buf, len(text), nil); err != nil || !bytes.Equal(got, text) {
+		t.Errorf("%x is decoded as %q, %v", m.Buf, got, err)
 	}
 }
 
