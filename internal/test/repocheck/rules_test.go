@@ -2,6 +2,8 @@ package repocheck
 
 import (
 	"go/ast"
+	"go/types"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -134,6 +136,23 @@ func TestAddressesHaveOneForm(t *testing.T) {
 		ast.Inspect(f.tree, func(n ast.Node) bool {
 			if sel, ok := n.(*ast.SelectorExpr); ok && sel.Sel.Name == "Unmap" {
 				t.Errorf("%s calls Unmap: use package address where the address enters", f.at(n))
+			}
+			return true
+		})
+	}
+}
+
+// On Windows, errors.Is finds none of these constants in the error of a socket.
+func TestSocketErrorsAreComparedOnAllSystems(t *testing.T) {
+	socketError := regexp.MustCompile(`^syscall\.E(CONN|ADDR|NET|HOST|MSGSIZE|PIPE)`)
+	for _, f := range sources(t) {
+		if f.test {
+			continue // the in-memory network returns the same errors on all systems
+		}
+		ast.Inspect(f.tree, func(n ast.Node) bool {
+			call, ok := n.(*ast.CallExpr)
+			if ok && types.ExprString(call.Fun) == "errors.Is" && socketError.MatchString(types.ExprString(call.Args[1])) {
+				t.Errorf("%s compares with %s: use errno.Is", f.at(n), types.ExprString(call.Args[1]))
 			}
 			return true
 		})
