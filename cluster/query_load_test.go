@@ -42,6 +42,7 @@ func TestLongResponsesDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestOverloadedMemberSaysSo(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		work := Query[int, int]{Name: "work"}
 		var runs, served atomic.Int32
@@ -72,6 +73,7 @@ func TestOverloadedMemberSaysSo(t *testing.T) {
 
 // The packets of so many calls would overflow the queue of the receiver.
 func TestManyCallsAtOnceLoseNoPackets(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		handleFetch(c.nodes[1])
 		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
@@ -107,6 +109,7 @@ func (b blockingTransport) WriteToAddress(packet []byte, to memberlist.Address) 
 
 // Both members exchange packets with a third one, so their probes look well.
 func TestShardQueryBetweenMembersWithoutPackets(t *testing.T) {
+	t.Parallel()
 	run(t, 1, func(t *testing.T, c *testCluster) {
 		sleep := ShardQuery[time.Duration, int]{Name: "sleep"}
 		start := func(name, blocked string) *Shards {
@@ -146,6 +149,7 @@ func TestShardQueryBetweenMembersWithoutPackets(t *testing.T) {
 // A host vanishes while a long value is on its way there. Its member returns on
 // another host before that stream times out.
 func TestMemberOnNewHostGetsDataAtOnce(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		texts := openTexts(c.nodes)[0]
 		time.Sleep(5 * time.Second)

@@ -113,6 +113,7 @@ func watchArrivals(ctx context.Context, feeds []feed) *arrivals {
 // Members take turns in writing, from the moment at which others fall silent
 // until their failure is about to be detected.
 func TestSilentMemberDelaysNoChange(t *testing.T) {
+	t.Parallel()
 	const pause, steps = 100 * time.Millisecond, 30
 	put := func(f feed, key string, value []byte) error { return f.values.Put(key, value) }
 	publish := func(f feed, key string, value []byte) error { return f.topic.Publish(append([]byte(key), value...)) }
@@ -161,6 +162,7 @@ func without(feeds []feed, names ...string) []feed {
 
 // Sync asks a random member. Calls overlap, so that there is always an attempt.
 func TestSilentMembersDelayNoSync(t *testing.T) {
+	t.Parallel()
 	for how, silence := range silences {
 		t.Run(how, func(t *testing.T) {
 			run(t, 4, func(t *testing.T, c *testCluster) {
@@ -187,6 +189,7 @@ func TestSilentMembersDelayNoSync(t *testing.T) {
 // Members that are far away, or behind a full queue of the sender, answer late.
 // Going around them would send the same again over the link that is too slow.
 func TestSlowMemberIsNotSilent(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		latency time.Duration
 		rate    int // of the uplink of the writer, in bytes per second

@@ -96,6 +96,7 @@ func TestMapOfFewMembers(t *testing.T) {
 
 // As gossip, a batch would take many packets, and some would miss a member.
 func TestBatchOfSmallChanges(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{2, 3, 5} {
 		run(t, size, func(t *testing.T, c *testCluster) {
 			const keys = 250
@@ -121,6 +122,7 @@ func TestBatchOfSmallChanges(t *testing.T) {
 
 // The members behind a broken branch of the tree do not wait for a comparison.
 func TestLargeValueAvoidsBrokenLink(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(8, asUsual)
 		maps := openTexts(c.nodes)
@@ -134,6 +136,7 @@ func TestLargeValueAvoidsBrokenLink(t *testing.T) {
 
 // A comparison during a burst would send again what is still on its way.
 func TestBurstOverSlowLink(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(4, withSlowStreams)
 		maps := openTexts(c.nodes)
@@ -159,6 +162,7 @@ func TestBurstOverSlowLink(t *testing.T) {
 // The time for which a message waits for its stream counts as part of a
 // lifetime.
 func TestLifetimeOverSlowLink(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		c.startWith(2, withSlowStreams)
 		maps := openTexts(c.nodes)
@@ -180,6 +184,7 @@ func TestLifetimeOverSlowLink(t *testing.T) {
 // The store is too full for a tombstone of the expired value. Close must still
 // make sure that the value before it stays replaced.
 func TestCloseAfterValueHasExpired(t *testing.T) {
+	t.Parallel()
 	runWith(t, 2, Options{MaxBytes: 16 << 10}, func(t *testing.T, c *testCluster) {
 		maps := openTexts(c.nodes)
 		c.timeToAll(maps, "filler", strings.Repeat("x", 8<<10))
@@ -243,6 +248,7 @@ func (l narrowTransport) WriteToAddress(packet []byte, to memberlist.Address) (t
 // No packet exceeds UDPBufferSize, including its label and encryption. That the
 // data arrives would not show this, because repeated requests take streams.
 func TestPacketsFitUDPBufferSize(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		const limit = 600
 		small := func(conf *memberlist.Config) {
@@ -270,6 +276,7 @@ func TestPacketsFitUDPBufferSize(t *testing.T) {
 // A network may lose all packets or all long ones, whatever UDPBufferSize says.
 // Repeated requests then take streams.
 func TestLostPackets(t *testing.T) {
+	t.Parallel()
 	for name, limits := range map[string][3]int{
 		"long ones":             {600, 600, 600},
 		"all":                   {0, 0, 0},
@@ -304,6 +311,7 @@ func TestLostPackets(t *testing.T) {
 // Changes are gossiped even if the application always has a broadcast that
 // fills the packet.
 func TestBusyApplicationLeavesRoom(t *testing.T) {
+	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		var copies atomic.Int32
 		c.startWith(2, func(conf *memberlist.Config) {
@@ -330,6 +338,7 @@ func (busyApp) GetBroadcasts(overhead, limit int) [][]byte {
 
 // If the node does not gossip, all changes take the tree.
 func TestChangesWithoutGossipRounds(t *testing.T) {
+	t.Parallel()
 	for name, disable := range map[string]func(*memberlist.Config){
 		"GossipInterval": func(conf *memberlist.Config) { conf.GossipInterval = 0 },
 		"GossipNodes":    func(conf *memberlist.Config) { conf.GossipNodes = 0 },

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -27,7 +28,7 @@ func TestScenarios(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(file)
+			text, err := textfile.Read(file)
 			if err != nil {
 				t.Fatal(err)
 			}

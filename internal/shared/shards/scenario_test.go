@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/test/textfile"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
@@ -24,7 +26,7 @@ func TestScenarios(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(file)
+			text, err := textfile.Read(file)
 			if err != nil {
 				t.Fatal(err)
 			}
