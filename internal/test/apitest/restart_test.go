@@ -116,6 +116,7 @@ func TestRestartIsNoOtherCluster(t *testing.T) {
 					time.Sleep(down)
 					a := s.start("a", logged)
 					s.waitForMembers("a b c d", "a", "b", "c", "d")
+					time.Sleep(5 * time.Second) // until it is ready
 					if text := log.String(); strings.Contains(text, "another cluster") {
 						t.Errorf("the log:\n%s", text)
 					}
