@@ -50,6 +50,7 @@ type service struct {
 	t       *testing.T
 	network *memberlisttest.Network
 	count   int // of the shards
+	options []cluster.ShardOption
 	program func(*member) func(context.Context, cluster.Shard)
 
 	mu      sync.Mutex
@@ -64,10 +65,13 @@ type member struct {
 
 var names = []string{"a", "b", "c"}
 
+// hostTimeout is the Config.HostTimeout of docs/tuning.md.
+const hostTimeout = time.Second
+
 // startService starts the members, and waits until their shards run. program
 // opens what a member needs, and returns the function of its shards.
-func startService(t *testing.T, count int, program func(*member) func(context.Context, cluster.Shard)) *service {
-	s := &service{t: t, count: count, program: program, members: make(map[string]*member)}
+func startService(t *testing.T, count int, program func(*member) func(context.Context, cluster.Shard), options ...cluster.ShardOption) *service {
+	s := &service{t: t, count: count, options: options, program: program, members: make(map[string]*member)}
 	s.network = memberlisttest.NewNetwork(t, memberlisttest.WithSeed(longtest.Seed(t)))
 	s.network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 	for _, name := range names {
@@ -80,12 +84,13 @@ func startService(t *testing.T, count int, program func(*member) func(context.Co
 func (s *service) start(name string) {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, s.network.Transport(name), io.Discard
+	conf.HostTimeout = hostTimeout
 	m := &member{name: name, node: cluster.New(conf, cluster.Options{
 		Seeds: discover.Static(s.network.Addr("a"), s.network.Addr("b")),
 		Tags:  map[string]string{"http": name},
 	})}
 	s.t.Cleanup(func() { m.node.Close() })
-	m.shards = cluster.OpenShards(m.node, "shards", s.count)
+	m.shards = cluster.OpenShards(m.node, "shards", s.count, s.options...)
 	f := s.program(m)
 	if err := m.node.Start(s.t.Context()); err != nil {
 		s.t.Fatal(err)
