@@ -51,8 +51,8 @@ type Config struct {
 	// Name identifies this node. It must be unique in the cluster and should
 	// stay the same after a restart. The default configurations use the host
 	// name, so set it if several nodes run on one host. If two running nodes
-	// have the same name, only the first one is a member, and ConflictDelegate
-	// is called.
+	// have the same name, each member lists only one of them, and they may
+	// not agree on which. ConflictDelegate is called.
 	Name string
 
 	// Transport sends and receives packets and streams. nil means a

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -20,12 +19,13 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 func TestPageShowsTheTestedFunctions(t *testing.T) {
-	page, pageErr := os.ReadFile("../../../docs/shards.md")
-	tested, testedErr := os.ReadFile("page_test.go")
+	page, pageErr := textfile.Read("../../../docs/shards.md")
+	tested, testedErr := textfile.Read("page_test.go")
 	if err := errors.Join(pageErr, testedErr); err != nil {
 		t.Fatal(err)
 	}

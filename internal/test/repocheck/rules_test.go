@@ -74,7 +74,7 @@ var allowedImports = map[string][]string{
 	"engine":          {"address", "logging", "sockets", "swim", "task", "wire"},
 	"packet":          {"engine", "gossip", "hashing", "logging", "recent", "swim", "task", "telemetry", "wire"},
 	"stream":          {"address", "diagnose", "engine", "errno", "logging", "swim", "task", "telemetry", "wire"},
-	"inspect":         {"engine", "packet", "stream", "telemetry"},
+	"inspect":         {"engine", "join", "packet", "stream", "telemetry"},
 	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
 	"swim":            {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
 	"sockets":         {"address", "errno", "logging", "telemetry"},
