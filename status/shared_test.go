@@ -39,7 +39,8 @@ func TestSharedData(t *testing.T) {
 				Name string
 				Rows []struct {
 					Kind, Name, Map, Key, Value, Writer, Written string
-					Keys, Bytes, Version                         int
+					Keys, Bytes                                  int
+					Version                                      uint64
 				}
 			}
 		}

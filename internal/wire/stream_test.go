@@ -603,18 +603,19 @@ func (p *testPool) GetText() []byte {
 // The reader must use the rows of the pool if, and only if, the budget allows
 // their memory.
 func TestPooledRows(t *testing.T) {
+	const pooled = 61 // a prime, so that no buffer has the size of these rows
 	state := State{Rows: []Row{{Name: "a"}, {Name: "b"}}}
 	stream := state.Append(nil)
 	for _, allowed := range []bool{true, false} {
 		refused := false
 		s := NewStreamReader(bytes.NewReader(stream), func(n int) error {
-			if n == 64*rowSize && !allowed { // the size of the rows in the pool
+			if n == pooled*rowSize && !allowed {
 				refused = true
 				return io.ErrShortBuffer
 			}
 			return nil
 		})
-		pool := testPool{rows: make([]Row, 0, 64)}
+		pool := testPool{rows: make([]Row, 0, pooled)}
 		s.UsePool(&pool)
 		if _, _, err := s.Next(StreamFrame{}); err != nil {
 			t.Fatal(err)
