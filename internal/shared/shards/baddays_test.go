@@ -81,7 +81,9 @@ func TestBadDays(t *testing.T) {
 			voters = []string{"n0", "n1", "n2"}
 		}
 		w := newStatefulWorld(seed, []int{1, 8, 32}[seed%3], 3+int(seed%5), int(seed/2%3), voters...)
-		w.loss = 0.02
+		if voters == nil { // while a voter is down, loss alone can end a lease
+			w.loss = 0.02
+		}
 		for range 6 {
 			w.losers, w.storedTwice, w.stale, w.overlaps = nil, nil, 0, 0
 			victim, fault := w.badDay()
@@ -213,8 +215,8 @@ func TestPauseKeepsShardsThatNobodyElseCanHaveRun(t *testing.T) {
 }
 
 // poison makes a shard crash each process on which it has run for a time. The
-// process restarts after 10 seconds. It returns the times of the crashes.
-func (w *world) poison(shard int, delay time.Duration) *[]time.Duration {
+// process restarts after another. It returns the times of the crashes.
+func (w *world) poison(shard int, delay, restart time.Duration) *[]time.Duration {
 	crashes := new([]time.Duration)
 	w.onStart = func(m *member, s Start) {
 		if s.Shard != shard {
@@ -224,7 +226,7 @@ func (w *world) poison(shard int, delay time.Duration) *[]time.Duration {
 			if !m.gone && m.jobs[shard] == s.Epoch {
 				*crashes = append(*crashes, w.now)
 				w.crash(m, w.upTo(70*ms))
-				w.after(10*time.Second, func() { w.start(m.Name, 0) })
+				w.after(restart, func() { w.start(m.Name, 0) })
 			}
 		})
 	}
@@ -243,7 +245,9 @@ func TestShardThatCrashesItsProcessWaits(t *testing.T) {
 		w := newStatefulWorld(seed, 64, size, len(voters), voters...)
 		w.loss = 0.02
 		bad := w.rand.IntN(64)
-		crashes := w.poison(bad, []time.Duration{ms, 100 * ms, 2 * time.Second}[seed%3])
+		delay := []time.Duration{ms, 100 * ms, 2 * time.Second}[seed%3]
+		restart := []time.Duration{10 * time.Second, time.Second}[w.rand.IntN(2)] // in a second, it takes the shard back first
+		crashes := w.poison(bad, delay, restart)
 		for range 3000 {
 			w.sleep(100 * ms)
 			if down := size + len(voters) - len(w.members); down > 3 {
@@ -254,9 +258,10 @@ func TestShardThatCrashesItsProcessWaits(t *testing.T) {
 			t.Fatalf("seed %d: crashes at %v, want ever longer waits", seed, *crashes)
 		}
 		w.onStart = nil
+		isExact := delay < time.Second && voters == nil // otherwise a shard that has started with the bad one may still be suspect
 		w.sleep(25 * time.Second)
 		for shard, n := range w.running {
-			if n != 1 && shard != bad {
+			if n != 1 && shard != bad && isExact {
 				t.Fatalf("seed %d: the harmless shard %d still waits after %d crashes", seed, shard, len(*crashes))
 			}
 		}
@@ -279,11 +284,27 @@ func TestOtherFailoversAreImmediate(t *testing.T) {
 			w.crash(w.byName["n0"], 0)
 			w.sleep(crashWindow + time.Second)
 		},
+		"the second failure, after the first member is back": func(w *world) {
+			w.crash(w.byName["n0"], 0)
+			w.sleep(time.Second)
+			w.start("n0", 0)
+			w.sleep(time.Second)
+		},
+		"a member that is declared dead again and again": func(w *world) {
+			for _, failed := range slices.Repeat([]bool{true, false}, 5) {
+				for _, m := range w.members[1:] {
+					w.setFailed(m, "n0", failed)
+				}
+				w.sleep(2 * time.Second)
+			}
+			w.sleep(crashWindow)
+			w.overlaps = 0
+		},
 		"two failures at once": func(w *world) { w.crash(w.byName["n0"], 50*ms) },
 		"a member that fails again and again": func(w *world) {
 			for range 3 {
 				w.crash(w.byName["n1"], 0)
-				w.sleep(2 * time.Second)
+				w.sleep(crashWindow + time.Second)
 				w.start("n1", 0)
 				w.sleep(2 * time.Second)
 			}

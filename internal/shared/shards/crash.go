@@ -9,9 +9,10 @@ import (
 
 // A shard that crashes its process would end one member after the other. So all
 // participants count, for each shard, the owners that have failed in a row. The
-// first failover is immediate. The next owner announces in its Asks that it
-// tries to start the shard. If it fails soon afterwards, the count rises, and
-// the shard waits. Reports carry the counts to members that have restarted.
+// first failover is immediate. Until the shard has had the time to prove
+// harmless, each next owner announces in its Asks that it tries to start it. If
+// that one fails soon afterwards, the count rises, and the shard waits. Reports
+// carry the counts to members that have restarted.
 //
 // The times are no multiples of the probe interval: they depend on how fast a
 // process restarts.
@@ -24,8 +25,6 @@ const (
 	// restart.
 	minCrashWait = 4 * time.Second
 	maxCrashWait = 5 * time.Minute
-	// crashMemory is how long a count outlasts its wait and two leases.
-	crashMemory = time.Minute
 
 	maxCrashCount = 16 // the waits have long stopped growing then
 	maxCrashes    = 32 // limits the length of a report
@@ -36,6 +35,10 @@ type Crash struct {
 	Shards Set
 	Count  int           // of the owners that have failed in a row; at least 1
 	At     time.Duration // of the latest failure; in a Message, relative to its sending
+
+	// These are 0 if Count is 1.
+	Process uint64        // of the latest owner
+	Delay   time.Duration // from its try to its failure
 }
 
 // shortestWait returns how long the first of the shards waits.
@@ -46,15 +49,18 @@ func (c Crash) shortestWait() time.Duration {
 	return min(minCrashWait<<(c.Count-2), maxCrashWait)
 }
 
+// waitsEnd returns when the last of the shards may start.
+func (c Crash) waitsEnd() time.Duration { return c.At + c.shortestWait()*3/2 }
+
 // waitsUntil returns when one of the shards may start. Some wait up to half as
 // long again as others, so that the harmless ones part from the one that crashes.
 func (c Crash) waitsUntil(shard int) time.Duration {
 	const steps = 8 // each costs a round
-	step := time.Duration(hashing.Mix(uint64(shard*maxCrashCount+c.Count)) % steps)
+	step := time.Duration(hashing.Mix(c.Process+uint64(shard)) % steps)
 	return c.At + c.shortestWait() + c.shortestWait()/2*step/steps
 }
 
-// try says that a process was about to start orphans.
+// try says that a process was about to start shards that have a count.
 type try struct {
 	by     process
 	shards Set
@@ -63,14 +69,29 @@ type try struct {
 
 // crashes are the recent failures that a member knows of.
 type crashes struct {
-	list  []Crash // no shard is in two; at most one has the Count 1
-	tries []try   // within the last crashWindow
+	failover time.Duration // how long voters hold up the shards of a failed member
+	list     []Crash       // no shard is in two; at most one has the Count 1
+	seen     Set           // shards that another member has said to run, since the latest failure
+	tries    []try         // within the last crashWindow
 }
 
-// expire forgets what is over. lease is Options.Lease.
-func (c *crashes) expire(now, lease time.Duration) {
+// expire forgets the tries and counts that no failure can concern any more.
+func (c *crashes) expire(now time.Duration) {
 	c.tries = slices.DeleteFunc(c.tries, func(t try) bool { return now-t.at > crashWindow })
-	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return now-e.At > e.shortestWait()*3/2+2*lease+crashMemory })
+	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return now > c.trialEnd(e)+crashWindow })
+}
+
+// trialEnd returns when the shards of a crash have run for a crashWindow.
+func (c *crashes) trialEnd(e Crash) time.Duration { return e.waitsEnd() + c.failover + crashWindow }
+
+// onTrial returns the shards whose starts must be announced.
+func (c *crashes) onTrial(now time.Duration) (shards Set) {
+	for _, e := range c.list {
+		if now < c.trialEnd(e) {
+			shards = shards.Union(e.Shards)
+		}
+	}
+	return shards
 }
 
 // noteTry records an announcement. It replaces the earlier ones of its sender
@@ -88,24 +109,46 @@ func (c *crashes) noteTry(latest try) {
 }
 
 // noteFailure counts the failure of a process to which some shards were
-// assigned. Of the shards that it has just tried, only those with the highest
-// count are to blame.
+// assigned. Of the shards that it has just tried, those with the highest count
+// are to blame.
 func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
-	var tried Set
-	for _, t := range c.tries {
-		if t.by == failed {
-			tried = tried.Union(t.shards)
-		}
-	}
-	highest := 0
+	var blamed Crash
 	for _, e := range c.list {
-		if e.Shards.Overlaps(tried) {
-			highest = max(highest, e.Count)
+		suspects, delay := c.triedBy(failed, e.Shards.intersect(assigned), now, crashWindow)
+		if suspects.Empty() || e.Count < blamed.Count {
+			continue
+		}
+		// Shards that have run much longer than last time are harmless, if
+		// others can explain the failure.
+		if young, _ := c.triedBy(failed, suspects, now, 2*e.Delay); !young.Empty() {
+			suspects, delay = young, e.Delay
+		}
+		if e.Count == blamed.Count {
+			suspects = suspects.Union(blamed.Shards)
+		}
+		blamed = Crash{suspects, e.Count, now, failed.id, delay}
+	}
+	blamed.Count = min(blamed.Count+1, maxCrashCount)
+	c.seen = nil
+	c.add(Crash{Shards: assigned.minus(c.waiting(now)), Count: 1, At: now})
+	c.add(blamed)
+}
+
+// triedBy returns those of some shards that a process has tried within a time,
+// and the age of the oldest such try.
+func (c *crashes) triedBy(p process, shards Set, now, within time.Duration) (tried Set, age time.Duration) {
+	for _, t := range c.tries {
+		if t.by == p && t.shards.Overlaps(shards) && now-t.at <= within {
+			tried, age = tried.Union(t.shards.intersect(shards)), max(age, now-t.at)
 		}
 	}
-	blamed := tried.intersect(c.counted(highest))
-	c.add(Crash{assigned.minus(c.waiting(now)), 1, now})
-	c.add(Crash{blamed, min(highest+1, maxCrashCount), now})
+	return tried, age
+}
+
+// acquit forgets the failures of processes that are listed again. They were only
+// cut off or paused.
+func (c *crashes) acquit(listed view) {
+	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return e.Count > 1 && listed.hasProcess(e.Process) })
 }
 
 // add replaces the counts of some shards.
@@ -115,7 +158,7 @@ func (c *crashes) add(latest Crash) {
 	}
 	for i, e := range c.list {
 		if e.Count == 1 && latest.Count == 1 {
-			latest = Crash{latest.Shards.Union(e.Shards), 1, max(latest.At, e.At)}
+			latest.Shards, latest.At = latest.Shards.Union(e.Shards), max(latest.At, e.At)
 		}
 		c.list[i].Shards = e.Shards.minus(latest.Shards)
 	}
@@ -124,16 +167,20 @@ func (c *crashes) add(latest Crash) {
 }
 
 // adopt takes the counts of a report that are higher than the own ones.
-func (c *crashes) adopt(now time.Duration, reported []Crash) {
+func (c *crashes) adopt(now time.Duration, reported []Crash, listed view) {
 	for _, e := range reported {
-		c.add(Crash{e.Shards.minus(c.counted(e.Count)), e.Count, now + e.At})
+		if e.Count == 1 || !listed.hasProcess(e.Process) {
+			e.Shards, e.At = e.Shards.minus(c.counted(e.Count)), now+e.At
+			c.add(e)
+		}
 	}
 }
 
 // report returns the counts for a Message.
 func (c *crashes) report(now time.Duration) (list []Crash) {
 	for _, e := range c.list {
-		list = append(list, Crash{e.Shards, e.Count, e.At - now})
+		e.At -= now
+		list = append(list, e)
 	}
 	return list
 }
@@ -151,7 +198,7 @@ func (c *crashes) counted(least int) (shards Set) {
 // waits yields the shards that must not start yet, and when they may.
 func (c *crashes) waits(now time.Duration, yield func(shard int, until time.Duration)) {
 	for _, e := range c.list {
-		if now >= e.At+e.shortestWait()*3/2 {
+		if now >= e.waitsEnd() {
 			continue
 		}
 		for shard := range e.Shards.All {
@@ -179,19 +226,19 @@ func (c *crashes) next(now time.Duration, shards Set) time.Duration {
 	return at
 }
 
-// announceLater returns those of some orphans that have a count, and makes the
-// next round announce them at once.
-func (m *Machine) announceLater(orphans Set) Set {
-	counted := orphans.intersect(m.crashes.counted(1))
-	if !counted.Empty() {
-		m.orphans, m.askTimer = m.orphans.Union(counted), backoff{}
+// unannounced returns those of some shards that are on trial, although a round
+// has not said so. The next round does, at once.
+func (m *Machine) unannounced(r *round, shards Set) Set {
+	late := shards.intersect(m.crashes.onTrial(m.now)).minus(r.tries)
+	if !late.Empty() {
+		m.askTimer = backoff{}
 	}
-	return counted
+	return late
 }
 
 // Delayed returns the shards that no member starts now, because their owners
-// have failed soon after starting them.
-func (m *Machine) Delayed() Set { return m.crashes.waiting(m.now) }
+// have failed soon after starting them. A shard that runs nevertheless may move.
+func (m *Machine) Delayed() Set { return m.crashes.waiting(m.now).minus(m.crashes.seen).minus(m.runs) }
 
 // CrashCount returns how many owners of a shard have recently failed in a row.
 func (m *Machine) CrashCount(shard int) int {

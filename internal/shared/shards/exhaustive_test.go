@@ -167,7 +167,7 @@ func TestExhaustiveCheckFindsMissingState(t *testing.T) {
 			}
 		}},
 		{"no fetch after the end of a lease", "state, one voter", func(m *Machine, _ *Message) {
-			if !m.orphans.Empty() {
+			if len(m.crashes.list) > 0 {
 				m.fetch.state = fetchDone
 			}
 		}},

@@ -105,7 +105,6 @@ type Machine struct {
 
 	own     Set      // assigned to this member
 	bids    Set      // own, but not in runs; empty unless the voters confirm it
-	orphans Set      // own, and known to run nowhere since a failure
 	granted Set      // bids that a round has permitted
 	runs    Set      // started, and the function has not returned
 	ending  Set      // in runs, and canceled
@@ -136,7 +135,7 @@ const never = time.Duration(math.MaxInt64)
 
 // New returns a machine that lists no member.
 func New(t Time, o Options) *Machine {
-	return &Machine{
+	m := &Machine{
 		opts:       o,
 		now:        t.Now,
 		created:    t.Now,
@@ -151,6 +150,10 @@ func New(t Time, o Options) *Machine {
 		lease:      lease{voters: o.Voters, duration: o.Lease, key: o.Process, ends: make(map[string]time.Duration)},
 		holders:    make(holders),
 	}
+	if m.lease.hasVoters() {
+		m.crashes.failover = m.lease.memory()
+	}
+	return m
 }
 
 // Start is called once, when the member has joined the cluster or found none.
@@ -188,6 +191,7 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	for _, p := range gone {
 		m.remove(p)
 	}
+	m.crashes.acquit(m.members)
 	for _, p := range m.members.without(before) {
 		if p.Name != m.opts.Self {
 			m.transfers.add(p)
@@ -216,9 +220,7 @@ func (m *Machine) remove(p Member) {
 	m.advanceRival(p.Name, nil)
 	hasFailed := p.Willing && len(m.members) > 0 // one that leaves has drained before
 	if hasFailed && len(m.assignment.Owners) == m.opts.Count {
-		assigned := m.assignment.shardsOf(p.Name)
-		m.crashes.noteFailure(m.now, process{p.Name, p.Process}, assigned)
-		m.orphans = m.orphans.Union(assigned)
+		m.crashes.noteFailure(m.now, process{p.Name, p.Process}, m.assignment.shardsOf(p.Name))
 	}
 }
 
@@ -336,7 +338,7 @@ func (m *Machine) begin(t Time) {
 	m.now = max(m.now, t.Now)
 	m.clock.observe(m.now, t.Wall)
 	m.transfers.expire(m.now)
-	m.crashes.expire(m.now, m.opts.Lease)
+	m.crashes.expire(m.now)
 	switch {
 	case paused:
 		m.wake()
@@ -355,7 +357,6 @@ func (m *Machine) finish() *Output {
 	if !m.closed && m.lease.isConfirmed(m.now) {
 		m.setBids(m.own.minus(m.runs))
 	}
-	m.orphans = m.orphans.intersect(m.Unstarted())
 	m.pursueBids()
 	m.pursueMoves()
 	if m.closed && m.runs.Empty() {

@@ -51,7 +51,7 @@ type Message struct {
 
 // Extension has the fields that only Current members get.
 type Extension struct {
-	Tries    Set     // in an Ask: the orphans that the sender is about to start
+	Tries    Set     // in an Ask: the shards on trial that the sender is about to start
 	LostUpTo uint64  // in an Ask, unless 0: Shards end as lost, and only if their epoch is not higher
 	Ended    Set     // in a Report: the Shards whose function has returned
 	Crashes  []Crash // in a Report
@@ -118,9 +118,10 @@ func (m *Message) Append(b []byte) []byte {
 // append appends the encoded extension to b:
 //
 //	tries, ended, rival, lost up to, participants, members, number of crashes,
-//	and for each crash: shards, count, age in milliseconds
+//	and for each crash: shards, count, age, delay, process
 //
-// The numbers are varints.
+// The process has 8 bytes. The other numbers are varints, and times are in
+// milliseconds.
 func (e *Extension) append(b []byte) []byte {
 	b = appendSet(appendSet(b, e.Tries), e.Ended)
 	b = field.AppendString(b, e.Rival)
@@ -131,6 +132,8 @@ func (e *Extension) append(b []byte) []byte {
 		b = appendSet(b, c.Shards)
 		b = binary.AppendUvarint(b, uint64(c.Count))
 		b = binary.AppendUvarint(b, uint64(min(-c.At, maxSpan)/time.Millisecond))
+		b = binary.AppendUvarint(b, uint64(c.Delay/time.Millisecond))
+		b = binary.LittleEndian.AppendUint64(b, c.Process)
 	}
 	return b
 }
@@ -147,7 +150,7 @@ func readExtension(r *field.Reader, count int) (e Extension) {
 	e.Side.Participants = int(r.UvarintUpTo(maxSide))
 	e.Side.Members = int(r.UvarintUpTo(maxSide))
 	for range r.UvarintUpTo(maxCrashes) {
-		c := Crash{Shards: readSet(r, count), Count: int(r.UvarintUpTo(maxCrashCount)), At: -readSpan(r)}
+		c := Crash{Shards: readSet(r, count), Count: int(r.UvarintUpTo(maxCrashCount)), At: -readSpan(r), Delay: readSpan(r), Process: r.Uint64()}
 		if c.Count == 0 {
 			r.Fail()
 		}

@@ -42,9 +42,11 @@ func (m *Machine) notify(shards Set, receiver func(shard int) string) {
 
 // receiveNotice resolves shards that run both here and on the sender.
 func (m *Machine) receiveNotice(msg *Message) {
-	twice := msg.Shards.intersect(m.active())
-	switch {
-	case msg.Count != m.opts.Count:
+	if msg.Count != m.opts.Count {
+		return
+	}
+	m.crashes.seen = m.crashes.seen.Union(msg.Shards.intersect(m.Delayed()))
+	switch twice := msg.Shards.intersect(m.active()); {
 	case !m.isCurrent(msg.From):
 		m.resolveByEpoch(msg, twice.intersect(m.own))
 	case msg.View == m.viewHash || m.now >= m.side.until: // otherwise the sides have not fully met, and the notice is repeated

@@ -10,7 +10,7 @@ import (
 type round struct {
 	ref    uint64 // of its Asks; no other round has it
 	shards Set    // the bids that were made before it began, and have lasted since
-	tries  Set    // the orphans among them, which its Asks announce
+	tries  Set    // those that are on trial after a failure; its Asks announce them
 	began  time.Duration
 	offset uint64 // of the epochClock when it began
 
@@ -27,7 +27,7 @@ func (m *Machine) newRound() *round {
 	r := &round{
 		ref:     m.newRef(),
 		shards:  m.ungranted(),
-		tries:   m.ungranted().intersect(m.orphans),
+		tries:   m.ungranted().intersect(m.crashes.onTrial(m.now)),
 		began:   m.now,
 		offset:  m.clock.offset,
 		missing: make(map[string]bool),
@@ -105,7 +105,7 @@ func (m *Machine) pursueBids() {
 	if m.round == nil {
 		m.round = m.newRound()
 	}
-	if !m.round.tries.Empty() && m.settled && !m.lease.hasVoters() {
+	if !m.round.tries.Empty() && m.settled && !m.lease.hasVoters() { // they are probably orphans
 		m.beginFetch()
 	}
 	for name := range m.late {
@@ -153,12 +153,11 @@ func (m *Machine) concludeRound() {
 		return
 	}
 	granted := r.shards.minus(r.refused).minus(m.Delayed())
-	orphans := granted.intersect(r.orphans())
-	if !orphans.Empty() && !m.hasFetched() {
+	if granted.Overlaps(r.orphans()) && !m.hasFetched() {
 		return
 	}
 	m.round = nil
-	granted = granted.minus(m.announceLater(orphans.minus(r.tries))).minus(m.introduceRivals(r))
+	granted = granted.minus(m.unannounced(r, granted)).minus(m.introduceRivals(r))
 	if granted.Empty() {
 		return
 	}
@@ -212,7 +211,7 @@ func (m *Machine) receiveReport(msg *Message) {
 		m.out.Stalls = append(m.out.Stalls, Stall{msg.From, m.opts.Self})
 	}
 	if msg.Count == m.opts.Count {
-		m.crashes.adopt(m.now, msg.Crashes)
+		m.crashes.adopt(m.now, msg.Crashes, m.members)
 	}
 	if m.round != nil {
 		delete(m.round.silent, msg.From)

@@ -30,9 +30,9 @@ type Member struct {
 type Version uint8
 
 const (
-	Current    Version = iota
-	Version030         // knows no extension of a Message
-	Version020         // also knows no observers, no transfers, and not the method Even
+	Current    Version = iota // 0.4.0 or later
+	Version030                // knows no extension of a Message
+	Version020                // also knows no observers, no transfers, and not the method Even
 )
 
 // view is a list of members, sorted by name.
@@ -51,6 +51,11 @@ func (v view) find(name string) *Member {
 func (v view) lists(name string, process uint64) bool {
 	m := v.find(name)
 	return m != nil && m.Process == process
+}
+
+// hasProcess reports whether a process is in the view, whatever its name.
+func (v view) hasProcess(id uint64) bool {
+	return slices.ContainsFunc(v, func(m Member) bool { return m.Process == id })
 }
 
 // hasOlder reports whether a member is of version 0.2.0.
