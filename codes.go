@@ -41,8 +41,8 @@ const (
 	CodeQueriesDropped Code = "queries_dropped" // too many queries arrive, or their handlers hang
 	CodeKeysNotStored  Code = "keys_not_stored" // changed keys could not be stored
 	CodeCheckFailing   Code = "check_failing"   // the health check of this node fails
-	CodeShardStuck     Code = "shard_stuck"     // shards cannot start or move, or return early
-	CodeShardStale     Code = "shard_stale"     // shards have moved without the latest changes of maps
+	CodeShardStuck     Code = "shard_stuck"     // shards cannot start or move, return early, or crash their process
+	CodeShardStale     Code = "shard_stale"     // shards have started without the latest changes of maps
 	CodeShardsDiffer   Code = "shards_differ"   // members have opened different numbers of shards
 	CodeNoQuorum       Code = "no_quorum"       // no majority allows this node to run shards
 )
