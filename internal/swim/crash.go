@@ -14,7 +14,7 @@ import "time"
 //
 // If a fact is missing, the ask goes on like a probe, and may begin a
 // suspicion. A missing ack is the second reason for a check (host.go), and the
-// loss of a member's watchers may replace the first fact (orphans_steps.go).
+// loss of a member's watchers may replace the first fact (orphans.go).
 const (
 	// A check has checkAttempts attempts, each with pingsPerAttempt direct
 	// pings and an indirect one. If 30 % of all packets are lost, a living
@@ -46,7 +46,7 @@ type crashCheck struct {
 	attempts    int           // that remain
 	gap         time.Duration // between two attempts
 	attemptedAt instant       // time of the latest attempt
-	orphan      bool          // no watch stream has ended, see orphans_steps.go
+	orphan      bool          // no watch stream has ended, see orphans.go
 
 	dialing      bool    // a stream ping is in progress
 	dialedAt     instant // when it began

@@ -77,14 +77,14 @@
 //   - All pings of this node: ask.
 //   - The machine: machine (inputs), getters, probe, rows, exchange (the requests
 //     of a push/pull), changes (what follows from a claim), results (what follows
-//     from a timer or an ask), link_steps (while nothing is received), zoneloss.
+//     from a timer or an ask), link_steps (while nothing is received), zoneloss,
+//     orphans (members whose watchers have failed, too).
 //
 // All other files come in pairs. The first one decides: it has plain values that
 // get facts as arguments, and know neither the machine nor each other. The one
 // with the suffix _steps carries out the decisions:
 //
-//   - Failures: verification, watch, crash, host, reply. orphans_steps extends
-//     crash and host to members whose watchers have failed, too.
+//   - Failures: verification, watch, crash, host, reply.
 //   - Broadcasts: dissemination, userbroadcasts.
 //   - Returns: restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: pushpull, antientropy, inquiry.

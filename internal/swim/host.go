@@ -30,6 +30,8 @@ const (
 	// after a second.
 	hostGaps     = 16
 	hostAttempts = hostGaps + 1
+	// hostRoundTrips is the least duration of a check, in round trips.
+	hostRoundTrips = 4
 	// pingsPerHostAttempt is the number of direct pings of an attempt. It is
 	// low, because Linux rejects only six packets in a row with ICMP, and the
 	// first connection must be among them.
@@ -55,7 +57,7 @@ type hostCheck struct {
 	made      int           // number of attempts so far
 	remaining int           // number of attempts until the verdict
 
-	orphan      bool // this node does not watch the member, see orphans_steps.go
+	orphan      bool // this node does not watch the member, see orphans.go
 	spared      bool // there will be no verdict
 	silent      bool // the host has not answered a connection
 	unreachable bool // a router or a firewall has answered instead
@@ -71,11 +73,11 @@ type witness struct {
 }
 
 // newHostCheck returns the check of a member with that round-trip time. It lasts
-// for at least checkRoundTrips. The attempts that would come before an ack can
+// for at least hostRoundTrips. The attempts that would come before an ack can
 // arrive are left out.
 func newHostCheck(timeout, rtt time.Duration, orphan bool) *hostCheck {
 	c := &hostCheck{
-		gap:       max(1, timeout/hostGaps, multiply(rtt, checkRoundTrips, hostGaps)),
+		gap:       max(1, timeout/hostGaps, multiply(rtt, hostRoundTrips, hostGaps)),
 		roundTrip: multiply(rtt, 3, 2), // with a margin for jitter
 		orphan:    orphan,
 	}

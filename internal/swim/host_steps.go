@@ -7,21 +7,34 @@ import "time"
 // beginHostCheck schedules the next ping to a neighbor, unless HostTimeout is
 // off or a check is in progress.
 func (m *Machine) beginHostCheck(n *neighbor, at instant, orphan bool) {
-	if m.params.HostTimeout <= 0 || n.hostAsk != nil {
+	if m.params.HostTimeout <= 0 || n.hostSeq != 0 {
 		return
 	}
 	a := m.asks.add(pingHost, n.member, n.member.Identity, 0)
 	a.host = newHostCheck(m.params.HostTimeout, max(n.roundTrip(), n.hostRTTs.usual()), orphan)
-	n.hostAsk = a
+	n.hostSeq = a.seq
 	m.timers.set(&a.timer, a, at)
 }
 
 // endHostCheck ends the check of a neighbor, if there is one.
 func (m *Machine) endHostCheck(n *neighbor) {
-	if n.hostAsk != nil {
-		m.asks.end(n.hostAsk)
-		n.hostAsk = nil
+	if n.hostSeq != 0 {
+		m.asks.end(m.asks.bySeq[n.hostSeq])
+		n.hostSeq = 0
 	}
+}
+
+// hostCheckOf returns the check of a neighbor's host, or nil. n may be nil.
+func (m *Machine) hostCheckOf(n *neighbor) *hostCheck {
+	if n == nil || n.hostSeq == 0 {
+		return nil
+	}
+	return m.asks.bySeq[n.hostSeq].host
+}
+
+// isMissing reports whether a check of a neighbor may end in a verdict.
+func (m *Machine) isMissing(n *neighbor) bool {
+	return n.state == checked || m.hostCheckOf(n).missing()
 }
 
 // hostPause returns the time between two pings to a watched member.
@@ -96,7 +109,7 @@ func (m *Machine) concludeSilence(a *ask, n *neighbor) {
 	case a.isOutdated():
 		m.endHostCheck(n)
 		m.beginHostCheck(n, m.clock.now, c.orphan)
-	case c.orphan && nearer != nil && nearer.isMissing():
+	case c.orphan && nearer != nil && m.isMissing(nearer):
 		m.sendHostAttempt(a)
 	case c.orphan && nearer != nil, !c.silent, !c.reachesMost():
 		c.spared = true
@@ -110,7 +123,7 @@ func (m *Machine) concludeSilence(a *ask, n *neighbor) {
 // when the ack has arrived.
 func (m *Machine) hostAnswered(a *ask, at instant) {
 	n := m.watches.of(a.target)
-	n.hostAsk = nil
+	n.hostSeq = 0
 	if !a.host.spared {
 		n.hostRTTs.add(m.clock.between(a.began, at))
 	}
@@ -122,7 +135,7 @@ func (m *Machine) hostAnswered(a *ask, at instant) {
 // notePing is called for each ping of a member. During the attempts, it is a
 // sign of life.
 func (m *Machine) notePing(x *member) {
-	if n := m.watches.of(x); n != nil && n.hostAsk != nil && n.hostAsk.host.made > 1 {
-		n.hostAsk.host.spared = true
+	if c := m.hostCheckOf(m.watches.of(x)); c != nil && c.made > 1 {
+		c.spared = true
 	}
 }

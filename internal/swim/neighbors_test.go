@@ -144,7 +144,8 @@ func (r *testRing) answerPacket(to string, body []byte) {
 	switch c := r.conducts[to]; {
 	case len(body) == 0:
 	case wire.Type(body[0]) == wire.TypePing && ping.Decode(body[1:]) == nil:
-		if r.pings++; c.acks {
+		r.pings++
+		if c.acks {
 			r.after(r.rtt, func() { r.Ack(r.now, &wire.Ack{SeqNo: ping.SeqNo, Watch: ping.Watch && !c.declines}) })
 		}
 	case wire.Type(body[0]) == wire.TypeIndirectPing && indirect.Decode(body[1:]) == nil:

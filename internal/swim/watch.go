@@ -73,7 +73,7 @@ type neighbor struct {
 	rtt      time.Duration // of the latest offer
 	consent  consent
 	ended    bool       // it has ended its stream or said goodbye, and has not answered since
-	hostAsk  *ask       // the check of its host, or nil; it outlasts the replacement of a stream
+	hostSeq  uint32     // of the ask that checks its host, or 0; it outlasts the replacement of a stream
 	hostRTTs roundTrips // of the latest of these checks
 }
 
@@ -83,11 +83,6 @@ func (n *neighbor) roundTrip() time.Duration {
 		return p.rtts.usual()
 	}
 	return n.rtt
-}
-
-// isMissing reports whether a check of the neighbor may end in a verdict.
-func (n *neighbor) isMissing() bool {
-	return n.state == checked || n.hostAsk != nil && n.hostAsk.host.missing()
 }
 
 // saidGoodbye records that the neighbor may end without a crash.
@@ -138,7 +133,7 @@ func (w *watches) of(x *member) *neighbor {
 // covers reports whether this node watches a member, or checks it for a crash.
 func (w *watches) covers(x *member) bool {
 	n := w.of(x)
-	return n != nil && (n.state == watched || n.isMissing())
+	return n != nil && (n.state == watched || n.state == checked || n.hostSeq != 0)
 }
 
 // sawEnd reports whether the process of a member has shown this node that it

@@ -18,10 +18,10 @@ var layers = []string{
 	rules,
 	"node selection compatible precedence separation contradiction zones distance",
 	"ask",
-	"machine getters probe rows changes results exchange link_steps zoneloss " + strings.ReplaceAll(rules+" ", " ", "_steps "),
+	"machine getters probe rows changes results exchange link_steps zoneloss orphans " + strings.ReplaceAll(rules+" ", " ", "_steps "),
 }
 
-const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry watch crash"
+const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry watch crash host restart"
 
 func TestLayers(t *testing.T) {
 	layerOf := map[string]int{"doc": 0}

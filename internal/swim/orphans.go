@@ -33,7 +33,7 @@ func (m *Machine) checkOrphans(afterVerdict bool) {
 	}
 	for _, n := range m.watches.neighbors {
 		switch {
-		case n.state == watched && !n.isMissing():
+		case n.state == watched && !m.isMissing(n):
 			return
 		case n.state == watched || n.consent != agreed:
 			continue
