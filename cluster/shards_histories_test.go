@@ -156,6 +156,21 @@ func TestQuorumHistories(t *testing.T) {
 	})
 }
 
+// Under requests that last and call each other, workers are updated, crash,
+// pause and lose their network, and a shard crashes its processes.
+func TestBadDayHistories(t *testing.T) {
+	for name, options := range map[string][]cluster.ShardOption{
+		"no quorum": nil,
+		"quorum":    {cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachShardSeed(t, 1, 4, func(t *testing.T, seed uint64, r *rand.Rand) {
+				withSeededFleet(t, seed, 0, 12, func(_ *testing.T, f *fleet) { f.playBadDays(seed, r) }, options...)
+			})
+		})
+	}
+}
+
 var largeFleet = flag.Bool("large-fleet", false, "run TestLargeFleet")
 
 func TestLargeFleet(t *testing.T) {

@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/shared/shards"
+)
+
+// A process that wakes from a stall may get a request before its timers fire. It
+// must not admit that with a lease that has ended meanwhile.
+func TestRequestAfterStallNeedsLease(t *testing.T) {
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		voter, n := c.nodes[0], c.nodes[1]
+		OpenShards(voter, "jobs", 1, WithQuorum([]string{"n0"}, 5*time.Second))
+		var stalled atomic.Int64 // time that has passed without a timer
+		clock := newShardsClock()
+		jobs := n.serving.group.Open(shards.Options{
+			Name: "jobs", Self: "n1", Process: n.store.Process, Count: 1,
+			ProbeInterval: time.Second, Voters: []string{"n0"}, Lease: 5 * time.Second,
+		}, defaultGracePeriod, func() shards.Time {
+			now := clock()
+			now.Now += time.Duration(stalled.Load())
+			return now
+		})
+		jobs.Start()
+		go jobs.Run(t.Context(), func(ctx context.Context, g *runner.Gate) {
+			g.Open()
+			<-ctx.Done()
+		})
+		epoch := func() (epoch uint64) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if _, err := jobs.Do(ctx, "", func(_ context.Context, g *runner.Gate) { epoch = g.Epoch }); err != nil {
+				t.Fatal(err)
+			}
+			return epoch
+		}
+		before := epoch()
+		time.Sleep(time.Minute + 300*time.Millisecond)
+		synctest.Wait()
+		stalled.Store(int64(time.Minute))
+		if after := epoch(); after <= before {
+			t.Errorf("the request runs with the epoch %d from before the stall", after)
+		}
+	})
+}
