@@ -72,11 +72,7 @@ func TestStoreRefusesFormerOwners(t *testing.T) {
 	for _, name := range names {
 		s.start(name)
 	}
-	s.sendRequests(func(key, count, previous int, err error) {
-		if err == nil && count <= previous {
-			t.Errorf("key %d: the count after %d is %d", key, previous, count)
-		}
-	})
+	s.sendRequests(s.wantNoLoss)
 	s.awaitRequests()
 	for i, fault := range []func(*member) (repair func()){s.pause, s.kill, s.cutOff} {
 		for _, m := range s.all() {
@@ -90,6 +86,44 @@ func TestStoreRefusesFormerOwners(t *testing.T) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	t.Logf("%d owners have written, and %d writes were refused", db.owners, db.refused)
+}
+
+// Members count with Put and Sync, and fail one at a time.
+func TestConfirmedCountsSurvive(t *testing.T) {
+	longtest.Require(t)
+	t.Parallel()
+	names := []string{"a", "b", "c", "d"}
+	play := func(s *service, faults ...func(*member) (repair func())) {
+		for _, name := range names {
+			s.start(name)
+		}
+		s.sendRequests(s.wantNoLoss)
+		for i, fault := range faults {
+			m := s.find(names[i%len(names)])
+			s.awaitRunning(m)
+			repair := fault(m)
+			s.awaitRequests()
+			repair()
+		}
+		s.awaitRequests()
+	}
+	t.Run("quorum", func(t *testing.T) {
+		t.Parallel()
+		s := newService(t, settings{ProbeInterval: 500 * time.Millisecond, Voters: names[:3], Sync: true})
+		play(s, s.kill, s.stall, s.pullCable, s.moveToAnotherHost, s.stall, s.kill)
+	})
+	t.Run("no quorum", func(t *testing.T) {
+		t.Parallel()
+		s := newService(t, settings{ProbeInterval: time.Second, Sync: true})
+		play(s, s.kill, s.kill, s.kill, s.kill)
+	})
+}
+
+// wantNoLoss fails the test if an acknowledged count is handed out again.
+func (s *service) wantNoLoss(key, count, previous int, err error) {
+	if err == nil && count <= previous {
+		s.t.Errorf("key %d: the count after %d is %d", key, previous, count)
+	}
 }
 
 // service is the members, and the load balancer in front of them.
@@ -192,6 +226,35 @@ func (s *service) pause(m *member) (repair func()) {
 	}
 }
 
+// stall stops a member for less than half a lease, which is 5 probe intervals.
+func (s *service) stall(m *member) (repair func()) {
+	resume := s.pause(m)
+	time.Sleep(2 * s.settings.ProbeInterval)
+	resume()
+	return func() {}
+}
+
+// pullCable cuts a member off. The load balancer notices that only when the
+// lease of the member has ended.
+func (s *service) pullCable(m *member) (repair func()) {
+	reconnect := s.cutOff(m)
+	time.Sleep(5 * s.settings.ProbeInterval)
+	s.withdraw(m)
+	return func() {
+		s.enter(m)
+		reconnect()
+	}
+}
+
+// moveToAnotherHost lets the host of a member vanish. At once, a process with
+// its name starts at another address.
+func (s *service) moveToAnotherHost(m *member) (repair func()) {
+	reconnect := s.cutOff(m)
+	restart := s.kill(m)
+	restart()
+	return reconnect
+}
+
 // cutOff separates a member from the others. Clients and the store still reach
 // it.
 func (s *service) cutOff(m *member) (repair func()) {
@@ -240,7 +303,7 @@ func (s *service) add(key int) (count int, err error) {
 	s.mu.Unlock()
 	defer m.requests.Done()
 	timeout := patience
-	if s.settings.Store != "" {
+	if s.settings.Store != "" || s.settings.Sync {
 		timeout = 5 * s.settings.ProbeInterval
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -300,6 +363,15 @@ func (s *service) awaitShards(m *member, db *store) {
 		db.mu.Lock()
 		defer db.mu.Unlock()
 		return slices.ContainsFunc(db.rows[:], func(r row) bool { return r.PID == m.cmd.Process.Pid })
+	})
+	s.awaitRequests()
+}
+
+// awaitRunning waits until a member runs shards, and requests succeed.
+func (s *service) awaitRunning(m *member) {
+	s.await("a shard on "+m.name, func() bool {
+		running, err := s.get(s.t.Context(), m, "/running")
+		return err == nil && running != "0"
 	})
 	s.awaitRequests()
 }

@@ -35,6 +35,7 @@ type settings struct {
 	ProbeInterval time.Duration
 	Voters        []string // none: no quorum
 	Store         string   // the URL of a store; "": the counts are in a shared map
+	Sync          bool     // each count is put into the map, and confirmed
 }
 
 func TestMain(m *testing.M) {
@@ -77,8 +78,11 @@ func runMember(s settings) error {
 	}
 	counters := cluster.OpenShards(node, "counters", numShards, options...)
 	count := countInMap(cluster.OpenMap[map[string]int](node, "counts"))
-	if s.Store != "" {
+	switch {
+	case s.Store != "":
 		count = countInStore(s.Store)
+	case s.Sync:
+		count = countWithSync(node, cluster.OpenMap[int](node, "confirmed"))
 	}
 	if err := node.Start(stopped); err != nil {
 		return err
@@ -89,7 +93,7 @@ func runMember(s settings) error {
 	if err != nil {
 		return err
 	}
-	server := &http.Server{Handler: routes(counters, transport)}
+	server := &http.Server{Handler: routes(node, counters, transport)}
 	go server.Serve(listener)
 	fmt.Println(node.Self().Addr, listener.Addr())
 
@@ -99,7 +103,7 @@ func runMember(s settings) error {
 	return errors.Join(node.Drain(ctx), server.Shutdown(ctx), node.Close())
 }
 
-func routes(counters *cluster.Shards, transport *firewall) http.Handler {
+func routes(node *cluster.Node, counters *cluster.Shards, transport *firewall) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/add/{key}", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), patience)
@@ -111,6 +115,7 @@ func routes(counters *cluster.Shards, transport *firewall) http.Handler {
 		}
 		fmt.Fprint(w, count)
 	})
+	mux.HandleFunc("/running", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, len(node.InspectShards()[0].Running)) })
 	mux.HandleFunc("/block", func(_ http.ResponseWriter, r *http.Request) { transport.block(r.URL.Query()["addr"]) })
 	return mux
 }
@@ -136,29 +141,49 @@ func countInMap(stored *cluster.Map[map[string]int]) func(context.Context, clust
 	}
 }
 
+// countWithSync returns the function of a shard that answers with a count when
+// another member has it.
+func countWithSync(node *cluster.Node, counts *cluster.Map[int]) func(context.Context, cluster.Shard) {
+	return func(ctx context.Context, shard cluster.Shard) {
+		var mu sync.Mutex
+		mustSucceed(add.Handle(shard, func(ctx context.Context, key string, _ struct{}) (int, error) {
+			mu.Lock()
+			count, _ := counts.Get(key)
+			err := counts.Put(key, count+1)
+			mu.Unlock()
+			if err != nil {
+				return 0, err
+			}
+			return count + 1, node.Sync(ctx)
+		}))
+		<-ctx.Done()
+	}
+}
+
 // countInStore returns the function of a shard that writes each count to a
 // store which checks epochs. It trusts its memory, so a second owner would
 // repeat counts.
 func countInStore(url string) func(context.Context, cluster.Shard) {
 	return func(ctx context.Context, shard cluster.Shard) {
 		self := owner{Epoch: shard.Epoch, PID: os.Getpid(), Began: time.Now().UnixNano()}
-		put := func(counts map[string]int) (map[string]int, error) {
-			result, err := write{Shard: shard.Index, Owner: self, Counts: counts}.send(url)
-			if err == nil && result.Epoch != shard.Epoch {
-				err = errors.Join(errors.New("the store knows a later owner"), shard.RestartAbove(result.Epoch))
-			}
-			return result.Counts, err
-		}
-		counts, err := put(nil)
+		claimed, err := write{Shard: shard.Index, Owner: self}.send(url)
 		if err != nil {
 			return
 		}
+		if claimed.Epoch != shard.Epoch {
+			mustSucceed(shard.RestartAbove(claimed.Epoch))
+			return
+		}
+		counts := claimed.Counts
 		var mu sync.Mutex
 		mustSucceed(add.Handle(shard, func(_ context.Context, key string, _ struct{}) (int, error) {
 			mu.Lock()
 			defer mu.Unlock()
 			counts[key]++
-			_, err := put(counts)
+			result, err := write{Shard: shard.Index, Owner: self, Counts: counts}.send(url)
+			if err == nil && result.Epoch != shard.Epoch {
+				err = errors.New("the store knows a later owner")
+			}
 			return counts[key], err
 		}))
 		<-ctx.Done()
