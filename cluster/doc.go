@@ -78,7 +78,8 @@
 // still runs. Use [Shard].Epoch to protect a database.
 //
 // ShardQuery: The handler runs at most once, on a member that runs the shard. In
-// a planned move no request fails, if the move ends before its deadline.
+// a planned move no request fails, if the move ends before its deadline and the
+// handlers finish within the time of [WithGracePeriod].
 //
 // Quorum: Once both sides of a partition have noticed it, at most one of them
 // has quorum. Do not use a Quorum as a leader election or a lock: both need

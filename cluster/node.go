@@ -244,8 +244,9 @@ func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 
 // Close leaves the cluster and shuts the node down. All subscriptions end, and
 // changes return memberlist.ErrShutdown from now on. Close does not wait for
-// query handlers. It ends the shards that Drain has not moved, and returns an error
-// if their functions do not return within Options.LeaveTimeout.
+// the handlers of a Query. It ends the shards that Drain has not moved, and gives
+// their requests up to Options.LeaveTimeout. It returns an error if their
+// functions do not return within another LeaveTimeout.
 //
 // Before the node leaves, Close makes its changes safe like Sync. If no member
 // confirms them, and the transfer makes no progress for Options.LeaveTimeout,

@@ -159,6 +159,7 @@ func TestQuorumHistories(t *testing.T) {
 // Under requests that last and call each other, workers are updated, crash,
 // pause and lose their network, and a shard crashes its processes.
 func TestBadDayHistories(t *testing.T) {
+	t.Parallel()
 	for name, options := range map[string][]cluster.ShardOption{
 		"no quorum": nil,
 		"quorum":    {cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0)},

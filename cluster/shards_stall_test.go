@@ -14,6 +14,7 @@ import (
 // A process that wakes from a stall may get a request before its timers fire. It
 // must not admit that with a lease that has ended meanwhile.
 func TestRequestAfterStallNeedsLease(t *testing.T) {
+	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		voter, n := c.nodes[0], c.nodes[1]
 		OpenShards(voter, "jobs", 1, WithQuorum([]string{"n0"}, 5*time.Second))
