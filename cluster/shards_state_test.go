@@ -112,12 +112,16 @@ func TestStateOutlivesClose(t *testing.T) {
 	withFleet(t, 0, 16, func(t *testing.T, f *fleet) {
 		p := &positions{padding: 100_000}
 		f.startAll(4, p.keep)
-		for _, other := range []string{"n1", "n2", "n3"} {
-			f.net.Link("n0", other).Set(noStreams)
+		setLinks := func(other string, c memberlisttest.Conditions) {
+			f.net.Link("n0", other).Set(c)
+			f.net.Link(other, "n0").Set(c)
 		}
-		time.AfterFunc(3*time.Second, func() { f.net.Link("n0", "n3").Set(memberlisttest.Conditions{Latency: time.Millisecond}) })
+		for _, other := range []string{"n1", "n2", "n3"} {
+			setLinks(other, noStreams)
+		}
+		time.AfterFunc(4*time.Second, func() { setLinks("n3", memberlisttest.Conditions{Latency: time.Millisecond}) })
 		f.remove(f.get("n3"))
-		time.Sleep(10 * time.Second)
+		time.Sleep(15 * time.Second)
 		f.wantOnce()
 		p.wantCurrent(t)
 	})
