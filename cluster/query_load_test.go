@@ -71,16 +71,40 @@ func TestOverloadedMemberSaysSo(t *testing.T) {
 	})
 }
 
-// The packets of so many calls would overflow the queue of the receiver.
+// The packets of so many calls and their repetitions would overflow the queue of
+// the receiver.
 func TestManyCallsAtOnceLoseNoPackets(t *testing.T) {
 	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
-		handleFetch(c.nodes[1])
+		slow := Query[int, int]{Name: "slow"}
+		_ = slow.Handle(c.nodes[1], func(context.Context, string, int) (int, error) { time.Sleep(60 * time.Millisecond); return 0, nil })
 		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 		time.Sleep(time.Second)
 		packetsBefore, begun := c.nodes[1].Memberlist().Stats().Packets.In, time.Now()
 		var calls sync.WaitGroup
 		for range 3000 {
+			calls.Go(func() {
+				if _, err := slow.Call(t.Context(), c.nodes[0], "n1", 0); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		if took, packets := time.Since(begun), c.nodes[1].Memberlist().Stats().Packets.In-packetsBefore; took > time.Second || packets > 600 {
+			t.Errorf("3,000 calls took %v and %d packets", took, packets)
+		}
+	})
+}
+
+// So many calls prefer streams, but a firewall refuses these.
+func TestManyCallsAtOnceWithoutStreams(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		handleFetch(c.nodes[1])
+		time.Sleep(time.Minute) // until no connection is kept
+		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Refuse: 1})
+		var calls sync.WaitGroup
+		for range 300 {
 			calls.Go(func() {
 				if _, err := fetch.Call(t.Context(), c.nodes[0], "n1", 10); err != nil {
 					t.Error(err)
@@ -88,8 +112,34 @@ func TestManyCallsAtOnceLoseNoPackets(t *testing.T) {
 			})
 		}
 		calls.Wait()
-		if took, packets := time.Since(begun), c.nodes[1].Memberlist().Stats().Packets.In-packetsBefore; took > 100*time.Millisecond || packets > 200 {
-			t.Errorf("3,000 calls took %v and %d packets", took, packets)
+	})
+}
+
+// The member stalls, its streams break, and a tenth of the packets is lost.
+func TestLongCallsOutlastFaults(t *testing.T) {
+	t.Parallel()
+	run(t, 3, func(t *testing.T, c *testCluster) {
+		echo := Query[[]byte, []byte]{Name: "echo"}
+		var runs atomic.Int32
+		_ = echo.Handle(c.nodes[1], func(_ context.Context, _ string, value []byte) ([]byte, error) { runs.Add(1); return value, nil })
+		c.net.SetAll(memberlisttest.Conditions{Latency: 10 * time.Millisecond, Loss: 0.1})
+		time.AfterFunc(time.Second, func() { c.net.Break("n0", "n1") })
+		time.AfterFunc(2*time.Second, func() { c.net.Pause("n1") })
+		time.AfterFunc(4*time.Second, func() { c.net.Resume("n1") })
+		const count = 500
+		var calls sync.WaitGroup
+		for i := range count {
+			time.Sleep(10 * time.Millisecond)
+			calls.Go(func() {
+				size := []int{100, 2000, 40_000}[i%3]
+				if got, err := echo.Call(t.Context(), c.nodes[0], "n1", make([]byte, size)); err != nil || len(got) != size {
+					t.Errorf("call %d returned %d of %d bytes, %v", i, len(got), size, err)
+				}
+			})
+		}
+		calls.Wait()
+		if runs.Load() != count {
+			t.Errorf("the handler ran %d times for %d calls", runs.Load(), count)
 		}
 	})
 }

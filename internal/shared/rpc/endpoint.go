@@ -10,11 +10,15 @@ import (
 	"github.com/memberlist/memberlist/internal/shared/link"
 )
 
-// Link reaches other members by their names. See link.Link for the methods.
+// Link is the part of link.Link that reaches other members by their names.
 type Link interface {
+	// Member returns a living member.
 	Member(name string) (m link.Member, ok bool)
+	// Send sends a message. Its Done is called if it takes a stream.
 	Send(link.Message) (takesStream bool)
+	// PacketsPass returns false if a member answers only over streams.
 	PacketsPass(name string) bool
+	// Doubt is called if a member has not answered in time.
 	Doubt(name string)
 }
 

@@ -36,6 +36,7 @@ type repeater struct {
 
 	streaming  []byte     // the message that is on a stream, or nil
 	streamed   chan error // its result
+	hasFailed  bool       // a stream has failed
 	hasArrived bool       // the member has acknowledged the whole request
 }
 
@@ -75,7 +76,9 @@ func (r *repeater) pause(try int) bool {
 	}
 	select {
 	case err := <-r.streamed:
-		r.streaming, r.hasArrived = nil, r.hasArrived || err == nil
+		r.streaming = nil
+		r.hasArrived = r.hasArrived || err == nil
+		r.hasFailed = r.hasFailed || err != nil
 	default:
 	}
 	if r.isUnknown.Swap(false) {
@@ -94,12 +97,11 @@ func (r *repeater) send(try int) {
 		answer = link.Repeated
 	}
 	switch {
-	case r.streaming != nil && !isOld:
-		carrier.Send(link.Message{To: r.member, Data: r.streaming, Need: link.Spare})
-		return
 	case r.streaming != nil:
-		carrier.Send(link.Message{To: r.member, Data: r.reminder(answer), Need: link.Spare})
-		return
+		msg.Data, msg.Need = r.streaming, link.Spare
+		if isOld {
+			msg.Data = r.reminder(answer)
+		}
 	case isOld || r.hasArrived && r.request.hasSlot:
 		msg.Data, msg.Obsolete = r.reminder(answer), r.hasEnded
 	case r.hasArrived && try <= packetTries && answer != link.Repeated:
@@ -117,10 +119,10 @@ func (r *repeater) send(try int) {
 // need returns what the message of a try needs.
 func (r *repeater) need(try int) link.Need {
 	switch {
+	case r.isCrowded && r.request.hasSlot && !r.hasFailed:
+		return link.Reliable
 	case try >= packetTries:
 		return link.Repeated
-	case try == 0 && r.isCrowded && r.request.hasSlot:
-		return link.Reliable
 	}
 	return link.Cheap
 }
