@@ -1,16 +1,18 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	history "github.com/memberlist/memberlist/internal/test/churn"
 	"github.com/memberlist/memberlist/internal/test/sim"
 )
 
-// agreementEvents are the rows of the table that writeAgreement writes.
+// agreementEvents are the rows of the table that agreementTable returns.
 var agreementEvents = []struct {
 	text     string
 	kind     history.Kind
@@ -34,10 +36,25 @@ var agreementSizes = []struct {
 	nodes, runs int
 }{{"3", 3, 40}, {"10", 10, 40}, {"100", 100, 10}, {"1,000", 1000, 1}}
 
-// writeAgreement writes a Markdown table: what happened, and how long it took
+// runAgreement executes the command agreement.
+func runAgreement(args []string, stdout, stderr io.Writer) error {
+	fs := flag.NewFlagSet("memberlist-sim agreement", flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	page := pageFlag(fs)
+	if err := fs.Parse(args); err != nil {
+		return err
+	}
+	if fs.NArg() > 0 {
+		return fmt.Errorf("unexpected argument %q", fs.Arg(0))
+	}
+	return writeTable(stdout, *page, "| event |", agreementTable)
+}
+
+// agreementTable returns a Markdown table: what happened, and how long it took
 // until each running process listed exactly the running processes that it can
 // reach. Each cell has the median and the slowest run, in seconds.
-func writeAgreement(w io.Writer) error {
+func agreementTable() (string, error) {
+	w := new(strings.Builder)
 	fmt.Fprint(w, "| event |")
 	for _, size := range agreementSizes {
 		fmt.Fprintf(w, " %s members |", size.text)
@@ -48,7 +65,7 @@ func writeAgreement(w io.Writer) error {
 		for _, size := range agreementSizes {
 			times, err := agreementTimes(e.kind, size.nodes, e.affected(size.nodes), size.runs)
 			if err != nil {
-				return err
+				return "", err
 			}
 			fmt.Fprintf(w, " %.1f", times[len(times)/2].Seconds())
 			if size.runs > 1 {
@@ -58,7 +75,7 @@ func writeAgreement(w io.Writer) error {
 		}
 		fmt.Fprintln(w)
 	}
-	return nil
+	return w.String(), nil
 }
 
 // agreementTimes returns the sorted results of some runs.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/swim"
 )
 
 // These limits prevent very slow simulations.
@@ -89,6 +91,8 @@ func (p *plan) checkSettings(e *settingErrors) {
 	for _, d := range []time.Duration{set.SuspicionFloor, set.GossipToTheDeadTime, set.DeadNodeReclaimTime, set.ReconcileTimeout} {
 		e.addIf(d < 0, "-suspicion-floor, -dead-time, -reclaim-time and -reconcile-timeout cannot be negative: %v", d)
 	}
+	e.addIf(set.HostTimeout != 0 && set.HostTimeout < swim.MinHostTimeout, "-host-timeout is %v: must be 0 or at least %v", set.HostTimeout, swim.MinHostTimeout)
+	e.addIf(set.HostTimeout != 0 && set.DisableStreamPings, "-host-timeout has no effect with -no-stream-pings")
 	e.addIf(set.SuspicionMult < 1 || set.SuspicionMaxTimeoutMult < 1, "-suspicion-mult and -suspicion-max must be at least 1")
 	e.addIf(set.PacketSize < minPacket || set.PacketSize > maxPacket, "-packet-size is %d: must be between %d and %d", set.PacketSize, minPacket, maxPacket)
 }

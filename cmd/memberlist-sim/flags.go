@@ -70,7 +70,8 @@ func (f *pendingFlags) declareNetwork(fs *flag.FlagSet) {
 func (f *pendingFlags) declareProtocol(fs *flag.FlagSet) {
 	f.duration(fs, "probe-interval", "ProbeInterval", func(p *plan) *time.Duration { return &p.settings.ProbeInterval })
 	f.duration(fs, "probe-timeout", "ProbeTimeout", func(p *plan) *time.Duration { return &p.settings.ProbeTimeout })
-	f.duration(fs, "suspicion-floor", "SuspicionFloor", func(p *plan) *time.Duration { return &p.settings.SuspicionFloor })
+	f.duration(fs, "host-timeout", "HostTimeout", func(p *plan) *time.Duration { return &p.settings.HostTimeout })
+	f.duration(fs, "suspicion-floor", "SuspicionFloor, which is deprecated", func(p *plan) *time.Duration { return &p.settings.SuspicionFloor })
 	f.duration(fs, "gossip-interval", "GossipInterval", func(p *plan) *time.Duration { return &p.settings.GossipInterval })
 	f.duration(fs, "push-pull-interval", "PushPullInterval", func(p *plan) *time.Duration { return &p.settings.PushPullInterval })
 	f.duration(fs, "dead-time", "GossipToTheDeadTime", func(p *plan) *time.Duration { return &p.settings.GossipToTheDeadTime })
@@ -184,6 +185,9 @@ func (f *pendingFlags) apply(p *plan) (err error) {
 	}
 	for _, change := range f.changes {
 		change(p)
+	}
+	if p.settings.HostTimeout > 0 { // its verdict depends on how long a connection takes
+		p.network.SYNTimeout = time.Second
 	}
 	return nil
 }

@@ -51,8 +51,8 @@ func main() {
 // run executes the command. It writes the results to stdout. The help text and
 // progress messages go to stderr.
 func run(args []string, stdout, stderr io.Writer) error {
-	if len(args) == 1 && args[0] == "agreement" {
-		return writeAgreement(stdout)
+	if len(args) > 0 && args[0] == "agreement" {
+		return runAgreement(args[1:], stdout, stderr)
 	}
 	if len(args) > 0 && args[0] == "scale" {
 		return runScale(args[1:], stdout, stderr)

@@ -144,6 +144,8 @@ func TestInvalidArguments(t *testing.T) {
 		{"-scenario idle -push-pull-interval 1ns", "-push-pull-interval is 1ns"},
 		{"-scenario idle -stream-timeout -1s", "-stream-timeout is -1s"},
 		{"-scenario idle -dead-time -1s", "-reconcile-timeout cannot be negative: -1s"},
+		{"-scenario idle -host-timeout 5ms", "-host-timeout is 5ms: must be 0 or at least 100ms"},
+		{"-scenario idle -host-timeout 1s -no-stream-pings", "-host-timeout has no effect with -no-stream-pings"},
 		{"-scenario idle -packet-size 10", "-packet-size is 10: must be between 128 and 65507"},
 		{"-scenario idle -loss 2", "-loss is 2: must be between 0 and 1"},
 		{"-scenario idle -loss much", `invalid value "much" for flag -loss: must be a fraction from 0 to 1, or a percentage`},

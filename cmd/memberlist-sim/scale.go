@@ -5,8 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -64,26 +62,16 @@ func runScale(args []string, stdout, stderr io.Writer) error {
 	fs := flag.NewFlagSet("memberlist-sim scale", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	size := fs.Int("n", 5000, "`number` of members")
-	page := fs.String("page", "", "Markdown `file` in which the table replaces the earlier one")
+	page := pageFlag(fs)
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if *size < 4 || fs.NArg() > 0 {
 		return errors.New("scale takes no arguments, and -n must be at least 4")
 	}
-	if *page != "" { // before the run, which takes long
-		if err := replaceTable(*page, ""); err != nil {
-			return err
-		}
-	}
-	table, err := scaleTable([]int{smallCluster, *size}, stderr)
-	if err != nil {
-		return err
-	}
-	if _, err := io.WriteString(stdout, table); err != nil || *page == "" {
-		return err
-	}
-	return replaceTable(*page, table)
+	return writeTable(stdout, *page, "| one cluster |", func() (string, error) {
+		return scaleTable([]int{smallCluster, *size}, stderr)
+	})
 }
 
 // scaleTable returns a Markdown table with a column for each size.
@@ -108,24 +96,6 @@ func scaleTable(sizes []int, progress io.Writer) (string, error) {
 		}
 	}
 	return strings.Join(lines, "\n") + "\n", nil
-}
-
-// earlierTable matches a result of scaleTable.
-var earlierTable = regexp.MustCompile(`(?m)^\| one cluster \|.*\n(\|.*\n)*`)
-
-// replaceTable replaces the table in a file. If table is "", it only checks that
-// the file has one.
-func replaceTable(file, table string) error {
-	text, err := os.ReadFile(file)
-	switch {
-	case err != nil:
-		return err
-	case !earlierTable.Match(text):
-		return fmt.Errorf(`%s has no table that begins with "| one cluster |"`, file)
-	case table == "":
-		return nil
-	}
-	return os.WriteFile(file, earlierTable.ReplaceAllLiteral(text, []byte(table)), 0o644)
 }
 
 func (r *scaleRun) handleEvent(_ *sim.Node, e *swim.Event) {

@@ -27,9 +27,11 @@ func TestScaleReplacesItsTable(t *testing.T) {
 }
 
 // The run takes minutes, so a wrong page must be reported before it.
-func TestScaleChecksPageFirst(t *testing.T) {
-	var progress strings.Builder
-	if err := run([]string{"scale", "-n", "12", "-page", "main.go"}, io.Discard, &progress); err == nil || progress.Len() > 0 {
-		t.Errorf("error %v after %q", err, &progress)
+func TestPageIsCheckedFirst(t *testing.T) {
+	for _, args := range [][]string{{"scale", "-n", "12"}, {"agreement"}} {
+		var output strings.Builder
+		if err := run(append(args, "-page", "main.go"), &output, &output); err == nil || output.Len() > 0 {
+			t.Errorf("%v: error %v after %q", args, err, &output)
+		}
 	}
 }
