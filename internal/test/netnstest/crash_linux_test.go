@@ -27,6 +27,7 @@ const (
 	// The rules of a firewall.
 	refuseStreams = "nft add rule ip f in tcp dport 7946 tcp flags syn reject with tcp reset\n"
 	losePackets   = "nft add rule ip f in meta l4proto udp numgen random mod 100 '<' 25 drop\n"
+	loseAll       = "nft add rule ip f in drop\n"
 	rejectAll     = "nft add rule ip f in meta l4proto tcp reject with tcp reset; nft add rule ip f in reject\n"
 )
 
@@ -43,6 +44,7 @@ const (
 	alive   verdict = "never declared dead"
 	failed  verdict = "declared dead after a suspicion"
 	crashed verdict = "declared dead at once"
+	silent  verdict = "declared dead for the silence of its host"
 )
 
 // trouble is something that happens to the node c while it is watched.
@@ -93,10 +95,20 @@ var troubles = map[string]trouble{
 	}, []verdict{crashed}, "alive"},
 	"killed":                     {nil, func(_ *site, c *os.Process) { c.Kill() }, []verdict{crashed}, "dead"},
 	"killed without second path": {[]string{"-tcp"}, func(_ *site, c *os.Process) { c.Kill() }, []verdict{failed}, "dead"},
+
+	"HostTimeout, outage":          scripted(beginRules+loseAll+"sleep 1.5\n"+endRules, "-host-timeout", "3s"),
+	"HostTimeout, loss":            scripted(beginRules+losePackets+"sleep 4\n"+endRules, "-host-timeout", "1s"),
+	"HostTimeout, all is rejected": scripted(beginRules+rejectAll+"sleep 1\n"+endRules, "-host-timeout", "1s"),
+	"HostTimeout, stopped": {[]string{"-host-timeout", "1s"}, func(s *site, c *os.Process) {
+		s.run(fmt.Sprintf("kill -STOP %d; sleep 3; kill -CONT %[1]d\n", c.Pid))
+	}, []verdict{alive, failed}, "alive"},
+	"HostTimeout, pulled cable": {[]string{"-host-timeout", "1s"}, func(s *site, _ *os.Process) {
+		s.c.Shell("ip link set eth0 down")
+	}, []verdict{silent}, "dead"},
 }
 
 // TestCrashOrTrouble checks with real sockets that only the three facts of a
-// crash make a member dead without a suspicion.
+// crash, or of a silent host, make a member dead without a suspicion.
 func TestCrashOrTrouble(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "ss", "prlimit")
@@ -157,6 +169,8 @@ func (s *site) viewOfC(h *Host) (state string, v verdict) {
 			s.t.Errorf("at %s: %s", h.Addr, e.Text)
 		case strings.Contains(e.Text, "its connection ended"):
 			v = crashed
+		case strings.Contains(e.Text, "within HostTimeout"):
+			v = silent
 		default:
 			v = failed
 		}

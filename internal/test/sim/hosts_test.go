@@ -16,6 +16,7 @@ const hostTimeout = time.Second
 type death struct {
 	at             time.Duration
 	observer, name string
+	silent         bool // because of HostTimeout
 }
 
 func (d death) String() string {
@@ -48,7 +49,7 @@ func newHostCluster(t *testing.T, seed uint64, size int, timeout time.Duration) 
 
 func (c *hostCluster) record(n *Node, e *swim.Event) {
 	if e.Kind == swim.Departed && e.Member.State == swim.Dead {
-		c.deaths = append(c.deaths, death{c.Now(), n.Name, e.Member.Name})
+		c.deaths = append(c.deaths, death{c.Now(), n.Name, e.Member.Name, e.Silent})
 	}
 }
 
@@ -151,6 +152,9 @@ var troubles = map[string]func(c *hostCluster){
 	"outage of all":         func(c *hostCluster) { c.unplug(hostTimeout/2, c.members...) },
 	"loss":                  func(c *hostCluster) { c.Network().Loss = 0.1 },
 	"round trips of 200 ms": func(c *hostCluster) { c.Network().Latency = Uniform(90*time.Millisecond, 110*time.Millisecond) },
+	"round trips of 200 ms with loss": func(c *hostCluster) {
+		c.Network().Latency, c.Network().Loss = Uniform(90*time.Millisecond, 110*time.Millisecond), 0.1
+	},
 	"stop with loss": func(c *hostCluster) {
 		c.Network().Loss = 0.1
 		c.pause(3*time.Second, c.members[0])
@@ -197,6 +201,25 @@ func TestHostTimeoutKillsNoSurvivor(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Checks must not fill the backlog of a stalled process, also when its watchers
+// vanish. Its host would then be silent, too.
+func TestLongStallKeepsItsSuspicion(t *testing.T) {
+	for seed := range uint64(seeds(2, 20)) {
+		c := newHostCluster(t, seed, 20, hostTimeout)
+		stalled := c.members[0]
+		c.pause(time.Minute, stalled)
+		c.run(t, time.Duration(1+seed%3)*time.Second)
+		for _, w := range slices.Clone(stalled.watchers) {
+			w.watcher.Crash()
+		}
+		c.run(t, 30*time.Second)
+		first := slices.IndexFunc(c.deaths, func(d death) bool { return d.name == stalled.Name })
+		if first < 0 || c.deaths[first].silent {
+			t.Errorf("seed %d: %v is not dead after a suspicion: %v", seed, stalled, c.deaths)
+		}
 	}
 }
 

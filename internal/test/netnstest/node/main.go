@@ -26,6 +26,7 @@ func main() {
 	flag.StringVar(&conf.Name, "name", "", "name of the member")
 	flag.StringVar(&conf.Label, "label", "", "label of the cluster")
 	flag.StringVar(&conf.AdvertiseAddr, "advertise", "", "advertised address")
+	flag.DurationVar(&conf.HostTimeout, "host-timeout", 0, "Config.HostTimeout")
 	flag.StringVar(&opts.Dir, "dir", "", "folder for a map, to which the node keeps writing")
 	key := flag.String("key", "", "encryption key of 16 characters")
 	tcp := flag.Bool("tcp", false, "use package tcptransport")
