@@ -86,6 +86,7 @@ func TestDemo(t *testing.T) {
 	press("#unplug")
 	measured("lost its cable")
 	b.await("document.querySelector('#shards .twice')")
+	b.await("!document.getAnimations().some(a => a instanceof CSSTransition)")
 	b.screenshot("demo", 1180, 760, "light")
 	press("#colors .yellow")
 	count("#nodes .yellow", 1)

@@ -3,5 +3,6 @@
 // depend on the driver of the browser.
 //
 // If the environment variable MEMBERLIST_SCREENSHOTS names a folder, the tests
-// write images of the pages to it. One of them is docs/img/status.png.
+// write images of the pages to it. Two of them, status.png and demo.png, are in
+// docs/img.
 package browsertest
