@@ -333,7 +333,8 @@ func (e *explorer) search(depth int) (r result) {
 				queue = append(queue, arrival{next, i, a})
 				r.states++
 				r.moved = r.moved || next.processes[e.goal] != nil && !next.processes[e.goal].running.Empty()
-				if r.fault = next.fault(); r.fault != "" {
+				r.fault = next.fault()
+				if r.fault != "" {
 					for j := len(queue) - 1; j > 0; j = queue[j].from {
 						r.way = slices.Insert(r.way, 0, queue[j].by)
 					}
