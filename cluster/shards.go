@@ -28,6 +28,8 @@ import (
 //
 // All methods are safe for concurrent use.
 type Shards struct {
+	_ [0]func() // keeps the type from being comparable, which could not be taken back
+
 	node   *Node // nil if err is set
 	err    error // of OpenShards; the other fields are then unused
 	count  int
