@@ -28,10 +28,11 @@ type testLog struct {
 func newTestLog(t testing.TB) *testLog {
 	l := &testLog{t: t, began: time.Now()}
 	if text := os.Getenv(debugEnv); t != nil && text != "" {
-		var err error
-		if l.debug, err = strconv.ParseBool(text); err != nil {
+		debug, err := strconv.ParseBool(text)
+		if err != nil {
 			t.Fatalf("memberlisttest: %s is %q, want 1 or 0", debugEnv, text)
 		}
+		l.debug = debug
 	}
 	return l
 }
