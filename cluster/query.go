@@ -40,11 +40,13 @@ const (
 
 // Handle registers f as the handler of the query on this node. f must be safe
 // for concurrent use: up to 256 requests are handled at once. Further requests
-// wait for a second, or for a quarter of the time of their call if that is less.
-// Then their callers get ErrOverloaded, and Dropped of Memberlist.Stats counts
-// those of other members. If f returns an error, its text is sent to the caller.
-// The caller also receives an error if the encoded response exceeds 1 MiB, or if
-// f panics. A panic is logged.
+// wait if their turn will come within a few seconds, and within half the time of
+// their call. Otherwise their callers get ErrOverloaded after about a second, and
+// Dropped of Memberlist.Stats counts those of other members.
+//
+// If f returns an error, its text is sent to the caller. The caller also receives
+// an error if the encoded response exceeds 1 MiB, or if f panics. A panic is
+// logged.
 //
 // For requests of other members, the context of f is done after 30 seconds or
 // when the node is closed. For a call from this node, it is the context of the

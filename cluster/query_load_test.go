@@ -48,7 +48,7 @@ func TestOverloadedMemberSaysSo(t *testing.T) {
 		var runs, served atomic.Int32
 		_ = work.Handle(c.nodes[1], func(context.Context, string, int) (int, error) {
 			runs.Add(1)
-			time.Sleep(700 * time.Millisecond)
+			time.Sleep(3 * time.Second)
 			return 0, nil
 		})
 		var calls sync.WaitGroup
@@ -65,8 +65,81 @@ func TestOverloadedMemberSaysSo(t *testing.T) {
 		}
 		calls.Wait()
 		time.Sleep(time.Minute)
-		if served.Load() != 2*maxHandlers || runs.Load() != served.Load() {
-			t.Errorf("%d calls were served and the handler ran %d times, want %d", served.Load(), runs.Load(), 2*maxHandlers)
+		if served.Load() != maxHandlers || runs.Load() != served.Load() {
+			t.Errorf("%d calls were served and the handler ran %d times, want %d", served.Load(), runs.Load(), maxHandlers)
+		}
+	})
+}
+
+func TestBurstOfCallsIsServed(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		slow := Query[int, int]{Name: "slow"}
+		_ = slow.Handle(c.nodes[1], func(context.Context, string, int) (int, error) { time.Sleep(100 * time.Millisecond); return 0, nil })
+		c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+		callAtOnce(t, 5000, func(i int) error {
+			_, err := slow.Call(t.Context(), c.nodes[i%2], "n1", 0) // half of them are its own
+			return err
+		})
+	})
+}
+
+// callAtOnce makes concurrent calls, which must all succeed.
+func callAtOnce(t *testing.T, count int, call func(i int) error) {
+	t.Helper()
+	failed := make(chan error, count)
+	var calls sync.WaitGroup
+	for i := range count {
+		calls.Go(func() {
+			if err := call(i); err != nil {
+				failed <- err
+			}
+		})
+	}
+	if calls.Wait(); len(failed) > 0 {
+		t.Errorf("%d of %d calls have failed, the first with: %v", len(failed), count, <-failed)
+	}
+}
+
+// blockedDelegate does not return from NotifyMsg until the channel is closed.
+type blockedDelegate struct{ release chan struct{} }
+
+func (blockedDelegate) NodeMeta(int) []byte             { return nil }
+func (blockedDelegate) GetBroadcasts(int, int) [][]byte { return nil }
+func (blockedDelegate) LocalState(bool) []byte          { return nil }
+func (blockedDelegate) MergeRemoteState([]byte, bool)   {}
+func (d blockedDelegate) NotifyMsg([]byte)              { <-d.release }
+
+// The packets of the calls wait behind the delegate for minutes, and then reach
+// the node once more. Another query has no free handler.
+func TestCallsPassBlockedDelegateAndHandlers(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		release := make(chan struct{})
+		n := c.newWith("blocked", func(conf *memberlist.Config) { conf.Delegate = blockedDelegate{release: release} })
+		count, hang := Query[int, int]{Name: "count"}, Query[int, int]{Name: "hang"}
+		var runs atomic.Int32
+		_ = count.Handle(n, func(context.Context, string, int) (int, error) { runs.Add(1); return 0, nil })
+		_ = hang.Handle(n, func(context.Context, string, int) (int, error) { <-release; return 0, nil })
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 * maxHandlers {
+			go hang.Call(t.Context(), c.nodes[1], "blocked", 0)
+		}
+		time.Sleep(5 * time.Second)
+		_ = c.nodes[0].Memberlist().SendBestEffort(n.Memberlist().LocalNode(), []byte("block"))
+		const calls = 20
+		for i := range calls {
+			time.Sleep(5 * time.Second)
+			begun := time.Now()
+			if _, err := count.Call(t.Context(), c.nodes[min(i, 1)], "blocked", 0); err != nil || time.Since(begun) > time.Second {
+				t.Errorf("call %d returned %v after %v", i, err, time.Since(begun))
+			}
+		}
+		close(release)
+		if time.Sleep(time.Second); runs.Load() != calls {
+			t.Errorf("the handler ran %d times for %d calls", runs.Load(), calls)
 		}
 	})
 }

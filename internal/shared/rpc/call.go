@@ -239,8 +239,17 @@ func (e *Endpoint) enterHandler(ctx context.Context, query string) (*handler, er
 		return nil, ErrClosed
 	case h == nil:
 		return nil, ErrNoHandler
-	case h.enter() || h.await(ctx, time.Now().Add(patience(ctx))):
+	case h.enter():
 		return h, nil
+	}
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(e.opts.Closing, cancel)()
+	switch {
+	case h.await(waiting, patience(ctx)):
+		return h, nil
+	case e.opts.Closing.Err() != nil:
+		return nil, ErrClosed
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	}

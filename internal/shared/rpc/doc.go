@@ -11,6 +11,8 @@
 //   - A request names the process that shall handle it. A member that has
 //     restarted has forgotten its requests, so it refuses these (serve.go).
 //
-// If a handler has its limit of requests, further ones wait briefly, and are then
-// refused (handler.go). message.go has the format of the messages.
+// If a handler has its limit of requests, further ones wait if their turn will come
+// in time, and are otherwise refused (handler.go).
+//
+// message.go has the format of the messages.
 package rpc

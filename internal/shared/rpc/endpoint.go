@@ -59,6 +59,7 @@ func New(o Options) *Endpoint {
 		calls:      make(map[uint64]*call),
 		slots:      make(map[string]*slots),
 		handlers:   make(map[string]*handler),
+		history:    history{lasting: lastingSlots},
 	}
 }
 

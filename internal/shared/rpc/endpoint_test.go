@@ -132,12 +132,74 @@ func TestRequestsAfterSuspension(t *testing.T) {
 		if n.runs.Load() != 2 {
 			t.Errorf("the handler ran %d times for 2 requests", n.runs.Load())
 		}
+		n.a.history.lasting = 0
 		for number := range uint64(100) {
 			time.Sleep(time.Second)
 			n.sendEcho(messageID{"b", 10 + number}, !n.isOlder)
 		}
 		if kept := len(n.a.historyOf(!n.isOlder).records); kept > 32 {
 			t.Errorf("%d requests are remembered, want those of 30 seconds", kept)
+		}
+	})
+}
+
+// A copy waits for minutes, while the requests of another member arrive.
+func TestVeryLateCopyDoesNotRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const hasSlot, others = true, 300
+		n := newNetwork(t)
+		n.sendEcho(messageID{"b", 1}, hasSlot)
+		for number := range uint64(others) {
+			time.Sleep(time.Second)
+			n.sendEcho(messageID{"c", number}, hasSlot)
+		}
+		n.sendEcho(messageID{"b", 1}, hasSlot)
+		if got := n.runs.Load() - others; got != 1 {
+			t.Errorf("the handler ran %d times", got)
+		}
+	})
+}
+
+// A short value keeps the whole message in memory.
+func TestPaddedRequestsCountInFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		var runs atomic.Int32
+		n.a.Handle("work", 1, sleeper(time.Millisecond, &runs))
+		send := func(slot uint32, padding []byte) {
+			r := request{query: "work", process: process, hasSlot: true, slot: slot, patience: maxPatience}
+			n.a.Receive(append(r.append(header{kindRequest, messageID{"b", 1}}.append(nil)), padding...)[len(wire.SharedDataPrefix):])
+		}
+		send(0, make([]byte, maxRequest))
+		if time.Sleep(time.Second); runs.Load() != 0 {
+			t.Error("a request that is too long was handled")
+		}
+		const room = 10 // for requests that wait, after others have taken the rest
+		n.a.handlers["work"].waitingBytes.Store(maxWaitingBytes - room*(MaxValue+2*waitingOverhead))
+		padding := make([]byte, MaxValue)
+		for slot := range uint32(2 * room) {
+			send(slot, padding)
+		}
+		if time.Sleep(time.Second); runs.Load() != 1+room {
+			t.Errorf("%d requests of 1 MiB were kept, want %d", runs.Load(), 1+room)
+		}
+	})
+}
+
+// The caller was rolled back, and acknowledges a bundle that it cannot read.
+func TestOlderCallerGetsAcknowledgedResponseAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.isOlder = true
+		var isLost atomic.Bool
+		n.carry = func(m link.Message, _ bool, deliver func()) error {
+			if m.To == "a" || isLost.Swap(true) {
+				deliver()
+			}
+			return nil
+		}
+		if _, err := n.call(10*time.Second, "echo", make([]byte, 2*maxPacket)); err != nil || n.runs.Load() != 1 {
+			t.Errorf("Call returned %v, and the handler ran %d times", err, n.runs.Load())
 		}
 	})
 }
@@ -352,7 +414,7 @@ func TestOverloadedMemberKeepsServing(t *testing.T) {
 					begun := time.Now()
 					if _, err := n.call(timeout, "work", nil); err == nil {
 						served.Add(1)
-					} else if took := time.Since(begun); !errors.Is(err, ErrBusy) || took > time.Second {
+					} else if took := time.Since(begun); !errors.Is(err, ErrBusy) || took > min(timeout/2, time.Second) {
 						t.Errorf("a call of %v returned %v after %v, want ErrBusy within a second", timeout, err, took)
 					}
 				})
@@ -360,6 +422,27 @@ func TestOverloadedMemberKeepsServing(t *testing.T) {
 			calls.Wait()
 			if served.Load() < 300 || served.Load() != runs.Load() {
 				t.Errorf("%d calls of %v were served in 3 s, and the handler ran %d times", served.Load(), timeout, runs.Load())
+			}
+		})
+	}
+}
+
+func TestBurstIsServed(t *testing.T) {
+	for timeout, count := range map[time.Duration]int{time.Second: 1000, 10 * time.Second: 6000} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t)
+			n.a.Handle("work", 256, sleeper(100*time.Millisecond, new(atomic.Int32)))
+			var failed atomic.Int32
+			var calls sync.WaitGroup
+			for range count {
+				calls.Go(func() {
+					if _, err := n.call(timeout, "work", nil); err != nil {
+						failed.Add(1)
+					}
+				})
+			}
+			if calls.Wait(); failed.Load() > 0 {
+				t.Errorf("%d of %d calls of %v have failed", failed.Load(), count, timeout)
 			}
 		})
 	}
@@ -432,6 +515,15 @@ func TestDiscardedResponses(t *testing.T) {
 
 func FuzzRequest(f *testing.F)  { fuzzReceive(f, kindRequest) }
 func FuzzResponse(f *testing.F) { fuzzReceive(f, kindResponse) }
+
+func FuzzSuccessor(f *testing.F) {
+	f.Add(successor{process, time.Hour}.encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if s, ok := decodeSuccessor(b); ok != (len(b) >= 16) || ok && !bytes.HasPrefix(b, s.encode()) {
+			t.Errorf("%x yields %+v, %v", b, s, ok)
+		}
+	})
+}
 
 // fuzzReceive passes a message to an endpoint twice, as if the network had
 // duplicated it. The handler must run at most once, and only for a request that

@@ -16,6 +16,10 @@ const (
 	// maxRequests limits the memory of a history to about 70 MB. When it is
 	// reached, new requests are dropped.
 	maxRequests = 1 << 18
+	// lastingSlots is the number of slots that are remembered beyond RequestTTL,
+	// in about 2 MB. A copy of a request can wait for any time, for example in
+	// the queue of packets behind a delegate that blocks.
+	lastingSlots = 8192
 	// maxResponseBytes limits the memory of the responses that may have been
 	// lost: 16 of the longest. Above it, the oldest ones are discarded. Their
 	// requests are still remembered, so that no handler runs twice.
@@ -24,6 +28,7 @@ const (
 
 // history remembers the requests of other members. The zero value is empty.
 type history struct {
+	lasting       int // so many records do not expire
 	records       map[key]*record
 	byUse         list.List // of *record, in the order of usedAt
 	answered      list.List // of the *record that have a response, the oldest first
@@ -113,9 +118,10 @@ func (h *history) touch(now time.Time, r *record) {
 	}
 }
 
-// expire forgets the requests that were not used for RequestTTL.
+// expire forgets the requests that were not used for RequestTTL, except for the
+// latest h.lasting ones.
 func (h *history) expire(now time.Time) {
-	for h.byUse.Len() > 0 && !now.Before(h.keepUntil) {
+	for h.byUse.Len() > h.lasting && !now.Before(h.keepUntil) {
 		switch oldest := h.byUse.Front().Value.(*record); {
 		case now.Sub(oldest.usedAt) <= RequestTTL:
 			return

@@ -12,13 +12,15 @@ import (
 // The kinds of messages. They follow wire.SharedDataPrefix, like the kinds of
 // shared data and shards.
 //
-//	request  = kind, sender, number, query, value, [process, [caller, slot, patience, flags]]
-//	response = kind, sender, number, status, value
+//	request   = kind, sender, number, query, value, [process, [caller, slot, patience, flags]]
+//	response  = kind, sender, number, status, value
+//	successor = process, uptime
 //
-// number, process and caller have 8 bytes, in little-endian order. Names and
-// values are preceded by their length, as a varint. slot and patience, which is
-// in milliseconds, are varints. Version 0.1.0 neither sends nor reads the
-// process. What follows it goes only to members of version 0.4.0 or later.
+// kind, status and flags have one byte. number, process, caller and uptime have 8
+// bytes, in little-endian order. Names and values are preceded by their length, as
+// a varint. slot and patience are varints. patience is in milliseconds, and uptime
+// in nanoseconds. Version 0.1.0 neither sends nor reads the process. What follows
+// it goes only to members of version 0.4.0 or later. Further bytes are ignored.
 const (
 	kindRequest  = 8
 	kindResponse = 9
@@ -50,6 +52,9 @@ const (
 	// maxSender is the length of the longest name of a member. The receiver
 	// remembers the name with each request, so it ignores longer ones.
 	maxSender = 255
+	// maxRequest is the length of the longest request with all its fields. A
+	// handler in progress holds that memory, so longer ones are ignored.
+	maxRequest = MaxValue + 64<<10
 )
 
 // IsMessage reports whether what follows wire.SharedDataPrefix belongs to this
@@ -93,6 +98,7 @@ type request struct {
 	value      []byte
 	process    uint64 // of the receiver, as far as the caller knows
 	anyProcess bool   // the caller has sent no process
+	length     int    // of the received body, which value keeps in memory
 
 	hasSlot    bool          // the following fields are sent
 	caller     uint64        // the process of the caller
@@ -140,11 +146,11 @@ func decodeRequest(body []byte) (r request, ok bool) {
 	in := field.NewReader(body)
 	r.query = in.String(field.NoLimit)
 	r.value = in.Bytes(field.NoLimit)
-	if in.Failed() {
+	if r.length = len(body); in.Failed() || r.length > maxRequest {
 		return r, false
 	}
 	r.process = in.Uint64()
-	r.anyProcess, r.patience = in.Failed(), maxPatience
+	r.anyProcess, r.patience = in.Failed(), olderPatience
 	if in.Empty() {
 		return r, true
 	}

@@ -76,26 +76,25 @@ func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
 		return
 	}
 	rec.need = r.answer
-	value, deadline := r.value, now.Add(r.patience)
 	switch h := e.handlers[r.query]; {
 	case h == nil:
 		go e.respond(rec, response{status: statusNoHandler})
 	case h.enter(): // now, so that the requests count that wait for the processor
-		go e.serve(h, rec, value)
+		go e.serve(h, rec, r.value)
 	default:
-		go e.serveLater(h, rec, value, deadline)
+		go e.serveLater(h, rec, *r)
 	}
 }
 
-// serveLater serves a request if it gets a place by the deadline, and otherwise
-// refuses it.
-func (e *Endpoint) serveLater(h *handler, rec *record, value []byte, deadline time.Time) {
-	hasPlace := h.awaitWith(e.opts.Closing, deadline, value)
+// serveLater serves a request if it gets a place in time, and otherwise refuses
+// it.
+func (e *Endpoint) serveLater(h *handler, rec *record, r request) {
+	hasPlace := h.awaitWith(e.opts.Closing, &r)
 	switch {
 	case hasPlace && rec.isForgotten.Load(): // the caller has given up
 		h.leave()
 	case hasPlace:
-		e.serve(h, rec, value)
+		e.serve(h, rec, r.value)
 	case rec.key.hasSlot:
 		e.opts.Dropped()
 		e.respond(rec, response{status: statusBusy})
@@ -194,12 +193,13 @@ func (e *Endpoint) sendResponse(m link.Message) {
 }
 
 // endSending keeps a response for the next copy of its request, unless it is
-// known to have arrived.
+// known to have arrived. A caller without a slot may have been rolled back a moment
+// ago: it then acknowledges a bundle, but does not understand it.
 func (e *Endpoint) endSending(rec *record, hasArrived bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.sendingBytes -= len(rec.sending)
-	if !hasArrived {
+	if !hasArrived || !rec.key.hasSlot {
 		e.historyOf(rec.key.hasSlot).keepResponse(rec, rec.sending)
 	}
 	rec.sending = nil
