@@ -53,7 +53,11 @@ func (c core) SendStream(ctx context.Context, to swim.Peer, msg []byte, how wire
 		return ErrShutdown
 	}
 	err := c.m.streams.Send(ctx, to, msg, how)
-	if err != nil && stream.OutcomeOf(err) == swim.Refused {
+	switch {
+	case err == nil:
+	case stream.IsBusy(err):
+		return sharedlink.ErrBusy
+	case stream.OutcomeOf(err) == swim.Refused:
 		return sharedlink.ErrRefused
 	}
 	return err

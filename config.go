@@ -391,8 +391,9 @@ type Config struct {
 
 	// MaxStreamsPerSource limits the number of concurrent streams from one IP
 	// address, except for push/pulls. Use it if untrusted hosts can connect.
-	// Behind a gateway or address translation, many nodes share one address. 0
-	// means no limit.
+	// Behind a gateway or address translation, many nodes share one address. A
+	// low limit slows long queries of package cluster, which use up to 64 streams
+	// in each direction. 0 means no limit.
 	MaxStreamsPerSource int
 
 	// LargeBroadcastSize enables broadcasts that are too large for a packet, up

@@ -144,6 +144,34 @@ func TestCallsPassBlockedDelegateAndHandlers(t *testing.T) {
 	})
 }
 
+// Both members accept far fewer streams than the link would use.
+func TestLongCallsKeepToMaxStreamsPerSource(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int{1, 4} {
+		run(t, 1, func(t *testing.T, c *testCluster) {
+			echo := Query[[]byte, []byte]{Name: "echo"}
+			start := func(name string) *Node {
+				n := c.newWith(name, func(conf *memberlist.Config) { conf.MaxStreamsPerSource = limit })
+				_ = echo.Handle(n, func(_ context.Context, _ string, value []byte) ([]byte, error) { return value, nil })
+				if err := n.Start(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				return n
+			}
+			caller, _ := start("caller"), start("called")
+			c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+			time.Sleep(time.Minute)
+			value := make([]byte, 100_000)
+			callAtOnce(t, 64, func(int) error {
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				defer cancel()
+				_, err := echo.Call(ctx, caller, "called", value)
+				return err
+			})
+		})
+	}
+}
+
 // The packets of so many calls and their repetitions would overflow the queue of
 // the receiver.
 func TestManyCallsAtOnceLoseNoPackets(t *testing.T) {

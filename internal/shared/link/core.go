@@ -23,12 +23,16 @@ type Carrier interface {
 	// SendPacket sends a message in a packet.
 	SendPacket(to swim.Target, msg []byte)
 	// SendStream sends a message over a stream, and waits for its
-	// acknowledgement. It returns ErrRefused if no process listens.
+	// acknowledgement. Two of its errors are ErrRefused and ErrBusy.
 	SendStream(ctx context.Context, to swim.Peer, msg []byte, how wire.Compression) error
 }
 
-// ErrRefused means that the host of a member has refused a connection.
-var ErrRefused = errors.New("the connection was refused")
+var (
+	// ErrRefused means that the host of a member has refused a connection.
+	ErrRefused = errors.New("the connection was refused")
+	// ErrBusy means that a member has its limit of streams, or of their memory.
+	ErrBusy = errors.New("the member is busy")
+)
 
 // Facts is what the failure detector knows, or can find out.
 type Facts interface {

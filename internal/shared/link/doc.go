@@ -5,7 +5,8 @@
 //     and stream (send.go).
 //   - Messages for streams wait in the queues of their member, and take several
 //     streams side by side unless their order matters (queue.go). Short ones
-//     share a stream (bundle.go).
+//     share a stream (bundle.go). A slow network (window.go) or a busy member
+//     (throttle.go) gets fewer streams.
 //   - If a message stays unanswered, the link asks the member (inquiry.go). So it
 //     learns whether packets pass, and whether the process answers or has ended.
 //

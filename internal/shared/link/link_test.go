@@ -31,6 +31,8 @@ type host struct {
 	noPackets bool // they are lost
 	noStreams bool // they get no answer
 	refuses   bool // connections
+	isBusy    bool // it accepts only room streams at once
+	room      int
 }
 
 // world is the Core of a Link with the members "a" and "b".
@@ -39,6 +41,8 @@ type world struct {
 	roundTrip time.Duration
 	perByte   time.Duration // that a stream takes, for each stream in progress
 	dropped   atomic.Int32
+	attempts  atomic.Int32 // streams to a busy host that are in progress
+	refusals  atomic.Int32 // of these
 
 	mu         sync.Mutex
 	hosts      map[netip.AddrPort]host
@@ -132,6 +136,13 @@ func (c worldCore) Ping(ctx context.Context, to swim.Peer) bool {
 
 func (c worldCore) SendStream(ctx context.Context, to swim.Peer, msg []byte, _ wire.Compression) error {
 	w, took := c.w, c.w.roundTrip
+	if h := w.hostOf(to); h.isBusy {
+		defer w.attempts.Add(-1)
+		if int(w.attempts.Add(1)) > h.room {
+			w.refusals.Add(1)
+			return errors.Join(ErrBusy, sleep(ctx, took))
+		}
+	}
 	w.locked(func() {
 		w.streams++
 		w.maxStreams = max(w.maxStreams, w.streams)
@@ -238,6 +249,46 @@ func TestSlowNetworkIsNotFlooded(t *testing.T) {
 		}
 		if got := len(w.after(time.Minute)); got != count {
 			t.Errorf("%d of %d long messages have arrived", got, count)
+		}
+	})
+}
+
+func TestBusyMemberGetsFewerStreams(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const count = 200
+		long := data(strings.Repeat("x", maxBatch))
+		send := func() {
+			for range count {
+				w.Send(Message{To: "a", Data: long})
+			}
+		}
+		w.set(1, host{isBusy: true, room: 4})
+		send()
+		if got := len(w.after(time.Second)); got != count || w.refusals.Load() > count {
+			t.Errorf("%d of %d messages have arrived, after %d refusals", got, count, w.refusals.Load())
+		}
+		w.set(1, host{})
+		time.Sleep(maxStreams * throttleStep)
+		send()
+		if w.after(time.Second); w.maxStreams != maxStreams {
+			t.Errorf("%d streams are used when the member is no longer busy", w.maxStreams)
+		}
+	})
+}
+
+func TestMessagesFailIfMemberStaysBusy(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set(1, host{isBusy: true})
+		var failed atomic.Int32
+		for _, isOrdered := range []bool{false, true, true} {
+			w.Send(Message{To: "a", Data: data("x"), Need: Reliable, Ordered: isOrdered, Done: func(err error) {
+				if errors.Is(err, ErrBusy) {
+					failed.Add(1)
+				}
+			}})
+		}
+		if w.after(time.Second / 2); failed.Load() != 3 {
+			t.Errorf("%d of 3 messages have failed", failed.Load())
 		}
 	})
 }

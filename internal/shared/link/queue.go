@@ -7,6 +7,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"slices"
 	"time"
@@ -28,13 +29,14 @@ const (
 )
 
 // queue holds messages for one member. The zero value is empty. While messages
-// wait, isStarting is true or streams > 0.
+// wait, it has a sender.
 type queue struct {
 	waiting    []*pending
 	size       int64 // memory of the messages that wait or are on a stream
 	isStarting bool  // a new sender is about to take a batch
 	streams    int   // batches on a stream
 	window     window
+	throttle   throttle
 }
 
 // batch is what a stream carries at once.
@@ -50,7 +52,7 @@ type batch struct {
 // not answer gets only one, because a stalled process accepts few connections.
 func (p *peer) mayTake(q *queue) bool {
 	isParallel := q != &p.ordered && p.status == answering
-	return q.streams == 0 || isParallel && q.streams < maxStreams && q.window.isOpen()
+	return q.streams == 0 || isParallel && q.streams < q.throttle.limit() && q.window.isOpen()
 }
 
 // startSender starts a sender if a queue needs one. l.mu is held.
@@ -77,6 +79,9 @@ func (l *Link) runSender(p *peer, q *queue, isBusy bool) {
 		begun := time.Now()
 		err := l.carry(&b)
 		finish(l.settle(p, q, &b, err, time.Since(begun)), err)
+		if errors.Is(err, ErrBusy) {
+			time.Sleep(busyPause)
+		}
 	}
 }
 
@@ -111,7 +116,7 @@ func (p *peer) batchLimit(q *queue) int {
 	switch {
 	case q == &p.ordered || !p.Current:
 		return 0
-	case q.streams == maxStreams-1:
+	case q.streams >= q.throttle.limit()-1:
 		return maxLastBatch
 	}
 	return maxBatch
@@ -177,6 +182,13 @@ func (l *Link) settle(p *peer, q *queue, b *batch, err error, took time.Duration
 	case err == nil:
 		l.noteAck(p)
 	case !isOver && b.path != p.path: // the member has another address or process
+		q.waiting = slices.Concat(b.messages, q.waiting)
+		return nil
+	case !isOver && errors.Is(err, ErrBusy) && b.messages[0].refusals < maxRefusals:
+		for _, m := range b.messages {
+			m.refusals++
+		}
+		q.throttle.noteBusy(q.streams)
 		q.waiting = slices.Concat(b.messages, q.waiting)
 		return nil
 	case isOver || q == &p.ordered || p.status != answering: // the others would fail, too

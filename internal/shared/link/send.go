@@ -64,7 +64,8 @@ const (
 // pending is a message that waits for a stream or its acknowledgement.
 type pending struct {
 	Message
-	watch *list.Element // in peer.watched, or nil
+	watch    *list.Element // in peer.watched, or nil
+	refusals int           // how often it has met ErrBusy
 }
 
 // size returns the memory of the message in bytes.

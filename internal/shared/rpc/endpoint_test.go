@@ -186,6 +186,20 @@ func TestPaddedRequestsCountInFull(t *testing.T) {
 	})
 }
 
+// The member was rolled back, and the link still has the process and the version
+// of its predecessor. The new process must get no reminder that looks like a
+// request for an unknown query.
+func TestNewProcessCountsAsEarlierVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.a.opts.Process++
+		_, err := n.call(time.Second, "echo", nil)
+		if synctest.Wait(); err != nil || n.runs.Load() != 1 || len(n.a.history.records) > 0 {
+			t.Errorf("Call returned %v, the handler ran %d times, and %d slots are known", err, n.runs.Load(), len(n.a.history.records))
+		}
+	})
+}
+
 // The caller was rolled back, and acknowledges a bundle that it cannot read.
 func TestOlderCallerGetsAcknowledgedResponseAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
