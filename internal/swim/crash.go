@@ -7,8 +7,9 @@ import "time"
 // only on three facts:
 //
 //  1. Its watch stream has ended without a goodbye.
-//  2. Its host refuses a new connection, or new ones are closed at once without
-//     a byte, as by a proxy whose destination refuses them.
+//  2. Its host refuses a new connection. Or new ones are closed at once without
+//     a byte, as by a proxy whose destination refuses them, and still are after
+//     closedTime.
 //  3. It answers none of many direct and indirect pings for some round trips,
 //     while another member, the witness, answers this node.
 //
@@ -39,6 +40,11 @@ const (
 	// last, and resets the connections that it has accepted until then.
 	enoughClosed = 2
 	maxClosed    = 4
+	// closedTime is the least duration of a check that meets no real refusal. A
+	// proxy also closes connections while it restarts, and may take the packets
+	// or the processor from the member meanwhile. It is the most with which all
+	// members still know of a crash within a second.
+	closedTime = 750 * time.Millisecond
 )
 
 // crashCheck is the progress of the pings to a member that may have crashed.
@@ -51,7 +57,7 @@ type crashCheck struct {
 	dialing      bool    // a stream ping is in progress
 	dialedAt     instant // when it began
 	closed       int     // number of connections that were closed without a byte
-	closedAtOnce int     // those of them that were closed within checkAttempts gaps
+	closedAtOnce int     // those of them that were closed within roundTime
 
 	witnessed bool          // another member has answered since the check began
 	minAge    time.Duration // of the check at its verdict, for the round trip of the witness
@@ -73,10 +79,23 @@ func newCrashCheck(probeTimeout, rtt time.Duration, careful bool) *crashCheck {
 // process that only stalls.
 func (c *crashCheck) noteClosed(now instant) (again bool) {
 	c.closed++
-	if now <= c.dialedAt.after(multiply(c.gap, checkAttempts, 1)) {
+	if now <= c.dialedAt.after(c.roundTime()) {
 		c.closedAtOnce++
 	}
-	return c.closedAtOnce < enoughClosed && c.closed < maxClosed
+	return !c.closesAtOnce() && c.closed < maxClosed
+}
+
+// roundTime returns the duration of checkAttempts attempts.
+func (c *crashCheck) roundTime() time.Duration { return multiply(c.gap, checkAttempts, 1) }
+
+// closesAtOnce reports whether the closed connections count as a refusal.
+func (c *crashCheck) closesAtOnce() bool { return c.closedAtOnce >= enoughClosed }
+
+// repeat forgets the closed connections, and prepares another round of attempts
+// that ends at closedTime. It returns the age of the check at which that begins.
+func (c *crashCheck) repeat() time.Duration {
+	c.attempts, c.dialing, c.closed, c.closedAtOnce = checkAttempts, false, 0, 0
+	return max(0, closedTime-c.roundTime())
 }
 
 // noteWitness records the ack of a witness that was pinged at askedAt. If the

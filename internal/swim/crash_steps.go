@@ -28,6 +28,8 @@ func (m *Machine) continueCrashCheck(a *ask) {
 	switch {
 	case c.attempts > 0:
 		m.sendAttempt(a)
+	case m.hasCrashed(a) && !a.refused && age < closedTime:
+		m.timers.set(&a.timer, a, max(m.clock.now, a.began.after(c.repeat())))
 	case m.hasCrashed(a) && age >= c.minAge:
 		m.asks.end(a)
 		m.concludeCrash(a)
@@ -112,21 +114,33 @@ func (m *Machine) witnessAnswered(a *ask) {
 }
 
 // hasCrashed reports whether a check without an answer has the facts of a crash.
-// Closed connections count only after the end of a watch stream, and only if
-// packets have a path of their own.
 func (m *Machine) hasCrashed(a *ask) bool {
-	if a.crash.orphan {
-		return a.refused && m.packetsPass(a) && m.watches.agreedBefore(m.watches.of(a.target)) == nil
+	if a.crash.orphan && m.watches.agreedBefore(m.watches.of(a.target)) != nil {
+		return false
 	}
-	closed := a.crash.closedAtOnce >= enoughClosed && m.params.Watches == WatchToDeclare
-	return (a.refused || closed) && m.packetsPass(a)
+	return m.isRefused(a) && m.packetsPass(a)
+}
+
+// isRefused reports whether a check has the second fact. Closed connections
+// count only after the end of a watch stream, and only if packets have a path of
+// their own.
+func (m *Machine) isRefused(a *ask) bool {
+	return a.refused || a.crash.closesAtOnce() && !a.crash.orphan && m.params.Watches == WatchToDeclare
 }
 
 // packetsPass reports whether the missing acks of a check are a fact about the
 // member, and not about this node. If the streams of all members have ended,
-// none is left to be a witness, and the latest probes decide.
+// none is left to be a witness, and the latest probes decide. But if the
+// connections to several members are only closed, the proxy of this node is the
+// likelier cause.
 func (m *Machine) packetsPass(a *ask) bool {
-	return a.crash.witnessed || a.nacks > 0 || !a.crash.orphan && m.witness(a.target) == nil && !m.link.probes.noPackets()
+	switch {
+	case a.crash.witnessed || a.nacks > 0:
+		return true
+	case a.crash.orphan, !a.refused && m.table.present > 2:
+		return false
+	}
+	return m.witness(a.target) == nil && !m.link.probes.noPackets()
 }
 
 // crashCheckAnswered handles a member that has not crashed.
@@ -149,7 +163,7 @@ func (m *Machine) crashCheckFailed(a *ask) {
 	}
 	m.offerAgainLater(a)
 	alone := !m.packetsPass(a)
-	if alone && a.refused {
+	if alone && m.isRefused(a) {
 		m.askRemaining(a.began)
 	}
 	if m.asks.corroborated(a) && !(alone && a.crash.orphan) {

@@ -57,8 +57,41 @@ func TestClosedConnections(t *testing.T) {
 		r := newTestRing(t, 5, 0)
 		r.set(conduct{dial: Closed}, r.names[0])
 		r.endStreams(WatchBroken, r.names[0])
-		r.wait(crashTime)
+		r.wait(closedTime - ms)
+		r.wantDead()
+		r.wait(10 * ms)
 		r.wantDead(r.names[0])
+	})
+	for name, afterwards := range map[string]conduct{"runs": running, "stalls": stalled} {
+		t.Run("a proxy restarts, and then the process "+name, func(t *testing.T) {
+			for _, size := range []int{2, 3, 10} {
+				r := newTestRing(t, size, 0)
+				r.set(conduct{dial: Closed}, r.names[0])
+				r.endStreams(WatchBroken, r.names[0])
+				r.wait(closedTime - 100*ms)
+				r.set(afterwards, r.names[0])
+				r.wait(2 * time.Second)
+				r.wantDead()
+			}
+		})
+	}
+	t.Run("the proxy of this node restarts", func(t *testing.T) {
+		for _, size := range []int{3, 10} {
+			r := newTestRing(t, size, 0)
+			r.set(conduct{dial: Closed}, r.names...)
+			r.endStreams(WatchBroken, r.names...)
+			r.wait(2 * time.Second)
+			r.set(running, r.names...)
+			r.wait(3 * time.Second)
+			r.wantDead()
+		}
+	})
+	t.Run("the last survivor judges only those that it has watched", func(t *testing.T) {
+		r := newTestRing(t, 4, 0)
+		r.set(conduct{dial: Closed}, r.names...)
+		r.endStreams(WatchBroken, r.names...)
+		r.wait(aloneTime + 300*ms)
+		r.wantDead(r.names[:numWatched]...)
 	})
 	t.Run("a process resets one when it has ended", func(t *testing.T) {
 		r := newTestRing(t, 5, 0)

@@ -87,6 +87,20 @@ func TestTroublesThatAreNoSilentHost(t *testing.T) {
 	}
 }
 
+func TestRestartedMemberIsCheckedAgainSoon(t *testing.T) {
+	for down := time.Second; down < 4*time.Second; down += 700 * time.Millisecond {
+		r := newTestRing(t, 10, time.Second)
+		r.set(refusing, r.names[0])
+		r.endStreams(WatchClosed, r.names[0])
+		r.wait(down)
+		r.set(running, r.names[0])
+		r.wait(650 * time.Millisecond) // an offer and the shortest pause
+		r.set(vanished, r.names[0])
+		r.wait(knownWithin)
+		r.wantDead(r.names[0])
+	}
+}
+
 func TestBrokenLinkIsNoSilentHost(t *testing.T) {
 	r := newTestRing(t, 3, time.Second)
 	r.params.IndirectChecks = 0

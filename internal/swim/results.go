@@ -215,7 +215,7 @@ func (m *Machine) streamPinged(a *ask, how Outcome) {
 	case how == Answered:
 		a.streamed = true
 		m.endWait(a)
-	case how == Refused:
+	case how == Refused, how == Closed && a.why == pingRemaining && m.watches.sawEnd(a.target):
 		a.refused = true
 		m.endWait(a)
 	case a.why == pingCrashed:

@@ -180,8 +180,13 @@ func (m *Machine) offerAnswered(a *ask, at instant) {
 }
 
 // offerAgainLater is called when an ask of a neighbor has ended without a
-// watch.
+// watch. A process that has ended may restart at any moment, and HostTimeout does
+// not cover it until it is watched. So the pause does not grow then.
 func (m *Machine) offerAgainLater(a *ask) {
-	m.watches.bySeq(a.seq).retry(m.clock.now, m.params.unit())
+	n := m.watches.bySeq(a.seq)
+	if n.ended && m.params.HostTimeout > 0 {
+		n.pause = 0
+	}
+	n.retry(m.clock.now, m.params.unit())
 	m.adjustWatches()
 }

@@ -94,7 +94,7 @@ func TestCauseOfACrashOnRealServers(t *testing.T) {
 		tweaks []func(*memberlist.Config)
 		within time.Duration
 	}{
-		"sidecar":                 {[]func(*memberlist.Config){behindSidecar}, crashTime},
+		"sidecar":                 {[]func(*memberlist.Config){behindSidecar}, 800 * time.Millisecond},
 		"no refusal":              {[]func(*memberlist.Config){withoutRefusals}, 10 * time.Second},
 		"no refusal, HostTimeout": {[]func(*memberlist.Config){withoutRefusals, withHostTimeout}, 1310 * time.Millisecond},
 	} {
