@@ -59,12 +59,10 @@ func (c *Config) checkRequired() error {
 	p.addIf(!known, "CompressionAlgorithm %q is neither %q nor %q",
 		c.CompressionAlgorithm, CompressionAlgorithmLZW, CompressionAlgorithmSnappy)
 	for _, t := range c.times() {
-		if err := text.CheckDuration(t.name, *t.value, text.MinTime); err != nil && !t.replace {
+		if err := t.check(); err != nil && !t.replace {
 			p = append(p, err)
 		}
 	}
-	p.addIf(c.HostTimeout > 0 && c.HostTimeout < swim.MinHostTimeout,
-		"HostTimeout is %v, but the minimum is %v: a busy host may need that long to answer", c.HostTimeout, swim.MinHostTimeout)
 	if len(c.SecretKey) > 0 {
 		p.add("SecretKey", ValidateKey(c.SecretKey))
 	}
@@ -307,6 +305,18 @@ type timeSetting struct {
 	shortest, longest time.Duration
 }
 
+// check returns an error if the time cannot work.
+func (t timeSetting) check() error {
+	d, minimum := *t.value, text.MinTime
+	if t.name == "HostTimeout" {
+		minimum = swim.MinHostTimeout
+	}
+	if d >= text.MinTime && d < minimum { // it has a unit
+		return fmt.Errorf("%s is %v, but the minimum is %v: a busy host may need that long to answer", t.name, d, minimum)
+	}
+	return text.CheckDuration(t.name, d, minimum)
+}
+
 // times returns all durations of a Config.
 func (c *Config) times() []timeSetting {
 	const ms, day = time.Millisecond, 24 * time.Hour
@@ -334,7 +344,7 @@ func (c *Config) replaceShortTimes(log *slog.Logger) {
 		if *t.value <= 0 || !t.replace { // negative values mean the same as 0
 			continue
 		}
-		if err := text.CheckDuration(t.name, *t.value, text.MinTime); err != nil {
+		if err := t.check(); err != nil {
 			*t.value = *defaults[i].value
 			log.Error("a time is too short, so the default is used", "default", *t.value, "error", err)
 		}
@@ -347,7 +357,7 @@ func (c *Config) checkTimes() error {
 	var p problems
 	for _, t := range c.times() {
 		d := *t.value
-		if err := text.CheckDuration(t.name, d, text.MinTime); err != nil {
+		if err := t.check(); err != nil {
 			p.addIf(t.replace, "%w", err)
 			continue
 		}

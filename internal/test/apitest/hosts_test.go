@@ -180,6 +180,7 @@ func TestShutdownAmongManyCrashes(t *testing.T) {
 func TestHostTimeoutThatCannotWork(t *testing.T) {
 	for want, tweak := range map[string]func(*memberlist.Config){
 		"the minimum is 100ms":           func(c *memberlist.Config) { c.HostTimeout = 99 * time.Millisecond },
+		"1ns, but the minimum is 100ms":  func(c *memberlist.Config) { c.HostTimeout = 1 },
 		"with DisableFastCrashDetection": func(c *memberlist.Config) { c.DisableFastCrashDetection = true },
 		"with DisableTcpPings":           func(c *memberlist.Config) { c.DisableTcpPings = true },
 		"with ProbeByStream":             func(c *memberlist.Config) { c.ProbeByStream = true },
