@@ -275,6 +275,80 @@ func TestNestedRequestsLetShardEnd(t *testing.T) {
 	})
 }
 
+// Work that a handler has left behind must not keep a shard from ending.
+func TestContextOfReturnedHandlerIsNotNested(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+		n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
+		var detached context.Context
+		err := n0.jobs.Do(t.Context(), "", func(ctx context.Context, shard cluster.Shard) {
+			detached = context.WithoutCancel(ctx)
+			shard.RestartAbove(shard.Epoch + 1)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		err = n0.jobs.Do(t.Context(), "", func(_ context.Context, shard cluster.Shard) {
+			n0.stop()
+			<-shard.Ending()
+			ctx, cancel := context.WithTimeout(detached, time.Second)
+			defer cancel()
+			if _, err := where.Call(ctx, n0.jobs, "", 0); !errors.Is(err, cluster.ErrNotAdmitted) {
+				t.Errorf("a call to the shard that ends returns %v", err)
+			}
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Shards of several names end side by side: their handlers can call each other,
+// and their long polls share one wait.
+func TestRequestsOfSeveralNames(t *testing.T) {
+	t.Parallel()
+	for name, move := range plannedMoves {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+				n0 := f.start("n0", cluster.Options{}, handleWhere(t, 0))
+				all := []*cluster.Shards{n0.jobs, cluster.OpenShards(n0.Node, "rooms", 1)}
+				go all[1].Run(n0.ctx, func(ctx context.Context, shard cluster.Shard) {
+					shard.Ready()
+					<-ctx.Done()
+				})
+				time.Sleep(10 * time.Second)
+				var polls sync.WaitGroup
+				for i := range all {
+					polls.Go(func() {
+						err := all[i].Do(t.Context(), "", func(ctx context.Context, shard cluster.Shard) {
+							<-shard.Ending()
+							time.Sleep(time.Second)
+							if err := all[1-i].Do(ctx, "", func(context.Context, cluster.Shard) {}); err != nil {
+								t.Error(err)
+							}
+							<-ctx.Done()
+						})
+						if err != nil {
+							t.Error(err)
+						}
+					})
+				}
+				time.Sleep(time.Second)
+				begun, want := time.Now(), 7*time.Second
+				if name == "Close" {
+					want = 5 * time.Second // LeaveTimeout
+				}
+				err := move(f, n0)
+				polls.Wait()
+				if took := time.Since(begun); err != nil || took.Truncate(time.Second) != want {
+					t.Errorf("the move takes %v, want %v: %v", took, want, err)
+				}
+			})
+		})
+	}
+}
+
 // The last member has no next owner that could name the shards that end.
 func TestHandlersCallEachOtherOnLastMember(t *testing.T) {
 	t.Parallel()

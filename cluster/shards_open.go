@@ -56,7 +56,7 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 // [Shards.Do] have to finish in a planned move. Then their contexts end. 0 means
 // 7 seconds. Other requests for the shard wait meanwhile, and so does
 // [Node.Drain]: with a longer time, give both a later deadline. Each member may
-// have another time.
+// have another time. [Node.Close] shortens it to Options.LeaveTimeout.
 //
 // A handler that waits for events should not use up this time, but return when
 // [Shard.Ending] tells it to.

@@ -44,7 +44,7 @@ func (s *Shards) admit(query, key string, nestedAt time.Time) *pass {
 		return nil
 	}
 	g.admitted++
-	return &pass{g, g.handlers[query], nestedAt}
+	return &pass{gate: g, handler: g.handlers[query], nestedAt: nestedAt}
 }
 
 // lockCurrent locks s.mu when the machine knows the current members and time. A

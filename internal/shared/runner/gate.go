@@ -15,6 +15,7 @@ package runner
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -103,6 +104,7 @@ type pass struct {
 	gate     *Gate
 	handler  Handler   // nil for Shards.Do
 	nestedAt time.Time // zero unless the request is nested
+	returned atomic.Bool
 }
 
 // passKey is the key of the *pass in the context of a handler.
@@ -111,6 +113,7 @@ type passKey struct{}
 // use calls f with a context that also ends with that of the gate.
 func (p *pass) use(ctx context.Context, f func(context.Context)) {
 	defer func() {
+		p.returned.Store(true)
 		p.gate.Shards.mu.Lock()
 		defer p.gate.Shards.mu.Unlock()
 		p.gate.leave()
@@ -123,10 +126,11 @@ func (p *pass) use(ctx context.Context, f func(context.Context)) {
 }
 
 // nestedTime returns the time of a request that begins now, or zero if ctx is
-// not from a handler.
+// not from a handler in progress. No gate waits for work that outlives its
+// handler, so that must not keep other gates from ending.
 func nestedTime(ctx context.Context) time.Time {
 	p, ok := ctx.Value(passKey{}).(*pass)
-	if !ok {
+	if !ok || p.returned.Load() {
 		return time.Time{}
 	}
 	at := time.Now()

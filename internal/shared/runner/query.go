@@ -36,9 +36,8 @@ const (
 	shardQueryName = "\x00shard"
 	statusAdmitted = 1
 	// nestedQueryName is the same for a nested request, which is preceded by its
-	// age in microseconds, as a varint. Members know it from nestedVersion on.
+	// age in microseconds, as a varint. Members know it from version 0.4.0 on.
 	nestedQueryName = "\x00nested"
-	nestedVersion   = 2
 	// maxShardHandlers is the number of requests of each of the two that a node
 	// handles at once. It is enough for 16 queries with the limit of a Query.
 	maxShardHandlers = 16 * 256
@@ -74,7 +73,7 @@ func (r *Request) encodeFor(m *Member) (query string, value []byte) {
 	return nestedQueryName, append(age, r.Encoded...)
 }
 
-func knowsNested(m *Member) bool { return m != nil && m.Version >= nestedVersion }
+func knowsNested(m *Member) bool { return m != nil && m.isCurrent() }
 
 func (r shardRequest) encode() []byte {
 	const lengths = 8 // enough for all but huge keys; otherwise the buffer grows
