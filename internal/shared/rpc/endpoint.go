@@ -53,13 +53,14 @@ type Endpoint struct {
 // New returns an Endpoint without handlers.
 func New(o Options) *Endpoint {
 	return &Endpoint{
-		opts:       o,
-		buffers:    sync.Pool{New: func() any { return new([]byte) }},
-		lastNumber: rand.Uint64(), // others may remember the numbers of an earlier process
-		calls:      make(map[uint64]*call),
-		slots:      make(map[string]*slots),
-		handlers:   make(map[string]*handler),
-		history:    history{lasting: lastingSlots},
+		opts:         o,
+		buffers:      sync.Pool{New: func() any { return new([]byte) }},
+		lastNumber:   rand.Uint64(), // others may remember the numbers of an earlier process
+		calls:        make(map[uint64]*call),
+		slots:        make(map[string]*slots),
+		handlers:     make(map[string]*handler),
+		history:      history{lasting: lastingRequests},
+		olderHistory: history{lasting: lastingRequests},
 	}
 }
 

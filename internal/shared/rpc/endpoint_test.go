@@ -125,6 +125,7 @@ func forBothVersions(t *testing.T, f func(*testing.T, *network)) {
 // request waits in a buffer, behind a new request.
 func TestRequestsAfterSuspension(t *testing.T) {
 	forBothVersions(t, func(t *testing.T, n *network) {
+		n.a.historyOf(!n.isOlder).lasting = 0 // as if there were many other requests
 		n.sendEcho(messageID{"b", 1}, !n.isOlder)
 		time.Sleep(2 * RequestTTL)
 		n.sendEcho(messageID{"b", 2}, !n.isOlder)
@@ -132,7 +133,6 @@ func TestRequestsAfterSuspension(t *testing.T) {
 		if n.runs.Load() != 2 {
 			t.Errorf("the handler ran %d times for 2 requests", n.runs.Load())
 		}
-		n.a.history.lasting = 0
 		for number := range uint64(100) {
 			time.Sleep(time.Second)
 			n.sendEcho(messageID{"b", 10 + number}, !n.isOlder)
@@ -145,9 +145,9 @@ func TestRequestsAfterSuspension(t *testing.T) {
 
 // A copy waits for minutes, while the requests of another member arrive.
 func TestVeryLateCopyDoesNotRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const hasSlot, others = true, 300
-		n := newNetwork(t)
+	forBothVersions(t, func(t *testing.T, n *network) {
+		const others = 300
+		hasSlot := !n.isOlder
 		n.sendEcho(messageID{"b", 1}, hasSlot)
 		for number := range uint64(others) {
 			time.Sleep(time.Second)

@@ -16,10 +16,10 @@ const (
 	// maxRequests limits the memory of a history to about 70 MB. When it is
 	// reached, new requests are dropped.
 	maxRequests = 1 << 18
-	// lastingSlots is the number of slots that are remembered beyond RequestTTL,
-	// in about 2 MB. A copy of a request can wait for any time, for example in
-	// the queue of packets behind a delegate that blocks.
-	lastingSlots = 8192
+	// lastingRequests is the number of requests that a history remembers beyond
+	// RequestTTL, in about 2 MB. A copy of a request can wait for any time, for
+	// example in the queue of packets behind a delegate that blocks.
+	lastingRequests = 8192
 	// maxResponseBytes limits the memory of the responses that may have been
 	// lost: 16 of the longest. Above it, the oldest ones are discarded. Their
 	// requests are still remembered, so that no handler runs twice.
