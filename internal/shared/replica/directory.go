@@ -96,6 +96,11 @@ func (m *Member) setOwn(sp *Space, value string) {
 // is false if it is not known to share data.
 func (m *Member) Announcement(name string) (a Announcement, ok bool) {
 	a, ok = format.DecodeAnnouncement(m.directory.Find(name))
+	if p := m.roster.Alive[name]; !ok && p.Shares() && !p.Closing && !p.Older() {
+		// The tombstone is from a member that was cut off, and p will override
+		// it. Until then, p must not seem gone: its shards would run twice.
+		a, ok = p.Announcement, true
+	}
 	if older, isOlder := m.older.announcement(name, a); isOlder {
 		return older, true
 	}

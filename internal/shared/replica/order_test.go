@@ -86,6 +86,30 @@ func TestSidesMeetAfterLostGreetings(t *testing.T) {
 	g.want("k", "v")
 }
 
+// A member that was cut off returns with tombstones for all others. They must
+// not lose sight of each other until they have overridden these.
+func TestReturnRemovesNoLivingMember(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.partition(0, 1, 1)
+	g.run(3 * GoneTimeout)
+	m := g.members[1]
+	tombstone := *g.members[0].directory.Find(name(2))
+	m.merge(m.directory.Space, &tombstone)
+	if m.directory.Find(name(2)).IsValue() {
+		t.Fatal("the tombstone has not replaced the announcement")
+	}
+	if _, ok := m.Announcement(name(2)); !ok || !slices.Equal(m.Peers(), []string{name(2)}) {
+		t.Errorf("the living member has an announcement: %v; the peers are %v", ok, m.Peers())
+	}
+	g.partition()
+	g.run(time.Minute)
+	for i, m := range g.members {
+		if peers := m.Peers(); len(peers) != 2 {
+			t.Errorf("%s has the peers %v", name(i), peers)
+		}
+	}
+}
+
 func TestWrongClocks(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	g.skew = []time.Duration{3 * time.Hour, 0, -3 * time.Hour}
