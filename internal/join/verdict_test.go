@@ -64,7 +64,7 @@ func TestWhenLoneNodeIsFirst(t *testing.T) {
 		withJoiner(t, func(j *Joiner, n *fakeNode) {
 			test.begin(j, n)
 			before := stateAfter(j, test.after-1)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			synctest.Wait() // for a source that answers now
 			if after := stateAfter(j, 0); before != test.before || after != First {
 				t.Errorf("%s: state %d before %v, and then %d", test.name, before, test.after, after)

@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 deprecated methods must keep working
+
 package apitest
 
 import (

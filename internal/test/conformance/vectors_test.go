@@ -1215,7 +1215,7 @@ func sendStream(t *testing.T, v *vector, captured []byte) []byte {
 		}
 	case v.Name == "stream_ping":
 		ping := swim.StreamPing{Peer: swim.Peer{Addr: netip.MustParseAddrPort("10.0.0.2:7946"), Name: "bravo"}, Seq: 1}
-		if err := Streams(r.m).Ping(context.Background(), ping); err == nil {
+		if err := Streams(r.m).PingUnrecorded(context.Background(), ping); err == nil {
 			t.Error("a stream ping without an ack succeeds")
 		}
 	case v.Name == "stream_ack":
