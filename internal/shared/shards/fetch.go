@@ -1,9 +1,9 @@
 package shards
 
-// An orphan is a shard that runs nowhere. If its owner has failed, any member
-// may have the only copy of a change that it has confirmed. So a member that has
-// lost a participant fetches the changes of all members before it next starts an
-// orphan. The round waits for the fetch as for a further report.
+// A shard is vacant if it runs nowhere. If its owner has failed, any member may
+// have the only copy of a change that it has confirmed. So a member that has
+// lost a participant fetches the changes of all members before it next starts a
+// vacant shard. The round waits for the fetch as for a further report.
 //
 // The fetch must begin after the last write of the failed member:
 //
@@ -46,7 +46,7 @@ func (m *Machine) beginFetch() {
 	}
 }
 
-// hasFetched reports whether a round with all reports may grant orphans.
+// hasFetched reports whether a round with all reports may grant vacant shards.
 // Otherwise it begins the fetch.
 func (m *Machine) hasFetched() bool {
 	m.beginFetch()

@@ -60,13 +60,13 @@ func (r *round) add(report *Message, count int, vouches bool) {
 	}
 }
 
-// orphans returns the bids of the round that run on no member.
-func (r *round) orphans() Set {
-	orphans := r.shards
+// vacant returns the bids of the round that run on no member.
+func (r *round) vacant() Set {
+	vacant := r.shards
 	for _, runs := range r.runs {
-		orphans = orphans.minus(runs)
+		vacant = vacant.minus(runs)
 	}
-	return orphans
+	return vacant
 }
 
 // ungranted returns the bids that wait for a round, or for its end.
@@ -105,7 +105,7 @@ func (m *Machine) pursueBids() {
 	if m.round == nil {
 		m.round = m.newRound()
 	}
-	if !m.round.tries.Empty() && m.settled && !m.lease.hasVoters() { // they are probably orphans
+	if !m.round.tries.Empty() && m.settled && !m.lease.hasVoters() { // they are probably vacant
 		m.beginFetch()
 	}
 	for name := range m.late {
@@ -153,7 +153,7 @@ func (m *Machine) concludeRound() {
 		return
 	}
 	granted := r.shards.minus(r.refused).minus(m.Delayed())
-	if granted.Overlaps(r.orphans()) && !m.hasFetched() {
+	if granted.Overlaps(r.vacant()) && !m.hasFetched() {
 		return
 	}
 	m.round = nil
