@@ -81,9 +81,7 @@ func TestBadDays(t *testing.T) {
 			voters = []string{"n0", "n1", "n2"}
 		}
 		w := newStatefulWorld(seed, []int{1, 8, 32}[seed%3], 3+int(seed%5), int(seed/2%3), voters...)
-		if voters == nil { // while a voter is down, loss alone can end a lease
-			w.loss = 0.02
-		}
+		w.loss = 0.02
 		for range 6 {
 			w.losers, w.storedTwice, w.stale, w.overlaps = nil, nil, 0, 0
 			victim, fault := w.badDay()

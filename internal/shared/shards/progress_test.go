@@ -10,10 +10,15 @@ import (
 	"time"
 )
 
-// crash kills a member. The others notice that after a time.
+// crash kills a member. The others notice that after a time, unless a new process
+// has replaced it by then.
 func (w *world) crash(m *member, detection time.Duration) {
 	w.kill(m)
-	w.after(detection, func() { w.announce(m) })
+	w.after(detection, func() {
+		if w.byName[m.Name] == nil {
+			w.announce(m)
+		}
+	})
 }
 
 // every calls f again and again until a time has passed.
