@@ -163,6 +163,8 @@ func TestWhichCopyStays(t *testing.T) {
 		{"the older one was alone, and has not noticed", Side{4, 4}, Side{5, 5}, 5, true},
 		{"the newer one was alone, and nobody else has noticed", Side{1, 1}, Side{5, 5}, 5, false},
 		{"equal sides", Side{1, 1}, Side{1, 1}, 2, false},
+		{"equal sides, and the older one has not noticed", Side{1, 1}, Side{2, 2}, 2, false},
+		{"the older one was without the observer, and has not noticed", Side{1, 2}, Side{2, 3}, 2, true},
 		{"observers break a tie", Side{1, 2}, Side{1, 1}, 2, true},
 		{"the older one was paused", Side{1, 1}, Side{}, 2, true},
 	} {

@@ -53,12 +53,12 @@ func (a instance) outlives(b instance, total int) bool {
 		return !b.outlives(a, total)
 	}
 	newer, older := a.side, b.side
-	switch {
-	case newer.Participants+older.Participants > total:
+	if newer.Participants+older.Participants > total {
 		// A round has confirmed the side of the newer copy. So the member with
-		// the older one has not noticed all of the partition.
-		return 2*newer.Participants >= total
-	case newer.Participants != older.Participants:
+		// the older copy has not noticed all of the partition.
+		older = Side{total - newer.Participants, older.Members - newer.Members}
+	}
+	if newer.Participants != older.Participants {
 		return newer.Participants > older.Participants
 	}
 	return newer.Members > older.Members // the older copy has the memory from before the partition
