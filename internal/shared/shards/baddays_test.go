@@ -272,6 +272,35 @@ func TestShardThatCrashesItsProcessWaits(t *testing.T) {
 	}
 }
 
+// The shards of a member that crashes for a reason of its own do not wait ever
+// longer.
+func TestMemberThatCrashesByItself(t *testing.T) {
+	var pauses []time.Duration // the longest of each history
+	for seed := range min(seeds(), 60) {
+		var voters []string
+		if seed%4 == 3 {
+			voters = []string{"g0", "g1", "g2"}
+		}
+		w := newStatefulWorld(seed, 32, 3+int(seed%3), len(voters), voters...)
+		w.loss = 0.02
+		life, down := time.Second+w.upTo(8*time.Second), 100*ms+w.upTo(5*time.Second)
+		for w.now < 5*time.Minute {
+			w.crash(w.byName["n0"], w.upTo(70*ms))
+			w.sleep(down)
+			w.start("n0", 0)
+			w.sleep(life)
+		}
+		w.sleep(maxCrashWait)
+		if err := w.checkAlways(); err != nil {
+			t.Fatalf("seed %d: n0 lives for %v and is down for %v: %v", seed, life, down, err)
+		}
+		pauses = append(pauses, slices.Max(w.gaps))
+	}
+	if slices.Sort(pauses); pauses[len(pauses)*3/4] > time.Minute {
+		t.Errorf("in five minutes of crashes, shards pause for up to %v", pauses)
+	}
+}
+
 // Only a shard that was started after a failure, and just before the next one,
 // waits.
 func TestOtherFailoversAreImmediate(t *testing.T) {

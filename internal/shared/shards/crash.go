@@ -14,6 +14,9 @@ import (
 // that one fails soon afterwards, the count rises, and the shard waits. Reports
 // carry the counts to members that have restarted.
 //
+// A member may also crash again and again for a reason of its own. That shows
+// when it fails although its suspect shards wait, and ends their waits.
+//
 // The times are no multiples of the probe interval: they depend on how fast a
 // process restarts.
 const (
@@ -36,8 +39,9 @@ type Crash struct {
 	Count  int           // of the owners that have failed in a row; at least 1
 	At     time.Duration // of the latest failure; in a Message, relative to its sending
 
-	// These are 0 if Count is 1.
-	Process uint64        // of the latest owner
+	// These are zero if Count is 1.
+	Member  string        // the latest owner
+	Process uint64        // of Member
 	Delay   time.Duration // from its try to its failure
 }
 
@@ -126,12 +130,20 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 		if e.Count == blamed.Count {
 			suspects = suspects.Union(blamed.Shards)
 		}
-		blamed = Crash{suspects, e.Count, now, failed.id, delay}
+		blamed = Crash{suspects, e.Count, now, failed.name, failed.id, delay}
 	}
+	c.excuse(failed.name, blamed.Count)
 	blamed.Count = min(blamed.Count+1, maxCrashCount)
 	c.seen = nil
 	c.add(Crash{Shards: assigned.minus(c.waiting(now)), Count: 1, At: now})
 	c.add(blamed)
+}
+
+// excuse forgets the counts that a member has caused, if it has now failed after
+// trying only shards with a much lower count. A count that is lower by 1 does
+// not suffice: two shards that both crash their process take turns.
+func (c *crashes) excuse(member string, triedCount int) {
+	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return e.Member == member && e.Count > triedCount+1 })
 }
 
 // triedBy returns those of some shards that a process has tried within a time,

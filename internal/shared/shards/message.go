@@ -118,7 +118,7 @@ func (m *Message) Append(b []byte) []byte {
 // append appends the encoded extension to b:
 //
 //	tries, ended, rival, lost up to, participants, members, number of crashes,
-//	and for each crash: shards, count, age, delay, process
+//	and for each crash: shards, count, age, member, process, delay
 //
 // The process has 8 bytes. The other numbers are varints, and times are in
 // milliseconds.
@@ -132,8 +132,9 @@ func (e *Extension) append(b []byte) []byte {
 		b = appendSet(b, c.Shards)
 		b = binary.AppendUvarint(b, uint64(c.Count))
 		b = binary.AppendUvarint(b, uint64(min(-c.At, maxSpan)/time.Millisecond))
-		b = binary.AppendUvarint(b, uint64(c.Delay/time.Millisecond))
+		b = field.AppendString(b, c.Member)
 		b = binary.LittleEndian.AppendUint64(b, c.Process)
+		b = binary.AppendUvarint(b, uint64(c.Delay/time.Millisecond))
 	}
 	return b
 }
@@ -150,7 +151,14 @@ func readExtension(r *field.Reader, count int) (e Extension) {
 	e.Side.Participants = int(r.UvarintUpTo(maxSide))
 	e.Side.Members = int(r.UvarintUpTo(maxSide))
 	for range r.UvarintUpTo(maxCrashes) {
-		c := Crash{Shards: readSet(r, count), Count: int(r.UvarintUpTo(maxCrashCount)), At: -readSpan(r), Delay: readSpan(r), Process: r.Uint64()}
+		c := Crash{
+			Shards:  readSet(r, count),
+			Count:   int(r.UvarintUpTo(maxCrashCount)),
+			At:      -readSpan(r),
+			Member:  r.String(field.NoLimit),
+			Process: r.Uint64(),
+			Delay:   readSpan(r),
+		}
 		if c.Count == 0 {
 			r.Fail()
 		}

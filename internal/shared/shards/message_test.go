@@ -23,8 +23,8 @@ func TestFormat(t *testing.T) {
 	if got := hex.EncodeToString(msg.Append(nil)); got != wantState || err != nil || !reflect.DeepEqual(decoded, msg) {
 		t.Errorf("encoded as\n%s, want\n%s; decoded as %+v, %v", got, wantState, decoded, err)
 	}
-	msg.Extension = Extension{SetOf(1), 6, SetOf(2), []Crash{{SetOf(3), 2, -time.Second, 9, 10 * ms}}, Side{7, 8}, "b"}
-	wantExtension := wantState + "020001" + "020002" + "0162" + "060708" + "01" + "020003" + "02" + "e807" + "0a" + "0900000000000000"
+	msg.Extension = Extension{SetOf(1), 6, SetOf(2), []Crash{{SetOf(3), 2, -time.Second, "c", 9, 10 * ms}}, Side{7, 8}, "b"}
+	wantExtension := wantState + "020001" + "020002" + "0162" + "060708" + "01" + "020003" + "02" + "e807" + "0163" + "0900000000000000" + "0a"
 	decoded, err = Decode(msg.Append(nil))
 	if got := hex.EncodeToString(msg.Append(nil)); got != wantExtension || err != nil || !reflect.DeepEqual(decoded, msg) {
 		t.Errorf("encoded as\n%s, want\n%s; decoded as %+v, %v", got, wantExtension, decoded, err)
@@ -50,7 +50,7 @@ func TestMessagesAreDecoded(t *testing.T) {
 // FuzzReceive passes any message to a member that runs shards.
 func FuzzReceive(f *testing.F) {
 	for kind := range Introduce + 2 {
-		extension := Extension{SetOf(1), 1 << 61, SetOf(15), []Crash{{SetOf(3), 2, -time.Second, 9, 10 * ms}}, Side{1, 2}, "n1"}
+		extension := Extension{SetOf(1), 1 << 61, SetOf(15), []Crash{{SetOf(3), 2, -time.Second, "c", 9, 10 * ms}}, Side{1, 2}, "n1"}
 		f.Add((&Message{Kind: kind, Count: 16, Shards: SetOf(1, 15), Extension: extension}).Append(nil))
 		f.Add((&Message{Kind: kind, Count: 16, Ref: 1 << 61, Shards: SetOf(1, 15), Bids: SetOf(2)}).Append(nil))
 	}

@@ -210,14 +210,14 @@ func (m *Machine) receiveReport(msg *Message) {
 	if msg.Stale {
 		m.out.Stalls = append(m.out.Stalls, Stall{msg.From, m.opts.Self})
 	}
-	if msg.Count == m.opts.Count {
-		m.crashes.adopt(m.now, msg.Crashes, m.members)
-	}
 	if m.round != nil {
 		delete(m.round.silent, msg.From)
 	}
 	if msg.View != m.viewHash {
 		return // it is asked again
+	}
+	if msg.Count == m.opts.Count {
+		m.crashes.adopt(m.now, msg.Crashes, m.members)
 	}
 	m.doubt.add(msg)
 	if msg.Settled {
