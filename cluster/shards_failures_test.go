@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -50,12 +51,17 @@ func (r *register) confirm(w *worker, value string) error {
 	return errors.Join(stored.Put("last", value+strings.Repeat(" ", 100_000)), w.Sync(ctx))
 }
 
-func (r *register) wantRead(t *testing.T, want ...string) {
-	t.Helper()
+// all returns what the owners have read.
+func (r *register) all() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !slices.Equal(r.read, want) {
-		t.Errorf("the owners have read %q, want %q", r.read, want)
+	return slices.Clone(r.read)
+}
+
+func (r *register) wantRead(t *testing.T, want ...string) {
+	t.Helper()
+	if read := r.all(); !slices.Equal(read, want) {
+		t.Errorf("the owners have read %q, want %q", read, want)
 	}
 }
 
@@ -108,6 +114,35 @@ func TestConfirmedChangeFollowsShard(t *testing.T) {
 	}
 }
 
+// A witness that has answered is reachable, also if a later answer is late.
+func TestFetchOutlastsShortOutage(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+		r := new(register)
+		f.startAll(2, r.open)
+		f.start("witness", cluster.Options{}, r.open, func(w *worker) { w.work = nil })
+		owner, next := f.ownerAndOther()
+		f.net.Link(owner.name, next.name).Set(noStreams)
+		link := f.net.Link("witness", next.name)
+		link.Set(noStreams)
+		if err := r.confirm(owner, "confirmed"); err != nil {
+			t.Fatal(err)
+		}
+		f.kill(owner)
+		for next.Memberlist().NumMembers() > 2 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(300 * time.Millisecond)
+		f.net.Partition([]string{"witness"})
+		time.Sleep(time.Second)
+		link.Set(memberlisttest.Conditions{Latency: time.Millisecond})
+		f.net.Heal()
+		time.Sleep(10 * time.Second)
+		f.wantOnce()
+		r.wantRead(t, "", "confirmed")
+	})
+}
+
 func TestStalledFetchIsAProblem(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
@@ -152,19 +187,55 @@ func TestFailedObserverHoldsUpNoFailover(t *testing.T) {
 // The disk of a member that is cut off is of no use to the next owner.
 func TestSyncOfCutOffOwnerFails(t *testing.T) {
 	t.Parallel()
-	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
-		r := new(register)
-		for i, dir := range dirs {
-			f.start(fmt.Sprint("n", i), cluster.Options{Dir: dir}, r.open)
-		}
-		time.Sleep(130 * time.Second)
-		owner := f.all()[slices.IndexFunc(f.all(), func(w *worker) bool { return f.shardsOn(w) > 0 })]
-		f.net.Partition([]string{owner.name})
-		if err := r.confirm(owner, "lost"); !errors.Is(err, cluster.ErrNotConfirmed) || f.shardsOn(owner) == 0 {
-			t.Errorf("Sync: %v, want ErrNotConfirmed while the lease lasts", err)
-		}
-	}, cluster.WithQuorum([]string{"n0", "n1", "n2"}, time.Minute))
+	for _, lease := range []time.Duration{2 * time.Second, time.Minute} { // it ends during Sync, or later
+		dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+		withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+			r := new(register)
+			for i, dir := range dirs {
+				f.start(fmt.Sprint("n", i), cluster.Options{Dir: dir}, r.open)
+			}
+			time.Sleep(2*lease + 10*time.Second)
+			owner := f.all()[slices.IndexFunc(f.all(), func(w *worker) bool { return f.shardsOn(w) > 0 })]
+			f.net.Partition([]string{owner.name})
+			if err := r.confirm(owner, "lost"); !errors.Is(err, cluster.ErrNotConfirmed) {
+				t.Errorf("lease %v: Sync: %v, want ErrNotConfirmed", lease, err)
+			}
+		}, cluster.WithQuorum([]string{"n0", "n1", "n2"}, lease))
+	}
+}
+
+// The owner restarts at once, and only a witness has the change. The first packets
+// of the new process, with its announcement, do not reach the witness.
+func TestConfirmedChangeFollowsRestart(t *testing.T) {
+	t.Parallel()
+	for kind, become := range witnesses {
+		t.Run(kind, func(t *testing.T) {
+			withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+				r := new(register)
+				f.startAll(2, r.open)
+				witness := f.start("witness", cluster.Options{}, r.open, func(w *worker) { become(f, w) })
+				time.Sleep(10 * time.Second)
+				owner, other := f.ownerAndOther()
+				f.net.Link(owner.name, other.name).Set(noStreams)
+				f.net.Link(witness.name, other.name).Set(noStreams)
+				if err := r.confirm(owner, "confirmed"); err != nil {
+					t.Fatal(err)
+				}
+				f.kill(owner)
+				f.net.Link(other.name, witness.name).Set(memberlisttest.Conditions{Latency: 150 * time.Millisecond})
+				link := f.net.Link(owner.name, witness.name)
+				link.Set(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.999999})
+				time.AfterFunc(100*time.Millisecond, func() { link.Set(memberlisttest.Conditions{Latency: time.Millisecond}) })
+				f.net.Link(owner.name, other.name).Set(memberlisttest.Conditions{Latency: time.Millisecond})
+				f.start(owner.name, cluster.Options{Seeds: discover.Static(f.net.Addr(other.name))}, r.open)
+				time.Sleep(10 * time.Second)
+				f.wantOnce()
+				if read := r.all(); len(read) < 2 || slices.Contains(read[1:], "") {
+					t.Errorf("the owners have read %q", read)
+				}
+			})
+		})
+	}
 }
 
 func TestShardThatCrashesItsProcess(t *testing.T) {

@@ -23,8 +23,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // Sync returns ErrNotConfirmed if no member with the map or topic is left, and one
 // has become unreachable within the past 5 minutes. Members do not count if they
 // have left, were closing or were removed, or if their process has ended. The
-// same holds with Options.Dir while the node runs shards with a quorum, and lists
-// no majority of their voters: the shards are about to start elsewhere.
+// same holds with Options.Dir if the node has called Run for shards with a quorum,
+// and reaches no majority of their voters: the shards start elsewhere.
 //
 // On a healthy network, Sync takes one to three round trips and one write to the
 // disk. Before Start has returned, it also waits for Start.

@@ -67,12 +67,18 @@ func (g *Group) awaitDrain(ctx context.Context, from string, takes map[string][]
 	return ""
 }
 
-// awaitDraining waits until a member takes no work in the view of this node, or
-// that is closed. It returns false if ctx ends before.
+// awaitDraining is awaitMember until a member is Draining, Visiting or gone.
 func (g *Group) awaitDraining(ctx context.Context, name string) bool {
+	return g.awaitMember(ctx, name, func(m *Member) bool { return m == nil || m.Retired })
+}
+
+// awaitMember waits until a condition holds for a member, which is nil unless it
+// is in the view, or until this node is closed. It returns false if ctx ends
+// before.
+func (g *Group) awaitMember(ctx context.Context, name string, condition func(*Member) bool) bool {
 	for ctx.Err() == nil && g.host.Closing.Err() == nil {
 		v := g.host.Members.View()
-		if m := v.find(name); m == nil || m.Retired {
+		if condition(v.find(name)) {
 			return true
 		}
 		select {

@@ -60,16 +60,17 @@ func (s *Shards) absentVoters(v *View) string {
 	return fmt.Sprintf("no majority of the %d voters has opened them, since these are missing: %s", len(s.opts.Voters), someNames(absent))
 }
 
-// IsCutOff reports whether shards still run on this node although it lists no
+// IsCutOff reports whether this node runs shards or offers to, but reaches no
 // majority of their voters. It takes Shards.mu.
 func (g *Group) IsCutOff() bool {
 	return slices.ContainsFunc(g.opened(), func(s *Shards) bool {
-		if s.absentVoters(s.host.Members.View()) == "" {
+		if len(s.opts.Voters) == 0 {
 			return false
 		}
-		s.mu.Lock()
+		s.lockCurrent()
 		defer s.mu.Unlock()
-		return !s.isIdle()
+		lacksVoters := s.absentVoters(s.view) != "" || !s.machine.HasLease()
+		return lacksVoters && (s.isWilling() || !s.isIdle())
 	})
 }
 

@@ -74,19 +74,19 @@ func (s *Shards) fetchFrom(ctx context.Context, m *Member) (stalled bool) {
 // watchFetch compares digests with a member until they are equal, because gossip
 // may be faster than a stream, or until the member does not answer. One that is
 // no participant may have failed, and must not hold the shards up until that is
-// detected.
+// detected. So it counts as unreachable unless its first answer comes soon.
 func (s *Shards) watchFetch(ctx context.Context, m *Member) (stalled bool) {
 	offer := m.Offers[s.opts.Name]
-	isParticipant := offer.Count > 0 && !offer.Observes
-	patience := 2 * s.host.usualMove()
-	if isParticipant {
-		patience = s.host.LeaveTimeout
-	}
+	isReachable := offer.Count > 0 && !offer.Observes
 	for {
 		select {
 		case <-time.After(s.host.usualMove() / 2):
 		case <-ctx.Done():
 			return true
+		}
+		patience := 2 * s.host.usualMove()
+		if isReachable {
+			patience = s.host.LeaveTimeout
 		}
 		asking, cancel := context.WithTimeout(ctx, patience)
 		complete, err := s.askForMaps(asking, m.Name, false)
@@ -95,8 +95,9 @@ func (s *Shards) watchFetch(ctx context.Context, m *Member) (stalled bool) {
 		case complete || isAbsent(err):
 			return false
 		case err != nil:
-			return isParticipant
+			return isReachable
 		}
+		isReachable = true
 	}
 }
 
@@ -111,17 +112,27 @@ func isAbsent(err error) bool {
 const fetchQuery = "\x00fetch"
 
 type fetchRequest struct {
+	Process uint64 `json:"p"`           // of the caller
 	Digest  uint64 `json:"d"`           // of the maps of the caller
 	Deliver bool   `json:"t,omitempty"` // the member first sends what the caller lacks
 }
 
 // askForMaps calls fetchQuery.
 func (s *Shards) askForMaps(ctx context.Context, member string, deliver bool) (complete bool, err error) {
-	return callJSON[bool](ctx, s.host.Queries, member, fetchQuery, fetchRequest{s.host.Maps.Digest(member), deliver})
+	request := fetchRequest{s.opts.Process, s.host.Maps.Digest(member), deliver}
+	return callJSON[bool](ctx, s.host.Queries, member, fetchQuery, request)
 }
 
-// answerFetch handles fetchQuery.
-func (g *Group) answerFetch(_ context.Context, from string, r fetchRequest) (complete bool, err error) {
+// answerFetch handles fetchQuery. A caller that has just started may be faster
+// than its announcement, without which it seems to have no maps.
+func (g *Group) answerFetch(ctx context.Context, from string, r fetchRequest) (complete bool, err error) {
+	isCaller := func(m *Member) bool { return m != nil && m.Process == r.Process }
+	if r.Deliver {
+		g.awaitMember(ctx, from, isCaller)
+	}
+	if !isCaller(g.host.Members.View().find(from)) {
+		return false, nil
+	}
 	return r.Digest == g.host.Maps.Digest(from) || r.Deliver && !g.host.Maps.Deliver(from), nil
 }
 
