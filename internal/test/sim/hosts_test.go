@@ -204,6 +204,22 @@ func TestHostTimeoutKillsNoSurvivor(t *testing.T) {
 	}
 }
 
+// Idle streams outlast a firewall that is reloaded, so nothing looks like a crash.
+func TestFirewallsThatRejectKillNobody(t *testing.T) {
+	for _, hosts := range []struct{ rejecting, of int }{{1, 2}, {2, 3}, {3, 10}, {7, 10}, {10, 10}} {
+		for _, timeout := range []time.Duration{0, hostTimeout / 4, hostTimeout} {
+			for seed := range uint64(seeds(2, 20)) {
+				c := newHostCluster(t, seed, hosts.of, timeout)
+				c.Network().Reject = true
+				c.unplug(time.Second, c.members[:hosts.rejecting]...)
+				if c.run(t, 15*time.Second); len(c.deaths) > 0 {
+					t.Errorf("%+v, HostTimeout %v, seed %d: %v", hosts, timeout, seed, c.deaths)
+				}
+			}
+		}
+	}
+}
+
 // Checks must not fill the backlog of a stalled process, also when its watchers
 // vanish. Its host would then be silent, too.
 func TestLongStallKeepsItsSuspicion(t *testing.T) {
