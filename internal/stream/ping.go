@@ -29,6 +29,9 @@ func (s *Server) RunPing(p swim.StreamPing) {
 	var err error
 	if p.NonMember {
 		outcome, err = s.identify(ctx, p, accepted)
+		if outcome == swim.Failed && isClosed(err) { // a proxy has ended the handshake of the transport
+			outcome = swim.Closed
+		}
 	} else {
 		outcome, err = s.record(p.Name, func(connected func()) (swim.Outcome, error) {
 			err := s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, func() { accepted(); connected() })
@@ -58,8 +61,10 @@ func (s *Server) mayPing(name string) bool {
 func (s *Server) identify(ctx context.Context, p swim.StreamPing, connected func()) (swim.Outcome, error) {
 	begun := time.Now()
 	err := s.ping(ctx, p.Peer, wire.Ping{SeqNo: p.Seq, Node: p.Name}, connected)
+	took := time.Since(begun)
+	canTell := isClosed(err) && !isHandshakeError(err) && took < s.maxAwait() // a slower proxy waits as long as a node
 	const overTCP = false
-	if isClosed(err) && !isHandshakeError(err) && s.Refused(context.WithoutCancel(ctx), p.Peer, err, time.Since(begun), overTCP) {
+	if canTell && s.Refused(context.WithoutCancel(ctx), p.Peer, err, took, overTCP) {
 		return swim.OtherNode, err
 	}
 	return OutcomeOf(err), err

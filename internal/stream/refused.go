@@ -36,12 +36,16 @@ func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time
 	return invalidAnswer || isHandshakeError(err)
 }
 
+// maxAwait limits the wait of awaitsRequest, because a node closes the connection
+// after its own Timeout.
+func (s *Server) maxAwait() time.Duration { return s.Timeout / 2 }
+
 // awaitsRequest reports whether the other side keeps a connection open for the
 // given time although no request is sent. Some proxies connect or give up only
 // after the first byte. So it sends the first byte of a label, after which a node
 // keeps waiting, unless the other side expects a handshake.
 func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Duration, overTCP bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, min(wait, s.Timeout/2)) // a node closes it after its own Timeout
+	ctx, cancel := context.WithTimeout(ctx, min(wait, s.maxAwait()))
 	defer cancel()
 	var conn net.Conn
 	var err error

@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"cmp"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -10,22 +11,29 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // tcpProxy describes what a proxy does with a connection that it cannot forward.
 type tcpProxy struct {
-	lazy  bool                 // it waits for the first byte before it gives up
-	delay func() time.Duration // until it closes the connection
+	lazy       bool                 // it waits for the first byte before it gives up
+	delay      func() time.Duration // until it closes the connection
+	handshake  bool                 // the dial includes a handshake, as with TLS, which fails then
+	tcpTimeout time.Duration        // of the nodes; 0: the default
 }
 
+func after(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
+
 var tcpProxies = map[string]tcpProxy{
-	"closes at once":   {false, func() time.Duration { return 0 }},
-	"closes slowly":    {false, func() time.Duration { return 2 * time.Second }},
-	"closes very late": {false, func() time.Duration { return 10 * time.Second }},
-	"closes at random": {false, func() time.Duration { return rand.N(time.Second) * rand.N[time.Duration](3) }},
-	"waits for data":   {true, func() time.Duration { return 100 * time.Millisecond }},
+	"closes at once":            {delay: after(0)},
+	"closes slowly":             {delay: after(2 * time.Second)},
+	"closes very late":          {delay: after(10 * time.Second)},
+	"closes at random":          {delay: func() time.Duration { return rand.N(time.Second) * rand.N[time.Duration](3) }},
+	"closes before the timeout": {delay: after(700 * time.Millisecond), tcpTimeout: time.Second},
+	"waits for data":            {lazy: true, delay: after(100 * time.Millisecond)},
+	"ends a handshake":          {handshake: true},
 }
 
 // proxied is a transport whose streams pass a tcpProxy. Its packets do not.
@@ -41,6 +49,9 @@ func (p proxied) DialTimeout(addr string, timeout time.Duration) (net.Conn, erro
 func (p proxied) DialAddressTimeout(to memberlist.Address, _ time.Duration) (net.Conn, error) {
 	if conn, err := p.Transport.DialAddressTimeout(to, time.Millisecond); err == nil {
 		return conn, nil
+	}
+	if p.handshake {
+		return nil, diagnose.WithCode(diagnose.WrongTransport, io.EOF)
 	}
 	near, far := net.Pipe()
 	go func() {
@@ -58,6 +69,7 @@ func (p proxied) DialAddressTimeout(to memberlist.Address, _ time.Duration) (net
 func behind(proxy tcpProxy) func(*memberlist.Config) {
 	return func(c *memberlist.Config) {
 		lan(c)
+		c.TCPTimeout = cmp.Or(proxy.tcpTimeout, c.TCPTimeout)
 		c.Transport = proxied{c.Transport.(*memberlisttest.Transport), proxy}
 	}
 }
@@ -90,12 +102,12 @@ func TestReturnBehindProxy(t *testing.T) {
 					s, tweak := newVirtualCluster(t), behind(proxy)
 					s.startFour(tweak)
 					var times []time.Duration
-					for range longtest.Pick(1, 5) {
+					for range longtest.Pick(3, 9) {
 						outage(s, tweak)
 						times = append(times, s.timeUntilFour())
 						time.Sleep(15 * time.Second)
 					}
-					if slices.Sort(times); times[len(times)/2] > 40*time.Second { // the mean pause is 2 s
+					if slices.Sort(times); times[len(times)/2] > 10*time.Second { // the mean pause is 2 s
 						t.Errorf("found after %v", times)
 					}
 				})
