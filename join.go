@@ -183,7 +183,7 @@ func newResolver(conf *Config, log *slog.Logger) *join.Resolver {
 // newJoiner returns the Joiner of this node.
 func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 	return join.NewJoiner(join.Options{
-		Node: joinNode{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt, Lists: joinNode{m}.lists,
+		Node: joinNode{m}, Resolver: m.resolver, Tasks: m.loops, Log: m.log, Finish: m.finishAttempt, UsesAddress: joinNode{m}.usesAddress,
 		Slow:    func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
 		Labeled: m.conf.Label != "", LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
 		ProbeInterval: cmp.Or(max(m.conf.ProbeInterval, 0), time.Second), // as in package cluster
@@ -232,12 +232,21 @@ func (j joinNode) pushPull(ctx context.Context, mode join.Mode, to swim.Peer) er
 	return streams.Reconnect(to)
 }
 
-// lists implements join.Options.Lists.
-func (j joinNode) lists(ctx context.Context, node join.Peer) (bool, error) {
-	rows, err := j.m.streams.Members(ctx, swim.Peer{Name: node.Name, Addr: node.Addr})
-	return slices.ContainsFunc(rowNodes(rows, j.m.conf), func(n *Node) bool {
-		return n.Name == j.m.conf.Name && n.State <= StateSuspect
-	}), err
+// usesAddress implements join.Options.UsesAddress. hashicorp/memberlist sends each
+// ack to the address that the ping states. This library does so only if it has
+// that address in its table.
+func (j joinNode) usesAddress(ctx context.Context, member join.Peer) (bool, error) {
+	peer, self := swim.Peer{Name: member.Name, Addr: member.Addr}, j.m.LocalNode()
+	rows, err := j.m.streams.Members(ctx, peer)
+	if err != nil {
+		return false, err
+	}
+	table := rowNodes(rows, j.m.conf)
+	if !slices.ContainsFunc(table, func(n *Node) bool { return n.Name == member.Name && n.State <= StateSuspect }) {
+		return false, fmt.Errorf("%q has left, or another node has its address", member.Name)
+	}
+	hasAddress := slices.ContainsFunc(table, func(n *Node) bool { return n.Name == self.Name && n.Address() == self.Address() })
+	return hasAddress || j.m.streams.IgnoresFeatures(peer), nil
 }
 
 // checkSeed reports whether the node at a seed has the expected name, if any,

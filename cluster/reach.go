@@ -2,7 +2,8 @@ package cluster
 
 // This file decides whether a node that has joined, but has got no data, may
 // start. Its members may share none, or may have fallen silent. But if they answer
-// its streams and nothing of theirs arrives, it advertises a wrong address.
+// its streams and nothing arrives at the address that it advertises, this address
+// is wrong.
 
 import (
 	"context"
@@ -35,11 +36,12 @@ const (
 )
 
 // checkAddress returns an error if the members of this node answer, but cannot
-// reach it. It returns at once if the node is alone or has been reached.
+// reach it. It returns at once if the node is alone, or if a member shares data
+// with it.
 func (n *Node) checkAddress(ctx context.Context) error {
 	verdict, _ := join.Of(n.Memberlist()).Verdict()
 	until := verdict.Met.Add(reachIntervals * n.probeInterval())
-	for round := 0; n.isUnreached(); round++ {
+	for round := 0; !n.foundMember(); round++ {
 		if round >= minReachRounds && !time.Now().Before(until) {
 			return n.unreachedError()
 		}
@@ -56,13 +58,18 @@ func (n *Node) checkAddress(ctx context.Context) error {
 	return nil
 }
 
-// isUnreached reports whether no member has pinged this node or sent it data.
-func (n *Node) isUnreached() bool {
+// foundMember reports whether another member shares data with this node.
+func (n *Node) foundMember() bool {
 	n.mu.Lock()
-	foundMember, _ := n.store.Found()
-	n.mu.Unlock()
+	defer n.mu.Unlock()
+	found, _ := n.store.Found()
+	return found
+}
+
+// wasPinged reports whether a member has pinged this node, at whatever address.
+func (n *Node) wasPinged() bool {
 	verdict, _ := join.Of(n.Memberlist()).Verdict()
-	return !foundMember && !verdict.Reached
+	return verdict.Reached
 }
 
 // askForReach asks a few members, and reports whether some answer, but none
@@ -72,15 +79,15 @@ func (n *Node) askForReach(ctx context.Context) (onlyStreams bool) {
 	ctx, cancel := context.WithTimeout(ctx, n.reachPatience())
 	defer cancel()
 	var asks sync.WaitGroup
-	var responded, acked atomic.Bool
+	var responded, reached atomic.Bool
 	for _, member := range n.membersToAsk() {
 		asks.Go(func() {
-			listed, err := join.Of(list).Lists(ctx, member) // the response comes back on the stream
+			usesAddress, err := join.Of(list).UsesAddress(ctx, member) // the response comes back on the stream
 			if err == nil {
 				responded.Store(true)
 			}
-			if listed && n.getsAck(ctx, member) { // only then does the ack go to the advertised address
-				acked.Store(true)
+			if usesAddress && (n.wasPinged() || n.getsAck(ctx, member)) {
+				reached.Store(true)
 				cancel()
 			}
 		})
@@ -92,18 +99,18 @@ func (n *Node) askForReach(ctx context.Context) (onlyStreams bool) {
 		case <-ctx.Done():
 		}
 	}
-	return responded.Load() && !acked.Load()
+	return responded.Load() && !reached.Load()
 }
 
 // reachPatience returns how long a round waits for responses. Members that have
 // been silent delay Start only briefly. Others get the time to repeat a lost
 // segment.
 func (n *Node) reachPatience() time.Duration {
-	patience := responseIntervals * n.probeInterval()
-	if time.Since(join.Of(n.Memberlist()).Node.Status().Received) < patience {
-		return patience
+	brief := max(n.probeInterval(), time.Second) // TCP does not become faster with the probes
+	if time.Since(join.Of(n.Memberlist()).Node.Status().Received) < responseIntervals*brief {
+		return responseIntervals * brief
 	}
-	return n.probeInterval()
+	return brief
 }
 
 // getsAck reports whether a member answers a ping.
@@ -137,7 +144,7 @@ func (n *Node) unreachedError() error {
 // interrupted returns the error of Start when ctx is done. It adds the probable
 // reason of the wait if that is this node's address.
 func (n *Node) interrupted(ctx context.Context) error {
-	if n.numMembers.Load() > 1 && n.isUnreached() {
+	if n.numMembers.Load() > 1 && !n.foundMember() && !n.wasPinged() {
 		return fmt.Errorf("%w (%w)", n.unreachedError(), ctx.Err())
 	}
 	return ctx.Err()

@@ -223,17 +223,37 @@ func TestStartFailsIfLateMemberCannotReachNode(t *testing.T) {
 	})
 }
 
+// A member crashes, and restarts with a wrong address. The others ping it at its
+// former one.
+func TestStartFailsAfterRestartWithWrongAddress(t *testing.T) {
+	t.Parallel()
+	for _, down := range []time.Duration{time.Second, time.Minute} {
+		run(t, 2, func(t *testing.T, c *testCluster) {
+			former := c.start("a")
+			time.Sleep(15 * time.Second)
+			c.net.Crash("a")
+			_ = former.Close()
+			time.Sleep(down)
+			n := c.newUnreachable(func(*memberlist.Config) {})
+			if took, err := c.startTime(n, c.net.Addr("n0")); !errors.Is(err, join.ErrUnreached) {
+				t.Errorf("down for %v: after %v: %v", down, took, err)
+			}
+		})
+	}
+}
+
 // The only member falls silent after the join, before it can reach the node.
 func TestStartWithSilentMember(t *testing.T) {
 	t.Parallel()
-	for name, silence := range map[string]func(*memberlisttest.Network){
-		"crash":     func(net *memberlisttest.Network) { net.Crash("n0") },
-		"pause":     func(net *memberlisttest.Network) { net.Pause("n0") },
-		"partition": func(net *memberlisttest.Network) { net.Partition([]string{"n0"}) },
+	for name, silence := range map[string]func(*testCluster){
+		"crash":     func(c *testCluster) { c.net.Crash("n0") },
+		"pause":     func(c *testCluster) { c.net.Pause("n0") },
+		"partition": func(c *testCluster) { c.net.Partition([]string{"n0"}) },
+		"leave":     func(c *testCluster) { _ = c.nodes[0].Memberlist().Leave(time.Second) },
 	} {
 		run(t, 1, func(t *testing.T, c *testCluster) {
 			n := c.newUnreachable(func(*memberlist.Config) {})
-			time.AfterFunc(time.Second, func() { silence(c.net) })
+			time.AfterFunc(time.Second, func() { silence(c) })
 			if took, err := c.startTime(n, c.net.Addr("n0")); err != nil || took > 12*time.Second {
 				t.Errorf("%s: after %v: %v", name, took, err)
 			}

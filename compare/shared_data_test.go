@@ -152,3 +152,16 @@ func TestSharedData(t *testing.T) {
 	}
 	t.Logf("the Delegate of hashicorp/memberlist received %d messages", len(hashicorpMessages.messages))
 }
+
+// The only member runs hashicorp/memberlist, and keeps the address of the former
+// process for half a minute. That does not make the new address a wrong one.
+func TestStartAtNewAddress(t *testing.T) {
+	skipWithRaceDetector(t)
+	t.Parallel()
+	_, seed := startReference(t, "reference", nil)
+	former, _ := startWithSharing(t, "ours", []string{seed})
+	if err := former.Memberlist().Shutdown(); err != nil {
+		t.Fatal(err)
+	}
+	startWithSharing(t, "ours", []string{seed}) // it fails the test if Start fails
+}

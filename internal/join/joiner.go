@@ -49,9 +49,10 @@ type Options struct {
 	// Finish waits until the application knows the members that an attempt has
 	// added, and returns the failures as the application sees them.
 	Finish func(context.Context, []Failure) error
-	// Lists asks a node whether it lists this one as living. Neither side merges
-	// anything.
-	Lists func(context.Context, Peer) (bool, error)
+	// UsesAddress asks a member whether its pings and acks go to the address that
+	// this node advertises. It may use that of an earlier process instead, or the
+	// source of a packet. Neither side merges anything.
+	UsesAddress func(context.Context, Peer) (bool, error)
 
 	Labeled       bool          // the node has a label, so no node of another cluster accepts it
 	LostTimeout   time.Duration // for how long a lost seed of Join is retried; 0: Join remembers no seeds
