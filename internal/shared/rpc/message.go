@@ -146,7 +146,8 @@ func decodeRequest(body []byte) (r request, ok bool) {
 	in := field.NewReader(body)
 	r.query = in.String(field.NoLimit)
 	r.value = in.Bytes(field.NoLimit)
-	if r.length = len(body); in.Failed() || r.length > maxRequest {
+	r.length = len(body)
+	if in.Failed() || r.length > maxRequest {
 		return r, false
 	}
 	r.process = in.Uint64()
