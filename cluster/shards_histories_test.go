@@ -126,6 +126,7 @@ func TestCrashHistories(t *testing.T) {
 				starts.Wait()
 				time.Sleep(10 * time.Second)
 				f.wantOnce()
+				time.Sleep(10 * time.Second) // a crash soon after the start of a shard would make it wait
 			}
 		})
 	})

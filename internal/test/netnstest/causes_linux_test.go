@@ -82,8 +82,8 @@ var failures = map[string]failure{
 	"UDP blocked": {
 		func(s *site) { s.startWell(); s.c.Drop("input", "meta l4proto udp") }, "c", "udp_blocked", nil, "UDP is blocked",
 	},
-	"wrong advertised address": {
-		func(s *site) { s.start("-advertise", s.lan.Addr(99)) }, "c", "not_reached", []string{"wrong_address"}, "the address is wrong",
+	"wrong advertised address": { // Start of package cluster would fail, and end the node
+		func(s *site) { s.start("-plain", "-advertise", s.lan.Addr(99)) }, "c", "not_reached", []string{"wrong_address"}, "the address is wrong",
 	},
 	"full disk": {
 		func(s *site) {

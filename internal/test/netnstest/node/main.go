@@ -32,6 +32,7 @@ func main() {
 	tcp := flag.Bool("tcp", false, "use package tcptransport")
 	pem := flag.String("pem", "", "with -tcp, a file with the authority, a certificate and its key")
 	failing := flag.Bool("failing", false, "let the health check fail")
+	plain := flag.Bool("plain", false, "do not use package cluster")
 	flag.Parse()
 	if *failing {
 		opts.Check = func(context.Context) error { return errors.New("the database does not answer") }
@@ -46,11 +47,37 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
+	if *plain {
+		runPlain(ctx, conf, opts.Seeds)
+	} else {
+		runCluster(ctx, conf, opts)
+	}
+}
+
+// runPlain runs a Memberlist, which stays even if no member reaches it.
+func runPlain(ctx context.Context, conf *memberlist.Config, seeds discover.Source) {
+	list, err := memberlist.Create(conf)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer list.Shutdown()
+	go servePage(list)
+	go discover.Run(ctx, list, seeds)
+	fmt.Println("started:", err)
+	<-ctx.Done()
+}
+
+func servePage(list *memberlist.Memberlist) {
+	log.Fatal(http.ListenAndServe(":8080", status.Handler(list)))
+}
+
+// runCluster runs a cluster.Node. With a folder, it keeps writing to a map.
+func runCluster(ctx context.Context, conf *memberlist.Config, opts cluster.Options) {
 	node := cluster.New(conf, opts)
 	values := cluster.OpenMap[string](node, "values")
 	started := node.Start(ctx)
 	if list := node.Memberlist(); list != nil {
-		go func() { log.Fatal(http.ListenAndServe(":8080", status.Handler(list))) }()
+		go servePage(list)
 	}
 	fmt.Println("started:", started)
 	for i := 0; opts.Dir != "" && ctx.Err() == nil; i++ {
