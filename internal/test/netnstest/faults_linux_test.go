@@ -225,9 +225,12 @@ func changedAddress(t *testing.T, c *cluster) {
 	c.waitConverged(true)
 }
 
-// crash kills a host. All others must consider it dead.
-func crash(_ *testing.T, c *cluster) {
+// crash takes the power of a host. All others must consider it dead.
+func crash(t *testing.T, c *cluster) {
 	h := c.hosts[5]
+	if err := c.relay.detach(h.name); err != nil { // first, so that nobody sees its connections end
+		t.Fatal(err)
+	}
 	c.kill(h) // also removes it from c.hosts
 	c.eventually(30*time.Second, false, "all others consider it dead", func() bool { return knowExactly(c.hosts, c.hosts) })
 	c.checkAlive(c.hosts)
