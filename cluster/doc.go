@@ -69,9 +69,11 @@
 // restarts. It may have run even if the caller receives no response.
 //
 // Shards: In a planned move, the next owner starts a shard after its function has
-// returned, and sees what that has written to maps. A shard can run twice if a
-// member that still runs it is declared dead, or if members do not find each
-// other. [WithQuorum] prevents that, provided that the function returns within the
+// returned, and sees what that has written to maps. After a failure, it sees each
+// change for which [Node.Sync] had returned nil, if a member that has the change
+// is reachable. A shard can run twice if a member that still runs it is declared
+// dead, or if members do not find each other.
+// [WithQuorum] prevents that, provided that the function returns within the
 // lease after its context has ended. Even with a quorum, a shard runs twice if its
 // function outlasts [Options].LeaveTimeout in Close, for a moment after its process
 // was paused, and in a partition if a voter is replaced while its old process
@@ -82,8 +84,8 @@
 // handlers finish within the time of [WithGracePeriod].
 //
 // Quorum: Once both sides of a partition have noticed it, at most one of them
-// has quorum. Do not use a Quorum as a leader election or a lock: both need
-// consensus.
+// has quorum. It is neither a leader election nor a lock. For a leader, run a
+// single shard: see docs/recipes/leader.md.
 //
 // # Values
 //
