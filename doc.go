@@ -67,7 +67,8 @@
 // A member that does not answer is first suspected. If it does not refute the
 // suspicion within some seconds, it is declared dead. Lower values of
 // Config.SuspicionMult and Config.ProbeInterval detect failures sooner, but
-// cause more false positives.
+// cause more false positives. A crash is known at once, and with
+// Config.HostTimeout a lost host after that time.
 //
 // # Metadata and messages
 //
