@@ -171,8 +171,14 @@ func (r result) withTimes(t *testing.T, times []time.Duration) result {
 // for each broadcast and member.
 func (c *cluster) wantCheapAndFast(t *testing.T, r result, bytes int64) {
 	t.Helper()
-	if r.crossing > 0.1 || r.bytes > bytes || r.p99 > 2*longestDelay || r.missing > 0 {
-		t.Errorf("%+v, want at most 10 %% of %d bytes, a p99 of %v, and nothing missing", r, bytes, 2*longestDelay)
+	c.wantWithin(t, r, bytes, 2*longestDelay)
+}
+
+// wantWithin is wantCheapAndFast with a limit for the 99th percentile.
+func (c *cluster) wantWithin(t *testing.T, r result, bytes int64, p99 time.Duration) {
+	t.Helper()
+	if r.crossing > 0.1 || r.bytes > bytes || r.p99 > p99 || r.missing > 0 {
+		t.Errorf("%+v, want at most 10 %% of %d bytes, a p99 of %v, and nothing missing", r, bytes, p99)
 	}
 	c.wantNoSuspicion(t)
 }

@@ -108,7 +108,10 @@ func TestSharedDataInThreeRegions(t *testing.T) {
 		}
 		check("with zones:", usual)
 		s.killThird()
-		check("from the moment at which a third of each zone is killed:", whileFailing)
+		t.Log("from the moment at which a third of each zone is killed:")
+		// A copy for a zone can go to a killed member that is still listed. The
+		// next gossip round makes up for it.
+		s.wantWithin(t, s.load(t), whileFailing, 2*longestDelay+memberlist.DefaultLANConfig().GossipInterval)
 		check("a minute after the kill:", usual)
 		s.eachLink(cutOuterRegions)
 		check("while two regions are cut off from each other:", usual)
