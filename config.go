@@ -426,8 +426,9 @@ type Config struct {
 
 	// DisableFastCrashDetection leaves the detection of crashes to probes, which
 	// take some seconds. By default each node keeps an idle stream to two
-	// members. A member is declared dead within about a tenth of a second if
-	// that stream ends, its host refuses a new one, and it answers no pings.
+	// members. On Linux and macOS, a member is declared dead within about a
+	// tenth of a second if that stream ends, its host refuses a new one, and it
+	// answers no pings.
 	// That is so after a panic or kill -9, but not if a host vanishes, and not
 	// after Shutdown. So a crash with a quick restart shows as a failure and a
 	// join. If a proxy or a firewall imitates all three signs, the member

@@ -19,7 +19,8 @@ import (
 // unhealthy. The next owner then starts the shard only after the function of
 // the previous one has returned, and it sees all that this has written to a
 // [Map] which both members have open. After a failure, the shard moves when
-// that is detected.
+// that is detected. The next owner then sees each change for which [Node.Sync]
+// had returned nil, if a member that has the change is reachable.
 //
 // A member that is declared dead may still run, for example in a partition. Its
 // shards then run twice, unless [WithQuorum] is used. [Shard].Epoch lets a
@@ -92,8 +93,8 @@ func (s Shard) RestartAbove(epoch uint64) error {
 }
 
 // ErrShardLost is the cause of the context of a shard that ends without a
-// planned move: its lease has ended, its process was paused, or it has run
-// elsewhere with a higher epoch. Requests may still be in progress, and another
+// planned move: its lease has ended, its process was paused, or it has run twice
+// and the other copy stays. Requests may still be in progress, and another
 // member may run the shard already. Its state in a [Map] may then be newer than
 // that in memory:
 //

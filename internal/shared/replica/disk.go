@@ -18,7 +18,7 @@ type pendingSave struct {
 	restoring bool          // the entries that are being set are on the disk already
 	uptime    time.Duration // how long previous processes have run, without the time before now
 	spaces    []*Space      // with changes
-	size      int           // of the changed keys in bytes, each with entryOverhead
+	size      int           // of the changed keys in bytes, each with entries.Overhead
 	next      Unsaved       // without the Records
 }
 

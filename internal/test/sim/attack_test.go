@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -206,23 +207,25 @@ func TestUpdateAfterForgedJumps(t *testing.T) {
 
 // TestUpdateDespiteForgedMembers checks that broadcasts reach all members
 // although an attacker has filled the queues with broadcasts about forged
-// members.
+// members. In a few runs gossip misses a member, which then waits for a push/pull.
 func TestUpdateDespiteForgedMembers(t *testing.T) {
 	for _, c := range []struct{ nodes, forged int }{{5, 40}, {5, 200}, {longtest.Pick(20, 50), 500}} {
 		t.Run(fmt.Sprintf("%d nodes, %d forged", c.nodes, c.forged), func(t *testing.T) {
-			s := New(Options{Seed: 1, Settings: LAN(), Network: lan()})
-			s.Bootstrap(c.nodes, time.Second)
-			must(t, s.RunUntil(20*time.Second))
-			attacker := s.Outsider()
-			var longest time.Duration
-			for turn := range uint32(5) {
-				invent(s, attacker, c.forged, turn)
-				must(t, s.RunUntil(s.Now()+500*time.Millisecond))
-				longest = max(longest, s.update(t, s.nodes[0], fmt.Sprint("update ", turn)))
+			longest := make([]time.Duration, seeds(1, 3))
+			for i := range longest {
+				s := New(Options{Seed: uint64(i + 1), Settings: LAN(), Network: lan()})
+				s.Bootstrap(c.nodes, time.Second)
+				must(t, s.RunUntil(20*time.Second))
+				attacker := s.Outsider()
+				for turn := range uint32(5) {
+					invent(s, attacker, c.forged, turn)
+					must(t, s.RunUntil(s.Now()+500*time.Millisecond))
+					longest[i] = max(longest[i], s.update(t, s.nodes[0], fmt.Sprint("update ", turn)))
+				}
 			}
-			t.Logf("known to all after %v at most", longest)
-			if longest > 5*time.Second {
-				t.Errorf("an update took %v", longest)
+			t.Logf("known to all after %v at most, by seed", longest)
+			if slices.Sort(longest); longest[len(longest)/2] > 2*time.Second {
+				t.Errorf("the slowest update took %v in the median run", longest[len(longest)/2])
 			}
 		})
 	}
