@@ -14,7 +14,11 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/generate/derive"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// TestMain fails if a goroutine outlives the tests. The exception is a probe of
+// the reference, which waits for its ack also after Shutdown.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+}
 
 // TestReferenceIsGenuine checks that the tests use the original
 // hashicorp/memberlist. A replace directive in go.mod could replace it by our
