@@ -271,7 +271,7 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 func (m *Machine) change(x *member, to State) {
 	was, since := x.state, x.since
 	ended := was == Suspect && x.suspicion.refused // its process has ended
-	crashed := ended && x.suspicion.ended          // and a watcher has got no goodbye
+	crashed := ended && x.suspicion.ended          // and a watcher has seen that, with or without a goodbye
 
 	if was == Alive && m.clock.since(since) >= m.params.intervals(proofTime) {
 		x.proof = aliveForLong

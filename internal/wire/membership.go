@@ -11,8 +11,9 @@ type Suspect struct {
 	Node        string // the suspect
 	From        string // the member that suspects it
 	// Ended means that the suspect has closed a watch stream or said goodbye, so
-	// its host was up when it failed. It only serves to name the cause. It is not
-	// sent if it is false. hashicorp/memberlist ignores it.
+	// its host was up when it failed. It serves to name the cause, and to tell an
+	// ended process from a partition. It is not sent if it is false.
+	// hashicorp/memberlist ignores it.
 	Ended bool `codec:"-"`
 }
 
