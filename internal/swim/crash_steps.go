@@ -130,14 +130,14 @@ func (m *Machine) isRefused(a *ask) bool {
 
 // packetsPass reports whether the missing acks of a check are a fact about the
 // member, and not about this node. If the streams of all members have ended,
-// none is left to be a witness, and the latest probes decide. But if the
-// connections to several members are only closed, the proxy of this node is the
-// likelier cause.
+// none is left to be a witness, and the latest probes decide. But
+// connections that are only closed need a witness, because the proxy of this
+// node closes them, too.
 func (m *Machine) packetsPass(a *ask) bool {
 	switch {
 	case a.crash.witnessed || a.nacks > 0:
 		return true
-	case a.crash.orphan, !a.refused && m.table.present > 2:
+	case a.crash.orphan, !a.refused:
 		return false
 	}
 	return m.witness(a.target) == nil && !m.link.probes.noPackets()

@@ -76,7 +76,7 @@ func TestClosedConnections(t *testing.T) {
 		})
 	}
 	t.Run("the proxy of this node restarts", func(t *testing.T) {
-		for _, size := range []int{3, 10} {
+		for _, size := range []int{2, 3, 10} {
 			r := newTestRing(t, size, 0)
 			r.set(conduct{dial: Closed}, r.names...)
 			r.endStreams(WatchBroken, r.names...)

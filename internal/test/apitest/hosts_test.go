@@ -159,6 +159,25 @@ func TestHostTimeoutSparesRunningMembers(t *testing.T) {
 	}
 }
 
+// Without a witness, the sidecar or the firewall of the node itself may be what
+// closes the connections.
+func TestTwoMembersBehindSidecars(t *testing.T) {
+	for _, timeout := range []time.Duration{0, time.Second} {
+		var log nodetest.SafeBuffer
+		withWatchedCluster(t, 2, func(c *watchedCluster) {
+			c.setLinks("n1", memberlisttest.Conditions{Refuse: 1, Loss: 0.999999}) // a Loss of 1 would hold the refusal back
+			c.reset("n1")
+			time.Sleep(time.Second)
+			c.net.SetAll(nearby)
+			c.wantNoFailureFor(10 * time.Second)
+
+			c.crash("n1")
+			c.wantCompleteWithin(3500 * time.Millisecond)
+			c.wantCause(&log, "the process has ended")
+		}, behindSidecar, loggingTo(&log), func(c *memberlist.Config) { c.HostTimeout = timeout })
+	}
+}
+
 // For some of the names, both watchers are among those that crash.
 func TestShutdownAmongManyCrashes(t *testing.T) {
 	names := []string{"n2", "n3", "n4", "n5", "n6", "n7"}
