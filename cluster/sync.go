@@ -69,12 +69,20 @@ func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
 		defer n.mu.RUnlock()
 		return n.store.Unreached(ticket)
 	}
-	if space, _ := unreached(); space == nil {
+	space, holders := unreached()
+	if space == nil {
 		return nil
 	}
 	n.findEnded(ctx)
 	if space, holders := unreached(); space != nil {
 		return fmt.Errorf("%w of %q: %s has become unreachable", ErrNotConfirmed, space.Name, holders[0])
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for _, name := range holders {
+		if n.members[name] != nil { // it has come back meanwhile, which confirms nothing
+			return fmt.Errorf("%w of %q: %s was unreachable", ErrNotConfirmed, space.Name, name)
+		}
 	}
 	return nil
 }

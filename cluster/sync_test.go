@@ -121,6 +121,30 @@ func TestChangesOfNodeThatIsAlone(t *testing.T) {
 	}
 }
 
+// The cable comes back while Sync checks whether the other member has ended.
+func TestSyncWhileMemberReturns(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		prices := openMaps(c.nodes)
+		c.net.SetAll(memberlisttest.Conditions{Latency: 10 * time.Millisecond})
+		time.Sleep(20 * time.Second)
+		c.net.Partition([]string{"n1"})
+		time.Sleep(30 * time.Second)
+		c.put(prices[1], "tea", 250)
+		time.AfterFunc(2500*time.Millisecond, c.net.Heal)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := c.nodes[1].Sync(ctx)
+		for errors.Is(err, ErrNotConfirmed) && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
+			err = c.nodes[1].Sync(ctx)
+		}
+		if _, ok := prices[0].Get("tea"); err != nil || !ok {
+			t.Errorf("Sync returns %v, and the other member has the change: %v", err, ok)
+		}
+	})
+}
+
 // The job has just joined, so it has probed hardly any of the members that crash.
 func TestLastMemberAfterCrashOfAllOthers(t *testing.T) {
 	t.Parallel()
