@@ -15,9 +15,10 @@ import (
 //
 // Drain returns an error if the state of the shards has not followed: the
 // transfer of maps has stalled for Options.LeaveTimeout, a shard has ended with
-// [ErrShardLost] meanwhile, or the node is cut off ([ErrNotConfirmed]). A next
-// owner of version 0.2.0 does not wait for the state, and is no reason for an
-// error.
+// [ErrShardLost] meanwhile or has started elsewhere while this node counted as
+// failed, or the node is cut off from all members that have its maps
+// ([ErrNotConfirmed]). A next owner of version 0.2.0 does not wait for the
+// state, and is no reason for an error.
 //
 // If a member has failed, Drain waits until that is detected. If ctx ends
 // first, the error wraps that of ctx, and names the members or voters for which

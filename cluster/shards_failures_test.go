@@ -342,6 +342,17 @@ func TestDrainWithoutState(t *testing.T) {
 			}
 		})
 	})
+	t.Run("cut off with a member that has no maps", func(t *testing.T) {
+		withFleet(t, 0, 4, func(t *testing.T, f *fleet) {
+			f.startAll(2, new(positions).keep)
+			f.startGateway("gateway")
+			time.Sleep(5 * time.Second)
+			f.net.Partition([]string{"n1", "gateway"})
+			if err := f.wantDrainError(f.get("n1"), time.Minute, "has not followed"); !errors.Is(err, cluster.ErrNotConfirmed) {
+				t.Errorf("Drain: %v, want ErrNotConfirmed", err)
+			}
+		})
+	})
 	t.Run("the lease ends", func(t *testing.T) {
 		withFleet(t, 3, 4, func(t *testing.T, f *fleet) {
 			f.net.Partition([]string{"n2"})
@@ -351,6 +362,46 @@ func TestDrainWithoutState(t *testing.T) {
 			}
 		}, cluster.WithQuorum([]string{"n0", "n1", "n2"}, 0))
 	})
+}
+
+// A member is cut off during Drain, and comes back when the others have declared
+// it dead. Its transfer then succeeds, which is of no use to shards that run.
+func TestDrainThroughFailover(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name   string
+		before func(*fleet, *worker) // the cut
+		fails  bool
+	}{
+		{"its shards are ending", func(_ *fleet, w *worker) { w.stop(); time.Sleep(10 * time.Millisecond) }, true},
+		{"nobody hears that they end", func(_ *fleet, w *worker) { time.AfterFunc(time.Millisecond, w.stop) }, true},
+		{"they have moved", func(_ *fleet, w *worker) { w.stop(); time.Sleep(time.Second) }, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			withFleet(t, 0, 6, func(t *testing.T, f *fleet) {
+				p := new(positions)
+				f.startAll(2, p.keep)
+				n2 := f.start("n2", cluster.Options{LeaveTimeout: time.Minute}, p.keep)
+				time.Sleep(10 * time.Second)
+				tc.before(f, n2)
+				f.net.Partition([]string{"n2"})
+				n0, n1 := f.get("n0"), f.get("n1")
+				for n0.Memberlist().NumMembers()+n1.Memberlist().NumMembers() > 4 || f.shardsOn(n0)+f.shardsOn(n1) < f.count {
+					time.Sleep(10 * time.Millisecond)
+				}
+				f.net.Heal()
+				for len(n2.Members(cluster.Filter{})) < 3 {
+					time.Sleep(10 * time.Millisecond)
+				}
+				if tc.fails {
+					f.wantDrainError(n2, time.Minute, "has not followed", "counted as failed")
+				} else {
+					f.drain(n2)
+					p.wantCurrent(t)
+				}
+			})
+		})
+	}
 }
 
 // A new cluster waits two leases for its voters.

@@ -37,7 +37,7 @@ func (g *Group) Drain(ctx context.Context) error {
 		return err
 	}
 	for _, s := range d.shards {
-		if err := s.checkState(ctx); err != nil {
+		if err := s.checkState(ctx, d.failedOverTo(s)); err != nil {
 			return fmt.Errorf("the state of shards %q has not followed: %w", s.opts.Name, err)
 		}
 	}
@@ -45,17 +45,21 @@ func (g *Group) Drain(ctx context.Context) error {
 }
 
 // checkState returns an error if shards that have left this member may run
-// elsewhere without their state.
-func (s *Shards) checkState(ctx context.Context) error {
+// elsewhere without their state. failedOverTo are the members that have started
+// some as after a failure.
+func (s *Shards) checkState(ctx context.Context, failedOverTo []string) error {
 	s.lockCurrent()
 	loss, missedBy := s.loss, s.machine.MissedBy(s.leaving)
-	isAlone := len(s.view.Members) == 1 && !s.leaving.Empty()
+	sharesMaps := func(m Member) bool { return m.Name != s.opts.Self && s.host.Maps.AreShared(m.Name) }
+	isAlone := !s.leaving.Empty() && !slices.ContainsFunc(s.view.Members, sharesMaps)
 	s.mu.Unlock()
 	switch {
 	case loss != nil:
 		return loss
 	case len(missedBy) > 0:
 		return fmt.Errorf("the transfer of maps to %s has stalled for %v", someNames(missedBy), s.host.LeaveTimeout)
+	case len(failedOverTo) > 0:
+		return fmt.Errorf("some have started on %s while this node counted as failed", someNames(failedOverTo))
 	case isAlone: // it may be cut off from members that have taken the shards
 		return s.host.Maps.CheckReached(ctx)
 	}
@@ -121,10 +125,18 @@ type drainer struct {
 	shards    []*Shards               // those that the other members must have started
 	confirmed map[string]drainRequest // what each member has confirmed last
 	obstacles map[string]string       // why the members that were asked last have not confirmed
+	failovers map[string][]string     // from the latest answer of each member
 }
 
 func newDrainer(g *Group, shards []*Shards) *drainer {
-	return &drainer{group: g, shards: shards, confirmed: make(map[string]drainRequest)}
+	return &drainer{group: g, shards: shards, confirmed: make(map[string]drainRequest), failovers: make(map[string][]string)}
+}
+
+// failedOverTo returns the members that have started some of these shards while
+// this node counted as failed.
+func (d *drainer) failedOverTo(s *Shards) []string {
+	members := slices.Sorted(maps.Keys(d.failovers))
+	return slices.DeleteFunc(members, func(name string) bool { return !slices.Contains(d.failovers[name], s.opts.Name) })
 }
 
 // awaitEnd waits until no shard runs on this node. If that takes long, it asks
@@ -239,12 +251,13 @@ func (d *drainer) ask(ctx context.Context, requests map[string]drainRequest, tim
 		slots <- struct{}{}
 		calls.Go(func() {
 			defer func() { <-slots }()
-			obstacle := d.group.askDrained(asking, name, r)
+			obstacle, failovers := d.group.askDrained(asking, name, r)
 			if obstacle == noAnswer && ctx.Err() != nil && d.obstacles[name] != "" {
 				obstacle = d.obstacles[name]
 			}
 			mu.Lock()
 			defer mu.Unlock()
+			d.failovers[name] = failovers
 			if obstacle != "" {
 				obstacles[name] = obstacle
 			}
@@ -254,22 +267,23 @@ func (d *drainer) ask(ctx context.Context, requests map[string]drainRequest, tim
 	d.obstacles = obstacles
 }
 
-// askDrained returns why a member does not confirm a request, or "".
-func (g *Group) askDrained(ctx context.Context, member string, r drainRequest) string {
+// askDrained returns why a member does not confirm a request, or "" and the
+// Failovers of its answer.
+func (g *Group) askDrained(ctx context.Context, member string, r drainRequest) (obstacle string, failovers []string) {
 	isNewcomer := slices.Contains(g.newcomers(), member) // it seems to have no handler
 	answer, err := callJSON[drainAnswer](ctx, g.host.Queries, member, drainQuery, r)
 	switch {
 	case isAbsent(err) && !isNewcomer && len(r.Takes) == 0:
-		return ""
+		return "", nil
 	case err != nil:
-		return noAnswer
+		return noAnswer, nil
 	case answer.Obstacle != nil:
-		return *answer.Obstacle
+		return *answer.Obstacle, answer.Failovers
 	}
 	if err := g.checkVoters(r); err != nil { // version 0.2.0 also confirms without a lease
-		return err.Error()
+		return err.Error(), nil
 	}
-	return ""
+	return "", nil
 }
 
 // checkVoters returns an error if shards of a request lack a majority of

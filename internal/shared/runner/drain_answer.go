@@ -30,6 +30,9 @@ type drainAnswer struct {
 	// only in answers of version 0.2.0, which come when that has nothing left
 	// to wait for.
 	Obstacle *string `json:"o"`
+	// Failovers has the names in Takes with a shard that has started while the
+	// caller counted as failed. It is empty for versions before 0.4.0.
+	Failovers []string `json:"f,omitempty"`
 }
 
 // answerDrain handles drainQuery. It waits only as long as a move usually
@@ -41,7 +44,20 @@ func (g *Group) answerDrain(ctx context.Context, from string, r drainRequest) (d
 	ctx, cancel := context.WithTimeout(ctx, g.host.usualMove())
 	defer cancel()
 	obstacle := g.awaitDrain(ctx, from, r.Takes)
-	return drainAnswer{&obstacle}, nil
+	return drainAnswer{&obstacle, g.failovers(from, r.Takes)}, nil
+}
+
+// failovers returns drainAnswer.Failovers.
+func (g *Group) failovers(from string, takes map[string][]int) (names []string) {
+	for _, s := range g.opened() {
+		s.mu.Lock()
+		taken := s.machine.TakenFrom(from)
+		s.mu.Unlock()
+		if slices.ContainsFunc(takes[s.opts.Name], func(shard int) bool { return shard >= 0 && taken.Has(shard) }) {
+			names = append(names, s.opts.Name)
+		}
+	}
+	return names
 }
 
 // awaitDrain waits until this node can confirm a drain. If it cannot before ctx

@@ -350,3 +350,30 @@ func TestOtherFailoversAreImmediate(t *testing.T) {
 		}
 	}
 }
+
+// A failover concerns a later Drain only until the shards have moved again.
+func TestTakeoverIsForgotten(t *testing.T) {
+	taken := func(w *world) (shards Set) {
+		for _, m := range w.members {
+			shards = shards.Union(m.machine.TakenFrom("n0"))
+		}
+		return shards
+	}
+	for name, returns := range map[string]func(*world){
+		"it is back":       (*world).heal,
+		"it has restarted": func(w *world) { w.kill(w.byName["n0"]); w.heal(); w.start("n0", 0) },
+	} {
+		w := newStatefulWorld(1, 8, 3, 0)
+		own := w.byName["n0"].machine.own
+		w.partition(func(m *member) bool { return m.Name == "n0" })
+		w.sleep(30 * time.Second)
+		if got := taken(w); !slices.Equal(got, own) {
+			t.Errorf("%s: the others have taken %v, want %v", name, got, own)
+		}
+		returns(w)
+		w.sleep(30 * time.Second)
+		if got := taken(w); !got.Empty() {
+			t.Errorf("%s: %v still count as taken", name, got)
+		}
+	}
+}

@@ -121,6 +121,7 @@ type Machine struct {
 	tickAt      time.Duration    // for notices, and to notice a pause
 
 	transfers transfers
+	takeovers map[string]takeover // by the previous owner
 	fetch     fetch
 	crashes   crashes
 	side      recentSide
@@ -147,6 +148,7 @@ func New(t Time, o Options) *Machine {
 		takers:     make(map[string]move),
 		rivals:     make(map[string]rival),
 		transfers:  transfers{recipients: make(map[string]*recipient)},
+		takeovers:  make(map[string]takeover),
 		lease:      lease{voters: o.Voters, duration: o.Lease, key: o.Process, ends: make(map[string]time.Duration)},
 		holders:    make(holders),
 	}
@@ -207,12 +209,18 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 		m.tickAt = min(m.tickAt, m.now+m.opts.ProbeInterval/10)
 	}
 	m.assign()
+	m.pruneTakeovers(nil)
 	return m.finish()
 }
 
 // remove forgets a process that is no longer listed. It may have failed, or be
 // cut off. The assignment is still that of the view with it.
 func (m *Machine) remove(p Member) {
+	var assigned Set
+	if len(m.assignment.Owners) == m.opts.Count {
+		assigned = m.assignment.shardsOf(p.Name)
+	}
+	m.noteTakeover(p, assigned)
 	m.granted = m.granted.minus(m.awaited[p.Name].shards) // they need another round
 	delete(m.awaited, p.Name)
 	delete(m.takers, p.Name)
@@ -220,7 +228,7 @@ func (m *Machine) remove(p Member) {
 	m.advanceRival(p.Name, nil)
 	hasFailed := p.Willing && len(m.members) > 0 // one that leaves has drained before
 	if hasFailed && len(m.assignment.Owners) == m.opts.Count {
-		m.crashes.noteFailure(m.now, process{p.Name, p.Process}, m.assignment.shardsOf(p.Name))
+		m.crashes.noteFailure(m.now, process{p.Name, p.Process}, assigned)
 	}
 }
 
@@ -267,6 +275,7 @@ func (m *Machine) Ended(t Time, shards Set) *Output {
 	m.begin(t)
 	m.runs, m.ending = m.runs.minus(shards), m.ending.minus(shards)
 	m.transfers.addEnding(m.now, shards)
+	m.pruneTakeovers(shards)
 	m.tellTakers()
 	if m.closed && m.runs.Empty() {
 		m.releaseLease()
