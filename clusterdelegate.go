@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	sharedlink "github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/gossip"
-	sharedlink "github.com/memberlist/memberlist/internal/shared/link"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/telemetry"

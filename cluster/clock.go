@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // clock measures the time since its creation, including the time during which

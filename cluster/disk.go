@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/shared/journal"
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/journal"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // disk stores the entries of all maps in Options.Dir. One goroutine makes all

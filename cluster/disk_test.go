@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/journal"
+	"github.com/memberlist/memberlist/internal/cluster/journal"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

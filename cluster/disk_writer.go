@@ -9,10 +9,10 @@ import (
 	"maps"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/journal"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/shared/journal"
-	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 const (

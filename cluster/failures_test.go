@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/gossip"
-	"github.com/memberlist/memberlist/internal/shared/replica"
 	"github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )

@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/shared/replica"
 )
 
 // refusalMemory is how long a refused message or query is a problem. A single

@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/journal"
+	"github.com/memberlist/memberlist/internal/cluster/journal"
 )
 
 // SetComputer gives a node that has not started a file system, and a clock that

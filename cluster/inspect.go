@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // SpaceInfo describes a map, a member map or a topic that is open on a node.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/shared/shards"
 )
 
 // numLookouts is the number of members that look for restarted seeds. If one or

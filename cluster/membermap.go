@@ -5,7 +5,7 @@ import (
 	"iter"
 	"reflect"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // MemberMap holds one value per member, which only that member can set. The

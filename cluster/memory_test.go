@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/journal"
+	"github.com/memberlist/memberlist/internal/cluster/journal"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )

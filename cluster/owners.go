@@ -3,7 +3,7 @@ package cluster
 import (
 	"maps"
 
-	"github.com/memberlist/memberlist/internal/shared/owners"
+	"github.com/memberlist/memberlist/internal/cluster/owners"
 )
 
 // Owners returns the names of the members that are responsible for a key, for

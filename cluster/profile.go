@@ -3,8 +3,8 @@ package cluster
 import (
 	"encoding/json"
 
-	"github.com/memberlist/memberlist/internal/shared/owners"
-	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/cluster/owners"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // profile is what a member announces about itself, in its entry of the directory.

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // Query is a request from one member to another. Declare it once, and use it on

@@ -10,8 +10,8 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/shared/owners"
-	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/cluster/owners"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // roster lists the living members that use this package, with their profiles.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 	"github.com/memberlist/memberlist/internal/text"
 )
 

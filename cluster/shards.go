@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/shared/runner"
-	"github.com/memberlist/memberlist/internal/shared/shards"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // Shards divides work into a fixed number of parts, and runs each on one

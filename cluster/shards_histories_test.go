@@ -15,7 +15,7 @@ import (
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
-// These histories use real nodes. Package internal/shared/shards plays many more
+// These histories use real nodes. Package internal/cluster/shards plays many more
 // with the state machine alone.
 
 var shardHistories = flag.Int("shard-histories", 0, "number of random histories in the tests of shards")

@@ -6,11 +6,11 @@ import (
 	"context"
 	"maps"
 
-	"github.com/memberlist/memberlist/internal/shared/link"
-	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/shared/rpc"
-	"github.com/memberlist/memberlist/internal/shared/runner"
-	"github.com/memberlist/memberlist/internal/shared/shards"
+	"github.com/memberlist/memberlist/internal/cluster/link"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/rpc"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // newShardGroup returns the group for the shards of a node.

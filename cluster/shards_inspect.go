@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // ShardsInfo describes Shards as one node sees them.

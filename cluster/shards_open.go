@@ -9,8 +9,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/shared/shards"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/text"
 )
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/shared/rpc"
-	"github.com/memberlist/memberlist/internal/shared/runner"
+	"github.com/memberlist/memberlist/internal/cluster/rpc"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // ErrNotAdmitted is returned by [ShardQuery.Call] and [Shards.Do] if their

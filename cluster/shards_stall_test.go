@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/runner"
-	"github.com/memberlist/memberlist/internal/shared/shards"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // A process that wakes from a stall may get a request before its timers fire. It

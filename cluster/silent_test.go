@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/shared/format"
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/rpc"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 	"github.com/memberlist/memberlist/internal/gossip"
-	"github.com/memberlist/memberlist/internal/shared/replica"
-	"github.com/memberlist/memberlist/internal/shared/rpc"
-	"github.com/memberlist/memberlist/internal/shared/runner"
 )
 
 // watcher is notified of changed keys. It is called with Node.mu held.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // Topic delivers messages to all subscribers on all members, each at most once.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // subscription is what keyWatcher and subscriber have in common.

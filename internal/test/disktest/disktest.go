@@ -14,7 +14,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/memberlist/memberlist/internal/shared/journal"
+	"github.com/memberlist/memberlist/internal/cluster/journal"
 )
 
 // blockSize is the unit in which a power failure loses data. It is small, so

@@ -11,7 +11,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/shared/entries", "internal/shared/field", "internal/shared/format", "internal/shared/spread", "internal/shared/repair", "internal/shared/peers", "internal/shared/handover", "internal/shared/replica", "internal/shared/owners", "internal/shared/shards"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/cluster/entries", "internal/cluster/field", "internal/cluster/format", "internal/cluster/spread", "internal/cluster/repair", "internal/cluster/peers", "internal/cluster/handover", "internal/cluster/replica", "internal/cluster/owners", "internal/cluster/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -71,29 +71,29 @@ func TestPureClockAndRandom(t *testing.T) {
 // internal. A package without an entry may not import any of them. Packages
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
-	"engine":          {"address", "logging", "sockets", "swim", "task", "wire"},
-	"packet":          {"engine", "gossip", "hashing", "logging", "recent", "swim", "task", "telemetry", "wire"},
-	"stream":          {"address", "diagnose", "engine", "errno", "logging", "swim", "task", "telemetry", "wire"},
-	"inspect":         {"engine", "join", "packet", "stream", "telemetry"},
-	"diagnose":        {"address", "logging", "swim", "telemetry", "wire"},
-	"swim":            {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
-	"sockets":         {"address", "errno", "logging", "telemetry"},
-	"shared/link":     {"shared/field", "swim", "task", "wire"},
-	"shared/rpc":      {"logging", "shared/field", "shared/link", "wire"},
-	"shared/format":   {"shared/entries", "shared/field", "wire"},
-	"shared/spread":   {"recent", "shared/entries", "shared/format"},
-	"shared/repair":   {"shared/entries", "shared/format"},
-	"shared/peers":    {"shared/format"},
-	"shared/handover": {"shared/entries", "shared/format", "shared/peers", "shared/repair"},
-	"shared/replica":  {"gossip", "hashing", "shared/entries", "shared/format", "shared/handover", "shared/peers", "shared/repair", "shared/spread"},
-	"shared/shards":   {"hashing", "shared/field", "shared/owners"},
-	"shared/runner":   {"diagnose", "logging", "shared/field", "shared/owners", "shared/replica", "shared/rpc", "shared/shards", "task"},
-	"join":            {"address", "task", "text"},
-	"zone":            {"hashing"},
-	"shared/entries":  {"hashing"},
-	"shared/owners":   {"hashing"},
-	"certs":           {"text"},
-	"memnet":          {"hashing", "text"},
+	"engine":           {"address", "logging", "sockets", "swim", "task", "wire"},
+	"packet":           {"engine", "gossip", "hashing", "logging", "recent", "swim", "task", "telemetry", "wire"},
+	"stream":           {"address", "diagnose", "engine", "errno", "logging", "swim", "task", "telemetry", "wire"},
+	"inspect":          {"engine", "join", "packet", "stream", "telemetry"},
+	"diagnose":         {"address", "logging", "swim", "telemetry", "wire"},
+	"swim":             {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
+	"sockets":          {"address", "errno", "logging", "telemetry"},
+	"cluster/link":     {"cluster/field", "swim", "task", "wire"},
+	"cluster/rpc":      {"logging", "cluster/field", "cluster/link", "wire"},
+	"cluster/format":   {"cluster/entries", "cluster/field", "wire"},
+	"cluster/spread":   {"recent", "cluster/entries", "cluster/format"},
+	"cluster/repair":   {"cluster/entries", "cluster/format"},
+	"cluster/peers":    {"cluster/format"},
+	"cluster/handover": {"cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
+	"cluster/replica":  {"gossip", "hashing", "cluster/entries", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
+	"cluster/shards":   {"hashing", "cluster/field", "cluster/owners"},
+	"cluster/runner":   {"diagnose", "logging", "cluster/field", "cluster/owners", "cluster/replica", "cluster/rpc", "cluster/shards", "task"},
+	"join":             {"address", "task", "text"},
+	"zone":             {"hashing"},
+	"cluster/entries":  {"hashing"},
+	"cluster/owners":   {"hashing"},
+	"certs":            {"text"},
+	"memnet":           {"hashing", "text"},
 }
 
 // isTestTool reports whether a folder below internal has a package that only

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 

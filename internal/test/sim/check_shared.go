@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // The invariants of shared data. All except the last one require that no limit

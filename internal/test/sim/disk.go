@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // saveInterval is how often a node writes its changes to the disk. Package

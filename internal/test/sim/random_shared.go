@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
 // SharedDataRun runs a small cluster whose members share data, as with package

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/shared/replica"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 

@@ -1,0 +1,98 @@
+package format
+
+import (
+	"encoding/binary"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/field"
+)
+
+// MaxListed is the highest number of spaces that an announcement lists. A
+// member that has more is asked about each space, so that the cost of opening
+// one does not grow with their number. The list then has 512 bytes, which fit
+// into a packet.
+const MaxListed = 128
+
+// Announcement is what a member says about itself. It is encoded as
+//
+//	process, flags, olderVersion, zone, profile, spaces
+//
+// See the package for the notation. Later versions may append fields.
+type Announcement struct {
+	Process uint64 // a random number that identifies the process; 0 for an older member
+	Zone    string
+	Profile string // only package cluster interprets it
+	Closing bool   // it is about to leave
+
+	Stores       bool   // it has a folder
+	HasMany      bool   // it has more than MaxListed spaces
+	Spaces       string // otherwise their identifiers, 4 bytes each
+	OlderVersion uint64 // of its own entry in the older directory, or 0
+}
+
+// The flags of an announcement.
+const (
+	flagClosing = 1 << iota
+	flagStores
+	flagMany
+)
+
+// SpaceIDs yields the identifiers of the listed spaces.
+func (a *Announcement) SpaceIDs(yield func(uint32) bool) {
+	for ids := a.Spaces; len(ids) >= IDSize; ids = ids[IDSize:] {
+		if !yield(binary.LittleEndian.Uint32([]byte(ids[:IDSize]))) {
+			return
+		}
+	}
+}
+
+// Lists reports whether the member has a space, or too many to list them.
+func (a *Announcement) Lists(id uint32) bool {
+	for listed := range a.SpaceIDs {
+		if listed == id {
+			return true
+		}
+	}
+	return a.HasMany
+}
+
+// Encode returns the value for the directory.
+func (a *Announcement) Encode() string {
+	b := binary.LittleEndian.AppendUint64(nil, a.Process)
+	b = append(b, flagIf(a.Closing, flagClosing)|flagIf(a.Stores, flagStores)|flagIf(a.HasMany, flagMany))
+	b = binary.AppendUvarint(b, a.OlderVersion)
+	b = field.AppendString(b, a.Zone)
+	b = field.AppendString(b, a.Profile)
+	return string(field.AppendString(b, a.Spaces))
+}
+
+// DecodeAnnouncement returns the announcement in an entry, which may be nil.
+func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
+	if !e.IsValue() {
+		return a, false
+	}
+	r := newReader([]byte(e.Value))
+	a.Process = r.Uint64()
+	flags := r.Byte()
+	a.Closing = flags&flagClosing != 0
+	a.Stores = flags&flagStores != 0
+	a.HasMany = flags&flagMany != 0
+	a.OlderVersion = r.Uvarint()
+	a.Zone = r.String(entries.MaxValue)
+	a.Profile = r.String(entries.MaxValue)
+	a.Spaces = r.String(IDSize * MaxListed)
+	if r.Failed() || a.Process == 0 {
+		return Announcement{}, false
+	}
+	return a, true
+}
+
+// Older reports whether the member runs version 0.1.0 or an earlier one. Its
+// announcement is then a translation: see DecodeOlderAnnouncement.
+func (a *Announcement) Older() bool { return a.Process == 0 }
+
+// IDSize is the length of the identifier of a space in bytes.
+const IDSize = 4
+
+// AppendID appends the identifier of a space, as Announcement.Spaces has it.
+func AppendID(ids []byte, id uint32) []byte { return binary.LittleEndian.AppendUint32(ids, id) }

@@ -1,0 +1,168 @@
+package format
+
+import (
+	"errors"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// Prefix starts every message of shared data and of package cluster.
+const Prefix = wire.SharedDataPrefix
+
+// Kind is the kind of a message.
+type Kind byte
+
+// The kinds of messages.
+const (
+	Broadcast Kind = 16 + iota // entries that are gossiped
+	Burst                      // entries that are passed on along a tree
+	Requested                  // entries that the receiver has requested, or lacks according to a comparison
+	Summary                    // begins a comparison of all spaces
+	Digests                    // begins a comparison of some spaces, or answers a summary that differs
+	Buckets                    // answers a digest that differs
+	Hashes                     // answers digests of buckets that differ, or other hashes
+	Want                       // requests entries
+	Receipt                    // answers requested entries with a token
+)
+
+// hashesSize is the length of an encoded entries.Hashes: two numbers of 8 bytes.
+const hashesSize = 16
+
+// The limits of messages.
+const (
+	// MaxBatch is the size in bytes at which a message with entries is full. It
+	// is large enough for a stream to be efficient, and takes little time to
+	// merge.
+	MaxBatch = 128 << 10
+	// MaxBucketBits limits the digests of buckets in a message to 32 KiB.
+	MaxBucketBits = 12
+	// MaxHashes limits the hashes of entries in a message to 8 MiB. A store of
+	// the default size holds fewer entries.
+	MaxHashes = 1 << 19
+	// MaxAudience is the highest number of spaces that a burst lists to select
+	// its receivers. One with more is for all members. Each message of the tree
+	// repeats the list, and few members have none of so many spaces.
+	MaxAudience = 8
+	// MaxMessage is the maximum size of a received message in bytes. The
+	// longest one that a member sends has MaxHashes pairs of hashes. 64 KiB are
+	// ample for its head and its selection of buckets.
+	MaxMessage = hashesSize*MaxHashes + 64<<10
+)
+
+// ErrInvalid is returned for messages that cannot be decoded.
+var ErrInvalid = errors.New("invalid message")
+
+// Message is a message of any kind. A field is used only by the kinds that its
+// comment names.
+type Message struct {
+	Kind Kind
+	Route
+	From        string // all but Broadcast and Burst
+	Flags       Flags  // all but Broadcast and Burst
+	FromProcess uint64 // Buckets, Hashes
+
+	Entries   Entries           // Broadcast, Burst, Requested
+	Waited    time.Duration     // Burst, Requested: must be added to the ages of the entries
+	Range     Range             // Burst
+	Age       Age               // Summary, Digests
+	Sum       uint64            // Summary: one digest of all spaces that both members have
+	Digests   []Digest          // Digests
+	MeantFor  uint64            // Digests: the process that the sender takes the receiver for, or 0
+	Space     entries.Ref       // Buckets, Hashes, Want
+	Buckets   []uint64          // Buckets: the digests of 2^k buckets
+	Selection entries.Selection // Hashes: the buckets that differ
+	Hashes    []entries.Hashes  // Hashes: sorted, of all entries in these buckets
+	Keys      []uint64          // Want: the hashes of keys
+}
+
+// Route says to whom a message goes, and to which conversation it belongs. An
+// answer has the same route in the other direction: see Message.Back.
+type Route struct {
+	To string // the name of the receiver; it is not encoded
+	// Stream is true if the message and its answers take streams, because
+	// packets may be lost.
+	Stream bool
+	// Token, unless 0, identifies an attempt of a handover. Its messages take
+	// streams.
+	Token uint64
+	// ToProcess, unless 0, is the only process that may use the message. Hashes
+	// cover only the buckets in which two processes differ. A restarted one
+	// would take them for all that it lacks.
+	ToProcess uint64
+}
+
+// Back returns the route of an answer to a received message.
+func (m *Message) Back() Route {
+	return Route{To: m.From, Stream: m.Stream, Token: m.Token, ToProcess: m.FromProcess}
+}
+
+// Plain returns the route for a message to the same member that is no step of
+// the same conversation.
+func (r Route) Plain() Route { return Route{To: r.To, Stream: r.Stream} }
+
+// NeedsStream reports whether a packet is not good enough for the message, even
+// if it is short.
+func (m *Message) NeedsStream() bool { return m.Stream || m.Token != 0 || m.Kind == Burst }
+
+// Flags are those in the head of a message.
+type Flags byte
+
+// Has reports whether a flag is set.
+func (f Flags) Has(flag Flags) bool { return f&flag != 0 }
+
+// The flags of a head.
+const (
+	// IsComplete means that the sender lacks no entries of the space.
+	IsComplete Flags = 0x01
+	// IsRefused in a receipt means that the sender could not store all entries.
+	IsRefused Flags = 0x10
+	// IsPartial means that these hashes, or those that they answer, leave out
+	// some entries, because there are more than MaxHashes.
+	IsPartial Flags = 0x20
+	// IsReply means that these hashes answer other hashes. The receiver then
+	// only requests entries and sends none.
+	IsReply Flags = 0x40
+	// WantsReply asks for the summary, digests or hashes of the receiver, even
+	// if they are equal. The receiver leaves the next step to the sender.
+	WantsReply Flags = 0x80
+)
+
+// byStream is the flag for Route.Stream. Version 0.2.0 ignores it.
+const byStream Flags = 0x02
+
+// Range says which members the receiver of a burst is responsible for.
+type Range struct {
+	After, Before string   // their positions in the tree are between these; "": no limit
+	Audience      []uint32 // they may have one of these spaces; nil: any
+}
+
+// Age says how current the data of a member is.
+type Age struct {
+	// Origin is a random number that identifies the cluster from which the data
+	// comes. Clusters that never met cannot have deleted each other's entries.
+	// It is 0 in a new member, which adopts that of the first other one.
+	Origin  uint32
+	Contact time.Duration // how long the cluster had been running when the member was last in contact with another one
+	Total   time.Duration // how long members have been running with the data, even if each of them was alone
+}
+
+// Digest describes one space of a member.
+type Digest struct {
+	Space     entries.Ref
+	State     State
+	Sum       uint64 // 0 if there are no entries
+	Forgotten uint64 // highest version of a deletion that any member has forgotten
+}
+
+// State says whether a member has the data of a space.
+type State uint8
+
+// The states of a space.
+const (
+	Complete State = iota // it has once received everything that the others had
+	Fetching              // it may lack entries
+	Outdated              // it may also have entries that were deleted during a long absence
+	Absent                // only in digests: it does not have the space
+)

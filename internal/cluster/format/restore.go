@@ -1,0 +1,93 @@
+package format
+
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+)
+
+// Restorer reads the records of a previous process.
+type Restorer struct {
+	Running time.Duration // of the latest record
+	Wall    uint64        // of the latest record
+	// Maps, Names and Forgotten are by the identifiers of the maps.
+	Maps  map[uint32]*StoredMap
+	Names map[uint32]string
+
+	HasOrigin bool          // false if a version before 0.1.0 has written the records
+	Age       Age           // of the latest record of originID
+	CutOff    time.Duration // of the same record: the time since the latest contact
+	Forgotten map[uint32]uint64
+}
+
+// StoredMap is a map in the records.
+type StoredMap struct {
+	Current time.Duration // of its latest record
+	Entries map[string]*entries.Entry
+}
+
+// Add reads a record. It must be called in the order in which the records were
+// written.
+func (r *Restorer) Add(record []byte) error {
+	in := newReader(record)
+	running := in.duration()
+	wall := in.Uvarint()
+	current := in.duration()
+	id := in.Uint32()
+	if in.Failed() {
+		return ErrRecord
+	}
+	r.Running, r.Wall = running, wall
+	if r.Maps == nil {
+		r.Maps, r.Forgotten = make(map[uint32]*StoredMap), make(map[uint32]uint64)
+	}
+	if id == originID {
+		r.addOrigin(current, in)
+	} else {
+		r.addChanges(id, current, in)
+	}
+	if in.Failed() {
+		return ErrRecord
+	}
+	return nil
+}
+
+func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
+	sp := r.Maps[id]
+	if sp == nil {
+		sp = &StoredMap{Entries: make(map[string]*entries.Entry)}
+		r.Maps[id] = sp
+	}
+	sp.Current = current
+	for !in.Empty() {
+		if in.Rest()[0] == flagRemoved {
+			in.Take(1 + IDSize) // the flag and the space
+			delete(sp.Entries, in.String(entries.MaxKey))
+		} else if _, e := in.entry(r.Running); !in.Failed() {
+			sp.Entries[e.Key] = e
+		}
+	}
+}
+
+func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
+	_, e := in.entry(r.Running)
+	value := newReader([]byte(e.Value))
+	r.HasOrigin, r.Age = true, Age{Origin: uint32(value.Uvarint()), Contact: contact}
+	r.CutOff = value.duration()
+	r.Age.Total = contact + value.duration()
+	for !value.Empty() {
+		if id, version := value.Uint32(), value.Uvarint(); !value.Failed() {
+			r.Forgotten[id] = version
+		}
+	}
+}
+
+// Name adds the name of a map. Records contain only its hash.
+func (r *Restorer) Name(name string) {
+	if r.Names == nil {
+		r.Names = make(map[uint32]string)
+	}
+	if name != "" && len(name) <= entries.MaxName {
+		r.Names[entries.NewRef(entries.KindMap, name).ID] = name
+	}
+}

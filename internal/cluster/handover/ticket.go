@@ -1,0 +1,115 @@
+package handover
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+)
+
+// A Ticket stands for changes that another member shall have.
+type Ticket struct {
+	marks []mark
+	done  int // number of marks at the beginning that are confirmed or excused
+}
+
+// mark is the latest change of a goal that a ticket stands for.
+type mark struct {
+	goal    *goal
+	changes uint64
+}
+
+// Confirm returns a ticket for the unconfirmed changes in spaces of some kinds.
+// Any member may confirm them. The caller must Release the ticket.
+func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
+	ticket := new(Ticket)
+	t.updateUnconfirmed(now)
+	for _, sp := range t.unconfirmed {
+		if slices.Contains(kinds, sp.local.Kind) {
+			t.pursue(now, ticket, &sp.anyone)
+		}
+	}
+	return ticket
+}
+
+// Deliver returns a ticket for all entries, whoever has written them, of some
+// maps. Only the receiver can confirm them. The caller must Release the ticket.
+func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ticket {
+	ticket := new(Ticket)
+	for _, sp := range maps {
+		i := slices.IndexFunc(sp.named, func(g *goal) bool { return g.receiver == receiver })
+		if i < 0 {
+			i, sp.named = len(sp.named), append(sp.named, &goal{space: sp, receiver: receiver})
+		}
+		sp.named[i].changes++
+		t.pursue(now, ticket, sp.named[i])
+	}
+	return ticket
+}
+
+// pursue adds a goal to a ticket, and makes its first attempt due.
+func (t *Tracker) pursue(now time.Duration, ticket *Ticket, g *goal) {
+	ticket.marks = append(ticket.marks, mark{g, g.changes})
+	g.excused = 0
+	g.tickets++
+	if g.attempt == nil {
+		g.attempt = new(attempt)
+		t.active = append(t.active, g)
+		t.checkAt = now
+	}
+}
+
+// Release is called once, when nobody waits for a ticket any more. It ends the
+// attempts that no other ticket needs.
+func (t *Tracker) Release(ticket *Ticket) {
+	for _, mark := range ticket.marks {
+		g := mark.goal
+		g.tickets--
+		if g.tickets == 0 {
+			g.space.named = slices.DeleteFunc(g.space.named, func(named *goal) bool { return named == g })
+		}
+	}
+	t.removeNeedless()
+}
+
+// Progress returns a number that grows whenever the ticket comes closer to its
+// end.
+func (t *Ticket) Progress() (steps uint64) {
+	for _, mark := range t.marks {
+		steps += mark.goal.progress
+	}
+	return steps
+}
+
+// IsConfirmed reports whether all changes of the ticket are confirmed.
+// Otherwise it is waiting, or there was no member for some of them.
+func (t *Ticket) IsConfirmed() bool {
+	for range t.Unconfirmed {
+		return false
+	}
+	return true
+}
+
+// Spaces returns the number of spaces that the ticket stands for.
+func (t *Ticket) Spaces() int { return len(t.marks) }
+
+// Waiting returns a space in which changes of the ticket are not confirmed
+// although there is a member for them, or nil.
+func (t *Ticket) Waiting() *entries.Ref {
+	for ; t.done < len(t.marks); t.done++ {
+		if first := t.marks[t.done]; !first.goal.isReached(first.changes) {
+			return &first.goal.space.local.Ref
+		}
+	}
+	return nil
+}
+
+// Unconfirmed yields the spaces in which changes of the ticket are not
+// confirmed, whether or not there is a member for them.
+func (t *Ticket) Unconfirmed(yield func(*entries.Ref) bool) {
+	for _, mark := range t.marks {
+		if mark.goal.confirmed < mark.changes && !yield(&mark.goal.space.local.Ref) {
+			return
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package link
+
+import (
+	"bytes"
+	"errors"
+	"sync"
+
+	"github.com/memberlist/memberlist/internal/cluster/field"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// kindBundle follows wire.SharedDataPrefix, like the kinds of shared data,
+// queries and shards. Then come several messages without their prefix, each
+// preceded by its length as a varint. Only Current members get a bundle.
+const kindBundle = 48
+
+var errInvalidBundle = errors.New("invalid bundle")
+
+// bundles holds unused buffers for bundles.
+var bundles = sync.Pool{New: func() any { return new([]byte) }}
+
+func appendBundle(b []byte, messages []*pending) []byte {
+	b = append(b, wire.SharedDataPrefix...)
+	b = append(b, kindBundle)
+	for _, m := range messages {
+		b = field.AppendString(b, m.current()[len(wire.SharedDataPrefix):])
+	}
+	return b
+}
+
+// Unpack passes what follows wire.SharedDataPrefix in a received message to
+// receive: once, or for each message of a bundle. receive may keep its argument.
+// Messages before an invalid one are passed nevertheless.
+func Unpack(msg []byte, receive func([]byte)) error {
+	if len(msg) == 0 || msg[0] != kindBundle {
+		receive(msg)
+		return nil
+	}
+	for r := field.NewReader(msg[1:]); !r.Empty(); {
+		part := r.Bytes(field.NoLimit)
+		if len(part) == 0 {
+			return errInvalidBundle
+		}
+		receive(bytes.Clone(part)) // a part that is kept must not hold the memory of all
+	}
+	return nil
+}

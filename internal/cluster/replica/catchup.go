@@ -1,0 +1,309 @@
+package replica
+
+// This file decides when a member has the data of a space, and asks for it
+// until then. It has the data when it has received the entries of a member that
+// has it. If there is none, because all members are new, it needs the entries
+// of all.
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/hashing"
+)
+
+const (
+	// minRequestPause and maxRequestPause are the first and the longest pause
+	// between two requests for missing data. The first is about a round trip
+	// between continents.
+	minRequestPause = 250 * time.Millisecond
+	maxRequestPause = 4 * time.Second
+	// minAsked is the number of members that are asked first. If they lack
+	// entries, too, askedGrowth times as many are asked, so that the third
+	// request reaches 1,000 members.
+	minAsked    = 16
+	askedGrowth = 8
+	// answerTimeout is how long a member waits for another one that is alive,
+	// but does not answer. That member may share no data. By then, several
+	// requests were in vain, which loss alone hardly explains.
+	answerTimeout = 10 * time.Second
+)
+
+// catchUp is the state of one space.
+type catchUp struct {
+	since time.Duration       // when it was last complete, or was opened
+	heard map[string]struct{} // the members of which it has all entries, while it is not complete
+}
+
+// missing holds the spaces that are not complete, and the timer for requests.
+type missing struct {
+	spaces  []*Space // may contain some that are complete by now
+	recheck bool     // members have changed, so concludeAll must be called before the next change
+
+	checkAt   time.Duration // when tickCatchUp is due
+	requestAt time.Duration // when it may ask again
+	pause     time.Duration // after that request
+	asked     int           // number of members that it has asked last
+}
+
+// hurry makes the next request happen at once, or soon if there has just been
+// one.
+func (s *missing) hurry(now time.Duration) {
+	s.requestAt, s.pause = min(s.requestAt, now+minRequestPause), 0
+}
+
+// recheckSoon is called when the members or their announcements have changed.
+func (s *missing) recheckSoon(now time.Duration) {
+	if len(s.spaces) > 0 {
+		s.recheck, s.checkAt = true, min(s.checkAt, now)
+	}
+}
+
+// restartCatchUp records that a space lacks data.
+func (m *Member) restartCatchUp(sp *Space, s format.State) {
+	if !sp.LacksData() {
+		m.missing.spaces = append(m.missing.spaces, sp)
+	}
+	sp.State, sp.catchUp = s, catchUp{since: m.now}
+}
+
+// fetch asks for the data of a space that was just opened, if a member may have
+// it.
+func (m *Member) fetch(sp *Space) {
+	if m.conclude(sp) {
+		m.request([]*Space{sp}, minAsked)
+		m.missing.hurry(m.now)
+		m.missing.checkAt = min(m.missing.checkAt, m.now+minRequestPause)
+	}
+}
+
+// noteAnswer records that a member has sent a message of a comparison.
+func (m *Member) noteAnswer(name string) {
+	if p := m.roster.Alive[name]; p != nil {
+		p.AnsweredAt, p.Unanswered = m.now, 0
+	}
+}
+
+// finishFetchFrom is called when this member has all entries of another one. If
+// that one is complete, so is this one.
+func (m *Member) finishFetchFrom(sp *Space, from string, isComplete bool) {
+	c := &sp.catchUp
+	switch {
+	case !sp.LacksData():
+	case isComplete:
+		m.setComplete(sp)
+	default:
+		if c.heard == nil {
+			c.heard = make(map[string]struct{})
+		}
+		c.heard[from] = struct{}{}
+		m.conclude(sp)
+	}
+}
+
+// setComplete ends the catching up of a space, and publishes its drafts.
+func (m *Member) setComplete(sp *Space) {
+	if sp.State == format.Outdated { // no member that answers has newer entries
+		m.noteUnsavedSpace(sp)
+	}
+	sp.State = format.Complete
+	sp.Writes = entries.WriteOrdinary
+	sp.catchUp = catchUp{}
+	m.noteHolder(sp)
+	m.publishDrafts(sp, false)
+	if sp.isDirectory {
+		m.missing.recheckSoon(m.now)
+	}
+}
+
+// stopWaitingFor is called when a member has left. If this member still needed
+// its entries, it asks all others again, because some may have received them.
+func (m *Member) stopWaitingFor(p *peers.Peer) {
+	for _, sp := range m.missing.spaces {
+		if sp.LacksData() && m.awaits(sp, p) {
+			sp.catchUp.heard = nil
+		}
+		sp.StopWaitingFor(p.Name)
+	}
+	m.missing.hurry(m.now)
+	m.missing.recheckSoon(m.now)
+}
+
+// hasDirectory reports whether this member knows which others share data.
+func (m *Member) hasDirectory() bool {
+	return !slices.ContainsFunc(m.directory.all, (*Space).LacksData)
+}
+
+// awaits reports whether a member may have entries of a space that this member
+// has not received.
+func (m *Member) awaits(sp *Space, p *peers.Peer) bool {
+	if _, heard := sp.catchUp.heard[p.Name]; heard {
+		return false
+	}
+	if !p.Shares() {
+		return m.awaitsAnnouncement(p, m.hasDirectory() || m.older.replaces(sp))
+	}
+	answers := p.AnsweredAt >= sp.catchUp.since
+	return !sp.isDirectory && p.MayHave(sp.ID) && (answers || m.now-max(p.JoinedAt, sp.catchUp.since) < answerTimeout)
+}
+
+// awaitsAnnouncement reports whether a member may be about to announce itself.
+// If hasDirectory is true, it had not done so before it joined.
+func (m *Member) awaitsAnnouncement(p *peers.Peer, hasDirectory bool) bool {
+	if !m.hasShared(p) && (hasDirectory || m.closing) {
+		return m.now-p.JoinedAt < JoinDelay
+	}
+	return m.now-p.JoinedAt < answerTimeout
+}
+
+// hasShared reports whether a directory remembers a member, also as gone.
+func (m *Member) hasShared(p *peers.Peer) bool {
+	return slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return sp.Find(p.Name) != nil })
+}
+
+// awaited yields the members that may have entries of a space that this member
+// has not received.
+func (m *Member) awaited(sp *Space) iter.Seq[*peers.Peer] {
+	return func(yield func(*peers.Peer) bool) {
+		if !sp.LacksData() {
+			return
+		}
+		for _, p := range m.roster.Unannounced {
+			if m.awaits(sp, p) && !yield(p) {
+				return
+			}
+		}
+		if sp.isDirectory || !m.anyMayHave(sp) {
+			return
+		}
+		for _, p := range m.roster.Sharing {
+			if m.awaits(sp, p) && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// HasData reports whether this member has the entries of a space that the other
+// members have, except those that do not answer. Its drafts are then published.
+func (m *Member) HasData(sp *Space) bool {
+	return !sp.LacksData() || m.phase == running && !m.conclude(sp)
+}
+
+// Found reports whether this member knows another one that shares data, or may
+// be about to, and whether it has all data of the others.
+func (m *Member) Found() (other, all bool) {
+	if len(m.roster.Sharing) == 0 {
+		return m.older.isSearching(), false
+	}
+	return true, !slices.ContainsFunc(m.missing.spaces, (*Space).LacksData)
+}
+
+// conclude draws the conclusion if a space lacks data, but no member is
+// awaited. It reports whether one is. During the search, further members may be
+// found, so there is no conclusion. The known ones are asked nevertheless,
+// because their time to answer is running.
+func (m *Member) conclude(sp *Space) (waiting bool) {
+	if m.phase < started || !sp.LacksData() {
+		return false
+	}
+	for range m.awaited(sp) {
+		if sp.Writes == entries.WriteWeak {
+			sp.Writes = entries.WriteDrafts
+		}
+		return true
+	}
+	switch {
+	case m.phase < searched:
+	case m.hasDirectory() || sp.isDirectory && len(m.roster.Sharing) > 0:
+		m.setComplete(sp)
+	case m.phase == running && sp.Writes == entries.WriteDrafts: // this member is alone
+		sp.Writes = entries.WriteWeak
+		if m.Store.Restored {
+			sp.Writes = entries.WriteOrdinary
+		}
+		m.publishDrafts(sp, true)
+	}
+	return false
+}
+
+// concludeAll calls conclude for all spaces that lack data. It reports whether
+// a member is awaited.
+func (m *Member) concludeAll() (waiting bool) {
+	for _, sp := range m.missing.spaces { // the directories come first
+		waiting = m.conclude(sp) || waiting
+	}
+	m.missing.recheck = false
+	m.missing.spaces = slices.DeleteFunc(m.missing.spaces, func(sp *Space) bool { return !sp.LacksData() })
+	return waiting
+}
+
+// tickCatchUp asks for the data that this member lacks. It does not while
+// requested entries arrive, and the requests become less frequent.
+func (m *Member) tickCatchUp() {
+	s := &m.missing
+	if m.now < s.checkAt {
+		return
+	}
+	if waiting := m.concludeAll(); !waiting {
+		s.checkAt, s.asked = never, 0
+		return
+	}
+	s.checkAt = m.now + minRequestPause
+	if slices.ContainsFunc(s.spaces, func(sp *Space) bool { return sp.IsPulling(m.now) }) {
+		s.pause, s.asked = 0, 0
+	} else if m.now >= s.requestAt {
+		s.pause = min(max(2*s.pause, minRequestPause), maxRequestPause)
+		s.requestAt = m.now + s.pause
+		s.asked = max(minAsked, min(askedGrowth*s.asked, len(m.roster.Alive)))
+		m.request(s.spaces, s.asked)
+	}
+}
+
+// request asks up to n awaited members for the digests of spaces.
+func (m *Member) request(spaces []*Space, n int) {
+	salt, ranks := m.Rand.Uint64(), make(map[*peers.Peer]uint64)
+	for _, sp := range spaces {
+		for p := range m.awaited(sp) {
+			ranks[p] = hashing.Mix(hashing.FNV(p.Name) + salt) // random, but independent of the order of a Go map
+		}
+	}
+	chosen := slices.SortedFunc(maps.Keys(ranks), func(a, b *peers.Peer) int { return cmp.Compare(ranks[a], ranks[b]) })
+	for _, p := range chosen[:min(n, len(chosen))] {
+		if !p.Shares() {
+			m.greet(p)
+			continue
+		}
+		var list []format.Digest
+		for _, sp := range spaces {
+			if sp.isDirectory || p.MayHave(sp.ID) {
+				list = append(list, sp.Describe())
+			}
+		}
+		m.sendDigests(m.routeRequest(p), format.WantsReply, list)
+	}
+}
+
+// greet introduces this member to one that has not announced itself. If that
+// one shares data, it answers with its digests.
+func (m *Member) greet(p *peers.Peer) {
+	to := m.routeRequest(p)
+	m.sendAnnouncement(to)
+	m.sendSummary(to, format.WantsReply)
+	m.older.greet(p, to)
+}
+
+// sendAnnouncement sends this member's entry in the directory.
+func (m *Member) sendAnnouncement(to format.Route) {
+	if own := m.directory.Find(m.Self); own != nil {
+		msg := format.Message{Kind: format.Broadcast, Route: to}
+		msg.Entries.Add(directoryRef, own, m.now)
+		m.send(msg)
+	}
+}

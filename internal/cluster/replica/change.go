@@ -1,0 +1,138 @@
+package replica
+
+// This file passes changes to the entries.Store, and carries out what follows
+// from its events.
+
+import (
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+)
+
+// Put sets the value of a key. The value expires after ttl, unless ttl is 0.
+func (m *Member) Put(t Time, sp *Space, key, value string, ttl time.Duration) error {
+	m.beginChange(t)
+	defer m.handleEvents()
+	return m.Store.Put(&sp.Map, key, value, ttl)
+}
+
+// Delete removes a key. It leaves a tombstone even if the key is absent.
+func (m *Member) Delete(t Time, sp *Space, key string) error {
+	m.beginChange(t)
+	defer m.handleEvents()
+	return m.Store.Delete(&sp.Map, key)
+}
+
+// Publish adds a message to a topic, and returns its sequence number.
+func (m *Member) Publish(t Time, sp *Space, value string) (seq uint64, err error) {
+	m.beginChange(t)
+	defer m.handleEvents()
+	if len(value) <= MaxValue && m.older.wouldDrop(sp, len(value)) {
+		return 0, ErrTopicLimit
+	}
+	return m.Store.Publish(&sp.Map, m.Process, value)
+}
+
+// beginChange is begin for a change of the application. Whether that is a draft
+// depends on the members, which may have changed.
+func (m *Member) beginChange(t Time) {
+	m.begin(t)
+	if m.missing.recheck {
+		m.concludeAll()
+	}
+}
+
+// SetMemo keeps a decoded value, which Get returns until the key changes.
+func (m *Member) SetMemo(sp *Space, key string, v Value, size int) {
+	m.Store.SetMemo(&sp.Map, key, v, size)
+}
+
+// HasRoomForMemo reports whether SetMemo can store so many bytes.
+func (m *Member) HasRoomForMemo(size int) bool { return m.Store.HasRoomForMemo(size) }
+
+// Size returns the memory of all entries in bytes.
+func (m *Member) Size() int { return m.Store.Size() }
+
+// Used returns the memory that counts against MaxBytes.
+func (m *Member) Used() int { return m.Store.Used() }
+
+// merge stores a received entry if it is newer than the known one.
+func (m *Member) merge(sp *Space, e *entries.Entry) entries.Outcome {
+	defer m.handleEvents()
+	return m.Store.Merge(&sp.Map, e)
+}
+
+// set stores an entry, whether or not it is newer than the known one.
+func (m *Member) set(sp *Space, e *entries.Entry) {
+	m.Store.Set(&sp.Map, e)
+	m.handleEvents()
+}
+
+// publish is set for an entry that the others must receive.
+func (m *Member) publish(sp *Space, e *entries.Entry) {
+	m.set(sp, e)
+	m.published(sp, e)
+}
+
+// publishDrafts publishes or ignores all drafts of a space.
+func (m *Member) publishDrafts(sp *Space, weak bool) {
+	m.Store.PublishDrafts(&sp.Map, weak)
+	m.handleEvents()
+	m.handovers.NotePublished(m.now, sp.handover)
+}
+
+// handleEvents carries out what follows from the latest changes of the store.
+func (m *Member) handleEvents() {
+	for e, ok := m.Store.NextEvent(); ok; e, ok = m.Store.NextEvent() {
+		if e.Kind == entries.Dropped {
+			m.drop(e.Reason)
+		} else {
+			m.handleEvent(m.spaces[e.Map.ID], &e)
+		}
+	}
+}
+
+// handleEvent handles an event of a space.
+func (m *Member) handleEvent(sp *Space, e *entries.Event) {
+	erased := e.Before.IsValue() && !e.After.IsValue()
+	switch e.Kind {
+	case entries.Changed:
+		m.noteUnsaved(sp, e.Key, erased)
+		if e.After != nil && !e.After.Expired {
+			m.compareSoon(sp)
+		}
+		if sp.isDirectory {
+			m.updatePeer(e.Key)
+		}
+	case entries.Shown:
+		if !sp.isDirectory {
+			m.out.Changes = append(m.out.Changes, Change{Space: sp, Key: e.Key, Had: e.Before.IsValue()})
+		}
+	case entries.Published:
+		m.published(sp, e.After)
+	case entries.Revived:
+		m.forward(sp, e.After)
+	case entries.Arriving:
+		m.checkForGap(sp, e.After)
+	case entries.NoRoom:
+		if sp.Kind == Topic {
+			m.reportGap(sp)
+		}
+	case entries.Drafted:
+		m.noteUnsaved(sp, e.Key, erased)
+		m.handovers.NoteChange(sp.handover)
+	case entries.DraftIgnored:
+		m.noteUnsaved(sp, e.Key, erased)
+	case entries.Forgot:
+		m.noteUnsavedSpace(sp)
+	}
+	m.older.handleEvent(sp, e)
+}
+
+// published sends a change of this member to the others.
+func (m *Member) published(sp *Space, e *entries.Entry) {
+	if !sp.isDirectory {
+		m.handovers.NoteChange(sp.handover)
+	}
+	m.spread(sp, e)
+}

@@ -1,0 +1,229 @@
+package replica
+
+// This file finds the spaces in which two members differ. Each step is taken
+// only if the one before has found a difference:
+//
+//	summary  one digest of all spaces that both have
+//	digests  one for each space
+//
+// Package repair then finds and fetches the entries.
+
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/repair"
+	"github.com/memberlist/memberlist/internal/hashing"
+)
+
+// sharedWith returns the spaces that another member may have as well.
+func (m *Member) sharedWith(name string) []*Space {
+	spaces := slices.Clone(m.directory.all)
+	a, _ := m.Announcement(name)
+	if a.HasMany {
+		return append(spaces, m.opened...)
+	}
+	for id := range a.SpaceIDs {
+		if sp := m.spaces[id]; sp != nil && !sp.isDirectory {
+			spaces = append(spaces, sp)
+		}
+	}
+	return spaces
+}
+
+// summarize returns one digest for several spaces. Empty ones do not count, and
+// those that lack entries make it differ from that of other members.
+func (m *Member) summarize(spaces []*Space) (sum uint64) {
+	for _, sp := range spaces {
+		if sp.LacksData() {
+			sum += m.Process
+		}
+		odd := hashing.Mix(uint64(sp.ID)) | 1 // an odd factor loses no bit of the digest
+		sum += hashing.Mix(sp.Digest()) * odd
+	}
+	return sum
+}
+
+// sendSummary sends the summary of the spaces that another member may have.
+func (m *Member) sendSummary(to format.Route, f format.Flags) {
+	sum := m.summarize(m.sharedWith(to.To))
+	m.send(format.Message{Kind: format.Summary, Route: to, Flags: f, Sum: sum})
+}
+
+// receiveSummary answers with digests if the summary differs from that of this
+// member.
+func (m *Member) receiveSummary(msg *format.Message) {
+	spaces := m.sharedWith(msg.From)
+	if m.summarize(spaces) != msg.Sum {
+		m.sendDigests(m.routeOfDigests(msg), 0, digestsOf(spaces))
+		return
+	}
+	m.schedule.differed = 0
+	for _, sp := range spaces {
+		if sp.Count() > 0 { // otherwise the summary does not show that the sender has it
+			m.noteShared(sp)
+			m.confirmEqual(sp, msg.From)
+		}
+	}
+	if msg.Flags.Has(format.WantsReply) {
+		m.sendDigests(msg.Back(), 0, nil)
+	}
+}
+
+// routeOfDigests returns the route of the answer to a summary that differs.
+// Unless the sender wants a reply, it does not notice that the answer was lost
+// in a long packet. So every second one takes a stream while summaries differ.
+func (m *Member) routeOfDigests(summary *format.Message) format.Route {
+	to := summary.Back()
+	if !summary.Flags.Has(format.WantsReply) {
+		to.Stream = to.Stream || m.schedule.differed%2 == 1
+		m.schedule.differed++
+	}
+	return to
+}
+
+func digestsOf(spaces []*Space) (list []format.Digest) {
+	for _, sp := range spaces {
+		list = append(list, sp.Describe())
+	}
+	return list
+}
+
+func (m *Member) sendDigests(to format.Route, f format.Flags, list []format.Digest) {
+	m.send(format.Message{Kind: format.Digests, Route: to, Flags: f, Digests: list})
+}
+
+// receiveDigests compares the digests of another member with those of this one.
+// If the sender wants a reply, the next step is left to it.
+func (m *Member) receiveDigests(msg *format.Message) {
+	wantsReply := msg.Flags.Has(format.WantsReply)
+	// The digests may be meant for a previous process, because a stream is tried
+	// again after a reset. The sender may have more entries by now.
+	isCurrent := msg.MeantFor == 0 || msg.MeantFor == m.Process
+	if !isCurrent {
+		m.sendAnnouncement(msg.Back().Plain())
+	}
+	reply := make([]format.Digest, len(msg.Digests))
+	for i, theirs := range msg.Digests {
+		sp := m.resolve(theirs.Space)
+		if sp == nil {
+			reply[i] = format.Digest{Space: theirs.Space, State: format.Absent}
+			continue
+		}
+		differs, hasAll := m.compareDigest(sp, msg.From, theirs)
+		if hasAll && isCurrent {
+			m.finishFetchFrom(sp, msg.From, theirs.State == format.Complete)
+		}
+		if !wantsReply {
+			m.continueComparison(sp, msg.Back(), theirs.State, differs)
+		}
+		reply[i] = sp.Describe()
+	}
+	if wantsReply {
+		m.sendDigests(msg.Back(), 0, reply)
+	}
+}
+
+// continueComparison takes the step after the digests: that of a handover if
+// they answer one.
+func (m *Member) continueComparison(sp *Space, to format.Route, theirs format.State, differs bool) {
+	result, isHandover := m.handovers.ReceiveDigest(m.comparer(), sp.handover, to, theirs)
+	if !isHandover && differs {
+		result = m.comparer().Begin(&sp.Copy, to.Plain(), theirs)
+	}
+	m.apply(sp, result)
+}
+
+// confirmEqual is called when another member has the same entries in a space.
+func (m *Member) confirmEqual(sp *Space, name string) {
+	sp.NoteEqual()
+	m.handovers.NoteEqual(m.now, sp.handover, name)
+}
+
+// compareDigest learns from the digest of another member. It reports whether
+// their entries should be compared, or whether this member has all that the
+// other one can offer.
+func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (differs, hasAll bool) {
+	if theirs.State == format.Absent || theirs.State == format.Outdated {
+		return false, true
+	}
+	m.noteShared(sp)
+	m.adoptForgotten(sp, theirs.Forgotten)
+	if sp.State == format.Outdated {
+		if theirs.State != format.Complete { // it may lack the current entries
+			return false, false
+		}
+		m.discard(sp)
+	}
+	if sp.Digest() != theirs.Sum {
+		m.compareSoon(sp)
+		return true, false
+	}
+	m.confirmEqual(sp, from)
+	return false, true
+}
+
+// comparer returns the comparer, ready for a step.
+func (m *Member) comparer() *repair.Comparer {
+	c := &m.comparisons
+	c.Now, c.OnlyOwn = m.now, m.absence.suspended
+	return c
+}
+
+// receiveStep handles Buckets, Hashes and Want.
+func (m *Member) receiveStep(msg *format.Message) {
+	switch sp := m.resolve(msg.Space); {
+	case sp == nil:
+	case msg.Kind == format.Want:
+		m.apply(sp, m.comparer().ReceiveWant(&sp.Copy, msg))
+	case sp.State == format.Outdated: // it must discard entries first
+	case msg.Kind == format.Buckets:
+		m.apply(sp, m.comparer().ReceiveBuckets(&sp.Copy, msg))
+	case msg.Token != 0:
+		m.receiveHandoverHashes(sp, msg)
+	default:
+		m.apply(sp, m.comparer().ReceiveHashes(&sp.Copy, msg))
+	}
+}
+
+// apply carries out the result of a step of a comparison.
+func (m *Member) apply(sp *Space, r repair.Result) {
+	m.sendAll(r.Messages)
+	if r.Overloaded {
+		m.drop("too many comparisons")
+	}
+	if r.Differs {
+		m.compareSoon(sp)
+	}
+	if r.Heard != nil {
+		m.finishFetchFrom(sp, r.Heard.From, r.Heard.IsComplete)
+	}
+}
+
+// receiveRequested stores entries that were sent to this member alone. In a
+// handover, it answers with a receipt.
+func (m *Member) receiveRequested(msg *format.Message) error {
+	receipt := format.Message{Kind: format.Receipt, Route: msg.Back()}
+	err := msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
+		if sp := m.resolve(space); sp == nil || m.mergeRequested(sp, e) == entries.Refused {
+			receipt.Flags = format.IsRefused
+		}
+	})
+	if msg.Token != 0 && err == nil {
+		m.send(receipt)
+	}
+	return err
+}
+
+// mergeRequested is merge for an entry that a comparison has found.
+func (m *Member) mergeRequested(sp *Space, e *entries.Entry) entries.Outcome {
+	m.countMaybeDeleted(sp, e)
+	outcome := m.merge(sp, e)
+	wasMissing, heard := sp.Arrive(m.now, e.Key)
+	if wasMissing && sp.LacksData() {
+		m.handovers.NoteProgress()
+	}
+	m.apply(sp, repair.Result{Heard: heard})
+	return outcome
+}

@@ -1,0 +1,167 @@
+package replica
+
+// This file decides what a member stores on disk, and restore.go what it makes
+// of that after a restart. Package format has the records.
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+)
+
+// pendingSave holds what must be stored on disk.
+type pendingSave struct {
+	restoring bool          // the entries that are being set are on the disk already
+	uptime    time.Duration // how long previous processes have run, without the time before now
+	spaces    []*Space      // with changes
+	size      int           // of the changed keys in bytes, each with entries.Overhead
+	next      Unsaved       // without the Records
+}
+
+// Unsaved is what has changed since the last call of Member.Unsaved.
+type Unsaved struct {
+	// Records must be appended to the earlier ones. They leave out the maps
+	// that have not changed, which count as outdated after TombstoneTTL. So All
+	// must replace the records before that.
+	Records [][]byte
+	// Names are those of maps that were opened. They must be stored first: see
+	// Restorer.Name.
+	Names []string
+	// Discarded are records of the entries that were removed after a long
+	// absence. They should be kept in another file. If a member starts with it,
+	// the entries exist again.
+	Discarded [][]byte
+	// Erased is true if a value was deleted or has expired.
+	Erased bool
+	// Incomplete is true if changes are missing, because Unsaved was not called
+	// for a long time. All must then replace the records.
+	Incomplete bool
+}
+
+// noteName records that a space has got its name.
+func (m *Member) noteName(sp *Space) {
+	if m.noteUnsavedSpace(sp) {
+		m.toSave.next.Names = append(m.toSave.next.Names, sp.Name)
+	}
+}
+
+// noteUnsavedSpace records that a space needs a new record. It returns false if
+// the space is not stored.
+func (m *Member) noteUnsavedSpace(sp *Space) bool {
+	if !m.Persistent || sp.Kind != Map {
+		return false
+	}
+	if sp.unsaved == nil {
+		sp.unsaved, m.toSave.spaces = make(map[string]struct{}), append(m.toSave.spaces, sp)
+	}
+	return true
+}
+
+// noteUnsaved records that a key must be stored. erased is true if it had a
+// value, and has none now.
+func (m *Member) noteUnsaved(sp *Space, key string, erased bool) {
+	j := &m.toSave
+	if j.restoring || !m.noteUnsavedSpace(sp) {
+		return
+	}
+	j.next.Erased = j.next.Erased || erased
+	if _, known := sp.unsaved[key]; known {
+		return
+	}
+	if j.size > 2*m.MaxBytes+format.MaxRecord { // most of them were removed, and the disk hangs
+		j.next.Incomplete = true
+		return
+	}
+	sp.unsaved[key] = struct{}{}
+	j.size += entries.Overhead + len(key)
+}
+
+// noteDiscarded records entries that are removed after a long absence.
+func (m *Member) noteDiscarded(sp *Space, discarded []*entries.Entry) {
+	if m.Persistent {
+		records := m.recorder().Map(format.MapChanges{Space: sp.ID, Current: format.NeverShared, Entries: discarded})
+		m.toSave.next.Discarded = slices.AppendSeq(m.toSave.next.Discarded, records)
+	}
+}
+
+// HasUnsaved reports whether anything has changed since the last call of
+// Unsaved.
+func (m *Member) HasUnsaved() bool { return len(m.toSave.spaces) > 0 }
+
+// Unsaved returns what has changed since the last call.
+func (m *Member) Unsaved(t Time) Unsaved {
+	m.begin(t)
+	j := &m.toSave
+	u := j.next
+	for _, sp := range j.spaces {
+		changes := format.MapChanges{Space: sp.ID, Current: m.current(sp)}
+		for _, key := range slices.Sorted(maps.Keys(sp.unsaved)) {
+			if e := sp.ToSave(key); e != nil {
+				changes.Entries = append(changes.Entries, e)
+			} else {
+				changes.Removed = append(changes.Removed, key)
+			}
+		}
+		u.Records = slices.AppendSeq(u.Records, m.recorder().Map(changes))
+		sp.unsaved = nil
+	}
+	u.Records = append(u.Records, m.originRecord(j.spaces))
+	if u.Discarded != nil { // without an origin, they are not outdated again
+		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil))
+	}
+	j.spaces, j.size = nil, 0
+	j.next = Unsaved{}
+	return u
+}
+
+// All returns the records of all maps. The entries are those at the time of the
+// call. Later changes do not affect them, so the sequence can be read while the
+// member is in use.
+func (m *Member) All(t Time) iter.Seq[[]byte] {
+	m.begin(t)
+	var all []format.MapChanges
+	spaces := slices.DeleteFunc(slices.Clone(m.opened), func(sp *Space) bool { return sp.Kind != Map })
+	for _, sp := range spaces {
+		all = append(all, format.MapChanges{Space: sp.ID, Current: m.current(sp), Entries: sp.AllToSave()})
+	}
+	recorder, origin := m.recorder(), m.originRecord(spaces)
+	return func(yield func([]byte) bool) {
+		for _, changes := range all {
+			for record := range recorder.Map(changes) {
+				if !yield(record) {
+					return
+				}
+			}
+		}
+		yield(origin)
+	}
+}
+
+// recorder returns the encoder for records of the current time.
+func (m *Member) recorder() format.Recorder {
+	return format.Recorder{Self: m.Self, Now: m.now, Wall: m.wall, Running: m.toSave.uptime + m.now}
+}
+
+// current returns format.MapChanges.Current for a map.
+func (m *Member) current(sp *Space) time.Duration {
+	switch {
+	case sp.State == format.Outdated:
+		return 0
+	case !sp.shared:
+		return format.NeverShared
+	}
+	return max(m.absence.atStart.Contact, time.Millisecond) // stored as 0, it would mean outdated
+}
+
+// originRecord returns the last record of a write of some maps.
+func (m *Member) originRecord(written []*Space) []byte {
+	cutOff := m.now - m.absence.comparedAt
+	if cutOff <= 2*contactInterval && len(m.roster.Sharing) > 0 {
+		cutOff = 0 // the others have received the latest changes
+	}
+	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written))
+}

@@ -1,0 +1,247 @@
+package replica
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/handover"
+	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/cluster/repair"
+	"github.com/memberlist/memberlist/internal/cluster/spread"
+)
+
+// Options are the settings of a Member.
+type Options struct {
+	Self           string        // name of the local member
+	Zone           string        // its failure domain
+	MaxBytes       int           // maximum memory of all entries; received data may use twice as much
+	TombstoneTTL   time.Duration // how long deletions are remembered; equal on all members
+	DetectionTime  time.Duration // the longest usual time from a failure to the call of Left
+	MaxBroadcast   int           // longest message that is gossiped; longer ones take the tree
+	RetransmitMult int           // times the logarithm of the number of members: how often a broadcast is sent
+	Rand           *rand.Rand
+	Persistent     bool // the member stores the data on disk: see Unsaved
+	Link           Link // nil: one that never waits or fails
+}
+
+// Link carries the messages of a Member. Its methods must not call the Member.
+type Link interface {
+	// Backlog returns the size of the messages that wait for streams, without
+	// those for silent members.
+	Backlog() int64
+	// PacketsPass returns false if a member answers only over streams.
+	PacketsPass(name string) bool
+	// HasContact returns false while other members do not answer on any path.
+	HasContact() bool
+}
+
+// idealLink is the Link of Options without one.
+type idealLink struct{}
+
+// Backlog implements Link.
+func (idealLink) Backlog() int64 { return 0 }
+
+// PacketsPass implements Link.
+func (idealLink) PacketsPass(string) bool { return true }
+
+// HasContact implements Link.
+func (idealLink) HasContact() bool { return true }
+
+// phase says how far a member has started.
+type phase uint8
+
+const (
+	created  phase = iota
+	started        // it can send and receive
+	searched       // it has tried to join the others, so it knows them
+	running        // the application has started
+)
+
+// Member is one member's copy of the shared data. It is not safe for concurrent
+// use.
+type Member struct {
+	Options
+	// Process is a random number, not 0. It distinguishes this process from
+	// others that had the same name.
+	Process uint64
+	// Store changes the entries of all spaces. Other packages only read it.
+	Store entries.Store
+
+	now     time.Duration // Time.Now of the latest input
+	wall    uint64        // Time.Wall of the latest input
+	phase   phase
+	closing bool // Close was called
+	out     Output
+
+	spaces map[uint32]*Space // by identifier
+	opened []*Space          // the same, without the directories
+
+	directory  directory
+	roster     peers.Roster
+	departures peers.Departures
+	dismissAt  time.Duration // when tickDismissals is due
+	contactAt  time.Duration // the latest contact with any member; a long silence is a gap in topics
+	older      *edge
+
+	gossip      spread.Gossip
+	burst       spread.Burst
+	tree        *spread.Tree    // nil after a change of the roster, until currentTree builds it
+	comparisons repair.Comparer // use the method comparer, which prepares it for a step
+	schedule    schedule
+	missing     missing
+	handovers   *handover.Tracker
+	absence     absence
+	toSave      pendingSave
+}
+
+// Output is what inputs have caused. Each slice is in chronological order.
+type Output struct {
+	Messages     []Message
+	Broadcast    bool     // there are new broadcasts: see Member.Broadcasts
+	Changes      []Change // valid until the next input
+	Announced    []string // members whose Announcement has changed
+	Dropped      []string // reasons for which data was dropped
+	MaybeDeleted int      // number of received values that may have been deleted
+}
+
+// Message is a message for one member.
+type Message struct {
+	To  string
+	Msg []byte
+	// Stream is true if the message must be sent over a stream even if it is
+	// short. If that fails, or its receiver is silent, Member.Undelivered should
+	// be called once.
+	Stream bool
+}
+
+// Change is a key whose value has changed, or a gap in a topic.
+type Change struct {
+	Space *Space
+	Key   string
+	Had   bool // the key had a value before
+	Gap   bool // messages may have been missed; there is no key
+}
+
+// MinTombstoneTTL is the least TombstoneTTL that takes effect. A deletion must
+// outlast several comparisons, so that it reaches a member that has missed it.
+const MinTombstoneTTL = time.Minute
+
+// NewMember returns a member without data that has not started.
+func NewMember(o Options) *Member {
+	o.TombstoneTTL = max(MinTombstoneTTL, min(o.TombstoneTTL, MaxTTL))
+	if o.Link == nil {
+		o.Link = idealLink{}
+	}
+	process := o.Rand.Uint64() | 1 // never 0
+	m := &Member{
+		Options: o, Process: process, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
+		absence:     absence{ttl: o.TombstoneTTL},
+		schedule:    schedule{summaryAt: never, changedAt: never},
+		directory:   directory{cleanAt: never},
+		departures:  peers.NewDepartures(),
+		dismissAt:   never,
+		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
+		missing:     missing{checkAt: never},
+	}
+	m.handovers = handover.NewTracker(&m.roster, &m.departures, o.Rand, m.Process)
+	m.Store.Options = entries.Options{Self: o.Self, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL}
+	m.directory.Space = m.addDirectory(directoryRef)
+	m.older = newEdge(m)
+	return m
+}
+
+// Start is called when the member can send and receive. It announces the member
+// to the others, and begins to compare its data with theirs.
+func (m *Member) Start(t Time) {
+	m.begin(t)
+	m.phase = max(m.phase, started)
+	m.schedule.summaryAt = m.now + m.random(SyncInterval)
+	m.directory.cleanAt = m.now + SyncInterval
+	m.missing.requestAt = m.now + minRequestPause // the search usually ends before
+	m.announce()
+}
+
+// Searched is called after an attempt to join the other members. From now on,
+// the member has the data when none of those that it knows is awaited.
+func (m *Member) Searched(t Time) {
+	m.begin(t)
+	if m.phase < searched {
+		m.phase, m.missing.requestAt = searched, m.now
+		m.missing.recheckSoon(m.now)
+		m.tickCatchUp()
+	}
+}
+
+// Running is called when the application has started. If there is no member to
+// ask for data, changes are no longer drafts.
+func (m *Member) Running(t Time) {
+	m.Searched(t)
+	m.phase = running
+	if len(m.roster.Alive) == 0 {
+		m.absence.createOrigin(m.Rand)
+	}
+	m.concludeAll()
+}
+
+// begin records the time of an input and ends the lifetimes that are over.
+func (m *Member) begin(t Time) {
+	m.absence.notePause(m.now, t.Now)
+	m.now, m.wall = max(m.now, t.Now), t.Wall
+	m.advanceStore()
+}
+
+// advanceStore passes the time to the store.
+func (m *Member) advanceStore() {
+	caution := entries.Caution{AnyoneAbsent: m.isAnyoneAbsent(), AllTombstones: m.older.isInUse()}
+	m.Store.Advance(Time{Now: m.now, Wall: m.wall}, caution)
+	m.handleEvents()
+}
+
+// Next returns when Tick has to be called next. ok is false if no call is
+// necessary.
+func (m *Member) Next() (at time.Duration, ok bool) {
+	at = min(m.Store.Next(), m.burst.Next(), m.missing.checkAt, m.handovers.Next(),
+		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.dismissAt)
+	return at, at != never
+}
+
+// Tick handles all timers that are due.
+func (m *Member) Tick(t Time) {
+	m.begin(t)
+	m.tickContact()
+	m.tickCatchUp()
+	m.tickBurst()
+	m.tickHandovers()
+	m.tickComparisons()
+	m.tickDismissals()
+	if m.now >= m.directory.cleanAt {
+		m.directory.cleanAt = m.now + SyncInterval
+		m.removeGone()
+		m.older.withdraw()
+		for _, sp := range m.opened {
+			sp.ForgetSenders(m.now)
+		}
+		m.absence.createOrigin(m.Rand)
+	}
+}
+
+// maxReusedChanges is the capacity above which Output.Changes is not reused. It
+// is enough for a message of a burst.
+const maxReusedChanges = 4096
+
+// Take returns what inputs have caused since the last call.
+func (m *Member) Take() Output {
+	out := m.out
+	m.out = Output{}
+	if cap(out.Changes) <= maxReusedChanges {
+		m.out.Changes = out.Changes[:0]
+	}
+	return out
+}
+
+// drop records that data was discarded.
+func (m *Member) drop(reason string) { m.out.Dropped = append(m.out.Dropped, reason) }
+
+// random returns a duration below d.
+func (m *Member) random(d time.Duration) time.Duration { return time.Duration(m.Rand.Int64N(int64(d))) }

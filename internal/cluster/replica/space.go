@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/handover"
+	"github.com/memberlist/memberlist/internal/cluster/repair"
+)
+
+// Space is a part of the data with a name and a kind. Its methods only read,
+// unless their comment says otherwise.
+type Space struct {
+	repair.Copy
+	isDirectory bool          // only this package uses it
+	openedAt    time.Duration // when it was opened or restored
+
+	catchUp  catchUp
+	due      uint8 // comparisons after its latest change; not 0 while it is in schedule.changed
+	handover *handover.Space
+	shared   bool                // another member has once had the space, so it may have deleted entries
+	gapAt    time.Duration       // when subscribers were last told that messages may be missing
+	unsaved  map[string]struct{} // keys that must be stored on disk; not nil if it is in Member.toSave.spaces
+}
+
+// ErrName is returned for names that cannot be opened.
+var ErrName = errors.New("invalid name")
+
+// Open opens a space. If the space is open already, Open returns it. Otherwise
+// it announces the space, and requests the entries of other members.
+func (m *Member) Open(t Time, kind Kind, name string) (*Space, error) {
+	m.begin(t)
+	if name == "" || len(name) > MaxName {
+		return nil, fmt.Errorf("%w %.70q: it has %d bytes, but must have 1 to %d", ErrName, name, len(name), MaxName)
+	}
+	r := entries.NewRef(kind, name)
+	sp := m.spaces[r.ID]
+	switch {
+	case format.IsOlderField(r.ID) || sp != nil && sp.isDirectory:
+		return nil, fmt.Errorf("%w %q: it is reserved", ErrName, name)
+	case sp != nil && !sp.Matches(r):
+		return nil, sameHashError(name, sp.Name)
+	case sp != nil:
+		m.setName(sp, name)
+		return sp, nil
+	}
+	sp = m.add(r)
+	m.noteName(sp)
+	m.announce()
+	m.fetch(sp)
+	return sp, nil
+}
+
+// sameHashError is the error for two names of which one member can use only
+// one, because its records contain only the hash.
+func sameHashError(name, other string) error {
+	return fmt.Errorf("%w %q: it has the same hash as %q, which this member has opened or stores", ErrName, name, other)
+}
+
+// add adds an empty space.
+func (m *Member) add(r entries.Ref) *Space {
+	sp := &Space{openedAt: m.now}
+	sp.Ref = r
+	sp.handover = m.handovers.Add(&sp.Copy)
+	m.spaces[r.ID] = sp
+	m.opened = append(m.opened, sp)
+	if r.Kind == Map {
+		sp.Writes = entries.WriteDrafts
+	}
+	if r.Kind != Topic { // subscribers need no earlier messages
+		m.restartCatchUp(sp, format.Fetching)
+	}
+	return sp
+}
+
+// addDirectory adds an empty directory.
+func (m *Member) addDirectory(r entries.Ref) *Space {
+	sp := &Space{isDirectory: true}
+	sp.Ref, sp.Reserve = r, directoryReserve
+	sp.handover = m.handovers.Add(&sp.Copy) // it is never told of a change
+	m.spaces[r.ID] = sp
+	m.directory.all = append(m.directory.all, sp)
+	m.restartCatchUp(sp, format.Fetching)
+	return sp
+}
+
+// setName gives a space its name, if it was restored without one.
+func (m *Member) setName(sp *Space, name string) {
+	if sp.Name == "" {
+		sp.Name = name
+		m.noteName(sp)
+	}
+}
+
+// resolve returns the space that another member refers to, or nil if this
+// member does not have it.
+func (m *Member) resolve(r entries.Ref) *Space {
+	if sp := m.spaces[r.ID]; sp != nil && sp.Matches(r) {
+		return sp
+	}
+	return nil
+}
+
+// Spaces returns the spaces that were opened or restored. The slice must not be
+// modified.
+func (m *Member) Spaces() []*Space { return m.opened }

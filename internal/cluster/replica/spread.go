@@ -1,0 +1,143 @@
+package replica
+
+// This file chooses the way of a change: gossip if it is small, and the tree if
+// it is large or one of many. Package spread has both.
+
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/spread"
+	"github.com/memberlist/memberlist/internal/gossip"
+)
+
+// spread sends a change of this member to the others.
+func (m *Member) spread(sp *Space, e *entries.Entry) {
+	switch item := (spread.Item{Space: sp.Ref, Entry: e}); {
+	case !m.hasAudience(sp):
+	case item.Length() <= m.MaxBroadcast && (sp.isDirectory || m.gossip.Admit(m.now, item, m.MaxBroadcast)):
+		m.enqueue(item)
+	default:
+		sp.Burst.Extend(m.now)
+		for _, earlier := range m.gossip.TakeLatest(m.now, sp.ID) {
+			m.burst.Add(m.now, earlier)
+		}
+		m.burst.Add(m.now, item)
+	}
+}
+
+// hasAudience reports whether there is a member to send an entry of a space to.
+// Those that are found later receive it in a comparison.
+func (m *Member) hasAudience(sp *Space) bool {
+	return len(m.roster.Sharing) > 0 || sp.isDirectory && len(m.roster.Alive) > 0
+}
+
+// IsSending reports whether changes wait to be sent.
+func (m *Member) IsSending() bool { return m.HasBroadcasts() || m.burst.Next() != never }
+
+// HasBroadcasts reports whether Broadcasts may return a message.
+func (m *Member) HasBroadcasts() bool { return m.gossip.Size() > 0 }
+
+// Broadcasts appends the message for the next packet to dst, if entries fit
+// into room.
+func (m *Member) Broadcasts(t Time, dst [][]byte, room *gossip.Room) [][]byte {
+	encode, reserve := m.older.broadcastFormat()
+	limit := gossip.TransmitLimit(max(1, m.RetransmitMult), 1+len(m.roster.Alive))
+	list := m.gossip.Take(t.Now, limit, room.Longest(), reserve)
+	if list.Len() == 0 {
+		return dst
+	}
+	msg := encode(&format.Message{Kind: format.Broadcast, Entries: list})
+	room.Add(len(msg))
+	return append(dst, msg)
+}
+
+func (m *Member) enqueue(item spread.Item) {
+	if !m.gossip.Add(m.now, item) {
+		m.drop("too many broadcasts")
+	}
+	m.out.Broadcast = true
+}
+
+// receiveBroadcast handles an entry of a broadcast. If the entry is new, it is
+// gossiped further. That includes spaces that this member does not have: if few
+// members have one, most broadcasts of its changes reach others.
+func (m *Member) receiveBroadcast(space entries.Ref, e *entries.Entry) {
+	if sp := m.resolve(space); sp != nil {
+		if m.merge(sp, e) == entries.Stored {
+			m.forward(sp, e)
+		}
+		return
+	}
+	item := spread.Item{Space: space, Entry: e}
+	if e.End() > m.now && item.Length() <= m.MaxBroadcast && m.gossip.IsNew(item) {
+		m.enqueue(item)
+	}
+}
+
+// forward gossips an entry that other members may lack, unless it is large.
+func (m *Member) forward(sp *Space, e *entries.Entry) {
+	item := spread.Item{Space: sp.Ref, Entry: e}
+	if item.Length() <= m.MaxBroadcast && m.hasAudience(sp) && m.comparer().MaySend(e) {
+		m.enqueue(item)
+	}
+}
+
+// tickBurst sends the next portion of the burst when it is due.
+func (m *Member) tickBurst() {
+	if m.now < m.burst.Next() {
+		return
+	}
+	for _, batch := range m.burst.Take(m.now, m.Link.Backlog()) {
+		for _, item := range batch.Items {
+			m.spaces[item.Space.ID].Burst.Extend(m.now)
+		}
+		m.sendAll(m.currentTree().Begin(batch.Encoded, m.audience(batch.Items)))
+		m.older.sendBurst(batch.Items)
+	}
+}
+
+// audience returns the spaces of which a member must have one to need the
+// changes, or nil for all members. Members often open a space at the same
+// time, so at first the directory may not show all of them.
+func (m *Member) audience(batch []spread.Item) (ids []uint32) {
+	for _, item := range batch {
+		sp := m.spaces[item.Space.ID]
+		if sp.isDirectory || m.now-sp.openedAt < JoinDelay {
+			return nil
+		}
+		if !slices.Contains(ids, sp.ID) {
+			ids = append(ids, sp.ID)
+			if len(ids) > format.MaxAudience {
+				return nil
+			}
+		}
+	}
+	return ids
+}
+
+// currentTree returns the tree of the members that forward bursts.
+func (m *Member) currentTree() *spread.Tree {
+	if m.tree == nil {
+		receivers := make([]spread.Receiver, 0, len(m.roster.Sharing))
+		for _, p := range m.roster.Sharing {
+			if !p.Older() && !p.Closing {
+				receivers = append(receivers, spread.Receiver{Name: p.Name, Announcement: &p.Announcement})
+			}
+		}
+		m.tree = spread.NewTree(m.Self, m.Zone, receivers)
+	}
+	return m.tree
+}
+
+// receiveBurst forwards a burst, and stores its entries.
+func (m *Member) receiveBurst(msg *format.Message) error {
+	m.sendAll(m.currentTree().PassOn(msg))
+	return msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
+		if sp := m.resolve(space); sp != nil {
+			sp.Burst.Extend(m.now)
+			m.merge(sp, e)
+		}
+	})
+}

@@ -1,0 +1,148 @@
+package replica
+
+// This file has the calls that make changes safe on another member. Package
+// handover runs their attempts.
+
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/handover"
+	"github.com/memberlist/memberlist/internal/cluster/repair"
+)
+
+// A Ticket stands for changes that another member shall have.
+type Ticket = handover.Ticket
+
+// Confirm begins to hand over the changes that this member has made so far. The
+// caller must Release the ticket.
+func (m *Member) Confirm(t Time) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.handovers.Confirm(m.now, Map, MemberMap, Topic)
+}
+
+// ConfirmMaps is like Confirm, but only for maps.
+func (m *Member) ConfirmMaps(t Time) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.handovers.Confirm(m.now, Map)
+}
+
+// Deliver begins to make sure that a member has all entries that this one has
+// now in the maps that both have. The ticket stops waiting when they are
+// confirmed, or when that member is gone or closing. The caller must Release
+// it.
+func (m *Member) Deliver(t Time, to string) *Ticket {
+	m.begin(t)
+	defer m.tickHandovers()
+	var maps []*handover.Space
+	for _, sp := range m.mapsSharedWith(to) {
+		maps = append(maps, sp.handover)
+	}
+	return m.handovers.Deliver(m.now, to, maps)
+}
+
+// MapsDigest returns a digest of the maps that another member may have as well.
+// If that one returns the same for this member, neither needs Deliver.
+func (m *Member) MapsDigest(with string) uint64 { return m.summarize(m.mapsSharedWith(with)) }
+
+// SharesMaps reports whether another member may have a map of this one.
+func (m *Member) SharesMaps(with string) bool { return len(m.mapsSharedWith(with)) > 0 }
+
+func (m *Member) mapsSharedWith(name string) []*Space {
+	return slices.DeleteFunc(m.sharedWith(name), func(sp *Space) bool { return sp.Kind != Map })
+}
+
+// Close announces that this member is about to leave, and begins two handovers:
+// own for its changes in maps and topics, and all also for everything else in
+// its maps, of which it may have the only copy.
+func (m *Member) Close(t Time) (own, all *Ticket) {
+	m.begin(t)
+	m.closing = true
+	m.announce()
+	m.concludeAll()
+	defer m.tickHandovers()
+	own = m.handovers.Confirm(m.now, Map, Topic)
+	for _, sp := range m.opened {
+		if sp.Kind == Map && sp.Count() > 0 && !sp.LacksData() {
+			m.handovers.NoteChange(sp.handover)
+		}
+	}
+	return own, m.handovers.Confirm(m.now, Map, MemberMap, Topic)
+}
+
+// Unreached returns a space in which changes of a ticket are not confirmed,
+// with the members that had it and have become unreachable within
+// UnreachableTimeout. It returns nil if there is none.
+func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
+	for space := range t.Unconfirmed {
+		if holders := m.departures.UnreachableHolders(space.ID, m.now); len(holders) > 0 {
+			return m.spaces[space.ID], holders
+		}
+	}
+	return nil, nil
+}
+
+// Awaited returns the members that are listed as alive, and could confirm the
+// remaining changes of a ticket.
+func (m *Member) Awaited(t *Ticket) (names []string) {
+	for _, p := range m.roster.Sharing {
+		for space := range t.Unconfirmed {
+			if p.MayHave(space.ID) && !p.Closing {
+				names = append(names, p.Name)
+				break
+			}
+		}
+	}
+	return names
+}
+
+// Release is called when nobody waits for a ticket any more.
+func (m *Member) Release(t *Ticket) { m.handovers.Release(t) }
+
+// Progress returns a number that grows whenever a handover comes closer to its
+// end.
+func (m *Member) Progress() uint64 { return m.handovers.Progress() }
+
+// tickHandovers begins the attempts that are due.
+func (m *Member) tickHandovers() {
+	if m.now >= m.handovers.Next() {
+		m.sendAll(m.handovers.Tick(m.now, m.awaitsAnyAnnouncement()))
+	}
+}
+
+// awaitsAnyAnnouncement reports whether a member may be about to announce
+// itself.
+func (m *Member) awaitsAnyAnnouncement() bool {
+	for _, p := range m.roster.Unannounced {
+		if m.awaitsAnnouncement(p, m.hasDirectory()) {
+			return true
+		}
+	}
+	return false
+}
+
+// receiveHandoverHashes sends the entries that the other member of an attempt
+// lacks. These include changes that have expired here, and whose older values
+// it has.
+func (m *Member) receiveHandoverHashes(sp *Space, msg *format.Message) {
+	if !m.comparer().MayWork() {
+		m.apply(sp, repair.Result{Overloaded: true})
+		return
+	}
+	m.Store.Revive(&sp.Map, msg.Hashes)
+	m.handleEvents()
+	m.sendAll(m.handovers.ReceiveHashes(m.comparer(), sp.handover, msg))
+}
+
+// declineHandover reports whether a message asks this member to confirm
+// something although it is closing. It then sends its announcement, which says
+// so.
+func (m *Member) declineHandover(msg *format.Message) bool {
+	if !m.closing || !handover.AsksToConfirm(msg) {
+		return false
+	}
+	m.sendAnnouncement(msg.Back())
+	return true
+}

@@ -1,0 +1,572 @@
+package rpc
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/link"
+	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/wire"
+)
+
+// process is that of all endpoints in the tests, and maxPacket the length of
+// their longest packet.
+const (
+	process   = 7
+	maxPacket = 1000
+)
+
+// network is the Link of the endpoints "a" and "b". Both have the query "echo".
+type network struct {
+	a, b    *Endpoint
+	runs    atomic.Int32 // of "echo"
+	isOlder bool         // the members get requests without a slot
+	// carry passes a message on, by calling deliver. For a stream, its result is
+	// that of the message.
+	carry func(m link.Message, isStream bool, deliver func()) error
+}
+
+func newNetwork(t *testing.T) *network {
+	n := &network{carry: func(_ link.Message, _ bool, deliver func()) error { deliver(); return nil }}
+	n.a, n.b = n.newEndpoint(t, "a"), n.newEndpoint(t, "b")
+	return n
+}
+
+func (n *network) newEndpoint(t *testing.T, name string) *Endpoint {
+	e := New(Options{
+		Self: name, Process: process, Uptime: func() time.Duration { return time.Hour }, Closing: t.Context(),
+		Link: n, Log: logging.NewLimiter(slog.New(slog.DiscardHandler)), Dropped: func() {},
+	})
+	e.Handle("echo", 256, func(_ context.Context, _ string, value []byte) ([]byte, error) {
+		n.runs.Add(1)
+		return value, nil
+	})
+	return e
+}
+
+func (n *network) Member(string) (link.Member, bool) {
+	return link.Member{Process: process, Shares: true, Current: !n.isOlder}, true
+}
+func (n *network) PacketsPass(string) bool { return true }
+func (n *network) Doubt(string)            {}
+
+func (n *network) Send(m link.Message) (takesStream bool) {
+	fits := len(m.Data) <= maxPacket
+	if m.Need == link.Spare && !fits {
+		return false
+	}
+	data := bytes.Clone(m.Data[len(wire.SharedDataPrefix):])
+	deliver := func() {
+		if e := map[string]*Endpoint{"a": n.a, "b": n.b}[m.To]; e != nil {
+			e.Receive(bytes.Clone(data))
+		}
+	}
+	if fits && m.Need != link.Reliable {
+		go n.carry(m, false, deliver)
+	}
+	if fits && (m.Need == link.Cheap || m.Need == link.Spare) {
+		return false
+	}
+	go func() {
+		if err := n.carry(m, true, deliver); m.Done != nil {
+			m.Done(err)
+		}
+	}()
+	return true
+}
+
+// call calls "a" from "b".
+func (n *network) call(timeout time.Duration, query string, value []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return n.b.Call(ctx, "a", process, query, value)
+}
+
+// sendEcho delivers a request to "a", and waits for its handler.
+func (n *network) sendEcho(id messageID, hasSlot bool) {
+	r := request{query: "echo", process: process, hasSlot: hasSlot, slot: uint32(id.number)}
+	n.a.Receive(r.append(header{kindRequest, id}.append(nil))[len(wire.SharedDataPrefix):])
+	synctest.Wait()
+}
+
+// sleeper returns a handler that takes some time.
+func sleeper(d time.Duration, runs *atomic.Int32) HandlerFunc {
+	return func(_ context.Context, _ string, value []byte) ([]byte, error) {
+		runs.Add(1)
+		time.Sleep(d)
+		return value, nil
+	}
+}
+
+// forBothVersions runs a test with requests that have a slot, and without.
+func forBothVersions(t *testing.T, f func(*testing.T, *network)) {
+	for name, isOlder := range map[string]bool{"current": false, "older": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork(t)
+				n.isOlder = isOlder
+				f(t, n)
+			})
+		})
+	}
+}
+
+// While a process is suspended for longer than RequestTTL, a copy of an earlier
+// request waits in a buffer, behind a new request.
+func TestRequestsAfterSuspension(t *testing.T) {
+	forBothVersions(t, func(t *testing.T, n *network) {
+		n.a.historyOf(!n.isOlder).lasting = 0 // as if there were many other requests
+		n.sendEcho(messageID{"b", 1}, !n.isOlder)
+		time.Sleep(2 * RequestTTL)
+		n.sendEcho(messageID{"b", 2}, !n.isOlder)
+		n.sendEcho(messageID{"b", 1}, !n.isOlder)
+		if n.runs.Load() != 2 {
+			t.Errorf("the handler ran %d times for 2 requests", n.runs.Load())
+		}
+		for number := range uint64(100) {
+			time.Sleep(time.Second)
+			n.sendEcho(messageID{"b", 10 + number}, !n.isOlder)
+		}
+		if kept := len(n.a.historyOf(!n.isOlder).records); kept > 32 {
+			t.Errorf("%d requests are remembered, want those of 30 seconds", kept)
+		}
+	})
+}
+
+// A copy waits for minutes, while the requests of another member arrive.
+func TestVeryLateCopyDoesNotRun(t *testing.T) {
+	forBothVersions(t, func(t *testing.T, n *network) {
+		const others = 300
+		hasSlot := !n.isOlder
+		n.sendEcho(messageID{"b", 1}, hasSlot)
+		for number := range uint64(others) {
+			time.Sleep(time.Second)
+			n.sendEcho(messageID{"c", number}, hasSlot)
+		}
+		n.sendEcho(messageID{"b", 1}, hasSlot)
+		if got := n.runs.Load() - others; got != 1 {
+			t.Errorf("the handler ran %d times", got)
+		}
+	})
+}
+
+// A short value keeps the whole message in memory.
+func TestPaddedRequestsCountInFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		var runs atomic.Int32
+		n.a.Handle("work", 1, sleeper(time.Millisecond, &runs))
+		send := func(slot uint32, padding []byte) {
+			r := request{query: "work", process: process, hasSlot: true, slot: slot, patience: maxPatience}
+			n.a.Receive(append(r.append(header{kindRequest, messageID{"b", 1}}.append(nil)), padding...)[len(wire.SharedDataPrefix):])
+		}
+		send(0, make([]byte, maxRequest))
+		if time.Sleep(time.Second); runs.Load() != 0 {
+			t.Error("a request that is too long was handled")
+		}
+		const room = 10 // for requests that wait, after others have taken the rest
+		n.a.handlers["work"].waitingBytes.Store(maxWaitingBytes - room*(MaxValue+2*waitingOverhead))
+		padding := make([]byte, MaxValue)
+		for slot := range uint32(2 * room) {
+			send(slot, padding)
+		}
+		if time.Sleep(time.Second); runs.Load() != 1+room {
+			t.Errorf("%d requests of 1 MiB were kept, want %d", runs.Load(), 1+room)
+		}
+	})
+}
+
+// The member was rolled back, and the link still has the process and the version
+// of its predecessor. The new process must get no reminder that looks like a
+// request for an unknown query.
+func TestNewProcessCountsAsEarlierVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.a.opts.Process++
+		_, err := n.call(time.Second, "echo", nil)
+		if synctest.Wait(); err != nil || n.runs.Load() != 1 || len(n.a.history.records) > 0 {
+			t.Errorf("Call returned %v, the handler ran %d times, and %d slots are known", err, n.runs.Load(), len(n.a.history.records))
+		}
+	})
+}
+
+// The caller was rolled back, and acknowledges a bundle that it cannot read.
+func TestOlderCallerGetsAcknowledgedResponseAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.isOlder = true
+		var isLost atomic.Bool
+		n.carry = func(m link.Message, _ bool, deliver func()) error {
+			if m.To == "a" || isLost.Swap(true) {
+				deliver()
+			}
+			return nil
+		}
+		if _, err := n.call(10*time.Second, "echo", make([]byte, 2*maxPacket)); err != nil || n.runs.Load() != 1 {
+			t.Errorf("Call returned %v, and the handler ran %d times", err, n.runs.Load())
+		}
+	})
+}
+
+// The sender of each request is remembered, so a forged name must not be long.
+func TestRequestOfLongNameIsIgnored(t *testing.T) {
+	forBothVersions(t, func(t *testing.T, n *network) {
+		for want, length := range []int{256, 255} {
+			n.sendEcho(messageID{strings.Repeat("x", length), 1}, !n.isOlder)
+			if got := int(n.runs.Load()); got != want {
+				t.Errorf("name of %d bytes: the handler has run %d times, want %d", length, got, want)
+			}
+		}
+	})
+}
+
+// The comment of cluster.Query has this limit.
+func TestOnlyOlderCallersHaveALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		for number := range uint64(262_144 - 1) { // real calls would take many seconds
+			n.a.olderHistory.add(time.Now(), key{from: "other", id: number}, number).isRunning.Store(false)
+		}
+		for i, test := range []struct {
+			isOlder bool
+			pause   time.Duration
+			want    error
+		}{
+			{true, 0, nil}, {true, 0, context.DeadlineExceeded}, {false, 0, nil},
+			{true, 15 * time.Second, nil}, // it begins 5 seconds before there is room
+		} {
+			time.Sleep(test.pause)
+			synctest.Wait()
+			n.isOlder = test.isOlder
+			if _, err := n.call(10*time.Second, "echo", nil); !errors.Is(err, test.want) {
+				t.Errorf("call %d: %v, want %v", i, err, test.want)
+			}
+		}
+	})
+}
+
+// A call that lasts must not keep the later ones in memory.
+func TestMemoryFollowsCallsInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 8
+		n := newNetwork(t)
+		n.a.Handle("slow", 1, sleeper(time.Second, new(atomic.Int32)))
+		var calls sync.WaitGroup
+		calls.Go(func() { _, _ = n.call(time.Minute, "slow", nil) })
+		for range callers {
+			calls.Go(func() {
+				for range 200 {
+					if _, err := n.call(time.Second, "echo", make([]byte, 100)); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		calls.Wait()
+		synctest.Wait()
+		if h := &n.a.history; len(h.records) > callers+1 || h.responseBytes > (callers+1)*200 || len(n.b.slots) > 0 {
+			t.Errorf("%d requests and %d bytes are kept, and slots for %d members", len(h.records), h.responseBytes, len(n.b.slots))
+		}
+	})
+}
+
+// Messages are lost, duplicated and delayed, and callers give up, so that their
+// slots are used again while copies are on their way.
+func TestHandlerRunsAtMostOnce(t *testing.T) {
+	for seed := range uint64(4) {
+		t.Run(strconv.Itoa(int(seed)), func(t *testing.T) {
+			forBothVersions(t, func(t *testing.T, n *network) { checkAtMostOnce(t, n, seed) })
+		})
+	}
+}
+
+func checkAtMostOnce(t *testing.T, n *network, seed uint64) {
+	var mu sync.Mutex
+	random, runs := rand.New(rand.NewPCG(seed, 0)), make(map[string]int)
+	upTo := func(d time.Duration) time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
+		return time.Duration(random.Int64N(int64(d)))
+	}
+	n.carry = func(_ link.Message, _ bool, deliver func()) error {
+		time.AfterFunc(upTo(10*time.Second), deliver) // a late copy
+		if time.Sleep(upTo(100 * time.Millisecond)); upTo(3) == 0 {
+			return errors.New("lost")
+		}
+		deliver()
+		return nil
+	}
+	n.a.Handle("count", 4, func(_ context.Context, _ string, value []byte) ([]byte, error) {
+		time.Sleep(upTo(time.Second))
+		mu.Lock()
+		defer mu.Unlock()
+		runs[string(value)]++
+		return value, nil
+	})
+	var results sync.Map
+	var calls sync.WaitGroup
+	for caller := range 12 {
+		calls.Go(func() {
+			for i := range 20 {
+				value := strings.Repeat(strconv.Itoa(caller*100+i)+" ", 1+i%2*maxPacket)
+				got, err := n.call(upTo(4*time.Second), "count", []byte(value))
+				if results.Store(value, err); err == nil && string(got) != value {
+					t.Errorf("the response to %.5s is %.5s", value, got)
+				}
+			}
+		})
+	}
+	calls.Wait()
+	time.Sleep(time.Minute)
+	mu.Lock()
+	defer mu.Unlock()
+	for value, result := range results.Range {
+		if ran := runs[value.(string)]; ran > 1 || result == nil && ran == 0 || result == ErrBusy && ran > 0 {
+			t.Errorf("the handler ran %d times for %.5s, whose call returned %v", ran, value, result)
+		}
+	}
+	if len(runs) < 50 {
+		t.Errorf("only %d of 240 requests were handled", len(runs))
+	}
+}
+
+func TestRepeatedRequestQueuesNoSecondResponse(t *testing.T) {
+	forBothVersions(t, func(t *testing.T, n *network) {
+		n.a.Handle("long", 1, func(context.Context, string, []byte) ([]byte, error) { return make([]byte, 2*maxPacket), nil })
+		var responses atomic.Int32
+		n.carry = func(m link.Message, _ bool, deliver func()) error {
+			if m.To == "b" {
+				responses.Add(1)
+				time.Sleep(8 * time.Second)
+			}
+			deliver()
+			return nil
+		}
+		if _, err := n.call(10*time.Second, "long", nil); err != nil || responses.Load() != 1 {
+			t.Errorf("Call returned %v, and the response was sent %d times", err, responses.Load())
+		}
+	})
+}
+
+func TestLongRequestIsSentOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.a.Handle("slow", 1, sleeper(8*time.Second, new(atomic.Int32)))
+		var copies atomic.Int32
+		n.carry = func(m link.Message, _ bool, deliver func()) error {
+			if m.To == "a" && len(m.Data) > maxPacket {
+				copies.Add(1)
+			}
+			deliver()
+			return nil
+		}
+		if _, err := n.call(10*time.Second, "slow", make([]byte, 2*maxPacket)); err != nil || copies.Load() != 1 {
+			t.Errorf("Call returned %v, and the request was sent %d times", err, copies.Load())
+		}
+	})
+}
+
+// A stream may report success for a message that is lost, if its receiver is not
+// yet known to acknowledge messages.
+func TestUnknownRequestIsSentAgain(t *testing.T) {
+	forBothVersions(t, func(t *testing.T, n *network) {
+		var isLost atomic.Bool
+		n.carry = func(_ link.Message, _ bool, deliver func()) error {
+			if isLost.Swap(true) {
+				deliver()
+			}
+			return nil
+		}
+		if _, err := n.call(10*time.Second, "echo", make([]byte, 2*maxPacket)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// Both ways lose the response at first.
+func TestResponseOfSlowHandlerIsNotLost(t *testing.T) {
+	for _, work := range []time.Duration{16 * time.Second, 70 * time.Second} {
+		forBothVersions(t, func(t *testing.T, n *network) {
+			var runs atomic.Int32
+			n.a.Handle("slow", 1, sleeper(work, &runs))
+			begun := time.Now()
+			n.carry = func(m link.Message, _ bool, deliver func()) error {
+				if m.To == "b" && time.Since(begun) < work+time.Second {
+					return errors.New("lost")
+				}
+				deliver()
+				return nil
+			}
+			if _, err := n.call(work+5*time.Second, "slow", nil); err != nil || runs.Load() != 1 {
+				t.Errorf("a handler of %v ran %d times, and Call returned %v", work, runs.Load(), err)
+			}
+		})
+	}
+}
+
+// The handler serves 100 requests in a second, and 1,000 arrive.
+func TestOverloadedMemberKeepsServing(t *testing.T) {
+	for _, timeout := range []time.Duration{200 * time.Millisecond, 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t)
+			var runs, served atomic.Int32
+			n.a.Handle("work", 10, sleeper(100*time.Millisecond, &runs))
+			var calls sync.WaitGroup
+			for range 3000 {
+				time.Sleep(time.Millisecond)
+				calls.Go(func() {
+					begun := time.Now()
+					if _, err := n.call(timeout, "work", nil); err == nil {
+						served.Add(1)
+					} else if took := time.Since(begun); !errors.Is(err, ErrBusy) || took > min(timeout/2, time.Second) {
+						t.Errorf("a call of %v returned %v after %v, want ErrBusy within a second", timeout, err, took)
+					}
+				})
+			}
+			calls.Wait()
+			if served.Load() < 300 || served.Load() != runs.Load() {
+				t.Errorf("%d calls of %v were served in 3 s, and the handler ran %d times", served.Load(), timeout, runs.Load())
+			}
+		})
+	}
+}
+
+func TestBurstIsServed(t *testing.T) {
+	for timeout, count := range map[time.Duration]int{time.Second: 1000, 10 * time.Second: 6000} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t)
+			n.a.Handle("work", 256, sleeper(100*time.Millisecond, new(atomic.Int32)))
+			var failed atomic.Int32
+			var calls sync.WaitGroup
+			for range count {
+				calls.Go(func() {
+					if _, err := n.call(timeout, "work", nil); err != nil {
+						failed.Add(1)
+					}
+				})
+			}
+			if calls.Wait(); failed.Load() > 0 {
+				t.Errorf("%d of %d calls of %v have failed", failed.Load(), count, timeout)
+			}
+		})
+	}
+}
+
+// Earlier versions know no refusal, so their requests get through later.
+func TestOlderCallersRepeatWhatFindsNoRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.isOlder = true
+		n.a.Handle("work", 1, sleeper(2*time.Second, new(atomic.Int32)))
+		var calls sync.WaitGroup
+		for range 3 {
+			calls.Go(func() {
+				if _, err := n.call(15*time.Second, "work", nil); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+	})
+}
+
+func TestHandlersDoNotOutrunTheNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const places = 4
+		n := newNetwork(t)
+		var runs atomic.Int32
+		value := make([]byte, MaxValue)
+		n.a.Handle("long", places, func(context.Context, string, []byte) ([]byte, error) { runs.Add(1); return value, nil })
+		n.carry = func(m link.Message, isStream bool, deliver func()) error {
+			if m.To == "b" && len(m.Data) > maxPacket {
+				<-t.Context().Done()
+				return errors.New("lost")
+			}
+			deliver()
+			return nil
+		}
+		for range 80 {
+			_, _ = n.call(time.Millisecond, "long", nil)
+		}
+		if limit := int32(maxSendingBytes/MaxValue + places); runs.Load() > limit || runs.Load() < limit-1 {
+			t.Errorf("%d responses of 1 MiB wait for the network, want about %d", runs.Load(), limit)
+		}
+	})
+}
+
+// Above the limit, the responses that were ready first are discarded, not those
+// to the oldest requests.
+func TestDiscardedResponses(t *testing.T) {
+	var h history
+	var records []*record
+	for number := range uint64(22) {
+		records = append(records, h.add(time.Now(), key{from: "b", id: number}, number))
+	}
+	slow, fast := records[0], records[1:]
+	for _, r := range fast {
+		h.keepResponse(r, make([]byte, MaxValue))
+	}
+	h.keepResponse(slow, make([]byte, MaxValue))
+	for i, r := range append(fast, slow) {
+		if kept, want := r.response != nil, i >= 22-16; kept != want {
+			t.Errorf("response %d is kept: %v, want %v", i, kept, want)
+		}
+	}
+	if h.responseBytes != maxResponseBytes {
+		t.Errorf("%d bytes are kept, want %d", h.responseBytes, maxResponseBytes)
+	}
+}
+
+func FuzzRequest(f *testing.F)  { fuzzReceive(f, kindRequest) }
+func FuzzResponse(f *testing.F) { fuzzReceive(f, kindResponse) }
+
+func FuzzSuccessor(f *testing.F) {
+	f.Add(successor{process, time.Hour}.encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if s, ok := decodeSuccessor(b); ok != (len(b) >= 16) || ok && !bytes.HasPrefix(b, s.encode()) {
+			t.Errorf("%x yields %+v, %v", b, s, ok)
+		}
+	})
+}
+
+// fuzzReceive passes a message to an endpoint twice, as if the network had
+// duplicated it. The handler must run at most once, and only for a request that
+// is remembered.
+func fuzzReceive(f *testing.F, kind byte) {
+	head := func() []byte { return header{kind, messageID{"c", 1}}.append(nil)[len(wire.SharedDataPrefix)+1:] }
+	f.Add(request{query: "echo", value: []byte("data"), process: process}.append(head()))
+	f.Add(request{query: "echo", process: process, hasSlot: true, slot: 3, answer: link.Repeated}.append(head()))
+	f.Add(request{process: process, hasSlot: true, isReminder: true}.append(head()))
+	f.Add(response{statusOK, []byte("data")}.append(head()))
+	f.Add(response{statusError, []byte("text")}.append(head()))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork(t)
+			n.carry = func(link.Message, bool, func()) error { return errors.New("lost") }
+			e := n.a
+			e.lastNumber = 0
+			c := e.begin("c") // a call for which a response may arrive
+			msg := append([]byte{kind}, body...)
+			e.Receive(msg)
+			e.Receive(msg)
+			synctest.Wait()
+			requests, runs := len(e.history.records)+len(e.olderHistory.records), int(n.runs.Load())
+			if requests > 1 || runs > requests || runs < len(e.olderHistory.records) || kind == kindResponse && requests > 0 || kind == kindRequest && len(c.done) > 0 {
+				t.Errorf("%d requests are known, the handler ran %d times, %d responses were received", requests, runs, len(c.done))
+			}
+			if kept := e.history.responseBytes + e.olderHistory.responseBytes; kept > 2*len(msg)+64 {
+				t.Errorf("a message of %d bytes has a response of %d", len(msg), kept)
+			}
+		})
+	})
+}

@@ -1,0 +1,165 @@
+package rpc
+
+import (
+	"container/list"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/link"
+)
+
+const (
+	// RequestTTL is how long the receiver remembers a request after its latest
+	// copy or its response, and how long the context of its handler lasts. It is
+	// three times the usual timeout of a call.
+	RequestTTL = 30 * time.Second
+	// maxRequests limits the memory of a history to about 70 MB. When it is
+	// reached, new requests are dropped.
+	maxRequests = 1 << 18
+	// lastingRequests is the number of requests that a history remembers beyond
+	// RequestTTL, in about 2 MB. A copy of a request can wait for any time, for
+	// example in the queue of packets behind a delegate that blocks.
+	lastingRequests = 8192
+	// maxResponseBytes limits the memory of the responses that may have been
+	// lost: 16 of the longest. Above it, the oldest ones are discarded. Their
+	// requests are still remembered, so that no handler runs twice.
+	maxResponseBytes = 16 * MaxValue
+)
+
+// history remembers the requests of other members. The zero value is empty.
+type history struct {
+	lasting       int // so many records do not expire
+	records       map[key]*record
+	byUse         list.List // of *record, in the order of usedAt
+	answered      list.List // of the *record that have a response, the oldest first
+	responseBytes int       // total size of these responses
+	receivedAt    time.Time // of the latest request, even if it was a copy
+	keepUntil     time.Time // no record expires before
+}
+
+// key identifies a slot of a process. A request without a slot has a key of its
+// own.
+type key struct {
+	from    string
+	id      uint64 // the process of the caller; without a slot, the number of the call
+	slot    uint32
+	hasSlot bool
+}
+
+func keyOf(id messageID, r *request) key {
+	if r.hasSlot {
+		return key{from: id.from, id: r.caller, slot: r.slot, hasSlot: true}
+	}
+	return key{from: id.from, id: id.number}
+}
+
+// record is the latest request with a key. Endpoint.mu guards the fields that
+// change and are not atomic.
+type record struct {
+	key        key
+	number     uint64
+	acceptedAt time.Time
+	usedAt     time.Time
+	need       link.Need // of the first response
+
+	// At most one of these is not nil. Both are nil before the response, and
+	// after it has arrived or was discarded.
+	sending  []byte // the response, while the link has it
+	response []byte // the response, while it may have been lost
+
+	isRunning   atomic.Bool // the request waits for its handler or is handled, so it does not expire
+	isForgotten atomic.Bool // it has expired, or a later call has its slot
+
+	inByUse, inAnswered *list.Element
+}
+
+// find is called for each request that is received. It returns nil if its key is
+// new.
+func (h *history) find(now time.Time, k key) *record {
+	// After a long pause, the process may have been suspended. Copies of
+	// earlier requests may then still wait in the buffers of the operating
+	// system.
+	if now.Sub(h.receivedAt) > repeatFor {
+		h.keepUntil = now.Add(streamRetry)
+	}
+	h.receivedAt = now
+	r := h.records[k]
+	if r != nil {
+		h.touch(now, r)
+	}
+	return r
+}
+
+// add remembers a new request in place of the previous one with its key. It
+// returns nil if there is no room.
+func (h *history) add(now time.Time, k key, number uint64) *record {
+	if previous := h.records[k]; previous != nil {
+		h.remove(previous)
+	}
+	h.expire(now)
+	if len(h.records) >= maxRequests {
+		return nil
+	}
+	if h.records == nil {
+		h.records = make(map[key]*record)
+	}
+	r := &record{key: k, number: number, acceptedAt: now, usedAt: now}
+	r.isRunning.Store(true)
+	r.inByUse = h.byUse.PushBack(r)
+	h.records[k] = r
+	return r
+}
+
+// touch postpones the expiry of a record.
+func (h *history) touch(now time.Time, r *record) {
+	if !r.isForgotten.Load() {
+		r.usedAt = now
+		h.byUse.MoveToBack(r.inByUse)
+	}
+}
+
+// expire forgets the requests that were not used for RequestTTL, except for the
+// latest h.lasting ones.
+func (h *history) expire(now time.Time) {
+	for h.byUse.Len() > h.lasting && !now.Before(h.keepUntil) {
+		switch oldest := h.byUse.Front().Value.(*record); {
+		case now.Sub(oldest.usedAt) <= RequestTTL:
+			return
+		case oldest.isRunning.Load():
+			h.touch(now, oldest)
+		default:
+			h.remove(oldest)
+		}
+	}
+}
+
+// remove forgets a request that is remembered.
+func (h *history) remove(r *record) {
+	r.isForgotten.Store(true)
+	h.takeResponse(r)
+	h.byUse.Remove(r.inByUse)
+	delete(h.records, r.key)
+}
+
+// keepResponse stores the response to a request, unless that is forgotten.
+func (h *history) keepResponse(r *record, msg []byte) {
+	if r.isForgotten.Load() {
+		return
+	}
+	r.response, r.inAnswered = msg, h.answered.PushBack(r)
+	h.responseBytes += len(msg)
+	for h.responseBytes > maxResponseBytes {
+		h.takeResponse(h.answered.Front().Value.(*record))
+	}
+}
+
+// takeResponse removes the response of a record, and returns it. It may be nil.
+func (h *history) takeResponse(r *record) []byte {
+	msg := r.response
+	if msg != nil {
+		h.responseBytes -= len(msg)
+		h.answered.Remove(r.inAnswered)
+		r.response, r.inAnswered = nil, nil
+	}
+	return msg
+}

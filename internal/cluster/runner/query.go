@@ -1,0 +1,136 @@
+package runner
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/field"
+	"github.com/memberlist/memberlist/internal/cluster/rpc"
+)
+
+// Handler handles an encoded request for a key.
+type Handler func(ctx context.Context, key string, request []byte) ([]byte, error)
+
+// Register sets the handler of a query. It returns false if there is one.
+func (g *Gate) Register(query string, h Handler) bool {
+	g.Shards.mu.Lock()
+	defer g.Shards.mu.Unlock()
+	if g.handlers[query] != nil {
+		return false
+	}
+	if g.handlers == nil {
+		g.handlers = make(map[string]Handler)
+	}
+	g.handlers[query] = h
+	g.Shards.isCalled = true
+	return true
+}
+
+const (
+	// shardQueryName is the query that carries a shardRequest. Its response is
+	// empty if the request was not admitted. Otherwise it is statusAdmitted,
+	// followed by the response of the handler.
+	shardQueryName = "\x00shard"
+	statusAdmitted = 1
+	// nestedQueryName is the same for a nested request, which is preceded by its
+	// age in microseconds, as a varint. Members know it from version 0.4.0 on.
+	nestedQueryName = "\x00nested"
+	// maxShardHandlers is the number of requests of each of the two that a node
+	// handles at once. It is enough for 16 queries with the limit of a Query.
+	maxShardHandlers = 16 * 256
+)
+
+// shardRequest is a call of a ShardQuery. Its fields are sent in this order,
+// each but the value preceded by its length.
+type shardRequest struct {
+	shards, query, key string
+	value              []byte
+}
+
+// Request is a call of a ShardQuery that is ready to be sent.
+type Request struct {
+	query, key string
+	nestedAt   time.Time // zero unless a handler makes the call
+	Encoded    []byte
+}
+
+// NewRequest returns the request of a query for the shard of a key. ctx is that
+// of the call.
+func (s *Shards) NewRequest(ctx context.Context, query, key string, value []byte) Request {
+	return Request{query, key, nestedTime(ctx), shardRequest{s.opts.Name, query, key, value}.encode()}
+}
+
+// encodeFor returns the query and the value that carry a request to a member,
+// which is nil if it is gone.
+func (r *Request) encodeFor(m *Member) (query string, value []byte) {
+	if r.nestedAt.IsZero() || !knowsNested(m) || binary.MaxVarintLen64+len(r.Encoded) > rpc.MaxValue {
+		return shardQueryName, r.Encoded
+	}
+	age := binary.AppendUvarint(nil, uint64(time.Since(r.nestedAt).Microseconds()))
+	return nestedQueryName, append(age, r.Encoded...)
+}
+
+func knowsNested(m *Member) bool { return m != nil && m.isCurrent() }
+
+func (r shardRequest) encode() []byte {
+	const lengths = 8 // enough for all but huge keys; otherwise the buffer grows
+	b := make([]byte, 0, lengths+len(r.shards)+len(r.query)+len(r.key)+len(r.value))
+	for _, s := range [...]string{r.shards, r.query, r.key} {
+		b = field.AppendString(b, s)
+	}
+	return append(b, r.value...)
+}
+
+func decodeShardRequest(b []byte) (r shardRequest, ok bool) {
+	in := field.NewReader(b)
+	for _, s := range [...]*string{&r.shards, &r.query, &r.key} {
+		*s = in.String(field.NoLimit)
+	}
+	if in.Failed() {
+		return shardRequest{}, false
+	}
+	r.value = in.Rest()
+	return r, r.query != ""
+}
+
+var errInvalidRequest = errors.New("invalid request")
+
+// serveShardRequest handles shardQueryName.
+func (g *Group) serveShardRequest(ctx context.Context, _ string, encoded []byte) ([]byte, error) {
+	return g.serve(ctx, encoded, time.Time{})
+}
+
+// serveNestedRequest handles nestedQueryName.
+func (g *Group) serveNestedRequest(ctx context.Context, _ string, encoded []byte) ([]byte, error) {
+	in := field.NewReader(encoded)
+	age := time.Duration(in.UvarintUpTo(math.MaxInt64/1000)) * time.Microsecond
+	if in.Failed() {
+		return nil, errInvalidRequest
+	}
+	return g.serve(ctx, in.Rest(), time.Now().Add(-age))
+}
+
+// serve handles an encoded shardRequest. It never waits for a shard: the caller
+// could not know whether a request has run if this member then failed.
+func (g *Group) serve(ctx context.Context, encoded []byte, nestedAt time.Time) (response []byte, err error) {
+	r, ok := decodeShardRequest(encoded)
+	if !ok {
+		return nil, errInvalidRequest
+	}
+	s := g.find(r.shards)
+	if s == nil {
+		return nil, nil
+	}
+	s.lockCurrent()
+	s.isCalled = true
+	p := s.admit(r.query, r.key, nestedAt)
+	s.mu.Unlock()
+	if p == nil {
+		return nil, nil
+	}
+	p.use(ctx, func(ctx context.Context) { response, err = p.handler(ctx, r.key, r.value) })
+	return append([]byte{statusAdmitted}, response...), err
+}

@@ -1,0 +1,121 @@
+package spread
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+)
+
+const (
+	// gossipRate is how many bytes of its changes a member gossips in a second.
+	// Each member sends each of them several times, so more are cheaper in a
+	// burst.
+	gossipRate = 16 << 10
+	// busyQueuedBytes is the size of the queue above which a member gossips
+	// none of its own changes: they would wait for several rounds.
+	busyQueuedBytes = 32 << 10
+	// rowGap is the time within which two changes of a member count as made in
+	// a row. Gossip needs about as long to reach all members of a LAN.
+	rowGap = 2 * burstInterval
+)
+
+// Item is an entry with its space. It is not sent if the entry is replaced
+// first.
+type Item struct {
+	Space entries.Ref
+	Entry *entries.Entry
+}
+
+// Length returns an upper bound for the length of a broadcast with the item.
+func (i Item) Length() int { return format.MaxLength(i.Space, i.Entry) }
+
+// Gossip holds what a member gossips: its own small changes, and those of
+// others that were new to it. The zero value is empty.
+type Gossip struct {
+	queue     queue
+	allowance allowance
+	manyUntil time.Duration // until then, further changes belong to the burst
+	latest    []queued      // what Admit has admitted within rowGap, oldest first
+	unknown   Recent        // entries of spaces that this member does not have
+}
+
+// Admit reports whether a small change of this member may be gossiped, and
+// counts it. Otherwise it is one of many, and so are those that follow it
+// closely. Those prolong the burst only if they exceed gossipRate, so a steady
+// writer returns to gossip, which a member that hangs does not hold up.
+//
+// At once, it admits only what fits into one broadcast of maxBroadcast bytes.
+// Packets go to the members in turn, so the copies of one broadcast reach
+// different members. If several broadcasts alternate, all copies of one may go
+// to the same member.
+func (g *Gossip) Admit(now time.Duration, i Item, maxBroadcast int) bool {
+	if g.queue.size > busyQueuedBytes || !g.allowance.take(now, i.Length(), maxBroadcast) {
+		g.manyUntil = now + rowGap
+	}
+	if now < g.manyUntil {
+		return false
+	}
+	g.latest = slices.DeleteFunc(g.latest, func(q queued) bool { return now-q.since >= rowGap })
+	g.latest = append(g.latest, queued{i, now})
+	return true
+}
+
+// TakeLatest returns the changes of a space that Admit has just admitted, oldest
+// first, and each only once. A burst begins with them, because it would overtake
+// their broadcasts. They are gossiped nevertheless.
+func (g *Gossip) TakeLatest(now time.Duration, space uint32) (items []Item) {
+	g.latest = slices.DeleteFunc(g.latest, func(q queued) bool {
+		if q.Space.ID == space && now-q.since < rowGap {
+			items = append(items, q.Item)
+		}
+		return q.Space.ID == space
+	})
+	return items
+}
+
+// IsNew reports whether an entry of a space that this member does not have is
+// seen for the first time. For other spaces, the stored entries show that.
+func (g *Gossip) IsNew(i Item) bool {
+	return g.unknown.Add(i.Entry.ComputeHash(entries.KeyHash(i.Entry.Key)) + uint64(i.Space.ID))
+}
+
+// Add queues an item. It returns false if one that was never sent had to be
+// dropped.
+func (g *Gossip) Add(now time.Duration, i Item) (ok bool) { return g.queue.add(queued{i, now}) }
+
+// Size returns the size of the queued items in bytes.
+func (g *Gossip) Size() int { return g.queue.size }
+
+// Take returns the entries for a broadcast of up to room bytes, if each of them
+// takes reserve bytes more. Each item is returned limit times.
+func (g *Gossip) Take(now time.Duration, limit, room, reserve int) (list format.Entries) {
+	used := 0 // Item.Length includes the head of the message
+	g.queue.take(now, limit, func(q queued) bool {
+		if used+q.Length() > room {
+			return false
+		}
+		list.Add(q.Space, q.Entry, now)
+		used, room = format.BroadcastHead+list.Len(), room-reserve
+		return true
+	})
+	return list
+}
+
+// allowance is a token bucket for gossipRate.
+type allowance struct{ fullAt time.Duration }
+
+// take reports whether so many bytes may be broadcast now, and counts them.
+// capacity is the size of the bucket.
+func (a *allowance) take(now time.Duration, bytes, capacity int) bool {
+	fullAt := max(a.fullAt, now) + refillTime(bytes)
+	if fullAt > now+refillTime(capacity) {
+		return false
+	}
+	a.fullAt = fullAt
+	return true
+}
+
+// refillTime returns the time in which the bucket gains so many bytes.
+func refillTime(bytes int) time.Duration { return time.Duration(bytes) * time.Second / gossipRate }

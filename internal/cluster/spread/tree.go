@@ -1,0 +1,110 @@
+package spread
+
+import (
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/memberlist/memberlist/internal/cluster/format"
+)
+
+// fanOut is the number of members to which a member forwards a burst. It needs
+// five hops for 1,000 members, and no member sends much more than it receives.
+const fanOut = 4
+
+// Receiver is another member that stores and forwards bursts.
+type Receiver struct {
+	Name string
+	*format.Announcement
+
+	position string
+}
+
+// position orders members by zone, and then by name.
+func position(zone, name string) string { return zone + "\x00" + name }
+
+// Tree sends a burst to each member once, even if the members do not agree on
+// who is alive. The sender divides the members into a few ranges, and sends the
+// burst to the first member of each. That one does the same with the rest of
+// its range. The members are ordered by zone, so a burst enters each zone once.
+//
+// If that first member fails or is silent, the sender calls PassOn in its place.
+type Tree struct {
+	self, zone string
+	receivers  []Receiver // sorted by position
+}
+
+// NewTree returns the tree as the member self in a zone sees it. It keeps and
+// changes receivers.
+func NewTree(self, zone string, receivers []Receiver) *Tree {
+	for i, r := range receivers {
+		receivers[i].position = position(r.Zone, r.Name)
+	}
+	slices.SortFunc(receivers, func(a, b Receiver) int { return strings.Compare(a.position, b.position) })
+	return &Tree{self, zone, receivers}
+}
+
+// Begin returns the messages that bring changes of this member to all others
+// that may have a space of the audience. If that is nil, they go to all.
+func (t *Tree) Begin(changes format.Entries, audience []uint32) (msgs []format.Message) {
+	// The ranges are the zones before that of this member, its own zone before
+	// and after itself, and the zones after it. Without zones, two of them have
+	// members, so each gets half of fanOut.
+	limits := []string{"", position(t.zone, ""), position(t.zone, t.self), t.zone + "\x01", ""}
+	for i := range len(limits) - 1 {
+		members := format.Range{After: limits[i], Before: limits[i+1], Audience: audience}
+		msgs = append(msgs, t.divide(format.Message{Kind: format.Burst, Range: members, Entries: changes}, fanOut/2)...)
+	}
+	return msgs
+}
+
+// PassOn returns the messages that bring a burst to the members of its range.
+func (t *Tree) PassOn(burst *format.Message) []format.Message { return t.divide(*burst, fanOut) }
+
+// divide returns copies of a burst for up to n members, among which it divides
+// the range.
+func (t *Tree) divide(burst format.Message, n int) (msgs []format.Message) {
+	for rest := t.within(burst.Range); len(rest) > 0; n-- {
+		length := firstPart(rest, n, t.zone)
+		part, msg := rest[:length], burst
+		rest = rest[length:]
+		if len(rest) > 0 {
+			msg.Range.Before = rest[0].position
+		}
+		first := slices.IndexFunc(part, func(r Receiver) bool {
+			return burst.Range.Audience == nil || slices.ContainsFunc(burst.Range.Audience, r.Lists)
+		})
+		if first >= 0 {
+			msg.To, msg.Range.After = part[first].Name, part[first].position
+			msgs = append(msgs, msg)
+		}
+	}
+	return msgs
+}
+
+// within returns the receivers whose positions are in a range.
+func (t *Tree) within(r format.Range) []Receiver {
+	all := t.receivers
+	all = all[sort.Search(len(all), func(i int) bool { return all[i].position > r.After }):]
+	if r.Before != "" {
+		all = all[:sort.Search(len(all), func(i int) bool { return all[i].position >= r.Before })]
+	}
+	return all
+}
+
+// firstPart returns the length of the first of up to n parts. Only the zone of
+// the sender is divided.
+func firstPart(all []Receiver, n int, ownZone string) int {
+	even, isOneZone := (len(all)+n-1)/n, all[0].Zone == all[len(all)-1].Zone
+	switch {
+	case isOneZone && all[0].Zone == ownZone:
+		return even
+	case isOneZone || n == 1:
+		return len(all)
+	}
+	zone := all[even-1].Zone
+	if zone == all[len(all)-1].Zone { // end before this zone, so that there is a further part
+		return sort.Search(even, func(i int) bool { return all[i].Zone == zone })
+	}
+	return even + sort.Search(len(all)-even, func(i int) bool { return all[even+i].Zone != zone })
+}
