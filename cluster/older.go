@@ -8,9 +8,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
-// olderVisitorPrefix begins the name of their command "memberlist keys".
+// olderProfileVersion tells releases 0.3.0 and 0.4.0 that this member knows all
+// their features. They do not read the protocol in an announcement.
+const olderProfileVersion = 2
+
+// olderVisitorPrefix begins the name of the command "memberlist keys" of 0.1.0.
 const olderVisitorPrefix = "memberlist-keys-"
 
 // olderProfile returns the profile of an older member, which announces none.
@@ -18,12 +24,12 @@ func olderProfile(name string) *profile {
 	if strings.HasPrefix(name, olderVisitorPrefix) {
 		return &profile{Status: uint8(Visiting)}
 	}
-	return &profile{Status: uint8(Serving), isOld: true}
+	return &profile{Status: uint8(Serving)}
 }
 
-// hasOlder reports whether a member selects owners without regard to the status.
-func hasOlder(members []listed) bool {
-	return slices.ContainsFunc(members, func(m listed) bool { return m.profile.isOld })
+// anyIgnoresStatus reports whether a member selects owners whatever their status.
+func anyIgnoresStatus(members []listed) bool {
+	return slices.ContainsFunc(members, func(m listed) bool { return m.protocol < protocol.Status && m.Status != Visiting })
 }
 
 // olderAbsentQuery is how a member of version 0.2.0 learns of members that have

@@ -12,7 +12,7 @@ import (
 // never modified.
 type profile struct {
 	Status     uint8                   `json:"s"`           // a Status, as a number
-	Version    uint8                   `json:"v,omitempty"` // profileVersion; 0 from version 0.2.0
+	Version    uint8                   `json:"v,omitempty"` // olderProfileVersion; this release does not read it
 	Age        owners.Age              `json:"a,omitempty"` // of the status Serving or Unhealthy
 	Wavers     bool                    `json:"w,omitempty"` // a recent check contradicts that status
 	CheckError string                  `json:"e,omitempty"`
@@ -20,20 +20,7 @@ type profile struct {
 	Shards     map[string]runner.Offer `json:"h,omitempty"` // by name
 	Process    uint64                  `json:"p,omitempty"` // random, so that a restarted member is another participant; only with Shards
 	First      bool                    `json:"f,omitempty"` // it has found no other member in Start, so it may be a seed that has restarted
-
-	isOld bool // the member announces no profile, so this one is derived
 }
-
-// profileVersion says what a member knows:
-//
-//   - 1 (0.3.0): the age of a status, observers of shards, and their even
-//     assignment. These apply only if all members know them.
-//   - 2 (0.4.0): the requests that handlers of shards make.
-const profileVersion = 2
-
-// linkVersion is the profileVersion from which a member knows bundles of
-// messages, and requests with a slot.
-const linkVersion = 2
 
 // encode returns the form in which a profile is sent.
 func (p *profile) encode() string {
@@ -57,9 +44,6 @@ func (p *profile) status() Status { return Status(p.Status) }
 
 // hasFinalStatus reports whether the status never changes again.
 func (p *profile) hasFinalStatus() bool { return p.status() == Draining || p.status() == Visiting }
-
-// isCurrent reports whether the member is of version 0.3.0 or later.
-func (p *profile) isCurrent() bool { return p.Version >= 1 }
 
 // member describes the member with this profile, without Addr and Serves.
 func (p *profile) member(name, zone string) Member {

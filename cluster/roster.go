@@ -11,6 +11,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/cluster/owners"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
@@ -28,10 +29,11 @@ type roster struct {
 
 // rosterEntry is what is known about a member.
 type rosterEntry struct {
-	node    *memberlist.Node
-	zone    string
-	encoded string   // the profile as it was announced
-	profile *profile // decoded by the first view that needs it
+	node     *memberlist.Node
+	protocol protocol.Version
+	zone     string
+	encoded  string   // the profile as it was announced
+	profile  *profile // decoded by the first view that needs it
 }
 
 // view is the roster at one moment. It is empty unless this node is a member.
@@ -47,8 +49,9 @@ type view struct {
 // listed is a member in a view.
 type listed struct {
 	Member
-	profile *profile
-	health  owners.Health // as far as all members understand it
+	protocol protocol.Version
+	profile  *profile
+	health   owners.Health // as far as all members understand it
 }
 
 // updateRoster updates the roster and the link when a member has joined, changed
@@ -57,10 +60,10 @@ func (n *Node) updateRoster(name string) {
 	n.updateLink(name, n.members[name])
 	a, announced := n.store.Announcement(name)
 	if name == n.conf.Name { // the entry may still be that of an earlier process
-		a.Zone, a.Profile = n.opts.Zone, n.serving.profile().encode()
+		a.Protocol, a.Zone, a.Profile = protocol.Current, n.opts.Zone, n.serving.profile().encode()
 	}
 	if node := n.members[name]; node != nil && announced {
-		n.serving.roster.set(name, &rosterEntry{node: node, zone: a.Zone, encoded: a.Profile})
+		n.serving.roster.set(name, &rosterEntry{node: node, protocol: a.Protocol, zone: a.Zone, encoded: a.Profile})
 	} else {
 		n.serving.roster.set(name, nil)
 	}
@@ -76,7 +79,7 @@ func (r *roster) set(name string, e *rosterEntry) {
 		return
 	case e == nil:
 		delete(r.entries, name)
-	case old != nil && old.node == e.node && old.zone == e.zone && old.encoded == e.encoded:
+	case old != nil && old.node == e.node && old.protocol == e.protocol && old.zone == e.zone && old.encoded == e.encoded:
 		return
 	case r.entries == nil:
 		r.entries = map[string]*rosterEntry{name: e}
@@ -134,21 +137,21 @@ func (r *roster) list() []listed {
 		return nil
 	}
 	members := make([]listed, 0, len(r.entries))
-	allCurrent := true
+	allKnowAge := true
 	for name, e := range r.entries {
 		if e.profile == nil {
 			e.profile = decodeProfile(name, e.encoded)
 		}
 		m := e.profile.member(name, e.zone)
 		m.Addr = address.FromBytes(e.node.Addr, e.node.Port)
-		members = append(members, listed{Member: m, profile: e.profile})
-		allCurrent = allCurrent && (e.profile.isCurrent() || m.Status == Visiting)
+		members = append(members, listed{Member: m, protocol: e.protocol, profile: e.profile})
+		allKnowAge = allKnowAge && (e.protocol >= protocol.StatusAge || m.Status == Visiting)
 	}
 	slices.SortFunc(members, func(a, b listed) int { return strings.Compare(a.Name, b.Name) })
 	for i := range members {
 		m := &members[i]
 		m.health.Unhealthy = m.Status == Unhealthy
-		if allCurrent { // older members select owners by the status alone
+		if allKnowAge { // older members select owners by the status alone
 			m.health.Age, m.health.Wavers = m.profile.Age, m.profile.Wavers
 		}
 	}
@@ -181,7 +184,7 @@ func atWork(group []listed) []*listed {
 // ownersAmong returns the table of the members of a group that own keys.
 func ownersAmong(group []listed) *owners.Table {
 	var candidates []owners.Member
-	if hasOlder(group) { // it knows no status
+	if anyIgnoresStatus(group) {
 		for _, m := range group {
 			if m.Status != Visiting {
 				candidates = append(candidates, owners.Member{Name: m.Name, Zone: m.Zone})

@@ -47,11 +47,11 @@ func (n *Node) updateLink(name string, node *memberlist.Node) {
 	a, shares := n.store.Peer(name)
 	peer := swim.Peer{Name: name, Addr: address.FromBytes(node.Addr, node.Port)}
 	n.link.SetMember(link.Member{
-		Target:  swim.Target{Peer: peer, Checksum: node.PMax >= swim.ChecksumSince},
-		Process: a.Process,
-		Shares:  shares,
-		Current: decodeProfile(name, a.Profile).Version >= linkVersion,
-		Near:    a.Zone == n.opts.Zone,
+		Target:   swim.Target{Peer: peer, Checksum: node.PMax >= swim.ChecksumSince},
+		Process:  a.Process,
+		Shares:   shares,
+		Protocol: a.Protocol,
+		Near:     a.Zone == n.opts.Zone,
 	})
 }
 

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
-	"github.com/memberlist/memberlist/internal/cluster/runner"
 	"github.com/memberlist/memberlist/internal/gossip"
 )
 
@@ -146,7 +146,7 @@ func (n *Node) receive(msg []byte) {
 	switch {
 	case rpc.IsMessage(msg):
 		n.rpc.Receive(msg)
-	case len(msg) > 0 && msg[0] == runner.Kind:
+	case len(msg) > 0 && msg[0] == protocol.KindShards:
 		n.serving.group.Receive(msg[1:])
 	default:
 		n.updateStore(func(store *replica.Member, t replica.Time) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/field"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
 // MaxListed is the highest number of spaces that an announcement lists. A
@@ -15,14 +16,16 @@ const MaxListed = 128
 
 // Announcement is what a member says about itself. It is encoded as
 //
-//	process, flags, olderVersion, zone, profile, spaces
+//	process, flags, olderVersion, zone, profile, spaces, [protocol]
 //
-// See the package for the notation. Later versions may append fields.
+// See the package for the notation. The protocol has one byte, and is sent
+// since 0.5.0. Later versions may append fields.
 type Announcement struct {
-	Process uint64 // a random number that identifies the process; 0 for an older member
-	Zone    string
-	Profile string // only package cluster interprets it
-	Closing bool   // it is about to leave
+	Protocol protocol.Version
+	Process  uint64 // a random number that identifies the process; 0 before protocol.NamedSpaces
+	Zone     string
+	Profile  string // only package cluster interprets it
+	Closing  bool   // it is about to leave
 
 	Stores       bool   // it has a folder
 	HasMany      bool   // it has more than MaxListed spaces
@@ -63,7 +66,8 @@ func (a *Announcement) Encode() string {
 	b = binary.AppendUvarint(b, a.OlderVersion)
 	b = field.AppendString(b, a.Zone)
 	b = field.AppendString(b, a.Profile)
-	return string(field.AppendString(b, a.Spaces))
+	b = field.AppendString(b, a.Spaces)
+	return string(append(b, byte(a.Protocol)))
 }
 
 // DecodeAnnouncement returns the announcement in an entry, which may be nil.
@@ -84,12 +88,13 @@ func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
 	if r.Failed() || a.Process == 0 {
 		return Announcement{}, false
 	}
+	if r.Empty() {
+		a.Protocol = protocolInProfile(a.Profile)
+	} else {
+		a.Protocol = max(protocol.Version(r.Byte()), protocol.NamedSpaces)
+	}
 	return a, true
 }
-
-// Older reports whether the member runs version 0.1.0 or an earlier one. Its
-// announcement is then a translation: see DecodeOlderAnnouncement.
-func (a *Announcement) Older() bool { return a.Process == 0 }
 
 // IDSize is the length of the identifier of a space in bytes.
 const IDSize = 4

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -16,15 +17,15 @@ type Kind byte
 
 // The kinds of messages.
 const (
-	Broadcast Kind = 16 + iota // entries that are gossiped
-	Burst                      // entries that are passed on along a tree
-	Requested                  // entries that the receiver has requested, or lacks according to a comparison
-	Summary                    // begins a comparison of all spaces
-	Digests                    // begins a comparison of some spaces, or answers a summary that differs
-	Buckets                    // answers a digest that differs
-	Hashes                     // answers digests of buckets that differ, or other hashes
-	Want                       // requests entries
-	Receipt                    // answers requested entries with a token
+	Broadcast Kind = protocol.KindBroadcast // entries that are gossiped
+	Burst     Kind = protocol.KindBurst     // entries that are passed on along a tree
+	Requested Kind = protocol.KindRequested // entries that the receiver has requested, or lacks according to a comparison
+	Summary   Kind = protocol.KindSummary   // begins a comparison of all spaces
+	Digests   Kind = protocol.KindDigests   // begins a comparison of some spaces, or answers a summary that differs
+	Buckets   Kind = protocol.KindBuckets   // answers a digest that differs
+	Hashes    Kind = protocol.KindHashes    // answers digests of buckets that differ, or other hashes
+	Want      Kind = protocol.KindWant      // requests entries
+	Receipt   Kind = protocol.KindReceipt   // answers requested entries with a token
 )
 
 // hashesSize is the length of an encoded entries.Hashes: two numbers of 8 bytes.

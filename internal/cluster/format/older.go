@@ -1,15 +1,17 @@
 package format
 
-// This file translates between a Message and the format of version 0.1.0. Only
-// the file older.go of package replica uses it.
+// This file translates between a Message and the format of version 0.1.0. It
+// also finds the protocol of the releases that announce none.
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/field"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
 // The kinds of their messages. space is an identifier, and entry is that of
@@ -22,13 +24,13 @@ import (
 //	want                  from, space, key hash…
 //	notice                from, space, key hash, entry hash, version, size of the value
 const (
-	olderBroadcast = 1 + iota
-	olderRequested
-	olderDigests
-	olderBuckets
-	olderHashes
-	olderWant
-	olderNotice
+	olderBroadcast = protocol.KindOlderBroadcast
+	olderRequested = protocol.KindOlderRequested
+	olderDigests   = protocol.KindOlderDigests
+	olderBuckets   = protocol.KindOlderBuckets
+	olderHashes    = protocol.KindOlderHashes
+	olderWant      = protocol.KindOlderWant
+	olderNotice    = protocol.KindOlderNotice
 )
 
 // The state byte has the flags of a head, and in its lowest bits one of these.
@@ -77,10 +79,18 @@ func EncodeOlderAnnouncement(spaces, zone string) string {
 func DecodeOlderAnnouncement(value string) Announcement {
 	for i := 0; i+IDSize <= len(value); i += IDSize {
 		if zone, found := strings.CutPrefix(value[i:], zoneMark); found {
-			return Announcement{Spaces: value[:i], Zone: zone}
+			return Announcement{Protocol: protocol.Release010, Spaces: value[:i], Zone: zone}
 		}
 	}
-	return Announcement{Spaces: value}
+	return Announcement{Protocol: protocol.Release010, Spaces: value}
+}
+
+// protocolInProfile returns the protocol of releases 0.2.0 to 0.4.0, which
+// count it from 0 in their profile.
+func protocolInProfile(profile string) protocol.Version {
+	var p struct{ V protocol.Version }
+	_ = json.Unmarshal([]byte(profile), &p) // an invalid profile claims no feature
+	return protocol.Release020 + min(p.V, protocol.Release040-protocol.Release020)
 }
 
 // OlderEntryGrowth is the most by which an entry is longer in the older format.

@@ -6,13 +6,9 @@ import (
 	"sync"
 
 	"github.com/memberlist/memberlist/internal/cluster/field"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/wire"
 )
-
-// kindBundle follows wire.SharedDataPrefix, like the kinds of shared data,
-// queries and shards. Then come several messages without their prefix, each
-// preceded by its length as a varint. Only Current members get a bundle.
-const kindBundle = 48
 
 var errInvalidBundle = errors.New("invalid bundle")
 
@@ -21,7 +17,7 @@ var bundles = sync.Pool{New: func() any { return new([]byte) }}
 
 func appendBundle(b []byte, messages []*pending) []byte {
 	b = append(b, wire.SharedDataPrefix...)
-	b = append(b, kindBundle)
+	b = append(b, protocol.KindBundle)
 	for _, m := range messages {
 		b = field.AppendString(b, m.current()[len(wire.SharedDataPrefix):])
 	}
@@ -32,7 +28,7 @@ func appendBundle(b []byte, messages []*pending) []byte {
 // receive: once, or for each message of a bundle. receive may keep its argument.
 // Messages before an invalid one are passed nevertheless.
 func Unpack(msg []byte, receive func([]byte)) error {
-	if len(msg) == 0 || msg[0] != kindBundle {
+	if len(msg) == 0 || msg[0] != protocol.KindBundle {
 		receive(msg)
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 )
@@ -41,10 +42,10 @@ type Link struct {
 // Member is a living member.
 type Member struct {
 	swim.Target
-	Process uint64 // random, and another one after a restart; 0 if it is not known
-	Shares  bool   // it has announced that it uses package cluster
-	Current bool   // it is of version 0.4.0 or later
-	Near    bool   // it is in the zone of this node
+	Process  uint64 // random, and another one after a restart; 0 if it is not known
+	Shares   bool   // it has announced that it uses package cluster
+	Protocol protocol.Version
+	Near     bool // it is in the zone of this node
 }
 
 // peer is the state of the link to one member. Link.mu guards it.

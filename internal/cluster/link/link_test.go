@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -83,7 +84,7 @@ func address(number byte) netip.AddrPort {
 }
 
 func member(name string, at byte) Member {
-	return Member{Target: swim.Target{Peer: swim.Peer{Name: name, Addr: address(at)}}, Process: 1, Shares: true, Current: true}
+	return Member{Target: swim.Target{Peer: swim.Peer{Name: name, Addr: address(at)}}, Process: 1, Shares: true, Protocol: protocol.Current}
 }
 
 func data(text string) []byte { return slices.Clip([]byte(wire.SharedDataPrefix + text)) }
@@ -227,7 +228,7 @@ func TestRoundTripDoesNotLimitTheRate(t *testing.T) {
 func TestEarlierVersionGetsNoBundle(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		older := member("a", 1)
-		older.Current = false
+		older.Protocol = protocol.Release030
 		w.SetMember(older)
 		for range 2 * maxStreams {
 			w.Send(Message{To: "a", Data: data("x"), Need: Reliable})
@@ -454,7 +455,7 @@ func TestSilentMemberGetsFewStreams(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	two := []*pending{{Message: Message{Data: data("a")}}, {Message: Message{Data: data("bc")}}}
 	f.Add(appendBundle(nil, two)[len(wire.SharedDataPrefix):])
-	f.Add([]byte{kindBundle, 5, 1})
+	f.Add([]byte{protocol.KindBundle, 5, 1})
 	f.Add([]byte("other"))
 	f.Fuzz(func(t *testing.T, msg []byte) {
 		var parts, again [][]byte

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -114,7 +115,7 @@ func (l *Link) take(p *peer, q *queue, isNewSender bool) (b batch, obsolete []*p
 // batchLimit returns the length up to which further messages join a batch.
 func (p *peer) batchLimit(q *queue) int {
 	switch {
-	case q == &p.ordered || !p.Current:
+	case q == &p.ordered || p.Protocol < protocol.Bundles:
 		return 0
 	case q.streams >= q.throttle.limit()-1:
 		return maxLastBatch

@@ -6,6 +6,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
 const (
@@ -75,7 +76,7 @@ func (m *Member) announce() {
 		return
 	}
 	a := Announcement{
-		Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
+		Protocol: protocol.Current, Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
 		Stores: m.Persistent, HasMany: len(m.opened) > format.MaxListed, OlderVersion: m.older.announce(),
 	}
 	if !a.HasMany {
@@ -96,7 +97,7 @@ func (m *Member) setOwn(sp *Space, value string) {
 // is false if it is not known to share data.
 func (m *Member) Announcement(name string) (a Announcement, ok bool) {
 	a, ok = format.DecodeAnnouncement(m.directory.Find(name))
-	if p := m.roster.Alive[name]; !ok && p.Shares() && !p.Closing && !p.Older() {
+	if p := m.roster.Alive[name]; !ok && p.Shares() && !p.Closing && p.Protocol >= protocol.NamedSpaces {
 		// The tombstone is from a member that was cut off, and p will override
 		// it. Until then, p must not seem gone: its shards would run twice.
 		a, ok = p.Announcement, true

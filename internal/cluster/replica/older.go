@@ -5,7 +5,7 @@ package replica
 // only the current format, and call the methods of Member.older. Without older
 // members, these calls have no effect, except that a silent member is also
 // greeted in the older format. Lower packages have a few names only for this
-// file: Announcement.Older and OlderVersion, Caution.AllTombstones, and
+// file: protocol.NamedSpaces, OlderVersion, Caution.AllTombstones, and
 // TokenFor and Restart of package handover.
 //
 // Older members differ in these points:
@@ -30,6 +30,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/handover"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/spread"
 )
 
@@ -84,7 +85,7 @@ func (o *edge) updateMember(name string) {
 	if o.searchUntil == 0 {
 		o.searchUntil = o.m.now + searchTime
 	}
-	if !p.Shares() || !p.Older() {
+	if !p.Shares() || p.Protocol >= protocol.NamedSpaces {
 		delete(o.members, name)
 		return
 	}
@@ -130,7 +131,7 @@ func (o *edge) withdraw() {
 // keepsEntry reports whether a living member keeps its entry in a directory up
 // to date.
 func (o *edge) keepsEntry(p *peers.Peer, directory *Space) bool {
-	return directory == o.directory || p.Shares() && !p.Older()
+	return directory == o.directory || p.Shares() && p.Protocol >= protocol.NamedSpaces
 }
 
 // replaces reports whether a space is the directory, and the older one shows
@@ -324,7 +325,7 @@ func (o *edge) nameDigests(msg *format.OlderMessage) (list []format.Digest) {
 		byID[d.Space.ID] = d
 	}
 	spaces := o.m.directory.all
-	if a, isKnown := o.m.Announcement(msg.From); isKnown && a.Older() {
+	if a, isKnown := o.m.Announcement(msg.From); isKnown && a.Protocol < protocol.NamedSpaces {
 		spaces = slices.Concat(spaces, o.m.opened)
 	}
 	for _, sp := range spaces {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/spread"
 	"github.com/memberlist/memberlist/internal/gossip"
 )
@@ -122,7 +123,7 @@ func (m *Member) currentTree() *spread.Tree {
 	if m.tree == nil {
 		receivers := make([]spread.Receiver, 0, len(m.roster.Sharing))
 		for _, p := range m.roster.Sharing {
-			if !p.Older() && !p.Closing {
+			if p.Protocol >= protocol.NamedSpaces && !p.Closing {
 				receivers = append(receivers, spread.Receiver{Name: p.Name, Announcement: &p.Announcement})
 			}
 		}

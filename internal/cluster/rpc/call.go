@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
 // The errors of a call, besides a HandlerError and that of its context.
@@ -122,7 +124,7 @@ func (e *Endpoint) callProcess(ctx context.Context, member string, r request) re
 	if !ok {
 		return result{err: ErrNoMember}
 	}
-	if m.Current && m.Process == r.process {
+	if m.Protocol >= protocol.Slots && m.Process == r.process {
 		r.hasSlot, r.slot, r.caller, r.patience = true, c.slot, e.opts.Process, patience(ctx)
 	}
 	go e.newRepeater(c, r).run()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/link"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -55,7 +56,11 @@ func (n *network) newEndpoint(t *testing.T, name string) *Endpoint {
 }
 
 func (n *network) Member(string) (link.Member, bool) {
-	return link.Member{Process: process, Shares: true, Current: !n.isOlder}, true
+	version := protocol.Current
+	if n.isOlder {
+		version = protocol.Release030
+	}
+	return link.Member{Process: process, Shares: true, Protocol: version}, true
 }
 func (n *network) PacketsPass(string) bool { return true }
 func (n *network) Doubt(string)            {}

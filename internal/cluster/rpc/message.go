@@ -6,6 +6,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/field"
 	"github.com/memberlist/memberlist/internal/cluster/link"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -22,8 +23,8 @@ import (
 // in nanoseconds. Version 0.1.0 neither sends nor reads the process. What follows
 // it goes only to members of version 0.4.0 or later. Further bytes are ignored.
 const (
-	kindRequest  = 8
-	kindResponse = 9
+	kindRequest  = protocol.KindRequest
+	kindResponse = protocol.KindResponse
 )
 
 // The status of a response.

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
@@ -209,7 +210,7 @@ func (d *drainer) requests() map[string]drainRequest {
 		requests[name] = drainRequest{Takes: make(map[string][]int)}
 	}
 	for _, m := range d.group.host.Members.View().Members {
-		if m.Name != d.group.host.Self && !m.Oldest {
+		if m.Name != d.group.host.Self && m.Protocol >= protocol.Status {
 			requests[m.Name] = drainRequest{Takes: make(map[string][]int)}
 		}
 	}

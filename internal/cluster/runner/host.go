@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/owners"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
-	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/task"
@@ -102,34 +102,17 @@ type View struct {
 
 // Member is a member in a View.
 type Member struct {
-	Name    string
-	Process uint64           // random; another one after a restart
-	Offers  map[string]Offer // by the name of the shards
+	Name     string
+	Process  uint64 // random; another one after a restart
+	Protocol protocol.Version
+	Offers   map[string]Offer // by the name of the shards
 
 	Starting  bool // it has not finished its start
 	TakesWork bool // it gets work, if its Health permits
 	Retired   bool // it drains or visits, and so never takes work again
 	Health    owners.Health
 
-	Version uint8 // of what it announces: 1 in 0.3.0, and 2 in 0.4.0
-	Older   bool  // it is of version 0.2.0 or earlier
-	Oldest  bool  // it is of version 0.1.0, which knows no status
-
 	Description any // for the program; this package only passes it on
-}
-
-// isCurrent reports whether the member is of version 0.4.0 or later.
-func (m *Member) isCurrent() bool { return m.Version >= 2 }
-
-// shardsVersion returns the version of the member for the machine.
-func (m *Member) shardsVersion() shards.Version {
-	switch {
-	case m.Older:
-		return shards.Version020
-	case !m.isCurrent():
-		return shards.Version030
-	}
-	return shards.Current
 }
 
 // find returns the member with this name, or nil.

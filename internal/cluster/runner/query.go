@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/field"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 )
 
@@ -73,7 +74,7 @@ func (r *Request) encodeFor(m *Member) (query string, value []byte) {
 	return nestedQueryName, append(age, r.Encoded...)
 }
 
-func knowsNested(m *Member) bool { return m != nil && m.isCurrent() }
+func knowsNested(m *Member) bool { return m != nil && m.Protocol >= protocol.NestedCalls }
 
 func (r shardRequest) encode() []byte {
 	const lengths = 8 // enough for all but huge keys; otherwise the buffer grows

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/diagnose"
@@ -36,7 +37,7 @@ func (s *Shards) beginFetch(ref uint64) {
 	s.cancelFetch = cancel
 	var sources []*Member
 	for i := range s.view.Members {
-		if m := &s.view.Members[i]; m.Name != s.opts.Self && m.isCurrent() && s.host.Maps.AreShared(m.Name) {
+		if m := &s.view.Members[i]; m.Name != s.opts.Self && m.Protocol >= protocol.Fetches && s.host.Maps.AreShared(m.Name) {
 			sources = append(sources, m)
 		}
 	}

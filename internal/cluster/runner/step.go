@@ -4,15 +4,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // This file connects a shards.Machine to the members, the link and the clock.
-
-// Kind is the kind of the messages about shards. It is followed by the
-// name of the shards, preceded by its length, and a shards.Message.
-const Kind = 32
 
 // shardPacket is an encoded message and its receiver.
 type shardPacket struct {
@@ -25,12 +22,12 @@ type shardPacket struct {
 func encodeShards(name string, msg *shards.Message) []byte {
 	b := make([]byte, 0, 128) // enough for most messages
 	b = append(b, replica.Prefix...)
-	b = append(b, Kind, byte(len(name)))
+	b = append(b, protocol.KindShards, byte(len(name)))
 	b = append(b, name...)
 	return msg.Append(b)
 }
 
-// decodeShards decodes what follows Kind.
+// decodeShards decodes what follows protocol.KindShards.
 func decodeShards(b []byte) (name string, msg shards.Message, err error) {
 	if len(b) == 0 || int(b[0]) >= len(b) {
 		return "", msg, shards.ErrInvalid
@@ -40,7 +37,7 @@ func decodeShards(b []byte) (name string, msg shards.Message, err error) {
 	return string(b[1:nameEnd]), msg, err
 }
 
-// Receive handles what follows Kind in a message.
+// Receive handles what follows protocol.KindShards in a message.
 func (g *Group) Receive(b []byte) {
 	name, msg, err := decodeShards(b)
 	if err != nil {
@@ -165,7 +162,7 @@ func (s *Shards) members() []shards.Member {
 		}
 		list = append(list, shards.Member{
 			Name: m.Name, Process: m.Process, Count: o.Count, Method: method,
-			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Version: m.shardsVersion(),
+			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Protocol: m.Protocol,
 		})
 	}
 	return list

@@ -4,12 +4,14 @@ package shards
 // the place of the application, the membership protocol and the clock.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/owners"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/hashing"
 )
 
@@ -36,8 +38,8 @@ func (p phase) isAlive() bool { return p != absent && p < left }
 type life struct {
 	name    string // a, b or c; a second life with a name begins when the first is over
 	phases  []phase
-	initial uint8 // the number of phases that have passed when the search begins
-	version Version
+	initial uint8            // the number of phases that have passed when the search begins
+	version protocol.Version // 0 means protocol.Current
 }
 
 // setup is a system to explore. It has one shard, which belongs to the last
@@ -105,8 +107,8 @@ func (s *setup) members(phases [maxProcesses]phase) (members []Member) {
 			p, version := phases[latest], s.lives[latest].version
 			members = append(members, Member{
 				Name: name, Process: processID(latest), Count: 1,
-				Version:  version,
-				Observer: p == observing && version != Version020, Willing: p == serving || p == failing, Health: owners.Health{Unhealthy: p == failing},
+				Protocol: cmp.Or(version, protocol.Current),
+				Observer: p == observing && version != protocol.Release020, Willing: p == serving || p == failing, Health: owners.Health{Unhealthy: p == failing},
 			})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
@@ -21,7 +22,7 @@ func from(name string, phases ...phase) life { return life{name: name, phases: p
 func joins(name string, phases ...phase) life { return life{name: name, phases: phases} }
 
 func asOlder(l life) life {
-	l.version = Version020
+	l.version = protocol.Release020
 	return l
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
@@ -41,7 +42,7 @@ func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member,
 	vary := func(m *member) {
 		m.skew = w.upTo(time.Hour)
 		if withOlder && !m.Observer && m.Name != "n1" && w.rand.IntN(4) == 0 {
-			m.Version = Version020
+			m.Protocol = protocol.Release020
 		}
 	}
 	join := func(change ...func(*member)) {
@@ -200,7 +201,7 @@ func faultyHistory(seed uint64, withVoters bool) *world {
 	for i := range size {
 		w.start(fmt.Sprint("n", i), 0, func(m *member) {
 			if !withVoters && seed%3 == 0 && i%2 == 0 {
-				m.Version = Version030
+				m.Protocol = protocol.Release030
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/hashing"
 )
 
@@ -183,7 +184,7 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 		m.members = nil
 	}
 	m.participants = m.members.participants()
-	if before.hasOlder() && m.mustAskObservers() { // the last older member is gone
+	if before.countsObservers() && m.mustAskObservers() { // the last older member is gone
 		m.settled = false
 	}
 	gone := before.without(m.members)
@@ -424,16 +425,16 @@ func (m *Machine) send(to string, msg Message) {
 	if msg.Kind == Ask {
 		msg.MapsDigest = m.opts.MapsDigest(to)
 	}
-	if !m.isCurrent(to) {
+	if !m.knowsExtension(to) {
 		msg.Extension = Extension{}
 	}
 	m.out.Messages = append(m.out.Messages, Envelope{to, msg})
 }
 
-// isCurrent reports whether a member is listed, and understands all messages.
-func (m *Machine) isCurrent(name string) bool {
+// knowsExtension reports whether a member is listed, and reads an Extension.
+func (m *Machine) knowsExtension(name string) bool {
 	p := m.members.find(name)
-	return p != nil && p.Version == Current
+	return p != nil && p.Protocol >= protocol.ShardExtension
 }
 
 // newRef returns a Ref that no other Ask of this member has, also in an earlier

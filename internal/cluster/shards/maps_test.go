@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/hashing"
 )
 
@@ -123,7 +124,7 @@ func (w *world) fetch(m *member, ref uint64) {
 		}
 	}
 	for _, p := range m.machine.members {
-		if from := w.byName[p.Name]; w.hasState && from != nil && from != m && from.Version == Current {
+		if from := w.byName[p.Name]; w.hasState && from != nil && from != m && from.Protocol >= protocol.Fetches {
 			missing++
 			w.copyMaps(from, m, done)
 		}

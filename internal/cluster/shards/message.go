@@ -49,7 +49,7 @@ type Message struct {
 	Extension
 }
 
-// Extension has the fields that only Current members get.
+// Extension has the fields that need protocol.ShardExtension.
 type Extension struct {
 	Tries    Set     // in an Ask: the shards on trial that the sender is about to start
 	LostUpTo uint64  // in an Ask, unless 0: Shards end as lost, and only if their epoch is not higher

@@ -33,7 +33,7 @@ func (m *Machine) notify(shards Set, receiver func(shard int) string) {
 		notices[i].Message.Shards.add(shard)
 	}
 	for _, e := range notices {
-		if m.isCurrent(e.To) {
+		if m.knowsExtension(e.To) {
 			e.Message.View, e.Message.Side = m.viewHash, m.ownSide()
 		}
 		m.send(e.To, e.Message)
@@ -47,7 +47,7 @@ func (m *Machine) receiveNotice(msg *Message) {
 	}
 	m.crashes.seen = m.crashes.seen.Union(msg.Shards.intersect(m.Delayed()))
 	switch twice := msg.Shards.intersect(m.active()); {
-	case !m.isCurrent(msg.From):
+	case !m.knowsExtension(msg.From):
 		m.resolveByEpoch(msg, twice.intersect(m.own))
 	case msg.View == m.viewHash || m.now >= m.side.until: // otherwise the sides have not fully met, and the notice is repeated
 		m.resolveBySide(msg, twice)
@@ -134,7 +134,7 @@ func (m *Machine) pruneRivals() {
 // planned move, and the lost ones would store their state.
 func (m *Machine) introduceRivals(r *round) (twice Set) {
 	var seen Set
-	names := slices.DeleteFunc(sortedNames(r.runs), func(name string) bool { return !m.isCurrent(name) })
+	names := slices.DeleteFunc(sortedNames(r.runs), func(name string) bool { return !m.knowsExtension(name) })
 	for i, name := range names {
 		runs := r.runs[name].intersect(r.shards)
 		if seen.Overlaps(runs) {
@@ -158,7 +158,7 @@ func (m *Machine) introduce(a, b string, shards Set) {
 
 // receiveIntroduce sends notices to the member that also runs some shards.
 func (m *Machine) receiveIntroduce(msg *Message) {
-	if msg.Count == m.opts.Count && msg.Rival != m.opts.Self && m.isCurrent(msg.Rival) {
+	if msg.Count == m.opts.Count && msg.Rival != m.opts.Self && m.knowsExtension(msg.Rival) {
 		m.notify(msg.Shards, func(int) string { return msg.Rival })
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
 // crash kills a member. The others notice that after a time, unless a new process
@@ -84,7 +86,7 @@ func TestObserversHoldUpTheFirstWorkerOnce(t *testing.T) {
 // An older member counts the observers, so they must report while it is there.
 func TestObserversTakePartForOlderMembers(t *testing.T) {
 	w := newWorld(1, 16)
-	older := w.start("older", 0, func(m *member) { m.Version = Version020 })
+	older := w.start("older", 0, func(m *member) { m.Protocol = protocol.Release020 })
 	w.start("observer", 0, asObserver)
 	w.startAll(2)
 	for _, want := range []int{4, 2} {

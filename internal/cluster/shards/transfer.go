@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
 // The report that a shard has ended would overtake what its function has
@@ -102,7 +104,7 @@ func (t *transfers) noteStart(shards Set) {
 
 // add begins the record of a process that is new in the view.
 func (t *transfers) add(p Member) {
-	if p.Version != Version020 {
+	if p.Protocol >= protocol.Transfers {
 		t.recipients[p.Name] = new(recipient)
 	}
 }

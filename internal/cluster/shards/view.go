@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/memberlist/memberlist/internal/cluster/owners"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/hashing"
 )
 
@@ -23,17 +24,8 @@ type Member struct {
 	Willing bool
 	Health  owners.Health
 
-	Version Version
+	Protocol protocol.Version
 }
-
-// Version is the release of a member, as far as it matters for shards.
-type Version uint8
-
-const (
-	Current    Version = iota // 0.4.0 or later
-	Version030                // knows no extension of a Message
-	Version020                // also knows no observers, no transfers, and not the method Even
-)
 
 // view is a list of members, sorted by name.
 type view []Member
@@ -58,16 +50,16 @@ func (v view) hasProcess(id uint64) bool {
 	return slices.ContainsFunc(v, func(m Member) bool { return m.Process == id })
 }
 
-// hasOlder reports whether a member is of version 0.2.0.
-func (v view) hasOlder() bool {
-	return slices.ContainsFunc(v, func(m Member) bool { return m.Version == Version020 })
+// countsObservers reports whether a member takes observers for participants.
+func (v view) countsObservers() bool {
+	return slices.ContainsFunc(v, func(m Member) bool { return m.Protocol < protocol.Observers })
 }
 
 // participants returns the members that take part in rounds: all but the
 // observers. An older member counts observers in its hash, so while there is
 // one, all take part.
 func (v view) participants() view {
-	if v.hasOlder() {
+	if v.countsObservers() {
 		return v
 	}
 	return slices.DeleteFunc(slices.Clone(v), func(m Member) bool { return m.Observer })
@@ -99,7 +91,7 @@ func (v view) mayRun() bool {
 
 // method returns Even if all participants can use it, and want to.
 func (v view) method() Method {
-	if slices.ContainsFunc(v, func(m Member) bool { return m.Version == Version020 || m.Method == Rendezvous }) {
+	if slices.ContainsFunc(v, func(m Member) bool { return m.Protocol < protocol.EvenShards || m.Method == Rendezvous }) {
 		return Rendezvous
 	}
 	return Even

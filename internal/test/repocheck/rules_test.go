@@ -100,6 +100,18 @@ var allowedImports = map[string][]string{
 // tests and commands may import. Such a package may import the root package.
 func isTestTool(dir string) bool { return strings.HasPrefix(dir, "test/") }
 
+// isClusterLayer reports whether a folder has a part of package cluster.
+func isClusterLayer(dir string) bool { return strings.HasPrefix(dir, "internal/cluster/") }
+
+// isCore reports whether a folder has a package that programs without package
+// cluster depend on.
+func isCore(dir string) bool {
+	if below, ok := strings.CutPrefix(dir, "internal/"); ok {
+		return !isClusterLayer(dir) && !isTestTool(below)
+	}
+	return slices.Contains([]string{".", "discover", "tcptransport"}, dir)
+}
+
 // TestImports checks the rules for imports between the packages of this module.
 func TestImports(t *testing.T) {
 	for _, f := range sources(t) {
@@ -118,6 +130,11 @@ func TestImports(t *testing.T) {
 			case !toInternal: // allowed
 			case isTestTool(to) && !fromTool:
 				t.Errorf("%s imports %s, which is for tests", f.path, to)
+			case isClusterLayer("internal/"+to) && isCore(f.dir):
+				t.Errorf("%s imports %s: the core does not know package cluster", f.path, to)
+			case to == "memnet" && isCore(f.dir) && f.path != "mock_transport.go":
+				t.Errorf("%s imports the in-memory network, which is for the transports of tests", f.path)
+			case to == "cluster/protocol": // only constants, for the whole layer
 			case fromInternal && !fromTool && !slices.Contains(allowedImports[from], to):
 				t.Errorf("%s imports %s: if that is intended, extend the table", f.path, to)
 			}
