@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/inspect"
 	"github.com/memberlist/memberlist/internal/join"
@@ -29,18 +30,19 @@ import (
 // goroutines.
 func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	m := &Memberlist{
-		conf:      conf,
-		started:   time.Now(),
-		list:      memberList{readers: new(int)},
-		transport: nodeAware(transport),
-		resolver:  newResolver(conf, log),
-		leaving:   make(chan struct{}, 1),
-		delegates: new(atomic.Pointer[delegates]),
-		log:       log,
-		metrics:   telemetry.New(conf.MetricLabels),
-		calls:     task.NewGroup(),
-		loops:     task.NewGroup(),
-		ended:     make(chan struct{}),
+		conf:        conf,
+		started:     time.Now(),
+		list:        memberList{readers: new(int)},
+		transport:   nodeAware(transport),
+		awaitResume: emulation.GateOf(transport),
+		resolver:    newResolver(conf, log),
+		leaving:     make(chan struct{}, 1),
+		delegates:   new(atomic.Pointer[delegates]),
+		log:         log,
+		metrics:     telemetry.New(conf.MetricLabels),
+		calls:       task.NewGroup(),
+		loops:       task.NewGroup(),
+		ended:       make(chan struct{}),
 	}
 	if conf.Meta != nil {
 		m.meta.fixed.Store(&conf.Meta)
@@ -85,9 +87,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	m.inspectable = inspect.NewHandle(inspect.Parts[Config]{
 		Config: conf, Engine: m.engine, Streams: m.streams, Bulk: m.bulk, Resolver: m.resolver, Metrics: m.metrics, Log: log,
 	})
-	if d, ok := conf.Delegate.(clusterDelegate); ok {
-		m.packets.Shared = d.Attach(core{m}, m.metrics, m.packets.NotifyBroadcasts)
-	}
+	m.attachLayer()
 	return m
 }
 
@@ -95,7 +95,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 // exported name: see join.Of and inspect.Node. The aliases keep the names of
 // the fields unexported.
 type handles struct {
-	joinable    // for packages discover and cluster
+	joinable    // for package discover
 	inspectable // for tests
 }
 

@@ -78,7 +78,7 @@ func (m *Memberlist) ForceRemove(name string) error {
 	if !m.engine.Step(func(c *swim.Machine, now time.Time) { found = c.ForceRemove(now, name) }) {
 		return ErrShutdown
 	}
-	if !found && !m.notifyRemoved(name) {
+	if !found && !m.layer.Removed(name) {
 		return fmt.Errorf("force remove: no other member is named %.200q", name)
 	}
 	return nil

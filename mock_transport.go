@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/memnet"
 )
 
@@ -56,7 +57,7 @@ func (a *MockAddress) String() string { return a.addr }
 // creates it. It is safe for concurrent use.
 type MockTransport struct {
 	//lint:ignore U1000 its method marks the type
-	likeUDP
+	emulatedHost
 	net     *MockNetwork
 	node    *memnet.Node   // the connection to the network
 	at      netip.AddrPort // the address
@@ -64,15 +65,15 @@ type MockTransport struct {
 	packets chan *Packet
 }
 
-// likeUDP is embedded under this name, so that the field is not exported.
+// emulatedHost is embedded under this name, so that the field is not exported.
 //
 //lint:ignore U1000 it is embedded
-type likeUDP = memnet.LikeUDP
+type emulatedHost = emulation.Host
 
 var (
 	_ NodeAwareTransport      = (*MockTransport)(nil)
 	_ IngestionAwareTransport = (*MockTransport)(nil)
-	_ memnet.UDPSubstitute    = (*MockTransport)(nil)
+	_ emulation.Transport     = (*MockTransport)(nil)
 )
 
 // enqueue puts a received packet into PacketCh. It returns false if the channel

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/memnet"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -35,7 +34,7 @@ func (m *Memberlist) receivePackets() {
 			}
 			handle(p)
 		case <-m.engine.Timer():
-			memnet.AwaitResume(m.conf.Transport, m.loops.Closed()) // only package memberlisttest pauses a node
+			m.awaitResume(m.loops.Closed())
 			m.tick(packets, handle)
 			updateGauges(time.Now())
 		case <-m.loops.Closed():
@@ -291,7 +290,7 @@ func (m *Memberlist) apply(out *swim.Output) {
 		answer.To <- answer
 	}
 	for _, name := range out.Removed {
-		m.notifyRemoved(name)
+		m.layer.Removed(name)
 	}
 	if len(out.Events) > 0 {
 		m.eventLog.Record(out.Events)

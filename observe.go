@@ -105,10 +105,7 @@ func (m *Memberlist) Explain(memberOrAddr string) string {
 
 // withStatus adds the status of a member of package cluster to its explanation.
 func (m *Memberlist) withStatus(member, text string) string {
-	if r, ok := m.conf.Delegate.(clusterDelegate); ok {
-		return strings.TrimSuffix(text+" "+r.ExplainStatus(member), " ")
-	}
-	return text
+	return strings.TrimSuffix(text+" "+m.layer.ExplainStatus(member), " ")
 }
 
 // subject returns the data that diagnose.History.Explain needs about a member: its

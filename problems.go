@@ -58,9 +58,7 @@ func (m *Memberlist) condition() *diagnose.Node {
 	if verdict, _ := m.joiner.Verdict(); !verdict.Ready() {
 		n.NotReady, n.Refused = verdict.Err(), verdict.State == join.Refused
 	}
-	if r, ok := m.conf.Delegate.(clusterDelegate); ok {
-		n.Reported = r.ReportedProblems()
-	}
+	n.Reported = m.layer.ReportedProblems()
 	m.engine.View(func(c *swim.Machine) {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()
 		n.Unanswered = c.Unanswered()

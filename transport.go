@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -323,8 +323,8 @@ type WatchableTransport interface {
 // overUDP reports whether the packets of a transport have a path of their own.
 func overUDP(transport Transport) bool {
 	_, isNet := transport.(*NetTransport)
-	_, substitute := transport.(memnet.UDPSubstitute)
-	return isNet || substitute
+	_, isEmulated := transport.(emulation.Transport)
+	return isNet || isEmulated
 }
 
 // watchMode returns how a node uses watch streams.

@@ -7,8 +7,9 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/gossip"
-	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/join"
 )
 
 // delegate receives the messages of this package and passes everything else to
@@ -18,24 +19,28 @@ type delegate struct {
 	app  memberlist.Delegate
 }
 
+var _ extension.Layer = (*delegate)(nil)
+
 // prefix starts every message of this package.
 var prefix = []byte(replica.Prefix)
 
 // host is what the Memberlist offers to this package besides its API.
 type host struct {
-	core    link.Core
-	metrics *telemetry.Recorder
-	wake    func()    // makes the Memberlist take the broadcasts soon
-	since   time.Time // when it began to receive
+	extension.Node
+	since time.Time // when it began to receive
 }
 
-// Attach is called by package memberlist before it starts.
-func (d *delegate) Attach(core link.Core, metrics *telemetry.Recorder, wake func()) gossip.Supplier {
-	d.node.host.Store(&host{core, metrics, wake, time.Now()})
+// joiner returns the part of the Memberlist that tries seeds and decides whether
+// the node is ready. The Memberlist must have been created.
+func (n *Node) joiner() *join.Joiner { return n.host.Load().Joiner }
+
+// Attach implements extension.Layer.
+func (d *delegate) Attach(node extension.Node) gossip.Supplier {
+	d.node.host.Store(&host{node, time.Now()})
 	d.node.mu.Lock()
 	defer d.node.mu.Unlock()
 	if conf := &d.node.conf; conf.GossipInterval > 0 && conf.GossipNodes > 0 { // otherwise all changes take the tree
-		d.node.store.MaxBroadcast = core.MaxPacket() * 2 / 3 // leaves room for other messages in the packet
+		d.node.store.MaxBroadcast = node.Core.MaxPacket() * 2 / 3 // leaves room for other messages in the packet
 	}
 	return broadcasts{d.node}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/join"
 )
 
 // numLookouts is the number of members that look for restarted seeds. If one or
@@ -30,14 +29,14 @@ type lookout struct {
 
 // start is called when the node has been started and has shards.
 func (l *lookout) start() {
-	join.Of(l.node.Memberlist()).ShardsWait(shards.SettleIntervals * l.node.probeInterval())
+	l.node.joiner().ShardsWait(shards.SettleIntervals * l.node.probeInterval())
 	l.once.Do(func() { l.node.tasks.Go(l.run) })
 }
 
 // run checks in each probe interval whether this member is a lookout, and acts
 // as one if so. It returns when the node closes.
 func (l *lookout) run() {
-	joiner := join.Of(l.node.Memberlist())
+	joiner := l.node.joiner()
 	ticker := time.NewTicker(l.node.probeInterval())
 	defer ticker.Stop()
 	for {

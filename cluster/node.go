@@ -21,6 +21,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/telemetry"
@@ -115,7 +116,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		members:      make(map[string]*memberlist.Node),
 	}
 	n.started, n.setStarted = context.WithCancel(context.Background())
-	n.host.Store(&host{metrics: telemetry.New(conf.MetricLabels), wake: func() {}})
+	n.host.Store(&host{Node: extension.Node{Metrics: telemetry.New(conf.MetricLabels), Wake: func() {}}})
 	n.closing, n.close = context.WithCancel(context.Background())
 	n.stopping, n.stop = context.WithCancel(context.Background())
 	n.disk.init(n)
@@ -215,7 +216,7 @@ func (n *Node) create(ctx context.Context) (*memberlist.Memberlist, error) {
 		return nil, err
 	}
 	n.list.Store(list)
-	n.link.Start(n.host.Load().core)
+	n.link.Start(n.host.Load().Core)
 	return list, nil
 }
 

@@ -59,7 +59,7 @@ func TestDistantMemberIsNotGoneAfterImmediateRefusal(t *testing.T) {
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		c.net.SetAll(memberlisttest.Conditions{Latency: 200 * time.Millisecond})
 		time.Sleep(time.Minute) // until probes have measured the round trip
-		if got := c.nodes[0].host.Load().core.RoundTrip("n1"); got < 300*time.Millisecond {
+		if got := c.nodes[0].host.Load().Core.RoundTrip("n1"); got < 300*time.Millisecond {
 			t.Errorf("the link expects an answer within %v, so the member would count as gone", got)
 		}
 	})

@@ -39,7 +39,7 @@ const (
 // reach it. It returns at once if the node is alone, or if a member shares data
 // with it.
 func (n *Node) checkAddress(ctx context.Context) error {
-	verdict, _ := join.Of(n.Memberlist()).Verdict()
+	verdict, _ := n.joiner().Verdict()
 	until := verdict.Met.Add(reachIntervals * n.probeInterval())
 	for round := 0; !n.foundMember(); round++ {
 		if round >= minReachRounds && !time.Now().Before(until) {
@@ -68,21 +68,21 @@ func (n *Node) foundMember() bool {
 
 // wasPinged reports whether a member has pinged this node, at whatever address.
 func (n *Node) wasPinged() bool {
-	verdict, _ := join.Of(n.Memberlist()).Verdict()
+	verdict, _ := n.joiner().Verdict()
 	return verdict.Reached
 }
 
 // askForReach asks a few members, and reports whether some answer, but none
 // reaches this node. In that case it takes at least a probe interval.
 func (n *Node) askForReach(ctx context.Context) (onlyStreams bool) {
-	list, rest := n.Memberlist(), time.After(n.probeInterval())
+	rest := time.After(n.probeInterval())
 	ctx, cancel := context.WithTimeout(ctx, n.reachPatience())
 	defer cancel()
 	var asks sync.WaitGroup
 	var responded, reached atomic.Bool
 	for _, member := range n.membersToAsk() {
 		asks.Go(func() {
-			usesAddress, err := join.Of(list).UsesAddress(ctx, member) // the response comes back on the stream
+			usesAddress, err := n.joiner().UsesAddress(ctx, member) // the response comes back on the stream
 			if err == nil {
 				responded.Store(true)
 			}
@@ -107,7 +107,7 @@ func (n *Node) askForReach(ctx context.Context) (onlyStreams bool) {
 // segment.
 func (n *Node) reachPatience() time.Duration {
 	brief := max(n.probeInterval(), time.Second) // TCP does not become faster with the probes
-	if time.Since(join.Of(n.Memberlist()).Node.Status().Received) < responseIntervals*brief {
+	if time.Since(n.joiner().Node.Status().Received) < responseIntervals*brief {
 		return responseIntervals * brief
 	}
 	return brief

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/join"
 )
 
 // CheckReady returns nil if this node should get requests, and otherwise why it
@@ -68,6 +67,6 @@ const statusWithin = 10 * time.Second
 // has told its status yet. A seed that has restarted lists the others a moment
 // before it has their statuses.
 func (n *Node) awaitsStatuses() bool {
-	verdict, _ := join.Of(n.Memberlist()).Verdict()
+	verdict, _ := n.joiner().Verdict()
 	return len(n.view().members) <= 1 && time.Since(verdict.Met) < statusWithin
 }

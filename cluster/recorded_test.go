@@ -17,10 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/cluster/link"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/gossip"
-	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -31,6 +28,8 @@ import (
 // Both had the map "prices", the member map "load", the topic "chat" and the
 // query "echo". The recording began 15 seconds after the start of a bubble.
 type recordedMember struct {
+	extension.None // so that it receives the messages of this package
+
 	t        *testing.T
 	messages map[string]string // in hexadecimal, by name
 	list     *memberlist.Memberlist
@@ -47,16 +46,10 @@ const (
 	recordedIDEnd  = 16
 )
 
-func (r *recordedMember) Attach(link.Core, *telemetry.Recorder, func()) gossip.Supplier {
-	return nil
-}
-func (r *recordedMember) ReportedProblems() []diagnose.Problem { return nil }
-func (r *recordedMember) Removed(string) bool                  { return false }
-func (r *recordedMember) ExplainStatus(string) string          { return "" }
-func (r *recordedMember) NodeMeta(int) []byte                  { return nil }
-func (r *recordedMember) GetBroadcasts(int, int) [][]byte      { return nil }
-func (r *recordedMember) LocalState(bool) []byte               { return nil }
-func (r *recordedMember) MergeRemoteState([]byte, bool)        {}
+func (r *recordedMember) NodeMeta(int) []byte             { return nil }
+func (r *recordedMember) GetBroadcasts(int, int) [][]byte { return nil }
+func (r *recordedMember) LocalState(bool) []byte          { return nil }
+func (r *recordedMember) MergeRemoteState([]byte, bool)   {}
 
 func (r *recordedMember) NotifyMsg(msg []byte) {
 	r.mu.Lock()

@@ -46,7 +46,7 @@ func (s *seeds) init(n *Node) {
 
 // pollSeeds keeps the node joined to Options.Seeds until it stops.
 func (n *Node) pollSeeds() {
-	remove := join.Of(n.Memberlist()).Poll(n.stopping, n.opts.Seeds)
+	remove := n.joiner().Poll(n.stopping, n.opts.Seeds)
 	n.tasks.Go(func() {
 		<-n.stopping.Done()
 		remove()

@@ -31,7 +31,7 @@ func (n *Node) waitForData(ctx context.Context) error {
 	recheck := time.NewTicker(recheckInterval)
 	defer recheck.Stop()
 	for searched, timedOut := false, false; ; {
-		verdict, changed := join.Of(n.Memberlist()).Verdict()
+		verdict, changed := n.joiner().Verdict()
 		if !searched && n.knowsMembers(verdict.Search) {
 			searched = true
 			n.endSearch(verdict.Search)

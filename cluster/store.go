@@ -40,7 +40,7 @@ type waiter struct {
 func (n *Node) updateStore(f func(store *replica.Member, t replica.Time)) {
 	out := n.stepStore(f)
 	if out.Broadcast {
-		n.host.Load().wake()
+		n.host.Load().Wake()
 	}
 	for _, m := range out.Messages {
 		n.sendMessage(m)
@@ -184,4 +184,4 @@ func (n *Node) untilTick() time.Duration {
 
 // drop counts something that was discarded. Stats of the Memberlist, the status
 // page and the metrics show the number for each queue and reason.
-func (n *Node) drop(queue, reason string) { n.host.Load().metrics.Drop(queue, reason) }
+func (n *Node) drop(queue, reason string) { n.host.Load().Metrics.Drop(queue, reason) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/memnet"
 )
 
@@ -23,9 +24,7 @@ const largestDatagram = 65507
 // addresses of packets. That also applies to a type that embeds a *Transport,
 // and so does Network.Pause.
 type Transport struct {
-	//lint:ignore U1000 its method marks the type
-	likeUDP
-	process
+	emulatedHost
 	network  *Network
 	name     string
 	addrPort netip.AddrPort
@@ -33,18 +32,13 @@ type Transport struct {
 	packets  chan *memberlist.Packet
 }
 
-// likeUDP is embedded under this name, so that the field is not exported.
-//
-//lint:ignore U1000 it is embedded
-type likeUDP = memnet.LikeUDP
-
-// process is embedded under this name for the same reason.
-type process = memnet.Process
+// emulatedHost is embedded under this name, so that the field is not exported.
+type emulatedHost = emulation.Host
 
 var (
 	_ memberlist.NodeAwareTransport      = (*Transport)(nil)
 	_ memberlist.IngestionAwareTransport = (*Transport)(nil)
-	_ memnet.UDPSubstitute               = (*Transport)(nil)
+	_ emulation.Transport                = (*Transport)(nil)
 )
 
 // nodeAddr is the net.Addr of a node. Its value has the form "ip:port".
@@ -60,7 +54,7 @@ func newTransport(n *Network, name string, addr netip.AddrPort) *Transport {
 	packets := make(chan *memberlist.Packet, memnet.InboxSize)
 	t := &Transport{network: n, name: name, addrPort: addr, packets: packets}
 	t.node = n.net.Attach(name, nodeAddr(addr.String()), t.enqueue)
-	t.process = t.node.Process()
+	t.emulatedHost = emulation.Pausable(t.node.AwaitResume)
 	return t
 }
 

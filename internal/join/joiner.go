@@ -173,8 +173,8 @@ func (j *Joiner) review(now time.Time) {
 	}
 }
 
-// Handle is embedded in a node. It lets the other packages of this module reach
-// its Joiner, without an exported name.
+// Handle is embedded in a node. It lets package discover reach its Joiner
+// without an exported name.
 type Handle struct{ joiner *Joiner }
 
 // NewHandle returns the Handle of a node.

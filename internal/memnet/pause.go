@@ -54,24 +54,10 @@ func (n *Node) resume() {
 	}
 }
 
-// Process is embedded in a transport to let AwaitResume find the node. It adds
-// no exported name to the transport.
-type Process struct{ node *Node }
-
-// Process returns the value that a transport of the node embeds.
-func (n *Node) Process() Process { return Process{n} }
-
-func (p Process) pausable() *Node { return p.node }
-
-// AwaitResume blocks while the node of a transport is paused, at most until
-// stop is closed. It returns at once if the transport embeds no Process.
-func AwaitResume(transport any, stop <-chan struct{}) {
-	p, ok := transport.(interface{ pausable() *Node })
-	if !ok {
-		return
-	}
+// AwaitResume blocks while the node is paused, at most until stop is closed.
+func (n *Node) AwaitResume(stop <-chan struct{}) {
 	for {
-		changed, paused := p.pausable().watchPause()
+		changed, paused := n.watchPause()
 		if !paused {
 			return
 		}

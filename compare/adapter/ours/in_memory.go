@@ -7,6 +7,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/compare/harness"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/memnet"
 )
 
@@ -23,7 +24,7 @@ func NewInMemory(s harness.Settings, attach func(harness.Receive) *memnet.Node) 
 
 // inMemoryTransport is a transport on an in-memory network.
 type inMemoryTransport struct {
-	memnet.LikeUDP
+	emulation.Host
 	ip      net.IP
 	port    int
 	node    *memnet.Node

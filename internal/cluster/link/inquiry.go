@@ -16,6 +16,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -285,7 +286,7 @@ func (l *Link) sendHello(ctx context.Context, p *peer, q *inquiry) {
 		if err == nil {
 			l.noteAck(p)
 		}
-		if isAnswer := err == nil || errors.Is(err, ErrRefused); isAnswer && gap > 2*q.gap {
+		if isAnswer := err == nil || errors.Is(err, extension.ErrRefused); isAnswer && gap > 2*q.gap {
 			q.gap, q.missed = min(gap, askPause), 0
 		}
 	})
@@ -337,7 +338,7 @@ func (l *Link) judge(p *peer, q *inquiry) (afterwards func()) {
 // verdict returns the status of a member that has missed all pings.
 func (q *inquiry) verdict() status {
 	switch {
-	case errors.Is(q.streamErr, ErrRefused):
+	case errors.Is(q.streamErr, extension.ErrRefused):
 		return ended
 	case q.hasAck:
 		return answering

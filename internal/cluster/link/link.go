@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 )
@@ -31,7 +32,7 @@ type Link struct {
 	opts Options
 
 	mu        sync.Mutex
-	core      Core // nil before Start, and constant after it
+	core      extension.Core // nil before Start, and constant after it
 	maxPacket int
 	peers     map[string]*peer
 	size      int64 // memory of all messages that wait for a stream or its acknowledgement
@@ -69,7 +70,7 @@ type peer struct {
 func New(o Options) *Link { return &Link{opts: o, peers: make(map[string]*peer)} }
 
 // Start is called when the node can send.
-func (l *Link) Start(core Core) {
+func (l *Link) Start(core extension.Core) {
 	maxPacket := core.MaxPacket()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,11 +127,11 @@ func (l *Link) find(name string) *peer {
 }
 
 // Contact describes the network of this node. It is the zero value before Start.
-func (l *Link) Contact() Contact {
+func (l *Link) Contact() extension.Contact {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.core == nil {
-		return Contact{}
+		return extension.Contact{}
 	}
 	return l.core.Contact()
 }

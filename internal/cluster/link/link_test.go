@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 	"github.com/memberlist/memberlist/internal/wire"
@@ -122,7 +123,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 type worldCore struct{ w *world }
 
 func (worldCore) MaxPacket() int                        { return maxPacket }
-func (worldCore) Contact() Contact                      { return Contact{} }
+func (worldCore) Contact() extension.Contact            { return extension.Contact{} }
 func (c worldCore) RoundTrip(string) time.Duration      { return c.w.roundTrip }
 func (worldCore) HasEnded(context.Context, string) bool { return false }
 
@@ -141,7 +142,7 @@ func (c worldCore) SendStream(ctx context.Context, to swim.Peer, msg []byte, _ w
 		defer w.attempts.Add(-1)
 		if int(w.attempts.Add(1)) > h.room {
 			w.refusals.Add(1)
-			return errors.Join(ErrBusy, sleep(ctx, took))
+			return errors.Join(extension.ErrBusy, sleep(ctx, took))
 		}
 	}
 	w.locked(func() {
@@ -155,7 +156,7 @@ func (c worldCore) SendStream(ctx context.Context, to swim.Peer, msg []byte, _ w
 	}
 	switch h := w.hostOf(to); {
 	case h.refuses:
-		return ErrRefused
+		return extension.ErrRefused
 	case h.noStreams || took > streamTimeout:
 		return errors.Join(errors.New("timeout"), sleep(ctx, streamTimeout))
 	}
@@ -283,7 +284,7 @@ func TestMessagesFailIfMemberStaysBusy(t *testing.T) {
 		var failed atomic.Int32
 		for _, isOrdered := range []bool{false, true, true} {
 			w.Send(Message{To: "a", Data: data("x"), Need: Reliable, Ordered: isOrdered, Done: func(err error) {
-				if errors.Is(err, ErrBusy) {
+				if errors.Is(err, extension.ErrBusy) {
 					failed.Add(1)
 				}
 			}})

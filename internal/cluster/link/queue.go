@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -80,7 +81,7 @@ func (l *Link) runSender(p *peer, q *queue, isBusy bool) {
 		begun := time.Now()
 		err := l.carry(&b)
 		finish(l.settle(p, q, &b, err, time.Since(begun)), err)
-		if errors.Is(err, ErrBusy) {
+		if errors.Is(err, extension.ErrBusy) {
 			time.Sleep(busyPause)
 		}
 	}
@@ -185,7 +186,7 @@ func (l *Link) settle(p *peer, q *queue, b *batch, err error, took time.Duration
 	case !isOver && b.path != p.path: // the member has another address or process
 		q.waiting = slices.Concat(b.messages, q.waiting)
 		return nil
-	case !isOver && errors.Is(err, ErrBusy) && b.messages[0].refusals < maxRefusals:
+	case !isOver && errors.Is(err, extension.ErrBusy) && b.messages[0].refusals < maxRefusals:
 		for _, m := range b.messages {
 			m.refusals++
 		}

@@ -65,7 +65,7 @@ const (
 type pending struct {
 	Message
 	watch    *list.Element // in peer.watched, or nil
-	refusals int           // how often it has met ErrBusy
+	refusals int           // how often it has met extension.ErrBusy
 }
 
 // size returns the memory of the message in bytes.

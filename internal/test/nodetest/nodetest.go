@@ -713,7 +713,7 @@ func NoTimers(c *memberlist.Config) {
 }
 
 // TrustedTransport makes the transport an ordinary custom one, whose source
-// addresses a node trusts: it hides memnet.LikeUDP.
+// addresses a node trusts: it hides emulation.Host.
 func TrustedTransport(c *memberlist.Config) {
 	c.Transport = struct{ memberlist.NodeAwareTransport }{c.Transport.(memberlist.NodeAwareTransport)}
 }

@@ -1,4 +1,4 @@
-package link
+package extension
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// Core is the node of package memberlist.
+// Core is the network and the failure detector of a node.
 type Core interface {
 	Carrier
 	Facts

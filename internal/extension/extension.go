@@ -1,0 +1,51 @@
+// Package extension is the interface between the core, package memberlist, and
+// the layer above it, package cluster. Both import it, and share nothing else
+// but the exported API.
+package extension
+
+import (
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/telemetry"
+)
+
+// Layer is a Config.Delegate that extends a node. Only a Layer receives the
+// messages that begin with wire.SharedDataPrefix. Unlike other delegates, it
+// keeps what NotifyMsg receives, so that memory must not be reused.
+type Layer interface {
+	// Attach is called before the node starts. The result supplies the layer's
+	// broadcasts, and may be nil.
+	Attach(Node) gossip.Supplier
+	// Removed is called when a failed member is removed by force, or turns out
+	// to have left. It reports whether the layer expected the member back, which
+	// may have failed before this node started.
+	Removed(member string) bool
+	// ReportedProblems returns problems that the node shows with its own.
+	ReportedProblems() []diagnose.Problem
+	// ExplainStatus returns sentences about the status of a member, or "".
+	ExplainStatus(member string) string
+}
+
+// Node is what the core offers to a Layer.
+type Node struct {
+	Core    Core
+	Joiner  *join.Joiner
+	Metrics *telemetry.Recorder
+	Wake    func() // makes the node ask for the layer's broadcasts soon
+}
+
+// None is the Layer of a node that has none.
+type None struct{}
+
+// Attach implements Layer.
+func (None) Attach(Node) gossip.Supplier { return nil }
+
+// Removed implements Layer.
+func (None) Removed(string) bool { return false }
+
+// ReportedProblems implements Layer.
+func (None) ReportedProblems() []diagnose.Problem { return nil }
+
+// ExplainStatus implements Layer.
+func (None) ExplainStatus(string) string { return "" }
