@@ -4,12 +4,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"slices"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/sockets"
 	"github.com/memberlist/memberlist/internal/swim"
 )
@@ -75,40 +72,3 @@ func (m *Memberlist) isOtherMember(name string, from netip.AddrPort) (ok bool) {
 	})
 	return ok
 }
-
-// afterEvents passes membership events to the parts of the node that depend on
-// them: the seeds, the streams, the sockets and the reachability.
-func (m *Memberlist) afterEvents(events []swim.Event) {
-	nt, _ := m.transport.(*NetTransport)
-	if slices.ContainsFunc(events, changesMembers) {
-		defer m.joiner.MembersChanged()
-	}
-	for i := range events {
-		if e := &events[i]; e.Member.Local && changesMembers(*e) {
-			m.reach.Restart()
-		}
-		if e := &events[i]; e.Kind == swim.ProbeDone {
-			m.probes.note(e, time.Since(m.started))
-		}
-		switch e := &events[i]; {
-		case e.Kind == swim.Departed:
-			m.joiner.Departed(e.Member.Addr, e.Member.State == swim.Left)
-			m.streams.Departed(swim.Peer{Addr: e.Member.Addr})
-			if nt != nil {
-				nt.sockets.Departed(e.Member.Addr)
-			}
-		case e.Kind == swim.StreamOnly:
-			m.reach.StreamOnly(logging.Name(e.Member.Name), m.self().Addr.String())
-		case e.Kind == swim.ProbeDone && e.OK && !m.conf.ProbeByStream:
-			if e.Direct {
-				m.reach.Answered(e.Member.Name)
-			}
-			if nt != nil {
-				nt.sockets.Probed(e.Member.Addr, e.Direct)
-			}
-		}
-	}
-}
-
-// changesMembers reports whether an event adds or removes a living member.
-func changesMembers(e swim.Event) bool { return e.Kind == swim.Joined || e.Kind == swim.Departed }

@@ -85,3 +85,18 @@ func (adm *admission) notifyAlive(ctx context.Context, n *Node) error {
 	}
 	return nil
 }
+
+// mergeCheck returns a function that passes the members in a push/pull to the
+// Merge delegate. It returns nil if there is no Merge delegate.
+func (m *Memberlist) mergeCheck() func([]wire.Row) error {
+	d := m.delegates.Load().merge
+	if d == nil {
+		return nil
+	}
+	return func(rows []wire.Row) error {
+		if err := d.NotifyMerge(rowNodes(rows, m.conf)); err != nil {
+			return &VetoError{Delegate: "merge", Err: err}
+		}
+		return nil
+	}
+}

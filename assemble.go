@@ -209,3 +209,68 @@ func (m *Memberlist) newBulk(size int) *packet.Broadcaster {
 		},
 	})
 }
+
+// streamInbox adapts engine.Inbox to stream.Inbox.
+type streamInbox struct {
+	*engine.Inbox
+	packets *packet.Endpoint
+}
+
+// Finish is called when the application has handled a user message from a
+// stream.
+func (b streamInbox) Finish(place engine.Place) {
+	b.Inbox.Finish(place)
+	b.packets.MessageHandled()
+}
+
+// DelayMessages delays the user messages in packets until release is called.
+func (b streamInbox) DelayMessages() (release func()) {
+	return b.Inbox.DelayMessages(false) // true would delay them only until a Join has succeeded
+}
+
+// selectNodes calls the NodeSelectionDelegate with all members.
+func selectNodes(d NodeSelectionDelegate, members []swim.Member) swim.Selection {
+	nodes := make([]*NodeState, len(members))
+	for i, row := range members {
+		nodes[i] = newNodeState(row)
+	}
+	selected, preferred := d.SelectNodes(nodes)
+	result := swim.Selection{Members: make([]string, 0, len(selected))}
+	for _, n := range selected {
+		if n != nil {
+			result.Members = append(result.Members, n.Name)
+		}
+	}
+	if preferred != nil {
+		result.Preferred = preferred.Name
+	}
+	return result
+}
+
+// newNodeState returns the NodeState of a row of the member table.
+func newNodeState(row swim.Member) *NodeState {
+	state := NodeStateType(row.State)
+	return &NodeState{
+		Node: *newNode(row.Identity, state), Incarnation: row.Incarnation, State: state, StateChange: row.Since,
+	}
+}
+
+// transportOf returns the configured transport, or a new NetTransport. If
+// BindPort is 0, the system chooses a port, and transportOf writes it to conf.
+func transportOf(conf *Config, log *slog.Logger) (Transport, error) {
+	if conf.Transport != nil {
+		return conf.Transport, nil
+	}
+	t, err := NewNetTransport(&NetTransportConfig{
+		BindAddrs: []string{conf.BindAddr}, BindPort: conf.BindPort,
+		Logger: logging.Std(log), MetricLabels: conf.MetricLabels,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if conf.BindPort == 0 {
+		conf.BindPort = t.GetAutoBindPort()
+		conf.AdvertisePort = conf.BindPort
+	}
+	return t, nil
+}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
-
+	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/wire"
 	"github.com/memberlist/memberlist/internal/zone"
 )
@@ -617,4 +617,10 @@ func (c *Config) withDefaults() *Config {
 		filled.UDPBufferSize = defaultUDPBufferSize
 	}
 	return &filled
+}
+
+// logger returns a logger that writes to Slog, Logger or LogOutput, whichever
+// is set. If none is set, it writes to os.Stderr.
+func (c *Config) logger() *slog.Logger {
+	return logging.New(logging.Options{Slog: c.Slog, Logger: c.Logger, Output: c.LogOutput})
 }

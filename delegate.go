@@ -2,14 +2,7 @@ package memberlist
 
 import (
 	"fmt"
-	"sync"
 	"time"
-
-	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // Delegate sends and receives data of the application.
@@ -209,151 +202,6 @@ func (c *ChannelEventDelegate) NotifyLeave(n *Node) { c.Ch <- NodeEvent{NodeLeav
 // NotifyUpdate sends a NodeUpdate event.
 func (c *ChannelEventDelegate) NotifyUpdate(n *Node) { c.Ch <- NodeEvent{NodeUpdate, n} }
 
-// delegates are the delegates that a node uses. They are in an atomic.Pointer,
-// because each can be set while the node runs.
-type delegates struct {
-	app      Delegate
-	merge    MergeDelegate
-	alive    AliveDelegate
-	events   EventDelegate
-	conflict ConflictDelegate
-	ping     PingDelegate
-}
-
-// adopt sets a delegate to *field, unless *field is nil or the delegate is
-// already set. It reports whether it has set the delegate. If the delegate is
-// already set, adopt does not read *field, because the application may be
-// changing this field of its Config.
-func adopt[D any](delegate, field *D) bool {
-	if any(*delegate) != nil || any(*field) == nil {
-		return false
-	}
-	*delegate = *field
-	return true
-}
-
-// currentPing is a PingDelegate that calls Config.Ping. The application may
-// replace Config.Ping while the node runs.
-type currentPing struct{ conf *Config }
-
-// AckPayload implements PingDelegate.
-func (p currentPing) AckPayload() (payload []byte) {
-	if d := p.conf.Ping; d != nil {
-		payload = d.AckPayload()
-	}
-	return payload
-}
-
-// NotifyPingComplete implements PingDelegate.
-func (p currentPing) NotifyPingComplete(other *Node, rtt time.Duration, payload []byte) {
-	if d := p.conf.Ping; d != nil {
-		d.NotifyPingComplete(other, rtt, payload)
-	}
-}
-
-// app returns the Delegate, or nil if there is none.
-func (m *Memberlist) app() stream.App { return m.delegates.Load().app }
-
-// mergeCheck returns a function that passes the members in a push/pull to the
-// Merge delegate. It returns nil if there is no Merge delegate.
-func (m *Memberlist) mergeCheck() func([]wire.Row) error {
-	d := m.delegates.Load().merge
-	if d == nil {
-		return nil
-	}
-	return func(rows []wire.Row) error {
-		if err := d.NotifyMerge(rowNodes(rows, m.conf)); err != nil {
-			return &VetoError{Delegate: "merge", Err: err}
-		}
-		return nil
-	}
-}
-
-// streamInbox adapts engine.Inbox to stream.Inbox.
-type streamInbox struct {
-	*engine.Inbox
-	packets *packet.Endpoint
-}
-
-// Finish is called when the application has handled a user message from a
-// stream.
-func (b streamInbox) Finish(place engine.Place) {
-	b.Inbox.Finish(place)
-	b.packets.MessageHandled()
-}
-
-// DelayMessages delays the user messages in packets until release is called.
-func (b streamInbox) DelayMessages() (release func()) {
-	return b.Inbox.DelayMessages(false) // true would delay them only until a Join has succeeded
-}
-
-// startDelegates starts the goroutines that call the Delegate, the Alive
-// delegate and the Ping delegate, as far as these are set. It does not start a
-// goroutine twice.
-func (m *Memberlist) startDelegates() {
-	d := m.delegates.Load()
-	if d.app != nil {
-		m.packets.StartApp(d.app)
-	}
-	if d.alive != nil {
-		m.packets.StartAdmission()
-	}
-	if d.ping != nil {
-		m.packets.StartAckPayloads(d.ping.AckPayload)
-	}
-	m.engine.Inbox.Enable(d.conflict != nil, d.ping != nil) // events without a delegate are not queued
-}
-
-// adoption is the state of adoptDelegates.
-type adoption struct {
-	mu   sync.Mutex
-	conf *Config // the Config that was passed to Create
-}
-
-// nodeByConfig maps each *Config to the running *Memberlist that was last
-// created from it.
-var nodeByConfig sync.Map
-
-// adoptDelegates starts to use delegates that were set in the Config after
-// Create: see Config.Delegate. Only Join, UpdateNode and Members call it, so that
-// the program can set delegates at any other time without a data race. Programs
-// that set a delegate after Join call Members sooner or later.
-func (m *Memberlist) adoptDelegates() {
-	m.adoption.mu.Lock()
-	defer m.adoption.mu.Unlock()
-	if owner, _ := nodeByConfig.Load(m.adoption.conf); owner != m {
-		return
-	}
-	app, others := m.setDelegates()
-	if app {
-		m.engine.EnableUserBroadcasts()
-	}
-	if app || others {
-		m.startDelegates()
-	}
-}
-
-// setDelegates sets the delegates that are in the Config and were not set
-// before. app reports whether the Delegate is one of them, and others whether
-// there are others for which startDelegates must be called.
-func (m *Memberlist) setDelegates() (app, others bool) {
-	conf, d := m.adoption.conf, *m.delegates.Load()
-	events, merge := adopt(&d.events, &conf.Events), adopt(&d.merge, &conf.Merge)
-	alive, conflict, ping := adopt(&d.alive, &conf.Alive), adopt(&d.conflict, &conf.Conflict), adopt(&d.ping, &conf.Ping)
-	if ping {
-		d.ping = currentPing{conf}
-	}
-	if app = adopt(&d.app, &conf.Delegate); app {
-		d.app = hideSharedData(d.app)
-	}
-	others = alive || conflict || ping
-	if app || others || events || merge {
-		next := d // a copy, so that calls without a change allocate nothing
-		m.delegates.Store(&next)
-	}
-	return app, others
-}
-
 // NodeState is a member with details of its state in the local member table. It
 // is a snapshot, like Node.
 type NodeState struct {
@@ -384,31 +232,4 @@ type NodeSelectionDelegate interface {
 	// overlap. While SelectNodes blocks, its previous result is used, and new
 	// members are not selected.
 	SelectNodes(nodes []*NodeState) (selected []*NodeState, preferred *NodeState)
-}
-
-// selectNodes calls the NodeSelectionDelegate with all members.
-func selectNodes(d NodeSelectionDelegate, members []swim.Member) swim.Selection {
-	nodes := make([]*NodeState, len(members))
-	for i, row := range members {
-		nodes[i] = newNodeState(row)
-	}
-	selected, preferred := d.SelectNodes(nodes)
-	result := swim.Selection{Members: make([]string, 0, len(selected))}
-	for _, n := range selected {
-		if n != nil {
-			result.Members = append(result.Members, n.Name)
-		}
-	}
-	if preferred != nil {
-		result.Preferred = preferred.Name
-	}
-	return result
-}
-
-// newNodeState returns the NodeState of a row of the member table.
-func newNodeState(row swim.Member) *NodeState {
-	state := NodeStateType(row.State)
-	return &NodeState{
-		Node: *newNode(row.Identity, state), Incarnation: row.Incarnation, State: state, StateChange: row.Since,
-	}
 }

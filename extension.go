@@ -113,18 +113,6 @@ func (c core) HasEnded(ctx context.Context, name string) bool {
 	return c.m.notifier.history.Cause(name, alive, s.Surroundings).Code == diagnose.ProcessEnded
 }
 
-// Delegate returns the Config.Delegate that this node uses, or nil.
-func (m *Memberlist) Delegate() Delegate {
-	if !m.created() {
-		return nil
-	}
-	d := m.delegates.Load().app
-	if hidden, ok := d.(withoutSharedData); ok {
-		return hidden.Delegate
-	}
-	return d
-}
-
 // hideSharedData returns a Delegate that does not receive the messages of package
 // cluster, unless d belongs to that package. Other nodes receive such messages
 // during an upgrade, if another member already uses the package.

@@ -248,3 +248,68 @@ type aliveSizeError string
 
 func (e aliveSizeError) Error() string { return string(e) }
 func (aliveSizeError) Unwrap() error   { return ErrMetaTooLarge }
+
+// assignedMeta returns a copy of the metadata that the application has assigned
+// to a result of LocalNode. ok is false if there is none, or if it is already
+// announced. Only Join and UpdateNode may call assignedMeta, see LocalNode.
+func (m *Memberlist) assignedMeta() (meta []byte, ok bool) {
+	var announced []byte
+	m.engine.View(func(c *swim.Machine) {
+		self := c.Self()
+		announced = self.Meta
+		meta = m.meta.returned.Assigned()
+		if current, ok := self.CallerCache.(*Node); ok && !bytes.Equal(current.Meta, announced) {
+			meta = append([]byte{}, current.Meta...) // assigned to the present result
+		}
+	})
+	return meta, meta != nil && !bytes.Equal(meta, announced)
+}
+
+// announce calls change, which changes this node, and waits until the resulting
+// events are delivered. If change returns true, announce then waits until sent
+// is closed, because the change has been sent to enough members, or until acked
+// is closed. acked may be nil.
+func (m *Memberlist) announce(ctx context.Context, acked <-chan struct{}, change func(c *swim.Machine, now time.Time, sent chan struct{}) (wait bool)) error {
+	sent, wait := make(chan struct{}), false
+	if !m.engine.Step(func(c *swim.Machine, now time.Time) { wait = change(c, now, sent) }) {
+		return ErrShutdown
+	}
+	m.flushEvents(ctx)
+	if !wait {
+		return nil
+	}
+	return m.awaitSpread(ctx, sent, acked)
+}
+
+// awaitSpread waits until a change of this node has been sent to enough
+// members, which closes the channel sent, or until enough members have
+// acknowledged it, which closes the channel acked.
+func (m *Memberlist) awaitSpread(ctx context.Context, sent, acked <-chan struct{}) error {
+	select {
+	case <-sent:
+	case <-acked:
+	case <-m.calls.Closed():
+	case <-ctx.Done():
+	}
+	select { // if several channels are closed, acked takes precedence
+	case <-acked:
+		return nil
+	default:
+	}
+	if m.isShutdown() { // Shutdown closes sent even if the broadcast is not complete
+		return ErrShutdown
+	}
+	if acked != nil {
+		// The caller is Leave. Wait for the queued packets even if ctx is done,
+		// because the program usually calls Shutdown next, which discards them.
+		limit, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+		defer cancel()
+		m.packets.Flush(acked, limit.Done())
+	}
+	select {
+	case <-sent:
+		return nil
+	default:
+		return fmt.Errorf("the broadcast is not complete: %w", ctx.Err())
+	}
+}

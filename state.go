@@ -174,11 +174,6 @@ func (m *Memberlist) Member(name string) (n *Node, ok bool) {
 	return n, n != nil
 }
 
-// created reports whether m was returned by Create. Some programs call Members
-// and NumMembers on a nil or zero Memberlist before Create has returned, for
-// example in TransmitLimitedQueue.NumNodes.
-func (m *Memberlist) created() bool { return m != nil && m.engine != nil }
-
 // NumMembers returns the number of members that are alive or suspected,
 // including this node. For a nil or zero Memberlist it returns 0.
 func (m *Memberlist) NumMembers() (alive int) {
@@ -226,22 +221,6 @@ func (m *Memberlist) nodeOfSelf(self swim.Member) *Node {
 	return n
 }
 
-// assignedMeta returns a copy of the metadata that the application has assigned
-// to a result of LocalNode. ok is false if there is none, or if it is already
-// announced. Only Join and UpdateNode may call assignedMeta, see LocalNode.
-func (m *Memberlist) assignedMeta() (meta []byte, ok bool) {
-	var announced []byte
-	m.engine.View(func(c *swim.Machine) {
-		self := c.Self()
-		announced = self.Meta
-		meta = m.meta.returned.Assigned()
-		if current, ok := self.CallerCache.(*Node); ok && !bytes.Equal(current.Meta, announced) {
-			meta = append([]byte{}, current.Meta...) // assigned to the present result
-		}
-	})
-	return meta, meta != nil && !bytes.Equal(meta, announced)
-}
-
 // GetHealthScore returns the health score of this node (Lifeguard, section
 // IV-A). 0 means healthy. Missed acks and refuted suspicions increase the
 // score, up to Config.AwarenessMaxMultiplier-1. With a higher score, the node
@@ -271,37 +250,6 @@ func (m *Memberlist) Departed() (gone []Departed) {
 		}
 	})
 	return gone
-}
-
-// gauges returns a function that updates the gauges of the metrics if
-// QueueCheckInterval has passed since the last update. It must be called at least
-// once per minute.
-func (m *Memberlist) gauges() func(now time.Time) {
-	last := time.Now()
-	m.metrics.Health(0)
-	return func(now time.Time) {
-		m.metrics.Refresh()
-		if every := m.conf.QueueCheckInterval; every <= 0 || now.Sub(last) < every {
-			return
-		}
-		last = now
-		m.metrics.QueuedBroadcasts(m.engine.Queued())
-		m.metrics.QueuedEvents(m.engine.Inbox.Len())
-		var counts [4]int  // number of members in each state
-		var suppressed int // number of members suppressed by flap damping
-		var health int
-		m.engine.View(func(c *swim.Machine) {
-			suppressed, health = c.Suppressed(), c.Health()
-			for member := range c.All {
-				counts[member.State]++
-			}
-		})
-		for state, n := range counts {
-			m.metrics.Members(NodeStateType(state).String(), n)
-		}
-		m.metrics.Suppressed(suppressed)
-		m.metrics.Health(health) // also if it has not changed: the sink may be new
-	}
 }
 
 // memberList is the list of the members that are alive or suspect. It is

@@ -97,3 +97,34 @@ func (m *Memberlist) Stats() Stats {
 	})
 	return s
 }
+
+// gauges returns a function that updates the gauges of the metrics if
+// QueueCheckInterval has passed since the last update. It must be called at least
+// once per minute.
+func (m *Memberlist) gauges() func(now time.Time) {
+	last := time.Now()
+	m.metrics.Health(0)
+	return func(now time.Time) {
+		m.metrics.Refresh()
+		if every := m.conf.QueueCheckInterval; every <= 0 || now.Sub(last) < every {
+			return
+		}
+		last = now
+		m.metrics.QueuedBroadcasts(m.engine.Queued())
+		m.metrics.QueuedEvents(m.engine.Inbox.Len())
+		var counts [4]int  // number of members in each state
+		var suppressed int // number of members suppressed by flap damping
+		var health int
+		m.engine.View(func(c *swim.Machine) {
+			suppressed, health = c.Suppressed(), c.Health()
+			for member := range c.All {
+				counts[member.State]++
+			}
+		})
+		for state, n := range counts {
+			m.metrics.Members(NodeStateType(state).String(), n)
+		}
+		m.metrics.Suppressed(suppressed)
+		m.metrics.Health(health) // also if it has not changed: the sink may be new
+	}
+}

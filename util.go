@@ -2,13 +2,11 @@ package memberlist
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"net/netip"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/logging"
 )
 
 // withTimeout returns a context with a timeout. 0 and negative values mean no
@@ -57,10 +55,4 @@ func LogStringAddress(addr string) string {
 		addr = "<unknown address>"
 	}
 	return "from=" + addr
-}
-
-// logger returns a logger that writes to Slog, Logger or LogOutput, whichever
-// is set. If none is set, it writes to os.Stderr.
-func (c *Config) logger() *slog.Logger {
-	return logging.New(logging.Options{Slog: c.Slog, Logger: c.Logger, Output: c.LogOutput})
 }

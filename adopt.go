@@ -1,0 +1,135 @@
+package memberlist
+
+// This file keeps track of the delegates in use. A program may set them in its
+// Config after Create, as with hashicorp/memberlist.
+
+import (
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/stream"
+)
+
+// delegates are the delegates that a node uses. They are in an atomic.Pointer,
+// because each can be set while the node runs.
+type delegates struct {
+	app      Delegate
+	merge    MergeDelegate
+	alive    AliveDelegate
+	events   EventDelegate
+	conflict ConflictDelegate
+	ping     PingDelegate
+}
+
+// adopt sets a delegate to *field, unless *field is nil or the delegate is
+// already set. It reports whether it has set the delegate. If the delegate is
+// already set, adopt does not read *field, because the application may be
+// changing this field of its Config.
+func adopt[D any](delegate, field *D) bool {
+	if any(*delegate) != nil || any(*field) == nil {
+		return false
+	}
+	*delegate = *field
+	return true
+}
+
+// currentPing is a PingDelegate that calls Config.Ping. The application may
+// replace Config.Ping while the node runs.
+type currentPing struct{ conf *Config }
+
+// AckPayload implements PingDelegate.
+func (p currentPing) AckPayload() (payload []byte) {
+	if d := p.conf.Ping; d != nil {
+		payload = d.AckPayload()
+	}
+	return payload
+}
+
+// NotifyPingComplete implements PingDelegate.
+func (p currentPing) NotifyPingComplete(other *Node, rtt time.Duration, payload []byte) {
+	if d := p.conf.Ping; d != nil {
+		d.NotifyPingComplete(other, rtt, payload)
+	}
+}
+
+// app returns the Delegate, or nil if there is none.
+func (m *Memberlist) app() stream.App { return m.delegates.Load().app }
+
+// Delegate returns the Config.Delegate that this node uses, or nil.
+func (m *Memberlist) Delegate() Delegate {
+	if !m.created() {
+		return nil
+	}
+	d := m.delegates.Load().app
+	if hidden, ok := d.(withoutSharedData); ok {
+		return hidden.Delegate
+	}
+	return d
+}
+
+// startDelegates starts the goroutines that call the Delegate, the Alive
+// delegate and the Ping delegate, as far as these are set. It does not start a
+// goroutine twice.
+func (m *Memberlist) startDelegates() {
+	d := m.delegates.Load()
+	if d.app != nil {
+		m.packets.StartApp(d.app)
+	}
+	if d.alive != nil {
+		m.packets.StartAdmission()
+	}
+	if d.ping != nil {
+		m.packets.StartAckPayloads(d.ping.AckPayload)
+	}
+	m.engine.Inbox.Enable(d.conflict != nil, d.ping != nil) // events without a delegate are not queued
+}
+
+// adoption is the state of adoptDelegates.
+type adoption struct {
+	mu   sync.Mutex
+	conf *Config // the Config that was passed to Create
+}
+
+// nodeByConfig maps each *Config to the running *Memberlist that was last
+// created from it.
+var nodeByConfig sync.Map
+
+// adoptDelegates starts to use delegates that were set in the Config after
+// Create: see Config.Delegate. Only Join, UpdateNode and Members call it, so that
+// the program can set delegates at any other time without a data race. Programs
+// that set a delegate after Join call Members sooner or later.
+func (m *Memberlist) adoptDelegates() {
+	m.adoption.mu.Lock()
+	defer m.adoption.mu.Unlock()
+	if owner, _ := nodeByConfig.Load(m.adoption.conf); owner != m {
+		return
+	}
+	app, others := m.setDelegates()
+	if app {
+		m.engine.EnableUserBroadcasts()
+	}
+	if app || others {
+		m.startDelegates()
+	}
+}
+
+// setDelegates sets the delegates that are in the Config and were not set
+// before. app reports whether the Delegate is one of them, and others whether
+// there are others for which startDelegates must be called.
+func (m *Memberlist) setDelegates() (app, others bool) {
+	conf, d := m.adoption.conf, *m.delegates.Load()
+	events, merge := adopt(&d.events, &conf.Events), adopt(&d.merge, &conf.Merge)
+	alive, conflict, ping := adopt(&d.alive, &conf.Alive), adopt(&d.conflict, &conf.Conflict), adopt(&d.ping, &conf.Ping)
+	if ping {
+		d.ping = currentPing{conf}
+	}
+	if app = adopt(&d.app, &conf.Delegate); app {
+		d.app = hideSharedData(d.app)
+	}
+	others = alive || conflict || ping
+	if app || others || events || merge {
+		next := d // a copy, so that calls without a change allocate nothing
+		m.delegates.Store(&next)
+	}
+	return app, others
+}
