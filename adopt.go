@@ -91,8 +91,15 @@ type adoption struct {
 }
 
 // nodeByConfig maps each *Config to the running *Memberlist that was last
-// created from it.
+// created from it. A program that reuses a Config sets delegates for that node,
+// so the earlier nodes must not adopt them.
 var nodeByConfig sync.Map
+
+// beginAdoption makes this node the one that adopts the delegates of its Config.
+func (m *Memberlist) beginAdoption() { nodeByConfig.Store(m.adoption.conf, m) }
+
+// endAdoption reverses beginAdoption.
+func (m *Memberlist) endAdoption() { nodeByConfig.CompareAndDelete(m.adoption.conf, m) }
 
 // adoptDelegates starts to use delegates that were set in the Config after
 // Create: see Config.Delegate. Only Join, UpdateNode and Members call it, so that
