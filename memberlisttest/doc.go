@@ -2,11 +2,12 @@
 // that use memberlist.
 //
 // A Network connects nodes without sockets. A test can change the conditions of
-// its links at any time: latency, loss, duplicates, refused and broken streams
-// (Link, SetAll). It can also split the network or pull a cable (Partition,
-// Heal), stall a process (Pause, Resume) and crash it (Crash). In a
-// testing/synctest bubble, all delays use the fake clock, so that a test of
-// several minutes does not have to wait for them.
+// its links at any time: latency, loss, duplicates, bandwidth, blocked UDP,
+// refused and broken streams (Link, SetAll). It can also put a node behind a slow
+// line (SetLine), split the network or pull a cable (Partition, Heal), stall a
+// process (Pause, Resume) and crash it (Crash). In a testing/synctest bubble, all
+// delays use the fake clock, so that a test of several minutes does not have to
+// wait for them.
 //
 //	func TestNotes(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {

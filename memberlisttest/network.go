@@ -189,7 +189,7 @@ func (n *Network) Link(from, to string) Link { return Link{n, from, to} }
 
 // Conditions are the properties of a link. The zero value is a perfect link.
 // Loss, Duplicate and Refuse are probabilities from 0 to 1. The minimum of
-// Latency and Jitter is 1 µs, unless they are 0.
+// Latency, Jitter and Queue is 1 µs, unless they are 0.
 type Conditions struct {
 	// Latency is the minimum delay. Opening a stream takes one round trip.
 	Latency time.Duration
@@ -218,6 +218,25 @@ type Conditions struct {
 	// are lost, and streams block. A stream cannot be opened if either
 	// direction is cut.
 	Cut bool
+
+	// NoUDP drops all datagrams and lets streams pass, like a firewall that
+	// only allows TCP.
+	NoUDP bool
+
+	// Bandwidth is the capacity of the link in bits per second, for example
+	// 10*Mbit. The minimum is Kbit, and 0 means no limit. Only the payload
+	// counts. Each link has this capacity to itself: see Network.SetLine for
+	// one that all peers of a node share.
+	//
+	// Datagrams and streams wait in one queue. Datagrams are dropped while it
+	// is full. Streams behave as with TCP: they lose nothing, block their
+	// writers, and share equally what the datagrams leave. Busy streams keep the
+	// queue half full, which delays datagrams and dials.
+	Bandwidth int64
+
+	// Queue is the size of that queue, as the time that the link needs to empty
+	// it. 0 means 100 ms. It has no effect without Bandwidth.
+	Queue time.Duration
 }
 
 // checked returns the conditions for the internal network. It panics if they
@@ -226,6 +245,8 @@ func (c Conditions) checked() memnet.Conditions {
 	errs := []error{
 		text.CheckDuration("Latency", c.Latency, time.Microsecond),
 		text.CheckDuration("Jitter", c.Jitter, time.Microsecond),
+		text.CheckDuration("Queue", c.Queue, time.Microsecond),
+		checkBandwidth("Bandwidth", c.Bandwidth),
 	}
 	for name, p := range map[string]float64{"Loss": c.Loss, "Duplicate": c.Duplicate, "Refuse": c.Refuse} {
 		if p < 0 || p > 1 || math.IsNaN(p) {
@@ -235,10 +256,15 @@ func (c Conditions) checked() memnet.Conditions {
 	if c.BreakAfter < 0 {
 		errs = append(errs, fmt.Errorf("BreakAfter is negative: %d", c.BreakAfter))
 	}
+	mustBeValid(errs...)
+	return memnet.Conditions(c)
+}
+
+// mustBeValid panics if a check of the test's arguments has failed.
+func mustBeValid(errs ...error) {
 	if err := errors.Join(errs...); err != nil {
 		panic(fmt.Sprintf("memberlisttest: %v", err))
 	}
-	return memnet.Conditions(c)
 }
 
 // Link is one direction between two nodes of a Network.

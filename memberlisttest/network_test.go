@@ -654,13 +654,15 @@ func TestConcurrentChanges(t *testing.T) {
 // Set and SetAll refuse numbers without a unit, and percentages.
 func TestInvalidConditions(t *testing.T) {
 	for want, c := range map[string]memberlisttest.Conditions{
-		"":                    {Latency: 50 * time.Microsecond, Jitter: time.Second, Loss: 1, Duplicate: 0.5},
-		"Latency is 20ns":     {Latency: 20},
-		"Jitter is -1s":       {Jitter: -time.Second},
-		"Loss is 5,":          {Loss: 5},
-		"Duplicate is NaN":    {Duplicate: math.NaN()},
-		"Refuse is -0.1":      {Refuse: -0.1},
-		"BreakAfter is negat": {BreakAfter: -1},
+		"":                      {Latency: 50 * time.Microsecond, Jitter: time.Second, Loss: 1, Duplicate: 0.5},
+		"Latency is 20ns":       {Latency: 20},
+		"Jitter is -1s":         {Jitter: -time.Second},
+		"Loss is 5,":            {Loss: 5},
+		"Duplicate is NaN":      {Duplicate: math.NaN()},
+		"Refuse is -0.1":        {Refuse: -0.1},
+		"BreakAfter is negat":   {BreakAfter: -1},
+		"Bandwidth is 10 bit/s": {Bandwidth: 10},
+		"Queue is 64ns":         {Queue: 64},
 	} {
 		network := memberlisttest.NewNetwork(t)
 		for _, set := range []func(memberlisttest.Conditions){network.SetAll, network.Link("a", "b").Set} {

@@ -94,7 +94,8 @@ func (n *Node) nextDialStep(to target, roundTripDone bool) dialStep {
 		}
 		toPeer, fromPeer := network.link(n.name, peer.name), network.link(peer.name, n.name)
 		if !roundTripDone {
-			return dialStep{roundTrip: toPeer.delay(toPeer.rand) + fromPeer.delay(fromPeer.rand)}
+			queued := network.bottleneck(n.name, peer.name).wait() + network.bottleneck(peer.name, n.name).wait()
+			return dialStep{roundTrip: queued + toPeer.delay(toPeer.rand) + fromPeer.delay(fromPeer.rand)}
 		}
 		if toPeer.Refuse > 0 && toPeer.rand.Float64() < toPeer.Refuse {
 			return dialStep{err: ErrRefused}

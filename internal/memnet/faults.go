@@ -18,6 +18,9 @@ type Conditions struct {
 	Refuse     float64       // probability that a new stream is refused
 	BreakAfter int           // number of bytes after which a stream is reset; 0 means never
 	Cut        bool          // datagrams are lost and streams block
+	NoUDP      bool          // datagrams are lost, but streams pass
+	Bandwidth  int64         // in bits per second; 0 means no limit
+	Queue      time.Duration // longest wait for the bandwidth; 0 means defaultQueue
 }
 
 // delay returns a random delay.
@@ -33,9 +36,13 @@ type faults struct {
 	active   bool                // whether faults were ever changed; if not, all checks are skipped
 	defaults Conditions          // conditions of new links
 	links    map[direction]*link // created on demand
+	lines    map[string]line     // by the name of the node
 	groups   map[string][]int    // numbers of each node's partition groups; nil without a partition
 	paused   map[string]bool     // names of paused nodes
 }
+
+// line connects one node to all others. A direction without a limit is nil.
+type line struct{ up, down *bottleneck }
 
 // direction is a direction between two nodes, which are identified by name.
 type direction struct{ from, to string }
@@ -45,9 +52,16 @@ func (d direction) reverse() direction { return direction{d.to, d.from} }
 // link is one direction between two nodes, with its own random source.
 type link struct {
 	Conditions
-	rand    *rand.Rand // for datagrams and dials
-	seed    [2]uint64  // Network.Seed, and a hash of the two names
-	streams uint64     // number of streams opened so far
+	bottleneck *bottleneck // nil if Bandwidth is 0
+	rand       *rand.Rand  // for datagrams and dials
+	seed       [2]uint64   // Network.Seed, and a hash of the two names
+	streams    uint64      // number of streams opened so far
+}
+
+// set replaces the conditions of the link.
+func (l *link) set(c Conditions) {
+	l.Conditions = c
+	l.bottleneck = l.bottleneck.withLimit(c.Bandwidth, c.Queue)
 }
 
 // newRand returns a random source of the link. Different numbers give
@@ -72,7 +86,7 @@ func (n *Network) SetAll(c Conditions) {
 		f.defaults = c
 		for d, l := range f.links {
 			if d.from != d.to { // the link from a node to itself is not affected
-				l.Conditions = c
+				l.set(c)
 			}
 		}
 	})
@@ -80,7 +94,19 @@ func (n *Network) SetAll(c Conditions) {
 
 // Set sets the conditions of a link. The nodes need not exist yet.
 func (n *Network) Set(from, to string, c Conditions) {
-	n.change(func(*faults) { n.link(from, to).Conditions = c })
+	n.change(func(*faults) { n.link(from, to).set(c) })
+}
+
+// SetLine limits what a node sends to all others together, and what it receives
+// from them. The values are like Bandwidth and Queue of Conditions.
+func (n *Network) SetLine(name string, up, down int64, queue time.Duration) {
+	n.change(func(f *faults) {
+		if f.lines == nil {
+			f.lines = make(map[string]line)
+		}
+		l := f.lines[name]
+		f.lines[name] = line{l.up.withLimit(up, queue), l.down.withLimit(down, queue)}
+	})
 }
 
 // Conditions returns the conditions of a link.
@@ -132,7 +158,7 @@ func (n *Network) link(from, to string) *link {
 		l = &link{seed: [2]uint64{n.Seed, names}}
 		l.rand = l.newRand(0)
 		if from != to { // the link from a node to itself has no faults by default
-			l.Conditions = n.faults.defaults
+			l.set(n.faults.defaults)
 		}
 		if n.faults.links == nil {
 			n.faults.links = make(map[direction]*link)
@@ -140,6 +166,16 @@ func (n *Network) link(from, to string) *link {
 		n.faults.links[d] = l
 	}
 	return l
+}
+
+// bottleneck returns what limits the bandwidth from one node to another, or nil.
+// The mutex must be held.
+func (n *Network) bottleneck(from, to string) *bottleneck {
+	own := n.link(from, to).bottleneck
+	if from == to {
+		return own
+	}
+	return narrowest(n.faults.lines[from].up, n.faults.lines[to].down, own)
 }
 
 // passes reports whether traffic can pass from one node to another. The mutex
@@ -195,6 +231,7 @@ func (n *Network) applyFaults(s *stream) {
 func (n *Network) applyFlowFaults(f *flow, from, to *Node) {
 	current := flowFaults{
 		Conditions: n.link(from.name, to.name).Conditions,
+		bottleneck: n.bottleneck(from.name, to.name),
 		blocked:    !n.passes(from.name, to.name) || from.paused(),
 		paused:     to.paused(),
 	}

@@ -22,6 +22,8 @@ type flow struct {
 	mu          sync.Mutex
 	received    bytes.Buffer  // data that can be read
 	inTransit   []segment     // data in transit, in order
+	unsent      bytes.Buffer  // data that has not left the sender: the flow is blocked, or waits for its turn
+	unsentEOF   bool          // the end of the data follows unsent
 	unread      int           // number of bytes that were written but not read; at most BufferSize
 	eof         bool          // the end of the data has arrived
 	writeClosed bool          // the writer has closed
@@ -39,19 +41,21 @@ type flow struct {
 // flowFaults holds the faults that currently affect a flow.
 type flowFaults struct {
 	Conditions
-	blocked bool // written data does not leave the sender
-	paused  bool // the receiver is paused: reads block
+	bottleneck *bottleneck // nil if the bandwidth has no limit
+	blocked    bool        // written data does not leave the sender
+	paused     bool        // the receiver is paused: reads block
 }
 
 // segment is written data in transit.
 type segment struct {
 	b       []byte
-	last    bool      // no more data follows
-	arrival time.Time // zero if the data has not left the sender, because the flow is blocked
+	last    bool // no more data follows
+	arrival time.Time
 }
 
 // change calls modify with the mutex held, and wakes all waiting goroutines.
 func (f *flow) change(modify func()) {
+	defer f.requestTurns()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	modify()
@@ -75,31 +79,19 @@ func (f *flow) nextChange() <-chan struct{} {
 	return f.changed
 }
 
-// setFaults replaces the faults of the flow. If this unblocks the flow, the
-// data that was written in the meantime leaves the sender now. The mutex must
-// be held.
-func (f *flow) setFaults(faults flowFaults) {
-	unblocked := f.blocked && !faults.blocked
-	f.flowFaults = faults
-	if !unblocked {
-		return
-	}
-	for i := range f.inTransit {
-		if f.inTransit[i].arrival.IsZero() {
-			f.inTransit[i].arrival = f.randomArrival(i)
-		}
-	}
-}
+// isUnhindered reports whether written data leaves the sender at once.
+func (f *flowFaults) isUnhindered() bool { return !f.blocked && f.bottleneck == nil }
 
-// randomArrival returns a time of arrival for the segment at index i if it
-// leaves the sender now. The segment does not arrive before earlier segments.
-// The mutex must be held.
-func (f *flow) randomArrival(i int) time.Time {
-	arrival := time.Now().Add(f.delay(f.rand))
-	if i > 0 && f.inTransit[i-1].arrival.After(arrival) {
-		return f.inTransit[i-1].arrival
+// hasUnsent reports whether anything has yet to leave the sender. The mutex must
+// be held.
+func (f *flow) hasUnsent() bool { return f.unsent.Len() > 0 || f.unsentEOF }
+
+// setFaults replaces the faults of the flow. The mutex must be held.
+func (f *flow) setFaults(faults flowFaults) {
+	f.flowFaults = faults
+	if f.isUnhindered() && f.hasUnsent() {
+		f.departUnsent(f.unsent.Len(), time.Now())
 	}
-	return arrival
 }
 
 // send sends data. If isLast is true, no more data follows. Without delay and
@@ -107,16 +99,60 @@ func (f *flow) randomArrival(i int) time.Time {
 func (f *flow) send(b []byte, isLast bool) {
 	f.unread += len(b)
 	f.total += len(b)
-	if !f.blocked && len(f.inTransit) == 0 && f.Latency <= 0 && f.Jitter <= 0 {
+	switch {
+	case !f.isUnhindered():
+		f.unsent.Write(b)
+		f.unsentEOF = isLast
+	case len(f.inTransit) == 0 && f.Latency <= 0 && f.Jitter <= 0:
 		f.received.Write(b)
 		f.eof = f.eof || isLast
-		return
+	default:
+		f.depart(b, isLast, time.Now())
 	}
-	next := segment{b: append([]byte(nil), b...), last: isLast}
-	if !f.blocked {
-		next.arrival = f.randomArrival(len(f.inTransit))
+}
+
+// requestTurns lets unsent data wait for the bottleneck, if there is one. The
+// mutex must not be held.
+func (f *flow) requestTurns() {
+	f.mu.Lock()
+	b, hasUnsent := f.bottleneck, f.hasUnsent()
+	f.mu.Unlock()
+	if b != nil && hasUnsent {
+		b.addFlow(f)
 	}
-	f.inTransit = append(f.inTransit, next)
+}
+
+// takeTurn sends one segment through b, whose mutex must be held. It reports
+// whether the flow needs another turn.
+func (f *flow) takeTurn(b *bottleneck) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.bottleneck != b || f.blocked || !f.hasUnsent() {
+		return false
+	}
+	if len(f.inTransit) == 0 { // otherwise the reader waits for an earlier segment
+		f.wake()
+	}
+	f.departUnsent(b.addSegment(f.unsent.Len()))
+	return f.hasUnsent()
+}
+
+// departUnsent calls depart for the first size bytes of unsent. The mutex must
+// be held.
+func (f *flow) departUnsent(size int, departure time.Time) {
+	isLast := f.unsentEOF && size == f.unsent.Len()
+	f.unsentEOF = f.unsentEOF && !isLast
+	f.depart(f.unsent.Next(size), isLast, departure)
+}
+
+// depart puts a copy of b in transit. It does not arrive before earlier
+// segments. The mutex must be held.
+func (f *flow) depart(b []byte, isLast bool, departure time.Time) {
+	arrival := departure.Add(f.delay(f.rand))
+	if n := len(f.inTransit); n > 0 && f.inTransit[n-1].arrival.After(arrival) {
+		arrival = f.inTransit[n-1].arrival
+	}
+	f.inTransit = append(f.inTransit, segment{bytes.Clone(b), isLast, arrival})
 }
 
 // deliver moves data that has arrived from inTransit to received. The mutex
@@ -142,6 +178,8 @@ func (f *flow) reset() {
 func (f *flow) discard() {
 	f.received.Reset()
 	f.inTransit = nil
+	f.unsent.Reset()
+	f.unsentEOF = false
 }
 
 // closeRead closes the reading end. The mutex must be held.
@@ -196,9 +234,10 @@ func (f *flow) tryRead(b []byte) (n int, changed <-chan struct{}, retryAt time.T
 		f.wake()
 	case len(f.inTransit) > 0: // wait until the first segment arrives
 		arrival := f.inTransit[0].arrival
-		if !arrival.IsZero() && (retryAt.IsZero() || arrival.Before(retryAt)) {
+		if retryAt.IsZero() || arrival.Before(retryAt) {
 			retryAt = arrival
 		}
+	case f.hasUnsent(): // wait until it leaves the sender
 	case f.broken:
 		err = syscall.ECONNRESET
 	case f.eof:
@@ -215,6 +254,7 @@ func (f *flow) tryRead(b []byte) (n int, changed <-chan struct{}, retryAt time.T
 func (f *flow) write(b []byte) (written int, err error) {
 	for {
 		n, changed, retryAt, err := f.tryWrite(b[written:])
+		f.requestTurns()
 		written += n
 		if err != nil || written == len(b) {
 			return written, err

@@ -76,14 +76,18 @@ func (n *Node) send(out outgoing, now time.Time) error {
 		return nil
 	}
 	l := n.net.link(n.name, receiver.name)
-	if l.Loss > 0 && l.rand.Float64() < l.Loss {
+	if l.NoUDP || l.Loss > 0 && l.rand.Float64() < l.Loss {
+		return nil
+	}
+	queued, fits := n.net.bottleneck(n.name, receiver.name).addDatagram(len(d.b))
+	if !fits {
 		return nil
 	}
 	duplicate := l.Duplicate > 0 && l.rand.Float64() < l.Duplicate
-	receiver.node.receiveAfter(l.delay(l.rand), d)
+	receiver.node.receiveAfter(queued+l.delay(l.rand), d)
 	if duplicate {
 		d.b = append([]byte(nil), d.b...) // the receiver may modify each copy
-		receiver.node.receiveAfter(l.delay(l.rand), d)
+		receiver.node.receiveAfter(queued+l.delay(l.rand), d)
 	}
 	return nil
 }
