@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -62,12 +63,14 @@ const (
 	messagesOf010 = "testdata/messages-499da43.json"
 	messagesOf020 = "testdata/messages-cccbd06.json"
 	messagesOf030 = "testdata/messages-2410b8ef.json"
+	messagesOf040 = "testdata/messages-cd0cb392.json"
 )
 
 // sinceVersion020 calls f for each file of version 0.2.0 or later.
 func sinceVersion020(t *testing.T, f func(t *testing.T, old *recordedMember, n *Node)) {
 	t.Run("0.2.0", func(t *testing.T) { withRecordedMember(t, messagesOf020, f) })
 	t.Run("0.3.0", func(t *testing.T) { withRecordedMember(t, messagesOf030, f) })
+	t.Run("0.4.0", func(t *testing.T) { withRecordedMember(t, messagesOf040, f) })
 }
 
 // withRecordedMember calls f with a node "n1" that has met a recordedMember.
@@ -273,6 +276,20 @@ func TestRecordedQueries(t *testing.T) {
 	})
 }
 
+func TestRecordedProtocols(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string]protocol.Version{
+		messagesOf010: protocol.Release010, messagesOf020: protocol.Release020,
+		messagesOf030: protocol.Release030, messagesOf040: protocol.Release040,
+	} {
+		withRecordedMember(t, file, func(t *testing.T, _ *recordedMember, n *Node) {
+			if got := n.view().members[0].protocol; got != want {
+				t.Errorf("%s: the protocol is %d, want %d", file, got, want)
+			}
+		})
+	}
+}
+
 func TestRecordedChangesSince020(t *testing.T) {
 	sinceVersion020(t, func(t *testing.T, old *recordedMember, n *Node) {
 		prices := OpenMap[string](n, "prices")
@@ -315,6 +332,7 @@ func TestRecordedFolders(t *testing.T) {
 	t.Run("0.2.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-cccbd06", prices) })
 	prices["before"], prices["own"] = "1", "a value of n1"
 	t.Run("0.3.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-2410b8ef", prices) })
+	t.Run("0.4.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-cd0cb392", prices) })
 }
 
 func openRecordedFolder(t *testing.T, folder string, prices map[string]string) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// recordedExtensions are the messages in testdata/messages-2410b8ef.json, which
-// version 0.3.0 has encoded. Their fields are not in the vectors of
+// recordedExtensions are the messages in testdata, which versions 0.3.0 and
+// 0.4.0 have encoded. Their fields are not in the vectors of
 // hashicorp/memberlist.
 var recordedExtensions = map[string]message{
 	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
@@ -18,16 +18,22 @@ var recordedExtensions = map[string]message{
 	"ack with coordinate":        &Ack{SeqNo: 3, Coordinate: []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13}},
 	"dead message after a crash": &Dead{Incarnation: 4, Node: "a", From: "b", Crashed: true},
 	"alive message with zone":    &Alive{Incarnation: 5, Node: "a", Addr: []byte{10, 0, 0, 1}, Port: 7946, Meta: []byte("m"), Vsn: usualVersions, Via: []byte{10, 0, 0, 2, 31, 10}, Zone: "z"},
+
+	"suspect message after an exit": &Suspect{Incarnation: 6, Node: "a", From: "b", Ended: true},
+	"dead message for a lost host":  &Dead{Incarnation: 7, Node: "a", From: "b", Silent: true},
+	"goodbye in a packet":           &Ping{SeqNo: GoodbyeSeq, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 }
 
 func TestRecordedExtensions(t *testing.T) {
-	content, err := os.ReadFile("testdata/messages-2410b8ef.json")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var recorded map[string]string
-	if err := json.Unmarshal(content, &recorded); err != nil {
-		t.Fatal(err)
+	for _, commit := range []string{"2410b8ef", "cd0cb392"} {
+		content, err := os.ReadFile("testdata/messages-" + commit + ".json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := json.Unmarshal(content, &recorded); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for name, want := range recordedExtensions {
 		encoded := want.Append(nil)

@@ -41,15 +41,23 @@ func TestShardsUpgradeAndBack(t *testing.T) {
 	wantOldOwners("after the way back", c.replaceWorkers(old, "gateway", "b", "c"))
 }
 
-// TestCountersUpgradeAndBack does the same with 0.3.0, while all members send
-// requests to shards with state. A member also exits if a request fails, or a
-// count is wrong. The owners are the same in each mix of the versions.
+// TestCountersUpgradeAndBack does the same with each release since 0.3.0, while
+// all members send requests to shards with state. A member also exits if a
+// request fails, or a count is wrong. The owners are the same in each mix.
 func TestCountersUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
-	old := build(t, checkOut(t, "2410b8ef"), "./programs/worker", "counter")
 	current := build(t, ".", "./testdata/worker", "counter")
+	for _, release := range releases[2:] {
+		t.Run(release.version, func(t *testing.T) {
+			countAndUpgrade(t, build(t, checkOut(t, release.commit), "./programs/worker", "counter"), current)
+		})
+	}
+}
+
+// countAndUpgrade runs the test with the paths of two programs.
+func countAndUpgrade(t *testing.T, old, current string) {
 	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
 	want := c.startWorkers(old)
 	for _, program := range []string{current, old} {
