@@ -1,0 +1,80 @@
+package everyday
+
+import (
+	"testing"
+	"time"
+)
+
+// A call takes one round trip, or as long as its handler and its link need.
+func TestCalls(t *testing.T) {
+	run(t, row{
+		name: "cache, quiet", short: true,
+		service: cache{}, pods: 4, rate: 50,
+		during: wait(20 * time.Second),
+		others: limits{p99: 3 * ms}, bytes: 4 * kB, heap: mB,
+	}, row{
+		name:    "cache, rolling deploy",
+		service: cache{}, pods: 4, rate: 50,
+		during: rollingDeploy,
+		others: limits{p99: 6 * ms}, bytes: 4 * kB, heap: mB,
+	}, row{
+		name:    "cache, crash loop",
+		service: cache{}, pods: 4, rate: 20,
+		during: crashLoop(newNames),
+		others: limits{p99: 3 * ms}, troubled: limits{p99: 1100 * ms}, bytes: 4 * kB, heap: mB,
+	}, row{
+		name:    "cache, slow pod",
+		service: cache{}, pods: 4, rate: 50,
+		before: slowPod("w3"), during: wait(20 * time.Second),
+		others: limits{p99: 3 * ms}, troubled: limits{p99: 500 * ms}, bytes: 4 * kB, heap: mB,
+	}, row{
+		name:    "cache, pod behind 2 Mbit",
+		service: cache{}, pods: 4, rate: 50,
+		before: slowLine("w3", 2, 500*ms), during: wait(20 * time.Second),
+		others: limits{p99: 3 * ms}, troubled: limits{p99: 300 * ms}, bytes: 4 * kB, heap: mB,
+	}, row{
+		name:    "cache, pod without UDP",
+		service: cache{}, pods: 4, rate: 50,
+		before: noUDP("w3"), during: wait(20 * time.Second),
+		others: limits{p99: 3 * ms}, troubled: limits{p99: 600 * ms}, bytes: 4 * kB, heap: mB,
+	}, row{
+		// The line needs 15.4 s.
+		name:    "RPC, large responses at 2 Mbit",
+		pending: true,
+		service: &rpc{response: 60 * kB, timeout: 40 * time.Second}, pods: 4,
+		before: slowLine("w3", 2, 500*ms), during: callers("w3", 64, 1),
+		troubled: limits{p99: 19 * time.Second}, bytes: 75 * kB, heap: 2 * mB,
+	}, row{
+		// The line needs 0.4 s for one response to each caller.
+		name:    "RPC, small responses at 2 Mbit",
+		pending: true,
+		service: &rpc{response: kB, timeout: 10 * time.Second}, pods: 4,
+		before: slowLine("w3", 2, 500*ms), during: callers("w3", 100, 30),
+		troubled: limits{p99: 1500 * ms}, bytes: 1500, heap: 2 * mB,
+	}, row{
+		// The line needs 25.6 s.
+		name:    "RPC, large requests at 10 Mbit",
+		pending: true,
+		service: &rpc{request: 500 * kB}, pods: 2,
+		before: slowLine("w1", 10, 100*ms), during: callers("w1", 64, 1),
+		troubled: limits{p99: 32 * time.Second}, bytes: 625 * kB, heap: 5 * mB,
+	}, row{
+		name: "RPC, burst of slow calls", short: true,
+		pending: true,
+		service: &rpc{work: 1200 * ms}, pods: 2,
+		during: callers("w1", 400, 1),
+		others: limits{p99: 3 * time.Second}, bytes: 2 * kB, heap: 2 * mB,
+	}, row{
+		name:    "RPC, backend hangs",
+		pending: true,
+		service: &rpc{hungBackend: true, timeout: 500 * ms}, pods: 3, rate: 200,
+		during: wait(40 * time.Second),
+		others: limits{p99: 3 * ms}, troubled: limits{failed: 100, p99: 500 * ms}, bytes: 500, heap: mB,
+	}, row{
+		name:    "RPC, a few large requests",
+		pending: true,
+		service: &rpc{request: 100, rareRequest: 900 * kB, work: 100 * ms}, pods: 3, rate: 2000,
+		during: wait(5 * time.Second),
+		others: limits{p99: 120 * ms}, bytes: 10 * kB, heap: 5 * mB,
+	})
+}
