@@ -38,6 +38,7 @@ func (f *fleet) payload(size int) []byte { return noise[f.rand.IntN(len(noise)-s
 // counter counts per key, with Put and Sync on the owner of the key's shard.
 type counter struct {
 	quorum bool // w0, w1 and w2 vote
+	reads  bool // clients only read, so Sync has no part in their latency
 
 	ranOn [shardCount]atomic.Value // name of the pod that has last started each shard
 	acked [customers]atomic.Int64
@@ -49,7 +50,10 @@ const (
 	lease      = 5 * time.Second
 )
 
-var add = cluster.ShardQuery[int, int]{Name: "add"}
+var (
+	add = cluster.ShardQuery[int, int]{Name: "add"}
+	get = cluster.ShardQuery[struct{}, int]{Name: "get"}
+)
 
 func customer(i int) string { return fmt.Sprint("customer-", i) }
 
@@ -63,12 +67,20 @@ func (c *counter) open(f *fleet, p *pod) handler {
 	totals, shards := counts(p), cluster.OpenShards(p.Node, "counters", shardCount, options...)
 	go shards.Run(p.ctx, func(ctx context.Context, shard cluster.Shard) {
 		c.ranOn[shard.Index].Store(p.name)
-		count(ctx, shard, p.Node, totals)
+		if c.reads {
+			read(ctx, shard, totals)
+		} else {
+			count(ctx, shard, p.Node, totals)
+		}
 	})
 	return func(ctx context.Context, needs func(string)) error {
 		i := f.rand.IntN(customers)
 		owner, _ := c.ranOn[shards.Index(customer(i))].Load().(string)
 		needs(owner)
+		if c.reads {
+			_, err := get.Call(ctx, shards, customer(i), struct{}{})
+			return err
+		}
 		_, err := add.Call(ctx, shards, customer(i), 1)
 		if err == nil {
 			c.acked[i].Add(1)
@@ -89,6 +101,14 @@ func count(ctx context.Context, shard cluster.Shard, node *cluster.Node, totals 
 			return 0, err
 		}
 		return total + n, node.Sync(ctx)
+	})
+	<-ctx.Done()
+}
+
+func read(ctx context.Context, shard cluster.Shard, totals *cluster.Map[int]) {
+	get.Handle(shard, func(_ context.Context, key string, _ struct{}) (int, error) {
+		total, _ := totals.Get(key)
+		return total, nil
 	})
 	<-ctx.Done()
 }

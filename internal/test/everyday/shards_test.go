@@ -35,11 +35,11 @@ func TestShards(t *testing.T) {
 		during: crashLoop(newNames),
 		others: limits{p99: 50 * ms}, troubled: limits{failed: 3, p99: time.Second}, bytes: 5 * kB, heap: mB,
 	}, row{
-		name:    "counter, crash during a scale-up",
+		name:    "counter reads, crash during a scale-up",
 		pending: true,
-		service: &counter{}, pods: 8, rate: 200,
-		during: crashDuringScaleUp,
-		others: limits{p99: time.Second}, troubled: limits{failed: 50, p99: time.Second}, bytes: 50 * kB, heap: 2 * mB,
+		service: &counter{reads: true}, pods: 4, rate: 50,
+		before: formerCustomers, during: crashDuringScaleUp,
+		others: limits{p99: time.Second}, troubled: limits{failed: 10, p99: time.Second}, bytes: 50 * kB, heap: 4 * mB,
 	}, row{
 		name:    "counter, cable returns",
 		pending: true,
@@ -49,19 +49,21 @@ func TestShards(t *testing.T) {
 	})
 }
 
-// crashDuringScaleUp crashes a pod while new ones load their data.
+// crashDuringScaleUp crashes a pod while new ones load their data. A slow line
+// keeps them in Start for some seconds, as a much larger map would.
 func crashDuringScaleUp(f *fleet) {
+	f.trouble("w3")
 	var starting sync.WaitGroup
 	defer starting.Wait()
-	for i := range 40 {
+	for i := range 3 {
 		name := fmt.Sprint("new", i)
+		f.SetLine(name, memberlisttest.Line{Down: 200 * memberlisttest.Kbit})
+		defer f.SetLine(name, memberlisttest.Line{})
 		starting.Go(func() { f.start(name) })
-		f.sleepAbout(50 * ms)
-		if i == 10 {
-			f.crash(f.pod("w7"))
-		}
 	}
-	time.Sleep(3 * time.Second)
+	time.Sleep(2 * time.Second)
+	f.crash(f.pod("w3"))
+	time.Sleep(4 * time.Second)
 }
 
 // cableReturns pulls the cable of each pod in turn, until the others run its
