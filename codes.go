@@ -38,6 +38,7 @@ const (
 	CodeStoreFull      Code = "store_full"      // shared data has reached its limit in memory
 	CodeTopicsFull     Code = "topics_full"     // messages of topics have reached their limit
 	CodeInvalidName    Code = "invalid_name"    // a map or topic could not be opened
+	CodeUndecodable    Code = "undecodable"     // a value or message does not fit the type of its map or topic
 	CodeQueriesDropped Code = "queries_dropped" // too many queries arrive, or their handlers hang
 	CodeKeysNotStored  Code = "keys_not_stored" // changed keys could not be stored
 	CodeCheckFailing   Code = "check_failing"   // the health check of this node fails

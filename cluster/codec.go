@@ -19,10 +19,19 @@ const rawPrefix = "\x00"
 // returns an error if decode would fail or return something else.
 func encode[T any](v T) (string, error) { return encodeAt(&v) }
 
-// decode is the reverse of encode.
-func decode[T any](data string) (v T, err error) {
-	err = decodeTo(&v, data)
-	return v, err
+// decode is the reverse of encode. After an error it returns the zero value, not
+// the fields that were decoded until then.
+func decode[T any](data string) (_ T, err error) {
+	defer func() {
+		if p := recover(); p != nil { // the type's own method did not expect this data
+			err = fmt.Errorf("panic while decoding: %v", p)
+		}
+	}()
+	var v, zero T
+	if err := decodeTo(&v, data); err != nil {
+		return zero, err
+	}
+	return v, nil
 }
 
 // encodeAt implements encode for the value at p, a pointer.

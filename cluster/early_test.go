@@ -173,7 +173,7 @@ func TestOnlyMemberWithMap(t *testing.T) {
 		first := openMaps(c.nodes[:1])
 		c.wantIgnored(first[0])
 		c.put(first[0], "tea", 250)
-		if v, _ := first[0].lookup("tea"); v.Version < uint64(time.Now().Add(-time.Hour).UnixMicro()) {
+		if v, _ := first[0].stored("tea"); v.Version < uint64(time.Now().Add(-time.Hour).UnixMicro()) {
 			t.Errorf("the version %d is lower than the clock", v.Version)
 		}
 	})

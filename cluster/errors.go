@@ -28,7 +28,9 @@ var (
 	// handler takes. The handler has not run, so the call can be repeated later, or
 	// with another member. errors.Is also reports it as ErrNoResponse.
 	ErrOverloaded error = overloadedError{}
-	// ErrUndecodable is returned by Update if the current value cannot be decoded.
+	// ErrUndecodable is returned by Lookup and Update if a stored value does not
+	// fit the map's type. The node also logs a warning with the map and the key,
+	// and has the problem memberlist.CodeUndecodable.
 	ErrUndecodable = errors.New("cluster: the value cannot be decoded")
 	// ErrMemberGone is returned when the called member is not in the cluster,
 	// or leaves, fails or restarts during the call.

@@ -2,13 +2,16 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/text"
 )
 
-// SpaceInfo describes a map, a member map or a topic that is open on a node.
+// SpaceInfo describes a map, a member map or a topic of a node.
 type SpaceInfo struct {
 	Kind    string // "map", "member map" or "topic"
 	Name    string
@@ -23,17 +26,22 @@ type EntryInfo struct {
 	Value   string // in the encoding in which it is sent, for example JSON
 	Version uint64 // grows with each change of the key; usually the time in microseconds since 1970; 0 for a draft
 	Writer  string // the member that wrote the value
+
+	TTL time.Duration // until the value expires; 0: never
 }
 
 // Inspect describes all maps, member maps and topics that are open on this
-// node. It returns the maxEntries lowest keys of each map. Its cost depends on
+// node, and the maps in its Options.Dir that the program has not opened.
+//
+// It returns the maxEntries lowest keys of each map. Its cost depends on
 // maxEntries, not on the number of keys, except in the first call, after many of
 // the lowest keys were deleted, and if maxEntries exceeds 2,048. The status page
 // uses Inspect.
 func (n *Node) Inspect(maxEntries int) (spaces []SpaceInfo) {
 	n.mu.Lock()
+	now := n.clock.now().Now
 	for _, space := range n.store.Spaces() {
-		spaces = append(spaces, inspect(space, maxEntries))
+		spaces = append(spaces, inspect(space, maxEntries, now))
 	}
 	n.mu.Unlock()
 	slices.SortFunc(spaces, func(a, b SpaceInfo) int {
@@ -42,14 +50,41 @@ func (n *Node) Inspect(maxEntries int) (spaces []SpaceInfo) {
 	return spaces
 }
 
+// kindNames has the values of SpaceInfo.Kind.
+var kindNames = [...]string{replica.Map: "map", replica.MemberMap: "member map", replica.Topic: "topic"}
+
 // inspect describes a space: a map, member map or topic.
-func inspect(space *replica.Space, maxEntries int) SpaceInfo {
-	s := SpaceInfo{Kind: [...]string{"map", "member map", "topic"}[space.Kind], Name: space.Name, Len: space.Len(), Bytes: space.Bytes()}
+func inspect(space *replica.Space, maxEntries int, now time.Duration) SpaceInfo {
+	s := SpaceInfo{Kind: kindNames[space.Kind], Name: space.Name, Len: space.Len(), Bytes: space.Bytes()}
 	if space.Kind != replica.Topic {
 		for _, key := range space.FirstKeys(maxEntries) {
 			v, _ := space.Get(key)
-			s.Entries = append(s.Entries, EntryInfo{Key: key, Value: v.Data, Version: v.Version, Writer: v.Writer})
+			e := EntryInfo{Key: key, Value: v.Data, Version: v.Version, Writer: v.Writer}
+			if ttl, expires := v.TTL(now); expires {
+				e.TTL = max(ttl, text.MinTime) // the timer may be late
+			}
+			s.Entries = append(s.Entries, e)
 		}
 	}
 	return s
+}
+
+// InspectMember returns what Inspect(0) returns on a member: its maps, member
+// maps and topics, without entries. Bytes of a name that are not valid UTF-8 are
+// replaced. The errors are those of Query.Call; ErrNoHandler means that the
+// member runs a release without this method.
+func (n *Node) InspectMember(ctx context.Context, member string) ([]SpaceInfo, error) {
+	return spacesQuery.Call(ctx, n, member, struct{}{})
+}
+
+// spacesQuery is the request of InspectMember.
+var spacesQuery = Query[struct{}, []SpaceInfo]{Name: "\x00spaces"}
+
+// listSpaces is the handler of spacesQuery.
+func (n *Node) listSpaces(context.Context, string, struct{}) ([]SpaceInfo, error) {
+	spaces := n.Inspect(0)
+	for i := range spaces {
+		spaces[i].Name = strings.ToValidUTF8(spaces[i].Name, "\uFFFD") // for JSON
+	}
+	return spaces, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,8 +16,8 @@ import (
 )
 
 // Map is a map that all members share. Open it with [OpenMap]. The last write of a
-// key wins. Each member has a copy, so reading sends nothing. All methods are safe
-// for concurrent use.
+// key wins. Each member has a replica, so reads are local and eventually
+// consistent. All methods are safe for concurrent use.
 type Map[T any] struct{ handle }
 
 // Change is a changed key of a Map or MemberMap.
@@ -25,6 +26,10 @@ type Change[T any] struct {
 	Value   T
 	Deleted bool
 	Writer  string // the member that wrote the value or deleted it; may be empty if the value has expired
+
+	// Undecodable is true if the key has a value that does not fit T. Deleted
+	// is then true as well.
+	Undecodable bool
 }
 
 // handle is what Map, MemberMap and Topic have in common.
@@ -73,7 +78,7 @@ func OpenMap[T any](n *Node, name string) *Map[T] {
 }
 
 // Put sets the value of a key on all members. It returns as soon as the value
-// is stored on this member. Node.Sync waits until it is safe.
+// is stored on this member. Node.Sync waits until it is durable.
 //
 // Before this node has the data of the other members, Put replaces only the
 // value that Get returns on this node. If the members that answer have another
@@ -146,67 +151,6 @@ func publicError(err error) error {
 	return err
 }
 
-// Update sets a value that depends on the previous one. f receives the current
-// value and returns the new one; ok is false if the key has no value. If this
-// node receives or makes another change of the key meanwhile, Update calls f
-// again with the changed value. If f returns an error, Update returns this
-// error and changes nothing. The new value does not expire: see UpdateTTL.
-//
-// If the current value cannot be decoded, for example because a newer version of
-// the program has written it, Update returns ErrUndecodable. Put can replace it.
-//
-// If two members update a key at the same time, one of the two updates is lost,
-// although Update returns nil on both. Call Wait first if the map was opened a
-// moment ago, or f may not receive the value that other members have.
-func (m *Map[T]) Update(key string, f func(old T, ok bool) (T, error)) error {
-	return m.UpdateTTL(key, 0, f)
-}
-
-// UpdateTTL is like Update, but the new value expires on all members after ttl.
-// See PutTTL.
-func (m *Map[T]) UpdateTTL(key string, ttl time.Duration, f func(old T, ok bool) (T, error)) error {
-	if f == nil {
-		return errNoFunc
-	}
-	if err := checkTTL(ttl); err != nil {
-		return err
-	}
-	for {
-		if err := m.tryUpdate(key, ttl, f); !errors.Is(err, errChanged) {
-			return err
-		}
-	}
-}
-
-// errChanged is returned by tryUpdate if the key has changed during the call of f.
-var errChanged = errors.New("the key has changed")
-
-func (m *Map[T]) tryUpdate(key string, ttl time.Duration, f func(old T, ok bool) (T, error)) (err error) {
-	var v T
-	before, ok := m.lookup(key)
-	if ok {
-		if v, err = decode[T](before.Data); err != nil {
-			return fmt.Errorf("%w: key %q of %q: %w", ErrUndecodable, key, m.space.Name, err)
-		}
-	}
-	if v, err = f(v, ok); err != nil {
-		return err
-	}
-	data, err := encode(v)
-	if err != nil {
-		return err
-	}
-	return m.change(func(store *replica.Member, t replica.Time) error {
-		switch current, exists := m.space.Get(key); {
-		case exists != ok || current.Data != before.Data:
-			return errChanged
-		case ttl < 0:
-			return store.Delete(t, m.space, key)
-		}
-		return store.Put(t, m.space, key, data, ttl)
-	})
-}
-
 // Delete removes a key on all members, even if its value has not reached this
 // member yet. A deleted key takes memory for a little longer than
 // Options.TombstoneTTL, or for two minutes if it had no value.
@@ -220,76 +164,41 @@ func (m *Map[T]) Delete(key string) error {
 	return m.change(func(store *replica.Member, t replica.Time) error { return store.Delete(t, m.space, key) })
 }
 
-// lookup returns the encoded value of a key.
-func (h *handle) lookup(key string) (replica.Value, bool) {
-	h.node.mu.RLock()
-	v, ok := h.space.Get(key)
-	h.node.mu.RUnlock()
+// Get returns the value of a key. It returns the zero value and false if there
+// is none, or if the value cannot be decoded as T. Use Lookup if you write a
+// key because it seems absent.
+//
+// Calls do not wait for each other. A value that contains no pointers, slices,
+// maps or interfaces is decoded only once.
+func (m *Map[T]) Get(key string) (v T, ok bool) {
+	v, ok, _ = m.Lookup(key)
 	return v, ok
 }
 
-// Get returns the value of a key. ok is false if there is none, or if the value
-// cannot be decoded as T. Calls do not wait for each other. A value that contains
-// no pointers, slices, maps or interfaces is decoded only once.
-func (m *Map[T]) Get(key string) (v T, ok bool) { return get[T](&m.handle, key) }
+// Lookup is like Get, but returns ErrUndecodable if the key has a value that
+// cannot be decoded as T, for example one from a newer version of the program.
+// An absent key is not an error.
+func (m *Map[T]) Lookup(key string) (v T, ok bool, err error) { return lookup[T](&m.handle, key) }
 
-// get implements Map.Get and MemberMap.Get.
-func get[T any](h *handle, key string) (v T, ok bool) {
-	stored, ok := h.lookup(key)
-	if !ok {
-		return v, false
-	}
-	if memo, ok := stored.Memo.(*T); ok {
-		return *memo, true
-	}
-	if text, ok := any(&v).(*string); ok {
-		*text = stored.Data
-		return v, true
-	}
-	decoded, err := decode[T](stored.Data)
-	if err == nil && h.memoize {
-		stored.Memo = &decoded
-		h.setMemo(key, stored, int(reflect.TypeFor[T]().Size())+len(stored.Data))
-	}
-	return decoded, err == nil
-}
+// Len returns the number of keys, in constant time. It includes keys whose
+// values cannot be decoded.
+func (m *Map[T]) Len() int { return m.len() }
 
-// setMemo keeps a decoded value if there is room. Only then do other readers wait.
-func (h *handle) setMemo(key string, v replica.Value, size int) {
-	n := h.node
-	n.mu.RLock()
-	hasRoom := n.store.HasRoomForMemo(size)
-	n.mu.RUnlock()
-	if hasRoom {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.store.SetMemo(h.space, key, v, size)
-	}
-}
+// All returns a snapshot of all keys and values, in no particular order. It
+// skips values that cannot be decoded.
+func (m *Map[T]) All() iter.Seq2[string, T] { return decodeEach[T](&m.handle, m.snapshot("")) }
 
-// All returns a snapshot of all keys and values, in no particular order.
-func (m *Map[T]) All() iter.Seq2[string, T] { return all[T](&m.handle) }
-
-// all implements Map.All and MemberMap.All.
-func all[T any](h *handle) iter.Seq2[string, T] {
-	h.node.mu.RLock()
-	values := make(map[string]string, h.space.Len())
-	for key, v := range h.space.All {
-		values[key] = v.Data
-	}
-	h.node.mu.RUnlock()
-	return func(yield func(string, T) bool) {
-		for key, data := range values {
-			if v, err := decode[T](data); err == nil && !yield(key, v) {
-				return
-			}
-		}
-	}
+// Prefix is like All, but returns only the keys that begin with prefix, in
+// sorted order. It scans all keys, and copies and decodes only the matches.
+func (m *Map[T]) Prefix(prefix string) iter.Seq2[string, T] {
+	matches := m.snapshot(prefix)
+	slices.SortFunc(matches, func(a, b encoded) int { return strings.Compare(a.key, b.key) })
+	return decodeEach[T](&m.handle, matches)
 }
 
 // Watch returns the current entries and then all changes. If a key changes
 // several times before the loop reads it, only its latest value is returned. A
-// value that cannot be decoded is reported as deleted.
+// value that cannot be decoded is reported as Deleted and Undecodable.
 //
 // The subscription begins with the call of Watch, not with the loop. It ends
 // when ctx is done or the node is closed. The sequence can be ranged over once.

@@ -29,11 +29,23 @@ func (m *MemberMap[T]) Set(v T) error {
 	return m.change(func(store *replica.Member, t replica.Time) error { return store.Put(t, m.space, store.Self, data, 0) })
 }
 
-// Get returns the value of a member.
-func (m *MemberMap[T]) Get(member string) (v T, ok bool) { return get[T](&m.handle, member) }
+// Get returns the value of a member, like Map.Get.
+func (m *MemberMap[T]) Get(member string) (v T, ok bool) {
+	v, ok, _ = m.Lookup(member)
+	return v, ok
+}
+
+// Lookup is like Get, but returns ErrUndecodable if the member's value cannot be
+// decoded as T.
+func (m *MemberMap[T]) Lookup(member string) (v T, ok bool, err error) {
+	return lookup[T](&m.handle, member)
+}
+
+// Len returns the number of members that have a value.
+func (m *MemberMap[T]) Len() int { return m.len() }
 
 // All returns a snapshot of the values of all members.
-func (m *MemberMap[T]) All() iter.Seq2[string, T] { return all[T](&m.handle) }
+func (m *MemberMap[T]) All() iter.Seq2[string, T] { return decodeEach[T](&m.handle, m.snapshot("")) }
 
 // Watch returns the current values and then all changes, like Map.Watch. The
 // key of a Change is the name of the member.

@@ -131,6 +131,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	})
 	n.rpc = newEndpoint(n)
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
+	_ = spacesQuery.Handle(n, n.listSpaces)
 	_ = olderAbsentQuery.Handle(n, n.absentForOlder)
 	n.serving.init(n)
 	n.conf.Delegate = &delegate{node: n, app: conf.Delegate}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/logging"
 )
 
 // Topic delivers messages to all subscribers on all members, each at most once.
@@ -20,8 +21,8 @@ type Message[T any] struct {
 	Seq  uint64 // increases with each message of a member
 
 	// Missed is above 0 if messages before this one are or may be lost. It counts
-	// those that were dropped because the subscriber was slow, and 1 for a gap of
-	// unknown size: see Topic.Gaps.
+	// those that were dropped because the subscriber was slow, those that
+	// could not be decoded, and 1 for a gap of unknown size: see Topic.Gaps.
 	Missed int
 
 	Value T
@@ -56,7 +57,7 @@ func (t *Topic[T]) Publish(v T) error {
 // Subscribe returns the messages that are published from now on. Up to 1,024
 // messages wait for a slow subscriber for any time, and further ones for 10
 // seconds, with a total size of up to 16 MiB. Beyond that, the oldest are dropped
-// and counted in Missed. Messages that cannot be decoded are skipped.
+// and counted in Missed. So are messages that cannot be decoded as T.
 //
 // The subscription begins with the call of Subscribe, not with the loop. It
 // ends when ctx is done or the node is closed. The sequence can be ranged over
@@ -78,6 +79,8 @@ func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 				missed += m.Missed
 				v, err := decode[T](m.Data)
 				if err != nil {
+					t.skip(m.From, err)
+					missed++
 					continue
 				}
 				if !yield(Message[T]{From: m.From, Seq: m.Seq, Missed: missed, Value: v}) {
@@ -94,6 +97,19 @@ func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 	}
 }
 
+// skip reports a message that cannot be decoded. It is also a gap, because
+// Missed tells nobody until a message can be decoded again.
+func (t *Topic[T]) skip(from string, err error) {
+	t.reportUndecodable(reflect.TypeFor[T](), from, logging.Error(err))
+	t.node.mu.RLock()
+	defer t.node.mu.RUnlock()
+	for _, w := range t.node.watchers[t.space] {
+		if w, ok := w.(gapWatcher); ok {
+			signal(w.ready)
+		}
+	}
+}
+
 // Gaps yields the current time whenever this node may have missed messages of
 // the topic. A cache that the topic invalidates should then be emptied. Without
 // Gaps, a subscriber learns of the gap from Missed of the next message.
@@ -103,7 +119,8 @@ func (t *Topic[T]) Subscribe(ctx context.Context) iter.Seq[Message[T]] {
 // that long. With DefaultLANConfig, a gap can be reported after 40 seconds.
 // There is also one after this node was cut off from all members or suspended
 // for that long, and when the store has no room for a message. Whether a
-// message was published meanwhile is not known.
+// message was published meanwhile is not known. A message that a subscriber
+// cannot decode is a gap, too.
 //
 // Gaps that the loop has not read yet are reported as one. Like a subscription,
 // the sequence begins with the call, and ends when ctx is done or the node is

@@ -72,8 +72,8 @@ func watch[T any](ctx context.Context, h *handle) iter.Seq[Change[T]] {
 				}
 				c := Change[T]{Key: key, Deleted: deleted, Writer: stored.Writer}
 				if !deleted {
-					v, err := decode[T](stored.Data)
-					c.Value, c.Deleted = v, err != nil
+					v, err := decodeValue[T](h, encoded{key, stored.Data, stored.Writer})
+					c.Value, c.Deleted, c.Undecodable = v, err != nil, err != nil
 				}
 				if !yield(c) {
 					return

@@ -45,6 +45,7 @@ const (
 	StoreFull      Code = "store_full"
 	TopicsFull     Code = "topics_full"
 	InvalidName    Code = "invalid_name"
+	Undecodable    Code = "undecodable"
 	QueriesDropped Code = "queries_dropped"
 	KeysNotStored  Code = "keys_not_stored"
 	CheckFailing   Code = "check_failing"

@@ -1,5 +1,7 @@
 package entries
 
+import "time"
+
 // Map holds the entries of a map, of a member map or of a topic. Only a Store
 // changes them. The zero value with a Ref is an empty map.
 type Map struct {
@@ -35,8 +37,18 @@ func (m *Map) Count() int { return m.table.count }
 type Value struct {
 	Data    string
 	Writer  string
-	Version uint64 // 0 for a draft
-	Memo    any    // the decoded Data, if the caller has stored it with SetMemo
+	Version uint64        // 0 for a draft
+	End     time.Duration // when it expires, as Time.Now, or Never
+	Memo    any           // the decoded Data, if the caller has stored it with SetMemo
+}
+
+// TTL returns the time from now until the value expires, which is not positive
+// if that is overdue. expires is false if the value has no TTL.
+func (v Value) TTL(now time.Duration) (ttl time.Duration, expires bool) {
+	if v.End == Never {
+		return 0, false
+	}
+	return v.End - now, true
 }
 
 // visible returns the entry of a key that the application sees, or nil.
@@ -51,9 +63,9 @@ func (m *Map) visible(key string) *Entry {
 
 func (e *Entry) export() Value {
 	if e.isDraft {
-		return Value{Data: e.Value, Writer: e.Writer, Memo: e.memo}
+		return Value{Data: e.Value, Writer: e.Writer, End: e.End(), Memo: e.memo}
 	}
-	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, Memo: e.memo}
+	return Value{Data: e.Value, Writer: e.Writer, Version: e.Version, End: e.End(), Memo: e.memo}
 }
 
 // Get returns the value of a key. It returns false if the key does not exist,

@@ -1,0 +1,123 @@
+package cluster
+
+// This file reads and decodes stored values, and reports those that do not fit
+// their type.
+
+import (
+	"fmt"
+	"iter"
+	"log/slog"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/logging"
+)
+
+// encoded is a stored value that has not been decoded.
+type encoded struct{ key, data, writer string }
+
+// stored returns the encoded value of a key.
+func (h *handle) stored(key string) (replica.Value, bool) {
+	h.node.mu.RLock()
+	v, ok := h.space.Get(key)
+	h.node.mu.RUnlock()
+	return v, ok
+}
+
+// len implements Map.Len and MemberMap.Len.
+func (h *handle) len() int {
+	h.node.mu.RLock()
+	defer h.node.mu.RUnlock()
+	return h.space.Len()
+}
+
+// lookup implements Map.Lookup and MemberMap.Lookup.
+func lookup[T any](h *handle, key string) (v T, ok bool, err error) {
+	stored, ok := h.stored(key)
+	if !ok {
+		return v, false, nil
+	}
+	if memo, ok := stored.Memo.(*T); ok {
+		return *memo, true, nil
+	}
+	if text, ok := any(&v).(*string); ok {
+		*text = stored.Data
+		return v, true, nil
+	}
+	decoded, err := decodeValue[T](h, encoded{key, stored.Data, stored.Writer})
+	if err == nil && h.memoize {
+		stored.Memo = &decoded
+		h.setMemo(key, stored, int(reflect.TypeFor[T]().Size())+len(stored.Data))
+	}
+	return decoded, err == nil, err
+}
+
+// setMemo keeps a decoded value if there is room. Only then do other readers wait.
+func (h *handle) setMemo(key string, v replica.Value, size int) {
+	n := h.node
+	n.mu.RLock()
+	hasRoom := n.store.HasRoomForMemo(size)
+	n.mu.RUnlock()
+	if hasRoom {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.store.SetMemo(h.space, key, v, size)
+	}
+}
+
+// snapshot returns the values whose keys begin with prefix.
+func (h *handle) snapshot(prefix string) (values []encoded) {
+	h.node.mu.RLock()
+	defer h.node.mu.RUnlock()
+	if prefix == "" {
+		values = make([]encoded, 0, h.space.Len())
+	}
+	for key, v := range h.space.All {
+		if strings.HasPrefix(key, prefix) {
+			values = append(values, encoded{key, v.Data, v.Writer})
+		}
+	}
+	return values
+}
+
+// decodeEach yields the values that can be decoded.
+func decodeEach[T any](h *handle, values []encoded) iter.Seq2[string, T] {
+	return func(yield func(string, T) bool) {
+		for _, e := range values {
+			if v, err := decodeValue[T](h, e); err == nil && !yield(e.key, v) {
+				return
+			}
+		}
+	}
+}
+
+// decodeValue decodes a value of a map or member map. It reports a failure, and
+// returns it as ErrUndecodable. Node.mu must not be held.
+func decodeValue[T any](h *handle, e encoded) (T, error) {
+	v, err := decode[T](e.data)
+	if err != nil {
+		h.reportUndecodable(reflect.TypeFor[T](), e.writer, slog.String("key", e.key), logging.Error(err))
+		return v, fmt.Errorf("%w: key %q of %q: %w", ErrUndecodable, e.key, h.space.Name, err)
+	}
+	return v, nil
+}
+
+// undecodableMemory is how long a failed read is a problem. No event tells that
+// the last such value is gone, so the problem ends when reads stop failing.
+const undecodableMemory = time.Minute
+
+// reportUndecodable counts and logs a value or message that does not fit typ,
+// and makes a problem of it. Only the log gets the details: they can contain
+// data, which a status page shows only on request.
+func (h *handle) reportUndecodable(typ reflect.Type, writer string, details ...slog.Attr) {
+	n, subject := h.node, fmt.Sprintf("%s %q", kindNames[h.space.Kind], h.space.Name)
+	n.drop("shared data", "undecodable")
+	attrs := []slog.Attr{slog.String("name", h.space.Name), slog.String("writer", writer)}
+	n.log.Warn(subject, "a shared value cannot be decoded", append(attrs, details...)...)
+	n.problems.SetFor(undecodableMemory, diagnose.Undecodable, subject, fmt.Sprintf(
+		"A value that %q wrote to the %s cannot be decoded as %v, so reads skip it. "+
+			"Do all members use compatible types? The log has the details.", writer, subject, typ))
+}

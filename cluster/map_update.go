@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"errors"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// Update sets a value that depends on the previous one. f receives the current
+// value and returns the new one; ok is false if the key has no value. If this
+// node receives or makes another change of the key meanwhile, Update calls f
+// again with the changed value. If f returns an error, Update returns this
+// error and changes nothing.
+//
+// Update removes the key's TTL: see UpdateTTL and UpdateKeepTTL.
+//
+// If the current value cannot be decoded, for example because a newer version of
+// the program has written it, Update returns ErrUndecodable. Put can replace it.
+//
+// If two members update a key at the same time, one of the two updates is lost,
+// although Update returns nil on both. Call Wait first if the map was opened a
+// moment ago, or f may not receive the value that other members have.
+func (m *Map[T]) Update(key string, f func(old T, ok bool) (T, error)) error {
+	return m.UpdateTTL(key, 0, f)
+}
+
+// UpdateTTL is like Update, but the new value expires on all members after ttl.
+// See PutTTL.
+func (m *Map[T]) UpdateTTL(key string, ttl time.Duration, f func(old T, ok bool) (T, error)) error {
+	return m.update(key, expiry{ttl: ttl}, f)
+}
+
+// UpdateKeepTTL is like Update, but the new value expires when the old one would
+// have, or never if that had no TTL. ttlIfNew applies only if the key has no
+// value, as in UpdateTTL.
+//
+// A TTL does not run while a write is in transit. So an update of another
+// member's write can delay the expiry by the network latency.
+func (m *Map[T]) UpdateKeepTTL(key string, ttlIfNew time.Duration, f func(old T, ok bool) (T, error)) error {
+	return m.update(key, expiry{ttl: ttlIfNew, keep: true}, f)
+}
+
+// expiry says which TTL an update writes.
+type expiry struct {
+	ttl  time.Duration
+	keep bool // ttl is only for a key without a value
+}
+
+// basis is what an update starts from.
+type basis struct {
+	old    encoded // zero unless exists
+	exists bool
+	ttl    time.Duration // for the new value
+}
+
+// basisAt returns the basis of an update at the time now. Node.mu is held.
+func (h *handle) basisAt(now time.Duration, key string, x expiry) basis {
+	v, ok := h.space.Get(key)
+	if !ok {
+		return basis{ttl: x.ttl}
+	}
+	b := basis{old: encoded{key, v.Data, v.Writer}, exists: true, ttl: x.ttl}
+	if x.keep {
+		left, expires := v.TTL(now)
+		if expires && left < text.MinTime {
+			// So short a TTL cannot be sent, and rounding it up would keep a
+			// busy key forever. The value counts as expired.
+			return basis{ttl: x.ttl}
+		}
+		b.ttl = left
+	}
+	return b
+}
+
+// update calls tryUpdate until no other change of the key interferes.
+func (m *Map[T]) update(key string, x expiry, f func(old T, ok bool) (T, error)) error {
+	if f == nil {
+		return errNoFunc
+	}
+	if err := checkTTL(x.ttl); err != nil {
+		return err
+	}
+	for {
+		if err := m.tryUpdate(key, x, f); !errors.Is(err, errChanged) {
+			return err
+		}
+	}
+}
+
+// errChanged is returned by tryUpdate if the key has changed during the call of f.
+var errChanged = errors.New("the key has changed")
+
+func (m *Map[T]) tryUpdate(key string, x expiry, f func(old T, ok bool) (T, error)) (err error) {
+	m.node.mu.Lock()
+	before := m.basisAt(m.node.clock.now().Now, key, x)
+	m.node.mu.Unlock()
+	var v T
+	if before.exists {
+		if v, err = decodeValue[T](&m.handle, before.old); err != nil {
+			return err
+		}
+	}
+	if v, err = f(v, before.exists); err != nil {
+		return err
+	}
+	data, err := encode(v)
+	if err != nil {
+		return err
+	}
+	return m.change(func(store *replica.Member, t replica.Time) error {
+		current := m.basisAt(t.Now, key, x)
+		switch {
+		case current.exists != before.exists || current.old.data != before.old.data:
+			return errChanged
+		case current.ttl < 0:
+			return store.Delete(t, m.space, key)
+		}
+		return store.Put(t, m.space, key, data, current.ttl)
+	})
+}
