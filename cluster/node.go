@@ -126,6 +126,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
+		Visitor:        opts.Visitor,
 		RetransmitMult: conf.RetransmitMult,
 		Link:           n.link,
 	})

@@ -26,6 +26,7 @@ type Announcement struct {
 	Zone     string
 	Profile  string // only package cluster interprets it
 	Closing  bool   // it is about to leave
+	Visitor  bool   // it is a tool, and no replica; not sent together with Closing
 
 	Stores       bool   // it has a folder
 	HasMany      bool   // it has more than MaxListed spaces
@@ -39,6 +40,10 @@ const (
 	flagStores
 	flagMany
 )
+
+// flagVisitor cancels flagClosing. A visitor sends both, because releases before
+// 0.5.0 take every member for a replica unless it is closing.
+const flagVisitor = 1 << 7
 
 // SpaceIDs yields the identifiers of the listed spaces.
 func (a *Announcement) SpaceIDs(yield func(uint32) bool) {
@@ -62,7 +67,8 @@ func (a *Announcement) Lists(id uint32) bool {
 // Encode returns the value for the directory.
 func (a *Announcement) Encode() string {
 	b := binary.LittleEndian.AppendUint64(nil, a.Process)
-	b = append(b, flagIf(a.Closing, flagClosing)|flagIf(a.Stores, flagStores)|flagIf(a.HasMany, flagMany))
+	role := flagIf(a.Closing || a.Visitor, flagClosing) | flagIf(a.Visitor && !a.Closing, flagVisitor)
+	b = append(b, role|flagIf(a.Stores, flagStores)|flagIf(a.HasMany, flagMany))
 	b = binary.AppendUvarint(b, a.OlderVersion)
 	b = field.AppendString(b, a.Zone)
 	b = field.AppendString(b, a.Profile)
@@ -78,7 +84,8 @@ func DecodeAnnouncement(e *entries.Entry) (a Announcement, ok bool) {
 	r := newReader([]byte(e.Value))
 	a.Process = r.Uint64()
 	flags := r.Byte()
-	a.Closing = flags&flagClosing != 0
+	a.Visitor = flags&flagVisitor != 0
+	a.Closing = flags&flagClosing != 0 && !a.Visitor
 	a.Stores = flags&flagStores != 0
 	a.HasMany = flags&flagMany != 0
 	a.OlderVersion = r.Uvarint()

@@ -77,7 +77,7 @@ func (m *Member) announce() {
 	}
 	a := Announcement{
 		Protocol: protocol.Current, Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
-		Stores: m.Persistent, HasMany: len(m.opened) > format.MaxListed, OlderVersion: m.older.announce(),
+		Visitor: m.Visitor, Stores: m.Persistent, HasMany: len(m.opened) > format.MaxListed, OlderVersion: m.older.announce(),
 	}
 	if !a.HasMany {
 		a.Spaces = spaceIDs(m.opened)

@@ -22,6 +22,7 @@ type Options struct {
 	RetransmitMult int           // times the logarithm of the number of members: how often a broadcast is sent
 	Rand           *rand.Rand
 	Persistent     bool // the member stores the data on disk: see Unsaved
+	Visitor        bool // the member is a tool, and no replica
 	Link           Link // nil: one that never waits or fails
 }
 
