@@ -56,7 +56,8 @@ func (n *Node) checkServes() error {
 	case self.Status == Unhealthy && n.awaitsStatuses(): // it serves only if no other member is healthy
 		return errors.New(status)
 	}
-	return n.serving.group.CheckTakesShards()
+	// A seed that has restarted lists the others before it knows what they run.
+	return n.serving.group.CheckTakesShards(n.numMembers.Load() > 1 && n.awaitsStatuses())
 }
 
 // statusWithin is the time after which a member that has told no status is

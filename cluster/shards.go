@@ -49,11 +49,13 @@ type Shard struct {
 	// and fits into an int64.
 	Epoch uint64
 
-	gate *runner.Gate // of the call of the function that has got the value; nil unless it is from Run
+	// These are nil unless the value is from Run.
+	shards *Shards
+	gate   *runner.Gate // of the call of the function that has got the value
 }
 
-func shardAt(g *runner.Gate) Shard {
-	return Shard{Index: g.Index, Count: g.Shards.Options().Count, Epoch: g.Epoch, gate: g}
+func (s *Shards) shardAt(g *runner.Gate) Shard {
+	return Shard{Index: g.Index, Count: s.count, Epoch: g.Epoch, shards: s, gate: g}
 }
 
 var errNoShard = errors.New("cluster: the Shard is not from Shards.Run")
@@ -82,12 +84,12 @@ func (s Shard) Ending() <-chan struct{} {
 // and the two would take turns. Stop writing, and wait until the context ends.
 func (s Shard) RestartAbove(epoch uint64) error {
 	switch {
-	case s.gate == nil || s.Index < 0 || s.Index >= s.gate.Shards.Options().Count:
+	case s.gate == nil || s.Index < 0 || s.Index >= s.shards.count:
 		return errNoShard
 	case epoch > shards.MaxEpoch:
 		return fmt.Errorf("cluster: the epoch is %d, and the maximum is 2^62", epoch)
 	case epoch > s.Epoch:
-		s.gate.Shards.Supersede(s.Index, epoch)
+		s.shards.runner.Supersede(s.Index, epoch)
 	}
 	return nil
 }
@@ -131,7 +133,7 @@ func (s *Shards) Run(ctx context.Context, f func(ctx context.Context, shard Shar
 	case f == nil:
 		return errNoFunc
 	}
-	return s.runner.Run(ctx, func(ctx context.Context, g *runner.Gate) { f(ctx, shardAt(g)) })
+	return s.runner.Run(ctx, s.node.serving.draining, func(ctx context.Context, g *runner.Gate) { f(ctx, s.shardAt(g)) })
 }
 
 // check returns an error if the shards are not open.

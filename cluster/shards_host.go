@@ -15,15 +15,12 @@ import (
 
 // newShardGroup returns the group for the shards of a node.
 func newShardGroup(n *Node) *runner.Group {
-	h := shardsHost{n}
-	return runner.NewGroup(runner.Host{
+	g := runner.NewGroup(n.closing, shardsHost{n}, runner.Options{
 		Self: n.conf.Name, ProbeInterval: n.probeInterval(), LeaveTimeout: n.opts.LeaveTimeout,
-		Draining: n.serving.draining, Closing: n.closing, Tasks: n.tasks,
-		Members: h, Link: h, Queries: h, Maps: h,
 		Problems: &n.problems, Log: n.log,
-		Dropped:     func(reason string) { n.drop("shards", reason) },
-		WithTimeout: withCallTimeout,
 	})
+	g.Register(func(query string, limit int, f rpc.HandlerFunc) { n.rpc.Handle(query, limit, f) })
+	return g
 }
 
 // newShardsClock returns the clock of one Shards.
@@ -35,7 +32,7 @@ func newShardsClock() func() shards.Time {
 	}
 }
 
-// shardsHost implements the interfaces of a runner.Host.
+// shardsHost implements runner.Host.
 type shardsHost struct{ *Node }
 
 // View implements runner.Members.
@@ -81,15 +78,13 @@ func (n shardsHost) Newcomers() (names []string) {
 	return names
 }
 
-// AwaitsStatuses implements runner.Members.
-func (n shardsHost) AwaitsStatuses() bool { return n.numMembers.Load() > 1 && n.awaitsStatuses() }
-
 // Send implements runner.Link.
-func (n shardsHost) Send(to string, msg []byte) { n.link.Send(link.Message{To: to, Data: msg}) }
-
-// SendBothWays implements runner.Link.
-func (n shardsHost) SendBothWays(to string, msg []byte) {
-	n.link.Send(link.Message{To: to, Data: msg, Need: link.Repeated})
+func (n shardsHost) Send(to string, data []byte, alsoByStream bool) {
+	msg := link.Message{To: to, Data: data}
+	if alsoByStream {
+		msg.Need = link.Repeated
+	}
+	n.link.Send(msg)
 }
 
 // Answers implements runner.Link.
@@ -100,13 +95,10 @@ func (n shardsHost) GetsNoPackets() bool {
 	return n.numMembers.Load() > 1 && !n.link.Contact().GotPacket
 }
 
-// Call implements runner.Queries.
+// Call implements runner.Link.
 func (n shardsHost) Call(ctx context.Context, member, query string, request []byte) ([]byte, error) {
 	return n.call(ctx, member, query, request)
 }
-
-// Handle implements runner.Queries.
-func (n shardsHost) Handle(query string, limit int, f rpc.HandlerFunc) { n.rpc.Handle(query, limit, f) }
 
 // AreShared implements runner.Maps.
 func (n shardsHost) AreShared(member string) bool {

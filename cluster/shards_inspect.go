@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // ShardsInfo describes Shards as one node sees them.
@@ -36,19 +34,20 @@ type ShardMove struct {
 // name. The status page uses it.
 func (n *Node) InspectShards() (all []ShardsInfo) {
 	for _, s := range n.serving.opened() {
-		all = append(all, shardsInfo(s.runner.Inspect()))
+		all = append(all, s.inspect())
 	}
 	slices.SortFunc(all, func(a, b ShardsInfo) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
-func shardsInfo(from runner.Info) ShardsInfo {
+func (s *Shards) inspect() ShardsInfo {
+	from := s.runner.Inspect()
 	info := ShardsInfo{
 		Name: from.Name, Count: from.Count, Owners: from.Owners, Ending: from.Ending, Waiting: from.Waiting,
 		Problem: from.Problem, Starts: from.Starts, EarlyReturns: from.EarlyReturns,
 	}
 	for _, g := range from.Running {
-		info.Running = append(info.Running, shardAt(g))
+		info.Running = append(info.Running, s.shardAt(g))
 	}
 	for _, m := range from.Moves {
 		info.Moves = append(info.Moves, ShardMove(m))

@@ -185,7 +185,7 @@ func (s *serving) startShards() {
 
 // start is called when the shards are open and Start has joined the cluster.
 func (s *Shards) start() {
-	s.runner.Start()
+	s.runner.Start(s.node.tasks)
 	s.node.serving.lookout.start()
 }
 

@@ -103,6 +103,8 @@ func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, 
 	if err := checkRequest(request.Encoded); err != nil {
 		return resp, err
 	}
+	ctx, cancel := withCallTimeout(ctx)
+	defer cancel()
 	answer, err := s.runner.Call(ctx, request)
 	if err != nil {
 		return resp, requestError(err)
@@ -137,11 +139,17 @@ func (s *Shards) Do(ctx context.Context, key string, f func(ctx context.Context,
 	if f == nil {
 		return errNoFunc
 	}
-	other, err := s.runner.Do(ctx, key, func(ctx context.Context, g *runner.Gate) { f(ctx, shardAt(g)) })
-	if other != nil {
+	waiting, cancel := withCallTimeout(ctx)
+	pass, other, err := s.runner.Admit(waiting, key)
+	cancel()
+	switch {
+	case err != nil:
+		return requestError(err)
+	case other != nil:
 		return &NotOwnerError{described(other)}
 	}
-	return requestError(err)
+	pass.Use(ctx, func(ctx context.Context) { f(ctx, s.shardAt(pass.Gate)) })
+	return nil
 }
 
 // requestError returns the public form of an error of package runner.

@@ -28,17 +28,19 @@ func TestRequestAfterStallNeedsLease(t *testing.T) {
 			now.Now += time.Duration(stalled.Load())
 			return now
 		})
-		jobs.Start()
-		go jobs.Run(t.Context(), func(ctx context.Context, g *runner.Gate) {
+		jobs.Start(n.tasks)
+		go jobs.Run(t.Context(), n.serving.draining, func(ctx context.Context, g *runner.Gate) {
 			g.Open()
 			<-ctx.Done()
 		})
 		epoch := func() (epoch uint64) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			if _, err := jobs.Do(ctx, "", func(_ context.Context, g *runner.Gate) { epoch = g.Epoch }); err != nil {
+			pass, _, err := jobs.Admit(ctx, "")
+			if err != nil {
 				t.Fatal(err)
 			}
+			pass.Use(ctx, func(context.Context) { epoch = pass.Gate.Epoch })
 			return epoch
 		}
 		before := epoch()

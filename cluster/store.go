@@ -147,7 +147,9 @@ func (n *Node) receive(msg []byte) {
 	case rpc.IsMessage(msg):
 		n.rpc.Receive(msg)
 	case len(msg) > 0 && msg[0] == protocol.KindShards:
-		n.serving.group.Receive(msg[1:])
+		if err := n.serving.group.Receive(msg[1:]); err != nil {
+			n.drop("shards", err.Error())
+		}
 	default:
 		n.updateStore(func(store *replica.Member, t replica.Time) {
 			if err := store.Receive(t, msg); err != nil {

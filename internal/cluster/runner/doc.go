@@ -3,13 +3,19 @@
 // of the node, of which it knows only a [Host]. Package cluster has the
 // exported names, and documents what they promise.
 //
-// A [Group] holds the [Shards] of a node, one for each name:
+// A [Group] holds a node's [Shards], one for each name. Shards drive the state
+// machine (step.go), and connect these parts, none of which knows them:
 //
-//   - open.go announces them, and step.go passes inputs to their machine.
-//   - job.go calls the function of a shard, and ends it.
-//   - admit.go and query.go bring requests to a [Gate], which admits them
-//     (gate.go). route.go finds the member with that gate.
-//   - state.go brings the maps to the next owner, also after a failure.
-//   - drain.go and drain_answer.go hand all shards over.
-//   - ready.go, obstacle.go and inspect.go say why something does not happen.
+//   - admission decides which requests the local shards get (admit.go). Each
+//     call of a shard's function has a [Gate] there.
+//   - jobs calls the functions, and ends them after their requests (job.go).
+//   - router finds the member that admits a request (route.go, survey.go).
+//   - drainer hands all shards over (drain.go), and confirmer answers it on the
+//     other members (drain_answer.go).
+//   - fetcher gets the maps after a failure (state.go).
+//   - monitor (problems.go) and readiness (ready.go) judge a situation, which
+//     says why shards do not start (obstacle.go).
+//
+// The first three have locks of their own, and hold none when they call a
+// method of Shards that takes one.
 package runner

@@ -14,102 +14,8 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
-	"github.com/memberlist/memberlist/internal/cluster/shards"
+	"github.com/memberlist/memberlist/internal/task"
 )
-
-// NoteLeaving must be called before the node announces that it drains.
-func (g *Group) NoteLeaving() {
-	for _, s := range g.opened() {
-		s.lockCurrent()
-		s.noteLeaving()
-		s.mu.Unlock()
-	}
-}
-
-// Drain is called when the node has announced that it drains. It waits until
-// its shards run on other members, and all members know its status. It returns
-// an error if their state has not followed.
-func (g *Group) Drain(ctx context.Context) error {
-	d := newDrainer(g, g.opened())
-	if err := d.awaitEnd(ctx); err != nil {
-		return err
-	}
-	if err := d.awaitTakeover(ctx); err != nil {
-		return err
-	}
-	for _, s := range d.shards {
-		if err := s.checkState(ctx, d.failedOverTo(s)); err != nil {
-			return fmt.Errorf("the state of shards %q has not followed: %w", s.opts.Name, err)
-		}
-	}
-	return nil
-}
-
-// checkState returns an error if shards that have left this member may run
-// elsewhere without their state. failedOverTo are the members that have started
-// some as after a failure.
-func (s *Shards) checkState(ctx context.Context, failedOverTo []string) error {
-	s.lockCurrent()
-	loss, missedBy := s.loss, s.machine.MissedBy(s.leaving)
-	sharesMaps := func(m Member) bool { return m.Name != s.opts.Self && s.host.Maps.AreShared(m.Name) }
-	isAlone := !s.leaving.Empty() && !slices.ContainsFunc(s.view.Members, sharesMaps)
-	s.mu.Unlock()
-	switch {
-	case loss != nil:
-		return loss
-	case len(missedBy) > 0:
-		return fmt.Errorf("the transfer of maps to %s has stalled for %v", someNames(missedBy), s.host.LeaveTimeout)
-	case len(failedOverTo) > 0:
-		return fmt.Errorf("some have started on %s while this node counted as failed", someNames(failedOverTo))
-	case isAlone: // it may be cut off from members that have taken the shards
-		return s.host.Maps.CheckReached(ctx)
-	}
-	return nil
-}
-
-// noteLoss records that shards for which another member waits end without a
-// planned move, so that their functions store nothing. s.mu is held.
-func (s *Shards) noteLoss(end shards.End) {
-	isOther := func(name string) bool { return name != s.opts.Self }
-	if !end.Reason.IsPlanned() && end.Shards.Overlaps(s.leaving) && slices.ContainsFunc(s.machine.Assignment().Members, isOther) {
-		s.loss = endCauses[end.Reason]
-	}
-}
-
-// noteLeaving records the shards of this member before it loses them. s.mu is
-// held.
-func (s *Shards) noteLeaving() {
-	running := shards.SetOf(slices.Collect(maps.Keys(s.jobs.running))...)
-	returned := shards.SetOf(s.jobs.returned...)
-	s.leaving = s.leaving.Union(running).Union(returned).Union(s.machine.Waiting())
-}
-
-// successors returns the shards that leave this member, by their next owner. If
-// the number of shards changes, each new one may have keys of those that leave.
-func (s *Shards) successors() map[string][]int {
-	s.lockCurrent()
-	defer s.mu.Unlock()
-	a, byOwner := s.machine.Assignment(), make(map[string][]int)
-	all := len(a.Owners) != s.opts.Count && !s.leaving.Empty()
-	for shard := range a.Owners {
-		if all || s.leaving.Has(shard) {
-			byOwner[a.Owner(shard)] = append(byOwner[a.Owner(shard)], shard)
-		}
-	}
-	return byOwner
-}
-
-// awaitIdle waits until no shard runs on this node.
-func (g *Group) awaitIdle(ctx context.Context) error {
-	for _, s := range g.opened() {
-		if !s.await(ctx, s.isIdle) {
-			info := s.Inspect()
-			return fmt.Errorf("shards %q: %d still run, and %d have not returned after their context ended",
-				info.Name, len(info.Running), len(info.Ending))
-		}
-	}
-	return nil
-}
 
 const (
 	// askTimeout is how long a member has to answer. It is longer than the
@@ -120,32 +26,71 @@ const (
 	maxCalls = 64
 )
 
+// giver is the shards of one name on a member that drains.
+type giver interface {
+	// awaitIdle waits until none runs here, or says how many do when ctx ends.
+	awaitIdle(ctx context.Context) error
+	// successors returns the shards that leave, by their next owner.
+	successors() map[string][]int
+	// checkVoters returns an error if they lack a majority of their voters.
+	checkVoters() error
+	// checkState returns an error if they may run elsewhere without their state.
+	// failedOverTo are the members that have started some as after a failure.
+	checkState(ctx context.Context, failedOverTo []string) error
+}
+
 // drainer is the state of one call of Drain.
 type drainer struct {
-	group     *Group
-	shards    []*Shards               // those that the other members must have started
-	confirmed map[string]drainRequest // what each member has confirmed last
-	obstacles map[string]string       // why the members that were asked last have not confirmed
-	failovers map[string][]string     // from the latest answer of each member
+	self      string
+	usualMove time.Duration
+	roster    roster
+	newcomers func() []string // members that must confirm although they are not in the view
+	link      caller
+	shards    map[string]giver // by name; those that the other members must start
+
+	obstacles map[string]string   // why the members that were asked last have not confirmed
+	failovers map[string][]string // from the latest answer of each member
 }
 
-func newDrainer(g *Group, shards []*Shards) *drainer {
-	return &drainer{group: g, shards: shards, confirmed: make(map[string]drainRequest), failovers: make(map[string][]string)}
+// drain implements Group.Drain.
+func (d *drainer) drain(ctx context.Context) error {
+	if err := d.awaitEnd(ctx); err != nil {
+		return err
+	}
+	if err := d.awaitTakeover(ctx); err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.shards)) {
+		if err := d.shards[name].checkState(ctx, d.failedOverTo(name)); err != nil {
+			return fmt.Errorf("the state of shards %q has not followed: %w", name, err)
+		}
+	}
+	return nil
 }
 
-// failedOverTo returns the members that have started some of these shards while
-// this node counted as failed.
-func (d *drainer) failedOverTo(s *Shards) []string {
+// failedOverTo returns the members that have started some of the shards with a
+// name while this node counted as failed.
+func (d *drainer) failedOverTo(name string) []string {
 	members := slices.Sorted(maps.Keys(d.failovers))
-	return slices.DeleteFunc(members, func(name string) bool { return !slices.Contains(d.failovers[name], s.opts.Name) })
+	return slices.DeleteFunc(members, func(member string) bool { return !slices.Contains(d.failovers[member], name) })
+}
+
+// awaitIdle waits until no shard runs on this node.
+func (d *drainer) awaitIdle(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(d.shards)) {
+		if err := d.shards[name].awaitIdle(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitEnd waits until no shard runs on this node. If that takes long, it asks
 // the next owners why, so that the error can say it.
 func (d *drainer) awaitEnd(ctx context.Context) error {
 	for {
-		waiting, cancel := context.WithTimeout(ctx, d.group.host.usualMove())
-		running := d.group.awaitIdle(waiting)
+		waiting, cancel := context.WithTimeout(ctx, d.usualMove)
+		running := d.awaitIdle(waiting)
 		cancel()
 		if running == nil {
 			return nil
@@ -153,12 +98,12 @@ func (d *drainer) awaitEnd(ctx context.Context) error {
 		takers := d.requests()
 		maps.DeleteFunc(takers, func(_ string, r drainRequest) bool { return len(r.Takes) == 0 })
 		previous := d.obstacles
-		d.ask(ctx, takers, 2*d.group.host.usualMove())
+		d.ask(ctx, takers, 2*d.usualMove)
 		if ctx.Err() != nil && previous != nil { // the members have had no time to answer
 			d.obstacles = previous
 		}
 		switch {
-		case d.group.host.Closing.Err() != nil:
+		case d.roster.closing.Err() != nil:
 			return rpc.ErrClosed
 		case ctx.Err() != nil && len(d.obstacles) > 0:
 			return fmt.Errorf("%w; %s: %w", running, d.describe(), ctx.Err())
@@ -171,17 +116,18 @@ func (d *drainer) awaitEnd(ctx context.Context) error {
 // awaitTakeover waits until each other member has confirmed that it knows the
 // status of this one, and runs the shards that it takes over.
 func (d *drainer) awaitTakeover(ctx context.Context) error {
+	confirmed := make(map[string]drainRequest) // what each member has confirmed last
 	for {
 		missing := d.requests()
-		maps.DeleteFunc(missing, func(name string, r drainRequest) bool { return r.equal(d.confirmed[name]) })
+		maps.DeleteFunc(missing, func(name string, r drainRequest) bool { return r.equal(confirmed[name]) })
 		if len(missing) == 0 {
 			return nil
 		}
 		d.ask(ctx, missing, askTimeout) // a request is not repeated for ever
 		for name, r := range missing {
 			if d.obstacles[name] == "" {
-				d.confirmed[name] = r
-			} else if err := d.group.checkVoters(r); err != nil {
+				confirmed[name] = r
+			} else if err := d.checkVoters(r); err != nil {
 				return err
 			}
 		}
@@ -195,10 +141,10 @@ func (d *drainer) awaitTakeover(ctx context.Context) error {
 // the drain must give up.
 func (d *drainer) pause(ctx context.Context) bool {
 	select {
-	case <-time.After(d.group.host.usualMove() / 10):
+	case <-time.After(d.usualMove / 10):
 		return true
 	case <-ctx.Done():
-	case <-d.group.host.Closing.Done():
+	case <-d.roster.closing.Done():
 	}
 	return false
 }
@@ -206,32 +152,22 @@ func (d *drainer) pause(ctx context.Context) bool {
 // requests returns what each other member must confirm, in the current view.
 func (d *drainer) requests() map[string]drainRequest {
 	requests := make(map[string]drainRequest)
-	for _, name := range d.group.newcomers() { // first, because they move into the view
+	for _, name := range d.newcomers() { // first, because they move into the view
 		requests[name] = drainRequest{Takes: make(map[string][]int)}
 	}
-	for _, m := range d.group.host.Members.View().Members {
-		if m.Name != d.group.host.Self && m.Protocol >= protocol.Status {
+	for _, m := range d.roster.view().Members {
+		if m.Name != d.self && m.Protocol >= protocol.Status {
 			requests[m.Name] = drainRequest{Takes: make(map[string][]int)}
 		}
 	}
-	for _, sh := range d.shards {
+	for name, sh := range d.shards {
 		for owner, list := range sh.successors() {
 			if r, ok := requests[owner]; ok {
-				r.Takes[sh.opts.Name] = list
+				r.Takes[name] = list
 			}
 		}
 	}
 	return requests
-}
-
-// newcomers returns the members that are not in the view yet, but may have this
-// node in theirs and call its shards. That is usual when they have just found a
-// seed that has restarted.
-func (g *Group) newcomers() (names []string) {
-	if len(g.opened()) > 0 {
-		names = g.host.Members.Newcomers()
-	}
-	return names
 }
 
 // noAnswer is the obstacle of a member that has not answered.
@@ -242,37 +178,28 @@ const noAnswer = "no answer yet"
 func (d *drainer) ask(ctx context.Context, requests map[string]drainRequest, timeout time.Duration) {
 	asking, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var (
-		mu        sync.Mutex
-		obstacles = make(map[string]string)
-		calls     sync.WaitGroup
-		slots     = make(chan struct{}, maxCalls)
-	)
-	for name, r := range requests {
-		slots <- struct{}{}
-		calls.Go(func() {
-			defer func() { <-slots }()
-			obstacle, failovers := d.group.askDrained(asking, name, r)
-			if obstacle == noAnswer && ctx.Err() != nil && d.obstacles[name] != "" {
-				obstacle = d.obstacles[name]
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			d.failovers[name] = failovers
-			if obstacle != "" {
-				obstacles[name] = obstacle
-			}
-		})
-	}
-	calls.Wait()
+	var mu sync.Mutex
+	obstacles := make(map[string]string)
+	task.ForEach(slices.Collect(maps.Keys(requests)), maxCalls, func(_ int, name string) {
+		obstacle, failovers := d.askDrained(asking, name, requests[name])
+		if obstacle == noAnswer && ctx.Err() != nil && d.obstacles[name] != "" {
+			obstacle = d.obstacles[name]
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		d.failovers[name] = failovers
+		if obstacle != "" {
+			obstacles[name] = obstacle
+		}
+	})
 	d.obstacles = obstacles
 }
 
 // askDrained returns why a member does not confirm a request, or "" and the
 // Failovers of its answer.
-func (g *Group) askDrained(ctx context.Context, member string, r drainRequest) (obstacle string, failovers []string) {
-	isNewcomer := slices.Contains(g.newcomers(), member) // it seems to have no handler
-	answer, err := callJSON[drainAnswer](ctx, g.host.Queries, member, drainQuery, r)
+func (d *drainer) askDrained(ctx context.Context, member string, r drainRequest) (obstacle string, failovers []string) {
+	isNewcomer := slices.Contains(d.newcomers(), member) // it seems to have no handler
+	answer, err := callJSON[drainAnswer](ctx, d.link, member, drainQuery, r)
 	switch {
 	case isAbsent(err) && !isNewcomer && len(r.Takes) == 0:
 		return "", nil
@@ -281,7 +208,7 @@ func (g *Group) askDrained(ctx context.Context, member string, r drainRequest) (
 	case answer.Obstacle != nil:
 		return *answer.Obstacle, answer.Failovers
 	}
-	if err := g.checkVoters(r); err != nil { // version 0.2.0 also confirms without a lease
+	if err := d.checkVoters(r); err != nil { // version 0.2.0 also confirms without a lease
 		return err.Error(), nil
 	}
 	return "", nil
@@ -289,10 +216,10 @@ func (g *Group) askDrained(ctx context.Context, member string, r drainRequest) (
 
 // checkVoters returns an error if shards of a request lack a majority of
 // voters.
-func (g *Group) checkVoters(r drainRequest) error {
+func (d *drainer) checkVoters(r drainRequest) error {
 	for _, name := range slices.Sorted(maps.Keys(r.Takes)) {
-		if text := g.find(name).absentVoters(g.host.Members.View()); text != "" {
-			return fmt.Errorf("shards %q run nowhere: %s", name, text)
+		if err := d.shards[name].checkVoters(); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -310,40 +237,4 @@ func (d *drainer) describe() string {
 		parts = append(parts, fmt.Sprintf("waiting for %s (%.300s)", someNames(byObstacle[obstacle]), obstacle))
 	}
 	return strings.Join(parts[:min(len(parts), maxNamed)], "; ")
-}
-
-// Close is called when the node has announced that it drains, and is about to
-// close. It ends all shards and waits for their functions: after the leave,
-// other members would start the shards in any case.
-func (g *Group) Close() error {
-	for _, s := range g.opened() {
-		s.step((*shards.Machine).Close)
-	}
-	g.endRequests()
-	ctx, cancel := context.WithTimeout(context.Background(), g.host.LeaveTimeout)
-	defer cancel()
-	if err := g.awaitIdle(ctx); err != nil {
-		return fmt.Errorf("cluster: close: %w: %w", err, ctx.Err())
-	}
-	for _, s := range g.opened() {
-		s.awaitTransfers()
-	}
-	g.awaitCallers()
-	return nil
-}
-
-// awaitCallers gives the requests that are on their way to this node the time
-// to be turned away. Their callers could not repeat them after it has left.
-func (g *Group) awaitCallers() {
-	isCalled := slices.ContainsFunc(g.opened(), func(s *Shards) bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.isCalled
-	})
-	if !isCalled {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), g.host.ProbeInterval)
-	defer cancel()
-	_ = newDrainer(g, nil).awaitTakeover(ctx) // a member that does not answer has failed
 }

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
 // drainQuery asks a member to confirm that it knows that the caller drains, has
@@ -35,26 +38,46 @@ type drainAnswer struct {
 	Failovers []string `json:"f,omitempty"`
 }
 
-// answerDrain handles drainQuery. It waits only as long as a move usually
+// taker is the shards of one name on a member that confirms a drain.
+type taker interface {
+	// awaitRunning waits until shards run here, except those that are delayed
+	// after a crash. If ctx ends before, or they will not start, it returns why.
+	awaitRunning(ctx context.Context, list []int) (obstacle string)
+	// awaitBids waits until this member bids for nothing that another may run.
+	awaitBids(ctx context.Context, from string)
+	// awaitCalls waits until no request to a member is in flight. It returns
+	// false if ctx ends before.
+	awaitCalls(ctx context.Context, to string) bool
+	// takenFrom returns the shards that started here while their previous owner
+	// counted as failed.
+	takenFrom(member string) shards.Set
+}
+
+// confirmer answers a drainRequest.
+type confirmer struct {
+	usualMove time.Duration
+	roster    roster
+	shards    map[string]taker // by name
+}
+
+// answer handles drainQuery. It waits only as long as a move usually
 // takes, so that the caller learns of an obstacle before it gives up.
-func (g *Group) answerDrain(ctx context.Context, from string, r drainRequest) (drainAnswer, error) {
+func (c confirmer) answer(ctx context.Context, from string, r drainRequest) (drainAnswer, error) {
 	if r.Takes == nil {
-		return drainAnswer{}, g.awaitOlderDrain(ctx, from)
+		return drainAnswer{}, c.awaitOlderDrain(ctx, from)
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.host.usualMove())
+	ctx, cancel := context.WithTimeout(ctx, c.usualMove)
 	defer cancel()
-	obstacle := g.awaitDrain(ctx, from, r.Takes)
-	return drainAnswer{&obstacle, g.failovers(from, r.Takes)}, nil
+	obstacle := c.awaitDrain(ctx, from, r.Takes)
+	return drainAnswer{&obstacle, c.failovers(from, r.Takes)}, nil
 }
 
 // failovers returns drainAnswer.Failovers.
-func (g *Group) failovers(from string, takes map[string][]int) (names []string) {
-	for _, s := range g.opened() {
-		s.mu.Lock()
-		taken := s.machine.TakenFrom(from)
-		s.mu.Unlock()
-		if slices.ContainsFunc(takes[s.opts.Name], func(shard int) bool { return shard >= 0 && taken.Has(shard) }) {
-			names = append(names, s.opts.Name)
+func (c confirmer) failovers(from string, takes map[string][]int) (names []string) {
+	for name, s := range c.shards {
+		taken := s.takenFrom(from)
+		if slices.ContainsFunc(takes[name], func(shard int) bool { return shard >= 0 && taken.Has(shard) }) {
+			names = append(names, name)
 		}
 	}
 	return names
@@ -62,12 +85,12 @@ func (g *Group) failovers(from string, takes map[string][]int) (names []string) 
 
 // awaitDrain waits until this node can confirm a drain. If it cannot before ctx
 // ends, it returns why.
-func (g *Group) awaitDrain(ctx context.Context, from string, takes map[string][]int) (obstacle string) {
-	if !g.awaitDraining(ctx, from) {
+func (c confirmer) awaitDrain(ctx context.Context, from string, takes map[string][]int) (obstacle string) {
+	if !c.awaitDraining(ctx, from) {
 		return "the status of the draining member has not arrived there"
 	}
 	for _, name := range slices.Sorted(maps.Keys(takes)) {
-		s := g.find(name)
+		s := c.shards[name]
 		if s == nil {
 			return fmt.Sprintf("shards %.70q are not open there", name)
 		}
@@ -75,66 +98,28 @@ func (g *Group) awaitDrain(ctx context.Context, from string, takes map[string][]
 			return fmt.Sprintf("shards %q cannot start there, because %s", name, obstacle)
 		}
 	}
-	for _, s := range g.opened() {
-		if !s.await(ctx, func() bool { return s.routes.avoid(from) }) {
+	for _, s := range c.shards {
+		if !s.awaitCalls(ctx, from) {
 			return "its requests to the draining member are unanswered"
 		}
 	}
 	return ""
 }
 
-// awaitDraining is awaitMember until a member is Draining, Visiting or gone.
-func (g *Group) awaitDraining(ctx context.Context, name string) bool {
-	return g.awaitMember(ctx, name, func(m *Member) bool { return m == nil || m.Retired })
-}
-
-// awaitMember waits until a condition holds for a member, which is nil unless it
-// is in the view, or until this node is closed. It returns false if ctx ends
-// before.
-func (g *Group) awaitMember(ctx context.Context, name string, condition func(*Member) bool) bool {
-	for ctx.Err() == nil && g.host.Closing.Err() == nil {
-		v := g.host.Members.View()
-		if condition(v.find(name)) {
-			return true
-		}
-		select {
-		case <-v.Outdated:
-		case <-g.host.Closing.Done():
-		case <-ctx.Done():
-		}
-	}
-	return g.host.Closing.Err() != nil
-}
-
-// awaitRunning waits until shards run here, except those that are delayed after
-// a crash. If they do not before ctx ends, or are not about to, it returns why.
-func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string) {
-	s.await(ctx, func() bool {
-		waiting, delayed := s.machine.Waiting(), s.machine.Delayed()
-		isMissing := func(shard int) bool { return s.jobs.running[shard] == nil && (shard < 0 || !delayed.Has(shard)) }
-		switch {
-		case !slices.ContainsFunc(list, isMissing):
-			obstacle = ""
-			return true
-		case slices.ContainsFunc(list, func(shard int) bool { return shard >= 0 && waiting.Has(shard) }):
-			obstacle = s.startObstacle()
-			return false
-		}
-		obstacle = "it assigns them to another member"
-		return true
-	})
-	return obstacle
+// awaitDraining waits until a member is Draining, Visiting or gone.
+func (c confirmer) awaitDraining(ctx context.Context, name string) bool {
+	return c.roster.await(ctx, name, func(m *Member) bool { return m == nil || m.Retired })
 }
 
 // awaitOlderDrain answers a member of version 0.2.0, which does not say what it
 // has run, and takes each answer as a confirmation. If this node closes, the
 // caller need not wait for it.
-func (g *Group) awaitOlderDrain(ctx context.Context, from string) error {
-	g.awaitDraining(ctx, from)
-	for _, s := range g.opened() {
-		s.await(ctx, func() bool { return !s.machine.Awaits(from) })
+func (c confirmer) awaitOlderDrain(ctx context.Context, from string) error {
+	c.awaitDraining(ctx, from)
+	for _, s := range c.shards {
+		s.awaitBids(ctx, from)
 	}
-	if g.host.Closing.Err() != nil {
+	if c.roster.closing.Err() != nil {
 		return nil
 	}
 	return ctx.Err()

@@ -22,65 +22,55 @@ import (
 // Gate admits the requests for one call of the function of a shard. It opens
 // and ends at most once.
 type Gate struct {
-	Shards *Shards
-	Index  int
-	Epoch  uint64
+	Index int
+	Epoch uint64
 
-	ctx     context.Context // ends the contexts of the requests; a child of that of the shard
-	cancel  context.CancelCauseFunc
-	ending  chan struct{} // closed when endedAt is set
-	emptied chan struct{} // closed when the gate has ended, and admitted is 0
+	admission *admission
+	ctx       context.Context // ends the contexts of the requests; a child of that of the shard
+	cancel    context.CancelCauseFunc
+	ending    chan struct{} // closed when endedAt is set
+	emptied   chan struct{} // closed when the gate has ended, and admitted is 0
 
-	// guarded by Shards.mu
+	// guarded by admission.mu
 	opened   bool               // the function has loaded its state
 	endedAt  time.Time          // when the shard began to end, or the function returned; zero before
 	handlers map[string]Handler // by the name of their ShardQuery
 	admitted int                // requests that have not returned
 }
 
-// newGate returns the gate for a call of a function with the context ctx.
-func (s *Shards) newGate(ctx context.Context, index int, epoch uint64) *Gate {
-	g := &Gate{Shards: s, Index: index, Epoch: epoch, ending: make(chan struct{}), emptied: make(chan struct{})}
-	g.ctx, g.cancel = context.WithCancelCause(ctx)
-	return g
+// Handler handles an encoded request for a key.
+type Handler func(ctx context.Context, key string, request []byte) ([]byte, error)
+
+// Register sets the handler of a query. It returns false if there is one.
+func (g *Gate) Register(query string, h Handler) bool {
+	g.admission.mu.Lock()
+	defer g.admission.mu.Unlock()
+	if g.handlers[query] != nil {
+		return false
+	}
+	if g.handlers == nil {
+		g.handlers = make(map[string]Handler)
+	}
+	g.handlers[query] = h
+	g.admission.isCalled = true
+	return true
 }
 
 // Open begins the admission, when the function has loaded its state.
 func (g *Gate) Open() {
-	g.Shards.mu.Lock()
-	defer g.Shards.mu.Unlock()
+	g.admission.mu.Lock()
+	defer g.admission.mu.Unlock()
 	g.opened = true
-	g.Shards.gateOpened.notify()
+	g.admission.opened.notify()
 }
 
 // Ending returns a channel that is closed when the gate ends.
 func (g *Gate) Ending() <-chan struct{} { return g.ending }
 
-func (g *Gate) hasEnded() bool { return !g.endedAt.IsZero() }
-
-// handles reports whether the function has become ready for a query, or for ""
-// for calls of Shards.Do.
-func (g *Gate) handles(query string) bool {
-	return g.opened && (query == "" || g.handlers[query] != nil)
-}
-
-// awaitsRequests reports whether the gate has ended, and gives its requests
-// time to return.
-func (g *Gate) awaitsRequests() bool { return g.hasEnded() && g.admitted > 0 && g.ctx.Err() == nil }
-
-// admits reports whether the gate admits a request. nestedAt is zero unless the
-// request is nested.
-func (g *Gate) admits(query string, nestedAt time.Time) bool {
-	if !g.hasEnded() {
-		return g.handles(query)
-	}
-	// A request looks younger by the time of its way here.
-	isOlder := !nestedAt.IsZero() && nestedAt.Before(g.endedAt.Add(g.Shards.host.usualMove()))
-	return isOlder && g.handles(query) && g.awaitsRequests()
-}
-
 // leave records that an admitted request has returned.
 func (g *Gate) leave() {
+	g.admission.mu.Lock()
+	defer g.admission.mu.Unlock()
 	g.admitted--
 	if g.hasEnded() && g.admitted == 0 {
 		close(g.emptied)
@@ -89,6 +79,8 @@ func (g *Gate) leave() {
 
 // end stops the admission of new requests. Further calls have no effect.
 func (g *Gate) end() {
+	g.admission.mu.Lock()
+	defer g.admission.mu.Unlock()
 	if g.hasEnded() {
 		return
 	}
@@ -99,28 +91,46 @@ func (g *Gate) end() {
 	}
 }
 
-// pass stands for a request that a gate has admitted. It must be used once.
-type pass struct {
-	gate     *Gate
+// isBusy reports whether an admitted request has not returned.
+func (g *Gate) isBusy() bool {
+	g.admission.mu.Lock()
+	defer g.admission.mu.Unlock()
+	return g.admitted > 0
+}
+
+// The callers of the next three methods hold admission.mu.
+
+func (g *Gate) hasEnded() bool { return !g.endedAt.IsZero() }
+
+// handles reports whether the function has become ready for a query.
+func (g *Gate) handles(query string) bool {
+	return g.opened && (query == doQuery || g.handlers[query] != nil)
+}
+
+// awaitsRequests reports whether the gate has ended, and gives its requests
+// time to return.
+func (g *Gate) awaitsRequests() bool { return g.hasEnded() && g.admitted > 0 && g.ctx.Err() == nil }
+
+// Pass stands for a request that a gate has admitted. It must be used once.
+type Pass struct {
+	Gate     *Gate
 	handler  Handler   // nil for Shards.Do
 	nestedAt time.Time // zero unless the request is nested
 	returned atomic.Bool
 }
 
-// passKey is the key of the *pass in the context of a handler.
+// passKey is the key of the *Pass in the context of a handler.
 type passKey struct{}
 
-// use calls f with a context that also ends with that of the gate.
-func (p *pass) use(ctx context.Context, f func(context.Context)) {
+// Use calls f with a context that also ends with that of the gate.
+func (p *Pass) Use(ctx context.Context, f func(context.Context)) {
 	defer func() {
 		p.returned.Store(true)
-		p.gate.Shards.mu.Lock()
-		defer p.gate.Shards.mu.Unlock()
-		p.gate.leave()
+		p.Gate.leave()
 	}()
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, passKey{}, p))
 	defer cancel(nil)
-	stop := context.AfterFunc(p.gate.ctx, func() { cancel(context.Cause(p.gate.ctx)) })
+	stop := context.AfterFunc(p.Gate.ctx, func() { cancel(context.Cause(p.Gate.ctx)) })
 	defer stop()
 	f(ctx)
 }
@@ -129,14 +139,14 @@ func (p *pass) use(ctx context.Context, f func(context.Context)) {
 // not from a handler in progress. No gate waits for work that outlives its
 // handler, so that must not keep other gates from ending.
 func nestedTime(ctx context.Context) time.Time {
-	p, ok := ctx.Value(passKey{}).(*pass)
+	p, ok := ctx.Value(passKey{}).(*Pass)
 	if !ok || p.returned.Load() {
 		return time.Time{}
 	}
 	at := time.Now()
 	select {
-	case <-p.gate.ending: // so endedAt does not change any more
-		at = p.gate.endedAt
+	case <-p.Gate.ending: // so endedAt does not change any more
+		at = p.Gate.endedAt
 	default:
 	}
 	if !p.nestedAt.IsZero() && p.nestedAt.Before(at) {

@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime/debug"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
+	"github.com/memberlist/memberlist/internal/logging"
 )
 
 const (
@@ -25,6 +29,10 @@ const (
 	// ignore the end of their context, counted from the end of the admission.
 	// By then, the requests of other members have timed out.
 	maxRequestWait = rpc.RequestTTL
+	// returnTimeout is the time after which a function that ignores the end of
+	// its context is a problem. It is twice the default of
+	// Options.LeaveTimeout.
+	returnTimeout = 10 * time.Second
 )
 
 // ErrShardLost is the cause of the context of a shard that ends without a
@@ -57,9 +65,13 @@ var endCauses = [...]error{
 
 // run holds the arguments of Shards.Run.
 type run struct {
-	ctx context.Context
-	f   func(context.Context, *Gate)
+	ctx, draining context.Context
+	f             func(context.Context, *Gate)
 }
+
+// isWilling reports whether shards can start. That ends with the context of
+// Run, before Run has announced it. r is nil unless Run is in progress.
+func (r *run) isWilling() bool { return r != nil && r.ctx.Err() == nil }
 
 // job is a shard that runs on this member. It ends in four steps: its gate
 // ends, the admitted requests return, its context ends, and its function
@@ -71,52 +83,59 @@ type job struct {
 	unfollow func() bool   // separates it from the context of Run
 	pause    time.Duration // the latest one after an early return; only for the goroutine of the job
 
-	// guarded by Shards.mu
+	// guarded by jobs.mu
 	gate      *Gate     // another one for each call of the function
 	stoppedAt time.Time // when it has begun to end; zero before
 	retries   bool      // the function has returned early, and is not called at the moment
 }
 
-// jobs are the shards that run on this member.
+// jobs calls the functions of the shards that run on this member, and ends
+// them. It is safe for concurrent use.
 type jobs struct {
-	grace    time.Duration // the time that requests get in a planned move; never changes
+	name      string        // of the shards
+	grace     time.Duration // the time that requests get in a planned move
+	admission *admission
+	log       *logging.Limiter
+	ended     func(shards.Set) // is told of jobs that have ended, with no lock held
+
+	mu       sync.Mutex // taken before admission.mu
 	running  map[int]*job
 	stopping int   // number of those with stoppedAt
-	returned []int // no longer in running, but the machine does not know that yet
+	returned []int // no longer in running, and not yet passed to ended
+
+	starts, earlyReturns uint64
 }
 
-// isIdle reports whether no shard runs on this member. s.mu is held.
-func (s *Shards) isIdle() bool { return len(s.jobs.running) == 0 && len(s.jobs.returned) == 0 }
-
-// startJob calls the function of a shard. s.mu is held.
-func (s *Shards) startJob(start shards.Start) {
-	j := &job{run: s.run}
+// start calls the function of a shard.
+func (js *jobs) start(r *run, start shards.Start) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	j := &job{run: r}
 	// The end of Run is a planned move, so it must not end the context at once.
 	j.ctx, j.cancel = context.WithCancelCause(context.WithoutCancel(j.run.ctx))
-	j.gate = s.newGate(j.ctx, start.Shard, start.Epoch)
+	j.gate = js.admission.newGate(j.ctx, start.Shard, start.Epoch)
 	j.unfollow = context.AfterFunc(j.run.ctx, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.jobs.running[start.Shard] == j {
-			s.stopJob(j, context.Cause(j.run.ctx))
+		js.mu.Lock()
+		defer js.mu.Unlock()
+		if js.running[start.Shard] == j {
+			js.stopLocked(j, context.Cause(j.run.ctx))
 		}
 	})
-	if s.isIdle() && len(s.opts.Voters) > 0 {
-		go s.announceProgress()
-	}
-	s.jobs.running[start.Shard] = j
-	s.record.starts++
-	go s.work(j, j.gate)
+	js.running[start.Shard] = j
+	js.starts++
+	go js.work(j, j.gate)
 }
 
-// endJobs ends shards. Unless that is planned, it does not wait for their
-// requests, because the shards may run elsewhere soon. s.mu is held.
-func (s *Shards) endJobs(end shards.End) {
+// end ends shards. Unless that is planned, it does not wait for their
+// requests, because the shards may run elsewhere soon.
+func (js *jobs) end(end shards.End) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
 	cause := endCauses[end.Reason]
 	isPlanned := end.Reason.IsPlanned()
 	hasInterrupted := false
 	for shard := range end.Shards.All {
-		j := s.jobs.running[shard]
+		j := js.running[shard]
 		if j == nil {
 			continue
 		}
@@ -124,33 +143,33 @@ func (s *Shards) endJobs(end shards.End) {
 			j.cancel(cause)
 			hasInterrupted = true
 		}
-		s.stopJob(j, cause)
+		js.stopLocked(j, cause)
 	}
 	if hasInterrupted { // on a goroutine, because a log that blocks must not delay the next step
-		go s.host.Log.Warn(cause.Error(), "shards end", slog.String("shards", s.opts.Name), slog.String("cause", cause.Error()))
+		go js.log.Warn(cause.Error(), "shards end", slog.String("shards", js.name), slog.String("cause", cause.Error()))
 	}
 }
 
-// stopJob stops the admission of a shard, and ends its context when the
-// admitted requests have returned. s.mu is held.
-func (s *Shards) stopJob(j *job, cause error) {
+// stopLocked stops the admission of a shard, and ends its context when the
+// admitted requests have returned.
+func (js *jobs) stopLocked(j *job, cause error) {
 	if !j.stoppedAt.IsZero() {
 		return
 	}
 	j.stoppedAt = time.Now()
-	s.jobs.stopping++
+	js.stopping++
 	j.gate.end()
-	if j.gate.admitted == 0 {
+	if !j.gate.isBusy() {
 		j.cancel(cause)
 		return
 	}
-	go s.awaitRequests(j, j.gate, cause)
+	go js.awaitRequests(j, j.gate, cause)
 }
 
 // awaitRequests gives the requests of a job the grace period, and then ends
 // their contexts. The context of the shard ends after they have returned, so
 // that the function stores all that they have answered.
-func (s *Shards) awaitRequests(j *job, g *Gate, cause error) {
+func (js *jobs) awaitRequests(j *job, g *Gate, cause error) {
 	defer j.cancel(cause)
 	isOverWithin := func(d time.Duration) bool {
 		select {
@@ -161,20 +180,19 @@ func (s *Shards) awaitRequests(j *job, g *Gate, cause error) {
 		}
 		return true
 	}
-	if !isOverWithin(s.jobs.grace) {
+	if !isOverWithin(js.grace) {
 		g.cancel(cause)
-		isOverWithin(max(maxRequestWait-s.jobs.grace, s.host.usualMove()))
+		isOverWithin(max(maxRequestWait-js.grace, js.admission.transit))
 	}
 }
 
 // endRequests is called when Close has stopped all jobs. It waits at most
-// LeaveTimeout for their requests, and then ends the contexts of these. The
-// functions have another LeaveTimeout. They get half of it even if a handler
-// ignores its context: otherwise they could store nothing.
-func (g *Group) endRequests() {
-	waiting, cancel := context.WithTimeout(context.Background(), g.host.LeaveTimeout)
+// timeout for the requests of the busy ones, and then cancels them. The
+// functions have another timeout. They get half of it even if a handler ignores
+// its context: otherwise they could store nothing.
+func endRequests(busy map[*job]*Gate, timeout time.Duration) {
+	waiting, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	busy := g.jobsWithRequests()
 	for _, gate := range busy {
 		select {
 		case <-gate.emptied:
@@ -185,43 +203,41 @@ func (g *Group) endRequests() {
 	cause := endCauses[shards.Closed]
 	for j, gate := range busy {
 		gate.cancel(cause)
-		time.AfterFunc(g.host.LeaveTimeout/2, func() { j.cancel(cause) })
+		time.AfterFunc(timeout/2, func() { j.cancel(cause) })
 	}
 }
 
-// jobsWithRequests returns the jobs that have admitted requests, and their gates.
-func (g *Group) jobsWithRequests() map[*job]*Gate {
+// busy returns the jobs that have admitted requests, and their gates.
+func (js *jobs) busy() map[*job]*Gate {
+	js.mu.Lock()
+	defer js.mu.Unlock()
 	busy := make(map[*job]*Gate)
-	for _, s := range g.opened() {
-		s.mu.Lock()
-		for _, j := range s.jobs.running {
-			if j.gate.admitted > 0 {
-				busy[j] = j.gate
-			}
+	for _, j := range js.running {
+		if j.gate.isBusy() {
+			busy[j] = j.gate
 		}
-		s.mu.Unlock()
 	}
 	return busy
 }
 
 // work calls the function of a job once, and continues on a new goroutine: the
 // function may end this one with runtime.Goexit.
-func (s *Shards) work(j *job, g *Gate) {
+func (js *jobs) work(j *job, g *Gate) {
 	begun := time.Now()
 	defer func() {
 		if p := recover(); p != nil {
-			s.host.Log.Warn("panic of shards "+s.opts.Name, "the function of a shard panicked", slog.String("shards", s.opts.Name),
+			js.log.Warn("panic of shards "+js.name, "the function of a shard panicked", slog.String("shards", js.name),
 				slog.Int("shard", g.Index), slog.String("panic", fmt.Sprint(p)), slog.String("stack", string(debug.Stack())))
 		}
 		worked := time.Since(begun)
-		if s.endGate(j) {
-			s.awaitRetry(j, worked)
+		if js.endGate(j) {
+			js.awaitRetry(j, worked)
 		}
 		<-g.emptied
-		if next, ok := s.renewGate(j); ok {
-			go s.work(j, next)
+		if next, ok := js.renewGate(j); ok {
+			go js.work(j, next)
 		} else {
-			s.finishJob(j)
+			js.finish(j)
 		}
 	}()
 	if j.ctx.Err() == nil {
@@ -229,74 +245,123 @@ func (s *Shards) work(j *job, g *Gate) {
 	}
 }
 
-// goesOn reports whether the shard of a job shall continue to run. Shards.mu is
+// goesOn reports whether the shard of a job shall continue to run. jobs.mu is
 // held.
 func (j *job) goesOn() bool { return j.stoppedAt.IsZero() && j.run.ctx.Err() == nil }
 
 // endGate is called when the function has returned. Its requests end, because
 // their state is gone. endGate reports whether the return was early.
-func (s *Shards) endGate(j *job) (isEarly bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (js *jobs) endGate(j *job) (isEarly bool) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
 	j.gate.end()
 	j.gate.cancel(errReturned)
 	j.retries = j.goesOn()
 	if j.retries {
-		s.record.earlyReturns++
+		js.earlyReturns++
 	}
 	return j.retries
 }
 
 // renewGate returns the argument for the next call of the function. ok is false
 // if there is none, because the shard ends.
-func (s *Shards) renewGate(j *job) (next *Gate, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (js *jobs) renewGate(j *job) (next *Gate, ok bool) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
 	j.retries = false
 	if !j.goesOn() {
 		return next, false
 	}
-	j.gate = s.newGate(j.ctx, j.gate.Index, j.gate.Epoch)
+	j.gate = js.admission.newGate(j.ctx, j.gate.Index, j.gate.Epoch)
 	return j.gate, true
 }
 
 // awaitRetry pauses after an early return, unless the shard ends meanwhile. The
 // pauses grow unless the function has worked for a while.
-func (s *Shards) awaitRetry(j *job, worked time.Duration) {
+func (js *jobs) awaitRetry(j *job, worked time.Duration) {
 	j.pause = min(max(2*j.pause, minRetryPause), maxRetryPause)
 	if worked > maxRetryPause {
 		j.pause = minRetryPause
 	}
-	s.host.Log.Warn("return of shards "+s.opts.Name, "the function of a shard has returned before its context ended",
-		slog.String("shards", s.opts.Name), slog.Int("shard", j.gate.Index), slog.Duration("retry", j.pause))
+	js.log.Warn("return of shards "+js.name, "the function of a shard has returned before its context ended",
+		slog.String("shards", js.name), slog.Int("shard", j.gate.Index), slog.Duration("retry", j.pause))
 	select {
 	case <-time.After(j.pause):
 	case <-j.ctx.Done():
 	}
 }
 
-// finishJob tells the machine that the function of a shard has returned.
-func (s *Shards) finishJob(j *job) {
+// finish reports that the function of a shard has returned.
+func (js *jobs) finish(j *job) {
 	j.unfollow()
 	j.cancel(nil)
-	s.mu.Lock()
-	delete(s.jobs.running, j.gate.Index)
-	s.jobs.returned = append(s.jobs.returned, j.gate.Index)
+	js.mu.Lock()
+	js.admission.remove(j.gate.Index)
+	delete(js.running, j.gate.Index)
+	js.returned = append(js.returned, j.gate.Index)
 	if !j.stoppedAt.IsZero() {
-		s.jobs.stopping--
+		js.stopping--
 	}
-	isFirst := len(s.jobs.returned) == 1
-	moreFollow := s.jobs.stopping > 0
-	s.mu.Unlock()
+	isFirst := len(js.returned) == 1
+	moreFollow := js.stopping > 0
+	js.mu.Unlock()
 	if !isFirst {
 		return
 	}
 	if moreFollow {
 		time.Sleep(collectReturns)
 	}
-	s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
-		returned := shards.SetOf(s.jobs.returned...)
-		s.jobs.returned = nil
-		return m.Ended(t, returned)
-	})
+	js.mu.Lock()
+	returned := shards.SetOf(js.returned...)
+	js.returned = nil
+	js.mu.Unlock()
+	js.ended(returned)
+}
+
+// has reports whether a shard has a job.
+func (js *jobs) has(shard int) bool {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	return js.running[shard] != nil
+}
+
+// describe sets the fields of info that are about jobs.
+func (js *jobs) describe(info *Info) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	info.Starts, info.EarlyReturns = js.starts, js.earlyReturns
+	for _, shard := range slices.Sorted(maps.Keys(js.running)) {
+		if j := js.running[shard]; j.goesOn() {
+			info.Running = append(info.Running, j.gate)
+		} else {
+			info.Ending = append(info.Ending, shard)
+		}
+	}
+}
+
+// problem describes jobs that are stuck, or returns "".
+func (js *jobs) problem() string {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	var hanging, serving, retrying []int
+	for shard, j := range js.running {
+		switch {
+		case j.retries:
+			retrying = append(retrying, shard)
+		case j.stoppedAt.IsZero() || time.Since(j.stoppedAt) <= returnTimeout:
+		case j.gate.isBusy():
+			serving = append(serving, shard)
+		default:
+			hanging = append(hanging, shard)
+		}
+	}
+	switch {
+	case len(hanging) > 0:
+		return fmt.Sprintf("%d cannot move, such as shard %d, because their function does not return although its context has ended", len(hanging), slices.Min(hanging))
+	case len(serving) > 0:
+		return fmt.Sprintf("%d cannot move, such as shard %d, because the handler of a request does not return", len(serving), slices.Min(serving))
+	case len(retrying) > 0:
+		return fmt.Sprintf("%d do no work, such as shard %d, because their function has returned before its context ended", len(retrying), slices.Min(retrying))
+	}
+	return ""
 }

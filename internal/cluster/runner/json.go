@@ -5,6 +5,7 @@ package runner
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
@@ -14,8 +15,19 @@ import (
 // handled at once. It is the limit of a query of a program.
 const maxOwnHandlers = 256
 
+// caller calls members, as Link does.
+type caller interface {
+	Call(ctx context.Context, member, query string, request []byte) ([]byte, error)
+}
+
+// isAbsent reports whether the error of a call says that no process can answer
+// it.
+func isAbsent(err error) bool {
+	return errors.Is(err, rpc.ErrNoMember) || errors.Is(err, rpc.ErrGone) || errors.Is(err, rpc.ErrRestarted) || errors.Is(err, rpc.ErrNoHandler)
+}
+
 // callJSON calls a member with a request and a response in JSON.
-func callJSON[Resp any](ctx context.Context, q Queries, member, query string, req any) (resp Resp, err error) {
+func callJSON[Resp any](ctx context.Context, q caller, member, query string, req any) (resp Resp, err error) {
 	data, err := json.Marshal(req)
 	if err != nil {
 		return resp, err

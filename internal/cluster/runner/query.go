@@ -1,5 +1,7 @@
 package runner
 
+// This file encodes the requests of a ShardQuery, and serves them.
+
 import (
 	"context"
 	"encoding/binary"
@@ -10,25 +12,8 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/field"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
+	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
-
-// Handler handles an encoded request for a key.
-type Handler func(ctx context.Context, key string, request []byte) ([]byte, error)
-
-// Register sets the handler of a query. It returns false if there is one.
-func (g *Gate) Register(query string, h Handler) bool {
-	g.Shards.mu.Lock()
-	defer g.Shards.mu.Unlock()
-	if g.handlers[query] != nil {
-		return false
-	}
-	if g.handlers == nil {
-		g.handlers = make(map[string]Handler)
-	}
-	g.handlers[query] = h
-	g.Shards.isCalled = true
-	return true
-}
 
 const (
 	// shardQueryName is the query that carries a shardRequest. Its response is
@@ -94,7 +79,7 @@ func decodeShardRequest(b []byte) (r shardRequest, ok bool) {
 		return shardRequest{}, false
 	}
 	r.value = in.Rest()
-	return r, r.query != ""
+	return r, r.query != doQuery
 }
 
 var errInvalidRequest = errors.New("invalid request")
@@ -125,13 +110,30 @@ func (g *Group) serve(ctx context.Context, encoded []byte, nestedAt time.Time) (
 	if s == nil {
 		return nil, nil
 	}
-	s.lockCurrent()
-	s.isCalled = true
-	p := s.admit(r.query, r.key, nestedAt)
-	s.mu.Unlock()
+	s.refresh()
+	p := s.admission.admit(shards.Index(r.key, s.opts.Count), r.query, nestedAt)
 	if p == nil {
 		return nil, nil
 	}
-	p.use(ctx, func(ctx context.Context) { response, err = p.handler(ctx, r.key, r.value) })
+	p.Use(ctx, func(ctx context.Context) { response, err = p.handler(ctx, r.key, r.value) })
 	return append([]byte{statusAdmitted}, response...), err
+}
+
+// answerSurvey handles surveyQuery.
+func (g *Group) answerSurvey(_ context.Context, from string, r surveyRequest) (surveyAnswer, error) {
+	s := g.find(r.Shards)
+	if s == nil {
+		return surveyAnswer{}, nil
+	}
+	s.lockCurrent()
+	defer s.mu.Unlock()
+	all, nested := s.admission.admitting(r.Query)
+	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: all}
+	if knowsNested(s.view.find(from)) {
+		answer.Nested = nested
+	}
+	if !s.machine.Waiting().Empty() {
+		answer.Elsewhere = s.sightings.recent()
+	}
+	return answer, nil
 }

@@ -10,48 +10,66 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
-// routes is the state of the calls of this member. Shards.mu guards it. The
-// zero value is ready for use.
-type routes struct {
+// router brings this member's requests to the shards of one name. It is safe
+// for concurrent use.
+type router struct {
+	name, self    string
+	count         int
+	probeInterval time.Duration
+
+	roster    roster
+	link      routeLink
+	local     placement
+	admission *admission
+
+	mu       sync.Mutex
 	detours  map[int]string // the member that has admitted a shard in place of its owner
 	surveys  map[surveyID]*survey
 	inFlight map[string]int // requests and surveys without an answer, by member; never 0
+	answered notifier       // a member has left inFlight
 }
 
-// begin records that a member is called.
-func (r *routes) begin(member string) {
-	if r.inFlight == nil {
-		r.detours = make(map[int]string)
-		r.surveys = make(map[surveyID]*survey)
-		r.inFlight = make(map[string]int)
+// routeLink is the part of a Link that a router uses.
+type routeLink interface {
+	caller
+	Answers(member string) bool
+}
+
+// placement is what this member knows about where shards run.
+type placement interface {
+	// refresh brings the owners and the admission up to date.
+	refresh()
+	// Owner returns the member to which a key is assigned, or nil. It takes no
+	// lock.
+	Owner(key string) *Member
+	// keeper returns the member that keeps running a shard whose move to this
+	// member is held up, or nil.
+	keeper(shard int) *Member
+}
+
+func newRouter(o shards.Options, members roster, link routeLink, local placement, a *admission) *router {
+	return &router{
+		name: o.Name, self: o.Self, count: o.Count, probeInterval: o.ProbeInterval,
+		roster: members, link: link, local: local, admission: a,
+		detours: make(map[int]string), surveys: make(map[surveyID]*survey), inFlight: make(map[string]int),
 	}
-	r.inFlight[member]++
 }
 
-// avoid forgets that a member has admitted anything. It reports whether all
-// calls to it have ended.
-func (r *routes) avoid(member string) (isUnused bool) {
-	maps.DeleteFunc(r.detours, func(_ int, to string) bool { return to == member })
-	maps.DeleteFunc(r.surveys, func(id surveyID, _ *survey) bool { return id.member == member })
-	return r.inFlight[member] == 0
-}
+// index returns the shard of a key.
+func (r *router) index(key string) int { return shards.Index(key, r.count) }
 
-// endCall follows routes.begin. s.mu is held.
-func (s *Shards) endCall(member string) {
-	s.routes.inFlight[member]--
-	if s.routes.inFlight[member] == 0 {
-		delete(s.routes.inFlight, member)
-		s.changed.notify()
-	}
-}
+// ErrNotAdmitted means that a request has waited for its shard until its
+// context ended.
+var ErrNotAdmitted = errors.New("cluster: the shard has not admitted the request")
 
 // errNotRun means that no handler has run for a request, and none will.
 var errNotRun = errors.New("the request has not run")
@@ -65,254 +83,174 @@ type CallError struct {
 // Error implements error.
 func (e *CallError) Error() string { return e.Member + ": " + e.Err.Error() }
 
-// Call sends a request to the member that admits it, and returns the response.
-// The errors are a *CallError, ErrNotAdmitted and rpc.ErrClosed.
-func (s *Shards) Call(ctx context.Context, r Request) ([]byte, error) {
-	ctx, cancel := s.host.WithTimeout(ctx)
-	defer cancel()
+// call implements Shards.Call.
+func (r *router) call(ctx context.Context, req Request) ([]byte, error) {
 	// The pauses grow slowly, so that a request waits little longer than its
 	// shard: from 1 to 100 ms in a LAN.
-	pause, maxPause := s.opts.ProbeInterval/1000, s.opts.ProbeInterval/10
+	pause, maxPause := r.probeInterval/1000, r.probeInterval/10
 	via := ""
 	for isPromising := true; ctx.Err() == nil; pause = min(pause*3/2, maxPause) {
 		if isPromising {
-			if response, err := s.tryCall(ctx, &r, via); !errors.Is(err, errNotRun) {
+			if response, err := r.tryCall(ctx, &req, via); !errors.Is(err, errNotRun) {
 				return response, err
 			}
 		}
 		select {
 		case <-time.After(pause):
-			via, isPromising = s.locate(ctx, &r, pause)
-		case <-s.host.Closing.Done():
+			via, isPromising = r.locate(ctx, &req, pause)
+		case <-r.roster.closing.Done():
 			return nil, rpc.ErrClosed
 		case <-ctx.Done():
 		}
 	}
-	return nil, s.notAdmitted(ctx, r.key)
+	return nil, r.notAdmitted(ctx, req.key)
 }
 
 // tryCall sends a request to one member: to via, unless that is "".
-func (s *Shards) tryCall(ctx context.Context, r *Request, via string) ([]byte, error) {
-	member, ok := s.beginCall(r.key, via)
+func (r *router) tryCall(ctx context.Context, req *Request, via string) ([]byte, error) {
+	member, ok := r.beginCall(req.key, via)
 	if !ok {
 		return nil, errNotRun
 	}
-	query, request := r.encodeFor(s.host.Members.View().find(member))
-	response, err := s.host.Queries.Call(ctx, member, query, request)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.endCall(member)
+	query, request := req.encodeFor(r.roster.view().find(member))
+	response, err := r.link.Call(ctx, member, query, request)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.endCallLocked(member)
 	switch {
 	case err == nil && len(response) > 0:
 		return response[1:], nil
 	case err == nil || rpc.HasNotRun(err):
-		delete(s.routes.detours, s.index(r.key))
+		delete(r.detours, r.index(req.key))
 		return nil, errNotRun
 	case errors.Is(err, rpc.ErrGone) || errors.Is(err, context.DeadlineExceeded):
-		s.routes.avoid(member) // it may have failed
+		r.avoidLocked(member) // it may have failed
 	}
 	return nil, &CallError{member, err}
 }
 
 // beginCall selects the member for a request. ok is false if there is none.
-func (s *Shards) beginCall(key, via string) (member string, ok bool) {
-	s.lockCurrent()
-	defer s.mu.Unlock()
-	member = cmp.Or(via, s.routes.detours[s.index(key)])
-	if owner := s.Owner(key); member == "" && owner != nil {
+func (r *router) beginCall(key, via string) (member string, ok bool) {
+	r.local.refresh()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	member = cmp.Or(via, r.detours[r.index(key)])
+	if owner := r.local.Owner(key); member == "" && owner != nil {
 		member = owner.Name
 	}
-	if member == "" || !s.host.Link.Answers(member) { // a request that is not sent can wait for the next owner
+	if member == "" || !r.link.Answers(member) { // a request that is not sent can wait for the next owner
 		return "", false
 	}
-	s.routes.begin(member)
+	r.inFlight[member]++
 	return member, true
+}
+
+// endCallLocked records that a request or a survey has ended.
+func (r *router) endCallLocked(member string) {
+	r.inFlight[member]--
+	if r.inFlight[member] == 0 {
+		delete(r.inFlight, member)
+		r.answered.notify()
+	}
+}
+
+// avoidLocked forgets that a member has admitted anything.
+func (r *router) avoidLocked(member string) {
+	maps.DeleteFunc(r.detours, func(_ int, to string) bool { return to == member })
+	maps.DeleteFunc(r.surveys, func(id surveyID, _ *survey) bool { return id.member == member })
+}
+
+// awaitCalls stops the calls to a member that owns no shards any more, and
+// waits for those in flight. It returns false if ctx ends before.
+func (r *router) awaitCalls(ctx context.Context, member string) bool {
+	r.local.refresh()
+	return r.answered.await(ctx, &r.mu, func() bool {
+		r.avoidLocked(member)
+		return r.inFlight[member] == 0
+	})
 }
 
 // locate returns a member that may admit a request. ok is false if there is
 // none. It uses answers that are younger than maxAge.
-func (s *Shards) locate(ctx context.Context, r *Request, maxAge time.Duration) (member string, ok bool) {
-	if s.admitsNested(r) {
-		return s.opts.Self, true
+func (r *router) locate(ctx context.Context, req *Request, maxAge time.Duration) (member string, ok bool) {
+	if r.admitsNested(req) {
+		return r.self, true
 	}
-	owner := s.Owner(r.key)
+	owner := r.local.Owner(req.key)
 	if owner == nil {
 		return "", false
 	}
-	answer := s.survey(ctx, surveyID{owner.Name, r.query}, maxAge)
-	if answer.mayAdmit(r) {
+	answer := r.survey(ctx, surveyID{owner.Name, req.query}, maxAge)
+	if answer.mayAdmit(req) {
 		return owner.Name, true
 	}
-	other := runnerOf(answer.Elsewhere, answer.index(r.key))
+	other := runnerOf(answer.Elsewhere, answer.index(req.key))
 	if other == "" {
 		return "", false
 	}
-	answer = s.survey(ctx, surveyID{other, r.query}, maxAge)
-	if answer.admits(r.key) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.routes.detours[s.index(r.key)] = other
+	answer = r.survey(ctx, surveyID{other, req.query}, maxAge)
+	if answer.admits(req.key) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.detours[r.index(req.key)] = other
 	}
-	return other, answer.mayAdmit(r)
+	return other, answer.mayAdmit(req)
 }
 
 // admitsNested reports whether a request is nested, and this member admits it.
 // The shard may have no next owner that could be asked.
-func (s *Shards) admitsNested(r *Request) bool {
-	if r.nestedAt.IsZero() {
+func (r *router) admitsNested(req *Request) bool {
+	if req.nestedAt.IsZero() {
 		return false
 	}
-	s.lockCurrent()
-	defer s.mu.Unlock()
-	return s.gateFor(r.query, r.key, r.nestedAt) != nil
+	r.local.refresh()
+	return r.admission.admits(r.index(req.key), req.query, req.nestedAt)
 }
 
-// surveyQuery asks a member which of its shards admit a ShardQuery.
-const surveyQuery = "\x00survey"
-
-type surveyRequest struct {
-	Shards string `json:"s"`
-	Query  string `json:"q"`
-}
-
-// surveyAnswer is the response to a surveyRequest. The zero value admits
-// nothing.
-type surveyAnswer struct {
-	Count     uint16                `json:"n"` // the member's number of shards
-	Admitting shards.Set            `json:"a,omitempty"`
-	Nested    shards.Set            `json:"x,omitempty"` // they end, and admit only some nested requests
-	Elsewhere map[string]shards.Set `json:"e,omitempty"` // what runs on other members, as far as it knows
-}
-
-func (a surveyAnswer) index(key string) int { return shards.Index(key, int(a.Count)) }
-
-func (a surveyAnswer) admits(key string) bool { return a.Admitting.Has(a.index(key)) }
-
-// mayAdmit reports whether it is worth sending a request to the member.
-func (a surveyAnswer) mayAdmit(r *Request) bool {
-	return a.admits(r.key) || !r.nestedAt.IsZero() && a.Nested.Has(a.index(r.key))
-}
-
-// answerSurvey handles surveyQuery.
-func (g *Group) answerSurvey(_ context.Context, from string, r surveyRequest) (surveyAnswer, error) {
-	s := g.find(r.Shards)
-	if s == nil {
-		return surveyAnswer{}, nil
-	}
-	s.lockCurrent()
-	defer s.mu.Unlock()
-	all, nested := s.admitting(r.Query)
-	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: all}
-	if knowsNested(s.host.Members.View().find(from)) {
-		answer.Nested = nested
-	}
-	if !s.machine.Waiting().Empty() {
-		answer.Elsewhere = s.sightings.recent()
-	}
-	return answer, nil
-}
-
-type surveyID struct{ member, query string }
-
-// survey is a call of surveyQuery. All requests that wait for a member share
-// it, so their number does not add to the load of a member whose shards do not
-// start.
-type survey struct {
-	done       chan struct{}
-	answer     surveyAnswer // valid when done is closed
-	answeredAt time.Time    // zero until then; guarded by Shards.mu
-}
-
-// isOlder reports whether the survey has an answer of at least this age.
-func (v *survey) isOlder(age time.Duration) bool {
-	return !v.answeredAt.IsZero() && time.Since(v.answeredAt) >= age
-}
-
-// survey returns an answer of a member that is younger than maxAge, or the zero
-// value if there is none in time.
-func (s *Shards) survey(ctx context.Context, id surveyID, maxAge time.Duration) surveyAnswer {
-	s.mu.Lock()
-	v := s.routes.surveys[id]
-	if v == nil || v.isOlder(maxAge) {
-		v = &survey{done: make(chan struct{})}
-		s.routes.begin(id.member)
-		s.routes.surveys[id] = v
-		go s.carryOut(id, v)
-	}
-	s.mu.Unlock()
-	select {
-	case <-v.done:
-		return v.answer
-	case <-ctx.Done():
-		return surveyAnswer{}
-	}
-}
-
-// carryOut calls the member of a survey. It gives up after a probe interval,
-// because the shards may have another owner by then.
-func (s *Shards) carryOut(id surveyID, v *survey) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.opts.ProbeInterval)
-	defer cancel()
-	answer, err := callJSON[surveyAnswer](ctx, s.host.Queries, id.member, surveyQuery, surveyRequest{s.opts.Name, id.query})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil {
-		v.answer = answer
-	}
-	maps.DeleteFunc(s.routes.surveys, func(_ surveyID, old *survey) bool { return old.isOlder(s.opts.ProbeInterval) })
-	v.answeredAt = time.Now()
-	s.endCall(id.member)
-	close(v.done)
-}
-
-// sightings are the shards that other members have lately said to run, in their
-// messages to this one. A member that runs a shard of this one says so in each
-// probe interval.
-type sightings map[string][]sighting
-
-type sighting struct {
-	shards shards.Set // not empty
-	until  time.Time
-}
-
-// noteSighting records a message of another member. s.mu is held.
-func (s *Shards) noteSighting(msg *shards.Message) {
-	if msg.Kind != shards.Report && msg.Kind != shards.Notice {
-		return
-	}
-	if msg.Kind == shards.Report { // it has all shards, but a notice only those of one epoch
-		delete(s.sightings, msg.From)
-	}
-	if msg.Shards.Empty() || msg.Count != s.opts.Count || s.view.find(msg.From) == nil {
-		return
-	}
-	until := time.Now().Add(2 * s.opts.ProbeInterval) // one message may be lost
-	s.sightings[msg.From] = append(s.sightings[msg.From], sighting{msg.Shards, until})
-}
-
-// recent returns the shards by member, and forgets the sightings that are too
-// old.
-func (s sightings) recent() map[string]shards.Set {
-	byMember := make(map[string]shards.Set, len(s))
-	now := time.Now()
-	for name, list := range s {
-		s[name] = slices.DeleteFunc(list, func(seen sighting) bool { return !now.Before(seen.until) })
-		for _, seen := range s[name] {
-			byMember[name] = byMember[name].Union(seen.shards)
+// admit implements Shards.Admit.
+func (r *router) admit(ctx context.Context, key string) (*Pass, *Member, error) {
+	nestedAt, isHeldUp := nestedTime(ctx), false
+	for {
+		opened, outdated := r.admission.nextOpening(), r.roster.view().Outdated
+		r.local.refresh()
+		if p := r.admission.admit(r.index(key), doQuery, nestedAt); p != nil {
+			return p, nil, nil
 		}
-		if len(s[name]) == 0 {
-			delete(s, name)
+		if other := r.redirection(key, isHeldUp); other != nil {
+			return nil, other, nil
+		}
+		select {
+		case <-opened:
+		case <-outdated:
+		case <-time.After(usualMove(r.probeInterval)):
+			isHeldUp = true
+		case <-r.roster.closing.Done():
+			return nil, nil, rpc.ErrClosed
+		case <-ctx.Done():
+			return nil, nil, r.notAdmitted(ctx, key)
 		}
 	}
-	return byMember
 }
 
-// runnerOf returns a member that has a shard, or "".
-func runnerOf(byMember map[string]shards.Set, shard int) string {
-	for name, set := range byMember {
-		if set.Has(shard) {
-			return name
-		}
+// redirection returns the other member that should get a request which was not
+// admitted here, or nil. That is the owner. If a move to this member is held
+// up, it is the member that keeps running the shard meanwhile.
+func (r *router) redirection(key string, isHeldUp bool) *Member {
+	switch owner := r.local.Owner(key); {
+	case owner == nil || owner.Name != r.self:
+		return owner
+	case isHeldUp:
+		return r.local.keeper(r.index(key))
 	}
-	return ""
+	return nil
+}
+
+// notAdmitted returns the error for a request that has waited until ctx ended.
+func (r *router) notAdmitted(ctx context.Context, key string) error {
+	owner := r.local.Owner(key)
+	if owner == nil {
+		return fmt.Errorf("%w: no member takes the shards %q: %w", ErrNotAdmitted, r.name, ctx.Err())
+	}
+	return fmt.Errorf("%w: shard %d of %q is assigned to %q, where it does not run or its function is not ready for the request: %w",
+		ErrNotAdmitted, r.index(key), r.name, owner.Name, ctx.Err())
 }

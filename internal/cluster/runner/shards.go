@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,44 +11,66 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 )
 
-// Shards runs the shards of one name on this member. All exported methods are
-// safe for concurrent use.
+// Shards runs the shards of one name on this member. It drives their state
+// machine, and connects the parts that act on its decisions. All exported
+// methods are safe for concurrent use.
 type Shards struct {
-	host     *Host
-	opts     shards.Options
-	openedAt time.Time
-	table    atomic.Pointer[ownerTable] // nil while there are no owners
+	host         Host
+	opts         shards.Options
+	voters       voters
+	leaveTimeout time.Duration
+	openedAt     time.Time
+	closing      context.Context // done when the node is closed
 
-	mu      sync.Mutex // guards the fields below; taken before the locks of the host
-	now     func() shards.Time
-	machine *shards.Machine
-	timer   *time.Timer   // gives the machine its next Tick
-	changed notifier      // after each input, and when the calls to a member have ended
-	view    *View         // what the machine knows; nil before its first input
-	willing bool          // the machine knows that Run is in progress
-	outbox  []shardPacket // sent when mu is released
-	run     *run          // nil unless Run is in progress
-	jobs    jobs
-	leaving shards.Set // what was assigned here or ran here when Drain began or Run ended
-	loss    error      // says that shards in leaving were lost, or nil
-	record  shardRecord
+	admission *admission
+	jobs      *jobs
+	router    *router
+	fetcher   *fetcher
+	table     atomic.Pointer[ownerTable] // nil while there are no owners
 
-	readiness   readiness
-	cancelFetch func() // ends the latest fetch
+	mu          sync.Mutex // guards the fields below; taken before the locks of the parts and the host
+	now         func() shards.Time
+	machine     *shards.Machine
+	timer       *time.Timer   // gives the machine its next Tick
+	changed     notifier      // after each input
+	view        *View         // what the machine knows; nil before its first input
+	willing     bool          // the machine knows that Run is in progress
+	outbox      []shardPacket // sent when mu is released
+	run         *run          // nil unless Run is in progress
+	cancelFetch func()        // ends the latest fetch
 
-	gateOpened notifier // a shard begins to admit requests
-	isCalled   bool     // this member has had a handler or a request of a ShardQuery
-	routes     routes
-	sightings  sightings
+	departure departure
+	sightings sightings
+	readiness readiness
+	monitor   monitor
+	moves     []Move
+}
+
+func (g *Group) newShards(opts shards.Options, grace time.Duration, now func() shards.Time) *Shards {
+	opts.MapsDigest = g.host.Digest
+	move := usualMove(opts.ProbeInterval)
+	s := &Shards{
+		host: g.host, opts: opts, voters: voters{opts.Name, opts.Voters, opts.Lease},
+		leaveTimeout: g.opts.LeaveTimeout, openedAt: time.Now(), closing: g.roster.closing,
+		now: now, machine: shards.New(now(), opts), cancelFetch: func() {}, sightings: make(sightings),
+		monitor: monitor{name: opts.Name, board: g.opts.Problems, log: g.opts.Log},
+	}
+	s.admission = newAdmission(move)
+	s.jobs = &jobs{name: opts.Name, grace: grace, admission: s.admission, log: g.opts.Log, ended: s.ended, running: make(map[int]*job)}
+	s.router = newRouter(opts, g.roster, g.host, s, s.admission)
+	s.fetcher = &fetcher{name: opts.Name, process: opts.Process, usualMove: move, leaveTimeout: s.leaveTimeout, link: g.host, maps: g.host}
+	s.timer = time.AfterFunc(time.Hour, s.Tick) // the time does not matter: it is stopped at once
+	s.timer.Stop()
+	return s
 }
 
 // Options returns the settings of the shards.
 func (s *Shards) Options() shards.Options { return s.opts }
 
 // Run makes this member take shards, and calls f for each. It returns when ctx
-// is done or the node drains, and all calls of f have returned.
-func (s *Shards) Run(ctx context.Context, f func(context.Context, *Gate)) error {
-	if !s.setRun(&run{ctx, f}) {
+// or draining is done, and all calls of f have returned.
+func (s *Shards) Run(ctx, draining context.Context, f func(context.Context, *Gate)) error {
+	if !s.setRun(&run{ctx: ctx, draining: draining, f: f}) {
 		return fmt.Errorf("cluster: shards %q: Run is in progress already", s.opts.Name)
 	}
 	defer s.setRun(nil)
@@ -55,9 +78,9 @@ func (s *Shards) Run(ctx context.Context, f func(context.Context, *Gate)) error 
 	select {
 	case <-ctx.Done():
 		s.announce(false)
-	case <-s.host.Draining.Done():
+	case <-draining.Done():
 	}
-	s.await(context.Background(), s.isIdle)
+	s.await(context.Background(), s.isIdleLocked)
 	return ctx.Err()
 }
 
@@ -69,8 +92,8 @@ func (s *Shards) setRun(r *run) bool {
 		return false
 	}
 	s.run = r
-	if r != nil && s.host.Draining.Err() == nil { // the shards of an earlier call no longer concern Drain
-		s.leaving, s.loss = nil, nil
+	if r != nil && r.draining.Err() == nil { // the shards of an earlier call no longer concern Drain
+		s.departure = departure{}
 	}
 	return true
 }
@@ -80,34 +103,33 @@ func (s *Shards) Supersede(shard int, epoch uint64) {
 	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Supersede(t, shard, epoch) })
 }
 
-// index returns the shard of a key.
-func (s *Shards) index(key string) int { return shards.Index(key, s.opts.Count) }
+// Call sends a request to the member that admits it, and returns the response.
+// The errors are a *CallError, ErrNotAdmitted and rpc.ErrClosed.
+func (s *Shards) Call(ctx context.Context, r Request) ([]byte, error) { return s.router.call(ctx, r) }
+
+// Admit waits until this member admits a request for a key, or the request
+// belongs to another member. Exactly one result is not nil. The errors are
+// ErrNotAdmitted and rpc.ErrClosed.
+func (s *Shards) Admit(ctx context.Context, key string) (p *Pass, other *Member, err error) {
+	return s.router.admit(ctx, key)
+}
 
 // Owner returns the member to which the shard of a key is assigned, or nil. It
 // does not wait for a lock.
 func (s *Shards) Owner(key string) *Member {
-	t := s.table.Load()
-	if t == nil || s.host.Closing.Err() != nil {
+	if s.closing.Err() != nil {
 		return nil
 	}
-	return t.members[t.owners[shards.Index(key, len(t.owners))]]
+	return s.table.Load().owner(key)
 }
 
-// ownerTable is a shards.Assignment with Members in the place of names.
-type ownerTable struct {
-	owners  []int32
-	members []*Member
-}
-
-// newOwnerTable returns the table for an assignment that was computed from a
-// view, or nil if there are no owners.
-func newOwnerTable(a *shards.Assignment, v *View) *ownerTable {
-	if len(a.Owners) == 0 {
+// keeper implements placement.
+func (s *Shards) keeper(shard int) *Member {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	name := runnerOf(s.sightings.recent(), shard)
+	if ending, _ := s.machine.Obstacles(); slices.Contains(ending, name) {
 		return nil
 	}
-	t := &ownerTable{owners: a.Owners, members: make([]*Member, len(a.Members))}
-	for i, name := range a.Members {
-		t.members[i] = v.find(name)
-	}
-	return t
+	return s.view.find(name)
 }

@@ -5,50 +5,46 @@ package runner
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/task"
 )
 
 // transfer sends a member all entries that it lacks, and tells the machine.
 func (s *Shards) transfer(tr shards.Transfer) {
-	stalled := s.host.Maps.Deliver(tr.To)
+	stalled := s.host.Deliver(tr.To)
 	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Transferred(t, tr, stalled) })
 }
 
 // awaitTransfers is for a member that closes. It waits until the next owners
 // have the state of its shards.
 func (s *Shards) awaitTransfers() {
-	s.await(s.host.Closing, func() bool { return !s.machine.IsTransferring() })
+	s.await(s.closing, func() bool { return !s.machine.IsTransferring() })
 }
 
 // beginFetch gets the changes of all members that share a map with this one. Any
 // of them may have confirmed a Sync, also without these shards. s.mu is held.
 func (s *Shards) beginFetch(ref uint64) {
 	s.cancelFetch()
-	ctx, cancel := context.WithCancel(s.host.Closing)
+	ctx, cancel := context.WithCancel(s.closing)
 	s.cancelFetch = cancel
 	var sources []*Member
 	for i := range s.view.Members {
-		if m := &s.view.Members[i]; m.Name != s.opts.Self && m.Protocol >= protocol.Fetches && s.host.Maps.AreShared(m.Name) {
+		if m := &s.view.Members[i]; m.Name != s.opts.Self && m.Protocol >= protocol.Fetches && s.host.AreShared(m.Name) {
 			sources = append(sources, m)
 		}
 	}
 	go func() {
 		defer cancel()
 		stalled := make([]bool, len(sources))
-		task.ForEach(sources, maxCalls, func(i int, m *Member) { stalled[i] = s.fetchFrom(ctx, m) })
+		task.ForEach(sources, maxCalls, func(i int, m *Member) { stalled[i] = s.fetcher.fetchFrom(ctx, m) })
 		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
 			for i, source := range sources {
 				if stalled[i] && ctx.Err() == nil {
-					s.reportStall(shards.Stall{From: source.Name, To: s.opts.Self})
+					s.monitor.reportStall(shards.Stall{From: source.Name, To: s.opts.Self})
 				}
 			}
 			return m.Fetched(t, ref)
@@ -56,19 +52,29 @@ func (s *Shards) beginFetch(ref uint64) {
 	}()
 }
 
+// fetcher gets the changes of maps from other members.
+type fetcher struct {
+	name         string // of the shards
+	process      uint64
+	usualMove    time.Duration
+	leaveTimeout time.Duration
+	link         caller
+	maps         Maps
+}
+
 // fetchFrom waits until this member has all entries of another one, or that is
 // gone. It gives up if the transfer makes no progress for LeaveTimeout, and in
 // any case after rpc.RequestTTL.
-func (s *Shards) fetchFrom(ctx context.Context, m *Member) (stalled bool) {
+func (f *fetcher) fetchFrom(ctx context.Context, m *Member) (stalled bool) {
 	ctx, cancel := context.WithTimeout(ctx, rpc.RequestTTL)
 	defer cancel()
 	results := make(chan bool, 2)
 	go func() {
-		if complete, err := s.askForMaps(ctx, m.Name, true); err == nil || isAbsent(err) {
+		if complete, err := f.askForMaps(ctx, m.Name, true); err == nil || isAbsent(err) {
 			results <- err == nil && !complete
 		}
 	}()
-	go func() { results <- s.watchFetch(ctx, m) }()
+	go func() { results <- f.watchFetch(ctx, m) }()
 	return <-results
 }
 
@@ -76,21 +82,21 @@ func (s *Shards) fetchFrom(ctx context.Context, m *Member) (stalled bool) {
 // may be faster than a stream, or until the member does not answer. One that is
 // no participant may have failed, and must not hold the shards up until that is
 // detected. So it counts as unreachable unless its first answer comes soon.
-func (s *Shards) watchFetch(ctx context.Context, m *Member) (stalled bool) {
-	offer := m.Offers[s.opts.Name]
+func (f *fetcher) watchFetch(ctx context.Context, m *Member) (stalled bool) {
+	offer := m.Offers[f.name]
 	isReachable := offer.Count > 0 && !offer.Observes
 	for {
 		select {
-		case <-time.After(s.host.usualMove() / 2):
+		case <-time.After(f.usualMove / 2):
 		case <-ctx.Done():
 			return true
 		}
-		patience := 2 * s.host.usualMove()
+		patience := 2 * f.usualMove
 		if isReachable {
-			patience = s.host.LeaveTimeout
+			patience = f.leaveTimeout
 		}
 		asking, cancel := context.WithTimeout(ctx, patience)
-		complete, err := s.askForMaps(asking, m.Name, false)
+		complete, err := f.askForMaps(asking, m.Name, false)
 		cancel()
 		switch {
 		case complete || isAbsent(err):
@@ -100,12 +106,6 @@ func (s *Shards) watchFetch(ctx context.Context, m *Member) (stalled bool) {
 		}
 		isReachable = true
 	}
-}
-
-// isAbsent reports whether the error of a call says that no process can answer
-// it.
-func isAbsent(err error) bool {
-	return errors.Is(err, rpc.ErrNoMember) || errors.Is(err, rpc.ErrGone) || errors.Is(err, rpc.ErrRestarted) || errors.Is(err, rpc.ErrNoHandler)
 }
 
 // fetchQuery asks whether the caller has all entries of the maps of a member. The
@@ -119,9 +119,9 @@ type fetchRequest struct {
 }
 
 // askForMaps calls fetchQuery.
-func (s *Shards) askForMaps(ctx context.Context, member string, deliver bool) (complete bool, err error) {
-	request := fetchRequest{s.opts.Process, s.host.Maps.Digest(member), deliver}
-	return callJSON[bool](ctx, s.host.Queries, member, fetchQuery, request)
+func (f *fetcher) askForMaps(ctx context.Context, member string, deliver bool) (complete bool, err error) {
+	request := fetchRequest{f.process, f.maps.Digest(member), deliver}
+	return callJSON[bool](ctx, f.link, member, fetchQuery, request)
 }
 
 // answerFetch handles fetchQuery. A caller that has just started may be faster
@@ -129,34 +129,10 @@ func (s *Shards) askForMaps(ctx context.Context, member string, deliver bool) (c
 func (g *Group) answerFetch(ctx context.Context, from string, r fetchRequest) (complete bool, err error) {
 	isCaller := func(m *Member) bool { return m != nil && m.Process == r.Process }
 	if r.Deliver {
-		g.awaitMember(ctx, from, isCaller)
+		g.roster.await(ctx, from, isCaller)
 	}
-	if !isCaller(g.host.Members.View().find(from)) {
+	if !isCaller(g.host.View().find(from)) {
 		return false, nil
 	}
-	return r.Digest == g.host.Maps.Digest(from) || r.Deliver && !g.host.Maps.Deliver(from), nil
-}
-
-// staleProblemTTL is how long a transfer that has stalled is a problem. It is
-// long enough for an alert to fire.
-const staleProblemTTL = 10 * time.Minute
-
-// reportStall reports a transfer that has stalled. In a planned move, both
-// members do, because the previous owner often ends right afterwards. s.mu is
-// held.
-func (s *Shards) reportStall(stall shards.Stall) {
-	s.record.stall, s.record.stalledAt = stall, time.Now()
-	s.setProblem(diagnose.ShardStale, s.staleProblem())
-	go s.host.Log.Warn("stale shards "+s.opts.Name, "shards start without the latest changes of maps", // a log may block
-		slog.String("shards", s.opts.Name), slog.String("from", stall.From), slog.String("to", stall.To))
-}
-
-// staleProblem describes a recent transfer that has stalled, or returns "".
-// s.mu is held.
-func (s *Shards) staleProblem() string {
-	if s.record.stalledAt.IsZero() || time.Since(s.record.stalledAt) > staleProblemTTL {
-		return ""
-	}
-	return fmt.Sprintf("some may have started on %q with old state, because the changes of maps on %q have not arrived there in time",
-		s.record.stall.To, s.record.stall.From)
+	return r.Digest == g.host.Digest(from) || r.Deliver && !g.host.Deliver(from), nil
 }

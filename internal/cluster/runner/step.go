@@ -1,12 +1,14 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
+	"github.com/memberlist/memberlist/internal/task"
 )
 
 // This file connects a shards.Machine to the members, the link and the clock.
@@ -37,33 +39,29 @@ func decodeShards(b []byte) (name string, msg shards.Message, err error) {
 	return string(b[1:nameEnd]), msg, err
 }
 
-// Receive handles what follows protocol.KindShards in a message.
-func (g *Group) Receive(b []byte) {
+// Receive handles what follows protocol.KindShards in a message. It returns an
+// error if that is invalid.
+func (g *Group) Receive(b []byte) error {
 	name, msg, err := decodeShards(b)
 	if err != nil {
-		g.host.Dropped(err.Error())
-	} else if s := g.find(name); s != nil { // otherwise it is for an earlier process
+		return err
+	}
+	if s := g.find(name); s != nil { // otherwise it is for an earlier process
 		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
-			s.noteSighting(&msg)
+			if msg.Count == s.opts.Count && s.view.find(msg.From) != nil {
+				s.sightings.note(&msg, 2*s.opts.ProbeInterval) // one message may be lost
+			}
 			return m.Receive(t, &msg)
 		})
 	}
+	return nil
 }
 
-func newShards(h *Host, opts shards.Options, now func() shards.Time) *Shards {
-	opts.MapsDigest = h.Maps.Digest
-	s := &Shards{host: h, opts: opts, now: now, openedAt: time.Now(), cancelFetch: func() {}, sightings: make(sightings)}
-	s.machine = shards.New(s.now(), opts)
-	s.jobs.running = make(map[int]*job)
-	s.timer = time.AfterFunc(time.Hour, s.Tick) // the time does not matter: it is stopped at once
-	s.timer.Stop()
-	return s
-}
-
-// Start is called once, when the node has joined the cluster.
-func (s *Shards) Start() {
+// Start is called once, when the node has joined the cluster. It adds a task
+// that lasts until the node is closed.
+func (s *Shards) Start(tasks *task.Group) {
 	s.step((*shards.Machine).Start)
-	s.host.Tasks.Go(s.follow)
+	tasks.Go(s.follow)
 }
 
 // follow passes changes of members to the machine and reports problems, until
@@ -72,8 +70,8 @@ func (s *Shards) follow() {
 	ticker := time.NewTicker(s.opts.ProbeInterval)
 	defer ticker.Stop()
 	for ticks := 0; ; {
-		v := s.host.Members.View()
-		if ticks >= shards.SettleIntervals-1 && s.host.Link.GetsNoPackets() { // just before the machine would settle
+		v := s.host.View()
+		if ticks >= shards.SettleIntervals-1 && s.host.GetsNoPackets() { // just before the machine would settle
 			s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Postpone(t, timeToLearn) })
 		}
 		s.Tick()
@@ -81,11 +79,22 @@ func (s *Shards) follow() {
 		case <-v.Outdated:
 		case <-ticker.C:
 			ticks++
-			s.reportProblems()
-			s.updateReadiness()
-		case <-s.host.Closing.Done():
+			s.review()
+		case <-s.closing.Done():
 			return
 		}
+	}
+}
+
+// review updates the problems and the readiness, once in each probe interval.
+func (s *Shards) review() {
+	s.mu.Lock()
+	now := s.situationLocked()
+	s.monitor.check(now, cmp.Or(crashProblem(s.machine), s.jobs.problem()))
+	s.updateReadinessLocked(now)
+	s.mu.Unlock()
+	if len(s.opts.Voters) > 0 {
+		s.announceProgress()
 	}
 }
 
@@ -97,18 +106,23 @@ const timeToLearn = 30 * time.Second
 // Tick gives the machine the current members and time.
 func (s *Shards) Tick() { s.step((*shards.Machine).Tick) }
 
+// ended tells the machine that the functions of shards have returned.
+func (s *Shards) ended(returned shards.Set) {
+	s.step(func(m *shards.Machine, t shards.Time) *shards.Output { return m.Ended(t, returned) })
+}
+
 // step passes an input to the machine, after the current members, and carries
 // out its output.
 func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.mu.Lock()
-	t := s.now()
+	t, wasIdle := s.now(), s.isIdleLocked()
 	s.updateView(t)
-	wasInDoubt := s.machine.InDoubt()
 	s.apply(input(s.machine, t))
-	if wasInDoubt && !s.machine.InDoubt() {
-		s.gateOpened.notify()
+	s.admission.setSuspended(s.machine.InDoubt())
+	if wasIdle && !s.isIdleLocked() && len(s.opts.Voters) > 0 {
+		go s.announceProgress()
 	}
-	if at, ok := s.machine.Next(); ok && s.host.Closing.Err() == nil {
+	if at, ok := s.machine.Next(); ok && s.closing.Err() == nil {
 		s.timer.Reset(at - t.Now)
 	} else {
 		s.timer.Stop()
@@ -118,66 +132,62 @@ func (s *Shards) step(input func(*shards.Machine, shards.Time) *shards.Output) {
 	s.outbox = nil
 	s.mu.Unlock()
 	for _, p := range outbox {
-		if p.alsoByStream {
-			s.host.Link.SendBothWays(p.to, p.msg)
-		} else {
-			s.host.Link.Send(p.to, p.msg)
-		}
+		s.host.Send(p.to, p.msg, p.alsoByStream)
 	}
 }
 
-// isWilling reports whether this member can start shards. That ends with the
-// context of Run, before Run has announced it. s.mu is held.
-func (s *Shards) isWilling() bool { return s.run != nil && s.run.ctx.Err() == nil }
+// lockCurrent locks s.mu when the machine knows the current members and time. A
+// process that wakes from a pause thus ends its shards before it admits a
+// request.
+func (s *Shards) lockCurrent() {
+	s.mu.Lock()
+	at, hasTimer := s.machine.Next()
+	if s.view != s.host.View() || hasTimer && at <= s.now().Now {
+		s.mu.Unlock()
+		s.Tick()
+		s.mu.Lock()
+	}
+}
+
+// refresh implements placement.
+func (s *Shards) refresh() {
+	s.lockCurrent()
+	s.mu.Unlock()
+}
+
+// isIdleLocked reports whether no shard runs on this member.
+func (s *Shards) isIdleLocked() bool { return s.machine.Running().Empty() }
 
 // updateView tells the machine about changes of members. s.mu is held.
 func (s *Shards) updateView(t shards.Time) {
-	v, willing := s.host.Members.View(), s.isWilling()
+	v, willing := s.host.View(), s.run.isWilling()
 	if v == s.view && willing == s.willing {
 		return
 	}
 	if s.willing && !willing { // a call of Drain may follow
-		s.noteLeaving()
+		s.departure.begin(s.machine)
 	}
 	s.view, s.willing = v, willing
-	before := s.machine.Assignment()
-	s.apply(s.machine.SetMembers(t, s.members()))
+	before, members := s.machine.Assignment(), v.withShards(s.opts.Name, s.opts.Self, willing)
+	s.apply(s.machine.SetMembers(t, members))
 	s.table.Store(newOwnerTable(s.machine.Assignment(), v))
-	s.record.addMoves(before, s.machine.Assignment())
-}
-
-// members returns the members of s.view that have opened the shards.
-func (s *Shards) members() []shards.Member {
-	list := make([]shards.Member, 0, len(s.view.Members))
-	for i := range s.view.Members {
-		m := &s.view.Members[i]
-		o := m.Offers[s.opts.Name]
-		if o.Count < 1 || o.Count > shards.MaxCount {
-			continue
-		}
-		runs := o.Runs && (m.Name != s.opts.Self || s.willing)
-		method := shards.Even
-		if o.FewestMoves {
-			method = shards.Rendezvous
-		}
-		list = append(list, shards.Member{
-			Name: m.Name, Process: m.Process, Count: o.Count, Method: method,
-			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Protocol: m.Protocol,
-		})
-	}
-	return list
+	s.moves = appendMoves(s.moves, before, s.machine.Assignment())
+	s.monitor.differ = countProblem(s.opts.Count, members, s.machine.Assignment())
 }
 
 // apply carries out an output of the machine. s.mu is held.
 func (s *Shards) apply(out *shards.Output) {
-	for _, end := range out.Ends {
-		s.noteLoss(end)
-		s.endJobs(end)
+	end := func(e shards.End) {
+		s.departure.noteEnd(e, s.opts.Self, s.machine.Assignment())
+		s.jobs.end(e)
 	}
-	s.noteLoss(out.Overdue)
-	s.endJobs(out.Overdue)
+	for _, e := range out.Ends {
+		end(e)
+	}
+	end(out.Overdue)
 	for _, start := range out.Starts {
-		s.startJob(start)
+		s.jobs.start(s.run, start)
+		s.readiness.couldTake = true
 	}
 	for i := range out.Messages {
 		e := &out.Messages[i]
@@ -187,7 +197,7 @@ func (s *Shards) apply(out *shards.Output) {
 		go s.transfer(tr)
 	}
 	for _, stall := range out.Stalls {
-		s.reportStall(stall)
+		s.monitor.reportStall(stall)
 	}
 	if out.Fetch != 0 {
 		s.beginFetch(out.Fetch)
@@ -198,18 +208,5 @@ func (s *Shards) apply(out *shards.Output) {
 // The condition is checked after each input, with s.mu held.
 func (s *Shards) await(ctx context.Context, condition func() bool) bool {
 	s.Tick() // the machine must know the current members
-	for {
-		s.mu.Lock()
-		if condition() {
-			s.mu.Unlock()
-			return true
-		}
-		changed := s.changed.next()
-		s.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
-	}
+	return s.changed.await(ctx, &s.mu, condition)
 }

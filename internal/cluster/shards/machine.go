@@ -448,6 +448,9 @@ func (m *Machine) newRef() uint64 {
 // changes only if they may have changed.
 func (m *Machine) Assignment() *Assignment { return m.assignment }
 
+// Running returns the shards that have started, and not Ended.
+func (m *Machine) Running() Set { return m.runs }
+
 // Unstarted returns the shards that are assigned to this member, but do not run
 // here.
 func (m *Machine) Unstarted() Set { return m.own.minus(m.runs) }

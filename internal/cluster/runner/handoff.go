@@ -1,0 +1,110 @@
+package runner
+
+// This file makes Shards a giver and a taker, whose methods say what each does.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
+)
+
+// departure is what has become of the shards that a member gives up.
+type departure struct {
+	shards shards.Set // what was assigned here or ran here when Drain began or Run ended
+	loss   error      // says that some of them were lost, or nil
+}
+
+// begin records a member's shards before they are assigned to others.
+func (d *departure) begin(m *shards.Machine) {
+	d.shards = d.shards.Union(m.Running()).Union(m.Waiting())
+}
+
+// noteEnd records if shards for which another member waits end without a
+// planned move, so that their functions store nothing.
+func (d *departure) noteEnd(end shards.End, self string, a *shards.Assignment) {
+	isOther := func(name string) bool { return name != self }
+	if !end.Reason.IsPlanned() && end.Shards.Overlaps(d.shards) && slices.ContainsFunc(a.Members, isOther) {
+		d.loss = endCauses[end.Reason]
+	}
+}
+
+func (s *Shards) checkState(ctx context.Context, failedOverTo []string) error {
+	s.lockCurrent()
+	loss, missedBy := s.departure.loss, s.machine.MissedBy(s.departure.shards)
+	sharesMaps := func(m Member) bool { return m.Name != s.opts.Self && s.host.AreShared(m.Name) }
+	isAlone := !s.departure.shards.Empty() && !slices.ContainsFunc(s.view.Members, sharesMaps)
+	s.mu.Unlock()
+	switch {
+	case loss != nil:
+		return loss
+	case len(missedBy) > 0:
+		return fmt.Errorf("the transfer of maps to %s has stalled for %v", someNames(missedBy), s.leaveTimeout)
+	case len(failedOverTo) > 0:
+		return fmt.Errorf("some have started on %s while this node counted as failed", someNames(failedOverTo))
+	case isAlone: // it may be cut off from members that have taken the shards
+		return s.host.CheckReached(ctx)
+	}
+	return nil
+}
+
+func (s *Shards) successors() map[string][]int {
+	s.lockCurrent()
+	defer s.mu.Unlock()
+	a, byOwner := s.machine.Assignment(), make(map[string][]int)
+	// If the number of shards changes, each new one may have keys that leave.
+	all := len(a.Owners) != s.opts.Count && !s.departure.shards.Empty()
+	for shard := range a.Owners {
+		if all || s.departure.shards.Has(shard) {
+			byOwner[a.Owner(shard)] = append(byOwner[a.Owner(shard)], shard)
+		}
+	}
+	return byOwner
+}
+
+func (s *Shards) awaitIdle(ctx context.Context) error {
+	if s.await(ctx, s.isIdleLocked) {
+		return nil
+	}
+	info := s.Inspect()
+	return fmt.Errorf("shards %q: %d still run, and %d have not returned after their context ended",
+		info.Name, len(info.Running), len(info.Ending))
+}
+
+func (s *Shards) checkVoters() error {
+	if text := s.voters.tooFew(s.host.View()); text != "" {
+		return fmt.Errorf("shards %q run nowhere: %s", s.opts.Name, text)
+	}
+	return nil
+}
+
+func (s *Shards) awaitRunning(ctx context.Context, list []int) (obstacle string) {
+	s.await(ctx, func() bool {
+		waiting, delayed := s.machine.Waiting(), s.machine.Delayed()
+		isMissing := func(shard int) bool { return !s.jobs.has(shard) && (shard < 0 || !delayed.Has(shard)) }
+		switch {
+		case !slices.ContainsFunc(list, isMissing):
+			obstacle = ""
+			return true
+		case slices.ContainsFunc(list, func(shard int) bool { return shard >= 0 && waiting.Has(shard) }):
+			obstacle = s.situationLocked().obstacle()
+			return false
+		}
+		obstacle = "it assigns them to another member"
+		return true
+	})
+	return obstacle
+}
+
+func (s *Shards) awaitBids(ctx context.Context, from string) {
+	s.await(ctx, func() bool { return !s.machine.Awaits(from) })
+}
+
+func (s *Shards) awaitCalls(ctx context.Context, to string) bool { return s.router.awaitCalls(ctx, to) }
+
+func (s *Shards) takenFrom(member string) shards.Set {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.machine.TakenFrom(member)
+}

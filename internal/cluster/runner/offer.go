@@ -1,0 +1,44 @@
+package runner
+
+// This file announces the shards to the other members.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
+)
+
+// announce tells the other members that this one has opened the shards, and
+// whether it runs them.
+func (s *Shards) announce(runs bool) {
+	s.changeOffer(func(o *Offer) {
+		o.Runs = runs
+		o.Observes = o.Observes && !runs
+	})
+}
+
+// changeOffer changes what this member announces about the shards.
+func (s *Shards) changeOffer(change func(*Offer)) {
+	s.host.Announce(s.opts.Name, func(o *Offer) {
+		if o.Count == 0 {
+			*o = Offer{
+				Count: s.opts.Count, FewestMoves: s.opts.Method == shards.Rendezvous, Observes: true,
+				Idle: len(s.opts.Voters) > 0, Young: slices.Contains(s.opts.Voters, s.opts.Self),
+			}
+		}
+		change(o)
+	})
+}
+
+// announceProgress announces what the readiness of other members depends on.
+func (s *Shards) announceProgress() {
+	// An interval early, so that no voter is still called young when moves
+	// begin.
+	young := time.Since(s.openedAt) < 2*s.opts.Lease-s.opts.ProbeInterval
+	s.changeOffer(func(o *Offer) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		o.Idle, o.Young = s.isIdleLocked(), o.Young && young
+	})
+}

@@ -1,0 +1,143 @@
+package runner
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/shards"
+	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/logging"
+)
+
+const (
+	// stuckIntervals is the number of probe intervals after which shards that
+	// wait are a problem. It is longer than a usual detection of a failure.
+	stuckIntervals = 15
+	// leaselessIntervals is the same for a missing lease. A few lost renewals
+	// do not take that long.
+	leaselessIntervals = 3
+)
+
+// monitor reports the problems of the shards with one name. Its user has the
+// lock.
+type monitor struct {
+	name  string
+	board *diagnose.Board
+	log   *logging.Limiter
+
+	differ    string       // the countProblem of the current view
+	summary   string       // the sentences of the latest check
+	stall     shards.Stall // the latest one
+	stalledAt time.Time    // zero if there was none
+
+	// The numbers of checks in a row that have found waiting shards, and no
+	// lease.
+	waiting, leaseless int
+}
+
+// check is called in each probe interval. stuck describes shards that the
+// caller has found to be stuck, or is "".
+func (m *monitor) check(s situation, stuck string) {
+	couldStart := s.hasLease && s.voters.tooYoung(s.view) == "" // each new cluster waits for its voters
+	m.leaseless = inARow(m.leaseless, !s.hasLease)
+	m.waiting = inARow(m.waiting, couldStart && s.isWaiting)
+	m.summary = strings.Join(slices.Concat(
+		m.set(diagnose.NoQuorum, m.quorumProblem(s)),
+		m.set(diagnose.ShardsDiffer, m.differ),
+		m.set(diagnose.ShardStuck, cmp.Or(stuck, m.waitProblem(s))),
+		m.set(diagnose.ShardStale, m.staleProblem())), " ")
+}
+
+func inARow(n int, holds bool) int {
+	if holds {
+		return n + 1
+	}
+	return 0
+}
+
+// set shows a problem, or clears it if it has no description. It returns the
+// sentence that is shown, if any.
+func (m *monitor) set(code diagnose.Code, description string) []string {
+	if description == "" {
+		m.board.Clear(code, m.name)
+		return nil
+	}
+	sentence := fmt.Sprintf("Shards %q: %s.", m.name, description)
+	m.board.Set(code, m.name, sentence)
+	return []string{sentence}
+}
+
+// staleProblemTTL is how long a transfer that has stalled is a problem. It is
+// long enough for an alert to fire.
+const staleProblemTTL = 10 * time.Minute
+
+// reportStall reports a transfer that has stalled. In a planned move, both
+// members do, because the previous owner often ends right afterwards.
+func (m *monitor) reportStall(stall shards.Stall) {
+	m.stall, m.stalledAt = stall, time.Now()
+	m.set(diagnose.ShardStale, m.staleProblem())
+	go m.log.Warn("stale shards "+m.name, "shards start without the latest changes of maps", // a log may block
+		slog.String("shards", m.name), slog.String("from", stall.From), slog.String("to", stall.To))
+}
+
+// The following functions describe a problem, or return "".
+
+func (m *monitor) staleProblem() string {
+	if m.stalledAt.IsZero() || time.Since(m.stalledAt) > staleProblemTTL {
+		return ""
+	}
+	return fmt.Sprintf("some may have started on %q with old state, because the changes of maps on %q have not arrived there in time",
+		m.stall.To, m.stall.From)
+}
+
+func (m *monitor) quorumProblem(s situation) string {
+	if m.leaseless < leaselessIntervals {
+		return ""
+	}
+	text := fmt.Sprintf("this node runs none, because no majority of the %d voters confirms it", len(s.voters.names))
+	if absent := s.voters.absent(s.view); len(absent) > 0 {
+		text += fmt.Sprintf("; no members with these shards: %s", someNames(absent))
+	}
+	return text
+}
+
+func (m *monitor) waitProblem(s situation) string {
+	if m.waiting < stuckIntervals {
+		return ""
+	}
+	return "some cannot start here, because " + s.obstacle()
+}
+
+func countProblem(count int, members []shards.Member, a *shards.Assignment) string {
+	for _, p := range members {
+		if p.Count != count {
+			return fmt.Sprintf("this node has %d of them and %q has %d, and only members with %d run them",
+				count, p.Name, p.Count, cmp.Or(len(a.Owners), count))
+		}
+	}
+	return ""
+}
+
+func crashProblem(m *shards.Machine) string {
+	delayed := slices.Collect(m.Delayed().All)
+	if len(delayed) == 0 {
+		return ""
+	}
+	highest := m.CrashCount(slices.MaxFunc(delayed, func(a, b int) int { return m.CrashCount(a) - m.CrashCount(b) }))
+	var suspects []string
+	for _, shard := range delayed {
+		if m.CrashCount(shard) == highest {
+			suspects = append(suspects, fmt.Sprint("shard ", shard))
+		}
+	}
+	const maxSuspects = 16 // more than a crash usually adds to one member
+	if len(suspects) > maxSuspects {
+		suspects = append(suspects[:maxSuspects], fmt.Sprint(len(suspects)-maxSuspects, " more"))
+	}
+	return fmt.Sprintf("%d wait before their next start, because a function may crash its process; %d owners in a row have failed with %s",
+		len(delayed), highest, strings.Join(suspects, ", "))
+}
