@@ -18,6 +18,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -49,9 +50,8 @@ func (s *testSource) get(context.Context) ([]string, error) {
 
 // cluster is a set of nodes on one network, each with a running call of Run.
 type cluster struct {
+	*testbed.Bed
 	t       *testing.T
-	network *memberlisttest.Network
-	nodes   map[string]*memberlist.Memberlist
 	running sync.WaitGroup
 	log     *slog.Logger // of all nodes; nil: that of the test
 }
@@ -60,26 +60,19 @@ type cluster struct {
 // all nodes down.
 func run(t *testing.T, test func(c *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, network: memberlisttest.NewNetwork(t), nodes: make(map[string]*memberlist.Memberlist)}
-		defer c.running.Wait()
-		defer func() {
-			for _, m := range c.nodes {
-				m.Shutdown()
-			}
-		}()
+		c := &cluster{Bed: testbed.New(t), t: t}
+		t.Cleanup(c.running.Wait)
 		test(c)
 	})
 }
 
 // config returns a configuration with the intervals of DefaultLANConfig.
 func (c *cluster) config(name string) *memberlist.Config {
-	conf := memberlist.DefaultLANConfig()
-	testConfig := c.network.Config(name) // its intervals are shorter
-	conf.Name, conf.Transport, conf.Logger = name, testConfig.Transport, testConfig.Logger
+	conf := c.Config(name)
+	testbed.LAN(conf)
 	if c.log != nil {
 		conf.Slog, conf.Logger = c.log, nil
 	}
-	conf.DNSConfigPath = "" // no queries to the name server of this machine
 	return conf
 }
 
@@ -92,38 +85,13 @@ func (c *cluster) start(name string, source Source) *memberlist.Memberlist {
 // startWith is start with another configuration.
 func (c *cluster) startWith(conf *memberlist.Config, source Source) *memberlist.Memberlist {
 	c.t.Helper()
-	m, err := memberlist.Create(conf)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	name := conf.Name
-	c.nodes[name] = m
+	m := c.Create(conf)
 	c.running.Go(func() {
 		if err := Run(context.Background(), m, source); !errors.Is(err, memberlist.ErrShutdown) && !errors.Is(err, memberlist.ErrLeft) {
-			c.t.Errorf("%s: Run returned %v", name, err)
+			c.t.Errorf("%s: Run returned %v", conf.Name, err)
 		}
 	})
 	return m
-}
-
-// wantAllJoined checks that all nodes know each other within the given time.
-func (c *cluster) wantAllJoined(within time.Duration) {
-	c.t.Helper()
-	for end := time.Now().Add(within); ; time.Sleep(100 * time.Millisecond) {
-		agree := true
-		for _, m := range c.nodes {
-			agree = agree && m.NumMembers() == len(c.nodes)
-		}
-		if agree {
-			return
-		}
-		if time.Now().After(end) {
-			for name, m := range c.nodes {
-				c.t.Errorf("after %v %s sees %d members, want %d", within, name, m.NumMembers(), len(c.nodes))
-			}
-			return
-		}
-	}
 }
 
 // TestStatefulSet starts each node when the previous one is ready, like a
@@ -134,14 +102,14 @@ func TestStatefulSet(t *testing.T) {
 		var source testSource
 		for i := range 5 {
 			name := fmt.Sprint("pod-", i)
-			source.add(c.network.Addr(name))
+			source.add(c.Addr(name))
 			m := c.start(name, source.get)
 			ctx, cancel := context.WithTimeout(c.t.Context(), 15*time.Second)
 			if err := m.WaitReady(ctx); err != nil {
 				c.t.Fatalf("%s is not ready after 15 s: %v", name, err)
 			}
 			cancel()
-			c.wantAllJoined(time.Second)
+			c.WantComplete(time.Second)
 		}
 	})
 }
@@ -152,13 +120,13 @@ func TestAnyOrder(t *testing.T) {
 	run(t, func(c *cluster) {
 		var all []string
 		for i := range 6 {
-			all = append(all, c.network.Addr(fmt.Sprint("node-", i)))
+			all = append(all, c.Addr(fmt.Sprint("node-", i)))
 		}
 		for _, i := range []int{3, 0, 5, 4, 1, 2} {
 			c.start(fmt.Sprint("node-", i), Static(all...))
 			time.Sleep(time.Duration(i) * 7 * time.Second)
 		}
-		c.wantAllJoined(time.Minute)
+		c.WantComplete(time.Minute)
 	})
 }
 
@@ -176,13 +144,13 @@ func TestBadSeeds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(c *cluster) {
 				var source testSource
-				setBadSeeds(&source, c.network)
+				setBadSeeds(&source, c.Network)
 				for _, name := range []string{"a", "b", "c"} {
 					c.start(name, source.get)
 				}
 				time.Sleep(2 * time.Minute)
-				source.set(nil, c.network.Addr("a"), c.network.Addr("b"), c.network.Addr("c"))
-				c.wantAllJoined(30 * time.Second * 3 / 2) // Run adds up to 50 % to the interval
+				source.set(nil, c.Addr("a"), c.Addr("b"), c.Addr("c"))
+				c.WantComplete(30 * time.Second * 3 / 2) // Run adds up to 50 % to the interval
 			})
 		})
 	}
@@ -197,8 +165,8 @@ func TestMistakesAreReportedOnce(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.log = slog.New(slog.NewTextHandler(&log, nil))
 		c.start("a", Static())
-		c.start("b", Static(c.network.Addr("a"), c.network.Addr("b"), "10.0.0.7:http", "mistyped.test."))
-		c.wantAllJoined(time.Minute)
+		c.start("b", Static(c.Addr("a"), c.Addr("b"), "10.0.0.7:http", "mistyped.test."))
+		c.WantComplete(time.Minute)
 		time.Sleep(20 * time.Minute)
 	})
 	for _, mistake := range []string{"10.0.0.7:http", "mistyped.test."} {
@@ -231,7 +199,7 @@ func TestUselessSources(t *testing.T) {
 			source.set(test.before)
 			m := c.start("a", source.get)
 			if test.joined {
-				if _, err := m.Join([]string{c.start("b", Static(c.network.Addr("a"))).LocalNode().Address()}); err != nil {
+				if _, err := m.Join([]string{c.start("b", Static(c.Addr("a"))).LocalNode().Address()}); err != nil {
 					c.t.Fatal(err)
 				}
 			}
@@ -252,7 +220,7 @@ func TestSilentSource(t *testing.T) {
 		silent := func(ctx context.Context) ([]string, error) { <-ctx.Done(); return nil, ctx.Err() }
 		a := c.start("a", Static())
 		c.start("b", Merge(silent, Static(a.LocalNode().Address())))
-		c.wantAllJoined(time.Minute)
+		c.WantComplete(time.Minute)
 	})
 }
 
@@ -266,8 +234,8 @@ func TestCachedNegativeAnswer(t *testing.T) {
 	run(t, func(c *cluster) {
 		begun := time.Now()
 		time.AfterFunc(30*time.Second, func() { server.set("127.0.0.1", "members.test.") })
-		_, first, _ := net.SplitHostPort(c.network.Addr("a"))
-		_, second, _ := net.SplitHostPort(c.network.Addr("b"))
+		_, first, _ := net.SplitHostPort(c.Addr("a"))
+		_, second, _ := net.SplitHostPort(c.Addr("b"))
 		source := Static("members.test.:"+first, "members.test.:"+second)
 		for i, name := range []string{"a", "b"} {
 			m := c.start(name, source)
@@ -364,7 +332,7 @@ func TestHostNames(t *testing.T) {
 	run(t, func(c *cluster) {
 		var seeds []string
 		for _, host := range hosts {
-			_, port, _ := net.SplitHostPort(c.network.Addr(host))
+			_, port, _ := net.SplitHostPort(c.Addr(host))
 			seeds = append(seeds, host+":"+port)
 		}
 		for _, host := range hosts {
@@ -374,7 +342,7 @@ func TestHostNames(t *testing.T) {
 		server.set("192.0.2.1", hosts...)
 		time.Sleep(time.Minute)
 		server.set("127.0.0.1", hosts...) // all nodes have this IP address and different ports
-		c.wantAllJoined(time.Minute)
+		c.WantComplete(time.Minute)
 		time.Sleep(10 * time.Minute)
 		server.takeLookups() // ignore earlier lookups
 		time.Sleep(30 * time.Minute)
@@ -393,14 +361,14 @@ func TestHostNames(t *testing.T) {
 func TestClustersMerge(t *testing.T) {
 	run(t, func(c *cluster) {
 		left, right := &testSource{}, &testSource{}
-		left.set(nil, c.network.Addr("a"), c.network.Addr("b"))
-		right.set(nil, c.network.Addr("c"), c.network.Addr("d"))
+		left.set(nil, c.Addr("a"), c.Addr("b"))
+		right.set(nil, c.Addr("c"), c.Addr("d"))
 		for name, source := range map[string]*testSource{"a": left, "b": left, "c": right, "d": right} {
 			c.start(name, source.get)
 		}
 		time.Sleep(10 * time.Minute)
-		left.set(nil, c.network.Addr("b"), c.network.Addr("d"))
-		c.wantAllJoined(5 * time.Minute * 3 / 2) // Run adds up to 50 % to the interval
+		left.set(nil, c.Addr("b"), c.Addr("d"))
+		c.WantComplete(5 * time.Minute * 3 / 2) // Run adds up to 50 % to the interval
 	})
 }
 
@@ -420,16 +388,12 @@ func (d *dialCounter) DialTimeout(addr string, timeout time.Duration) (net.Conn,
 func TestHealthyNodeIsQuiet(t *testing.T) {
 	run(t, func(c *cluster) {
 		var source testSource
-		source.set(nil, c.network.Addr("a"), c.network.Addr("b"))
+		source.set(nil, c.Addr("a"), c.Addr("b"))
 		c.start("b", source.get)
 		conf := c.config("a")
 		counter := &dialCounter{Transport: conf.Transport}
 		conf.Transport, conf.PushPullInterval = counter, 0 // without push/pull, which opens connections regularly
-		a, err := memberlist.Create(conf)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.nodes["a"] = a
+		a := c.Create(conf)
 		var calls atomic.Int32
 		c.running.Go(func() {
 			Run(context.Background(), a, func(ctx context.Context) ([]string, error) {
@@ -437,7 +401,7 @@ func TestHealthyNodeIsQuiet(t *testing.T) {
 				return source.get(ctx)
 			})
 		})
-		c.wantAllJoined(time.Minute)
+		c.WantComplete(time.Minute)
 		time.Sleep(10 * time.Minute)
 		calls.Store(0)
 		counter.dials.Store(0)
@@ -457,18 +421,18 @@ func TestLeftNodeStaysAway(t *testing.T) {
 	run(t, func(c *cluster) {
 		var all []string
 		for _, name := range []string{"a", "b", "c"} {
-			all = append(all, c.network.Addr(name))
+			all = append(all, c.Addr(name))
 		}
 		for _, name := range []string{"a", "b", "c"} {
 			c.start(name, Static(all...))
 		}
-		c.wantAllJoined(time.Minute)
-		if err := c.nodes["c"].Leave(time.Minute); err != nil {
+		c.WantComplete(time.Minute)
+		if err := c.Nodes["c"].Leave(time.Minute); err != nil {
 			c.t.Fatal(err)
 		}
 		for range 120 {
 			time.Sleep(10 * time.Second)
-			if n := c.nodes["a"].NumMembers(); n != 2 {
+			if n := c.Nodes["a"].NumMembers(); n != 2 {
 				c.t.Fatalf("a sees %d members after one has left, want 2", n)
 			}
 		}
@@ -477,11 +441,7 @@ func TestLeftNodeStaysAway(t *testing.T) {
 
 func TestRunEndsWithContext(t *testing.T) {
 	run(t, func(c *cluster) {
-		m, err := memberlist.Create(c.config("a"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.nodes["a"] = m
+		m := c.Create(c.config("a"))
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Hour)
 		defer cancel()
 		begun := time.Now()
@@ -497,8 +457,8 @@ func TestFirstHostRestarts(t *testing.T) {
 	for _, down := range []time.Duration{2 * time.Second, 2 * time.Minute} {
 		run(t, func(c *cluster) {
 			a := c.start("a", Static())
-			c.start("b", Static(c.network.Addr("a")))
-			c.start("c", Static(c.network.Addr("a")))
+			c.start("b", Static(c.Addr("a")))
+			c.start("c", Static(c.Addr("a")))
 			time.Sleep(15 * time.Minute)
 			if err := errors.Join(a.Leave(time.Second), a.Shutdown()); err != nil {
 				c.t.Fatal(err)
@@ -531,18 +491,18 @@ func (b balanced) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 // other in pairs, and then all to the first one.
 func TestSeedIsLoadBalancer(t *testing.T) {
 	run(t, func(c *cluster) {
-		begun, balancer := time.Now(), c.network.Addr("balancer")
+		begun, balancer := time.Now(), c.Addr("balancer")
 		for name, partner := range map[string]string{"a": "b", "b": "a", "c": "d", "d": "c"} {
 			conf := c.config(name)
 			conf.Transport = balanced{conf.Transport, balancer, func() string {
 				if time.Since(begun) < 10*time.Second {
-					return c.network.Addr(partner)
+					return c.Addr(partner)
 				}
-				return c.network.Addr("a")
+				return c.Addr("a")
 			}}
 			c.startWith(conf, Static(balancer))
 		}
-		c.wantAllJoined(time.Minute)
+		c.WantComplete(time.Minute)
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
 )
@@ -29,7 +30,7 @@ const maliciousText = "<img src=x onerror=alert(1)></script>\x1b[2J"
 // passes the nodes and the status handler of node a to f.
 func withNodes(t *testing.T, f func(t *testing.T, nodes []*memberlist.Memberlist, h http.Handler), tweaks ...func(*memberlist.Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.New(t)
 		var nodes []*memberlist.Memberlist
 		for _, name := range []string{"a", "b", "c"} {
 			conf := network.Config(name)
@@ -37,18 +38,9 @@ func withNodes(t *testing.T, f func(t *testing.T, nodes []*memberlist.Memberlist
 			if name == "c" {
 				conf.Meta = []byte(maliciousText)
 			}
-			for _, tweak := range tweaks {
-				tweak(conf)
-			}
-			m, err := memberlist.Create(conf)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { m.Shutdown() })
+			m := network.Create(conf, tweaks...)
 			if nodes = append(nodes, m); name != "a" {
-				if _, err := m.Join([]string{network.Addr("a")}); err != nil {
-					t.Fatal(err)
-				}
+				network.Join(m, "a")
 				synctest.Wait() // a merges the state of m after it has answered
 			}
 		}

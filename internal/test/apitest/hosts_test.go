@@ -60,13 +60,13 @@ func loggingTo(w io.Writer) func(*memberlist.Config) {
 // explain it so.
 func (c *watchedCluster) wantCause(log *nodetest.SafeBuffer, cause string) {
 	c.Helper()
-	for name, m := range c.nodes {
+	for name, m := range c.Nodes {
 		if text := m.Explain("n1"); !strings.Contains(text, "Probable cause: "+cause+". ") {
 			c.Errorf("%s explains: %s", name, text)
 		}
 	}
-	if n := strings.Count(log.String(), fmt.Sprintf("cause=%q", cause)); n != len(c.nodes) {
-		c.Errorf("%d of %d nodes have logged that %s:\n%s", n, len(c.nodes), cause, log)
+	if n := strings.Count(log.String(), fmt.Sprintf("cause=%q", cause)); n != len(c.Nodes) {
+		c.Errorf("%d of %d nodes have logged that %s:\n%s", n, len(c.Nodes), cause, log)
 	}
 }
 
@@ -75,12 +75,12 @@ func TestPulledCableIsKnownAfterHostTimeout(t *testing.T) {
 		t.Run(fmt.Sprint(size, " members"), func(t *testing.T) {
 			var log nodetest.SafeBuffer
 			withWatchedCluster(t, size, func(c *watchedCluster) {
-				c.net.Partition([]string{"n1"})
-				c.shutDown("n1")
+				c.Partition([]string{"n1"})
+				c.Stop("n1")
 				c.wantNoFailureFor(time.Second)
-				c.wantCompleteWithin(310 * time.Millisecond)
+				c.WantComplete(310 * time.Millisecond)
 				c.wantCause(&log, "the host is down, or cut off from the network")
-				history := c.nodes["n0"].History("n1")
+				history := c.Nodes["n0"].History("n1")
 				if !slices.ContainsFunc(history, func(e memberlist.HistoryEntry) bool { return strings.Contains(e.Detail, "HostTimeout") }) {
 					c.Errorf("no entry of the history names HostTimeout: %+v", history)
 				}
@@ -102,7 +102,7 @@ func TestCauseOfACrashOnRealServers(t *testing.T) {
 			var log nodetest.SafeBuffer
 			withWatchedCluster(t, 6, func(c *watchedCluster) {
 				c.crash("n1")
-				c.wantCompleteWithin(test.within)
+				c.WantComplete(test.within)
 				c.wantCause(&log, "the process has ended")
 			}, append(test.tweaks, loggingTo(&log))...)
 		})
@@ -113,12 +113,12 @@ func TestCauseOfACrashOnRealServers(t *testing.T) {
 // what it relies on.
 func TestHostTimeoutSparesRunningMembers(t *testing.T) {
 	stall := func(c *watchedCluster) {
-		c.net.Pause("n1")
+		c.Pause("n1")
 		time.Sleep(3 * time.Second)
-		c.net.Resume("n1")
+		c.Resume("n1")
 	}
 	restart := func(c *watchedCluster) {
-		c.shutDown("n1")
+		c.Stop("n1")
 		time.Sleep(2 * time.Second)
 		c.start("n1")
 		c.join("n1", "n0")
@@ -137,7 +137,7 @@ func TestHostTimeoutSparesRunningMembers(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}},
 		"limit of connections": {func(*memberlist.Config) {}, func(c *watchedCluster) {
-			slots := &nodetest.Streams(c.nodes["n1"]).StreamSlots
+			slots := &nodetest.Streams(c.Nodes["n1"]).StreamSlots
 			for slots.Len() < stream.MaxStreams {
 				p := stream.NewProgress(nil)
 				p.Complete() // so that it is not evicted
@@ -151,7 +151,7 @@ func TestHostTimeoutSparesRunningMembers(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%d members", name, size), func(t *testing.T) {
 				withWatchedCluster(t, size, func(c *watchedCluster) {
 					test.trouble(c)
-					c.net.SetAll(nearby)
+					c.SetAll(nearby)
 					c.wantNoFailureFor(10 * time.Second)
 				}, withHostTimeout, test.path)
 			})
@@ -168,11 +168,11 @@ func TestTwoMembersBehindSidecars(t *testing.T) {
 			c.setLinks("n1", memberlisttest.Conditions{Refuse: 1, Loss: 0.999999}) // a Loss of 1 would hold the refusal back
 			c.reset("n1")
 			time.Sleep(time.Second)
-			c.net.SetAll(nearby)
+			c.SetAll(nearby)
 			c.wantNoFailureFor(10 * time.Second)
 
 			c.crash("n1")
-			c.wantCompleteWithin(3500 * time.Millisecond)
+			c.WantComplete(3500 * time.Millisecond)
 			c.wantCause(&log, "the process has ended")
 		}, behindSidecar, loggingTo(&log), func(c *memberlist.Config) { c.HostTimeout = timeout })
 	}
@@ -183,7 +183,7 @@ func TestShutdownAmongManyCrashes(t *testing.T) {
 	names := []string{"n2", "n3", "n4", "n5", "n6", "n7"}
 	for i, restarts := range names {
 		withWatchedCluster(t, 8, func(c *watchedCluster) {
-			c.shutDown(restarts)
+			c.Stop(restarts)
 			time.Sleep(10 * time.Millisecond)
 			c.crash(slices.Delete(slices.Clone(names), i, i+1)...)
 			time.Sleep(time.Second)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -19,6 +18,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -30,11 +30,10 @@ func histories(t *testing.T, f func(t *testing.T, w *world)) {
 	longtest.ForEachSeed(t, cmp.Or(*mergingRuns, longtest.Pick(2, 150)), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			w := &world{
-				Network: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed)), t: t,
+				Bed: testbed.New(t, memberlisttest.WithSeed(seed)), t: t,
 				Rand: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), running: make(map[string]*process),
 			}
 			w.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Jitter: time.Millisecond})
-			defer w.stopAll()
 			f(t, w)
 		})
 	})
@@ -42,7 +41,7 @@ func histories(t *testing.T, f func(t *testing.T, w *world)) {
 
 // world is a network with the processes of one or two clusters.
 type world struct {
-	*memberlisttest.Network
+	*testbed.Bed
 	*rand.Rand
 	t       *testing.T
 	began   time.Time
@@ -64,12 +63,7 @@ func (w *world) note(format string, args ...any) {
 // start starts a node on a host. The host determines its address. The node
 // joins a random member of its cluster, if there is one.
 func (w *world) start(cluster, name, host string) *process {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput, conf.DNSConfigPath = name, w.Transport(host), io.Discard, ""
-	m, err := memberlist.Create(conf)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	m := w.Create(w.LANConfig(host), func(c *memberlist.Config) { c.Name = name })
 	p := &process{m, name, host, cluster}
 	if members := w.members(cluster); len(members) > 0 {
 		seed := w.seed(members[w.IntN(len(members))])
@@ -114,12 +108,6 @@ func (w *world) end(p *process) {
 	p.Shutdown()
 }
 
-func (w *world) stopAll() {
-	for _, p := range w.running {
-		p.Shutdown()
-	}
-}
-
 // between returns a random duration. Each order of magnitude is equally likely.
 func (w *world) between(least, most time.Duration) time.Duration {
 	return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), w.Float64()))
@@ -136,21 +124,12 @@ func (w *world) wrong() string {
 		}
 		slices.Sort(want)
 		for _, p := range members {
-			if got := listed(p.Memberlist); !slices.Equal(got, want) {
+			if got := testbed.Listed(p.Memberlist); !slices.Equal(got, want) {
 				return fmt.Sprintf("%s lists %v, want %v", p.name, got, want)
 			}
 		}
 	}
 	return ""
-}
-
-// listed returns the sorted names of the members that a node lists.
-func listed(m *memberlist.Memberlist) (names []string) {
-	for _, n := range m.Members() {
-		names = append(names, n.Name)
-	}
-	slices.Sort(names)
-	return names
 }
 
 // check fails the test if the lists are still wrong after the given time.
@@ -263,9 +242,7 @@ func TestOtherClusterIsLoggedOnce(t *testing.T) {
 		b.Shutdown()
 		time.Sleep(time.Minute)
 		s.create("x", lan)
-		if _, err := s.create("b", lan).Join([]string{s.Addr("x")}); err != nil {
-			t.Fatal(err)
-		}
+		s.Join(s.create("b", lan), "x")
 		time.Sleep(30 * time.Minute)
 		if n := strings.Count(log.String(), "belongs to another cluster"); n != 1 || a.NumMembers() != 1 {
 			t.Errorf("logged %d times, want once; a has %d members\n%s", n, a.NumMembers(), log)
@@ -304,13 +281,11 @@ func TestRestartedSeedIsJoined(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		seed.Shutdown()
 		seed, worker := s.create("a", lan), s.create("worker", lan)
-		if _, err := worker.Join([]string{s.Addr("a")}); err != nil {
-			t.Fatal(err)
-		}
+		s.Join(worker, "a")
 		time.Sleep(15 * time.Second) // less than PushPullInterval
 		for _, m := range []*memberlist.Memberlist{seed, b, c, worker} {
 			if m.NumMembers() != 4 {
-				t.Errorf("%s lists %v", m.LocalNode().Name, listed(m))
+				t.Errorf("%s lists %v", m.LocalNode().Name, testbed.Listed(m))
 			}
 		}
 	})
@@ -325,9 +300,7 @@ func TestLeftSeedIsFoundWithLabel(t *testing.T) {
 			labeled := func(c *memberlist.Config) { lan(c); c.Label = label }
 			seed := s.start("a", labeled)
 			for _, name := range []string{"b", "c", "d"} {
-				if _, err := s.create(name, labeled).Join([]string{s.Addr("a")}); err != nil {
-					t.Fatal(err)
-				}
+				s.Join(s.create(name, labeled), "a")
 			}
 			time.Sleep(20 * time.Second)
 			if err := errors.Join(seed.Leave(time.Second), seed.Shutdown()); err != nil {
@@ -337,7 +310,7 @@ func TestLeftSeedIsFoundWithLabel(t *testing.T) {
 			seed = s.create("a", labeled)
 			time.Sleep(time.Minute)
 			if seed.NumMembers() != want {
-				t.Errorf("label %q: the seed lists %v, want %d members", label, listed(seed), want)
+				t.Errorf("label %q: the seed lists %v, want %d members", label, testbed.Listed(seed), want)
 			}
 		})
 	}
@@ -350,9 +323,7 @@ func TestRestartedSeedAmongManyFailures(t *testing.T) {
 		s := newVirtualCluster(t)
 		seed, b := s.start("a", lan), s.create("b", lan)
 		join := func(m *memberlist.Memberlist, seed string) {
-			if _, err := m.Join([]string{s.Addr(seed)}); err != nil {
-				t.Fatal(err)
-			}
+			s.Join(m, seed)
 		}
 		join(b, "a")
 		seed.Shutdown()
@@ -365,7 +336,7 @@ func TestRestartedSeedAmongManyFailures(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.create("a", lan)
 		time.Sleep(50 * time.Second) // the longest pause between two attempts is 45 s
-		if got := listed(b); !slices.Equal(got, []string{"a", "b"}) {
+		if got := testbed.Listed(b); !slices.Equal(got, []string{"a", "b"}) {
 			t.Errorf("b lists %v", got)
 		}
 	})
@@ -378,9 +349,7 @@ func TestSeedMovesToOtherCluster(t *testing.T) {
 		s := newVirtualCluster(t)
 		join := func(name, seed string) *memberlist.Memberlist {
 			m := s.create(name, lan)
-			if _, err := m.Join([]string{s.Addr(seed)}); err != nil {
-				t.Fatal(err)
-			}
+			s.Join(m, seed)
 			return m
 		}
 		a, x := s.create("a", lan), s.create("x", lan)
@@ -393,7 +362,7 @@ func TestSeedMovesToOtherCluster(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		join("a", "x")
 		time.Sleep(5 * time.Minute)
-		if got := fmt.Sprint(listed(b), listed(x)); got != "[b c] [a x]" {
+		if got := fmt.Sprint(testbed.Listed(b), testbed.Listed(x)); got != "[b c] [a x]" {
 			t.Errorf("the clusters are %s", got)
 		}
 	})
@@ -406,9 +375,7 @@ func TestScaleDownMergesNothing(t *testing.T) {
 		s := newVirtualCluster(t)
 		join := func(name, seed string) *memberlist.Memberlist {
 			m := s.create(name, lan)
-			if _, err := m.Join([]string{s.Addr(seed)}); err != nil {
-				t.Fatal(err)
-			}
+			s.Join(m, seed)
 			return m
 		}
 		a, x := s.create("a", lan), s.create("x", lan)
@@ -430,7 +397,7 @@ func TestScaleDownMergesNothing(t *testing.T) {
 		time.Sleep(time.Minute)
 		join("a", "x")
 		time.Sleep(5 * time.Minute)
-		if got := fmt.Sprint(listed(b), listed(x)); got != "[b c] [a x]" {
+		if got := fmt.Sprint(testbed.Listed(b), testbed.Listed(x)); got != "[b c] [a x]" {
 			t.Errorf("the clusters are %s", got)
 		}
 	})

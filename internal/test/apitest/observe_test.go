@@ -96,15 +96,15 @@ func wantCause(t *testing.T, text, cause string) {
 func TestLogOfFirstDay(t *testing.T) {
 	var log strings.Builder
 	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
-		cluster.nodes["b"].Shutdown() // killed, and restarted at once
+		cluster.Nodes["b"].Shutdown() // killed, and restarted at once
 		cluster.start("b")
 		time.Sleep(5 * time.Second)
 		cluster.Pause("c")
-		go cluster.nodes["a"].Join([]string{cluster.Addr("c")})
+		go cluster.Nodes["a"].Join([]string{cluster.Addr("c")})
 		time.Sleep(3 * time.Second)
 		cluster.Resume("c")
 		time.Sleep(time.Minute)
-		if err := cluster.nodes["c"].Leave(time.Second); err != nil {
+		if err := cluster.Nodes["c"].Leave(time.Second); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -144,12 +144,12 @@ func TestExplainSameName(t *testing.T) {
 			t.Log(err)
 		}
 		time.Sleep(20 * time.Second)
-		for _, text := range []string{cluster.nodes["a"].Explain("b"), cluster.nodes["a"].Explain(cluster.Addr("other")), other.Explain("b")} {
+		for _, text := range []string{cluster.Nodes["a"].Explain("b"), cluster.Nodes["a"].Explain(cluster.Addr("other")), other.Explain("b")} {
 			if wantCause(t, text, ""); !strings.Contains(text, "Config.Name must be unique") {
 				t.Errorf("the explanation does not name the cause: %s", text)
 			}
 		}
-		if problems := cluster.nodes["a"].Problems(); len(problems) != 1 || !strings.Contains(problems[0].Text, cluster.Addr("other")) {
+		if problems := cluster.Nodes["a"].Problems(); len(problems) != 1 || !strings.Contains(problems[0].Text, cluster.Addr("other")) {
 			t.Errorf("the problems are %v", problems)
 		}
 		synctest.Wait() // the log is written in the background
@@ -165,10 +165,10 @@ func TestExplainSameName(t *testing.T) {
 
 func TestExplainKilled(t *testing.T) {
 	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
-		cluster.nodes["b"].Shutdown() // without Leave, as if the process was killed
+		cluster.Nodes["b"].Shutdown() // without Leave, as if the process was killed
 		time.Sleep(20 * time.Second)
 		for _, observer := range []string{"a", "c"} {
-			m := cluster.nodes[observer]
+			m := cluster.Nodes[observer]
 			wantCause(t, m.Explain("b"), "process has ended")
 			if text := m.Explain(" "); !strings.Contains(text, "is missing") {
 				t.Errorf("without a name: %s", text)
@@ -187,10 +187,10 @@ func TestExplainWithoutProbe(t *testing.T) {
 			cluster.start(fmt.Sprint("x", i))
 		}
 		time.Sleep(5 * time.Second)
-		cluster.nodes["b"].Shutdown()
+		cluster.Nodes["b"].Shutdown()
 		cluster.Pause("c")
 		time.Sleep(5 * time.Second)
-		for name, m := range cluster.nodes {
+		for name, m := range cluster.Nodes {
 			if name != "b" && name != "c" {
 				wantCause(t, m.Explain("b"), "process has ended")
 				wantCause(t, m.Explain("c"), "process is paused")
@@ -204,15 +204,15 @@ func TestExplainCutOff(t *testing.T) {
 		cluster.Partition([]string{"b"}) // isolates b from a and c
 		time.Sleep(20 * time.Second)
 		for _, observer := range []string{"a", "c"} {
-			wantCause(t, cluster.nodes[observer].Explain("b"), "cut off")
+			wantCause(t, cluster.Nodes[observer].Explain("b"), "cut off")
 		}
 		// Node b considers nodes a and c failed.
-		text := cluster.nodes["b"].Explain("a")
+		text := cluster.Nodes["b"].Explain("a")
 		wantCause(t, text, "cut off")
 		if !strings.Contains(text, "this node itself is cut off") {
 			t.Errorf("the node that is cut off must not say that the others are:\n%s", text)
 		}
-		wantCause(t, cluster.nodes["b"].Explain("b"), "cut off")
+		wantCause(t, cluster.Nodes["b"].Explain("b"), "cut off")
 	})
 }
 
@@ -239,7 +239,7 @@ func TestExplainPaused(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		for _, observer := range []string{"a", "c"} {
 			lost.Store(1)
-			wantCause(t, cluster.nodes[observer].Explain("b"), "process is paused")
+			wantCause(t, cluster.Nodes[observer].Explain("b"), "process is paused")
 		}
 	}, func(c *memberlist.Config) {
 		c.Transport = lossyTransport{c.Transport.(*memberlisttest.Transport), &lost}
@@ -258,7 +258,7 @@ func TestExplainWrongAddress(t *testing.T) {
 			for range 5 { // d may fail and return repeatedly, because it still reaches the others
 				time.Sleep(5 * time.Second)
 				for _, observer := range []string{"a", "b", "c"} {
-					wantCause(t, cluster.nodes[observer].Explain("d"), "wrong address")
+					wantCause(t, cluster.Nodes[observer].Explain("d"), "wrong address")
 				}
 			}
 			wantCause(t, d.Explain("d"), "wrong address")
@@ -289,12 +289,12 @@ func TestExplainWrongKey(t *testing.T) {
 // that member from the table.
 func TestExplainAddressOfRemovedMember(t *testing.T) {
 	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
-		a := cluster.nodes["a"]
-		if err := cluster.nodes["c"].Leave(time.Second); err != nil {
+		a := cluster.Nodes["a"]
+		if err := cluster.Nodes["c"].Leave(time.Second); err != nil {
 			t.Fatal(err)
 		}
-		cluster.nodes["b"].Shutdown()
-		cluster.nodes["c"].Shutdown()
+		cluster.Nodes["b"].Shutdown()
+		cluster.Nodes["c"].Shutdown()
 		time.Sleep(10 * time.Minute)
 		for name, want := range map[string]string{"b": "b failed", "c": "c left"} {
 			if state, _ := nodetest.MemberState(a, name); state != "" {
@@ -316,13 +316,13 @@ func TestExplainAddressOfRemovedMember(t *testing.T) {
 // History, although the loop over them begins only afterwards.
 func TestHistoryOfFailure(t *testing.T) {
 	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
-		a := cluster.nodes["a"]
+		a := cluster.Nodes["a"]
 		var watched []memberlist.HistoryEntry
 		ctx, cancel := context.WithCancel(t.Context())
 		events := a.WatchHistory(ctx)
-		cluster.nodes["b"].Shutdown()
+		cluster.Nodes["b"].Shutdown()
 		time.Sleep(20 * time.Second)
-		cluster.nodes["c"].Leave(time.Second)
+		cluster.Nodes["c"].Leave(time.Second)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -355,9 +355,9 @@ func TestHistoryOfFailure(t *testing.T) {
 
 func TestStatsOfCluster(t *testing.T) {
 	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
-		a := cluster.nodes["a"]
+		a := cluster.Nodes["a"]
 		a.MemberTable() // begins to record the round-trip time of each member
-		cluster.nodes["b"].Shutdown()
+		cluster.Nodes["b"].Shutdown()
 		time.Sleep(5 * time.Second)
 		s := a.Stats()
 		if s.Members[memberlist.StateAlive] != 2 || s.Members[memberlist.StateDead] != 1 || !s.Ready {
@@ -441,7 +441,7 @@ func TestWaitReady(t *testing.T) {
 
 func TestFetchMembers(t *testing.T) {
 	runThreeNodes(t, func(t *testing.T, cluster *virtualCluster) {
-		cluster.nodes["b"].Shutdown()
+		cluster.Nodes["b"].Shutdown()
 		time.Sleep(5 * time.Second)
 		conf := cluster.Config("client")
 		nodes, err := memberlist.FetchMembers(t.Context(), conf, cluster.Addr("a"))
@@ -454,7 +454,7 @@ func TestFetchMembers(t *testing.T) {
 			t.Errorf("got %s, %v", text, err)
 		}
 		time.Sleep(5 * time.Second)
-		if n := cluster.nodes["a"].NumMembers(); n != 2 {
+		if n := cluster.Nodes["a"].NumMembers(); n != 2 {
 			t.Errorf("a has %d members after FetchMembers, want 2: the client is no member", n)
 		}
 		if _, err := memberlist.FetchMembers(t.Context(), conf, cluster.Addr("unknown")); err == nil {

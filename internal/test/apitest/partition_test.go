@@ -11,36 +11,26 @@ import (
 
 	"github.com/memberlist/memberlist"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // virtualCluster has nodes in a simulated network. The test sets the faults of
 // this network.
 type virtualCluster struct {
-	*memberlisttest.Network
-	t     *testing.T
-	nodes map[string]*memberlist.Memberlist // by the name to which their address belongs
+	*testbed.Bed
+	t *testing.T
 }
 
 func newVirtualCluster(t *testing.T) *virtualCluster {
-	return &virtualCluster{memberlisttest.NewNetwork(t, memberlisttest.WithSeed(1)), t, make(map[string]*memberlist.Memberlist)}
+	return &virtualCluster{testbed.New(t, memberlisttest.WithSeed(1)), t}
 }
 
 // create starts a node at the address that belongs to a name. The tweaks may
 // change the name of the node.
 func (s *virtualCluster) create(name string, tweaks ...func(*memberlist.Config)) *memberlist.Memberlist {
 	s.t.Helper()
-	conf := s.Config(name)
-	for _, tweak := range tweaks {
-		tweak(conf)
-	}
-	m, err := memberlist.Create(conf)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.nodes[name] = m
-	s.t.Cleanup(func() { m.Shutdown() })
-	return m
+	return s.Create(s.Config(name), tweaks...)
 }
 
 // start creates a node that joins node a.
@@ -53,13 +43,7 @@ func (s *virtualCluster) start(name string, tweaks ...func(*memberlist.Config)) 
 	return m
 }
 
-// lan replaces the short intervals of Network.Config with those of
-// DefaultLANConfig.
-func lan(c *memberlist.Config) {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.Logger = c.Name, c.Transport, c.Logger
-	*c = *conf
-}
+var lan = testbed.LAN
 
 // runPartitioned starts the nodes a, b, c and d in virtual time. It partitions
 // the network, with a and b on one side and c and d on the other. It calls f
@@ -86,13 +70,13 @@ func runPartitioned(t *testing.T, tweak func(*memberlist.Config), f func(s *virt
 func (s *virtualCluster) waitForMembers(want string, nodes ...string) {
 	s.t.Helper()
 	for range 60 {
-		if !slices.ContainsFunc(nodes, func(name string) bool { return Names(s.nodes[name]) != want }) {
+		if !slices.ContainsFunc(nodes, func(name string) bool { return Names(s.Nodes[name]) != want }) {
 			return
 		}
 		time.Sleep(time.Second)
 	}
 	for _, name := range nodes {
-		s.t.Errorf("after a minute %s sees %q, want %q", name, Names(s.nodes[name]), want)
+		s.t.Errorf("after a minute %s sees %q, want %q", name, Names(s.Nodes[name]), want)
 	}
 }
 
@@ -103,7 +87,7 @@ func (s *virtualCluster) membersStay(want string, nodes ...string) {
 	for range 3 {
 		time.Sleep(time.Minute)
 		for _, name := range nodes {
-			if got := Names(s.nodes[name]); got != want {
+			if got := Names(s.Nodes[name]); got != want {
 				s.t.Fatalf("%s sees %q, want %q", name, got, want)
 			}
 		}
@@ -179,17 +163,15 @@ func TestReconnectChecksIdentity(t *testing.T) {
 		t.Run(desc, func(t *testing.T) {
 			runPartitioned(t, func(*memberlist.Config) {}, func(s *virtualCluster) {
 				for _, name := range []string{"c", "d"} {
-					s.nodes[name].Shutdown()
+					s.Nodes[name].Shutdown()
 					s.create(name, lan, change)
 				}
 				// The new nodes form a cluster of their own.
-				if _, err := s.nodes["d"].Join([]string{s.Addr("c")}); err != nil {
-					t.Fatal(err)
-				}
-				before := Names(s.nodes["d"])
+				s.Join(s.Nodes["d"], "c")
+				before := Names(s.Nodes["d"])
 				s.Heal()
 				s.membersStay("a b", "a", "b")
-				if got := Names(s.nodes["c"]); got != before {
+				if got := Names(s.Nodes["c"]); got != before {
 					t.Errorf("c sees %q, want %q", got, before)
 				}
 			})
@@ -224,14 +206,14 @@ func TestLeftNodeDoesNotReconnect(t *testing.T) {
 	}
 	runPartitioned(t, tweak, func(s *virtualCluster) {
 		for _, name := range []string{"a", "b"} {
-			if err := s.nodes[name].Leave(time.Second); err != nil {
+			if err := s.Nodes[name].Leave(time.Second); err != nil {
 				t.Fatal(err)
 			}
 		}
 		s.Heal()
 		s.membersStay("c d", "c", "d")
 		for _, name := range []string{"a", "b"} {
-			if got := s.nodes[name].LocalNode().State; got != memberlist.StateLeft {
+			if got := s.Nodes[name].LocalNode().State; got != memberlist.StateLeft {
 				t.Errorf("%s is %v", name, got)
 			}
 		}

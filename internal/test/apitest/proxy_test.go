@@ -77,7 +77,7 @@ func behind(proxy tcpProxy) func(*memberlist.Config) {
 // timeUntilFour returns the time until d lists four members, up to ten minutes.
 func (s *virtualCluster) timeUntilFour() time.Duration {
 	begun := time.Now()
-	for s.nodes["d"].NumMembers() < 4 && time.Since(begun) < 10*time.Minute {
+	for s.Nodes["d"].NumMembers() < 4 && time.Since(begun) < 10*time.Minute {
 		time.Sleep(100 * time.Millisecond)
 	}
 	return time.Since(begun)
@@ -86,7 +86,7 @@ func (s *virtualCluster) timeUntilFour() time.Duration {
 func TestReturnBehindProxy(t *testing.T) {
 	for name, outage := range map[string]func(s *virtualCluster, tweak func(*memberlist.Config)){
 		"restart": func(s *virtualCluster, tweak func(*memberlist.Config)) {
-			s.nodes["b"].Shutdown()
+			s.Nodes["b"].Shutdown()
 			time.Sleep(time.Minute)
 			s.create("b", tweak)
 		},

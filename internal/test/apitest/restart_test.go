@@ -30,14 +30,14 @@ func (s *virtualCluster) startFour(tweaks ...func(*memberlist.Config)) {
 // awaitDeparture waits until the members b, c and d do not list a any more.
 func (s *virtualCluster) awaitDeparture() {
 	for _, name := range []string{"b", "c", "d"} {
-		for s.nodes[name].NumMembers() > 3 {
+		for s.Nodes[name].NumMembers() > 3 {
 			time.Sleep(50 * time.Millisecond)
 		}
 	}
 }
 
 // The ways in which the process of member a can end.
-func shutDown(s *virtualCluster) { s.nodes["a"].Shutdown() }
+func shutDown(s *virtualCluster) { s.Nodes["a"].Shutdown() }
 
 func crash(s *virtualCluster) {
 	s.Crash("a")
@@ -52,7 +52,7 @@ func loseHost(s *virtualCluster) {
 }
 
 func leave(s *virtualCluster) {
-	if err := errors.Join(s.nodes["a"].Leave(time.Second), s.nodes["a"].Shutdown()); err != nil {
+	if err := errors.Join(s.Nodes["a"].Leave(time.Second), s.Nodes["a"].Shutdown()); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -60,7 +60,7 @@ func leave(s *virtualCluster) {
 func removeByForce(s *virtualCluster) {
 	shutDown(s)
 	s.awaitDeparture()
-	if err := s.nodes["b"].ForceRemove("a"); err != nil {
+	if err := s.Nodes["b"].ForceRemove("a"); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -146,7 +146,7 @@ func TestCrashesAreNoPartition(t *testing.T) {
 				s.Crash(name)
 			}
 			for _, name := range names[survivors:] {
-				s.nodes[name].Shutdown()
+				s.Nodes[name].Shutdown()
 			}
 			time.Sleep(5 * time.Minute)
 			dials.Store(0)

@@ -2,7 +2,6 @@ package apitest
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -22,8 +22,7 @@ var nearby = memberlisttest.Conditions{Latency: 250 * time.Microsecond}
 // n0, n1 and so on. It records their failures.
 type watchedCluster struct {
 	*testing.T
-	net    *memberlisttest.Network
-	nodes  map[string]*memberlist.Memberlist // those that run
+	*testbed.Bed
 	tweaks []func(*memberlist.Config)
 
 	mu       sync.Mutex
@@ -33,8 +32,8 @@ type watchedCluster struct {
 // withWatchedCluster calls f in virtual time, as soon as all watches are open.
 func withWatchedCluster(t *testing.T, size int, f func(*watchedCluster), tweaks ...func(*memberlist.Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &watchedCluster{T: t, net: memberlisttest.NewNetwork(t), nodes: make(map[string]*memberlist.Memberlist), tweaks: tweaks}
-		c.net.SetAll(nearby)
+		c := &watchedCluster{T: t, Bed: testbed.New(t), tweaks: tweaks}
+		c.SetAll(nearby)
 		for i := range size {
 			c.start(fmt.Sprint("n", i))
 			if i > 0 {
@@ -42,14 +41,13 @@ func withWatchedCluster(t *testing.T, size int, f func(*watchedCluster), tweaks 
 			}
 		}
 		time.Sleep(2 * time.Second)
-		c.wantComplete()
+		c.WantComplete(0)
 		f(c)
 	})
 }
 
 func (c *watchedCluster) start(name string, tweaks ...func(*memberlist.Config)) {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput = name, c.net.Transport(name), io.Discard
+	conf := c.LANConfig(name)
 	conf.Events = &nodetest.App{Leave: func(n *memberlist.Node) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -57,77 +55,34 @@ func (c *watchedCluster) start(name string, tweaks ...func(*memberlist.Config)) 
 			c.failures = append(c.failures, n.Name+" at "+name)
 		}
 	}}
-	for _, tweak := range slices.Concat(c.tweaks, tweaks) {
-		tweak(conf)
-	}
-	m, err := memberlist.Create(conf)
-	if err != nil {
-		c.Fatal(err)
-	}
-	c.Cleanup(func() { m.Shutdown() })
-	c.nodes[name] = m
+	c.Create(conf, slices.Concat(c.tweaks, tweaks)...)
 }
 
-func (c *watchedCluster) join(name, seed string) {
-	if _, err := c.nodes[name].Join([]string{c.net.Addr(seed)}); err != nil {
-		c.Fatal(err)
-	}
-}
+func (c *watchedCluster) join(name, seed string) { c.Join(c.Nodes[name], seed) }
 
 func (c *watchedCluster) crash(names ...string) {
 	for _, name := range names {
-		c.net.Crash(name)
+		c.Crash(name)
 	}
 	for _, name := range names {
-		c.shutDown(name)
+		c.Stop(name)
 	}
-}
-
-func (c *watchedCluster) shutDown(name string) {
-	c.nodes[name].Shutdown()
-	delete(c.nodes, name)
 }
 
 // setLinks sets the conditions of all links from and to a member.
 func (c *watchedCluster) setLinks(name string, conditions memberlisttest.Conditions) {
-	for other := range c.nodes {
+	for other := range c.Nodes {
 		if other != name {
-			c.net.Link(name, other).Set(conditions)
-			c.net.Link(other, name).Set(conditions)
+			c.Link(name, other).Set(conditions)
+			c.Link(other, name).Set(conditions)
 		}
 	}
 }
 
 // reset resets all streams of a member.
 func (c *watchedCluster) reset(name string) {
-	for other := range c.nodes {
-		c.net.Break(name, other)
-	}
-}
-
-// isComplete reports whether each running node lists exactly the running ones.
-func (c *watchedCluster) isComplete() bool {
-	synctest.Wait()
-	for _, m := range c.nodes {
-		members := m.Members()
-		if len(members) != len(c.nodes) || slices.ContainsFunc(members, func(n *memberlist.Node) bool { return c.nodes[n.Name] == nil }) {
-			return false
-		}
-	}
-	return true
-}
-
-func (c *watchedCluster) wantComplete() { c.Helper(); c.wantCompleteWithin(0) }
-
-func (c *watchedCluster) wantCompleteWithin(limit time.Duration) {
-	c.Helper()
-	for end := time.Now().Add(limit); !c.isComplete(); time.Sleep(10 * time.Millisecond) {
-		if !time.Now().Before(end) {
-			for name, m := range c.nodes {
-				c.Logf("%s lists %s", name, nodetest.Names(m))
-			}
-			c.Fatalf("the members do not list exactly the running ones within %v", limit)
-		}
+	for other := range c.Nodes {
+		c.Break(name, other)
 	}
 }
 
@@ -161,8 +116,8 @@ func TestCrashIsKnownInATenthOfASecond(t *testing.T) {
 		t.Run(fmt.Sprint(size, " members"), func(t *testing.T) {
 			withWatchedCluster(t, size, func(c *watchedCluster) {
 				c.crash("n1")
-				c.wantCompleteWithin(crashTime)
-				for name, m := range c.nodes {
+				c.WantComplete(crashTime)
+				for name, m := range c.Nodes {
 					for _, row := range m.MemberTable() {
 						if row.Node.Name == "n1" && row.CauseCode != "process_ended" {
 							c.Errorf("at %s the cause is %q, want process_ended", name, row.CauseCode)
@@ -180,7 +135,7 @@ func TestTwoCrashesAtOnce(t *testing.T) {
 		for other := 1; other < size; other++ {
 			withWatchedCluster(t, size, func(c *watchedCluster) {
 				c.crash("n0", fmt.Sprint("n", other))
-				c.wantCompleteWithin(crashTime)
+				c.WantComplete(crashTime)
 			})
 		}
 	}
@@ -192,11 +147,11 @@ func TestEachMemberCrashesInTurn(t *testing.T) {
 		for i := range 12 {
 			name, seed := fmt.Sprint("n", i%6), fmt.Sprint("n", (i+1)%6)
 			c.crash(name)
-			c.wantCompleteWithin(carefulCrashTime)
+			c.WantComplete(carefulCrashTime)
 			c.start(name)
 			c.join(name, seed)
 			time.Sleep(3 * time.Second)
-			c.wantComplete()
+			c.WantComplete(0)
 		}
 	})
 }
@@ -220,10 +175,10 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 			time.Sleep(time.Second)
 		},
 		"reset while stopped": func(c *watchedCluster) {
-			c.net.Pause("n1")
+			c.Pause("n1")
 			c.reset("n1")
 			time.Sleep(time.Second)
-			c.net.Resume("n1")
+			c.Resume("n1")
 		},
 		"reset while cut off": func(c *watchedCluster) {
 			c.setLinks("n1", memberlisttest.Conditions{Cut: true})
@@ -231,14 +186,14 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 			time.Sleep(time.Second)
 		},
 		"restart after Shutdown": func(c *watchedCluster) {
-			c.shutDown("n1")
+			c.Stop("n1")
 			time.Sleep(time.Second)
 			c.start("n1")
 			c.join("n1", "n0")
 		},
 		"exit after a Leave whose messages are lost": func(c *watchedCluster) {
 			c.setLinks("n1", memberlisttest.Conditions{Loss: 0.999999})
-			_ = c.nodes["n1"].Leave(time.Millisecond)
+			_ = c.Nodes["n1"].Leave(time.Millisecond)
 			c.crash("n1")
 			time.Sleep(time.Second)
 			c.start("n1")
@@ -250,10 +205,10 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%d members", name, size), func(t *testing.T) {
 				withWatchedCluster(t, size, func(c *watchedCluster) {
 					trouble(c)
-					c.net.SetAll(nearby)
+					c.SetAll(nearby)
 					c.wantNoFailureFor(20 * time.Second)
 					c.crash("n1") // it is watched again
-					c.wantCompleteWithin(carefulCrashTime)
+					c.WantComplete(carefulCrashTime)
 				})
 			})
 		}
@@ -263,7 +218,7 @@ func TestTroublesThatAreNoCrash(t *testing.T) {
 // Round trips suddenly take longer than a usual check.
 func TestSlowAcksAreNoCrash(t *testing.T) {
 	withWatchedCluster(t, 5, func(c *watchedCluster) {
-		c.net.SetAll(memberlisttest.Conditions{Latency: 15 * time.Millisecond, Refuse: 1})
+		c.SetAll(memberlisttest.Conditions{Latency: 15 * time.Millisecond, Refuse: 1})
 		c.setLinks("n1", memberlisttest.Conditions{Latency: 45 * time.Millisecond, Refuse: 1})
 		c.reset("n1")
 		c.wantNoFailureFor(5 * time.Second)
@@ -277,8 +232,8 @@ func TestMemberReturnsFromAnImitatedCrash(t *testing.T) {
 		c.setLinks("n1", memberlisttest.Conditions{Refuse: 1, Loss: 0.999999})
 		c.reset("n1")
 		time.Sleep(500 * time.Millisecond)
-		c.net.SetAll(nearby)
-		c.wantCompleteWithin(time.Second)
+		c.SetAll(nearby)
+		c.WantComplete(time.Second)
 		if all := c.takeFailures(); strings.Count(all, " at ") != 4 || strings.Count(all, "n1 at") != 4 {
 			c.Errorf("declared dead: %s; want n1 at the four others", all)
 		}
@@ -293,11 +248,11 @@ func TestSeedThatRestartsAfterACrashIsFound(t *testing.T) {
 				withWatchedCluster(t, 5, func(c *watchedCluster) {
 					c.crash("n0")
 					time.Sleep(down)
-					c.wantComplete()
+					c.WantComplete(0)
 					c.start("n0")
 					c.start("worker")
 					c.join("worker", "n0")
-					c.wantCompleteWithin(time.Second)
+					c.WantComplete(time.Second)
 				}, tweaks...)
 			})
 		}
@@ -323,12 +278,12 @@ func TestWithoutWatches(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withWatchedCluster(t, 3, func(c *watchedCluster) {
-				if open := nodetest.Streams(c.nodes["n1"]).Open(); open != 0 {
+				if open := nodetest.Streams(c.Nodes["n1"]).Open(); open != 0 {
 					c.Errorf("%d connections are open", open)
 				}
 				c.crash("n1")
 				c.wantNoFailureFor(2 * time.Second)
-				c.wantCompleteWithin(10 * time.Second)
+				c.WantComplete(10 * time.Second)
 			}, tweak)
 		})
 	}
@@ -338,7 +293,7 @@ func TestCrashOnlyBeginsASuspicionWithoutASecondPath(t *testing.T) {
 	withWatchedCluster(t, 3, func(c *watchedCluster) {
 		c.crash("n1")
 		c.wantNoFailureFor(2 * time.Second)
-		c.wantCompleteWithin(crashTime)
+		c.WantComplete(crashTime)
 	}, func(c *memberlist.Config) { c.Transport = watchableTransport{c.Transport, true} })
 }
 
@@ -346,7 +301,7 @@ func TestCrashOnlyBeginsASuspicionWithoutASecondPath(t *testing.T) {
 func TestCrashAmongMembersWithoutWatches(t *testing.T) {
 	withWatchedCluster(t, 10, func(c *watchedCluster) {
 		c.crash("n1")
-		c.wantCompleteWithin(crashTime)
+		c.WantComplete(crashTime)
 	}, func(c *memberlist.Config) { c.DisableFastCrashDetection = c.Name > "n1" })
 }
 
@@ -354,12 +309,12 @@ func TestIdleMemberKeepsFourConnections(t *testing.T) {
 	withWatchedCluster(t, 16, func(c *watchedCluster) {
 		time.Sleep(7 * time.Minute) // longer than a stream is kept
 		synctest.Wait()
-		for name, m := range c.nodes {
+		for name, m := range c.Nodes {
 			if open := nodetest.Streams(m).Open(); open != 4 {
 				c.Errorf("%s has %d connections", name, open)
 			}
 		}
 		c.crash("n1")
-		c.wantCompleteWithin(crashTime)
+		c.WantComplete(crashTime)
 	}, func(c *memberlist.Config) { c.PushPullInterval = time.Hour })
 }

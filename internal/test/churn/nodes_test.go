@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"io"
-	"log"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -18,6 +15,7 @@ import (
 	"github.com/memberlist/memberlist/internal/test/churn"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -38,10 +36,10 @@ func TestNodes(t *testing.T) {
 // play runs a history and checks the member lists at its end.
 func play(t *testing.T, h *churn.History, r *rand.Rand, options ...memberlisttest.Option) {
 	c := &cluster{
-		t: t, rand: r, Cluster: churn.NewCluster(h.Size), network: memberlisttest.NewNetwork(t, options...),
+		t: t, rand: r, Cluster: churn.NewCluster(h.Size), network: testbed.New(t, options...),
 		nodes: make([]*memberlist.Memberlist, h.Size), crashed: make([]bool, h.Size),
 	}
-	defer c.stop()
+	defer c.leaving.Wait()
 	for i := range c.nodes {
 		c.create(i)
 		if i > 0 {
@@ -58,7 +56,7 @@ func play(t *testing.T, h *churn.History, r *rand.Rand, options ...memberlisttes
 	limit := settings.SettleTime(h.Size)
 	time.Sleep(limit)
 	for _, i := range c.Running() {
-		if got, want := c.members(i), c.names(c.Members(i)); !slices.Equal(got, want) {
+		if got, want := testbed.Listed(c.nodes[i]), c.names(c.Members(i)); !slices.Equal(got, want) {
 			t.Errorf("%v after the last event %s lists %v, want %v\n%v", limit, name(i), got, want, h)
 			return
 		}
@@ -70,7 +68,7 @@ type cluster struct {
 	*churn.Cluster
 	t       *testing.T
 	rand    *rand.Rand
-	network *memberlisttest.Network
+	network *testbed.Bed
 	nodes   []*memberlist.Memberlist // the latest process with each number
 	crashed []bool                   // its host has failed
 	cutOff  []int                    // the first part of a partition that drops packets
@@ -88,36 +86,13 @@ func (c *cluster) names(list []int) []string {
 	return names
 }
 
-// members returns the sorted names of the members that a process lists.
-func (c *cluster) members(i int) []string {
-	var names []string
-	for _, m := range c.nodes[i].Members() {
-		names = append(names, m.Name)
-	}
-	slices.SortFunc(names, strings.Compare)
-	return names
-}
-
 // create starts a process with the default LAN settings.
-func (c *cluster) create(i int) {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport = name(i), c.network.Transport(name(i))
-	conf.Logger = log.New(io.Discard, "", 0)
-	list, err := memberlist.Create(conf)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes[i] = list
-}
+func (c *cluster) create(i int) { c.nodes[i] = c.network.Create(c.network.LANConfig(name(i))) }
 
 // join makes a process join one of the others.
 func (c *cluster) join(i int, others []int) {
-	if len(others) == 0 {
-		return
-	}
-	with := name(others[c.rand.IntN(len(others))])
-	if _, err := c.nodes[i].Join([]string{c.network.Addr(with)}); err != nil {
-		c.t.Errorf("%s joins %s: %v", name(i), with, err)
+	if len(others) > 0 {
+		c.network.Join(c.nodes[i], name(others[c.rand.IntN(len(others))]))
 	}
 }
 
@@ -198,13 +173,5 @@ func (c *cluster) reject(processes []int) {
 				c.network.Link(name(j), name(i)).Set(refusing)
 			}
 		}
-	}
-}
-
-// stop ends all processes.
-func (c *cluster) stop() {
-	c.leaving.Wait()
-	for _, list := range c.nodes {
-		list.Shutdown()
 	}
 }
