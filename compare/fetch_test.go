@@ -16,6 +16,7 @@ import (
 	reference "github.com/hashicorp/memberlist"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 var fetchKey = []byte("0123456789abcdef")
@@ -77,11 +78,8 @@ func TestFetchFromReference(t *testing.T) {
 // cluster.
 func TestCommandWithReference(t *testing.T) {
 	nodes := startReferenceCluster(t)
-	dir := t.TempDir()
+	dir := proctest.Build(t, ".", "github.com/memberlist/memberlist/cmd/memberlist")
 	command, keyFile := filepath.Join(dir, "memberlist"), filepath.Join(dir, "keys")
-	if out, err := exec.Command("go", "build", "-o", command, "github.com/memberlist/memberlist/cmd/memberlist").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
 	if err := os.WriteFile(keyFile, []byte(base64.StdEncoding.EncodeToString(fetchKey)), 0o600); err != nil {
 		t.Fatal(err)
 	}

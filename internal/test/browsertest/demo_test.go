@@ -1,42 +1,20 @@
 package browsertest
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 // startDemo runs examples/cluster with four nodes, and returns the URL of its page.
 func startDemo(t *testing.T) string {
-	program := filepath.Join(t.TempDir(), "demo.exe")
-	build := exec.Command("go", "build", "-o", program, "./examples/cluster")
-	build.Dir = "../../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	demo := exec.CommandContext(t.Context(), program, "-n", "4", "-for", "10m", "-http", "127.0.0.1:0")
-	out, err := demo.StdoutPipe()
-	if err == nil {
-		err = demo.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = demo.Wait() }) // the end of the context has killed it
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if url := regexp.MustCompile(`http://[0-9.:]+[0-9]`).FindString(lines.Text()); url != "" {
-			go io.Copy(io.Discard, out)
-			return url
-		}
-	}
-	t.Fatal("the demo has not printed its address")
-	return ""
+	program := filepath.Join(proctest.Build(t, "../../..", "./examples/cluster"), "cluster")
+	demo := proctest.Start(t, "demo", exec.Command(program, "-n", "4", "-for", "10m", "-http", "127.0.0.1:0"))
+	return demo.Expect(`(http://[0-9.:]+[0-9]).*\n`)[1]
 }
 
 func TestDemo(t *testing.T) {

@@ -3,7 +3,6 @@
 package countertest
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,6 +22,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 const (
@@ -139,10 +139,9 @@ type service struct {
 }
 
 type member struct {
+	*proctest.Process
 	name           string
 	addr, httpAddr string
-	cmd            *exec.Cmd
-	log            bytes.Buffer
 	requests       sync.WaitGroup // that the load balancer has sent to it
 }
 
@@ -185,18 +184,10 @@ func (s *service) start(name string) {
 	}
 	encoded, err := json.Marshal(settings)
 	s.check(err)
-	m := &member{name: name, cmd: exec.Command(os.Args[0])}
-	m.cmd.Env, m.cmd.Stderr = append(os.Environ(), settingsEnv+"="+string(encoded)), &m.log
-	out, err := m.cmd.StdoutPipe()
-	s.check(err)
-	s.check(m.cmd.Start())
-	s.t.Cleanup(func() {
-		m.cmd.Process.Kill()
-		m.cmd.Wait()
-		if s.t.Failed() {
-			s.t.Logf("log of %s:\n%s", name, &m.log)
-		}
-	})
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), settingsEnv+"="+string(encoded))
+	process, out := proctest.StartPiped(s.t, name, cmd)
+	m := &member{Process: process, name: name}
 	_, err = fmt.Fscan(out, &m.addr, &m.httpAddr)
 	s.check(err)
 	s.enter(m)
@@ -207,21 +198,21 @@ func (s *service) stop(m *member) {
 	s.withdraw(m)
 	m.requests.Wait()
 	s.client.CloseIdleConnections() // its server would wait for those that have never been used
-	s.check(m.cmd.Process.Signal(syscall.SIGTERM))
-	s.check(m.cmd.Wait())
+	m.Signal(syscall.SIGTERM)
+	m.WantExit(0)
 }
 
 func (s *service) kill(m *member) (repair func()) {
 	s.withdraw(m)
-	s.check(m.cmd.Process.Kill())
+	m.Signal(syscall.SIGKILL)
 	return func() { s.start(m.name) }
 }
 
 func (s *service) pause(m *member) (repair func()) {
 	s.withdraw(m)
-	s.check(m.cmd.Process.Signal(syscall.SIGSTOP))
+	m.Signal(syscall.SIGSTOP)
 	return func() {
-		s.check(m.cmd.Process.Signal(syscall.SIGCONT))
+		m.Signal(syscall.SIGCONT)
 		s.enter(m)
 	}
 }
@@ -362,7 +353,7 @@ func (s *service) awaitShards(m *member, db *store) {
 	s.await("a shard on "+m.name, func() bool {
 		db.mu.Lock()
 		defer db.mu.Unlock()
-		return slices.ContainsFunc(db.rows[:], func(r row) bool { return r.PID == m.cmd.Process.Pid })
+		return slices.ContainsFunc(db.rows[:], func(r row) bool { return r.PID == m.PID() })
 	})
 	s.awaitRequests()
 }

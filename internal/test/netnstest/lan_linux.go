@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 // InsideSite is Inside for tests that use NewLAN. It builds the programs that
@@ -22,12 +23,7 @@ func InsideSite(t *testing.T) bool {
 	longtest.RequireProgram(t, "nft", "nsenter")
 	if os.Getenv(envPrograms) == "" {
 		const module = "github.com/memberlist/memberlist"
-		folder := t.TempDir()
-		build := exec.Command("go", "build", "-o", folder, module+"/cmd/memberlist", module+"/internal/test/netnstest/node")
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		t.Setenv(envPrograms, folder)
+		t.Setenv(envPrograms, proctest.Build(t, ".", module+"/cmd/memberlist", module+"/internal/test/netnstest/node"))
 	}
 	return Inside(t, "ip link set lo up; mount -t tmpfs none /run")
 }
@@ -94,15 +90,7 @@ func (h *Host) Memberlist(args ...string) *exec.Cmd {
 func (h *Host) StartNode(args ...string) *os.Process {
 	h.t.Helper()
 	cmd := h.command(filepath.Join(os.Getenv(envPrograms), "node"), args...)
-	cmd.Stderr = h.t.Output()
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	h.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	_, out := proctest.StartPiped(h.t, "the node on "+h.Addr, cmd)
 	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
 		h.t.Fatalf("the node on %s has ended", h.Addr)
 	}

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 // releases are the versions from which clusters can be upgraded.
@@ -96,13 +96,7 @@ func checkOut(t *testing.T, commit string) string {
 
 // build builds a program, and returns its path.
 func build(t *testing.T, dir, pkg string, tags ...string) string {
-	program := filepath.Join(t.TempDir(), "member.exe")
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags="+strings.Join(tags, ","), "-o", program, pkg)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return program
+	return filepath.Join(proctest.Build(t, dir, "-trimpath", "-tags="+strings.Join(tags, ","), pkg), filepath.Base(pkg))
 }
 
 func check(t *testing.T, err error) {
@@ -114,17 +108,16 @@ func check(t *testing.T, err error) {
 
 // member is a process of a program in testdata.
 type member struct {
+	*proctest.Process
 	t       *testing.T
 	name    string
 	address string
-	cmd     *exec.Cmd
-	in      io.WriteCloser
 	out     *json.Decoder
 }
 
 // do sends a command, and returns the answer.
 func (m *member) do(words ...string) map[string]string {
-	_, _ = fmt.Fprintln(m.in, strings.Join(words, " ")) // if it fails, so does read
+	_, _ = fmt.Fprintln(m.Stdin, strings.Join(words, " ")) // if it fails, so does read
 	return m.read()
 }
 
@@ -155,14 +148,8 @@ func (c *cluster) start(program, name string) *member {
 	for _, other := range c.members {
 		args = append(args, other.address)
 	}
-	m := &member{t: c.t, name: name, cmd: exec.CommandContext(c.t.Context(), program, args...)}
-	in, err := m.cmd.StdinPipe()
-	check(c.t, err)
-	out, err := m.cmd.StdoutPipe()
-	check(c.t, err)
-	m.in, m.out, m.cmd.Stderr = in, json.NewDecoder(out), c.t.Output()
-	check(c.t, m.cmd.Start())
-	c.t.Cleanup(func() { _ = m.cmd.Wait() })
+	process, out := proctest.StartPiped(c.t, name, exec.Command(program, args...))
+	m := &member{Process: process, t: c.t, name: name, out: json.NewDecoder(out)}
 	m.address = m.read()["address"]
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,8 +163,8 @@ func (c *cluster) stop(name string) {
 	m := c.members[name]
 	delete(c.members, name)
 	c.mu.Unlock()
-	check(c.t, m.in.Close())
-	check(c.t, m.cmd.Wait())
+	check(c.t, m.Stdin.Close())
+	m.WantExit(0)
 }
 
 // replace restarts a member with a program, while all running members write and
