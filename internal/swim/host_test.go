@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // knownWithin is the longest time until a verdict, with a HostTimeout of 1 s.
@@ -170,4 +172,19 @@ func TestIdlePings(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A late ack after a stall is no round trip. As one, it would stretch the next
+// check to several times the stall.
+func TestStallsDoNotSlowTheNextCheck(t *testing.T) {
+	r := newTestRing(t, 3, time.Second)
+	n := r.watches.of(r.table.find(r.names[0]))
+	for range len(n.hostRTTs) {
+		r.set(stalled, r.names[0])
+		r.wait(1500 * time.Millisecond)
+		r.Ack(r.now, &wire.Ack{SeqNo: n.hostSeq, Watch: true})
+	}
+	r.set(vanished, r.names[0])
+	r.wait(knownWithin)
+	r.wantDead(r.names[0])
 }
