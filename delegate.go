@@ -103,6 +103,11 @@ type EventDelegate interface {
 
 	// NotifyUpdate is called when the metadata of a member has changed, or the
 	// address of this node.
+	//
+	// It is also called for this node when another member has declared it dead
+	// and it has refuted that: once for each death, never for a suspicion. The
+	// others may have taken over its work meanwhile, so this is the time to
+	// announce a virtual IP again, for example.
 	NotifyUpdate(*Node)
 }
 

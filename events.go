@@ -67,7 +67,7 @@ func (n *notifier) callback(e *engine.Event) (name string, node *Node, call func
 		return "", node, nil
 	case e.Kind == swim.Joined:
 		return "NotifyJoin", node, func() { d.events.NotifyJoin(node) }
-	case e.Kind == swim.Updated:
+	case e.Kind == swim.Updated, e.Kind == swim.Returned:
 		return "NotifyUpdate", node, func() { d.events.NotifyUpdate(node) }
 	default:
 		return "NotifyLeave", node, func() { d.events.NotifyLeave(node) }

@@ -453,6 +453,7 @@ func TestCallsReturnAfterTheirEvents(t *testing.T) {
 			t.Errorf("UpdateMeta returned after %v, want the timeout of 1s", took)
 		}
 		time.Sleep(10 * time.Second)
+		app.Set(func() { app.Update = nil }) // z may refute its removal
 		app.Set(func() { app.Leave = func(*Node) { time.Sleep(3 * time.Second) } })
 		begun = time.Now()
 		if err := a.ForceRemove("z"); err != nil { // takes no time, because it does not wait for events

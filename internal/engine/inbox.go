@@ -74,7 +74,7 @@ type Inbox struct {
 type Place uint64
 
 // Event is an event that the application is notified of: Joined, Updated,
-// Departed, Conflict or Pinged.
+// Returned, Departed, Conflict or Pinged.
 type Event struct {
 	swim.Event
 	place   Place
@@ -165,7 +165,7 @@ func (b *Inbox) insert(e Event) {
 // ping result, accepts counts it.
 func (b *Inbox) accepts(e *swim.Event) bool {
 	switch e.Kind {
-	case swim.Joined, swim.Updated, swim.Departed:
+	case swim.Joined, swim.Updated, swim.Returned, swim.Departed:
 		return true
 	case swim.Conflict, swim.Pinged:
 		wanted := b.conflicts && e.Kind == swim.Conflict || b.pings && e.Kind == swim.Pinged

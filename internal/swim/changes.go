@@ -182,6 +182,8 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		}
 	}
 	switch {
+	case x == m.self && !m.HasLeft() && !forged(d.Incarnation, x.incarnation):
+		m.receiveOwnDeath(d)
 	case x == nil || d.Incarnation < x.incarnation:
 	case forged(d.Incarnation, x.incarnation):
 		m.ignore(x.Name, ReasonTooFar, nil)
@@ -190,14 +192,11 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		if x == m.self {
 			m.leaveEchoed()
 		}
-	case x != m.self && m.mayBeOutdated(x, d):
+	case m.mayBeOutdated(x, d):
 		m.receiveSuspect(d.Suspicion())
 		m.askBeforeDeath(x, d.From)
-	case x != m.self:
+	default:
 		m.markDead(x, d)
-	case !m.holdsDown(d.Incarnation, d.From, false):
-		m.refute(d.Incarnation, d.From)
-		m.sendAlive()
 	}
 }
 
@@ -254,6 +253,9 @@ func (m *Machine) markDead(x *member, d *wire.Dead) {
 		m.handleCrash(x)
 	}
 	m.change(x, to)
+	if to == Dead {
+		m.record(x).untoldDeath = d.Incarnation
+	}
 	m.broadcast(x, bytes.Clone(d.Append(newBody())), nil)
 	m.tellLost(x)
 	if was.present() {
@@ -300,6 +302,7 @@ func (m *Machine) change(x *member, to State) {
 	case Alive:
 		m.endNameDispute(x)
 		m.markReturned(x, was == Suspect && !ended)
+		m.comeback.meet(m.clock.now, m.self.incarnation, m.params.unit())
 	case Dead:
 		r := m.record(x)
 		r.extraWait = m.extraWait(x)

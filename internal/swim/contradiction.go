@@ -57,18 +57,36 @@ func (n *node) tellLost(x *member) {
 }
 
 // accusation returns a suspect or dead message about x, to send to x together
-// with an ack, so that x can refute it. It returns nil if x is nil or alive, or if
-// x was told recently. A member that has left always gets its own leave message,
-// for which it may wait: see leave.go.
+// with an ack, so that x can refute it. It returns nil if x is nil or was told
+// recently. A member that has left always gets its own leave message, for which
+// it may wait: see leave.go. An alive member gets only a pastDeath.
 func (n *node) accusation(x *member) []byte {
 	switch {
 	case x != nil && x.state == Left:
 		d := wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: x.Name}
 		return n.out.keep(d.Append(n.out.arena))
-	case x == nil || x.state == Alive || !n.reserveTell(x.Name):
+	case x != nil && x.state == Alive:
+		return n.pastDeath(x)
+	case x == nil || !n.reserveTell(x.Name):
 		return nil
 	}
 	return n.encodeState(x)
+}
+
+// pastDeath returns the dead message that x has just refuted, or nil. It does so
+// once. The message is outdated and changes no table, but x may not know that it
+// was dead: see comeback.go.
+func (n *node) pastDeath(x *member) []byte {
+	r := n.records.find(x.Name)
+	if r == nil || r.untoldDeath == 0 {
+		return nil
+	}
+	died := r.untoldDeath
+	r.untoldDeath = 0
+	if died >= x.incarnation || r.back <= n.clock.now { // another process has the name, or the return is long ago
+		return nil
+	}
+	return n.encodeDead(x.Name, died)
 }
 
 // encodeState encodes the state of a member in our table.

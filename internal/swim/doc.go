@@ -88,7 +88,7 @@
 //   - Broadcasts: dissemination, userbroadcasts.
 //   - Returns: restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: pushpull, antientropy, inquiry.
-//   - This node: leave, move.
+//   - This node: leave, move, comeback.
 //
 // # References
 //

@@ -28,4 +28,5 @@ func (m *Machine) holdDownDue() {
 		h.pending = false
 		m.refute(h.accused, h.from)
 	}
+	m.reportComeback()
 }

@@ -165,7 +165,7 @@ func describe(t *testing.T, before, after Member, isKnown bool, inc uint32, out 
 		words = append(words, after.State.String())
 	}
 	for _, e := range out.Events {
-		if e.Kind != HealthChanged {
+		if e.Kind != HealthChanged && e.Kind != Returned { // the scenario "comeback" has the latter
 			words = append(words, e.Kind.String())
 		}
 	}

@@ -42,6 +42,8 @@ type record struct {
 	crashed  bool    // it has failed, and a member has seen its process end; so it is not behind a partition
 	search   search  // valid while failed is true
 
+	untoldDeath uint32 // incarnation of its latest death, until it is told after its return; 0: none
+
 	restartBy instant // until when a restart after its failure is expected, see restart.go
 
 	extraWait time.Duration // for its distance at the time of its failure, see node.extraWait

@@ -54,7 +54,7 @@ func (m *Machine) sendAck(to *requester, a wire.Ack) {
 	if !to.untrusted {
 		x := m.memberAt(to.Peer)
 		p.NoPiggyback = !m.reservePiggyback(x)
-		p.Extra = m.accusation(x) // if x is suspect or dead in our table, so that x can refute it
+		p.Extra = m.accusation(x)
 	}
 	m.out.Packets = append(m.out.Packets, p)
 }

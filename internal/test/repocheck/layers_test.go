@@ -21,7 +21,7 @@ var layers = []string{
 	"machine getters probe rows changes results exchange link_steps zoneloss orphans " + strings.ReplaceAll(rules+" ", " ", "_steps "),
 }
 
-const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move antientropy pushpull inquiry watch crash host restart"
+const rules = "verification reply dissemination userbroadcasts returntest takeover reconnect holddown leave move comeback antientropy pushpull inquiry watch crash host restart"
 
 func TestLayers(t *testing.T) {
 	layerOf := map[string]int{"doc": 0}
