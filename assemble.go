@@ -160,7 +160,8 @@ func (m *Memberlist) streamOptions(log *logging.Limiter) stream.Options {
 		Tasks: m.loops, Calls: m.calls, Engine: m.engine,
 		App: m.app, Inbox: streamInbox{m.engine.Inbox, m.packets}, Merge: m.mergeCheck,
 		Admission: m.admission, Address: m.address, Rejoin: m.rejoin,
-		Undelivered: m.undelivered, Pinged: m.pingArrived,
+		BeginTransfer: func() stream.Transfer { return m.joiner.BeginTransfer() },
+		Undelivered:   m.undelivered, Pinged: m.pingArrived,
 		Log: m.log, Limiter: log, Metrics: m.metrics, History: m.notifier.history,
 	}
 	if m.bulk != nil {

@@ -22,5 +22,5 @@
 //	joiner                         the state of a node, and its events
 //	loop, pace                     repeated attempts
 //	source, seeds, pollLog         what is repeated, and what it has shown
-//	verdict, refusals              readiness
+//	verdict, refusals, transfers   readiness
 package join

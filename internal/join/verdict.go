@@ -39,6 +39,7 @@ const (
 	Searching              // it is alone, but not for long enough to be the first node
 	Deserted               // the same, after all its members have gone
 	Unreached              // it has members, but none has pinged it
+	Loading                // it would be ready, but the state of the application is on its way
 	Refused                // more addresses refuse it than it has other members
 	Left                   // it has left, or was not admitted
 	Stopped                // it has shut down
@@ -71,6 +72,8 @@ func (v Verdict) Err() error {
 		return fmt.Errorf("this node has lost all other members, and goes on alone after %v without a message", FirstInDoubt)
 	case Unreached:
 		return ErrUnreached
+	case Loading:
+		return errors.New("this node is receiving the state of a member, or Delegate.MergeRemoteState has not returned yet")
 	case Refused:
 		return v.Refusal
 	case Left:
@@ -119,6 +122,7 @@ type readiness struct {
 	lookups      int       // number of attempts that are resolving their seeds
 	unresolved   bool      // a lookup of the latest attempt, or of its source, has failed
 	refusals     refusals  // empty while the node is ready or no member
+	transfers    transfers
 }
 
 // newReadiness returns that of a new node. Its first attempt may begin a moment
@@ -147,6 +151,9 @@ func (r *readiness) review(s *Status, search Search, now time.Time) {
 	}
 	var until time.Time
 	v.State, until = r.judge(s, &v, now)
+	if v.Ready() && !r.verdict.Ready() && r.transfers.delays(v.State) {
+		v.State = Loading
+	}
 	switch {
 	case v.State == Refused:
 		v.Refusal = r.refusals.latest()
@@ -155,6 +162,7 @@ func (r *readiness) review(s *Status, search Search, now time.Time) {
 	case !s.isMember():
 		clear(r.refusals)
 		r.reached = false
+		r.transfers.ended, r.transfers.merged = false, false
 	}
 	r.verdict, r.recheck = v, earliest(until, expiry)
 }

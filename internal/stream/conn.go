@@ -44,6 +44,7 @@ type conn struct {
 
 	// Of a stream that this node opened:
 	connectTime  time.Duration
+	transfer     Transfer // of a push/pull, until the first bytes of the response
 	ack          wire.Ack // the latest acknowledgement
 	acked        bool     // the other side has acknowledged a message
 	closedByPeer bool     // the other side has closed the stream without an answer
@@ -96,6 +97,10 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.conn.Read(b)
 	c.server.Metrics.TCPReceived(n)
 	c.received += n
+	if c.transfer != nil && n > 0 {
+		c.transfer.Arrive()
+		c.transfer = nil
+	}
 	if c.progress == nil {
 		return n, err
 	}

@@ -19,8 +19,9 @@ type delivery struct {
 	size    int  // bytes reserved in Server.Backlog
 	exceeds bool // it has the element of Server.exceeding
 
-	isState bool
-	join    bool // of a state
+	isState  bool
+	join     bool     // of a state
+	transfer Transfer // of a state
 
 	app   App          // for a user message; may be nil
 	place engine.Place // of a user message in Options.Inbox
@@ -52,7 +53,7 @@ func (c *conn) detach(d delivery) {
 func (s *Server) deliver(d delivery) {
 	defer s.release(&d)
 	if d.isState {
-		s.mergeUser(context.Background(), d.data, d.join)
+		s.mergeUser(context.Background(), d.data, d.join, d.transfer)
 		return
 	}
 	defer s.Inbox.Finish(d.place)

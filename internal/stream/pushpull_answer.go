@@ -27,20 +27,30 @@ func (c *conn) answerPushPull() error {
 		c.answerBusyToPushPull()
 		return ErrBusy
 	}
+	t := s.beginTransfer()
+	t.Arrive()
 	theirs, err := c.mergePushPull()
 	s.PushPullSlots.Leave(c.progress) // the application may be slow
+	if err == nil && len(theirs.User) > 0 {
+		return c.detachState(theirs, t)
+	}
+	t.End(err == nil && theirs.Features&wire.FeatureMembersOnly == 0)
 	if errors.Is(err, errReconnectRefused) {
 		return nil
 	}
-	if err != nil || len(theirs.User) == 0 {
-		return err
-	}
+	return err
+}
+
+// detachState keeps the application's state for delivery after the stream.
+func (c *conn) detachState(theirs *wire.State, t Transfer) error {
+	s := c.server
 	size := len(theirs.User) + goroutineCost
 	if !s.Backlog.Take(size, false) {
+		t.End(false)
 		return ErrBacklog // the next push/pull brings a newer state
 	}
 	defer s.Backlog.Release(size) // detach reserves the memory again
-	c.detach(delivery{data: theirs.User, isState: true, join: theirs.Join})
+	c.detach(delivery{data: theirs.User, isState: true, join: theirs.Join, transfer: t})
 	return nil
 }
 

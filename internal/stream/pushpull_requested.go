@@ -60,7 +60,7 @@ func (s *Server) pushPull(x swim.PushPull, release func()) {
 	release()
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, r.joined, err) })
 	if err == nil {
-		err = s.mergeUserOrDrop(r.user, x.Purpose.Joins())
+		err = s.mergeUserOrDrop(r, x.Purpose.Joins())
 	}
 	s.logPushPull(x, r, err)
 }

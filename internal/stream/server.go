@@ -117,6 +117,8 @@ type Options struct {
 	Undelivered func()
 	// Pinged is called for each ping, with the name and the host of the sender.
 	Pinged func(member string, from netip.AddrPort)
+	// BeginTransfer is called when a push/pull begins, if there is an App.
+	BeginTransfer func() Transfer
 	// Rejoin makes this node a member again after it has left.
 	Rejoin func(context.Context)
 

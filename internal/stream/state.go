@@ -134,24 +134,26 @@ func (s *Server) admit(ctx context.Context, rows []wire.Row) ([]wire.Row, error)
 
 // mergeUserOrDrop is mergeUser for a push/pull for which no user waits. If the
 // backlog is full, the state is dropped: the next push/pull brings a newer one.
-func (s *Server) mergeUserOrDrop(user []byte, join bool) error {
-	if len(user) == 0 {
+func (s *Server) mergeUserOrDrop(r result, join bool) error {
+	if len(r.user) == 0 {
 		return nil
 	}
-	size := len(user) + goroutineCost
+	size := len(r.user) + goroutineCost
 	if !s.Backlog.Take(size, false) {
+		r.transfer.End(false)
 		s.Metrics.Drop(classify(ErrBacklog))
 		return ErrBacklog
 	}
 	defer s.Backlog.Release(size)
-	s.mergeUser(context.Background(), user, join)
+	s.mergeUser(context.Background(), r.user, join, r.transfer)
 	return nil
 }
 
 // mergeUser passes the application state of another node to the application. It
 // first waits until the membership events are delivered, because the
 // application must know a member before it receives the state of that member.
-func (s *Server) mergeUser(ctx context.Context, state []byte, join bool) {
+func (s *Server) mergeUser(ctx context.Context, state []byte, join bool, t Transfer) {
+	defer t.End(true)
 	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
 	if app := s.App(); app != nil && len(state) > 0 {
 		s.Calls.Do(func() { app.MergeRemoteState(state, join) })
