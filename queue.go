@@ -25,7 +25,8 @@ import (
 // probability if each member queues it again when it receives it for the first
 // time. docs/delegates.md has the code for that.
 //
-// The zero value with NumNodes and RetransmitMult set is ready for use. All
+// Set NumNodes and RetransmitMult before use. The node logs a warning, once, if
+// broadcasts cannot reach the cluster because one of them is missing. All
 // methods are safe for concurrent use, and may be called from the methods of a
 // Broadcast. The fields must not be changed while the queue is in use.
 //
@@ -34,8 +35,8 @@ import (
 type TransmitLimitedQueue struct {
 	// NumNodes returns the number of nodes in the cluster, for example with
 	// Memberlist.NumMembers. It is called without a lock. nil means 1. If the
-	// queue is created before the Memberlist, count the members in NotifyJoin
-	// and NotifyLeave instead.
+	// queue is created before the Memberlist, keep that in an atomic.Pointer,
+	// as examples/delegate does.
 	NumNodes func() int
 
 	// RetransmitMult determines how many times each broadcast is sent:
@@ -46,7 +47,8 @@ type TransmitLimitedQueue struct {
 	// MaxMessageSize is the length of the longest message that
 	// TryQueueBroadcast accepts. 0 means no limit. A message that does not fit
 	// into a packet is sent only if Config.LargeBroadcastSize allows its
-	// length. Otherwise it stays queued until it is replaced or pruned.
+	// length. Otherwise it stays queued until it is replaced or pruned, and the
+	// node logs a warning for the first one.
 	//
 	// The longest message that fits has Config.UDPBufferSize - 6 bytes.
 	// Encryption takes 29 of these bytes (45 with protocol version 1), and a
@@ -93,9 +95,20 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil
 	}
+	if q.NumQueued() == 0 { // avoids a needless call of NumNodes
+		q.senders.AddCaller()
+		return nil
+	}
+	call := packet.QueueCall{Overhead: overhead, Limit: limit, RetransmitMult: q.RetransmitMult}
+	call.Transmissions, call.NumNodes = q.limit()
 	room := gossip.ListRoom(overhead, limit)
-	msgs := q.take(nil, &room)
-	q.senders.AddCaller()
+	var buf [8]Broadcast // avoids an allocation
+	q.mu.Lock()
+	msgs, removed := q.queue.Take(nil, buf[:0], &room, call.Transmissions)
+	call.LongestUnsent = q.queue.LongestFresh()
+	q.mu.Unlock()
+	finishAll(removed)
+	q.senders.Report(call)
 	return msgs
 }
 
@@ -193,27 +206,14 @@ func (q *TransmitLimitedQueue) addPlain(m gossip.Message[Broadcast]) {
 	finishAll(removed)
 }
 
-// take appends the next messages to send to dst, as far as they fit into room.
-func (q *TransmitLimitedQueue) take(dst [][]byte, room *gossip.Room) [][]byte {
-	if q.NumQueued() == 0 { // avoids a needless call of NumNodes
-		return dst
+// limit returns the number of transmissions per broadcast, and the result of
+// NumNodes, or 0 without one.
+func (q *TransmitLimitedQueue) limit() (transmissions, nodes int) {
+	if q.NumNodes == nil {
+		return gossip.TransmitLimit(q.RetransmitMult, 1), 0
 	}
-	limit := q.limit()
-	var buf [8]Broadcast // avoids an allocation
-	q.mu.Lock()
-	dst, removed := q.queue.Take(dst, buf[:0], room, limit)
-	q.mu.Unlock()
-	finishAll(removed)
-	return dst
-}
-
-// limit returns the number of transmissions per broadcast.
-func (q *TransmitLimitedQueue) limit() int {
-	nodes := 1
-	if q.NumNodes != nil {
-		nodes = q.NumNodes()
-	}
-	return gossip.TransmitLimit(q.RetransmitMult, nodes)
+	nodes = q.NumNodes()
+	return gossip.TransmitLimit(q.RetransmitMult, nodes), nodes
 }
 
 // finishAll calls Finished on each broadcast. The lock must not be held.

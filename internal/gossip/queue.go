@@ -150,6 +150,16 @@ func (q *Queue[T]) NeedsPacket(transmitLimit int) bool {
 	return first.sent() < transmitLimit
 }
 
+// LongestFresh returns the length of the longest message of the highest priority
+// that has never been sent, or 0.
+func (q *Queue[T]) LongestFresh() int {
+	if q.load.Fresh == 0 {
+		return 0
+	}
+	first, _ := q.order.Min()
+	return first.size()
+}
+
 // Load returns the total size of the queued messages.
 func (q *Queue[T]) Load() Load { return q.load }
 

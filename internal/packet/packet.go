@@ -148,7 +148,7 @@ func (e *Endpoint) StartApp(app App) {
 	e.updateQueues(func(q *queues) {
 		if q.app == nil {
 			u := &userBroadcasts{
-				Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1)},
+				Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1), checker: queueChecker{endpoint: e}},
 				sends: make(chan userSend, 1), rounds: make(chan []swim.Packet), lastSends: make(chan chan<- userProgress),
 			}
 			q.app = u

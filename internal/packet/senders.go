@@ -22,6 +22,7 @@ type sender struct {
 	calling     atomic.Bool   // the node is in a call of GetBroadcasts
 	hasQueue    atomic.Bool   // a queue notifies the node
 	stopped     atomic.Bool   // newMessages must not be used: its synctest bubble may have ended
+	checker     queueChecker
 }
 
 // senderOf is goroutine-local storage. A goroutine reads only the entry with
@@ -77,16 +78,28 @@ type Senders struct {
 // AddCaller adds the node that is calling GetBroadcasts on this goroutine, if
 // there is one. To save time, it does nothing while a known node is in such a
 // call. A second node of the same queue is then added in a later call.
-func (d *Senders) AddCaller() {
+func (d *Senders) AddCaller() { d.caller() }
+
+// Report is AddCaller, and lets that node warn of mistakes that the call shows.
+func (d *Senders) Report(call QueueCall) {
+	if s := d.caller(); s != nil {
+		s.checker.check(call)
+	}
+}
+
+// caller implements AddCaller, and returns the node or nil.
+func (d *Senders) caller() *sender {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if slices.ContainsFunc(d.nodes, func(s *sender) bool { return s.calling.Load() }) {
-		return
+	if i := slices.IndexFunc(d.nodes, func(s *sender) bool { return s.calling.Load() }); i >= 0 {
+		return d.nodes[i]
 	}
-	if s := currentSender(); s != nil {
+	s := currentSender()
+	if s != nil {
 		s.hasQueue.Store(true)
 		d.nodes = append(d.nodes, s)
 	}
+	return s
 }
 
 // Notify makes the nodes call GetBroadcasts soon. It never blocks.
