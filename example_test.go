@@ -3,15 +3,11 @@ package memberlist_test
 import (
 	"cmp"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log"
 	random "math/rand/v2"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/memberlist/memberlist"
 )
@@ -134,7 +130,7 @@ func (messages) LocalState(bool) []byte          { return nil }
 func (messages) MergeRemoteState([]byte, bool)   {}
 
 // A Delegate returns metadata, which other members see as Node.Meta, and
-// receives messages.
+// receives messages. The program examples/delegate also replicates state.
 func ExampleDelegate() {
 	network := new(memberlist.MockNetwork)
 	received := make(messages, 1)
@@ -202,173 +198,6 @@ func ExampleTransmitLimitedQueue() {
 	// packet 3: a longer story
 	// finished: news
 	// packet 4: news
-}
-
-// record is the value of a key. If there are several records for a key, all
-// members keep the latest one.
-type record struct {
-	Key, Value string
-	Time       int64  // when the value was set, in ns since 1970
-	Writer     string // the member that has set the value
-}
-
-// after reports whether r is later than r2. If the times are equal, the names
-// of the writers decide, so that all members keep the same record.
-func (r record) after(r2 record) bool {
-	return r.Time > r2.Time || r.Time == r2.Time && r.Writer > r2.Writer
-}
-
-// sharedMap is a map that has the same content on all members. Each change is
-// broadcast. Push/pulls transfer the whole map, so that a member also gets
-// changes whose broadcast it has missed, or that were made before it joined.
-// Package cluster has a complete implementation, with deletions and large
-// values.
-type sharedMap struct {
-	self    string
-	members atomic.Int64
-	queue   memberlist.TransmitLimitedQueue
-
-	mu      sync.Mutex
-	records map[string]record
-}
-
-func newSharedMap(self string) *sharedMap {
-	m := &sharedMap{self: self, records: make(map[string]record)}
-	m.queue.NumNodes = func() int { return int(m.members.Load()) }
-	m.queue.RetransmitMult = 4
-	m.queue.MaxMessageSize = 1200 // bytes; longer messages may not fit into a packet
-	return m
-}
-
-// put changes a key on this member and broadcasts the change.
-func (m *sharedMap) put(key, value string) error {
-	m.mu.Lock()
-	// The new record must be later than the old one, even if the clock of the
-	// old one's writer is ahead.
-	r := record{Key: key, Value: value, Time: max(time.Now().UnixNano(), m.records[key].Time+1), Writer: m.self}
-	m.records[key] = r
-	m.mu.Unlock()
-	return m.broadcast(r)
-}
-
-func (m *sharedMap) get(key string) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.records[key].Value
-}
-
-// broadcast queues a record for all other members.
-func (m *sharedMap) broadcast(r record) error {
-	msg, err := json.Marshal([]record{r})
-	if err != nil {
-		return err
-	}
-	return m.queue.TryQueueBroadcast(update{r.Key, msg})
-}
-
-// merge decodes records from another member. It stores and returns those that
-// are later than the known ones.
-func (m *sharedMap) merge(msg []byte) (changed []record) {
-	var records []record
-	if err := json.Unmarshal(msg, &records); err != nil {
-		log.Print(err)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, r := range records {
-		if r.after(m.records[r.Key]) {
-			m.records[r.Key] = r
-			changed = append(changed, r)
-		}
-	}
-	return changed
-}
-
-func (m *sharedMap) NodeMeta(int) []byte { return nil }
-
-// NotifyMsg broadcasts each new record again, because the member that has
-// written it sends it only to a few others.
-func (m *sharedMap) NotifyMsg(msg []byte) {
-	for _, r := range m.merge(msg) {
-		if err := m.broadcast(r); err != nil {
-			log.Print(err)
-		}
-	}
-}
-
-func (m *sharedMap) GetBroadcasts(overhead, limit int) [][]byte {
-	return m.queue.GetBroadcasts(overhead, limit)
-}
-
-func (m *sharedMap) LocalState(bool) []byte {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var all []record
-	for _, r := range m.records {
-		all = append(all, r)
-	}
-	state, err := json.Marshal(all)
-	if err != nil {
-		log.Print(err)
-	}
-	return state
-}
-
-func (m *sharedMap) MergeRemoteState(state []byte, _ bool) { m.merge(state) }
-
-func (m *sharedMap) NotifyJoin(*memberlist.Node)   { m.members.Add(1) }
-func (m *sharedMap) NotifyLeave(*memberlist.Node)  { m.members.Add(-1) }
-func (m *sharedMap) NotifyUpdate(*memberlist.Node) {}
-
-// update is the broadcast of a record. It is a NamedBroadcast, whose name is
-// the key of the record. In the queue, a new update replaces an older one with
-// the same name.
-type update struct {
-	key string
-	msg []byte
-}
-
-func (u update) Name() string                          { return u.key }
-func (u update) Message() []byte                       { return u.msg }
-func (u update) Invalidates(memberlist.Broadcast) bool { return false }
-func (u update) Finished()                             {}
-
-// This Delegate keeps a map equal on all members.
-func ExampleDelegate_sharedMap() {
-	network := new(memberlist.MockNetwork)
-	start := func(name string) (*sharedMap, *memberlist.Memberlist) {
-		m := newSharedMap(name)
-		conf := memberlist.DefaultLocalConfig()
-		conf.Name, conf.Transport, conf.LogOutput = name, network.NewTransport(name), io.Discard
-		conf.Delegate, conf.Events = m, m
-		list, err := memberlist.Create(conf)
-		if err != nil {
-			log.Fatal(err)
-		}
-		return m, list
-	}
-	a, first := start("a")
-	defer first.Shutdown()
-	b, second := start("b")
-	defer second.Shutdown()
-
-	if err := a.put("color", "green"); err != nil {
-		log.Fatal(err)
-	}
-	if _, err := second.Join([]string{first.LocalNode().Address()}); err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("received at the join:", b.get("color"))
-	if err := b.put("color", "blue"); err != nil {
-		log.Fatal(err)
-	}
-	for a.get("color") != "blue" {
-		time.Sleep(time.Millisecond)
-	}
-	fmt.Println("received by broadcast:", a.get("color"))
-	// Output:
-	// received at the join: green
-	// received by broadcast: blue
 }
 
 // zoneSelection keeps gossip inside a zone. The metadata of a member is the

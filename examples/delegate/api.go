@@ -1,0 +1,82 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"unicode/utf8"
+
+	"github.com/memberlist/memberlist"
+)
+
+// maxValue is the size limit of a value. In base64 and with a key of about 100
+// bytes, it still fits into a gossip packet.
+const maxValue = 800
+
+// handler returns the HTTP API.
+func (s *store) handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /kv/{key...}", s.serveGet)
+	mux.HandleFunc("PUT /kv/{key...}", s.serveWrite)
+	mux.HandleFunc("DELETE /kv/{key...}", s.serveWrite)
+	mux.HandleFunc("GET /kv", s.serveAll)
+	mux.HandleFunc("GET /members", s.serveMembers)
+	return mux
+}
+
+func (s *store) serveGet(w http.ResponseWriter, r *http.Request) {
+	value, ok := s.get(r.PathValue("key"))
+	if !ok {
+		http.Error(w, "no such key", http.StatusNotFound)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8") // never HTML
+	w.Write(value)
+}
+
+func (s *store) serveWrite(w http.ResponseWriter, r *http.Request) {
+	e := entry{Key: r.PathValue("key"), Deleted: r.Method == http.MethodDelete}
+	if e.Key == "" || !utf8.ValidString(e.Key) { // JSON would change it
+		http.Error(w, "the key is empty or not UTF-8", http.StatusBadRequest)
+		return
+	}
+	var err error
+	if e.Value, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue)); err == nil {
+		err = s.write(e)
+	}
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		http.Error(w, fmt.Sprintf("the value is too large: the limit is %d bytes", maxValue), http.StatusRequestEntityTooLarge)
+	case errors.Is(err, memberlist.ErrMessageTooLarge):
+		http.Error(w, "key and value do not fit into a gossip packet: "+err.Error(), http.StatusRequestEntityTooLarge)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	default:
+		w.WriteHeader(http.StatusNoContent)
+	}
+}
+
+func (s *store) serveAll(w http.ResponseWriter, _ *http.Request) {
+	values := make(map[string]string)
+	for _, e := range s.snapshot() {
+		if !e.Deleted {
+			values[e.Key] = string(e.Value)
+		}
+	}
+	writeJSON(w, values)
+}
+
+func (s *store) serveMembers(w http.ResponseWriter, _ *http.Request) {
+	urls := make(map[string]string)
+	for _, m := range s.list.Load().Members() {
+		urls[m.Name] = string(m.Meta)
+	}
+	writeJSON(w, urls)
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	json.NewEncoder(w).Encode(v)
+}

@@ -1,0 +1,88 @@
+// Delegate is a replicated key-value service. It shows how to sync application
+// state with a memberlist.Delegate: gossip spreads each write, and push/pull
+// repairs what gossip misses. Run it in several terminals:
+//
+//	go run ./examples/delegate -name a
+//	go run ./examples/delegate -name b -port 7947 -http 127.0.0.1:8081 127.0.0.1:7946
+//
+//	curl -X PUT -d blue 127.0.0.1:8080/kv/color
+//	curl 127.0.0.1:8081/kv/color
+//	curl -X DELETE 127.0.0.1:8081/kv/color
+//	curl 127.0.0.1:8080/kv 127.0.0.1:8080/members
+//
+// The arguments are seeds: addresses of other members. On several hosts, add
+// -bind 0.0.0.0. The map is eventually consistent, lives in memory, and keeps its
+// tombstones for ever. docs/delegates.md explains the code.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
+)
+
+// stopTimeout limits each step of a graceful shutdown.
+const stopTimeout = 5 * time.Second
+
+func main() {
+	conf := memberlist.DefaultLANConfig()
+	conf.Label = "delegate" // keeps other clusters apart
+	flag.StringVar(&conf.Name, "name", conf.Name, "unique `name` of this member")
+	flag.StringVar(&conf.BindAddr, "bind", "127.0.0.1", "IP `address` for gossip")
+	flag.IntVar(&conf.BindPort, "port", conf.BindPort, "UDP and TCP `port` for gossip")
+	httpAddr := flag.String("http", "127.0.0.1:8080", "`address` of the HTTP API")
+	flag.Parse()
+	if err := run(conf, *httpAddr, flag.Args()); err != nil && !errors.Is(err, context.Canceled) {
+		log.Fatal(err)
+	}
+}
+
+// run runs a member until the process receives a signal.
+func run(conf *memberlist.Config, httpAddr string, seeds []string) (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	listener, err := net.Listen("tcp", httpAddr)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	s, list, err := start(conf, "http://"+listener.Addr().String())
+	if err != nil {
+		return err
+	}
+	// Leave sends the queued updates, so it comes after the last request.
+	defer func() { err = errors.Join(err, list.Leave(stopTimeout), list.Shutdown()) }()
+
+	log.Print("looking for members; the first one starts alone after 10 seconds")
+	go discover.Run(ctx, list, discover.Static(seeds...))
+	if err := list.WaitReady(ctx); err != nil { // returns with the state of a member
+		return err
+	}
+	log.Printf("%s serves %s/kv", s.name, s.url)
+	return serve(ctx, listener, s.handler())
+}
+
+// serve serves HTTP until ctx is canceled, and then finishes the open requests.
+func serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
+	server := &http.Server{Handler: handler, ReadHeaderTimeout: stopTimeout / 2}
+	failed := make(chan error, 1)
+	go func() { failed <- server.Serve(listener) }()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	grace, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	return server.Shutdown(grace)
+}

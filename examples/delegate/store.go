@@ -1,0 +1,150 @@
+package main
+
+import (
+	"encoding/json"
+	"log"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist"
+)
+
+// An entry is the latest write to a key. A deleted key keeps its entry, as a
+// tombstone: otherwise the next push/pull would bring the old value back.
+type entry struct {
+	Key     string
+	Value   []byte
+	Deleted bool
+	Time    int64  // of the write, in Unix nanoseconds
+	Writer  string // breaks ties
+}
+
+// newer reports whether e replaces old: the last write wins.
+func (e entry) newer(old entry) bool {
+	return e.Time > old.Time || e.Time == old.Time && e.Writer > old.Writer
+}
+
+// store is one replica of the map. It implements memberlist.Delegate.
+type store struct {
+	name, url string // of this member
+	list      atomic.Pointer[memberlist.Memberlist]
+	queue     memberlist.TransmitLimitedQueue
+
+	mu      sync.Mutex
+	entries map[string]entry
+}
+
+// start creates a store and its node.
+func start(conf *memberlist.Config, url string) (*store, *memberlist.Memberlist, error) {
+	s := &store{name: conf.Name, url: url, entries: make(map[string]entry)}
+	s.queue.RetransmitMult = conf.RetransmitMult
+	s.queue.NumNodes = func() int { return s.list.Load().NumMembers() } // 0 for nil
+	s.queue.MaxMessageSize = conf.UDPBufferSize - 100                   // room for headers, label and encryption
+	conf.Delegate = s
+	list, err := memberlist.Create(conf)
+	s.list.Store(list)
+	return s, list, err
+}
+
+// get reads a key from this replica.
+func (s *store) get(key string) (value []byte, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, ok := s.entries[key]
+	return e.Value, ok && !e.Deleted
+}
+
+// snapshot returns all entries, including tombstones.
+func (s *store) snapshot() []entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.entries))
+}
+
+// write applies a local put or delete, unless it is too large to broadcast.
+func (s *store) write(e entry) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e.Writer = s.name
+	e.Time = max(time.Now().UnixNano(), s.entries[e.Key].Time+1) // the last writer's clock may be ahead
+	msg, err := json.Marshal(e)
+	if err != nil {
+		return err
+	}
+	if err := s.queue.TryQueueBroadcast(update{e.Key, msg}); err != nil {
+		return err
+	}
+	s.entries[e.Key] = e
+	return nil
+}
+
+// merge stores e if it is news, and reports whether it was. s.mu must be held.
+func (s *store) merge(e entry) bool {
+	if !e.newer(s.entries[e.Key]) {
+		return false
+	}
+	s.entries[e.Key] = e
+	return true
+}
+
+// NodeMeta tells the other members where this one serves HTTP.
+func (s *store) NodeMeta(limit int) []byte { return []byte(s.url) }
+
+// GetBroadcasts returns the updates for the next gossip packet.
+func (s *store) GetBroadcasts(overhead, limit int) [][]byte {
+	return s.queue.GetBroadcasts(overhead, limit)
+}
+
+// NotifyMsg receives an update, and passes it on if it is news: each member
+// sends it to only a few others.
+func (s *store) NotifyMsg(msg []byte) {
+	var e entry
+	if err := json.Unmarshal(msg, &e); err != nil {
+		log.Printf("decode update: %v", err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.merge(e) {
+		s.queue.QueueBroadcast(update{e.Key, msg})
+	}
+}
+
+// LocalState returns the whole map for a push/pull.
+func (s *store) LocalState(join bool) []byte {
+	state, err := json.Marshal(s.snapshot())
+	if err != nil {
+		log.Printf("encode state: %v", err)
+	}
+	return state
+}
+
+// MergeRemoteState merges another member's map. That fills a new replica, and
+// repairs what gossip has missed.
+func (s *store) MergeRemoteState(state []byte, join bool) {
+	var entries []entry
+	if err := json.Unmarshal(state, &entries); err != nil {
+		log.Printf("decode state: %v", err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range entries {
+		s.merge(e)
+	}
+}
+
+// update is a memberlist.NamedBroadcast: it replaces the queued update of the
+// same key.
+type update struct {
+	key string
+	msg []byte
+}
+
+func (u update) Name() string                          { return u.key }
+func (u update) Message() []byte                       { return u.msg }
+func (u update) Invalidates(memberlist.Broadcast) bool { return false }
+func (u update) Finished()                             {}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// startCluster starts n members on an in-memory network.
+func startCluster(t *testing.T, network *memberlisttest.Network, n int) (stores []*store) {
+	for i := range n {
+		conf := memberlist.DefaultLANConfig()
+		conf.Name = fmt.Sprint("n", i)
+		conf.Transport, conf.LogOutput = network.Transport(conf.Name), io.Discard
+		s, list, err := start(conf, "http://"+conf.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { list.Shutdown() })
+		if _, err := list.Join([]string{network.Addr("n0")}); err != nil {
+			t.Fatal(err)
+		}
+		stores = append(stores, s)
+	}
+	return stores
+}
+
+func TestConvergesUnderLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.1})
+		stores := startCluster(t, network, 20)
+		for _, s := range stores {
+			time.Sleep(time.Millisecond)
+			if err := s.write(entry{Key: "last", Value: []byte(s.name)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Minute) // virtual time, for several push/pulls
+		for _, s := range stores {
+			if value, _ := s.get("last"); string(value) != "n19" {
+				t.Errorf("%s has %q", s.name, value)
+			}
+		}
+	})
+}
+
+// Without streams there is no push/pull. A writer alone reaches at most 8 members.
+func TestGossipReachesNearlyAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		stores := startCluster(t, network, 20)
+		time.Sleep(5 * time.Second)
+		network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.1, Refuse: 1})
+		for _, s := range stores {
+			request(t, s, "PUT /kv/"+s.name, "x", http.StatusNoContent)
+			time.Sleep(time.Second)
+		}
+		received := 0
+		for _, s := range stores {
+			received += len(s.snapshot())
+		}
+		if received < 380 {
+			t.Errorf("the members have %d of 400 entries", received)
+		}
+	})
+}
+
+func TestConvergesAfterPartition(t *testing.T) {
+	longtest.Require(t)
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.1})
+		stores := startCluster(t, network, 20)
+		left, right := stores[0], stores[19]
+		request(t, left, "PUT /kv/deleted", "old", http.StatusNoContent)
+		time.Sleep(5 * time.Second)
+
+		network.Partition([]string{"n0", "n1", "n2", "n3", "n4", "n5", "n6"})
+		time.Sleep(time.Minute)
+		request(t, left, "DELETE /kv/deleted", "", http.StatusNoContent)
+		request(t, left, "PUT /kv/left", "1", http.StatusNoContent)
+		request(t, left, "PUT /kv/both", "earlier", http.StatusNoContent)
+		time.Sleep(time.Second)
+		request(t, right, "PUT /kv/both", "later", http.StatusNoContent)
+		time.Sleep(10 * time.Second) // until the queues are empty
+
+		network.Heal()
+		time.Sleep(3 * time.Minute)
+		for _, s := range stores {
+			if got := request(t, s, "GET /kv", "", http.StatusOK); got != `{"both":"later","left":"1"}`+"\n" {
+				t.Errorf("%s has %s", s.name, got)
+			}
+		}
+	})
+}
+
+func TestAPI(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stores := startCluster(t, memberlisttest.NewNetwork(t), 2)
+		largest := strings.Repeat("\xff", maxValue)
+		for i, step := range []struct {
+			line, body string
+			status     int
+			want       string
+		}{
+			{"PUT /kv/a/b", largest, http.StatusNoContent, ""},
+			{"PUT /kv/a/b", "x" + largest, http.StatusRequestEntityTooLarge, "800 bytes"},
+			{"PUT /kv/" + strings.Repeat("k", 500), largest, http.StatusRequestEntityTooLarge, "gossip packet"},
+			{"GET /kv/a/b", "", http.StatusOK, largest},
+			{"DELETE /kv/a/b", "", http.StatusNoContent, ""},
+			{"GET /kv/a/b", "", http.StatusNotFound, "no such key"},
+			{"PUT /kv/", "x", http.StatusBadRequest, "empty"},
+			{"PUT /kv/%ff", "x", http.StatusBadRequest, "UTF-8"},
+			{"GET /kv", "", http.StatusOK, "{}"},
+			{"GET /members", "", http.StatusOK, `{"n0":"http://n0","n1":"http://n1"}`},
+		} {
+			time.Sleep(time.Second)
+			if got := request(t, stores[i%2], step.line, step.body, step.status); !strings.Contains(got, step.want) {
+				t.Errorf("%s: got %q, want %q", step.line, got, step.want)
+			}
+		}
+	})
+}
+
+// request serves a request such as "GET /kv", checks the status, and returns the
+// response's body.
+func request(t *testing.T, s *store, line, body string, status int) string {
+	t.Helper()
+	method, path, _ := strings.Cut(line, " ")
+	w := httptest.NewRecorder()
+	s.handler().ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))
+	if w.Code != status {
+		t.Errorf("%s: status %d, want %d: %s", line, w.Code, status, w.Body)
+	}
+	return w.Body.String()
+}

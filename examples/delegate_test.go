@@ -1,0 +1,74 @@
+package examples_test
+
+import (
+	"net"
+	"net/http"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// delegateReplicates runs three processes of examples/delegate. One is killed,
+// and misses a put and a delete.
+func delegateReplicates(t *testing.T, dir programDir) {
+	seeds := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	start := func(name, address string) *process {
+		_, port, _ := net.SplitHostPort(address)
+		return dir.start(t, "delegate", "-name", name, "-port", port, "-http", "127.0.0.1:0", strings.Join(seeds, ","))
+	}
+	kv := func(p *process) string { return p.expect(` serves (\S+/kv)$`)[1] }
+	a, b, c := start("a", seeds[0]), start("b", seeds[1]), start("c", seeds[2])
+	writeKey(t, "PUT", kv(a)+"/color", "blue")
+	writeKey(t, "PUT", kv(c)+"/size", "9")
+	awaitBody(t, `{"color":"blue","size":"9"}`, kv(a), kv(b), kv(c))
+
+	c.signal(syscall.SIGKILL)
+	c.wantExit(-1)
+	writeKey(t, "DELETE", kv(b)+"/color", "")
+	writeKey(t, "PUT", kv(a)+"/shape", "round")
+	const want = `{"shape":"round","size":"9"}`
+	awaitBody(t, want, kv(a), kv(b))
+	c = start("c", seeds[2])
+	if got, err := getBody(kv(c), http.StatusOK); strings.TrimSpace(got) != want {
+		t.Errorf("the first response after the restart is %q, %v", got, err)
+	}
+
+	writeKey(t, "DELETE", kv(a)+"/size", "")
+	a.signal(syscall.SIGTERM) // its last write must not be lost
+	a.wantExit(0)
+	b.expect(` member left.* member=a `)
+	awaitBody(t, `{"shape":"round"}`, kv(b), kv(c))
+}
+
+func writeKey(t *testing.T, method, url, value string) {
+	t.Helper()
+	request, err := http.NewRequest(method, url, strings.NewReader(value))
+	if err != nil {
+		t.Fatal(err)
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
+	if response.StatusCode != http.StatusNoContent {
+		t.Fatalf("%s %s: %s", method, url, response.Status)
+	}
+}
+
+// awaitBody waits until each URL returns want.
+func awaitBody(t *testing.T, want string, urls ...string) {
+	t.Helper()
+	for _, url := range urls {
+		for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+			got, err := getBody(url, http.StatusOK)
+			if strings.TrimSpace(got) == want {
+				break
+			}
+			if time.Since(begun) > outputTimeout {
+				t.Fatalf("%s returns %q, %v; want %s", url, got, err, want)
+			}
+		}
+	}
+}
