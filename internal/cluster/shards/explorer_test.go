@@ -53,7 +53,8 @@ type snapshot struct {
 	// The machine has not settled, and waits for these times to pass.
 	waitsAfterStart, waitsAfterRun bool
 
-	next map[input]transition // known results
+	next  map[input]transition // known results
+	spare *Machine             // in this state, left over from a transition; or nil
 }
 
 // sending is a Transfer, and the latest write that it brings.
@@ -162,8 +163,12 @@ func (e *explorer) call(m *Machine, in input) *Output {
 	return m.Tick(t)
 }
 
-// machine returns a new machine in the state of a snapshot.
+// machine returns a machine in the state of a snapshot, for the caller to change.
 func (e *explorer) machine(s *snapshot) *Machine {
+	if m := s.spare; m != nil {
+		s.spare = nil
+		return m
+	}
 	if s.previous == nil {
 		return New(Time{Now: s.input.now}, e.options(s.process))
 	}
@@ -194,6 +199,7 @@ func (e *explorer) transition(from *snapshot, in input) transition {
 	starts, fetches := len(out.Starts) > 0, out.Fetch != 0
 	m.out = Output{}
 	to = unique(e.snapshots, describe(m, to.running, to.canceled, to.unconfirmedSince, to.transfers, to.fetch), to)
+	to.spare = m
 	if from.next == nil {
 		from.next = make(map[input]transition)
 	}
