@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 // delegateReplicates runs three processes of examples/delegate. One is killed,
@@ -17,14 +19,14 @@ func delegateReplicates(t *testing.T, dir programDir) {
 		_, port, _ := net.SplitHostPort(address)
 		return dir.start(t, "delegate", "-name", name, "-port", port, "-http", "127.0.0.1:0", strings.Join(seeds, ","))
 	}
-	kv := func(p *process) string { return p.expect(` serves (\S+/kv)$`)[1] }
+	kv := func(p *process) string { return p.Expect(` serves (\S+/kv)$`)[1] }
 	a, b, c := start("a", seeds[0]), start("b", seeds[1]), start("c", seeds[2])
 	writeKey(t, "PUT", kv(a)+"/color", "blue")
 	writeKey(t, "PUT", kv(c)+"/size", "9")
 	awaitBody(t, `{"color":"blue","size":"9"}`, kv(a), kv(b), kv(c))
 
-	c.signal(syscall.SIGKILL)
-	c.wantExit(-1)
+	c.Signal(syscall.SIGKILL)
+	c.WantExit(-1)
 	writeKey(t, "DELETE", kv(b)+"/color", "")
 	writeKey(t, "PUT", kv(a)+"/shape", "round")
 	const want = `{"shape":"round","size":"9"}`
@@ -35,9 +37,9 @@ func delegateReplicates(t *testing.T, dir programDir) {
 	}
 
 	writeKey(t, "DELETE", kv(a)+"/size", "")
-	a.signal(syscall.SIGTERM) // its last write must not be lost
-	a.wantExit(0)
-	b.expect(` member left.* member=a `)
+	a.Signal(syscall.SIGTERM) // its last write must not be lost
+	a.WantExit(0)
+	b.Expect(` member left.* member=a `)
 	awaitBody(t, `{"shape":"round"}`, kv(b), kv(c))
 }
 
@@ -66,7 +68,7 @@ func awaitBody(t *testing.T, want string, urls ...string) {
 			if strings.TrimSpace(got) == want {
 				break
 			}
-			if time.Since(begun) > outputTimeout {
+			if time.Since(begun) > proctest.Patience {
 				t.Fatalf("%s returns %q, %v; want %s", url, got, err, want)
 			}
 		}

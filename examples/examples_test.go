@@ -8,7 +8,6 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
 	"math/big"
@@ -18,21 +17,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
-
-// outputTimeout limits the wait for a line of output. It is several times the
-// failure detection time, because the machine may be busy.
-const outputTimeout = time.Minute
 
 // programDir is the directory with the compiled programs.
 type programDir string
@@ -49,11 +43,7 @@ func TestExamples(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("ends programs by signals")
 	}
-	dir := programDir(t.TempDir())
-	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", string(dir), "./...")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", build, err, out)
-	}
+	dir := programDir(proctest.Build(t, ".", "./..."))
 	tests := map[string]func(*testing.T, programDir){
 		"an invalid script is rejected":                                         clusterRejectsScript,
 		"a cluster executes typed commands":                                     clusterReadsCommands,
@@ -81,8 +71,8 @@ func TestExamples(t *testing.T) {
 
 func clusterRejectsScript(t *testing.T, dir programDir) {
 	p := dir.start(t, "cluster", "-script", "5s explode 2")
-	p.wantExit(1)
-	p.expect(`^cluster: script: "explode": commands are `)
+	p.WantExit(1)
+	p.Expect(`^cluster: script: "explode": commands are `)
 }
 
 // clusterReadsCommands checks what depends on the process. The other tests of
@@ -90,14 +80,14 @@ func clusterRejectsScript(t *testing.T, dir programDir) {
 func clusterReadsCommands(t *testing.T, dir programDir) {
 	script := "1h quit" // without a script, the program would kill node3
 	p := dir.start(t, "cluster", "-n", "3", "-for", "5m", "-script", script)
-	p.expect(`^ .* 3 nodes agree, after `)
-	p.typeLine("members")
-	p.expect(`^ .* node2, 127\.0\.0\.1:\d+, is running; node1 and node3 see it as alive$`)
-	if text := p.text(); strings.Contains(text, "\x1b") {
+	p.Expect(`^ .* 3 nodes agree, after `)
+	p.TypeLine("members")
+	p.Expect(`^ .* node2, 127\.0\.0\.1:\d+, is running; node1 and node3 see it as alive$`)
+	if text := p.Output(); strings.Contains(text, "\x1b") {
 		t.Error("the output contains escape codes, but is not a terminal")
 	}
-	p.signal(os.Interrupt)
-	p.wantExit(0)
+	p.Signal(os.Interrupt)
+	p.WantExit(0)
 }
 
 func nodesComeAndGo(t *testing.T, dir programDir) {
@@ -105,19 +95,19 @@ func nodesComeAndGo(t *testing.T, dir programDir) {
 	b := dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-join", a.address())
 	c := dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()+","+b.address())
 	for _, p := range []*process{a, b, c} {
-		p.expect(`^members: a b c$`)
+		p.Expect(`^members: a b c$`)
 	}
-	c.signal(syscall.SIGTERM)
-	c.wantExit(0)
+	c.Signal(syscall.SIGTERM)
+	c.WantExit(0)
 	for _, p := range []*process{a, b} {
-		p.expect(`^left: c (?s:.*)^members: a b$`)
-		if strings.Contains(p.text(), "dead: c") {
-			t.Errorf("%s declared a node dead that had left", p.name)
+		p.Expect(`^left: c (?s:.*)^members: a b$`)
+		if strings.Contains(p.Output(), "dead: c") {
+			t.Errorf("%s declared a node dead that had left", p.Name)
 		}
 	}
-	b.signal(os.Interrupt)
-	b.wantExit(0)
-	a.expect(`^left: b `)
+	b.Signal(os.Interrupt)
+	b.WantExit(0)
+	a.Expect(`^left: b `)
 }
 
 // namesAreEscaped starts a node whose name contains an escape sequence. A
@@ -126,8 +116,8 @@ func namesAreEscaped(t *testing.T, dir programDir) {
 	for _, program := range []string{"node", "discover"} {
 		a := dir.start(t, program, "-name", "a", "-bind", "127.0.0.1:0")
 		dir.start(t, "node", "-name", "b\x1b[2J", "-bind", "127.0.0.1:0", "-join", a.address())
-		a.expect(`^join(ed)?: b\\x1b\[2J`)
-		if strings.Contains(a.text(), "\x1b") {
+		a.Expect(`^join(ed)?: b\\x1b\[2J`)
+		if strings.Contains(a.Output(), "\x1b") {
 			t.Errorf("%s prints the control characters of a name", program)
 		}
 	}
@@ -137,19 +127,19 @@ func namesAreEscaped(t *testing.T, dir programDir) {
 func nodeRetriesJoin(t *testing.T, dir programDir) {
 	addr := freeAddress(t)
 	b := dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-join", addr)
-	b.expect(`^joining again in `)
+	b.Expect(`^joining again in `)
 	dir.start(t, "node", "-name", "a", "-bind", addr)
-	b.expect(`^members: a b$`)
+	b.Expect(`^members: a b$`)
 }
 
 func nodesEncrypt(t *testing.T, dir programDir) {
 	// The same key in two encodings.
 	hex, base64 := "000102030405060708090a0b0c0d0e0f", "AAECAwQFBgcICQoLDA0ODw=="
 	a := dir.start(t, "node", "-name", "a", "-bind", "127.0.0.1:0", "-key", hex)
-	dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-key", base64, "-join", a.address()).expect(`^members: a b$`)
-	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).expect(`^joining again in `)
-	dir.start(t, "node", "-name", "d", "-bind", "127.0.0.1:0", "-key", "12345").wantExit(1) // not a valid key
-	if strings.Contains(a.text(), "joined: c") {
+	dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-key", base64, "-join", a.address()).Expect(`^members: a b$`)
+	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).Expect(`^joining again in `)
+	dir.start(t, "node", "-name", "d", "-bind", "127.0.0.1:0", "-key", "12345").WantExit(1) // not a valid key
+	if strings.Contains(a.Output(), "joined: c") {
 		t.Error("a node without the key was accepted")
 	}
 }
@@ -160,9 +150,9 @@ func nodesUseTLS(t *testing.T, dir programDir) {
 		return dir.start(t, "node", append([]string{"-name", name, "-bind", "127.0.0.1:0", "-tls-cert", crt, "-tls-key", key, "-tls-ca", crt}, more...)...)
 	}
 	a := startWithTLS("a")
-	startWithTLS("b", "-join", a.address()).expect(`^members: a b$`)
-	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).expect(`^joining again in `)
-	if strings.Contains(a.text(), "joined: c") {
+	startWithTLS("b", "-join", a.address()).Expect(`^members: a b$`)
+	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).Expect(`^joining again in `)
+	if strings.Contains(a.Output(), "joined: c") {
 		t.Error("a node without a certificate was accepted")
 	}
 }
@@ -200,18 +190,18 @@ func stateSpreads(t *testing.T, dir programDir) {
 	first, second := freeAddress(t), freeAddress(t)
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 	a := dir.start(t, "state", "-name", "a", "-port", port(first))
-	a.typeLine("early set before the others joined")
+	a.TypeLine("early set before the others joined")
 	b := dir.start(t, "state", "-name", "b", "-port", port(second), first)
-	b.expect(`^"early" = "set before the others joined", set by "a"$`)
-	a.typeLine("colour green")
-	b.expect(`^"colour" = "green", set by "a"$`)
-	b.typeLine("colour blue")
-	a.expect(`^"colour" = "blue", set by "b"$`)
+	b.Expect(`^"early" = "set before the others joined", set by "a"$`)
+	a.TypeLine("colour green")
+	b.Expect(`^"colour" = "green", set by "a"$`)
+	b.TypeLine("colour blue")
+	a.Expect(`^"colour" = "blue", set by "b"$`)
 	long := strings.Repeat("x", 10_000) // does not fit into a packet
-	a.typeLine("long " + long)
-	b.expect(`^"long" = "` + long + `", set by "a"$`)
-	b.closeInput()
-	b.wantExit(0)
+	a.TypeLine("long " + long)
+	b.Expect(`^"long" = "` + long + `", set by "a"$`)
+	b.Stdin.Close()
+	b.WantExit(0)
 }
 
 // chatSpreads types a line into one chat program, and expects it in the other
@@ -221,13 +211,13 @@ func chatSpreads(t *testing.T, dir programDir) {
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 	ann := dir.start(t, "chat", "-name", "ann", "-port", port(first))
 	bob := dir.start(t, "chat", "-name", "bob", "-port", port(second), first)
-	ann.expect(`^\* "bob" gone: false, lines: 0$`)
-	bob.expect(`^\* "ann" gone: false, lines: 0$`)
-	ann.typeLine("hello bob")
-	bob.expect(`^"ann": "hello bob"$`)
-	bob.expect(`^\* "ann" gone: false, lines: 1$`)
-	bob.closeInput()
-	bob.wantExit(0)
+	ann.Expect(`^\* "bob" gone: false, lines: 0$`)
+	bob.Expect(`^\* "ann" gone: false, lines: 0$`)
+	ann.TypeLine("hello bob")
+	bob.Expect(`^"ann": "hello bob"$`)
+	bob.Expect(`^\* "ann" gone: false, lines: 1$`)
+	bob.Stdin.Close()
+	bob.WantExit(0)
 }
 
 // sendUsesPacketsAndStreams types lines such as "a hello", which sends the text
@@ -237,15 +227,15 @@ func chatSpreads(t *testing.T, dir programDir) {
 func sendUsesPacketsAndStreams(t *testing.T, dir programDir) {
 	a := dir.start(t, "send", "-name", "a", "-bind", "127.0.0.1:0")
 	b := dir.start(t, "send", "-name", "b", "-bind", "127.0.0.1:0", "-join", a.address())
-	b.expect(`^joined$`)
-	b.typeLine("a hello")
-	b.expect(`^sent 7 bytes to a by packet$`)
-	a.expect(`^got 7 bytes from b: hello$`)
-	b.typeLine("* #5000")
-	b.expect(`^sent 5002 bytes to a by stream$`)
-	a.expect(`^got 5002 bytes from b: x+\.\.\.$`)
-	b.typeLine("x hello")
-	b.expect(`^no member is called "x"$`)
+	b.Expect(`^joined$`)
+	b.TypeLine("a hello")
+	b.Expect(`^sent 7 bytes to a by packet$`)
+	a.Expect(`^got 7 bytes from b: hello$`)
+	b.TypeLine("* #5000")
+	b.Expect(`^sent 5002 bytes to a by stream$`)
+	a.Expect(`^got 5002 bytes from b: x+\.\.\.$`)
+	b.TypeLine("x hello")
+	b.Expect(`^no member is called "x"$`)
 }
 
 func discoverFindsPeers(t *testing.T, dir programDir) {
@@ -256,16 +246,16 @@ func discoverFindsPeers(t *testing.T, dir programDir) {
 	// Node a has two peers: node b, which starts later, and an address without
 	// a node.
 	a := dir.start(t, "discover", "-name", "a", "-bind", "127.0.0.1:0", "-peers", "localhost:"+port+",127.0.0.1:1")
-	a.expect(`^join: a `)
+	a.Expect(`^join: a `)
 	b := dir.start(t, "discover", "-name", "b", "-bind", "127.0.0.1:"+port)
-	a.expect(`^join: b `)
-	b.expect(`^join: a `)
+	a.Expect(`^join: b `)
+	b.Expect(`^join: a `)
 	c := dir.start(t, "discover", "-name", "c", "-bind", "127.0.0.1:0", "-peers", b.address())
-	a.expect(`^join: c `)
-	c.expect(`^join: a `)
-	c.signal(syscall.SIGTERM)
-	c.wantExit(0)
-	a.expect(`^left: c `)
+	a.Expect(`^join: c `)
+	c.Expect(`^join: a `)
+	c.Signal(syscall.SIGTERM)
+	c.WantExit(0)
+	a.Expect(`^left: c `)
 }
 
 func serviceSharesCache(t *testing.T, dir programDir) {
@@ -277,11 +267,11 @@ func serviceSharesCache(t *testing.T, dir programDir) {
 	}
 	addrs := []string{freeAddress(t), freeAddress(t)}
 	a, b := instance("a", addrs[0], addrs[1]), instance("b", addrs[1], addrs[0])
-	a.expect(` member joined member=b`)
-	b.expect(` member joined member=a`)
+	a.Expect(` member joined member=b`)
+	b.Expect(` member joined member=a`)
 	httpAddress := map[*process]string{}
 	for _, p := range []*process{a, b} {
-		httpAddress[p] = p.expect(` service at (\S+), `)[1]
+		httpAddress[p] = p.Expect(` service at (\S+), `)[1]
 	}
 	// get requests the value of a key from an instance.
 	get := func(p *process, key string) string {
@@ -292,7 +282,7 @@ func serviceSharesCache(t *testing.T, dir programDir) {
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
 		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s, %v", p.name, resp.Status, err)
+			t.Fatalf("%s: %s, %v", p.Name, resp.Status, err)
 		}
 		return string(text)
 	}
@@ -310,9 +300,9 @@ func serviceSharesCache(t *testing.T, dir programDir) {
 			t.Fatalf("the answers are %q and %q: each value was loaded twice", first, second)
 		}
 	}
-	a.signal(syscall.SIGTERM)
-	a.wantExit(0)
-	b.expect(` member left member=a `)
+	a.Signal(syscall.SIGTERM)
+	a.WantExit(0)
+	b.Expect(` member left member=a `)
 }
 
 // lastPort counts the ports that freeAddress has tried, so that parallel tests get
@@ -341,134 +331,13 @@ func freeAddress(t *testing.T) string {
 	return ""
 }
 
-// process is a running program and its output.
-type process struct {
-	t     *testing.T
-	name  string
-	cmd   *exec.Cmd
-	in    io.WriteCloser
-	ended chan struct{} // closed when the program has exited and its output is complete
+// process is a running example.
+type process struct{ *proctest.Process }
 
-	mu      sync.Mutex
-	output  strings.Builder
-	changed chan struct{} // closed and replaced with each output
-}
-
-// start starts a program. If it still runs at the end of the test, it is
-// killed.
 func (dir programDir) start(t *testing.T, program string, args ...string) *process {
 	t.Helper()
-	p := &process{
-		t: t, name: fmt.Sprint(program, " ", strings.Join(args, " ")),
-		cmd:   exec.Command(filepath.Join(string(dir), program), args...),
-		ended: make(chan struct{}), changed: make(chan struct{}),
-	}
-	p.cmd.Stdout, p.cmd.Stderr = p, p
-	var err error
-	p.in, err = p.cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer close(p.ended)
-		var exit *exec.ExitError // wantExit checks the exit code
-		if err := p.cmd.Wait(); err != nil && !errors.As(err, &exit) {
-			t.Errorf("%s: %v", p.name, err)
-		}
-	}()
-	t.Cleanup(func() {
-		p.cmd.Process.Kill() // fails if it has already ended
-		<-p.ended
-		if t.Failed() {
-			t.Logf("%s printed:\n%s", p.name, p.text())
-		}
-	})
-	return p
-}
-
-// Write appends output of the program.
-func (p *process) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	close(p.changed)
-	p.changed = make(chan struct{})
-	return p.output.Write(b)
-}
-
-// text returns the output so far.
-func (p *process) text() string {
-	text, _ := p.read()
-	return text
-}
-
-// read returns the output so far, and a channel that is closed when there is
-// more.
-func (p *process) read() (text string, changed <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.output.String(), p.changed
-}
-
-// expect waits until the output matches the pattern, and returns the match and
-// its groups. In the pattern, ^ and $ match at line ends.
-func (p *process) expect(pattern string) []string {
-	p.t.Helper()
-	want := regexp.MustCompile("(?m)" + pattern)
-	limit := time.NewTimer(outputTimeout)
-	defer limit.Stop()
-	for {
-		text, changed := p.read()
-		if match := want.FindStringSubmatch(text); match != nil {
-			return match
-		}
-		select {
-		case <-changed:
-		case <-p.ended:
-			if match := want.FindStringSubmatch(p.text()); match != nil {
-				return match
-			}
-			p.t.Fatalf("%s ended without printing %s", p.name, pattern)
-		case <-limit.C:
-			p.t.Fatalf("%s did not print %s within %v", p.name, pattern, outputTimeout)
-		}
-	}
+	return &process{proctest.Start(t, fmt.Sprint(program, args), exec.Command(filepath.Join(string(dir), program), args...))}
 }
 
 // address returns the address of a node, which is in its first line of output.
-func (p *process) address() string {
-	p.t.Helper()
-	return p.expect(`^\S+ is up at (\S+)$`)[1]
-}
-
-// typeLine writes a line to the standard input of the program.
-func (p *process) typeLine(line string) {
-	p.t.Helper()
-	if _, err := io.WriteString(p.in, line+"\n"); err != nil {
-		p.t.Fatalf("%s: %v", p.name, err)
-	}
-}
-
-func (p *process) closeInput() { p.in.Close() }
-
-func (p *process) signal(s os.Signal) {
-	p.t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
-		p.t.Fatalf("%s: %v", p.name, err)
-	}
-}
-
-// wantExit waits until the program exits, and checks its exit code.
-func (p *process) wantExit(code int) {
-	p.t.Helper()
-	select {
-	case <-p.ended:
-		if got := p.cmd.ProcessState.ExitCode(); got != code {
-			p.t.Fatalf("%s exited with %d, want %d", p.name, got, code)
-		}
-	case <-time.After(outputTimeout):
-		p.t.Fatalf("%s did not end within %v", p.name, outputTimeout)
-	}
-}
+func (p *process) address() string { return p.Expect(`^\S+ is up at (\S+)$`)[1] }

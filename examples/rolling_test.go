@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 // instance is a process of examples/service, as a load balancer sees it.
@@ -46,7 +48,7 @@ func (in *instance) awaitReady(t *testing.T, status int) {
 		if err == nil {
 			return
 		}
-		if time.Since(begun) > outputTimeout {
+		if time.Since(begun) > proctest.Patience {
 			t.Fatal(err)
 		}
 	}
@@ -68,15 +70,15 @@ func serviceIsUpdated(t *testing.T, dir programDir) {
 		in := &instances[i]
 		in.process = dir.start(t, "service", "-name", fmt.Sprint("s", i), "-bind", "127.0.0.1", "-port", "0", "-http", "127.0.0.1:0", "-admin", "127.0.0.1:0",
 			"-database", in.databaseURL, instances[(i+1)%3].gossip, instances[(i+2)%3].gossip)
-		addresses := in.process.expect(` service at (\S+), status page at (\S+), other instances join (\S+)$`)
+		addresses := in.process.Expect(` service at (\S+), status page at (\S+), other instances join (\S+)$`)
 		in.admin, in.gossip = addresses[2], addresses[3]
 		in.awaitReady(t, http.StatusOK)
 		in.route(addresses[1])
 	}
 	restart := func(i int) {
 		instances[i].route("") // as during preStop in Kubernetes
-		instances[i].process.signal(syscall.SIGTERM)
-		instances[i].process.wantExit(0)
+		instances[i].process.Signal(syscall.SIGTERM)
+		instances[i].process.WantExit(0)
 		start(i)
 	}
 	for i := range instances {
@@ -143,13 +145,13 @@ func schedulerIsUpdated(t *testing.T, dir programDir) {
 			args = append(args, "-database", database.Addr().String())
 		}
 		p := dir.start(t, "scheduler", append(args, seed)...)
-		p.expect(` customer-`)
+		p.Expect(` customer-`)
 		all = append(all, p)
 		return p
 	}
 	stop := func(p *process) {
-		p.signal(syscall.SIGTERM)
-		p.wantExit(0)
+		p.Signal(syscall.SIGTERM)
+		p.WantExit(0)
 	}
 	running := []*process{start(0), start(1), start(2)}
 	for i := range running {
@@ -157,16 +159,16 @@ func schedulerIsUpdated(t *testing.T, dir programDir) {
 		running[i] = start(i)
 	}
 	database.Close()
-	running[2].expect(`check of this node fails`)
+	running[2].Expect(`check of this node fails`)
 	for _, p := range running {
 		stop(p)
 	}
 
 	ranOn := make(map[string]*process)
 	for _, p := range all {
-		for _, job := range regexp.MustCompile(`(?m)^\S+ customer-\d+`).FindAllString(p.text(), -1) {
+		for _, job := range regexp.MustCompile(`(?m)^\S+ customer-\d+`).FindAllString(p.Output(), -1) {
 			if ranOn[job] != nil {
-				t.Fatalf("%s has run on %s and on %s", job, ranOn[job].name, p.name)
+				t.Fatalf("%s has run on %s and on %s", job, ranOn[job].Name, p.Name)
 			}
 			ranOn[job] = p
 		}

@@ -32,10 +32,10 @@ func Build(t testing.TB, dir string, args ...string) string {
 
 // Process is a running program. A method that fails ends the test.
 type Process struct {
+	Name  string
 	Stdin io.WriteCloser
 
 	t      testing.TB
-	name   string
 	cmd    *exec.Cmd
 	output output
 	exited chan struct{} // closed when the program has exited and its output is complete
@@ -45,7 +45,7 @@ type Process struct {
 // is killed. If the test has failed, the output is logged under name.
 func Start(t testing.TB, name string, cmd *exec.Cmd) *Process {
 	t.Helper()
-	p := &Process{t: t, name: name, cmd: cmd, output: output{changed: make(chan struct{})}, exited: make(chan struct{})}
+	p := &Process{t: t, Name: name, cmd: cmd, output: output{changed: make(chan struct{})}, exited: make(chan struct{})}
 	cmd.Stderr = &p.output
 	if cmd.Stdout == nil {
 		cmd.Stdout = &p.output
@@ -82,14 +82,14 @@ func (p *Process) wait() {
 	defer close(p.exited)
 	var exit *exec.ExitError // WantExit checks the exit code
 	if err := p.cmd.Wait(); err != nil && !errors.As(err, &exit) {
-		p.t.Errorf("%s: %v", p.name, err)
+		p.t.Errorf("%s: %v", p.Name, err)
 	}
 }
 
 func (p *Process) check(err error) {
 	p.t.Helper()
 	if err != nil {
-		p.t.Fatalf("%s: %v", p.name, err)
+		p.t.Fatalf("%s: %v", p.Name, err)
 	}
 }
 
@@ -116,10 +116,10 @@ func (p *Process) Expect(pattern string) []string {
 		case <-changed:
 		case <-p.exited:
 			if p.Output() == text {
-				p.t.Fatalf("%s exited without printing %s", p.name, pattern)
+				p.t.Fatalf("%s exited without printing %s", p.Name, pattern)
 			}
 		case <-limit:
-			p.t.Fatalf("%s did not print %s within %v", p.name, pattern, Patience)
+			p.t.Fatalf("%s did not print %s within %v", p.Name, pattern, Patience)
 		}
 	}
 }
@@ -143,10 +143,10 @@ func (p *Process) WantExit(code int) {
 	select {
 	case <-p.exited:
 		if got := p.cmd.ProcessState.ExitCode(); got != code {
-			p.t.Fatalf("%s exited with %d, want %d", p.name, got, code)
+			p.t.Fatalf("%s exited with %d, want %d", p.Name, got, code)
 		}
 	case <-time.After(Patience):
-		p.t.Fatalf("%s did not exit within %v", p.name, Patience)
+		p.t.Fatalf("%s did not exit within %v", p.Name, Patience)
 	}
 }
 
