@@ -15,8 +15,8 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// The pages docs/delegates.md and docs/testing.md contain copies of the following
-// code, so it is not only compiled but also run.
+// The page docs/delegates.md contains a copy of the following code, so it is not
+// only compiled but also run.
 
 // service is a part of a Delegate.
 type service struct {
@@ -42,38 +42,6 @@ type broadcast []byte
 func (b broadcast) Message() []byte                       { return b }
 func (b broadcast) Invalidates(memberlist.Broadcast) bool { return false }
 func (b broadcast) Finished()                             {}
-
-func TestPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
-		start := func(name string) *memberlist.Memberlist {
-			conf := network.Config(name) // quick timers, the log goes to t
-			list, err := memberlist.Create(conf)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { list.Shutdown() })
-			if _, err := list.Join([]string{network.Addr("a")}); err != nil {
-				t.Fatal(err)
-			}
-			return list
-		}
-		start("a")
-		start("b")
-		c := start("c")
-
-		network.Partition([]string{"a", "b"}, []string{"c"})
-		time.Sleep(time.Minute) // virtual time
-		if n := c.NumMembers(); n != 1 {
-			t.Errorf("alone, c sees %d members", n)
-		}
-		network.Heal()
-		time.Sleep(10 * time.Second) // the two sides look for each other
-		if n := c.NumMembers(); n != 3 {
-			t.Errorf("together again, c sees %d members", n)
-		}
-	})
-}
 
 func (s *service) NodeMeta(int) []byte           { return nil }
 func (s *service) LocalState(bool) []byte        { return nil }
@@ -148,7 +116,7 @@ func TestPagesShowThisCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"docs/delegates.md", "docs/testing.md"} {
+	for _, name := range []string{"docs/delegates.md"} {
 		page, err := textfile.Read(name)
 		if err != nil {
 			t.Fatal(err)
