@@ -63,6 +63,7 @@ func (n *Node) updateRoster(name string) {
 		a.Protocol, a.Zone, a.Profile = protocol.Current, n.opts.Zone, n.serving.profile().encode()
 	}
 	if node := n.members[name]; node != nil && announced {
+		n.store.SetStarting(name, decodeProfile(name, a.Profile).status() == Starting)
 		n.serving.roster.set(name, &rosterEntry{node: node, protocol: a.Protocol, zone: a.Zone, encoded: a.Profile})
 	} else {
 		n.serving.roster.set(name, nil)

@@ -65,7 +65,7 @@ func (n *Node) sendMessage(m replica.Message) {
 		}
 		return m.Msg
 	}
-	out := link.Message{To: m.To, Data: m.Msg, Ordered: true, Refresh: current}
+	out := link.Message{To: m.To, Data: m.Msg, Ordered: !m.Urgent, Plain: m.Urgent, Refresh: current}
 	if m.Stream {
 		undelivered := sync.OnceFunc(func() { n.undelivered(replica.Message{To: m.To, Msg: current(), Stream: true}) })
 		out.Need, out.Late = link.Reliable, undelivered

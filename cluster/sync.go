@@ -53,12 +53,30 @@ func (n *Node) Sync(ctx context.Context) error {
 	case !confirmed:
 		return memberlist.ErrLeft
 	}
+	if err := n.checkVisitor(ticket); err != nil {
+		return err
+	}
 	if n.opts.Dir == "" || n.serving.group.IsCutOff() {
 		if err := n.checkReached(ctx, ticket); err != nil {
 			return err
 		}
 	}
 	return n.syncDisk(ctx) // last, because drafts have their final form only now
+}
+
+// checkVisitor returns an error if changes of a map would leave with a visitor.
+func (n *Node) checkVisitor(ticket *replica.Ticket) error {
+	if !n.opts.Visitor || n.opts.Dir != "" {
+		return nil
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for space := range ticket.Unconfirmed {
+		if space.Kind == replica.Map {
+			return fmt.Errorf("%w of %q: no member has the map open, and this node is a visitor", ErrNotConfirmed, space.Name)
+		}
+	}
+	return nil
 }
 
 // checkReached returns an error if changes of a ticket are only on this node,

@@ -93,6 +93,9 @@ func appendHead(b []byte, m *Message) []byte {
 	if m.Stream {
 		flags |= byStream
 	}
+	if m.Push {
+		flags |= isPush
+	}
 	b = append(field.AppendString(b, m.From), byte(flags))
 	b = binary.AppendUvarint(b, m.Token)
 	if m.Kind.hasProcesses() {
@@ -104,7 +107,8 @@ func appendHead(b []byte, m *Message) []byte {
 func (r *reader) head(m *Message) {
 	m.From = r.String(entries.MaxWriter)
 	flags := Flags(r.Byte())
-	m.Flags, m.Stream = flags&^byStream, flags.Has(byStream)
+	m.Flags = flags &^ (byStream | isPush)
+	m.Stream, m.Push = flags.Has(byStream), flags.Has(isPush)
 	m.Token = r.Uvarint()
 	if m.Kind.hasProcesses() {
 		m.FromProcess, m.ToProcess = r.Uint64(), r.Uint64()

@@ -85,9 +85,12 @@ type Route struct {
 	// Stream is true if the message and its answers take streams, because
 	// packets may be lost.
 	Stream bool
-	// Token, unless 0, identifies an attempt of a handover. Its messages take
-	// streams.
+	// Token, unless 0, identifies an attempt or a push of a handover. The
+	// messages of an attempt take streams.
 	Token uint64
+	// Push marks a push and its receipt, which may take packets and overtake
+	// other messages.
+	Push bool
 	// ToProcess, unless 0, is the only process that may use the message. Hashes
 	// cover only the buckets in which two processes differ. A restarted one
 	// would take them for all that it lacks.
@@ -96,7 +99,7 @@ type Route struct {
 
 // Back returns the route of an answer to a received message.
 func (m *Message) Back() Route {
-	return Route{To: m.From, Stream: m.Stream, Token: m.Token, ToProcess: m.FromProcess}
+	return Route{To: m.From, Stream: m.Stream, Token: m.Token, Push: m.Push, ToProcess: m.FromProcess}
 }
 
 // Plain returns the route for a message to the same member that is no step of
@@ -105,7 +108,7 @@ func (r Route) Plain() Route { return Route{To: r.To, Stream: r.Stream} }
 
 // NeedsStream reports whether a packet is not good enough for the message, even
 // if it is short.
-func (m *Message) NeedsStream() bool { return m.Stream || m.Token != 0 || m.Kind == Burst }
+func (m *Message) NeedsStream() bool { return m.Stream || m.Token != 0 && !m.Push || m.Kind == Burst }
 
 // Flags are those in the head of a message.
 type Flags byte
@@ -132,6 +135,9 @@ const (
 
 // byStream is the flag for Route.Stream. Version 0.2.0 ignores it.
 const byStream Flags = 0x02
+
+// isPush is the flag for Route.Push, since protocol.Pushes.
+const isPush Flags = 0x04
 
 // Range says which members the receiver of a burst is responsible for.
 type Range struct {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 	"github.com/memberlist/memberlist/internal/cluster/repair"
@@ -23,120 +22,71 @@ const (
 	Pause = 100 * time.Millisecond
 )
 
-// attempt is one comparison with one member, in order to reach a goal.
+// attempt compares a space with another member, again and again until that has
+// the changes of a goal.
 type attempt struct {
-	to       format.Route  // without a token: the attempt has ended, and this member has failed it
-	until    time.Duration // when the next attempt begins
-	timeout  time.Duration // of this attempt
-	changes  uint64        // what it confirms; set when the buckets are sent
-	receipts int           // number of those that are missing
-	all      bool          // all lacking entries were sent
-	without  []string      // the members that have turned out not to have the space
+	goal      *goal
+	receiver  string // or anyMember
+	confirmed uint64 // the receiver has had all changes up to this one
+	comparison
 }
 
-// Next returns when Tick is due, or entries.Never.
-func (t *Tracker) Next() time.Duration { return t.checkAt }
+// comparison is the current try of an attempt. The zero value is due.
+type comparison struct {
+	to       format.Route  // without a token: it has ended, and this member has failed it
+	until    time.Duration // when the next one begins
+	timeout  time.Duration
+	changes  uint64 // what it confirms; set when the buckets are sent
+	receipts int    // number of those that are missing
+	all      bool   // all lacking entries were sent
+}
 
-// Tick begins the attempts that are due. It asks the same member about as many
-// spaces as possible. moreMembers is true if a member may be about to announce
-// itself.
-func (t *Tracker) Tick(now time.Duration, moreMembers bool) (msgs []format.Message) {
-	var asked []*peers.Peer // the receivers of msgs
-	token := t.newToken()
-	for _, g := range t.active {
-		a := g.attempt
-		if a.to.Token != 0 { // its messages may wait behind those of other attempts with the same member
-			a.until = max(a.until, t.answeredAt[a.to.To]+a.timeout)
-		}
-		if now < a.until || g.isReached(g.changes) {
-			continue
-		}
-		p := t.beginAttempt(now, g, asked, token, moreMembers)
-		if p == nil {
-			continue
-		}
-		i := slices.Index(asked, p)
-		if i < 0 {
-			i, asked = len(asked), append(asked, p)
-			msgs = append(msgs, format.Message{Kind: format.Digests, Route: a.to, Flags: format.WantsReply})
-		}
-		msgs[i].Digests = append(msgs[i].Digests, g.space.local.Describe())
+func (a *attempt) isNeeded() bool { return a.goal.isComparing() && a.confirmed < a.goal.compareUpTo }
+
+// questions collects the first messages of attempts. Each asks one member about
+// as many spaces as possible.
+type questions struct {
+	token   uint64
+	members []*peers.Peer // the receivers of msgs
+	msgs    []format.Message
+}
+
+func (q *questions) add(p *peers.Peer, d format.Digest) format.Route {
+	i := slices.Index(q.members, p)
+	if i < 0 {
+		i, q.members = len(q.members), append(q.members, p)
+		to := format.Route{To: p.Name, Token: q.token}
+		q.msgs = append(q.msgs, format.Message{Kind: format.Digests, Route: to, Flags: format.WantsReply})
 	}
-	t.removeNeedless()
-	return msgs
+	q.msgs[i].Digests = append(q.msgs[i].Digests, d)
+	return q.msgs[i].Route
 }
 
-// removeNeedless ends the attempts that are not needed any more, and sets the
-// timer for the others.
-func (t *Tracker) removeNeedless() {
-	t.checkAt = entries.Never
-	t.active = slices.DeleteFunc(t.active, func(g *goal) bool {
-		if g.tickets > 0 && !g.isReached(g.changes) {
-			t.checkAt = min(t.checkAt, g.attempt.until)
-			return false
-		}
-		delete(t.sending, g.attempt.to.Token)
-		g.attempt = nil
-		return true
-	})
-	if len(t.active) == 0 {
-		clear(t.answeredAt)
+// tickAttempt begins a comparison if one is due.
+func (t *Tracker) tickAttempt(now time.Duration, a *attempt, asked *questions, moreMembers bool) {
+	if a.to.Token != 0 { // its messages may wait behind those of other attempts with the same member
+		a.until = max(a.until, t.answeredAt[a.to.To]+a.timeout)
 	}
-}
-
-func (t *Tracker) newToken() uint64 {
-	t.token++
-	return t.token
-}
-
-// beginAttempt selects the member that shall confirm a goal. It returns nil if
-// there is none, or if the goal must wait.
-func (t *Tracker) beginAttempt(now time.Duration, g *goal, preferred []*peers.Peer, token uint64, moreMembers bool) *peers.Peer {
-	a := g.attempt
+	if !a.isNeeded() || now < a.until {
+		return
+	}
 	delete(t.sending, a.to.Token)
-	previous := a.to.To
-	*a = attempt{until: now + Pause, timeout: a.timeout, without: a.without}
+	g, previous := a.goal, a.to.To
+	a.comparison = comparison{until: now + Pause, timeout: a.timeout}
 	if g.space.local.HasDrafts() {
-		return nil
+		return
 	}
-	p := t.chooseWitness(g, preferred, previous)
-	switch {
+	switch p := t.chooseForAttempt(now, a, asked.members, previous); {
 	case p != nil:
 		a.timeout = max(a.timeout, MinTimeout)
 		if previous != "" {
 			a.timeout = min(2*a.timeout, maxTimeout)
 		}
-		a.to, a.until = format.Route{To: p.Name, Token: token}, now+a.timeout
-	case !moreMembers || g.receiver != "":
+		a.to, a.until = asked.add(p, g.space.local.Describe()), now+a.timeout
+	case g.hasVoters(): // the voter may return
+	case g.isDelivery() || !moreMembers:
 		g.excused = g.changes
 	}
-	return p
-}
-
-// chooseWitness returns a member that can confirm a goal, or nil. previous has
-// not answered in time, so it is the last choice.
-func (t *Tracker) chooseWitness(g *goal, preferred []*peers.Peer, previous string) *peers.Peer {
-	id := g.space.local.ID
-	suitable := func(p *peers.Peer) bool {
-		return p.MayHave(id) && !p.Closing && !slices.Contains(g.attempt.without, p.Name)
-	}
-	if g.receiver != "" {
-		if p := t.roster.Alive[g.receiver]; suitable(p) {
-			return p
-		}
-		return nil
-	}
-	if !t.roster.AnyMayHave(id) {
-		return nil
-	}
-	other := func(p *peers.Peer) bool { return suitable(p) && p.Name != previous }
-	if i := slices.IndexFunc(preferred, other); i >= 0 {
-		return preferred[i]
-	}
-	if p := t.roster.Choose(t.random, other); p != nil {
-		return p
-	}
-	return t.roster.Choose(t.random, suitable)
 }
 
 // endAttempt makes the next attempt begin at some time, if one is necessary.
@@ -153,14 +103,26 @@ func (t *Tracker) failAttempt(a *attempt, next time.Duration) {
 	a.to.To = name
 }
 
-// RetryWith ends the attempts with a member that is gone or cannot be reached.
-// The next ones begin at the given time, unless they are due before: each message
-// for a silent member is a reason for this call.
-func (t *Tracker) RetryWith(name string, next time.Duration) {
-	for _, g := range t.active {
-		if a := g.attempt; a.to.To == name {
-			t.failAttempt(a, min(next, a.until))
-			a.timeout = 0
+// confirmAttempt records that the other member has the changes up to this one.
+func (t *Tracker) confirmAttempt(now time.Duration, a *attempt, changes uint64) {
+	a.confirmed = max(a.confirmed, changes)
+	if a.goal.isActive {
+		t.endAttempt(a, now)
+	}
+	t.confirm(now, a.goal, a.goal.compared())
+}
+
+// NoteEqual is called when a member has the same entries in a space. One that is
+// starting counts only if it was asked, and so knows that others rely on it.
+func (t *Tracker) NoteEqual(now time.Duration, sp *Space, name string) {
+	p := t.Roster.Alive[name]
+	if sp.local.HasDrafts() || !p.IsReplica() {
+		return
+	}
+	for a := range sp.attempts {
+		counts := a.receiver == anyMember || a.receiver == name
+		if counts && (!p.Starting || a.to.To == name) {
+			t.confirmAttempt(now, a, a.goal.changes)
 		}
 	}
 }
@@ -168,18 +130,18 @@ func (t *Tracker) RetryWith(name string, next time.Duration) {
 // NotePublished is called when the drafts of a space have been published. Its
 // attempts have waited for that.
 func (t *Tracker) NotePublished(now time.Duration, sp *Space) {
-	for g := range sp.goals {
-		if g.attempt != nil && g.attempt.to.To == "" {
-			t.endAttempt(g.attempt, now)
+	for a := range sp.attempts {
+		if a.goal.isActive && a.to.To == "" {
+			t.endAttempt(a, now)
 		}
 	}
 }
 
-// find returns the goal whose attempt has this route, or nil.
-func (sp *Space) find(route format.Route) *goal {
-	for g := range sp.goals {
-		if a := g.attempt; a != nil && a.to.Token != 0 && a.to.To == route.To && a.to.Token == route.Token {
-			return g
+// find returns the attempt with this route, or nil.
+func (sp *Space) find(route format.Route) *attempt {
+	for a := range sp.attempts {
+		if a.to.Token != 0 && a.to.To == route.To && a.to.Token == route.Token {
+			return a
 		}
 	}
 	return nil
@@ -187,8 +149,8 @@ func (sp *Space) find(route format.Route) *goal {
 
 // TokenFor returns the token of an attempt with a member, or 0.
 func (sp *Space) TokenFor(name string) uint64 {
-	for g := range sp.goals {
-		if a := g.attempt; a != nil && a.to.To == name && a.to.Token != 0 {
+	for a := range sp.attempts {
+		if a.to.To == name && a.to.Token != 0 {
 			return a.to.Token
 		}
 	}
@@ -198,24 +160,25 @@ func (sp *Space) TokenFor(name string) uint64 {
 // Restart ends the attempt that a route belongs to. The next one begins at the
 // given time.
 func (t *Tracker) Restart(sp *Space, route format.Route, next time.Duration) {
-	if g := sp.find(route); g != nil {
-		t.endAttempt(g.attempt, next)
+	if a := sp.find(route); a != nil {
+		t.endAttempt(a, next)
 	}
 }
 
 // ReceiveDigest takes the step after the digest of another member. ok is false
 // if that does not belong to an attempt.
 func (t *Tracker) ReceiveDigest(c *repair.Comparer, sp *Space, from format.Route, theirs format.State) (result repair.Result, ok bool) {
-	g := sp.find(from)
-	if g == nil {
+	t.noteAnswer(c.Now, from)
+	a := sp.find(from)
+	if a == nil {
 		return result, false
 	}
 	t.answeredAt[from.To] = c.Now
-	switch a := g.attempt; {
-	case theirs == format.Absent && g.receiver != "": // it needs nothing
-		t.confirm(c.Now, g, g.changes)
+	switch g := a.goal; {
+	case theirs == format.Absent && g.isDelivery(): // it needs nothing
+		t.confirmAttempt(c.Now, a, g.changes)
 	case theirs == format.Absent: // it lists no spaces, has restarted, or has another name with the same hash
-		a.without = append(a.without, from.To)
+		g.without = append(g.without, from.To)
 		t.endAttempt(a, c.Now)
 	case theirs == format.Outdated || sp.local.State == format.Outdated || sp.local.HasDrafts():
 		t.endAttempt(a, c.Now+Pause)
@@ -228,55 +191,51 @@ func (t *Tracker) ReceiveDigest(c *repair.Comparer, sp *Space, from format.Route
 
 // ReceiveHashes returns the entries that the other member of an attempt lacks.
 func (t *Tracker) ReceiveHashes(c *repair.Comparer, sp *Space, msg *format.Message) []format.Message {
-	g := sp.find(msg.Back())
-	if g == nil {
+	a := sp.find(msg.Back())
+	if a == nil {
 		return nil
 	}
 	t.answeredAt[msg.From] = c.Now
-	a := g.attempt
 	if a.receipts > 0 { // a copy of the message
 		return nil
 	}
 	msgs, all := c.Batches(sp.local, msg.Back(), slices.Values(c.Lacking(sp.local, msg, math.MaxInt)))
 	a.receipts, a.all = len(msgs), all && !msg.Flags.Has(format.IsPartial)
 	if a.receipts == 0 {
-		t.finishAttempt(c.Now, g)
+		t.finishAttempt(c.Now, a)
 	} else {
-		t.sending[msg.Token] = g
+		t.sending[msg.Token] = a
 	}
 	return msgs
 }
 
-// ReceiveReceipt counts the receipt for a message with entries.
-func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
-	g := t.sending[msg.Token]
-	if g == nil || g.attempt.to.To != msg.From {
-		return
-	}
+// receiveForAttempt counts a receipt.
+func (t *Tracker) receiveForAttempt(now time.Duration, a *attempt, msg *format.Message) {
 	t.answeredAt[msg.From] = now
 	if msg.Flags.Has(format.IsRefused) {
-		t.failAttempt(g.attempt, now+MinTimeout)
+		t.paceOf(now, msg.From).noteLoss()
+		t.failAttempt(a, now+MinTimeout)
 		return
 	}
 	t.progress++
-	g.progress++
-	g.attempt.receipts--
-	if g.attempt.receipts == 0 {
-		t.finishAttempt(now, g)
+	a.goal.progress++
+	a.receipts--
+	if a.receipts == 0 {
+		t.finishAttempt(now, a)
 	}
 }
 
 // finishAttempt is called when the other member has all entries that were sent.
-func (t *Tracker) finishAttempt(now time.Duration, g *goal) {
-	if g.attempt.all {
-		t.confirm(now, g, g.attempt.changes)
+func (t *Tracker) finishAttempt(now time.Duration, a *attempt) {
+	if a.all {
+		t.confirmAttempt(now, a, a.changes)
 	} else {
-		t.endAttempt(g.attempt, now+Pause)
+		t.endAttempt(a, now+Pause)
 	}
 }
 
-// AsksToConfirm reports whether a received message is a step of an attempt of
-// its sender.
+// AsksToConfirm reports whether a received message is a push, or a step of an
+// attempt of its sender.
 func AsksToConfirm(msg *format.Message) bool {
 	isQuestion := msg.Kind == format.Digests && msg.Flags.Has(format.WantsReply)
 	return msg.Token != 0 && (isQuestion || msg.Kind == format.Buckets || msg.Kind == format.Requested)

@@ -1,9 +1,21 @@
-// Package handover makes sure that another member has the changes of this one.
-// They are confirmed whenever a member turns out to have the same digest. While
-// a [Ticket] waits for that, a [Tracker] makes attempts, each a comparison over
-// a stream:
+// Package handover makes sure that other members have the changes of this one.
+// A [Ticket] waits for one goal in each space (goal.go):
 //
-//	this member                     the other member
+//	Tracker.Confirm    any member has the changes
+//	Tracker.ConfirmBy  a majority of some voters has them (quorum.go)
+//	Tracker.Deliver    one named member has all entries, whoever wrote them
+//
+// Usually the changed keys are known (log.go), and a push sends their entries
+// to more members than it needs, so that a slow one does not delay it (push.go,
+// receivers.go):
+//
+//	this member                     the other members
+//	Requested, with a token    →
+//	                           ←    Receipt
+//
+// Anti-entropy does the rest: deliveries, drafts, long backlogs, and pushes that
+// have failed. Each attempt is a comparison over a stream (attempt.go):
+//
 //	Digests, with a token      →
 //	                           ←    its Digests; if they are equal, the attempt ends
 //	Buckets                    →
@@ -11,9 +23,7 @@
 //	Requested: what it lacks   →
 //	                           ←    a Receipt for each message
 //
-// For [Tracker.Confirm], any member with the space will do. [Tracker.Deliver]
-// names one.
-//
-// A member that is closing confirms nothing, because its data is about to be
-// lost, too.
+// A member also confirms changes whenever it turns out to have the same digest.
+// A visitor or a closing member confirms nothing, because its data is about to
+// be lost.
 package handover

@@ -23,13 +23,33 @@ type mark struct {
 // Any member may confirm them. The caller must Release the ticket.
 func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 	ticket := new(Ticket)
-	t.updateUnconfirmed(now)
-	for _, sp := range t.unconfirmed {
-		if slices.Contains(kinds, sp.local.Kind) {
-			t.pursue(now, ticket, &sp.anyone)
+	for _, g := range t.unconfirmed(now, &t.anyone) {
+		if slices.Contains(kinds, g.space.local.Kind) {
+			t.pursue(now, ticket, g)
 		}
 	}
 	return ticket
+}
+
+// ConfirmBy returns two tickets for all unconfirmed changes. byVoters is for the
+// maps that the voters open, and needs a majority of them, in which this member
+// may be. It stops waiting for a map that they turn out not to open. Any member
+// may confirm the rest. The caller must Release both, and not modify voters.
+func (t *Tracker) ConfirmBy(now time.Duration, voters []string) (byVoters, rest *Ticket) {
+	byVoters, rest = new(Ticket), new(Ticket)
+	q := t.quorumOf(voters)
+	if q != nil {
+		for _, g := range t.unconfirmed(now, q) {
+			t.pursue(now, byVoters, g)
+		}
+	}
+	isForVoters := func(g *goal) bool { return g.quorum == q && g.isListed }
+	for _, g := range t.unconfirmed(now, &t.anyone) {
+		if !slices.ContainsFunc(g.space.own, isForVoters) {
+			t.pursue(now, rest, g)
+		}
+	}
+	return byVoters, rest
 }
 
 // Deliver returns a ticket for all entries, whoever has written them, of some
@@ -37,36 +57,38 @@ func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ticket {
 	ticket := new(Ticket)
 	for _, sp := range maps {
-		i := slices.IndexFunc(sp.named, func(g *goal) bool { return g.receiver == receiver })
+		i := slices.IndexFunc(sp.deliveries, func(g *goal) bool { return g.attempts[0].receiver == receiver })
 		if i < 0 {
-			i, sp.named = len(sp.named), append(sp.named, &goal{space: sp, receiver: receiver})
+			i, sp.deliveries = len(sp.deliveries), append(sp.deliveries, newGoal(sp, nil, receiver))
 		}
-		sp.named[i].changes++
-		t.pursue(now, ticket, sp.named[i])
+		g := sp.deliveries[i]
+		g.changes++
+		g.compareUpTo = g.changes
+		t.pursue(now, ticket, g)
 	}
 	return ticket
 }
 
-// pursue adds a goal to a ticket, and makes its first attempt due.
+// pursue adds a goal to a ticket, and sets the timer for it.
 func (t *Tracker) pursue(now time.Duration, ticket *Ticket, g *goal) {
 	ticket.marks = append(ticket.marks, mark{g, g.changes})
-	g.excused = 0
+	g.wanted, g.excused = g.changes, 0
 	g.tickets++
-	if g.attempt == nil {
-		g.attempt = new(attempt)
+	if !g.isActive {
+		g.isActive = true
 		t.active = append(t.active, g)
-		t.checkAt = now
 	}
+	t.checkAt = min(t.checkAt, max(now, g.next()))
 }
 
 // Release is called once, when nobody waits for a ticket any more. It ends the
-// attempts that no other ticket needs.
+// pushes and attempts that no other ticket needs.
 func (t *Tracker) Release(ticket *Ticket) {
 	for _, mark := range ticket.marks {
 		g := mark.goal
 		g.tickets--
 		if g.tickets == 0 {
-			g.space.named = slices.DeleteFunc(g.space.named, func(named *goal) bool { return named == g })
+			g.space.deliveries = slices.DeleteFunc(g.space.deliveries, func(other *goal) bool { return other == g })
 		}
 	}
 	t.removeNeedless()

@@ -6,96 +6,86 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 	"github.com/memberlist/memberlist/internal/cluster/repair"
 )
 
-// Space is a copy of a space, with the state of its handovers.
-type Space struct {
-	local    *repair.Copy
-	anyone   goal    // for the changes of this member
-	named    []*goal // deliveries for which a ticket waits; one for each receiver
-	isListed bool    // it is in Tracker.unconfirmed
+// Options are the settings of a Tracker. It only reads Roster and Departures.
+type Options struct {
+	Self       string
+	Process    uint64 // random, so that answers to a previous process do not count
+	IsVisitor  bool   // tickets keep standing for changes that no member can take
+	Roster     *peers.Roster
+	Departures *peers.Departures
+	Rand       *rand.Rand
 }
 
-// goal is that a member has the changes of a space. They are numbered from 1.
-// For a named receiver, each call of Deliver counts as one change.
-type goal struct {
-	space     *Space
-	receiver  string   // "": any member
-	tickets   int      // number of those that wait for it, and are not released
-	changes   uint64   // the latest change
-	confirmed uint64   // the latest one that another member has had
-	excused   uint64   // the latest one for which there was no other member
-	progress  uint64   // number of steps that its attempts have made
-	attempt   *attempt // not nil while the goal is in Tracker.active
-}
-
-// goals yields all goals of a space.
-func (sp *Space) goals(yield func(*goal) bool) {
-	if yield(&sp.anyone) {
-		slices.Values(sp.named)(yield)
-	}
-}
-
-// isReached reports whether the changes up to some one need no further attempt.
-func (g *goal) isReached(changes uint64) bool { return max(g.confirmed, g.excused) >= changes }
-
-// Tracker knows which changes are confirmed, and runs the attempts for the
-// others. Its methods return the messages to send.
+// Tracker knows which changes are confirmed, and runs the pushes and attempts
+// for the others. Its methods return the messages to send.
 type Tracker struct {
-	roster     *peers.Roster
-	departures *peers.Departures
-	random     *rand.Rand
+	Options
 
-	spaces      []*Space
-	unconfirmed []*Space // the spaces that may need a handover
-	recheck     bool     // members have changed since updateUnconfirmed
-	progress    uint64   // grows whenever a handover comes closer to its end
+	spaces   []*Space
+	anyone   quorum
+	quorums  []*quorum // those with voters
+	recheck  bool      // members have changed, so the lists of the quorums may lack goals
+	progress uint64    // grows whenever a handover comes closer to its end
 
-	active     []*goal                  // those for which a ticket waits
-	sending    map[uint64]*goal         // those that wait for receipts, by token
-	token      uint64                   // the latest one
-	checkAt    time.Duration            // when Tick is due
+	active  []*goal       // those for which a ticket waits
+	token   uint64        // the latest one
+	checkAt time.Duration // when Tick is due
+
+	pushes       map[uint64]*push // those of all goals, by token
+	paces        map[string]*pace // of the living members
+	streamsUntil time.Duration    // pushes take no packets until then
+
+	sending    map[uint64]*attempt      // those that wait for receipts, by token
 	answeredAt map[string]time.Duration // by member: when an attempt with it has last made a step
 }
 
-// NewTracker returns a tracker without spaces. It only reads roster and
-// departures. process is a random number, so that answers to a previous process
-// do not count.
-func NewTracker(roster *peers.Roster, departures *peers.Departures, random *rand.Rand, process uint64) *Tracker {
+// NewTracker returns a tracker without spaces.
+func NewTracker(o Options) *Tracker {
 	return &Tracker{
-		roster: roster, departures: departures, random: random,
-		sending: make(map[uint64]*goal), token: process >> 32, checkAt: entries.Never,
-		answeredAt: make(map[string]time.Duration),
+		Options: o, token: o.Process >> 32, checkAt: entries.Never,
+		anyone: quorum{receivers: []string{anyMember}, need: 1},
+		pushes: make(map[uint64]*push), paces: make(map[string]*pace),
+		sending: make(map[uint64]*attempt), answeredAt: make(map[string]time.Duration),
 	}
 }
 
 // Add begins to track the changes of a copy.
 func (t *Tracker) Add(local *repair.Copy) *Space {
 	sp := &Space{local: local}
-	sp.anyone.space = sp
+	t.anyone.track(sp)
+	for _, q := range t.quorums {
+		q.track(sp)
+	}
 	t.spaces = append(t.spaces, sp)
 	return sp
 }
 
 // NoteChange is called for each change that another member shall have.
-func (t *Tracker) NoteChange(sp *Space) {
-	sp.anyone.changes++
-	t.list(sp)
+func (sp *Space) NoteChange(key string) {
+	sp.log.add(entries.KeyHash(key))
+	sp.list()
 }
 
-// NoteMembers is called when a member has joined, or has changed its spaces.
-func (t *Tracker) NoteMembers() { t.recheck = true }
+// NoteAll is NoteChange for all entries, whoever has written them.
+func (sp *Space) NoteAll() {
+	sp.log.addWhole()
+	sp.list()
+}
 
-// NoteEqual is called when a member has the same entries in a space.
-func (t *Tracker) NoteEqual(now time.Duration, sp *Space, name string) {
-	if p := t.roster.Alive[name]; !sp.local.HasDrafts() && p.Shares() && !p.Closing {
-		for g := range sp.goals {
-			if g.receiver == "" || g.receiver == name {
-				t.confirm(now, g, g.changes)
-			}
-		}
+// Adopt makes the members that confirm the next change get all entries, whoever
+// has written them.
+func (sp *Space) Adopt() { sp.log.widenNext() }
+
+// NoteMember is called when a member has joined, or has changed its spaces.
+func (t *Tracker) NoteMember(name string) {
+	t.recheck = true
+	for _, g := range t.active {
+		g.without = slices.DeleteFunc(g.without, func(other string) bool { return other == name })
 	}
 }
 
@@ -106,41 +96,121 @@ func (t *Tracker) NoteProgress() { t.progress++ }
 // end.
 func (t *Tracker) Progress() uint64 { return t.progress }
 
-// list adds a space to the unconfirmed ones, unless it is among them.
-func (t *Tracker) list(sp *Space) {
-	if !sp.isListed {
-		sp.isListed = true
-		t.unconfirmed = append(t.unconfirmed, sp)
-	}
+// Next returns when Tick is due, or entries.Never.
+func (t *Tracker) Next() time.Duration { return t.checkAt }
+
+// Situation is what Tick must know about this member.
+type Situation struct {
+	MoreMembers   bool // another member may be about to announce itself
+	MayBeOutdated bool // it was absent, and only a comparison tells for how long
 }
 
-// updateUnconfirmed removes the spaces that need no handover from the list:
-// those that are confirmed, and, until the members change, those that nobody
-// else has. So the cost of a ticket does not grow with their number.
-func (t *Tracker) updateUnconfirmed(now time.Duration) {
-	if t.recheck {
-		t.recheck = false
-		for _, sp := range t.spaces {
-			sp.anyone.excused = 0
-			t.list(sp)
+// Tick begins the pushes and attempts that are due.
+func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
+	asked := questions{token: t.newToken()}
+	for _, g := range t.active {
+		if g.hasVoters() && !t.votersMayHave(g) {
+			g.excused = g.changes
+		}
+		if g.isReached(g.wanted) {
+			continue
+		}
+		if s.MayBeOutdated {
+			g.compareUpTo = g.changes
+		}
+		msgs = t.tickPushes(msgs, now, g)
+		for _, a := range g.attempts {
+			t.tickAttempt(now, a, &asked, s.MoreMembers)
 		}
 	}
-	t.unconfirmed = slices.DeleteFunc(t.unconfirmed, func(sp *Space) bool {
-		g, id := &sp.anyone, sp.local.ID
-		sp.isListed = g.confirmed < g.changes &&
-			(g.excused < g.changes || t.roster.AnyMayHave(id) || len(t.departures.UnreachableHolders(id, now)) > 0)
-		return !sp.isListed
-	})
+	for _, p := range asked.members {
+		t.paceOf(now, p.Name).noteRequest(now, asked.token, 0)
+	}
+	t.removeNeedless()
+	return append(msgs, asked.msgs...)
 }
 
-// confirm records that another member has the changes up to this one.
+// removeNeedless stops working for the goals that nobody waits for, and sets the
+// timer for the others.
+func (t *Tracker) removeNeedless() {
+	t.checkAt = entries.Never
+	t.active = slices.DeleteFunc(t.active, func(g *goal) bool {
+		if g.tickets > 0 && !g.isReached(g.wanted) {
+			t.checkAt = min(t.checkAt, g.next())
+			return false
+		}
+		t.removePushes(g, g.changes)
+		for _, a := range g.attempts {
+			delete(t.sending, a.to.Token)
+			a.comparison = comparison{}
+		}
+		g.isActive, g.without = false, nil
+		return true
+	})
+	if len(t.active) == 0 {
+		clear(t.answeredAt)
+	}
+}
+
+func (t *Tracker) newToken() uint64 {
+	t.token++
+	return t.token
+}
+
+// ReceiveReceipt counts the receipt for a message with entries.
+func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
+	if !msg.Flags.Has(format.IsRefused) { // a member that refuses quickly is no good choice
+		t.noteAnswer(now, msg.Back())
+	}
+	if p := t.pushes[msg.Token]; p != nil {
+		t.receiveForPush(now, p, msg)
+	} else if a := t.sending[msg.Token]; a != nil && a.to.To == msg.From {
+		t.receiveForAttempt(now, a, msg)
+	}
+}
+
+// RetryWith stops waiting for a member that is gone or cannot be reached. Others
+// are asked at the given time, unless that is due before: each message for a
+// silent member is a reason for this call.
+func (t *Tracker) RetryWith(name string, next time.Duration) {
+	if t.Roster.Alive[name] == nil {
+		delete(t.paces, name)
+	}
+	for _, g := range t.active {
+		for _, p := range g.pushes {
+			p.giveUp(name, next)
+		}
+		for _, a := range g.attempts {
+			if a.to.To == name {
+				t.failAttempt(a, min(next, a.until))
+				a.timeout = 0
+			}
+		}
+		t.checkAt = min(t.checkAt, g.next())
+	}
+}
+
+// confirm records that enough members have the changes up to this one.
 func (t *Tracker) confirm(now time.Duration, g *goal, changes uint64) {
-	if changes > g.confirmed {
-		g.confirmed = changes
-		g.progress++
-		t.progress++
+	if changes <= g.confirmed {
+		return
 	}
-	if g.attempt != nil {
-		t.endAttempt(g.attempt, now)
+	g.confirmed = changes
+	g.progress++
+	t.progress++
+	if g.hasVoters() {
+		t.confirm(now, g.space.anyone(), changes)
 	}
+	g.space.trimLog()
+	if !g.isActive {
+		return
+	}
+	t.checkAt = now
+	for _, a := range g.attempts {
+		if !a.isNeeded() {
+			t.endAttempt(a, now)
+		}
+	}
+	t.removePushes(g, changes)
+	t.confirmFirstPush(now, g)
 }

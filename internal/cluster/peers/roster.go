@@ -12,12 +12,17 @@ import (
 type Peer struct {
 	Name string
 	format.Announcement
+	Starting   bool // its profile says that it has not finished its start
 	JoinedAt   time.Duration
 	AnsweredAt time.Duration // when it has sent the latest message of a comparison; negative: never
 	Unanswered int           // number of requests to it since then
 	index      int           // its position in Roster.Sharing, or -1 if it is unannounced
 	HasClosed  bool          // the announcement said Closing before this join, so it is that of a previous process
 }
+
+// IsReplica reports whether p shares data and is expected to stay, so that it
+// can confirm changes. p may be nil.
+func (p *Peer) IsReplica() bool { return p.Shares() && !p.Closing && !p.Visitor }
 
 // Shares reports whether p is a member that shares data. p may be nil.
 func (p *Peer) Shares() bool { return p != nil && p.index >= 0 }

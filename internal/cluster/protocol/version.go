@@ -46,4 +46,7 @@ const (
 	Fetches = Release040
 	// ShardExtension is the fields of shards.Extension.
 	ShardExtension = Release040
+
+	// Pushes are answered at once, and by packet if they ask for no stream.
+	Pushes = Release050
 )

@@ -120,7 +120,7 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 		}
 	case entries.Drafted:
 		m.noteUnsaved(sp, e.Key, erased)
-		m.handovers.NoteChange(sp.handover)
+		sp.handover.NoteChange(e.Key)
 	case entries.DraftIgnored:
 		m.noteUnsaved(sp, e.Key, erased)
 	case entries.Forgot:
@@ -132,7 +132,7 @@ func (m *Member) handleEvent(sp *Space, e *entries.Event) {
 // published sends a change of this member to the others.
 func (m *Member) published(sp *Space, e *entries.Entry) {
 	if !sp.isDirectory {
-		m.handovers.NoteChange(sp.handover)
+		sp.handover.NoteChange(e.Key)
 	}
 	m.spread(sp, e)
 }

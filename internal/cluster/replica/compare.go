@@ -206,8 +206,15 @@ func (m *Member) apply(sp *Space, r repair.Result) {
 func (m *Member) receiveRequested(msg *format.Message) error {
 	receipt := format.Message{Kind: format.Receipt, Route: msg.Back()}
 	err := msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
-		if sp := m.resolve(space); sp == nil || m.mergeRequested(sp, e) == entries.Refused {
+		sp, outcome := m.resolve(space), entries.Refused
+		if sp != nil {
+			outcome = m.mergeRequested(sp, e)
+		}
+		switch {
+		case outcome == entries.Refused:
 			receipt.Flags = format.IsRefused
+		case outcome == entries.Stored && m.overtakesGossip(sp, msg):
+			m.forward(sp, e)
 		}
 	})
 	if msg.Token != 0 && err == nil {

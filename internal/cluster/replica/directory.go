@@ -124,7 +124,7 @@ func (m *Member) updatePeer(name string) {
 		delete(m.departures.ByName, name)
 	}
 	m.missing.recheckSoon(m.now)
-	m.handovers.NoteMembers()
+	m.handovers.NoteMember(name)
 	for id := range a.SpaceIDs {
 		m.noteHolder(m.spaces[id])
 	}

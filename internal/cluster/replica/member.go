@@ -92,6 +92,7 @@ type Member struct {
 	schedule    schedule
 	missing     missing
 	handovers   *handover.Tracker
+	wasAsked    bool // another member has asked this one to confirm changes
 	absence     absence
 	toSave      pendingSave
 }
@@ -114,6 +115,8 @@ type Message struct {
 	// short. If that fails, or its receiver is silent, Member.Undelivered should
 	// be called once.
 	Stream bool
+	// Urgent is true if the message should overtake earlier ones.
+	Urgent bool
 }
 
 // Change is a key whose value has changed, or a gap in a topic.
@@ -145,7 +148,9 @@ func NewMember(o Options) *Member {
 		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
 		missing:     missing{checkAt: never},
 	}
-	m.handovers = handover.NewTracker(&m.roster, &m.departures, o.Rand, m.Process)
+	m.handovers = handover.NewTracker(handover.Options{
+		Self: o.Self, Process: process, IsVisitor: o.Visitor, Roster: &m.roster, Departures: &m.departures, Rand: o.Rand,
+	})
 	m.Store.Options = entries.Options{Self: o.Self, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL}
 	m.directory.Space = m.addDirectory(directoryRef)
 	m.older = newEdge(m)

@@ -41,7 +41,7 @@ func (m *Member) receive(msg *format.Message) error {
 		return msg.Entries.Each(m.now, m.receiveBroadcast)
 	case msg.Kind == format.Burst:
 		return m.receiveBurst(msg)
-	case msg.ToProcess != 0 && msg.ToProcess != m.Process, m.declineHandover(msg):
+	case msg.ToProcess != 0 && msg.ToProcess != m.Process, !m.admitHandover(msg):
 		return nil
 	}
 	m.noteAnswer(msg.From)
@@ -60,6 +60,7 @@ func (m *Member) receive(msg *format.Message) error {
 		m.receiveStep(msg)
 	case format.Receipt:
 		m.handovers.ReceiveReceipt(m.now, msg)
+		m.tickHandovers()
 	}
 	return nil
 }
@@ -104,7 +105,7 @@ func (m *Member) sendAll(msgs []format.Message) {
 
 // post is send for a message that is encoded.
 func (m *Member) post(msg *format.Message, encoded []byte) {
-	m.out.Messages = append(m.out.Messages, Message{To: msg.To, Msg: encoded, Stream: msg.NeedsStream()})
+	m.out.Messages = append(m.out.Messages, Message{To: msg.To, Msg: encoded, Stream: msg.NeedsStream(), Urgent: msg.Push})
 }
 
 // Undelivered is called if a Message could not be sent over a stream, or waits

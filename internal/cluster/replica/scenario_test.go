@@ -155,7 +155,8 @@ func (s *scenario) note(from, to int, encoded []byte) (lose bool) {
 	}{
 		{msg.Flags.Has(format.WantsReply), "(wants a reply)"},
 		{msg.Flags.Has(format.IsReply), "(reply)"},
-		{msg.Token != 0, "(handover)"},
+		{msg.Token != 0 && !msg.Push, "(handover)"},
+		{msg.Push, "(push)"},
 		{msg.Stream, "(by stream)"},
 		{lose, "LOST"},
 	} {

@@ -1,7 +1,7 @@
 package replica
 
 // This file has the calls that make changes safe on another member. Package
-// handover runs their attempts.
+// handover runs their pushes and attempts.
 
 import (
 	"slices"
@@ -20,6 +20,29 @@ func (m *Member) Confirm(t Time) *Ticket {
 	m.begin(t)
 	defer m.tickHandovers()
 	return m.handovers.Confirm(m.now, Map, MemberMap, Topic)
+}
+
+// ConfirmBy is like Confirm, but a majority of some voters must confirm the maps
+// that they open: see handover.Tracker.ConfirmBy.
+func (m *Member) ConfirmBy(t Time, voters []string) (byVoters, rest *Ticket) {
+	m.begin(t)
+	defer m.tickHandovers()
+	return m.handovers.ConfirmBy(m.now, voters)
+}
+
+// VotersHaveClosed reports whether so many voters are closing or have closed
+// that the rest is no majority.
+func (m *Member) VotersHaveClosed(voters []string) bool { return m.handovers.VotersHaveClosed(voters) }
+
+// AdoptMaps is called when this member continues the work of one that has failed,
+// and so may have the last copy of its changes. Whoever confirms the next change
+// of a map gets these, too.
+func (m *Member) AdoptMaps() {
+	for _, sp := range m.opened {
+		if sp.Kind == Map && sp.Count() > 0 {
+			sp.handover.Adopt()
+		}
+	}
 }
 
 // ConfirmMaps is like Confirm, but only for maps.
@@ -66,7 +89,7 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	own = m.handovers.Confirm(m.now, Map, Topic)
 	for _, sp := range m.opened {
 		if sp.Kind == Map && sp.Count() > 0 && !sp.LacksData() {
-			m.handovers.NoteChange(sp.handover)
+			sp.handover.NoteAll()
 		}
 	}
 	return own, m.handovers.Confirm(m.now, Map, MemberMap, Topic)
@@ -89,7 +112,7 @@ func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 func (m *Member) Awaited(t *Ticket) (names []string) {
 	for _, p := range m.roster.Sharing {
 		for space := range t.Unconfirmed {
-			if p.MayHave(space.ID) && !p.Closing {
+			if p.MayHave(space.ID) && p.IsReplica() {
 				names = append(names, p.Name)
 				break
 			}
@@ -105,10 +128,20 @@ func (m *Member) Release(t *Ticket) { m.handovers.Release(t) }
 // end.
 func (m *Member) Progress() uint64 { return m.handovers.Progress() }
 
-// tickHandovers begins the attempts that are due.
+// tickHandovers begins the pushes and attempts that are due.
 func (m *Member) tickHandovers() {
-	if m.now >= m.handovers.Next() {
-		m.sendAll(m.handovers.Tick(m.now, m.awaitsAnyAnnouncement()))
+	if m.now < m.handovers.Next() {
+		return
+	}
+	situation := handover.Situation{
+		MoreMembers:   m.awaitsAnyAnnouncement(),
+		MayBeOutdated: m.absence.suspended || m.absence.isCutOff(m.now),
+	}
+	for _, msg := range m.handovers.Tick(m.now, situation) {
+		if msg.Push && !msg.Stream {
+			msg.Stream = m.routeTo(m.roster.Alive[msg.To]).Stream
+		}
+		m.send(msg)
 	}
 }
 
@@ -136,13 +169,35 @@ func (m *Member) receiveHandoverHashes(sp *Space, msg *format.Message) {
 	m.sendAll(m.handovers.ReceiveHashes(m.comparer(), sp.handover, msg))
 }
 
-// declineHandover reports whether a message asks this member to confirm
-// something although it is closing. It then sends its announcement, which says
-// so.
-func (m *Member) declineHandover(msg *format.Message) bool {
-	if !m.closing || !handover.AsksToConfirm(msg) {
+// overtakesGossip reports whether a message is a push of entries that are
+// probably gossiped, too. This member must pass them on now, because they are no
+// longer new when their broadcast arrives.
+func (m *Member) overtakesGossip(sp *Space, msg *format.Message) bool {
+	return msg.Push && msg.Entries.Len() <= m.MaxBroadcast && !sp.Burst.Lasts(m.now)
+}
+
+// admitHandover returns false if a message asks this member to confirm changes
+// although it is about to leave. It then sends its announcement, which says so.
+func (m *Member) admitHandover(msg *format.Message) bool {
+	if !handover.AsksToConfirm(msg) {
+		return true
+	}
+	if m.closing || m.Visitor {
+		m.sendAnnouncement(msg.Back())
 		return false
 	}
-	m.sendAnnouncement(msg.Back())
+	m.wasAsked = true
 	return true
+}
+
+// MayHaveConfirmed returns false if no member relies on this one for a change.
+func (m *Member) MayHaveConfirmed() bool {
+	return !m.Visitor && (m.phase == running || m.wasAsked || m.Store.Restored)
+}
+
+// SetStarting records whether a member is starting, as its profile says.
+func (m *Member) SetStarting(name string, starting bool) {
+	if p := m.roster.Alive[name]; p != nil {
+		p.Starting = starting
+	}
 }

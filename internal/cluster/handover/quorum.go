@@ -1,0 +1,132 @@
+package handover
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
+)
+
+// quorum says who must confirm this member's changes. Each has its own goals, so
+// a weaker one never satisfies a stronger one.
+type quorum struct {
+	voters      []string // may include this member; none: any member counts
+	receivers   []string // the other voters, or anyMember
+	need        int      // how many of the receivers
+	unconfirmed []*goal  // those that may need a handover
+}
+
+// quorumOf returns the quorum of some voters, or nil if they need no other
+// member. A node has one for each list of voters of its shards.
+func (t *Tracker) quorumOf(voters []string) *quorum {
+	if i := slices.IndexFunc(t.quorums, func(q *quorum) bool { return slices.Equal(q.voters, voters) }); i >= 0 {
+		return t.quorums[i]
+	}
+	q := &quorum{voters: voters, receivers: slices.Clone(voters), need: len(voters)/2 + 1}
+	if i := slices.Index(voters, t.Self); i >= 0 {
+		q.receivers = slices.Delete(q.receivers, i, i+1)
+		q.need--
+	}
+	if len(q.receivers) == 0 {
+		return nil
+	}
+	t.quorums = append(t.quorums, q)
+	for _, sp := range t.spaces {
+		q.track(sp)
+	}
+	return q
+}
+
+// track gives a space its goal for the quorum. Voters confirm only maps.
+func (q *quorum) track(sp *Space) {
+	if len(q.voters) == 0 || sp.local.Kind == entries.KindMap {
+		sp.own = append(sp.own, newGoal(sp, q, q.receivers...))
+		sp.list()
+	}
+}
+
+// list brings the goals of a space up to date with its log, and adds those with
+// unconfirmed changes to the lists of their quorums.
+func (sp *Space) list() {
+	for _, g := range sp.own {
+		g.changes = sp.log.latest
+		if !g.isListed && g.confirmed < g.changes {
+			g.isListed = true
+			g.quorum.unconfirmed = append(g.quorum.unconfirmed, g)
+		}
+	}
+}
+
+// unconfirmed returns the goals of a quorum that need a handover. The others
+// leave its list until their space or the members change, so the cost of a
+// ticket does not grow with their number.
+func (t *Tracker) unconfirmed(now time.Duration, q *quorum) []*goal {
+	if t.recheck {
+		t.recheck = false
+		for _, sp := range t.spaces {
+			for _, g := range sp.own {
+				g.excused = 0
+			}
+			sp.list()
+		}
+	}
+	q.unconfirmed = slices.DeleteFunc(q.unconfirmed, func(g *goal) bool {
+		g.isListed = t.needsHandover(now, g)
+		return !g.isListed
+	})
+	return q.unconfirmed
+}
+
+// needsHandover reports whether a new ticket must stand for a goal.
+func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
+	switch {
+	case g.confirmed >= g.changes:
+		return false
+	case g.hasVoters():
+		return g.excused < g.changes && t.votersMayHave(g)
+	case g.excused < g.changes || t.IsVisitor:
+		return true
+	}
+	id := g.space.local.ID
+	return t.Roster.AnyMayHave(id) || len(t.Departures.UnreachableHolders(id, now)) > 0
+}
+
+// votersMayHave returns false if so many voters are known not to open the map of
+// a goal that the rest is no majority.
+func (t *Tracker) votersMayHave(g *goal) bool {
+	return t.hasMajorityWithout(g.quorum, func(name string, a *format.Announcement) bool {
+		return !a.Lists(g.space.local.ID) || slices.Contains(g.without, name)
+	})
+}
+
+// VotersHaveClosed reports whether so many voters are closing or have closed
+// that the rest is no majority.
+func (t *Tracker) VotersHaveClosed(voters []string) bool {
+	q := t.quorumOf(voters)
+	return q != nil && !t.hasMajorityWithout(q, func(_ string, a *format.Announcement) bool { return a.Closing })
+}
+
+// hasMajorityWithout reports whether a majority remains without the voters that
+// are excluded by their latest announcement. Absence alone excludes nobody.
+func (t *Tracker) hasMajorityWithout(q *quorum, excluded func(name string, a *format.Announcement) bool) bool {
+	remaining := 0
+	for _, name := range q.receivers {
+		if a := t.latestAnnouncement(name); a == nil || !excluded(name, a) {
+			remaining++
+		}
+	}
+	return remaining >= q.need
+}
+
+// latestAnnouncement returns the announcement of a member that may be gone, or
+// nil.
+func (t *Tracker) latestAnnouncement(name string) *format.Announcement {
+	if p := t.Roster.Alive[name]; p.Shares() {
+		return &p.Announcement
+	}
+	if d := t.Departures.ByName[name]; d != nil {
+		return &d.Announcement
+	}
+	return nil
+}
