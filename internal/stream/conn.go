@@ -89,7 +89,7 @@ func (c *conn) newReader() *wire.StreamReader {
 // without pauses.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.received > c.preface { // a part of the message has arrived
-		c.setReadDeadline(earlier(c.deadline, time.Now().Add(max(c.server.Timeout/idleShare, minIdle))))
+		c.setReadDeadline(earlier(c.requestDeadline(), time.Now().Add(max(c.server.Timeout/idleShare, minIdle))))
 	}
 	if c.progress != nil && c.progress.isEvicted() {
 		return 0, errEvicted

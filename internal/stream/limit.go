@@ -91,7 +91,12 @@ func (p *Progress) late(now time.Time) time.Duration {
 		return 0
 	}
 	atSlotRate := time.Duration(p.received.Load()) * time.Second / slotRate
-	return now.Sub(p.opened) - time.Duration(p.began.Load()) - atSlotRate
+	return p.age(now) - atSlotRate
+}
+
+// age returns the time since the message, or the wait for it, began.
+func (p *Progress) age(now time.Time) time.Duration {
+	return now.Sub(p.opened) - time.Duration(p.began.Load())
 }
 
 // isEvicted reports whether the stream has lost its slot.
@@ -140,6 +145,20 @@ func (s *Slots) Leave(p *Progress) {
 		s.held[i], s.held[last] = s.held[last], nil
 		s.held = s.held[:last]
 	}
+}
+
+// Receiving returns for how long the oldest incomplete message has been
+// arriving, or 0 if there is none.
+func (s *Slots) Receiving() (longest time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	for _, p := range s.held {
+		if p.received.Load() > 0 && !p.complete.Load() {
+			longest = max(longest, p.age(now))
+		}
+	}
+	return longest
 }
 
 // Len returns the number of slots in use.

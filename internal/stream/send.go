@@ -53,15 +53,9 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.C
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	id := rand.Uint64() | 1 // not 0
-	if c := s.idle.take(to); c != nil {
-		// Release the memory of earlier acknowledgements.
-		c.nextReader()
-		err := s.sendAcked(ctx, c, to, id, body, false, how) // not the first message on c
-		if !shouldRetry(ctx, err) {
-			return contextError(ctx, err)
-		}
-		s.idle.drop(to) // the other idle connections are probably closed as well
+	m := outgoing{to: to, id: newMessageID(), body: body, how: how, timeout: s.Timeout}
+	if isDone, err := s.sendOnIdle(ctx, &m); isDone {
+		return err
 	}
 	features, known := s.features.get(to, time.Now())
 	c, err := s.dialConn(ctx, to)
@@ -69,7 +63,7 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.C
 		return err
 	}
 	if features&wire.FeatureAck != 0 {
-		err := s.sendAcked(ctx, c, to, id, body, true, how)
+		err := s.sendOn(ctx, c, &m, true)
 		if !shouldRetry(ctx, err) || IsBusy(err) {
 			return contextError(ctx, err)
 		}
@@ -78,9 +72,37 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.C
 			return err
 		}
 	} else if known { // the node does not acknowledge messages
-		id = 0
+		m.id = 0
 	}
-	return contextError(ctx, s.sendFirst(ctx, c, to, id, body))
+	return contextError(ctx, s.sendFirst(ctx, c, to, m.id, body))
+}
+
+// outgoing is a user message that is being sent.
+type outgoing struct {
+	to      swim.Peer
+	id      uint64
+	body    []byte
+	how     wire.Compression
+	timeout time.Duration // for writing it, and reading its acknowledgement
+}
+
+// newMessageID returns a random number that is not 0.
+func newMessageID() uint64 { return rand.Uint64() | 1 }
+
+// sendOnIdle sends a message on a connection that was kept. isDone is false if
+// the message needs a new connection.
+func (s *Server) sendOnIdle(ctx context.Context, m *outgoing) (isDone bool, err error) {
+	c := s.idle.take(m.to)
+	if c == nil {
+		return false, nil
+	}
+	c.nextReader() // releases the memory of earlier acknowledgements
+	const first = false
+	if err := s.sendOn(ctx, c, m, first); !shouldRetry(ctx, err) {
+		return true, contextError(ctx, err)
+	}
+	s.idle.drop(m.to) // the other idle connections are probably closed as well
+	return false, nil
 }
 
 // Departed closes the idle connections to a member that has failed or left. It
@@ -98,23 +120,24 @@ func shouldRetry(ctx context.Context, err error) bool {
 	return err != nil && ctx.Err() == nil && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, ErrTooLarge)
 }
 
-// sendAcked sends a message to a node with wire.FeatureAck and waits for the
+// sendOn sends a message to a node with wire.FeatureAck and waits for the
 // acknowledgement. The parameter first is true if nothing was sent on the
 // connection yet.
-func (s *Server) sendAcked(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte, first bool, how wire.Compression) error {
-	if len(body) < minCompressed {
+func (s *Server) sendOn(ctx context.Context, c *conn, m *outgoing, first bool) error {
+	how := m.how
+	if len(m.body) < minCompressed {
 		how = wire.Uncompressed
 	}
-	stop := c.applyContext(ctx)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeAckedUser, id, body), body, first, how))
+	stop := c.applyTimeout(ctx, m.timeout)
+	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeAckedUser, m.id, m.body), m.body, first, how))
 	if err == nil {
-		err = c.readAck(id)
+		err = c.readAck(m.id)
 	}
 	if stopped := stop(); err != nil || !stopped {
 		c.end()
 		return err
 	}
-	s.idle.put(to, c)
+	s.idle.put(m.to, c)
 	return nil
 }
 

@@ -349,7 +349,12 @@ func (s *Server) dialConn(ctx context.Context, to swim.Peer) (*conn, error) {
 // and writes also end when ctx is canceled. stop returns false if ctx is done: then
 // the stream must not be used any more.
 func (c *conn) applyContext(ctx context.Context) (stop func() bool) {
-	c.deadline = c.server.deadline(ctx)
+	return c.applyTimeout(ctx, c.server.Timeout)
+}
+
+// applyTimeout is applyContext with another timeout.
+func (c *conn) applyTimeout(ctx context.Context, timeout time.Duration) (stop func() bool) {
+	c.deadline = deadlineAfter(ctx, timeout)
 	c.setDeadline(c.deadline)
 	if ctx.Done() == nil {
 		return func() bool { return true }
@@ -372,10 +377,10 @@ func (c *conn) endLater() {
 	}
 }
 
-// deadline returns the time that is Timeout from now, or the deadline of ctx if
-// that is earlier.
-func (s *Server) deadline(ctx context.Context) time.Time {
-	limit := time.Now().Add(s.Timeout)
+// deadlineAfter returns the time that is timeout from now, or the deadline of
+// ctx if that is earlier.
+func deadlineAfter(ctx context.Context, timeout time.Duration) time.Time {
+	limit := time.Now().Add(timeout)
 	if d, ok := ctx.Deadline(); ok && d.Before(limit) {
 		return d
 	}
@@ -385,7 +390,7 @@ func (s *Server) deadline(ctx context.Context) time.Time {
 // connect calls the Dialer on another goroutine, because a Dialer cannot be
 // canceled and may ignore its timeout.
 func (s *Server) connect(ctx context.Context, to swim.Peer) (net.Conn, error) {
-	deadline := s.deadline(ctx)
+	deadline := deadlineAfter(ctx, s.Timeout)
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	var conn net.Conn
