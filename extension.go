@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"net"
 	"sync/atomic"
 	"time"
 
@@ -42,11 +41,15 @@ func (c core) SendPacket(to swim.Target, msg []byte) {
 }
 
 // SendStream implements extension.Carrier.
-func (c core) SendStream(ctx context.Context, to swim.Peer, msg []byte, how wire.Compression) error {
+func (c core) SendStream(ctx context.Context, to swim.Peer, msg []byte, how extension.StreamOptions) error {
 	if c.m.isShutdown() {
 		return ErrShutdown
 	}
-	err := c.m.streams.Send(ctx, to, msg, how)
+	send := c.m.streams.Send
+	if how.RequireAck {
+		send = c.m.streams.SendAcked
+	}
+	err := send(ctx, to, msg, how.Compression)
 	switch {
 	case err == nil:
 	case stream.IsBusy(err):
@@ -56,6 +59,9 @@ func (c core) SendStream(ctx context.Context, to swim.Peer, msg []byte, how wire
 	}
 	return err
 }
+
+// Receiving implements extension.Carrier.
+func (c core) Receiving() time.Duration { return c.m.streams.StreamSlots.Receiving() }
 
 // ackSilence is the number of probe intervals without a direct ack after which
 // packets count as blocked. One probe may fail by chance, and a second one may
@@ -96,8 +102,8 @@ func (c core) RoundTrip(name string) time.Duration {
 }
 
 // Ping implements extension.Facts.
-func (c core) Ping(ctx context.Context, to swim.Peer) bool {
-	_, err := c.m.PingContext(ctx, to.Name, net.UDPAddrFromAddrPort(to.Addr))
+func (c core) Ping(ctx context.Context, to swim.Peer, patience time.Duration) bool {
+	_, err := c.m.ping(ctx, to, patience)
 	return err == nil
 }
 

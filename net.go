@@ -175,16 +175,22 @@ func (m *Memberlist) PingContext(ctx context.Context, node string, addr net.Addr
 	if !peer.Addr.IsValid() { // for example a host name, which the transport resolves
 		peer.Opaque = addr.String()
 	}
+	return m.ping(ctx, peer, 0)
+}
+
+// ping sends a ping, and waits for its ack as long as a probe does, or for
+// patience if that is longer.
+func (m *Memberlist) ping(ctx context.Context, peer swim.Peer, patience time.Duration) (time.Duration, error) {
 	answer := make(chan swim.Answer, 1) // apply sends one value at most, so it does not block
-	m.engine.Step(func(c *swim.Machine, now time.Time) { c.UserPing(now, peer, answer) })
+	m.engine.Step(func(c *swim.Machine, now time.Time) { c.PatientPing(now, peer, patience, answer) })
 	select {
 	case a := <-answer:
 		if !a.OK {
-			return 0, NoPingResponseError{node}
+			return 0, NoPingResponseError{peer.Name}
 		}
 		return a.RTT, nil
 	case <-ctx.Done():
-		return 0, fmt.Errorf("ping %.200s: %w", node, ctx.Err())
+		return 0, fmt.Errorf("ping %.200s: %w", peer.Name, ctx.Err())
 	case <-m.calls.Closed():
 		return 0, ErrShutdown
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -266,7 +267,8 @@ type uplinkConn struct {
 
 func (c uplinkConn) Write(b []byte) (written int, err error) {
 	const window = 32 << 10 // what one stream has in the queue
-	if head := b[:min(len(b), 100)]; bytes.Contains(head, append([]byte(format.Prefix), byte(format.Burst))) {
+	hasKind := func(kind byte) bool { return bytes.Contains(b[:min(len(b), 100)], append([]byte(format.Prefix), kind)) }
+	if hasKind(protocol.KindBurst) || hasKind(protocol.KindBundle) {
 		c.uplink.burstBytes.Add(int64(len(b)))
 	}
 	for part := range slices.Chunk(b, window) {

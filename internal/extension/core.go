@@ -24,7 +24,19 @@ type Carrier interface {
 	SendPacket(to swim.Target, msg []byte)
 	// SendStream sends a message over a stream, and waits for its
 	// acknowledgement. Two of its errors are ErrRefused and ErrBusy.
-	SendStream(ctx context.Context, to swim.Peer, msg []byte, how wire.Compression) error
+	SendStream(ctx context.Context, to swim.Peer, msg []byte, how StreamOptions) error
+	// Receiving returns for how long the oldest incomplete message on a stream
+	// has been arriving, or 0 if there is none.
+	Receiving() time.Duration
+}
+
+// StreamOptions say how a message is sent over a stream.
+type StreamOptions struct {
+	Compression wire.Compression
+	// RequireAck is for members that are known to run this library. Only an
+	// acknowledgement is then a success, and a long message gets more time.
+	// Other members may not acknowledge messages at all.
+	RequireAck bool
 }
 
 var (
@@ -38,11 +50,12 @@ var (
 type Facts interface {
 	// Contact describes the network of this node. It takes no lock.
 	Contact() Contact
-	// RoundTrip returns the usual round trip to a member, or a cautious
-	// estimate if there is no measurement.
+	// RoundTrip returns the shorter of the two latest round trips of probes and
+	// of Ping, or a cautious estimate if there is no measurement.
 	RoundTrip(name string) time.Duration
 	// Ping sends one ping in a packet, and reports whether its ack has arrived.
-	Ping(ctx context.Context, to swim.Peer) bool
+	// It waits at least as long as patience.
+	Ping(ctx context.Context, to swim.Peer, patience time.Duration) bool
 	// HasEnded reports whether a member has failed because its process has
 	// ended. It opens a connection to the member.
 	HasEnded(ctx context.Context, name string) bool

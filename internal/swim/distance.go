@@ -38,6 +38,7 @@ type sentPing struct {
 	seq    uint32
 	target *member
 	at     instant
+	isLate bool // its round trip shows a queue or a stall, and must not move coordinates
 }
 
 // noteProbe records the ping of a new probe.
@@ -66,6 +67,9 @@ func (n *node) measure(p sentPing, from netip.AddrPort, a *wire.Ack, at instant)
 	}
 	place := x.located()
 	place.rtts.add(n.clock.between(p.at, at))
+	if p.isLate {
+		return
+	}
 	place.coordinate, _ = vivaldi.Parse(a.Coordinate)
 	own := &n.self.located().coordinate
 	if !own.Valid() {

@@ -30,7 +30,7 @@ func (m *Machine) probe() {
 		limit := multiply(m.params.ProbeInterval, m.health+1, 1)
 		wait := min(m.params.ProbeTimeout, limit)
 		m.asks.probe = m.asks.add(pingAsProbe, x, x.Identity, limit-wait)
-		m.distances.noteProbe(sentPing{m.asks.probe.seq, x, m.clock.now})
+		m.distances.noteProbe(sentPing{seq: m.asks.probe.seq, target: x, at: m.clock.now})
 		m.asks.ping(m.asks.probe, nil, wait)
 	}
 }

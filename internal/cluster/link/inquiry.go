@@ -36,6 +36,11 @@ const (
 	askPause = 250 * time.Millisecond
 	// packetsPause is the time after which blocked packets are tried again.
 	packetsPause = 5 * time.Second
+	// ackValidity is how long an acknowledgement shows that streams work.
+	ackValidity = 5 * time.Second
+	// pingPatience is how long the ack of a ping counts. Behind a full queue it
+	// takes longer than a probe waits.
+	pingPatience = 3 * time.Second
 	// minPatience plus two round trips is how long streams may make no progress
 	// before the member is asked.
 	minPatience = 100 * time.Millisecond
@@ -56,16 +61,18 @@ const (
 type reach struct {
 	status    status
 	noPackets bool          // streams work, but packets do not pass in both directions
-	roundTrip time.Duration // as of the latest inquiry
+	roundTrip time.Duration // as of the latest inquiry or Ordered batch
+	ackedAt   time.Time     // of the latest acknowledgement; zero after a stream has failed
 	inquiry   *inquiry      // in progress, or nil
 	askedAt   time.Time     // when the latest inquiry has ended
 }
 
 // inquiry is a question to a member. Link.mu guards the fields below done.
 type inquiry struct {
-	to   swim.Peer
-	path context.Context // peer.path when it began
-	done chan struct{}   // closed at its end
+	to     swim.Peer
+	shares bool            // see Member.Shares
+	path   context.Context // peer.path when it began
+	done   chan struct{}   // closed at its end
 
 	gap       time.Duration // between two pings
 	missed    int           // pings without an ack
@@ -84,6 +91,27 @@ func (l *Link) Doubt(name string) {
 		l.askAfter(p, askPause)
 	}
 }
+
+// RoundTrip returns the round trip to a member, including the time in the
+// network's queues. Doubt measures it anew. It is 0 before Start.
+func (l *Link) RoundTrip(name string) time.Duration {
+	if core := l.startedCore(); core != nil {
+		return core.RoundTrip(name)
+	}
+	return 0
+}
+
+// updateRoundTrip sets and returns p.roundTrip. l.mu is not held.
+func (l *Link) updateRoundTrip(p *peer, name string) time.Duration {
+	roundTrip := l.core.RoundTrip(name)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p.roundTrip = roundTrip
+	return roundTrip
+}
+
+// streamsWork reports whether the member has recently acknowledged a message.
+func (r *reach) streamsWork() bool { return time.Since(r.ackedAt) < ackValidity }
 
 // Answers returns false if a member was found not to answer. It does not wait,
 // but asks such a member again.
@@ -171,7 +199,8 @@ func (p *peer) patience() time.Duration { return minPatience + 2*p.roundTrip }
 
 // noteAck records that a member has acknowledged a message. l.mu is held.
 func (l *Link) noteAck(p *peer) {
-	p.progressAt = time.Now()
+	p.ackedAt = time.Now()
+	p.progressAt = p.ackedAt
 	if p.inquiry != nil {
 		p.inquiry.hasAck = true
 	}
@@ -204,7 +233,7 @@ func (l *Link) askAfter(p *peer, pause time.Duration) {
 // ask returns the inquiry in progress, or begins one. l.mu is held.
 func (l *Link) ask(p *peer) *inquiry {
 	if p.inquiry == nil {
-		q := &inquiry{to: p.Peer, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
+		q := &inquiry{to: p.Peer, shares: p.Shares, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
 		p.inquiry = q
 		l.spawn(func() { l.inquire(p, q) })
 	}
@@ -217,11 +246,8 @@ func (l *Link) inquire(p *peer, q *inquiry) {
 	defer close(q.done)
 	ctx, cancel := context.WithCancel(q.path)
 	defer cancel()
-	roundTrip := l.core.RoundTrip(q.to.Name)
-	l.during(p, q, func() {
-		p.roundTrip = roundTrip
-		q.gap = max(minPingGap, roundTrip/pingsPerRoundTrip)
-	})
+	gap := max(minPingGap, l.updateRoundTrip(p, q.to.Name)/pingsPerRoundTrip)
+	l.during(p, q, func() { q.gap = gap })
 	for ctx.Err() == nil {
 		var pause time.Duration
 		l.during(p, q, func() { pause = l.sendQuestions(ctx, cancel, p, q) })
@@ -254,7 +280,7 @@ func (l *Link) during(p *peer, q *inquiry, f func()) bool {
 // to wait for answers. An ack calls end. l.mu is held.
 func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquiry) time.Duration {
 	l.spawn(func() {
-		if l.core.Ping(ctx, q.to) {
+		if l.core.Ping(ctx, q.to, pingPatience) {
 			l.during(p, q, func() { l.conclude(p, answering, false) })
 			end()
 		}
@@ -275,21 +301,19 @@ func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquir
 	return q.gap
 }
 
-// sendHello tries a stream. If its answer takes longer than the round trip that
-// the pings assume, these begin again.
+// sendHello tries a stream.
 func (l *Link) sendHello(ctx context.Context, p *peer, q *inquiry) {
-	begun := time.Now()
-	err := l.core.SendStream(ctx, q.to, l.opts.Hello, wire.Uncompressed)
-	gap := time.Since(begun) / pingsPerRoundTrip
+	err := l.core.SendStream(ctx, q.to, l.opts.Hello, helloOptions(q.shares))
 	l.during(p, q, func() {
 		q.hasResult, q.streamErr = true, err
 		if err == nil {
 			l.noteAck(p)
 		}
-		if isAnswer := err == nil || errors.Is(err, extension.ErrRefused); isAnswer && gap > 2*q.gap {
-			q.gap, q.missed = min(gap, askPause), 0
-		}
 	})
+}
+
+func helloOptions(shares bool) extension.StreamOptions {
+	return extension.StreamOptions{Compression: wire.Uncompressed, RequireAck: shares}
 }
 
 // anyWitness returns a random other member that answers, or nil. l.mu is held.
@@ -306,9 +330,9 @@ func (l *Link) anyWitness(except *peer) *peer {
 func (l *Link) askWitness(ctx context.Context, p *peer, q *inquiry, witness swim.Peer) {
 	var answers bool
 	if l.core.Contact().PacketsFail {
-		answers = l.core.SendStream(ctx, witness, l.opts.Hello, wire.Uncompressed) == nil
+		answers = l.core.SendStream(ctx, witness, l.opts.Hello, helloOptions(true)) == nil
 	} else {
-		answers = l.core.Ping(ctx, witness)
+		answers = l.core.Ping(ctx, witness, pingPatience)
 	}
 	l.during(p, q, func() { q.witnessed = q.witnessed || answers })
 }

@@ -128,12 +128,26 @@ func (l *Link) find(name string) *peer {
 
 // Contact describes the network of this node. It is the zero value before Start.
 func (l *Link) Contact() extension.Contact {
+	if core := l.startedCore(); core != nil {
+		return core.Contact()
+	}
+	return extension.Contact{}
+}
+
+// Receiving returns for how long the oldest incomplete message from any member
+// has been arriving, or 0 if there is none.
+func (l *Link) Receiving() time.Duration {
+	if core := l.startedCore(); core != nil {
+		return core.Receiving()
+	}
+	return 0
+}
+
+// startedCore returns nil before Start.
+func (l *Link) startedCore() extension.Core {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.core == nil {
-		return extension.Contact{}
-	}
-	return l.core.Contact()
+	return l.core
 }
 
 // HasContact returns false if the latest probe of this node got no answer on any

@@ -77,7 +77,23 @@ func inWorld(t *testing.T, f func(*testing.T, *world)) {
 		if w.IsSending() || w.Backlog() != 0 {
 			t.Errorf("%d bytes are left, and a backlog of %d", w.size, w.Backlog())
 		}
+		w.after(time.Minute)
+		for _, p := range w.peers {
+			wantIdle(t, p)
+		}
 	})
+}
+
+// wantIdle checks that all counters of a member are back at zero.
+func wantIdle(t *testing.T, p *peer) {
+	if p.hasTimer || p.watched.Len() > 0 {
+		t.Errorf("%s: %d messages are watched, and hasTimer is %v", p.Name, p.watched.Len(), p.hasTimer)
+	}
+	for _, q := range []*queue{&p.ordered, &p.short, &p.long} {
+		if len(q.waiting) > 0 || q.size != 0 || q.streams != 0 || q.window.used != 0 || q.isStarting {
+			t.Errorf("%s: a queue is not idle: %+v", p.Name, *q)
+		}
+	}
 }
 
 func address(number byte) netip.AddrPort {
@@ -123,6 +139,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 type worldCore struct{ w *world }
 
 func (worldCore) MaxPacket() int                        { return maxPacket }
+func (worldCore) Receiving() time.Duration              { return 0 }
 func (worldCore) Contact() extension.Contact            { return extension.Contact{} }
 func (c worldCore) RoundTrip(string) time.Duration      { return c.w.roundTrip }
 func (worldCore) HasEnded(context.Context, string) bool { return false }
@@ -131,12 +148,12 @@ func (c worldCore) SendPacket(_ swim.Target, msg []byte) {
 	c.w.locked(func() { c.w.packets = append(c.w.packets, string(msg)) })
 }
 
-func (c worldCore) Ping(ctx context.Context, to swim.Peer) bool {
+func (c worldCore) Ping(ctx context.Context, to swim.Peer, _ time.Duration) bool {
 	passes := !c.w.hostOf(to).noPackets
 	return sleep(ctx, c.w.roundTrip) == nil && passes
 }
 
-func (c worldCore) SendStream(ctx context.Context, to swim.Peer, msg []byte, _ wire.Compression) error {
+func (c worldCore) SendStream(ctx context.Context, to swim.Peer, msg []byte, _ extension.StreamOptions) error {
 	w, took := c.w, c.w.roundTrip
 	if h := w.hostOf(to); h.isBusy {
 		defer w.attempts.Add(-1)
@@ -177,7 +194,7 @@ func TestWayFollowsNeed(t *testing.T) {
 		text             string
 		packets, streams int
 	}{
-		{Cheap, "x", 1, 0}, {Repeated, "x", 1, 1}, {Reliable, "x", 0, 1}, {Spare, "x", 1, 0},
+		{Cheap, "x", 1, 0}, {Repeated, "x", 1, 1}, {Retry, "x", 1, 1}, {Reliable, "x", 0, 1}, {Spare, "x", 1, 0},
 		{Cheap, long, 0, 1}, {Repeated, long, 0, 1}, {Spare, long, 0, 0},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -190,6 +207,40 @@ func TestWayFollowsNeed(t *testing.T) {
 			streams := len(w.after(time.Second))
 			if len(w.packets) != test.packets || streams != test.streams || int(acks.Load()) != streams || takesStream != (streams > 0) {
 				t.Errorf("%+v: %d packets, %d streams, %d acknowledgements, Send returns %v", test, len(w.packets), streams, acks.Load(), takesStream)
+			}
+		})
+	}
+}
+
+func TestRetryTrustsStreamsThatWork(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		retry := func(when string, want int) {
+			w.packets = nil
+			w.Send(Message{To: "a", Data: data("x"), Need: Spare})
+			w.Send(Message{To: "a", Data: data("x"), Need: Retry})
+			if w.after(time.Second); len(w.packets) != want {
+				t.Errorf("%s: %d packets, want %d", when, len(w.packets), want)
+			}
+		}
+		retry("at first", 2)
+		retry("after an acknowledgement", 0)
+		time.Sleep(ackValidity)
+		retry("after a pause", 2)
+		w.set(1, host{refuses: true})
+		retry("before a failure", 0)
+		retry("after it", 2)
+	})
+}
+
+func TestRoundTripDoesNotLimitOrderedMessages(t *testing.T) {
+	for _, size := range []int{10, maxBatch} {
+		inWorld(t, func(t *testing.T, w *world) {
+			const count = 7
+			for range count {
+				w.Send(Message{To: "a", Data: data(strings.Repeat("x", size)), Need: Reliable, Ordered: true})
+			}
+			if got := len(w.after(2 * w.roundTrip)); got != count {
+				t.Errorf("%d of %d messages of %d bytes have arrived in two round trips", got, count, size)
 			}
 		})
 	}
@@ -240,19 +291,29 @@ func TestEarlierVersionGetsNoBundle(t *testing.T) {
 	})
 }
 
-// The network carries 2 MB in a second.
-func TestSlowNetworkIsNotFlooded(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		const count = 64
-		w.perByte = 500 * time.Nanosecond
-		long := data(strings.Repeat("x", 1<<20))
-		for range count {
-			w.Send(Message{To: "a", Data: long})
-		}
-		if got := len(w.after(time.Minute)); got != count {
-			t.Errorf("%d of %d long messages have arrived", got, count)
-		}
-	})
+func TestWindowFollowsBandwidth(t *testing.T) {
+	const count = 64
+	for _, test := range []struct {
+		perByte time.Duration
+		size    int
+		within  time.Duration
+	}{
+		{0, 1 << 20, 30 * time.Millisecond},
+		{500 * time.Nanosecond, 1 << 20, time.Minute},
+		{4 * time.Microsecond, 60_000, 20 * time.Second},
+		{4 * time.Microsecond, 1 << 20, 5 * time.Minute},
+	} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.perByte = test.perByte
+			long := data(strings.Repeat("x", test.size))
+			for range count {
+				w.Send(Message{To: "a", Data: long})
+			}
+			if got := len(w.after(test.within)); got != count {
+				t.Errorf("%+v: %d of %d messages have arrived", test, got, count)
+			}
+		})
+	}
 }
 
 func TestBusyMemberGetsFewerStreams(t *testing.T) {
@@ -435,6 +496,19 @@ func TestSilentMemberLeavesRoomForOthers(t *testing.T) {
 		}
 		if got := len(w.after(time.Second)); got != 9 {
 			t.Errorf("the healthy member gets %d messages, want the 9 that fit into half of the limit", got)
+		}
+	})
+}
+
+func TestSilenceIsNoticedInEachTransfer(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for _, isSilent := range []bool{false, true} {
+			w.set(1, host{noPackets: isSilent, noStreams: isSilent})
+			var late atomic.Bool
+			w.Send(Message{To: "a", Data: data("x"), Need: Reliable, Late: func() { late.Store(true) }})
+			if w.after(time.Second); late.Load() != isSilent {
+				t.Errorf("the member is silent: %v, but its message is late: %v", isSilent, late.Load())
+			}
 		}
 	})
 }

@@ -28,6 +28,11 @@ const (
 	// maxLastBatch applies instead to the last free stream. So long round trips
 	// do not limit the number of messages per second.
 	maxLastBatch = 1 << 20
+	// Ordered messages have one stream, which is idle for a round trip after
+	// each batch. So a batch should last for orderedRoundTrips of them, and may
+	// grow to maxOrderedBatch for that.
+	orderedRoundTrips = 8
+	maxOrderedBatch   = 4 << 20
 )
 
 // queue holds messages for one member. The zero value is empty. While messages
@@ -44,9 +49,9 @@ type queue struct {
 // batch is what a stream carries at once.
 type batch struct {
 	messages []*pending
-	length   int // of their data
+	flight   flight
 	to       swim.Peer
-	how      wire.Compression
+	how      extension.StreamOptions
 	path     context.Context
 }
 
@@ -78,9 +83,11 @@ func (l *Link) runSender(p *peer, q *queue, isBusy bool) {
 		if len(b.messages) == 0 {
 			return
 		}
-		begun := time.Now()
 		err := l.carry(&b)
-		finish(l.settle(p, q, &b, err, time.Since(begun)), err)
+		finish(l.settle(p, q, &b, err), err)
+		if q == &p.ordered {
+			l.updateRoundTrip(p, b.to.Name)
+		}
 		if errors.Is(err, extension.ErrBusy) {
 			time.Sleep(busyPause)
 		}
@@ -97,18 +104,19 @@ func (l *Link) take(p *peer, q *queue, isNewSender bool) (b batch, obsolete []*p
 	if !p.mayTake(q) {
 		return b, nil
 	}
-	b.messages, b.length, obsolete = q.next(p.batchLimit(q))
+	var length int
+	b.messages, length, obsolete = q.next(p.batchLimit(q))
 	l.release(p, q, obsolete)
 	if len(b.messages) == 0 {
 		return b, obsolete
 	}
-	b.to, b.how = p.Peer, p.compression(b.messages)
+	b.to, b.how = p.Peer, extension.StreamOptions{Compression: p.compression(b.messages), RequireAck: p.Shares}
 	if !p.isGone {
 		b.path = p.currentPath(l.opts.Stopping)
 	}
 	l.watchProgress(p)
 	q.streams++
-	q.window.used += b.length
+	b.flight = q.window.begin(length)
 	l.startSender(p, q)
 	return b, obsolete
 }
@@ -116,10 +124,13 @@ func (l *Link) take(p *peer, q *queue, isNewSender bool) (b batch, obsolete []*p
 // batchLimit returns the length up to which further messages join a batch.
 func (p *peer) batchLimit(q *queue) int {
 	switch {
-	case q == &p.ordered || p.Protocol < protocol.Bundles:
+	case p.Protocol < protocol.Bundles:
 		return 0
+	case q == &p.ordered:
+		length := q.window.latest.within(min(orderedRoundTrips*p.roundTrip, windowTime))
+		return int(min(max(length, maxBatch), maxOrderedBatch))
 	case q.streams >= q.throttle.limit()-1:
-		return maxLastBatch
+		return int(min(q.window.limit(), maxLastBatch))
 	}
 	return maxBatch
 }
@@ -173,11 +184,11 @@ func (m *pending) current() []byte {
 }
 
 // settle records the result of a batch, and returns the messages that end with it.
-func (l *Link) settle(p *peer, q *queue, b *batch, err error, took time.Duration) (ended []*pending) {
+func (l *Link) settle(p *peer, q *queue, b *batch, err error) (ended []*pending) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	q.streams--
-	q.window.settle(b.length, took)
+	q.window.end(b.flight, err == nil)
 	isOver := p.isGone || l.opts.Stopping.Err() != nil
 	ended = b.messages
 	switch {
@@ -197,6 +208,7 @@ func (l *Link) settle(p *peer, q *queue, b *batch, err error, took time.Duration
 		ended, q.waiting = append(ended, q.waiting...), nil
 	}
 	if err != nil && !isOver {
+		p.ackedAt = time.Time{}
 		l.ask(p)
 	}
 	l.release(p, q, ended)

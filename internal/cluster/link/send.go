@@ -16,8 +16,9 @@ type Need uint8
 const (
 	Cheap    Need = iota // a packet; a stream if packets do not reach the member, and both if they seem to reach nobody
 	Repeated             // a packet and a stream: an earlier copy was not answered, and either way may be blocked
+	Retry                // a stream, and also a packet unless streams are known to work
 	Reliable             // a stream
-	Spare                // a packet or nothing: another copy is on a stream already
+	Spare                // another copy is on a stream already: a packet, unless streams are known to work
 )
 
 // Message is a message for one member. The fields from Ordered on matter only if
@@ -122,8 +123,10 @@ func (l *Link) choose(p *peer, m *Message) (packet, stream bool) {
 		return fits && !p.noPackets, !fits || !l.packetsPass(p)
 	case Repeated:
 		return fits, true
+	case Retry:
+		return fits && !p.streamsWork(), true
 	case Spare:
-		return fits, false
+		return fits && !p.streamsWork(), false
 	}
 	return false, true
 }
