@@ -2,21 +2,16 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/text"
-	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // rotate is the change that calls Node.RotateKey. The others are those of
@@ -211,44 +206,6 @@ func readKeyring(file string) (*memberlist.Keyring, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return ring, nil
-}
-
-// joinCluster starts a member with a random name.
-func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
-	members, err := r.fetch(ctx) // its errors name the cause
-	if errors.Is(err, wire.ErrNotSealed) {
-		return nil, errors.New("the node does not encrypt its messages: it has no key, or GossipVerifyOutgoing is off")
-	}
-	if err != nil {
-		return nil, err
-	}
-	seed, _, err := r.hostPort()
-	if err != nil {
-		return nil, err
-	}
-	conf := r.conf
-	conf.Name, conf.LogOutput = "memberlist-keys-"+rand.Text()[:8], io.Discard
-	conf.BindPort, conf.AdvertisePort, conf.AdvertiseAddr = 0, 0, localAddr(members)
-	node := cluster.New(conf, cluster.Options{Seeds: discover.Static(seed), BootstrapTimeout: r.timeout, MinMembers: 2, Visitor: true})
-	return node, node.Start(ctx)
-}
-
-// localAddr returns the address from which this host reaches the members, or
-// "". It may differ from the one that reaches the seed, such as "localhost".
-func localAddr(members []*memberlist.Node) (addr string) {
-	for _, m := range members {
-		conn, err := net.Dial("udp", m.Address()) // only selects the route
-		if err != nil {
-			continue
-		}
-		ip := conn.LocalAddr().(*net.UDPAddr).IP
-		conn.Close()
-		addr = ip.String()
-		if !ip.IsLoopback() && m.State == memberlist.StateAlive {
-			break
-		}
-	}
-	return addr
 }
 
 // memberKeys are the keys of a member in the output of the command keys.
