@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/text"
 )
@@ -33,8 +34,52 @@ func (r *request) flags() *flag.FlagSet {
 	flags.Var(onceFlag{&r.filter.meta}, "meta", "members, watch: only members whose metadata or tags contain this `text`")
 	flags.Var(onceFlag{&r.near}, "near", "members: sort by the estimated round trip from the member with this `name`")
 	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer; 0 means the default")
+	flags.Func("ttl", "put: `time` after which the key expires; 0 means never (default: keep its TTL)", r.setTTL)
+	flags.Var(onceFlag{&r.valueFile}, "value-file", "put: `file` whose bytes are the value")
 	flags.BoolVar(&r.json, "json", false, "print JSON")
 	return flags
+}
+
+// setTTL parses the flag -ttl.
+func (r *request) setTTL(value string) error {
+	r.ttl = new(time.Duration)
+	if err := (*text.DurationFlag)(r.ttl).Set(value); err != nil {
+		return err
+	}
+	return text.CheckDuration("the TTL", *r.ttl, text.MinTime)
+}
+
+// parse reads flags and arguments in any order. Negative numbers, and all words
+// after "--", are arguments.
+func (r *request) parse(flags *flag.FlagSet, words []string) error {
+	for len(words) > 0 {
+		word, n := words[0], 1
+		switch {
+		case word == "--":
+			r.args = append(r.args, words[1:]...)
+			return nil
+		case len(word) < 2 || word[0] != '-' || '0' <= word[1] && word[1] <= '9':
+			r.args = append(r.args, word)
+		default:
+			if takesValue(flags.Lookup(strings.TrimLeft(word, "-"))) {
+				n = min(2, len(words))
+			}
+			if err := flags.Parse(words[:n]); err != nil {
+				return err
+			}
+		}
+		words = words[n:]
+	}
+	return nil
+}
+
+// takesValue reports whether the next word belongs to a flag, which may be nil.
+func takesValue(f *flag.Flag) bool {
+	if f == nil {
+		return false
+	}
+	_, isBool := f.Value.(interface{ IsBoolFlag() bool })
+	return !isBool
 }
 
 // onceFlag is a flag with a text. It refuses a second one, which would silently

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"math"
 	"net"
 
 	"github.com/memberlist/memberlist"
@@ -13,7 +14,11 @@ import (
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
-// joinCluster starts a member with a random name.
+// maxBytes lets the visitor hold a whole map, whatever limit the members have.
+// It leaves room for the multiples that the store computes.
+const maxBytes = math.MaxInt / 4
+
+// joinCluster starts a visitor that is named after the command.
 func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 	members, err := r.fetch(ctx) // its errors name the cause
 	if errors.Is(err, wire.ErrNotSealed) {
@@ -27,9 +32,11 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 		return nil, err
 	}
 	conf := r.conf
-	conf.Name, conf.LogOutput = "memberlist-keys-"+rand.Text()[:8], io.Discard
+	conf.Name, conf.LogOutput = "memberlist-"+r.command+"-"+rand.Text()[:8], io.Discard
 	conf.BindPort, conf.AdvertisePort, conf.AdvertiseAddr = 0, 0, localAddr(members)
-	node := cluster.New(conf, cluster.Options{Seeds: discover.Static(seed), BootstrapTimeout: r.timeout, MinMembers: 2, Visitor: true})
+	node := cluster.New(conf, cluster.Options{
+		Seeds: discover.Static(seed), BootstrapTimeout: r.timeout, MinMembers: 2, Visitor: true, MaxBytes: maxBytes,
+	})
 	return node, node.Start(ctx)
 }
 

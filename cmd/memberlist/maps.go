@@ -1,0 +1,209 @@
+package main
+
+// This file has the commands maps, get, put and delete. They open a map with the
+// type string, whose values are the stored bytes, whatever type the members use.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/text"
+)
+
+// listMaps lists the maps, or the keys of one. The arguments are the address of
+// a member, and optionally a map and a prefix.
+func listMaps(ctx context.Context, r *request) error {
+	node, err := r.visit(ctx)
+	if err != nil {
+		return err
+	}
+	if len(r.args) == 1 {
+		return r.printCatalog(r.readCatalog(ctx, node))
+	}
+	entries, err := r.readMap(ctx, node, r.args[1])
+	if err != nil {
+		return err
+	}
+	if len(r.args) > 2 {
+		entries = slices.DeleteFunc(entries, func(e cluster.EntryInfo) bool { return !strings.HasPrefix(e.Key, r.args[2]) })
+	}
+	return r.printEntries(entries)
+}
+
+// getKey prints a key. The arguments are an address, a map and the key.
+func getKey(ctx context.Context, r *request) error {
+	name, key := r.args[1], r.args[2]
+	node, err := r.visit(ctx)
+	if err != nil {
+		return err
+	}
+	entries, err := r.readMap(ctx, node, name)
+	if err != nil {
+		return err
+	}
+	e, ok := findEntry(entries, key)
+	if !ok {
+		return fmt.Errorf("%q has no key %.300q", name, key)
+	}
+	return r.printEntry(e)
+}
+
+// putKey sets a key, and prints it. The arguments are those of getKey, and the
+// value unless -value-file has it.
+func putKey(ctx context.Context, r *request) error {
+	name, key := r.args[1], r.args[2]
+	value, err := r.value()
+	if err != nil {
+		return err
+	}
+	written := cluster.EntryInfo{Key: key, Value: value}
+	err = r.write(ctx, name, func(node *cluster.Node, m *cluster.Map[string]) error {
+		err := r.put(m, key, value)
+		if e, ok := findEntry(entriesOf(node, kindMap), key); ok { // otherwise it has expired already
+			written = e
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.printEntry(written)
+}
+
+// value returns the value for putKey.
+func (r *request) value() (string, error) {
+	if r.valueFile == "" {
+		return r.args[3], nil
+	}
+	content, err := text.ReadFile(r.valueFile)
+	return string(content), err
+}
+
+// put writes a value. Without -ttl it keeps the key's TTL, so that repairing a
+// session does not make it permanent.
+func (r *request) put(m *cluster.Map[string], key, value string) error {
+	if old, _ := m.Get(key); json.Valid([]byte(old)) && !json.Valid([]byte(value)) {
+		fmt.Fprintln(r.notes, "memberlist: the old value is JSON and the new one is not, so members may be unable to decode it")
+	}
+	if r.ttl != nil {
+		return m.PutTTL(key, value, *r.ttl)
+	}
+	return m.UpdateKeepTTL(key, 0, func(string, bool) (string, error) { return value, nil })
+}
+
+// deleteKey deletes a key. The arguments are those of getKey. An absent key is
+// no error, so that the command can be retried.
+func deleteKey(ctx context.Context, r *request) error {
+	name, key := r.args[1], r.args[2]
+	existed := false
+	err := r.write(ctx, name, func(_ *cluster.Node, m *cluster.Map[string]) error {
+		_, existed = m.Get(key)
+		return m.Delete(key)
+	})
+	switch {
+	case err != nil:
+		return err
+	case r.json:
+		return printJSON(r.out, map[string]any{"key": key, "existed": existed})
+	case !existed:
+		fmt.Fprintf(r.notes, "memberlist: %q had no key %.300q\n", name, key)
+	}
+	return nil
+}
+
+// visit joins the cluster until the command ends.
+func (r *request) visit(ctx context.Context) (*cluster.Node, error) {
+	node, err := joinCluster(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	r.atEnd(func() { _ = node.Close() }) // write has reported what is not confirmed
+	if len(replicasOf(node)) == 0 {
+		return nil, fmt.Errorf("no member shares data: they do not use package cluster, or do not reach this program at %s",
+			node.Memberlist().LocalNode().Address())
+	}
+	return node, nil
+}
+
+// readMap returns the entries of a map or member map, sorted by key.
+func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) ([]cluster.EntryInfo, error) {
+	if _, err := cluster.OpenMap[string](node, name).Wait(ctx); err != nil {
+		return nil, err
+	}
+	if entries := entriesOf(node, kindMap); len(entries) > 0 {
+		return entries, nil
+	}
+	switch c := r.readCatalog(ctx, node); {
+	case c.has(kindMap, name):
+		return entriesOf(node, kindMap), nil
+	case c.has(kindMemberMap, name):
+		err := cluster.OpenMemberMap[string](node, name).Wait(ctx)
+		return entriesOf(node, kindMemberMap), err
+	default:
+		return nil, c.notFound(name)
+	}
+}
+
+// write joins the cluster, changes a map, and waits until a member confirms that.
+func (r *request) write(ctx context.Context, name string, change func(*cluster.Node, *cluster.Map[string]) error) error {
+	node, err := r.visit(ctx)
+	if err != nil {
+		return err
+	}
+	m := cluster.OpenMap[string](node, name)
+	if _, err := m.Wait(ctx); err != nil {
+		return err
+	}
+	var notFound error
+	if m.Len() == 0 {
+		if c := r.readCatalog(ctx, node); !c.has(kindMap, name) {
+			notFound = c.notFound(name)
+			if c.missing == nil { // otherwise only a confirmation can tell
+				return notFound
+			}
+		}
+	}
+	if err := change(node, m); err != nil {
+		return err
+	}
+	if err := r.confirm(ctx, node); err != nil {
+		return errors.Join(err, notFound)
+	}
+	return nil
+}
+
+// confirm waits until a member has the write. A visitor's Sync fails if no member
+// has the map.
+func (r *request) confirm(ctx context.Context, node *cluster.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	if err := node.Sync(ctx); err != nil {
+		return withHint(fmt.Errorf("the write is not confirmed: %w", err),
+			"The map's replicas are unreachable or full, or there are none. The write may still take effect: check with memberlist get.")
+	}
+	return nil
+}
+
+// entriesOf returns the entries of the one map of a kind that the command has
+// opened.
+func entriesOf(node *cluster.Node, kind string) []cluster.EntryInfo {
+	for _, s := range node.Inspect(math.MaxInt) {
+		if s.Kind == kind {
+			return s.Entries
+		}
+	}
+	return nil
+}
+
+func findEntry(entries []cluster.EntryInfo, key string) (cluster.EntryInfo, bool) {
+	if i := slices.IndexFunc(entries, func(e cluster.EntryInfo) bool { return e.Key == key }); i >= 0 {
+		return entries[i], true
+	}
+	return cluster.EntryInfo{}, false
+}

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+// shop is a member "a" with some data.
+type shop struct {
+	addr   string
+	prices *cluster.Map[int]
+	blobs  *cluster.Map[[]byte]
+}
+
+// startShop also makes the test parallel.
+func startShop(t *testing.T) *shop {
+	t.Parallel()
+	conf := localConfig("a")
+	conf.Label = t.Name()
+	node := cluster.New(conf, cluster.Options{MaxBytes: 8192})
+	s := &shop{prices: cluster.OpenMap[int](node, "prices"), blobs: cluster.OpenMap[[]byte](node, "blobs")}
+	cluster.OpenMap[int](node, "empty")
+	t.Cleanup(func() { node.Close() })
+	err := errors.Join(node.Start(t.Context()), cluster.OpenMemberMap[int](node, "load").Set(7),
+		s.prices.Put("tea", 250), s.prices.PutTTL("toast", 90, 90*time.Minute), s.prices.Put("milk", 120),
+		s.blobs.Put("a\tb", []byte("\x1b[2J\n\xff")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.addr = node.Memberlist().LocalNode().Address()
+	return s
+}
+
+// run returns the output, notes and error of a command, with single spaces.
+func (s *shop) run(t *testing.T, command string, args ...string) string {
+	var out strings.Builder
+	args = append([]string{command, "-label", t.Name(), "-timeout", "30s", s.addr}, args...)
+	if err := run(t.Context(), args, &out, &out); err != nil {
+		out.WriteString("error: " + err.Error())
+	}
+	return regexp.MustCompile(" +").ReplaceAllString(strings.TrimSpace(out.String()), " ")
+}
+
+func TestMapCommands(t *testing.T) {
+	t.Parallel()
+	const head, unknown = "KEY WRITER TTL VALUE", `; the members list "blobs", "empty", "load" (member map), "prices"`
+	for command, want := range map[string]string{ // "…" stands for the rest of a word
+		"maps":                        "NAME KIND KEYS BYTES REPLICAS\nblobs map 1 9 1\nempty map 0 0 1\nload member map 1 2 1\nprices map 3 20 1",
+		"maps prices t":               head + "\ntea a none 250\ntoast a 1h… 90",
+		"maps blobs":                  head + "\n" + `"a\tb" a none "\x1b[2J\n\xff"`,
+		"maps empty -json":            "[]",
+		"get load a":                  head + "\na a none 7",
+		"get prices tea -json":        `{"key":"tea","value":"250","writer":"a"}`,
+		"get prices te":               `error: "prices" has no key "te"`,
+		"get price tea":               `error: found no map "price"` + unknown,
+		"put price tea 1":             `error: found no map "price"` + unknown,
+		"delete load a":               `error: found no map "load"` + unknown,
+		"put prices toast -5":         head + "\ntoast memberlist-put-… 1h… -5",
+		"put prices toast 5 -ttl 0":   head + "\ntoast memberlist-put-… none 5",
+		"put empty new 5 -ttl 9h30m":  head + "\nnew memberlist-put-… 9h… 5",
+		"delete prices nothing -json": `{"existed":false,"key":"nothing"}`,
+	} {
+		t.Run(command, func(t *testing.T) {
+			args := strings.Fields(command)
+			got := startShop(t).run(t, args[0], args[1:]...)
+			if !regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(want), "…", `\w+`) + "$").MatchString(got) {
+				t.Errorf("got\n%s\nwant\n%s", got, want)
+			}
+		})
+	}
+}
+
+func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
+	s := startShop(t)
+	out := s.run(t, "put", "prices", "tea", "cheap")
+	if _, _, err := s.prices.Lookup("tea"); !errors.Is(err, cluster.ErrUndecodable) || !strings.Contains(out, "the old value is JSON") {
+		t.Errorf("after put: %v; the command says %q", err, out)
+	}
+	out = s.run(t, "delete", "prices", "tea")
+	if _, ok, err := s.prices.Lookup("tea"); ok || err != nil || out != "" {
+		t.Errorf("after delete: %v, %v; the command says %q", ok, err, out)
+	}
+}
+
+func TestBinaryValueIsUnchanged(t *testing.T) {
+	s := startShop(t)
+	const value = "\x00\xff\r\n"
+	file := filepath.Join(t.TempDir(), "value")
+	if err := os.WriteFile(file, []byte(value), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var printed entry
+	out := s.run(t, "put", "-json", "-value-file", file, "blobs", "k")
+	err := json.Unmarshal([]byte(out), &printed)
+	if stored, _ := s.blobs.Get("k"); err != nil || string(stored) != value || string(printed.ValueBase64) != value {
+		t.Errorf("the member has %q, and the command says %s", stored, out)
+	}
+}
+
+// The only replica has no room for the value.
+func TestRefusedWriteIsAnError(t *testing.T) {
+	longtest.Require(t)
+	out := startShop(t).run(t, "put", "-timeout", "10s", "blobs", "k", strings.Repeat("x", 20_000))
+	if !strings.HasPrefix(out, "error: the write is not confirmed") {
+		t.Errorf("got %.200s", out)
+	}
+}
+
+func TestMapsWithoutPackageCluster(t *testing.T) {
+	longtest.Require(t)
+	t.Parallel()
+	addr := startNode(t, "a", func(c *memberlist.Config) { c.SecretKey = nil }).LocalNode().Address()
+	err := run(t.Context(), []string{"maps", "-label", "test", addr}, io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "do not use package cluster") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// None of these connects: the arguments are checked first.
+func TestWrongArgumentsForMaps(t *testing.T) {
+	for _, args := range []string{
+		"put 127.0.0.1 m k", "put -value-file f 127.0.0.1 m k v", "put 127.0.0.1 m k two words", "get -ttl 1h 127.0.0.1 m k",
+		"put -ttl 60 127.0.0.1 m k v", "put -ttl -1s 127.0.0.1 m k v", "put 127.0.0.1 m k v -ttl", "delete 127.0.0.1 m",
+	} {
+		if err := run(t.Context(), strings.Fields(args), io.Discard, io.Discard); !errors.Is(err, errUsage) {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
+
+func TestArgumentsThatLookLikeFlags(t *testing.T) {
+	r := &request{conf: memberlist.DefaultLANConfig(), notes: io.Discard}
+	err := r.parse(r.flags(), []string{"-json", "-1.5", "--label", "-2", "", "-near=a", "-", "--", "-tcp", "--", "-x"})
+	want := []string{"-1.5", "", "-", "-tcp", "--", "-x"}
+	if err != nil || !slices.Equal(r.args, want) || !r.json || r.tcp || r.conf.Label != "-2" || r.near != "a" {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
