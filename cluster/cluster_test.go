@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -22,7 +22,7 @@ import (
 type testCluster struct {
 	t     *testing.T
 	opts  Options
-	net   *memberlisttest.Network
+	net   *testbed.Bed
 	nodes []*Node
 	dir   string // each node stores its data in a folder with its name in dir; "": no data is stored
 }
@@ -34,7 +34,7 @@ func run(t *testing.T, n int, f func(*testing.T, *testCluster)) { runWith(t, n, 
 // runWith is like run, but with options for the nodes.
 func runWith(t *testing.T, n int, opts Options, f func(*testing.T, *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &testCluster{t: t, opts: opts, net: memberlisttest.NewNetwork(t)}
+		c := &testCluster{t: t, opts: opts, net: testbed.New(t)}
 		for i := range n {
 			c.start(fmt.Sprint("n", i))
 		}
@@ -55,8 +55,7 @@ func (c *testCluster) new(name string) *Node { return c.newWith(name, func(*memb
 // newWith is like new, but calls change to modify the configuration.
 func (c *testCluster) newWith(name string, change func(*memberlist.Config)) *Node {
 	c.t.Helper()
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput = name, c.net.Transport(name), io.Discard
+	conf := c.net.LANConfig(name)
 	opts := c.opts
 	opts.Seeds, opts.BootstrapTimeout = fixedSeeds(c.net.Addr("n0")), time.Second
 	if name == "n0" {
@@ -74,12 +73,22 @@ func (c *testCluster) newWith(name string, change func(*memberlist.Config)) *Nod
 // start creates and starts a node.
 func (c *testCluster) start(name string) *Node {
 	c.t.Helper()
-	n := c.new(name)
+	return c.add(c.new(name))
+}
+
+// add starts a node, and appends it to c.nodes.
+func (c *testCluster) add(n *Node) *Node {
+	c.t.Helper()
+	c.mustStart(n)
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+func (c *testCluster) mustStart(n *Node) {
+	c.t.Helper()
 	if err := n.Start(c.t.Context()); err != nil {
 		c.t.Fatal(err)
 	}
-	c.nodes = append(c.nodes, n)
-	return n
 }
 
 // eventually waits until f returns true, and returns how long that took.
@@ -190,9 +199,7 @@ func TestStartReturnsWithData(t *testing.T) {
 		n := c.new("late")
 		late := openMaps([]*Node{n})[0]
 		begun := time.Now()
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(n)
 		count := 0
 		for range late.All() {
 			count++

@@ -28,9 +28,7 @@ func (c *testCluster) startOnDisk(name string, files *disktest.FS) (*Node, *Map[
 	c.t.Helper()
 	n := c.newOnDisk(name, files)
 	m := OpenMap[price](n, "prices")
-	if err := n.Start(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
+	c.mustStart(n)
 	return n, m
 }
 
@@ -41,9 +39,7 @@ func (c *testCluster) wantOnDisk(files *disktest.FS, key string, cents int) {
 	defer n.Close()
 	n.opts.Seeds = nil
 	m := OpenMap[price](n, "prices")
-	if err := n.Start(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
+	c.mustStart(n)
 	if got, _ := m.Get(key); got.Cents != cents {
 		c.t.Errorf("the disk has %d for %s, want %d", got.Cents, key, cents)
 	}

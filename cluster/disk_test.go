@@ -218,9 +218,7 @@ func TestKilledWhileWriting(t *testing.T) {
 			copied := c.new("n1")
 			copied.opts.Seeds = nil
 			got := openMaps([]*Node{copied})[0]
-			if err := copied.Start(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			c.mustStart(copied)
 			last, _ := got.Get("last")
 			if last.Cents < i-perSecond {
 				t.Fatalf("the file has change %d, and the latest is %d", last.Cents, i)

@@ -50,9 +50,7 @@ func TestPutBeforeStart(t *testing.T) {
 		c.put(late[0], "deleted", 1)
 		c.put(late[0], "first", 1)
 		c.put(late[0], "first", 3) // a change of its own value
-		if err := joining.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(joining)
 		c.wantIgnored(late[0], "both", "first")
 		c.wantIgnored(late[0]) // each key is returned once
 		all := append(maps, late...)
@@ -72,10 +70,7 @@ func (c *testCluster) startWithDefaults(name string, keys ...string) []*Map[pric
 	for _, key := range keys {
 		c.put(maps[0], key, 2)
 	}
-	if err := n.Start(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes = append(c.nodes, n)
+	c.add(n)
 	return maps
 }
 
@@ -126,9 +121,7 @@ func TestPutAfterRestart(t *testing.T) {
 		restarted := c.new("n2")
 		restarted.opts.Seeds = nil
 		maps[2] = openMaps([]*Node{restarted})[0]
-		if err := restarted.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(restarted)
 		c.waitForValue(0, maps[2:], "tea", 1)
 		c.put(maps[2], "tea", 3)
 		c.put(maps[2], "tea", 4)
@@ -148,9 +141,7 @@ func TestMapOpenedDuringMerge(t *testing.T) {
 		other := c.new("other")
 		other.opts.Seeds = nil
 		maps := openMaps([]*Node{other})
-		if err := other.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(other)
 		c.put(maps[0], "tea", 250)
 		time.Sleep(time.Minute)
 		c.net.SetAll(memberlisttest.Conditions{Latency: 20 * time.Millisecond})
@@ -333,10 +324,7 @@ func TestStartOverSlowLink(t *testing.T) {
 			conf.Transport = slowTransport{conf.Transport.(*memberlisttest.Transport)}
 		})
 		data := OpenMap[[]byte](first, "data")
-		if err := first.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		c.nodes = append(c.nodes, first)
+		c.add(first)
 		const keys = 200
 		random := rand.NewChaCha8([32]byte{}) // its output cannot be compressed
 		for i := range keys {
@@ -350,9 +338,7 @@ func TestStartOverSlowLink(t *testing.T) {
 		late := c.new("late")
 		received := OpenMap[[]byte](late, "data")
 		begun := time.Now()
-		if err := late.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(late)
 		if got := len(maps.Collect(received.All())); got != keys || time.Since(begun) < 15*time.Second {
 			t.Errorf("after %v, Start returns with %d of %d keys", time.Since(begun), got, keys)
 		}

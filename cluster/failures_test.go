@@ -43,10 +43,7 @@ func (c *testCluster) put(m *Map[price], key string, cents int) {
 func (c *testCluster) startWithMap(name string) []*Map[price] {
 	n := c.new(name)
 	maps := openMaps([]*Node{n})
-	if err := n.Start(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes = append(c.nodes, n)
+	c.add(n)
 	return maps
 }
 
@@ -133,9 +130,7 @@ func TestMergeClusters(t *testing.T) {
 		}
 		maps := openMaps(c.nodes)
 		for i, n := range c.nodes {
-			if err := n.Start(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			c.mustStart(n)
 			c.put(maps[i], n.conf.Name, 1)
 			c.put(maps[i], "all", i+1)
 			if i == 1 || i == 2 { // n1 has met n0, but n2 is alone

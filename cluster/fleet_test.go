@@ -3,7 +3,6 @@ package cluster_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -12,10 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -23,7 +22,7 @@ import (
 // records where each shard runs. The only seed is n0.
 type fleet struct {
 	t       *testing.T
-	net     *memberlisttest.Network
+	net     *testbed.Bed
 	count   int // of the shards; 0: the workers open none
 	options []cluster.ShardOption
 	service func(*worker) // unless nil, start calls it for each worker with shards
@@ -65,7 +64,7 @@ func withFleet(t *testing.T, n, count int, f func(*testing.T, *fleet), options .
 func withSeededFleet(t *testing.T, seed uint64, n, count int, f func(*testing.T, *fleet), options ...cluster.ShardOption) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t, memberlisttest.WithSeed(seed))
+		network := testbed.New(t, memberlisttest.WithSeed(seed))
 		fl := &fleet{
 			t: t, net: network, count: count, options: options, workers: make(map[string]*worker),
 			running: make(map[int][]*worker), endedAt: make(map[int]time.Time), epochs: make(map[int]uint64),
@@ -94,9 +93,8 @@ func (f *fleet) setLoss(loss float64) {
 
 // create creates a worker that is not started yet.
 func (f *fleet) create(name string, opts cluster.Options) *worker {
-	w := &worker{name: name, transport: f.net.Transport(name), returned: make(chan error, 1)}
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput = name, w.transport, io.Discard
+	conf := f.net.LANConfig(name)
+	w := &worker{name: name, transport: conf.Transport.(*memberlisttest.Transport), returned: make(chan error, 1)}
 	conf.DisableFastCrashDetection = f.unwatched
 	if opts.Seeds == nil && !opts.Rejoin {
 		opts.Seeds = discover.Static(f.net.Addr("n0"))

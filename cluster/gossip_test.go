@@ -42,9 +42,7 @@ func TestTransmissionsReachDifferentMembers(t *testing.T) {
 				}
 			}}
 		})
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(n)
 		prices := openMaps(append(c.nodes, n))[len(c.nodes)]
 		time.Sleep(5 * time.Second)
 		for i := range changes {

@@ -29,12 +29,7 @@ func encrypted(conf *memberlist.Config) { conf.SecretKey = oldKey }
 // startEncrypted starts a node that uses oldKey.
 func (c *testCluster) startEncrypted(name string) *Node {
 	c.t.Helper()
-	n := c.newWith(name, encrypted)
-	if err := n.Start(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes = append(c.nodes, n)
-	return n
+	return c.add(c.newWith(name, encrypted))
 }
 
 // wantKeys checks that each member has the given keys, the primary one first.
@@ -156,9 +151,7 @@ func TestRotateKeyDuringJoin(t *testing.T) {
 			}
 			return late.Start(t.Context())
 		}
-		if err := slow.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(slow)
 		c.nodes = append(c.nodes, slow, late)
 		time.Sleep(5 * time.Second)
 		if _, err := n.RotateKey(t.Context(), newKey); err != nil {
@@ -337,9 +330,7 @@ func TestChangeKeys(t *testing.T) {
 		var stored [][]byte
 		var storeErr error
 		n.opts.KeysChanged = func(keys [][]byte) error { stored = keys; return storeErr }
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(n)
 		c.nodes = []*Node{n}
 		c.startEncrypted("n1")
 		time.Sleep(2 * time.Second)
@@ -416,9 +407,7 @@ func TestKeysAreHiddenFromNodesWithoutKey(t *testing.T) {
 			n := c.newWith("n0", func(conf *memberlist.Config) {
 				conf.SecretKey, conf.GossipVerifyIncoming, conf.GossipVerifyOutgoing = oldKey, false, encrypts
 			})
-			if err := n.Start(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			c.mustStart(n)
 			for _, change := range []KeyChange{ListKeys, InstallKey} {
 				keys, err := n.changeOwnKeys(t.Context(), "n0", keyRequest{change, newKey})
 				if err == nil || !strings.Contains(err.Error(), "GossipVerifyIncoming") || len(keys) > 0 {

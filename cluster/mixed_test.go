@@ -73,9 +73,7 @@ func TestOtherMembers(t *testing.T) {
 		app := newRecorder() // the application's delegate on a member that uses the package
 		n := c.newWith("n2", func(conf *memberlist.Config) { conf.Delegate = app })
 		maps := openMaps(append(c.nodes, n))
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(n)
 		if err := maps[2].Put("milk", price{100}); err != nil {
 			t.Fatal(err)
 		}
@@ -146,9 +144,7 @@ func (c *testCluster) startNew(name string, events memberlist.EventDelegate) *up
 	n := c.newWith(name, func(conf *memberlist.Config) { conf.Delegate, conf.Events = m.app, events })
 	n.opts.Seeds = fixedSeeds(c.net.Addr("n0"), c.net.Addr("n1"))
 	m.data = OpenMap[price](n, "prices")
-	if err := n.Start(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
+	c.mustStart(n)
 	m.list, m.stop = n.Memberlist(), n.Close
 	return m
 }

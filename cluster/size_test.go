@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 )
 
 var measureSize = flag.Bool("size", false, "run TestCostOfMembers, which takes a minute")
@@ -45,7 +45,7 @@ func costOfLoads(t *testing.T, clusters, size int) (took []time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		var all [][]*Map[price]
 		for range clusters {
-			c := &testCluster{t: t, net: memberlisttest.NewNetwork(t)}
+			c := &testCluster{t: t, net: testbed.New(t)}
 			for i := range size {
 				defer c.start(fmt.Sprint("n", i)).Memberlist().Shutdown() // cheaper than a leave
 			}

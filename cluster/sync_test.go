@@ -386,9 +386,7 @@ func TestQueryOfRestartedMember(t *testing.T) {
 		_ = c.nodes[1].conf.Transport.Shutdown()
 		restarted := c.new("n1")
 		handle(restarted)
-		if err := restarted.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		c.mustStart(restarted)
 		if err := <-result; !errors.Is(err, ErrMemberGone) || len(runs) > 0 {
 			t.Errorf("the handler has run %d more times, and Call returns %v", len(runs), err)
 		}

@@ -100,10 +100,7 @@ func TestGapOfSubscriberThatIsCutOff(t *testing.T) {
 						conf.ProbeInterval, conf.ProbeTimeout = test.timing.ProbeInterval, test.timing.ProbeTimeout
 						conf.SuspicionMult = test.timing.SuspicionMult
 					})
-					if err := n.Start(t.Context()); err != nil {
-						t.Fatal(err)
-					}
-					c.nodes = append(c.nodes, n)
+					c.add(n)
 				}
 				if !test.opensLate {
 					OpenTopic[string](c.nodes[1], "t")

@@ -24,10 +24,7 @@ func (c *testCluster) startWith(count int, change func(*memberlist.Config)) {
 			conf.EnableCompression = false
 			change(conf)
 		})
-		if err := n.Start(c.t.Context()); err != nil {
-			c.t.Fatal(err)
-		}
-		c.nodes = append(c.nodes, n)
+		c.add(n)
 	}
 }
 

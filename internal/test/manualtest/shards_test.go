@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -15,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -48,7 +47,7 @@ func TestPageShowsTheTestedFunctions(t *testing.T) {
 // service is the members a, b and c in virtual time.
 type service struct {
 	t       *testing.T
-	network *memberlisttest.Network
+	network *testbed.Bed
 	count   int // of the shards
 	options []cluster.ShardOption
 	program func(*member) func(context.Context, cluster.Shard)
@@ -72,7 +71,7 @@ const hostTimeout = time.Second
 // opens what a member needs, and returns the function of its shards.
 func startService(t *testing.T, count int, program func(*member) func(context.Context, cluster.Shard), options ...cluster.ShardOption) *service {
 	s := &service{t: t, count: count, options: options, program: program, members: make(map[string]*member)}
-	s.network = memberlisttest.NewNetwork(t, memberlisttest.WithSeed(longtest.Seed(t)))
+	s.network = testbed.New(t, memberlisttest.WithSeed(longtest.Seed(t)))
 	s.network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 	for _, name := range names {
 		s.start(name)
@@ -82,8 +81,7 @@ func startService(t *testing.T, count int, program func(*member) func(context.Co
 }
 
 func (s *service) start(name string) {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput = name, s.network.Transport(name), io.Discard
+	conf := s.network.LANConfig(name)
 	conf.HostTimeout = hostTimeout
 	m := &member{name: name, node: cluster.New(conf, cluster.Options{
 		Seeds: discover.Static(s.network.Addr("a"), s.network.Addr("b")),
