@@ -205,19 +205,19 @@ func stateSpreads(t *testing.T, dir programDir) {
 }
 
 // chatSpreads types a line into one chat program, and expects it in the other
-// one. Lines with * show how many lines a member has sent.
+// one. Lines with * show who is present.
 func chatSpreads(t *testing.T, dir programDir) {
 	first, second := freeAddress(t), freeAddress(t)
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 	ann := dir.start(t, "chat", "-name", "ann", "-port", port(first))
 	bob := dir.start(t, "chat", "-name", "bob", "-port", port(second), first)
-	ann.Expect(`^\* "bob" gone: false, lines: 0$`)
-	bob.Expect(`^\* "ann" gone: false, lines: 0$`)
+	ann.Expect(`^\* "bob" is here$`)
+	bob.Expect(`^\* "ann" is here$`)
 	ann.TypeLine("hello bob")
 	bob.Expect(`^"ann": "hello bob"$`)
-	bob.Expect(`^\* "ann" gone: false, lines: 1$`)
 	bob.Stdin.Close()
 	bob.WantExit(0)
+	ann.Expect(`^\* "bob" has left$`)
 }
 
 // sendUsesPacketsAndStreams types lines such as "a hello", which sends the text
