@@ -41,7 +41,11 @@ func ExampleShards_Run() {
 		importer := cluster.OpenShards(node, "importer", 1)
 		start(node)
 		go importer.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) {
-			position, _ := positions.Get("orders")
+			position, _, err := positions.Lookup("orders")
+			if err != nil { // it cannot be decoded: do not start again from 0
+				log.Print(err)
+				return
+			}
 			started <- fmt.Sprint(name, " starts at ", position)
 			// After each step of the work. With Sync, it also survives a crash.
 			if err := errors.Join(positions.Put("orders", position+100), node.Sync(ctx)); err != nil {

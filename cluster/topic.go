@@ -40,9 +40,6 @@ func OpenTopic[T any](n *Node, name string) *Topic[T] {
 // Map.Put, and ErrTopicLimit if the messages of the last minute, in all topics that
 // this member has open, would take more than three quarters of Options.MaxBytes.
 // Each takes 176 bytes more than its value.
-//
-// While a member of version 0.1.0 has the topic open, each member can publish
-// only 1,024 messages and 4 MiB in a minute, because that member drops the rest.
 func (t *Topic[T]) Publish(v T) error {
 	data, err := encode(v)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package manualtest runs the functions that docs/shards.md shows through the
-// faults against which the page recommends them, and checks the times of
+// Package manualtest runs the manual's functions for maps and shards through the
+// faults against which it recommends them, and checks the times in
 // docs/recipes/leader.md.
 package manualtest

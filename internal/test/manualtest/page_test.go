@@ -1,12 +1,14 @@
 package manualtest
 
-// This file has the functions of the page, as they stand there.
+// This file has the functions of the pages, as they stand there.
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -17,16 +19,15 @@ var add = cluster.ShardQuery[int, int]{Name: "add"} // request, response
 
 // count serves the keys of one shard.
 func count(ctx context.Context, shard cluster.Shard, node *cluster.Node, counts *cluster.Map[int]) {
-	var mu sync.Mutex
-	add.Handle(shard, func(ctx context.Context, key string, n int) (int, error) { // admits requests
-		mu.Lock()
-		total, _ := counts.Get(key)
-		err := counts.Put(key, total+n)
-		mu.Unlock()
+	add.Handle(shard, func(ctx context.Context, key string, n int) (total int, err error) { // admits requests
+		err = counts.Update(key, func(old int, _ bool) (int, error) { // fails if the count cannot be decoded
+			total = old + n
+			return total, nil
+		})
 		if err != nil {
 			return 0, err
 		}
-		return total + n, node.Sync(ctx) // answer only when another member has it
+		return total, node.Sync(ctx) // with the handler's context, it waits for the quorum
 	})
 	<-ctx.Done()
 }
@@ -40,7 +41,7 @@ func longPoll(rooms *cluster.Shards, events func(key string) <-chan string) http
 			case event := <-events(key):
 				fmt.Fprint(w, event)
 			case <-shard.Ending():
-				w.WriteHeader(http.StatusNoContent) // the client asks again, and reaches the next owner
+				w.WriteHeader(http.StatusNoContent) // the client retries, and reaches the next owner
 			case <-ctx.Done(): // the client is gone
 				w.WriteHeader(http.StatusNoContent)
 			}
@@ -64,11 +65,11 @@ type database interface {
 	store(ctx context.Context, shard cluster.Shard, position int) (row, error)
 }
 
-// consume is the function of a shard that takes a step in each second.
+// consume is a shard's callback that takes one step per second.
 func consume(ctx context.Context, shard cluster.Shard, db database) {
 	last, err := db.claim(ctx, shard)
 	if err != nil {
-		return // the function is called again
+		return // the callback is retried
 	}
 	if last.epoch > shard.Epoch { // an earlier owner had a faster clock
 		shard.RestartAbove(last.epoch)
@@ -79,21 +80,126 @@ func consume(ctx context.Context, shard cluster.Shard, db database) {
 			return
 		}
 	}
-	for sleep(ctx, 30*time.Second) { // a later owner has claimed the shard: do not write, and do not return
-		now, err := db.claim(ctx, shard) // is refused, so it only reads
-		if err == nil && now == last {   // that owner has stopped
+	for sleep(ctx, 30*time.Second) { // fenced: do not write, and do not return
+		now, err := db.claim(ctx, shard) // is rejected, so it only reads
+		if err == nil && now == last {   // the newer owner has stopped
 			shard.RestartAbove(now.epoch)
 		}
 		last = now
 	}
 }
 
-// sleep waits for d. It returns false if ctx ends before.
+// sleep waits for d. It returns false if ctx is canceled first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// retire deletes all keys of a map that the program no longer uses.
+func retire(ctx context.Context, node *cluster.Node, name string) error {
+	old := cluster.OpenMap[[]byte](node, name) // any value can be read as bytes
+	if _, err := old.Wait(ctx); err != nil {
+		return err
+	}
+	for key := range old.All() {
+		if err := old.Delete(key); err != nil {
+			return err
+		}
+	}
+	return node.Sync(ctx)
+}
+
+type user struct {
+	ID   userID // was int
+	Name string
+}
+
+type userID string
+
+// UnmarshalJSON reads both forms. Keep it while old values exist.
+func (id *userID) UnmarshalJSON(data []byte) error {
+	var old int
+	if json.Unmarshal(data, &old) == nil {
+		*id = userID(strconv.Itoa(old))
+		return nil
+	}
+	return json.Unmarshal(data, (*string)(id))
+}
+
+// MarshalJSON writes the old form where it can. Use only numeric IDs until the
+// first deploy is complete, and delete this method in the second.
+func (id userID) MarshalJSON() ([]byte, error) {
+	if old, err := strconv.Atoi(string(id)); err == nil && strconv.Itoa(old) == string(id) {
+		return json.Marshal(old)
+	}
+	return json.Marshal(string(id))
+}
+
+const idleTimeout = 30 * time.Minute
+
+type session struct {
+	User    string
+	Cart    []string
+	Version int // for compare-and-set
+}
+
+type request struct {
+	Op      string  // "login", "get", "set" or "logout"
+	Session session // for login and set
+}
+
+// sessionOp returns the session, or nil if there is none or a set has lost.
+var sessionOp = cluster.ShardQuery[request, *session]{Name: "session"}
+
+// serveSessions serves the tokens of one shard.
+func serveSessions(ctx context.Context, shard cluster.Shard, node *cluster.Node, sessions *cluster.Map[session]) {
+	var mu sync.Mutex
+	sessionOp.Handle(shard, func(ctx context.Context, token string, req request) (*session, error) {
+		mu.Lock()
+		s, err := apply(sessions, token, req)
+		mu.Unlock() // before Sync, so that requests wait for the network together
+		if err != nil {
+			return nil, err
+		}
+		return s, node.Sync(ctx)
+	})
+	<-ctx.Done()
+}
+
+// apply runs one request. Each use of a session extends its TTL.
+func apply(sessions *cluster.Map[session], token string, req request) (*session, error) {
+	if req.Op == "logout" {
+		return nil, sessions.Delete(token)
+	}
+	s, ok, err := sessions.Lookup(token)
+	switch {
+	case err != nil: // it cannot be decoded, so leave it alone
+		return nil, err
+	case req.Op == "login" && !ok:
+		s = req.Session
+	case !ok, req.Op == "set" && req.Session.Version != s.Version:
+		return nil, nil
+	case req.Op == "set":
+		s = req.Session
+		s.Version++
+	}
+	return &s, sessions.PutTTL(token, s, idleTimeout)
+}
+
+// addToCart returns nil if the user is not logged in.
+func addToCart(ctx context.Context, owners *cluster.Shards, token, item string) (*session, error) {
+	for {
+		s, err := sessionOp.Call(ctx, owners, token, request{Op: "get"})
+		if s == nil || err != nil {
+			return nil, err
+		}
+		s.Cart = append(s.Cart, item)
+		if s, err = sessionOp.Call(ctx, owners, token, request{Op: "set", Session: *s}); s != nil || err != nil {
+			return s, err
+		}
 	}
 }

@@ -22,25 +22,21 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-func TestPageShowsTheTestedFunctions(t *testing.T) {
-	page, pageErr := textfile.Read("../../../docs/shards.md")
-	tested, testedErr := textfile.Read("page_test.go")
-	if err := errors.Join(pageErr, testedErr); err != nil {
-		t.Fatal(err)
-	}
-	found := 0
-	for _, block := range strings.Split(string(page), "```go\n")[1:] {
-		code, _, _ := strings.Cut(block, "```")
-		if !strings.Contains(code, "\nfunc ") {
-			continue
+func TestPagesShowTheTestedFunctions(t *testing.T) {
+	tested, err := textfile.Read("page_test.go")
+	check(t, err)
+	for _, name := range []string{"maps", "values", "shard-state", "shard-requests", "split-brain", "recipes/sessions"} {
+		page, err := textfile.Read("../../../docs/" + name + ".md")
+		check(t, err)
+		if !strings.Contains(string(page), "\nfunc ") {
+			t.Errorf("%s.md has no function", name)
 		}
-		found++
-		if !strings.Contains(string(tested), code) {
-			t.Errorf("page_test.go lacks this code of the page:\n%s", code)
+		for _, block := range strings.Split(string(page), "```go\n")[1:] {
+			code, _, _ := strings.Cut(block, "```")
+			if strings.Contains(code, "\nfunc ") && !strings.Contains(string(tested), code) {
+				t.Errorf("page_test.go lacks this code of %s.md:\n%s", name, code)
+			}
 		}
-	}
-	if found != 3 {
-		t.Errorf("the page has %d blocks with functions, want 3", found)
 	}
 }
 

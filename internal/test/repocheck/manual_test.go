@@ -37,6 +37,7 @@ func pages(t *testing.T) map[string]string {
 
 // snippetImports are the packages that a snippet may use without an import.
 var snippetImports = []string{
+	"crypto/rand", "encoding/json",
 	"context", "database/sql", "errors", "fmt", "log", "maps", "net/http", "os", "strconv", "sync", "testing",
 	"testing/synctest", "time", modulePath, modulePath + "/cluster", modulePath + "/discover",
 	modulePath + "/memberlisttest", modulePath + "/status", modulePath + "/tcptransport",

@@ -1,0 +1,126 @@
+package manualtest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+func check(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Error(err)
+	}
+}
+
+// storing is a counter service with data directories, whose members a test starts
+// one by one.
+type storing struct {
+	t       *testing.T
+	network *memberlisttest.Network
+	dir     string
+}
+
+func withStoring(t *testing.T, f func(*testing.T, *storing)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &storing{t, memberlisttest.NewNetwork(t), t.TempDir()}
+		s.network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+		f(t, s)
+	})
+}
+
+func (s *storing) newNode(name string, opts cluster.Options) *cluster.Node {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.Transport, conf.LogOutput = name, s.network.Transport(name), io.Discard
+	opts.Seeds, opts.Dir = discover.Static(s.network.Addr("a"), s.network.Addr("b")), filepath.Join(s.dir, name)
+	node := cluster.New(conf, opts)
+	s.t.Cleanup(func() { node.Close() })
+	return node
+}
+
+func (s *storing) start(name string, opts cluster.Options) *member {
+	node := s.newNode(name, opts)
+	shards, counts := cluster.OpenShards(node, "counters", 4), cluster.OpenMap[int](node, "counts")
+	check(s.t, node.Start(s.t.Context()))
+	go shards.Run(context.Background(), func(ctx context.Context, shard cluster.Shard) { count(ctx, shard, node, counts) })
+	return &member{name, node, shards}
+}
+
+func TestCountKeepsWhatItCannotDecode(t *testing.T) {
+	withStoring(t, func(t *testing.T, s *storing) {
+		a, canary := s.start("a", cluster.Options{}), s.newNode("b", cluster.Options{})
+		counts := cluster.OpenMap[[]int](canary, "counts")
+		check(t, canary.Start(t.Context()), counts.Put("key", []int{22}), canary.Sync(t.Context()))
+		_, err := add.Call(t.Context(), a.shards, "key", 1)
+		time.Sleep(time.Second)
+		if _, kept := counts.Get("key"); !kept || !strings.Contains(fmt.Sprint(err), "cannot be decoded") {
+			t.Errorf("the value is kept: %v; error: %v", kept, err)
+		}
+	})
+}
+
+// Only c has the latest counts, and it starts last.
+func TestStaggeredStartWithMinMembers(t *testing.T) {
+	withStoring(t, func(t *testing.T, s *storing) {
+		addToAll := func(m *member, want int) {
+			for key := range 16 {
+				if total, err := add.Call(t.Context(), m.shards, fmt.Sprint(key), 1); total != want || err != nil {
+					t.Errorf("key %d: got %d, %v, want %d", key, total, err, want)
+				}
+			}
+		}
+		for i, m := range []*member{s.start("a", cluster.Options{}), s.start("b", cluster.Options{}), s.start("c", cluster.Options{})} {
+			addToAll(m, i+1)
+			check(t, m.node.Close())
+		}
+		opts := cluster.Options{MinMembers: 3, BootstrapTimeout: time.Hour}
+		var starts sync.WaitGroup
+		starts.Go(func() { addToAll(s.start("a", opts), 4) })
+		for _, name := range []string{"b", "c"} {
+			time.Sleep(30 * time.Second)
+			starts.Go(func() { s.start(name, opts) })
+		}
+		starts.Wait()
+	})
+}
+
+func TestRetireEmptiesMapThatNobodyOpens(t *testing.T) {
+	withStoring(t, func(t *testing.T, s *storing) {
+		old := s.newNode("a", cluster.Options{})
+		check(t, old.Start(t.Context()), cluster.OpenMap[int](old, "old").Put("key", 1), old.Close())
+		a, job := s.newNode("a", cluster.Options{}), s.newNode("b", cluster.Options{})
+		check(t, a.Start(t.Context()), job.Start(t.Context()))
+		before := a.Inspect(0)[0].Len
+		check(t, retire(t.Context(), job, "old"))
+		if after := a.Inspect(0)[0].Len; before != 1 || after != 0 {
+			t.Errorf("%d keys before and %d after, want 1 and 0", before, after)
+		}
+	})
+}
+
+// The release with the type user runs beside the one before, and then beside the
+// one after.
+func TestTypeChangeReadsAndKeepsBothForms(t *testing.T) {
+	for stored, want := range map[string]userID{
+		`{"ID":7,"Name":"Ann"}`: "7", `{"ID":"u7","Name":"Ann"}`: "u7", `{"ID":"007","Name":"Ann"}`: "007",
+	} {
+		var u user
+		check(t, json.Unmarshal([]byte(stored), &u))
+		if written, err := json.Marshal(u); u.ID != want || string(written) != stored {
+			t.Errorf("%s is read as %+v, and written as %s, %v", stored, u, written, err)
+		}
+	}
+}
