@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -82,6 +83,20 @@ type Options struct {
 	// error is returned to the caller of ChangeKeys, and is a problem of this node.
 	KeysChanged func(keys [][]byte) error
 
+	// Errors declares the errors that survive a call of a Query or ShardQuery. If
+	// errors.Is finds one of them in a handler's error, it also finds it in the
+	// caller's. Only the name is sent, so both members must declare the error
+	// under the same name, of 1 to 64 bytes:
+	//
+	//	Errors: map[string]error{"conflict": ErrConflict, "no-rows": sql.ErrNoRows}
+	//
+	// ErrOverloaded, ErrNotAdmitted and ErrNoHandler cannot be declared, because
+	// they promise that the handler has not run.
+	Errors map[string]error
+
+	// Propagator carries a trace context from callers to handlers.
+	Propagator Propagator
+
 	// LeaveTimeout is the timeout that Close passes to Memberlist.Leave, and how
 	// long it waits for a member to confirm changes. 0 means 5 seconds.
 	LeaveTimeout time.Duration
@@ -147,13 +162,14 @@ func (o *Options) check() error {
 	if o.MinMembers < 0 {
 		members = fmt.Errorf("cluster: MinMembers is %d, but the minimum is 0", o.MinMembers)
 	}
-	return errors.Join(size, members, o.checkServing(),
+	return errors.Join(size, members, o.checkServing(), declaredErrors(o.Errors).check(),
 		text.CheckDuration("cluster: BootstrapTimeout", o.BootstrapTimeout, text.MinTime),
 		text.CheckDuration("cluster: LeaveTimeout", o.LeaveTimeout, text.MinTime),
 		text.CheckDuration("cluster: TombstoneTTL", o.TombstoneTTL, text.MinTime))
 }
 
 func (o *Options) setDefaults() {
+	o.Errors = maps.Clone(o.Errors) // the program may modify its own
 	if o.LeaveTimeout <= 0 {
 		o.LeaveTimeout = defaultLeaveTimeout
 	}

@@ -101,7 +101,7 @@ func TestHandlersThatHangAreAProblem(t *testing.T) {
 		for range 300 {
 			go query.Call(t.Context(), c.nodes[1], "n0", 0)
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(6 * time.Second)
 		wantProblem(t, c.nodes[0], diagnose.QueriesDropped, true)
 		time.Sleep(2 * refusalMemory)
 		wantProblem(t, c.nodes[0], diagnose.QueriesDropped, false)

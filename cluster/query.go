@@ -9,17 +9,12 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 )
 
-// Query is a request from one member to another. Declare it once, and use it on
-// both sides:
+// Query is a remote procedure call (RPC) from one member to another. Declare it
+// once, and use it on both sides:
 //
 //	var load = cluster.Query[struct{}, float64]{Name: "load"}
 //
 // To call the member that runs the shard of a key, use [ShardQuery].
-//
-// Only the processor and the network limit the rate of calls. Members of versions
-// before 0.4.0 have a limit: all calls from them to one member, and all calls to
-// one of them, are at most 262,144 within 30 seconds. Further calls take longer,
-// or return ErrNoResponse.
 type Query[Req, Resp any] struct{ Name string }
 
 // Response is the result of a call to one member.
@@ -40,17 +35,17 @@ const (
 
 // Handle registers f as the handler of the query on this node. f must be safe
 // for concurrent use: up to 256 requests are handled at once. Further requests
-// wait if their turn will come within a few seconds, and within half the time of
-// their call. Otherwise their callers get ErrOverloaded after about a second, and
-// Dropped of Memberlist.Stats counts those of other members.
+// queue for half of their call's timeout, and at most 5 seconds. Then their
+// callers get [ErrOverloaded], and Dropped of Memberlist.Stats counts those of
+// other members.
 //
-// If f returns an error, its text is sent to the caller. The caller also receives
-// an error if the encoded response exceeds 1 MiB, or if f panics. A panic is
-// logged.
+// If f returns an error, the caller gets its text, and the errors of
+// Options.Errors that it matches. The caller also gets an error if the encoded
+// response exceeds 1 MiB, or if f panics. A panic is logged.
 //
-// For requests of other members, the context of f is done after 30 seconds or
-// when the node is closed. For a call from this node, it is the context of the
-// caller.
+// For a request of another member, f's context is canceled after 30 seconds, when
+// the node is closed, or when the caller has given up and a queued request needs
+// the place. For a call from this node, it is derived from the caller's context.
 //
 // Handle returns ErrInvalidName if the name is invalid or already has a
 // handler.
@@ -95,15 +90,16 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 
 // Call sends a request to a member and waits for the response. The handler runs
 // at most once, even if its process restarts. It may have run if Call returns
-// ErrNoResponse or ErrMemberGone, but not after ErrOverloaded. If ctx has no
-// deadline, Call waits for up to 10 seconds. Long requests and responses are
-// compressed only if the member has another Config.Zone.
+// ErrNoResponse or ErrMemberGone, but not after ErrOverloaded, or if ctx was done
+// before the call. If ctx has no deadline, Call waits for up to 10 seconds. Large
+// requests and responses are compressed only if the member has another
+// Config.Zone.
 //
-// Call returns ErrNoResponse, ErrOverloaded, ErrMemberGone, ErrNoHandler,
-// memberlist.ErrMessageTooLarge for a request over 1 MiB,
-// memberlist.ErrShutdown, ctx.Err() when ctx is canceled, or a
-// *memberlist.RemoteError with the text of the handler's error. Errors of the
-// encoding are returned as they are.
+// A timeout matches both [ErrNoResponse] and context.DeadlineExceeded. A
+// handler's error matches *memberlist.RemoteError, and what Options.Errors
+// declares. The other errors are [ErrOverloaded], [ErrMemberGone],
+// [ErrNoHandler], memberlist.ErrMessageTooLarge for a request over 1 MiB,
+// memberlist.ErrShutdown, context.Canceled, and those of the encoding.
 func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req Req) (resp Resp, err error) {
 	if !n.isCreated() {
 		return resp, errNoNode
@@ -115,11 +111,15 @@ func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req 
 	if err := checkRequest(data); err != nil {
 		return resp, err
 	}
+	ctx, err = n.opts.Propagator.inject(ctx, q.Name)
+	if err != nil {
+		return resp, err
+	}
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	answer, err := n.call(ctx, member, q.Name, data)
 	if err != nil {
-		return resp, callError(err, member)
+		return resp, n.callError(err, member)
 	}
 	return decodeBytes[Resp](answer)
 }

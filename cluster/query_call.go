@@ -1,7 +1,6 @@
 package cluster
 
-// This file connects the calls of package rpc to the members and the errors
-// of this package.
+// This file connects the calls of package rpc to the members of a node.
 
 import (
 	"context"
@@ -23,9 +22,11 @@ const callTimeout = 10 * time.Second
 func newEndpoint(n *Node) *rpc.Endpoint {
 	return rpc.New(rpc.Options{
 		Self: n.conf.Name, Process: n.store.Process, Closing: n.closing, Log: n.log,
-		Link:    n.link,
-		Uptime:  func() time.Duration { return time.Since(n.host.Load().since) },
-		Dropped: n.reportDroppedQuery,
+		Link:       n.link,
+		Uptime:     func() time.Duration { return time.Since(n.host.Load().since) },
+		Dropped:    n.reportDroppedQuery,
+		Extract:    n.opts.Propagator.extract,
+		ErrorNames: declaredErrors(n.opts.Errors).namesOf,
 	})
 }
 
@@ -50,6 +51,9 @@ func checkRequest(request []byte) error {
 func (n *Node) call(ctx context.Context, member, query string, request []byte) ([]byte, error) {
 	if member == n.conf.Name {
 		return n.rpc.CallSelf(ctx, query, request)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	process, err := n.awaitProcess(ctx, member)
 	if err != nil {
@@ -82,26 +86,4 @@ func (n *Node) processOf(name string) (uint64, error) {
 		return 0, rpc.ErrNoHandler
 	}
 	return peer.Process, nil
-}
-
-// callError returns the public form of an error of Node.call.
-func callError(err error, member string) error {
-	var remote rpc.HandlerError
-	switch {
-	case errors.As(err, &remote):
-		return &memberlist.RemoteError{Text: string(remote)}
-	case errors.Is(err, rpc.ErrClosed):
-		return memberlist.ErrShutdown
-	case errors.Is(err, rpc.ErrNoHandler):
-		return fmt.Errorf("%w: %s", ErrNoHandler, member)
-	case errors.Is(err, rpc.ErrNoMember), errors.Is(err, rpc.ErrGone):
-		return fmt.Errorf("%w: %.200s", ErrMemberGone, member)
-	case errors.Is(err, rpc.ErrRestarted):
-		return fmt.Errorf("%w: %s has restarted", ErrMemberGone, member)
-	case errors.Is(err, rpc.ErrBusy):
-		return fmt.Errorf("%w: %s", ErrOverloaded, member)
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w from %s", ErrNoResponse, member)
-	}
-	return err
 }

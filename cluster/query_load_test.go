@@ -58,15 +58,15 @@ func TestOverloadedMemberSaysSo(t *testing.T) {
 				_, err := work.Call(t.Context(), c.nodes[i%2], "n1", 0) // half of them are its own
 				if err == nil {
 					served.Add(1)
-				} else if took := time.Since(begun); !errors.Is(err, ErrOverloaded) || !errors.Is(err, ErrNoResponse) || took > 1100*time.Millisecond {
-					t.Errorf("Call returned %v after %v, want ErrOverloaded after a second", err, took)
+				} else if took := time.Since(begun); !errors.Is(err, ErrOverloaded) || !errors.Is(err, ErrNoResponse) || took > 5100*time.Millisecond {
+					t.Errorf("Call returned %v after %v, want ErrOverloaded after 5 seconds", err, took)
 				}
 			})
 		}
 		calls.Wait()
 		time.Sleep(time.Minute)
-		if served.Load() != maxHandlers || runs.Load() != served.Load() {
-			t.Errorf("%d calls were served and the handler ran %d times, want %d", served.Load(), runs.Load(), maxHandlers)
+		if served.Load() != 2*maxHandlers || runs.Load() != served.Load() {
+			t.Errorf("%d calls were served and the handler ran %d times, want %d", served.Load(), runs.Load(), 2*maxHandlers)
 		}
 	})
 }

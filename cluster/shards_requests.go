@@ -40,8 +40,7 @@ func (e *NotOwnerError) Error() string {
 // [WithGracePeriod], and the function can store the final state when its context
 // ends.
 //
-// To call a member by its name, use [Query]. Its limit for members of earlier
-// versions applies to both together.
+// To call a member by its name, use [Query].
 type ShardQuery[Req, Resp any] struct{ Name string }
 
 // Handle registers f for the keys of a shard, and calls [Shard.Ready]. Call it
@@ -103,11 +102,15 @@ func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, 
 	if err := checkRequest(request.Encoded); err != nil {
 		return resp, err
 	}
+	ctx, err = s.node.opts.Propagator.inject(ctx, q.Name)
+	if err != nil {
+		return resp, err
+	}
 	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	answer, err := s.runner.Call(ctx, request)
 	if err != nil {
-		return resp, requestError(err)
+		return resp, s.requestError(err)
 	}
 	return decodeBytes[Resp](answer)
 }
@@ -144,7 +147,7 @@ func (s *Shards) Do(ctx context.Context, key string, f func(ctx context.Context,
 	cancel()
 	switch {
 	case err != nil:
-		return requestError(err)
+		return s.requestError(err)
 	case other != nil:
 		return &NotOwnerError{described(other)}
 	}
@@ -153,11 +156,11 @@ func (s *Shards) Do(ctx context.Context, key string, f func(ctx context.Context,
 }
 
 // requestError returns the public form of an error of package runner.
-func requestError(err error) error {
+func (s *Shards) requestError(err error) error {
 	var call *runner.CallError
 	switch {
 	case errors.As(err, &call):
-		return callError(call.Err, call.Member)
+		return s.node.callError(call.Err, call.Member)
 	case errors.Is(err, rpc.ErrClosed):
 		return memberlist.ErrShutdown
 	}

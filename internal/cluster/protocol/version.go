@@ -49,4 +49,6 @@ const (
 
 	// Pushes are answered at once, and by packet if they ask for no stream.
 	Pushes = Release050
+	// CallContext is the timeout, headers and cancellation of a request.
+	CallContext = Release050
 )

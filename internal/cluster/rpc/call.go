@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -27,24 +26,37 @@ func HasNotRun(err error) bool {
 	return errors.Is(err, ErrNoHandler) || errors.Is(err, ErrNoMember)
 }
 
-// HandlerError is the text of the error that a handler has returned.
-type HandlerError string
+// HandlerError describes the error that a handler has returned.
+type HandlerError struct {
+	Text  string
+	Names []string // of the declared errors that it matches
+}
 
 // Error implements error.
-func (e HandlerError) Error() string { return string(e) }
+func (e *HandlerError) Error() string { return e.Text }
 
 // call is a request that waits for its response.
 type call struct {
-	member    string
-	number    uint64
-	slot      uint32
-	isCrowded bool // many other calls to the member were in progress when it began
-	began     time.Time
-	done      chan result   // has room for the only result
-	ended     chan struct{} // closed when nobody waits for the result any more
+	member     string
+	number     uint64
+	slot       uint32
+	concurrent int         // other calls in progress to the member when it began
+	isOlder    atomic.Bool // its request has no slot
+	began      time.Time
 
-	isUnknown   atomic.Bool // the member has answered a reminder with statusUnknown
-	hasReminded atomic.Bool // a reminder was sent to a member of an earlier version
+	done       chan result   // has room for the only result
+	missing    chan struct{} // has an element after statusUnknown
+	ended      chan struct{} // closed when nobody waits for the result any more
+	isCanceled bool          // its context was canceled; valid when ended is closed
+}
+
+func (c *call) hasEnded() bool {
+	select {
+	case <-c.ended:
+		return true
+	default:
+		return false
+	}
 }
 
 // maxSlots limits the calls in progress to one member. It is a quarter of
@@ -92,7 +104,7 @@ func (r result) unpack() ([]byte, error) {
 	case r.status == statusBusy:
 		return nil, ErrBusy
 	}
-	return nil, HandlerError(r.value)
+	return nil, &HandlerError{string(r.value), r.errorNames}
 }
 
 // Call sends a request to a process of another member, and waits for the
@@ -115,6 +127,9 @@ func (e *Endpoint) Call(ctx context.Context, member string, process uint64, quer
 
 // callProcess sends a request that only one process of a member accepts.
 func (e *Endpoint) callProcess(ctx context.Context, member string, r request) result {
+	if err := e.interruption(ctx); err != nil {
+		return result{err: err}
+	}
 	c := e.begin(member)
 	if c == nil {
 		return result{err: ErrBusy}
@@ -124,15 +139,46 @@ func (e *Endpoint) callProcess(ctx context.Context, member string, r request) re
 	if !ok {
 		return result{err: ErrNoMember}
 	}
-	if m.Protocol >= protocol.Slots && m.Process == r.process {
-		r.hasSlot, r.slot, r.caller, r.patience = true, c.slot, e.opts.Process, patience(ctx)
+	if m.Process == r.process { // otherwise its version is not known yet
+		e.describe(ctx, &r, c.slot, m.Protocol)
 	}
-	go e.newRepeater(c, r).run()
+	c.isOlder.Store(!r.hasSlot)
+	go e.newSender(c, r).run()
 	res := e.wait(ctx, c.done)
-	if errors.Is(res.err, context.DeadlineExceeded) { // it may have come before the first repetition
+	c.isCanceled = errors.Is(res.err, context.Canceled)
+	if errors.Is(res.err, context.DeadlineExceeded) { // it may have come before the first retry
 		e.opts.Link.Doubt(member)
 	}
 	return res
+}
+
+// describe adds the fields to a request that its receiver understands.
+func (e *Endpoint) describe(ctx context.Context, r *request, slot uint32, receiver protocol.Version) {
+	timeout := timeoutOf(ctx)
+	if receiver >= protocol.Slots {
+		r.hasSlot, r.slot, r.caller, r.patience = true, slot, e.opts.Process, patience(timeout)
+	}
+	if receiver >= protocol.CallContext {
+		r.timeout, r.headers = timeout, headersOf(ctx)
+	}
+}
+
+// timeoutOf returns the time that a call has left, which is above 0.
+func timeoutOf(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return maxTimeout
+	}
+	return min(max(time.Until(deadline), time.Nanosecond), maxTimeout)
+}
+
+// interruption returns the reason why a call must end without a response, or
+// nil.
+func (e *Endpoint) interruption(ctx context.Context) error {
+	if e.opts.Closing.Err() != nil {
+		return ErrClosed
+	}
+	return ctx.Err()
 }
 
 // wait waits for the result of a call.
@@ -150,7 +196,10 @@ func (e *Endpoint) wait(ctx context.Context, done <-chan result) result {
 // begin registers a call, so that its response can be received. It returns nil
 // if there is no slot.
 func (e *Endpoint) begin(member string) *call {
-	c := &call{member: member, began: time.Now(), done: make(chan result, 1), ended: make(chan struct{})}
+	c := &call{
+		member: member, began: time.Now(),
+		done: make(chan result, 1), missing: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := e.slots[member]
@@ -162,7 +211,7 @@ func (e *Endpoint) begin(member string) *call {
 		return nil
 	}
 	e.lastNumber++
-	c.number, c.isCrowded = e.lastNumber, s.used >= maxPacketCalls
+	c.number, c.concurrent = e.lastNumber, s.used
 	c.slot = s.take()
 	e.calls[c.number] = c
 	return c
@@ -186,74 +235,28 @@ func (e *Endpoint) receiveResponse(id messageID, r response) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch c := e.calls[id.number]; {
-	case c == nil || c.member != id.from:
+	case c == nil || c.member != id.from || c.answersOlderReminder(r):
 	case r.status == statusUnknown:
-		c.isUnknown.Store(true)
-	case r.status == statusNoHandler && c.hasReminded.Load(): // it is about the reminder
+		select {
+		case c.missing <- struct{}{}:
+		default:
+		}
 	default:
 		c.done <- result{response: r}
 		delete(e.calls, id.number)
 	}
 }
 
-// MemberGone ends all calls to a member with ErrGone.
+// MemberGone ends all calls to a member with ErrGone. Its own requests count as
+// abandoned, unless it asks for them again.
 func (e *Endpoint) MemberGone(name string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.history.abandon(name)
 	for number, c := range e.calls {
 		if c.member == name {
 			c.done <- result{err: ErrGone}
 			delete(e.calls, number)
 		}
 	}
-}
-
-// CallSelf is Call for a request to this member. The handler gets ctx. When
-// that is done, CallSelf returns even if the handler still runs.
-func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]byte, error) {
-	h, err := e.enterHandler(ctx, query)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	done := make(chan result, 1)
-	value = bytes.Clone(value)
-	go func() {
-		defer h.leave()
-		out, err := e.run(ctx, h, e.opts.Self, value)
-		if err != nil {
-			done <- result{err: HandlerError(err.Error())}
-			return
-		}
-		done <- result{response: response{statusOK, bytes.Clone(out)}}
-	}()
-	return e.wait(ctx, done).unpack()
-}
-
-// enterHandler takes a place of a handler for a call of this member.
-func (e *Endpoint) enterHandler(ctx context.Context, query string) (*handler, error) {
-	e.mu.Lock()
-	h := e.handlers[query]
-	e.mu.Unlock()
-	switch {
-	case e.opts.Closing.Err() != nil:
-		return nil, ErrClosed
-	case h == nil:
-		return nil, ErrNoHandler
-	case h.enter():
-		return h, nil
-	}
-	waiting, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(e.opts.Closing, cancel)()
-	switch {
-	case h.await(waiting, patience(ctx)):
-		return h, nil
-	case e.opts.Closing.Err() != nil:
-		return nil, ErrClosed
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
-	}
-	return nil, ErrBusy
 }

@@ -20,6 +20,8 @@ type Link interface {
 	PacketsPass(name string) bool
 	// Doubt is called if a member has not answered in time.
 	Doubt(name string)
+	// RoundTrip returns the round trip to a member, including queueing delay.
+	RoundTrip(name string) time.Duration
 }
 
 // Options are the settings of an Endpoint.
@@ -31,13 +33,18 @@ type Options struct {
 	Link    Link
 	Log     *logging.Limiter
 	Dropped func() // counts a request for which there was no room
+
+	// Extract returns the handler's context for a request with headers.
+	Extract func(ctx context.Context, headers map[string]string) context.Context
+	// ErrorNames returns HandlerError.Names for an error of a handler.
+	ErrorNames func(error) []string
 }
 
 // Endpoint calls other members, and handles their requests. It is safe for
 // concurrent use.
 type Endpoint struct {
 	opts    Options
-	buffers sync.Pool // of *[]byte, for requests
+	buffers buffers
 
 	mu         sync.Mutex          // is not held while the Link is called
 	lastNumber uint64              // the number of the latest call
@@ -46,7 +53,7 @@ type Endpoint struct {
 	handlers   map[string]*handler // by query; never removed
 
 	history      history // of the requests with a slot
-	olderHistory history // of those of earlier versions; it fills with their rate
+	olderHistory history // has one record per request without a slot, up to maxRequests
 	sendingBytes int     // total length of the responses that the link has
 }
 
@@ -54,7 +61,6 @@ type Endpoint struct {
 func New(o Options) *Endpoint {
 	return &Endpoint{
 		opts:         o,
-		buffers:      sync.Pool{New: func() any { return new([]byte) }},
 		lastNumber:   rand.Uint64(), // others may remember the numbers of an earlier process
 		calls:        make(map[uint64]*call),
 		slots:        make(map[string]*slots),

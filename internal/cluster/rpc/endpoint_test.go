@@ -29,24 +29,66 @@ const (
 
 // network is the Link of the endpoints "a" and "b". Both have the query "echo".
 type network struct {
-	a, b    *Endpoint
-	runs    atomic.Int32 // of "echo"
-	isOlder bool         // the members get requests without a slot
+	a, b      *Endpoint
+	runs      atomic.Int32 // of "echo"
+	t         *testing.T
+	version   protocol.Version // of both members, as the other sees it
+	roundTrip time.Duration    // what the link has measured
+	queueing  time.Duration    // how long a long message waits for its stream
 	// carry passes a message on, by calling deliver. For a stream, its result is
 	// that of the message.
 	carry func(m link.Message, isStream bool, deliver func()) error
 }
 
 func newNetwork(t *testing.T) *network {
-	n := &network{carry: func(_ link.Message, _ bool, deliver func()) error { deliver(); return nil }}
+	n := &network{t: t, version: protocol.Current, carry: func(_ link.Message, _ bool, deliver func()) error { deliver(); return nil }}
 	n.a, n.b = n.newEndpoint(t, "a"), n.newEndpoint(t, "b")
+	t.Cleanup(func() {
+		time.Sleep(time.Hour) // until all handlers and streams have ended
+		synctest.Wait()
+		checkIdle(t, n.a)
+		checkIdle(t, n.b)
+	})
 	return n
 }
+
+// checkIdle checks that all counters of an endpoint are back at zero.
+func checkIdle(t *testing.T, e *Endpoint) {
+	if len(e.calls) > 0 || len(e.slots) > 0 || e.sendingBytes != 0 {
+		t.Errorf("%s is left with %d calls, slots for %d members, and %d bytes to send", e.opts.Self, len(e.calls), len(e.slots), e.sendingBytes)
+	}
+	for query, h := range e.handlers {
+		if p := &h.places; p.used != 0 || p.waiting.Len() > 0 || p.waitingBytes != 0 || p.cancelable.Len() > 0 || p.hasTimer {
+			t.Errorf("the places of %q are left as %+v", query, p)
+		}
+	}
+	for _, h := range []*history{&e.history, &e.olderHistory} {
+		kept := 0
+		for _, r := range h.records {
+			kept += len(r.response)
+			if r.isRunning.Load() {
+				t.Errorf("request %d is left running", r.number)
+			}
+		}
+		if kept != h.responseBytes {
+			t.Errorf("responses of %d bytes count as %d", kept, h.responseBytes)
+		}
+	}
+}
+
+func (n *network) hasSlots() bool { return n.version >= protocol.Slots }
+
+// extractedKey is the key of the headers in a handler's context.
+type extractedKey struct{}
 
 func (n *network) newEndpoint(t *testing.T, name string) *Endpoint {
 	e := New(Options{
 		Self: name, Process: process, Uptime: func() time.Duration { return time.Hour }, Closing: t.Context(),
 		Link: n, Log: logging.NewLimiter(slog.New(slog.DiscardHandler)), Dropped: func() {},
+		Extract: func(ctx context.Context, pairs map[string]string) context.Context {
+			return context.WithValue(ctx, extractedKey{}, pairs)
+		},
+		ErrorNames: func(error) []string { return nil },
 	})
 	e.Handle("echo", 256, func(_ context.Context, _ string, value []byte) ([]byte, error) {
 		n.runs.Add(1)
@@ -56,14 +98,11 @@ func (n *network) newEndpoint(t *testing.T, name string) *Endpoint {
 }
 
 func (n *network) Member(string) (link.Member, bool) {
-	version := protocol.Current
-	if n.isOlder {
-		version = protocol.Release030
-	}
-	return link.Member{Process: process, Shares: true, Protocol: version}, true
+	return link.Member{Process: process, Shares: true, Protocol: n.version}, true
 }
-func (n *network) PacketsPass(string) bool { return true }
-func (n *network) Doubt(string)            {}
+func (n *network) PacketsPass(string) bool        { return true }
+func (n *network) RoundTrip(string) time.Duration { return n.roundTrip }
+func (n *network) Doubt(string)                   {}
 
 func (n *network) Send(m link.Message) (takesStream bool) {
 	fits := len(m.Data) <= maxPacket
@@ -83,7 +122,17 @@ func (n *network) Send(m link.Message) (takesStream bool) {
 		return false
 	}
 	go func() {
-		if err := n.carry(m, true, deliver); m.Done != nil {
+		if !fits {
+			time.Sleep(n.queueing)
+		}
+		err := errors.New("obsolete")
+		if m.Obsolete == nil || !m.Obsolete() {
+			err = n.carry(m, true, deliver)
+		}
+		if !bytes.HasSuffix(m.Data, data) {
+			n.t.Error("a message has changed while the link had it")
+		}
+		if m.Done != nil {
 			m.Done(err)
 		}
 	}()
@@ -99,7 +148,7 @@ func (n *network) call(timeout time.Duration, query string, value []byte) ([]byt
 
 // sendEcho delivers a request to "a", and waits for its handler.
 func (n *network) sendEcho(id messageID, hasSlot bool) {
-	r := request{query: "echo", process: process, hasSlot: hasSlot, slot: uint32(id.number)}
+	r := request{query: "echo", process: process, hasSlot: hasSlot, slot: uint32(id.number), patience: maxPatience}
 	n.a.Receive(r.append(header{kindRequest, id}.append(nil))[len(wire.SharedDataPrefix):])
 	synctest.Wait()
 }
@@ -113,13 +162,13 @@ func sleeper(d time.Duration, runs *atomic.Int32) HandlerFunc {
 	}
 }
 
-// forBothVersions runs a test with requests that have a slot, and without.
-func forBothVersions(t *testing.T, f func(*testing.T, *network)) {
-	for name, isOlder := range map[string]bool{"current": false, "older": true} {
+// forEachVersion runs a test with each form of a request.
+func forEachVersion(t *testing.T, f func(*testing.T, *network)) {
+	for name, version := range map[string]protocol.Version{"current": protocol.Current, "0.4.0": protocol.Release040, "0.3.0": protocol.Release030} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNetwork(t)
-				n.isOlder = isOlder
+				n.version = version
 				f(t, n)
 			})
 		})
@@ -129,20 +178,20 @@ func forBothVersions(t *testing.T, f func(*testing.T, *network)) {
 // While a process is suspended for longer than RequestTTL, a copy of an earlier
 // request waits in a buffer, behind a new request.
 func TestRequestsAfterSuspension(t *testing.T) {
-	forBothVersions(t, func(t *testing.T, n *network) {
-		n.a.historyOf(!n.isOlder).lasting = 0 // as if there were many other requests
-		n.sendEcho(messageID{"b", 1}, !n.isOlder)
+	forEachVersion(t, func(t *testing.T, n *network) {
+		n.a.historyOf(n.hasSlots()).lasting = 0 // as if there were many other requests
+		n.sendEcho(messageID{"b", 1}, n.hasSlots())
 		time.Sleep(2 * RequestTTL)
-		n.sendEcho(messageID{"b", 2}, !n.isOlder)
-		n.sendEcho(messageID{"b", 1}, !n.isOlder)
+		n.sendEcho(messageID{"b", 2}, n.hasSlots())
+		n.sendEcho(messageID{"b", 1}, n.hasSlots())
 		if n.runs.Load() != 2 {
 			t.Errorf("the handler ran %d times for 2 requests", n.runs.Load())
 		}
 		for number := range uint64(100) {
 			time.Sleep(time.Second)
-			n.sendEcho(messageID{"b", 10 + number}, !n.isOlder)
+			n.sendEcho(messageID{"b", 10 + number}, n.hasSlots())
 		}
-		if kept := len(n.a.historyOf(!n.isOlder).records); kept > 32 {
+		if kept := len(n.a.historyOf(n.hasSlots()).records); kept > 32 {
 			t.Errorf("%d requests are remembered, want those of 30 seconds", kept)
 		}
 	})
@@ -150,9 +199,9 @@ func TestRequestsAfterSuspension(t *testing.T) {
 
 // A copy waits for minutes, while the requests of another member arrive.
 func TestVeryLateCopyDoesNotRun(t *testing.T) {
-	forBothVersions(t, func(t *testing.T, n *network) {
+	forEachVersion(t, func(t *testing.T, n *network) {
 		const others = 300
-		hasSlot := !n.isOlder
+		hasSlot := n.hasSlots()
 		n.sendEcho(messageID{"b", 1}, hasSlot)
 		for number := range uint64(others) {
 			time.Sleep(time.Second)
@@ -180,13 +229,17 @@ func TestPaddedRequestsCountInFull(t *testing.T) {
 			t.Error("a request that is too long was handled")
 		}
 		const room = 10 // for requests that wait, after others have taken the rest
-		n.a.handlers["work"].waitingBytes.Store(maxWaitingBytes - room*(MaxValue+2*waitingOverhead))
+		others := &ticket{size: maxWaitingBytes - room*(MaxValue+2*waitingOverhead)}
+		send(2*room, nil) // takes the place
+		places := &n.a.handlers["work"].places
+		places.enter(others)
 		padding := make([]byte, MaxValue)
 		for slot := range uint32(2 * room) {
 			send(slot, padding)
 		}
+		places.await(t.Context(), others, 0)
 		if time.Sleep(time.Second); runs.Load() != 1+room {
-			t.Errorf("%d requests of 1 MiB were kept, want %d", runs.Load(), 1+room)
+			t.Errorf("%d requests of 1 MiB were kept, want %d", runs.Load()-1, room)
 		}
 	})
 }
@@ -209,7 +262,7 @@ func TestNewProcessCountsAsEarlierVersion(t *testing.T) {
 func TestOlderCallerGetsAcknowledgedResponseAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t)
-		n.isOlder = true
+		n.version = protocol.Release030
 		var isLost atomic.Bool
 		n.carry = func(m link.Message, _ bool, deliver func()) error {
 			if m.To == "a" || isLost.Swap(true) {
@@ -225,9 +278,9 @@ func TestOlderCallerGetsAcknowledgedResponseAgain(t *testing.T) {
 
 // The sender of each request is remembered, so a forged name must not be long.
 func TestRequestOfLongNameIsIgnored(t *testing.T) {
-	forBothVersions(t, func(t *testing.T, n *network) {
+	forEachVersion(t, func(t *testing.T, n *network) {
 		for want, length := range []int{256, 255} {
-			n.sendEcho(messageID{strings.Repeat("x", length), 1}, !n.isOlder)
+			n.sendEcho(messageID{strings.Repeat("x", length), 1}, n.hasSlots())
 			if got := int(n.runs.Load()); got != want {
 				t.Errorf("name of %d bytes: the handler has run %d times, want %d", length, got, want)
 			}
@@ -243,16 +296,16 @@ func TestOnlyOlderCallersHaveALimit(t *testing.T) {
 			n.a.olderHistory.add(time.Now(), key{from: "other", id: number}, number).isRunning.Store(false)
 		}
 		for i, test := range []struct {
-			isOlder bool
+			version protocol.Version
 			pause   time.Duration
 			want    error
 		}{
-			{true, 0, nil}, {true, 0, context.DeadlineExceeded}, {false, 0, nil},
-			{true, 15 * time.Second, nil}, // it begins 5 seconds before there is room
+			{protocol.Release030, 0, nil}, {protocol.Release030, 0, context.DeadlineExceeded}, {protocol.Current, 0, nil},
+			{protocol.Release030, 15 * time.Second, nil}, // it begins 5 seconds before there is room
 		} {
 			time.Sleep(test.pause)
 			synctest.Wait()
-			n.isOlder = test.isOlder
+			n.version = test.version
 			if _, err := n.call(10*time.Second, "echo", nil); !errors.Is(err, test.want) {
 				t.Errorf("call %d: %v, want %v", i, err, test.want)
 			}
@@ -290,7 +343,7 @@ func TestMemoryFollowsCallsInProgress(t *testing.T) {
 func TestHandlerRunsAtMostOnce(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(strconv.Itoa(int(seed)), func(t *testing.T) {
-			forBothVersions(t, func(t *testing.T, n *network) { checkAtMostOnce(t, n, seed) })
+			forEachVersion(t, func(t *testing.T, n *network) { checkAtMostOnce(t, n, seed) })
 		})
 	}
 }
@@ -346,7 +399,7 @@ func checkAtMostOnce(t *testing.T, n *network, seed uint64) {
 }
 
 func TestRepeatedRequestQueuesNoSecondResponse(t *testing.T) {
-	forBothVersions(t, func(t *testing.T, n *network) {
+	forEachVersion(t, func(t *testing.T, n *network) {
 		n.a.Handle("long", 1, func(context.Context, string, []byte) ([]byte, error) { return make([]byte, 2*maxPacket), nil })
 		var responses atomic.Int32
 		n.carry = func(m link.Message, _ bool, deliver func()) error {
@@ -384,7 +437,7 @@ func TestLongRequestIsSentOnce(t *testing.T) {
 // A stream may report success for a message that is lost, if its receiver is not
 // yet known to acknowledge messages.
 func TestUnknownRequestIsSentAgain(t *testing.T) {
-	forBothVersions(t, func(t *testing.T, n *network) {
+	forEachVersion(t, func(t *testing.T, n *network) {
 		var isLost atomic.Bool
 		n.carry = func(_ link.Message, _ bool, deliver func()) error {
 			if isLost.Swap(true) {
@@ -401,7 +454,7 @@ func TestUnknownRequestIsSentAgain(t *testing.T) {
 // Both ways lose the response at first.
 func TestResponseOfSlowHandlerIsNotLost(t *testing.T) {
 	for _, work := range []time.Duration{16 * time.Second, 70 * time.Second} {
-		forBothVersions(t, func(t *testing.T, n *network) {
+		forEachVersion(t, func(t *testing.T, n *network) {
 			var runs atomic.Int32
 			n.a.Handle("slow", 1, sleeper(work, &runs))
 			begun := time.Now()
@@ -421,7 +474,7 @@ func TestResponseOfSlowHandlerIsNotLost(t *testing.T) {
 
 // The handler serves 100 requests in a second, and 1,000 arrive.
 func TestOverloadedMemberKeepsServing(t *testing.T) {
-	for _, timeout := range []time.Duration{200 * time.Millisecond, 10 * time.Second} {
+	for _, timeout := range []time.Duration{250 * time.Millisecond, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t)
 			var runs, served atomic.Int32
@@ -433,8 +486,8 @@ func TestOverloadedMemberKeepsServing(t *testing.T) {
 					begun := time.Now()
 					if _, err := n.call(timeout, "work", nil); err == nil {
 						served.Add(1)
-					} else if took := time.Since(begun); !errors.Is(err, ErrBusy) || took > min(timeout/2, time.Second) {
-						t.Errorf("a call of %v returned %v after %v, want ErrBusy within a second", timeout, err, took)
+					} else if took := time.Since(begun); !errors.Is(err, ErrBusy) || took > timeout/2 {
+						t.Errorf("a call of %v returned %v after %v, want ErrBusy within half of that", timeout, err, took)
 					}
 				})
 			}
@@ -471,7 +524,7 @@ func TestBurstIsServed(t *testing.T) {
 func TestOlderCallersRepeatWhatFindsNoRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t)
-		n.isOlder = true
+		n.version = protocol.Release030
 		n.a.Handle("work", 1, sleeper(2*time.Second, new(atomic.Int32)))
 		var calls sync.WaitGroup
 		for range 3 {
@@ -550,10 +603,11 @@ func FuzzSuccessor(f *testing.F) {
 func fuzzReceive(f *testing.F, kind byte) {
 	head := func() []byte { return header{kind, messageID{"c", 1}}.append(nil)[len(wire.SharedDataPrefix)+1:] }
 	f.Add(request{query: "echo", value: []byte("data"), process: process}.append(head()))
-	f.Add(request{query: "echo", process: process, hasSlot: true, slot: 3, answer: link.Repeated}.append(head()))
+	f.Add(request{query: "echo", process: process, hasSlot: true, slot: 3, answer: link.Retry}.append(head()))
 	f.Add(request{process: process, hasSlot: true, isReminder: true}.append(head()))
-	f.Add(response{statusOK, []byte("data")}.append(head()))
-	f.Add(response{statusError, []byte("text")}.append(head()))
+	f.Add(request{query: "echo", process: process, hasSlot: true, timeout: time.Second, headers: headers("\x01a\x01b")}.append(head()))
+	f.Add(response{status: statusOK, value: []byte("data")}.append(head()))
+	f.Add(response{status: statusError, value: []byte("text"), errorNames: []string{"name"}}.append(head()))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t)
@@ -561,6 +615,7 @@ func fuzzReceive(f *testing.F, kind byte) {
 			e := n.a
 			e.lastNumber = 0
 			c := e.begin("c") // a call for which a response may arrive
+			defer e.end(c)
 			msg := append([]byte{kind}, body...)
 			e.Receive(msg)
 			e.Receive(msg)

@@ -9,11 +9,19 @@ import (
 )
 
 const (
-	// RequestTTL is how long the receiver remembers a request after its latest
-	// copy or its response, and how long the context of its handler lasts. It is
-	// three times the usual timeout of a call.
+	// RequestTTL is the least time for which the receiver remembers a request
+	// after its latest copy or its response, and how long its handler's context
+	// lasts. It is three times the usual timeout of a call.
 	RequestTTL = 30 * time.Second
-	// maxRequests limits the memory of a history to about 70 MB. When it is
+	// minRetryWindow applies if the receiver does not know the timeout. The rest
+	// of RequestTTL is for the last copy or a reminder to arrive.
+	minRetryWindow = RequestTTL / 2
+	// maxTransit is the longest time that a stream works on one message, with
+	// the usual TCPTimeout.
+	maxTransit = 5 * time.Minute
+	// maxRetryWindow keeps calls with huge timeouts from filling a history.
+	maxRetryWindow = 10 * time.Minute
+	// maxRequests limits the memory of a history to about 80 MB. When it is
 	// reached, new requests are dropped.
 	maxRequests = 1 << 18
 	// lastingRequests is the number of requests that a history remembers beyond
@@ -25,6 +33,12 @@ const (
 	// requests are still remembered, so that no handler runs twice.
 	maxResponseBytes = 16 * MaxValue
 )
+
+// retryWindow returns for how long the caller may send a request that has this
+// timeout. The receiver must remember it until the last copy has arrived.
+func retryWindow(timeout time.Duration) time.Duration {
+	return min(max(timeout, minRetryWindow), maxRetryWindow)
+}
 
 // history remembers the requests of other members. The zero value is empty.
 type history struct {
@@ -59,7 +73,9 @@ type record struct {
 	key        key
 	number     uint64
 	acceptedAt time.Time
+	timeout    time.Duration // of the call, or 0 if it is not known
 	usedAt     time.Time
+	sentAt     time.Time // when the link last had the response
 	need       link.Need // of the first response
 
 	// At most one of these is not nil. Both are nil before the response, and
@@ -69,8 +85,22 @@ type record struct {
 
 	isRunning   atomic.Bool // the request waits for its handler or is handled, so it does not expire
 	isForgotten atomic.Bool // it has expired, or a later call has its slot
+	isCanceled  atomic.Bool // its caller has said so, or is gone
 
 	inByUse, inAnswered *list.Element
+}
+
+// isAbandoned reports whether the caller is known to have given up.
+func (r *record) isAbandoned(now time.Time) bool {
+	hasTimedOut := r.timeout > 0 && now.Sub(r.acceptedAt) > r.timeout
+	return hasTimedOut || r.isCanceled.Load() || r.isForgotten.Load()
+}
+
+// isNeeded reports whether the request is in progress, or a copy may still
+// arrive.
+func (r *record) isNeeded(now time.Time) bool {
+	mayArrive := r.timeout > 0 && now.Sub(r.acceptedAt) <= retryWindow(r.timeout)+maxTransit
+	return mayArrive || r.isRunning.Load()
 }
 
 // find is called for each request that is received. It returns nil if its key is
@@ -79,8 +109,8 @@ func (h *history) find(now time.Time, k key) *record {
 	// After a long pause, the process may have been suspended. Copies of
 	// earlier requests may then still wait in the buffers of the operating
 	// system.
-	if now.Sub(h.receivedAt) > repeatFor {
-		h.keepUntil = now.Add(streamRetry)
+	if now.Sub(h.receivedAt) > minRetryWindow {
+		h.keepUntil = now.Add(maxBackoff)
 	}
 	h.receivedAt = now
 	r := h.records[k]
@@ -119,16 +149,25 @@ func (h *history) touch(now time.Time, r *record) {
 }
 
 // expire forgets the requests that were not used for RequestTTL, except for the
-// latest h.lasting ones.
+// latest h.lasting ones, and those that are needed.
 func (h *history) expire(now time.Time) {
 	for h.byUse.Len() > h.lasting && !now.Before(h.keepUntil) {
 		switch oldest := h.byUse.Front().Value.(*record); {
 		case now.Sub(oldest.usedAt) <= RequestTTL:
 			return
-		case oldest.isRunning.Load():
+		case oldest.isNeeded(now):
 			h.touch(now, oldest)
 		default:
 			h.remove(oldest)
+		}
+	}
+}
+
+// abandon records that a caller is gone.
+func (h *history) abandon(caller string) {
+	for k, r := range h.records {
+		if k.from == caller {
+			r.isCanceled.Store(true)
 		}
 	}
 }

@@ -13,15 +13,21 @@ import (
 // The kinds of messages. They follow wire.SharedDataPrefix, like the kinds of
 // shared data and shards.
 //
-//	request   = kind, sender, number, query, value, [process, [caller, slot, patience, flags]]
-//	response  = kind, sender, number, status, value
+//	request   = kind, sender, number, query, value, [process, [call, [context]]]
+//	call      = caller, slot, patience, flags
+//	context   = timeout, headers
+//	response  = kind, sender, number, status, value, [count, error name...]
 //	successor = process, uptime
 //
-// kind, status and flags have one byte. number, process, caller and uptime have 8
-// bytes, in little-endian order. Names and values are preceded by their length, as
-// a varint. slot and patience are varints. patience is in milliseconds, and uptime
-// in nanoseconds. Version 0.1.0 neither sends nor reads the process. What follows
-// it goes only to members of version 0.4.0 or later. Further bytes are ignored.
+// kind, status and flags have one byte. number, process, caller and uptime have
+// 8 bytes, in little-endian order. slot, patience, timeout and count are
+// varints. The other fields are preceded by their length, as a varint, and so is
+// each name and value within headers. patience and timeout are in milliseconds,
+// and uptime in nanoseconds.
+//
+// Version 0.1.0 neither sends nor reads the process. call goes only to members
+// with protocol.Slots, and context to those with protocol.CallContext. All
+// versions ignore further bytes.
 const (
 	kindRequest  = protocol.KindRequest
 	kindResponse = protocol.KindResponse
@@ -42,8 +48,9 @@ const (
 // The flags of a request.
 const (
 	flagReminder = 1 << iota
-	flagByStream // the response shall take a stream
-	flagBothWays // the response shall take a packet and a stream
+	flagReliable // the response needs link.Reliable
+	flagRetry    // the response needs link.Retry
+	flagCanceled // of a reminder: the caller has given up
 )
 
 const (
@@ -56,6 +63,11 @@ const (
 	// maxRequest is the length of the longest request with all its fields. A
 	// handler in progress holds that memory, so longer ones are ignored.
 	maxRequest = MaxValue + 64<<10
+	// maxTimeout stands for all longer timeouts. No handler waits for so long.
+	maxTimeout = 365 * 24 * time.Hour
+	// MaxErrorNames is the number of errors that a program can declare. It limits
+	// the memory of a decoded response.
+	MaxErrorNames = 1024
 )
 
 // IsMessage reports whether what follows wire.SharedDataPrefix belongs to this
@@ -106,40 +118,71 @@ type request struct {
 	slot       uint32        // below maxSlots
 	patience   time.Duration // how long the request may wait for its handler
 	isReminder bool          // it asks for the response, but starts no handler
+	isCanceled bool          // of a reminder: it asks for nothing, because the caller has given up
 	answer     link.Need     // of the response
+
+	timeout time.Duration // of the whole call; if it is 0, neither it nor headers are sent
+	headers headers
 }
 
-func (r request) append(b []byte) []byte {
+// hasContext reports whether both ends have protocol.CallContext.
+func (r request) hasContext() bool { return r.timeout > 0 }
+
+// reminder returns a request that asks for the response to r.
+func (r request) reminder() request {
+	return request{process: r.process, hasSlot: r.hasSlot, caller: r.caller, slot: r.slot, isReminder: true}
+}
+
+func (r request) append(b []byte) []byte { return r.appendTail(r.appendHead(b)) }
+
+// appendHead appends the fields up to the process, which no retry changes.
+func (r request) appendHead(b []byte) []byte {
 	b = field.AppendString(b, r.query)
 	b = field.AppendString(b, r.value)
-	b = binary.LittleEndian.AppendUint64(b, r.process)
+	return binary.LittleEndian.AppendUint64(b, r.process)
+}
+
+// appendTail appends the fields after the process.
+func (r request) appendTail(b []byte) []byte {
 	if !r.hasSlot {
 		return b
 	}
 	b = binary.LittleEndian.AppendUint64(b, r.caller)
 	b = binary.AppendUvarint(b, uint64(r.slot))
 	b = binary.AppendUvarint(b, uint64(r.patience.Milliseconds()))
-	return append(b, r.flags())
+	b = append(b, r.flags())
+	if !r.hasContext() {
+		return b
+	}
+	roundedUp := r.timeout + time.Millisecond - 1 // the receiver must not give up first
+	b = binary.AppendUvarint(b, uint64(roundedUp.Milliseconds()))
+	return field.AppendString(b, []byte(r.headers))
 }
 
 func (r request) flags() (flags byte) {
 	if r.isReminder {
 		flags |= flagReminder
 	}
+	if r.isCanceled {
+		flags |= flagCanceled
+	}
 	switch r.answer {
 	case link.Reliable:
-		flags |= flagByStream
-	case link.Repeated:
-		flags |= flagBothWays
+		flags |= flagReliable
+	case link.Retry:
+		flags |= flagRetry
 	}
 	return flags
 }
 
-// setAnswer changes the field answer in the encoded form of r.
-func (r request) setAnswer(encoded []byte, answer link.Need) {
-	if r.hasSlot {
-		r.answer = answer
-		encoded[len(encoded)-1] = r.flags()
+func (r *request) setFlags(flags byte) {
+	r.isReminder = flags&flagReminder != 0
+	r.isCanceled = flags&flagCanceled != 0
+	switch {
+	case flags&flagRetry != 0:
+		r.answer = link.Retry
+	case flags&flagReliable != 0:
+		r.answer = link.Reliable
 	}
 }
 
@@ -158,30 +201,48 @@ func decodeRequest(body []byte) (r request, ok bool) {
 	}
 	r.hasSlot, r.caller = true, in.Uint64()
 	r.slot = uint32(in.UvarintUpTo(maxSlots - 1))
-	r.patience = time.Duration(min(in.Uvarint(), uint64(maxPatience.Milliseconds()))) * time.Millisecond
-	flags := in.Byte()
-	r.isReminder = flags&flagReminder != 0
-	switch {
-	case flags&flagBothWays != 0:
-		r.answer = link.Repeated
-	case flags&flagByStream != 0:
-		r.answer = link.Reliable
+	r.patience = readMilliseconds(&in, maxPatience)
+	r.setFlags(in.Byte())
+	if !in.Empty() {
+		r.timeout = readMilliseconds(&in, maxTimeout)
+		r.headers = in.Bytes(maxHeaders)
 	}
 	return r, !in.Failed()
 }
 
-// response is the body of a message of kindResponse.
-type response struct {
-	status byte
-	value  []byte
+// readMilliseconds reads a duration, and shortens it to limit.
+func readMilliseconds(in *field.Reader, limit time.Duration) time.Duration {
+	return time.Duration(min(in.Uvarint(), uint64(limit.Milliseconds()))) * time.Millisecond
 }
 
-func (r response) append(b []byte) []byte { return field.AppendString(append(b, r.status), r.value) }
+// response is the body of a message of kindResponse.
+type response struct {
+	status     byte
+	value      []byte
+	errorNames []string // only with statusError
+}
+
+func (r response) append(b []byte) []byte {
+	b = field.AppendString(append(b, r.status), r.value)
+	if len(r.errorNames) == 0 {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(len(r.errorNames)))
+	for _, name := range r.errorNames {
+		b = field.AppendString(b, name)
+	}
+	return b
+}
 
 func decodeResponse(body []byte) (r response, ok bool) {
 	in := field.NewReader(body)
 	r.status = in.Byte()
 	r.value = in.Bytes(field.NoLimit)
+	if r.status == statusError && !in.Empty() {
+		for range in.UvarintUpTo(MaxErrorNames) {
+			r.errorNames = append(r.errorNames, in.String(field.NoLimit))
+		}
+	}
 	return r, !in.Failed()
 }
 

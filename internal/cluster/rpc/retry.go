@@ -1,151 +1,220 @@
 package rpc
 
-// This file decides when and in which form a caller sends a request again.
+// This file decides when a caller retries, and what it sends. Package link
+// decides which way that takes.
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/link"
 )
 
 const (
-	// packetRetry is the time after which a request is first repeated. It is
-	// above the round trip between most regions.
-	packetRetry = 250 * time.Millisecond
-	// packetTries is the number of these pauses. After them, packets of this
-	// length may be blocked, and each copy also takes a stream.
-	packetTries = 3
-	// streamRetry is the pause from then on. A stream repairs losses itself.
-	streamRetry = 2 * time.Second
-	// repeatFor is how long a request is repeated. The rest of RequestTTL is
-	// for the last copy to arrive: the receiver must not have forgotten the
-	// first. Reminders follow as long as the call lasts.
-	repeatFor = RequestTTL / 2
-	// maxPacketCalls is the number of calls to a member that use packets at
-	// once. More would overflow the receive buffer of its socket, and its acks
-	// would be lost with them.
-	maxPacketCalls = 128
+	// minRetry is the shortest pause before a retry. Most handlers have
+	// responded by then.
+	minRetry = 250 * time.Millisecond
+	// maxBackoff ends the exponential backoff, so that a call with the usual
+	// timeout still has several attempts after a short outage.
+	maxBackoff = 2 * time.Second
+	// maxRetry is the longest pause, whatever the round trip. Reminders must
+	// keep the receiver's record from expiring.
+	maxRetry = RequestTTL / 4
+	// maxBlindRetry is the length of the longest request that is retried without
+	// evidence of a loss. With the headers of a packet, a reminder would not be
+	// much shorter.
+	maxBlindRetry = 256
 )
 
-// repeater sends the request of a call until the call has ended.
-type repeater struct {
+// backoff returns the pause before an attempt, from number 1 on. Each retry
+// doubles the age of the call.
+func backoff(attempt int, roundTrip time.Duration) time.Duration {
+	first := min(max(minRetry, roundTrip*3/2), maxRetry)
+	pause := first
+	for i := 2; i < attempt && pause < maxBackoff; i++ {
+		pause *= 2
+	}
+	return max(first, min(pause, maxBackoff))
+}
+
+// delivery is what the caller knows about the latest copy of its request.
+type delivery uint8
+
+const (
+	uncertain delivery = iota // it was sent without an acknowledgement
+	inTransit                 // the link has it, and will report the result
+	arrived                   // the member has acknowledged it
+	failed                    // the link has given up
+)
+
+// sender sends the messages of one call.
+type sender struct {
 	*call
 	endpoint *Endpoint
 	request  request // without its value
-	encoded  *[]byte // the whole request, from Endpoint.buffers
+	encoded  *buffer // the whole request; the link's while it is inTransit
+	tailAt   int     // where request.appendTail continues it
 
-	streaming  []byte     // the message that is on a stream, or nil
-	streamed   chan error // its result
-	hasFailed  bool       // a stream has failed
-	hasArrived bool       // the member has acknowledged the whole request
+	attempt   link.Attempt
+	delivery  delivery
+	delivered chan error // the result of the copy that is inTransit
+	hasAsked  bool       // a reminder has followed the latest copy
+
+	isReminding    atomic.Bool // the link has a reminder
+	reminderFailed atomic.Bool
 }
 
-// newRepeater copies the value of a request.
-func (e *Endpoint) newRepeater(c *call, r request) *repeater {
-	encoded := e.buffers.Get().(*[]byte)
-	*encoded = r.append(header{kindRequest, messageID{e.opts.Self, c.number}}.append((*encoded)[:0]))
+// newSender copies the value of a request.
+func (e *Endpoint) newSender(c *call, r request) *sender {
+	s := &sender{call: c, endpoint: e, encoded: e.buffers.get(len(r.value)), delivered: make(chan error, 1)}
+	s.encoded.data = r.appendHead(s.header().append(s.encoded.data))
 	r.value = nil
-	return &repeater{call: c, endpoint: e, request: r, encoded: encoded, streamed: make(chan error, 1)}
+	s.request, s.tailAt = r, len(s.encoded.data)
+	if r.hasSlot { // other members do not read what their response needs
+		s.attempt.Concurrent = c.concurrent
+	}
+	return s
+}
+
+func (s *sender) header() header {
+	return header{kindRequest, messageID{s.endpoint.opts.Self, s.number}}
 }
 
 // run returns when the call has ended, and the link is done with its request.
-func (r *repeater) run() {
-	r.send(0)
-	for try := 1; r.pause(try); try++ {
-		r.endpoint.opts.Link.Doubt(r.member)
-		r.send(try)
+func (s *sender) run() {
+	s.sendRequest()
+	for s.awaitRetry() {
+		s.attempt.Number++
+		s.retry()
 	}
-	if r.streaming != nil {
-		<-r.streamed
+	if s.isCanceled && s.request.hasContext() {
+		s.sendCancellation()
 	}
-	r.endpoint.buffers.Put(r.encoded)
+	if s.delivery == inTransit {
+		<-s.delivered
+	}
+	s.endpoint.buffers.put(s.encoded)
 }
 
-// pause waits until a try is due. It returns false if the call ends before.
-func (r *repeater) pause(try int) bool {
-	pause := packetRetry
-	if try > packetTries {
-		pause = streamRetry
-	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-r.ended:
-		return false
-	}
-	select {
-	case err := <-r.streamed:
-		r.streaming = nil
-		r.hasArrived = r.hasArrived || err == nil
-		r.hasFailed = r.hasFailed || err != nil
-	default:
-	}
-	if r.isUnknown.Swap(false) {
-		r.hasArrived = false
+// awaitRetry waits until the next attempt is due. It returns false if the call
+// ends first. It raises a doubt as early as on a fast network: the link then
+// measures the round trip again, or finds that the process has exited.
+func (s *sender) awaitRetry() bool {
+	carrier, next, since := s.endpoint.opts.Link, s.attempt.Number+1, time.Now()
+	for left := backoff(next, 0); left > 0; {
+		if !s.sleep(min(left, maxBackoff)) {
+			return false
+		}
+		carrier.Doubt(s.member)
+		left = backoff(next, carrier.RoundTrip(s.member)) - time.Since(since)
 	}
 	return true
 }
 
-// send sends what is due in a try. The first one is 0.
-func (r *repeater) send(try int) {
-	carrier := r.endpoint.opts.Link
-	isOld := time.Since(r.began) >= repeatFor
-	msg := link.Message{To: r.member, Need: r.need(try), Plain: true}
-	answer := msg.Need
-	if !carrier.PacketsPass(r.member) {
-		answer = link.Repeated
-	}
-	switch {
-	case r.streaming != nil:
-		msg.Data, msg.Need = r.streaming, link.Spare
-		if isOld {
-			msg.Data = r.reminder(answer)
+// sleep returns false if the call ends within d. Meanwhile, it sends the
+// request again if the member reports it missing.
+func (s *sender) sleep(d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+			return true
+		case <-s.ended:
+			return false
+		case <-s.missing:
+			if s.hasAsked && !s.hasExpired() {
+				s.attempt.HasFailed = true
+				s.sendRequest()
+			}
 		}
-	case isOld || r.hasArrived && r.request.hasSlot:
-		msg.Data, msg.Obsolete = r.reminder(answer), r.hasEnded
-	case r.hasArrived && try <= packetTries && answer != link.Repeated:
-		return // an earlier version needs the whole request, which is too long to repeat so soon
-	default:
-		r.request.setAnswer(*r.encoded, answer)
-		msg.Data, msg.Obsolete = *r.encoded, r.isObsolete
-	}
-	msg.Done = func(err error) { r.streamed <- err }
-	if carrier.Send(msg) {
-		r.streaming = msg.Data
 	}
 }
 
-// need returns what the message of a try needs.
-func (r *repeater) need(try int) link.Need {
+// retry sends what is due in an attempt after the first.
+func (s *sender) retry() {
+	s.collectResults()
 	switch {
-	case r.isCrowded && r.request.hasSlot && !r.hasFailed:
-		return link.Reliable
-	case try >= packetTries:
-		return link.Repeated
-	}
-	return link.Cheap
-}
-
-// reminder returns a message that asks for the response, but starts no handler.
-// For earlier versions, that is a request for a query that cannot exist.
-func (r *repeater) reminder(answer link.Need) []byte {
-	reminder := r.request
-	reminder.query, reminder.isReminder, reminder.answer = "", true, answer
-	if !reminder.hasSlot {
-		r.hasReminded.Store(true)
-	}
-	return reminder.append(header{kindRequest, messageID{r.endpoint.opts.Self, r.number}}.append(nil))
-}
-
-func (r *repeater) hasEnded() bool {
-	select {
-	case <-r.ended:
-		return true
+	case s.hasExpired():
+		s.sendReminder()
+	case s.delivery == inTransit:
+		s.endpoint.opts.Link.Send(link.Message{To: s.member, Data: s.encoded.data, Need: link.Spare})
+	case !s.request.hasSlot:
+		s.retryOlder()
+	case s.delivery == failed, s.delivery == uncertain && len(s.encoded.data) <= maxBlindRetry:
+		s.sendRequest()
 	default:
-		return false
+		s.sendReminder()
 	}
 }
 
-// isObsolete reports whether the whole request must not be sent any more.
-func (r *repeater) isObsolete() bool { return r.hasEnded() || time.Since(r.began) >= repeatFor }
+// collectResults records what the link has reported since the previous attempt.
+func (s *sender) collectResults() {
+	select {
+	case err := <-s.delivered:
+		s.delivery = arrived
+		if err != nil {
+			s.delivery = failed
+		}
+	default:
+	}
+	if s.delivery == failed || s.reminderFailed.Load() {
+		s.attempt.HasFailed = true
+	}
+}
+
+func (s *sender) needs() (request, response link.Need) {
+	return s.attempt.Needs(s.endpoint.opts.Link.PacketsPass(s.member))
+}
+
+// sendRequest sends a copy of the whole request. None must be inTransit.
+func (s *sender) sendRequest() {
+	m := link.Message{To: s.member, Plain: true}
+	m.Need, s.request.answer = s.needs()
+	s.encoded.data = s.request.appendTail(s.encoded.data[:s.tailAt])
+	m.Data = s.encoded.data
+	m.Obsolete = func() bool { return s.hasEnded() || s.hasExpired() }
+	m.Done = func(err error) { s.delivered <- err }
+	s.delivery, s.hasAsked = uncertain, false
+	if s.endpoint.opts.Link.Send(m) {
+		s.delivery = inTransit
+	}
+}
+
+// sendReminder asks for the response. At most one reminder waits in the link.
+func (s *sender) sendReminder() {
+	s.hasAsked = true
+	m := s.encodeReminder(s.request.reminder())
+	if s.isReminding.Swap(true) {
+		m.Need = link.Spare
+		s.endpoint.opts.Link.Send(m)
+		return
+	}
+	m.Obsolete = s.hasEnded
+	m.Done = func(err error) {
+		s.reminderFailed.Store(err != nil)
+		s.isReminding.Store(false)
+	}
+	if !s.endpoint.opts.Link.Send(m) {
+		s.isReminding.Store(false)
+	}
+}
+
+// sendCancellation says once that the caller has given up. If that is lost, the
+// member learns it from the timeout, or from the next call in the slot.
+func (s *sender) sendCancellation() {
+	r := s.request.reminder()
+	r.isCanceled = true
+	s.endpoint.opts.Link.Send(s.encodeReminder(r))
+}
+
+func (s *sender) encodeReminder(r request) link.Message {
+	m := link.Message{To: s.member, Plain: true}
+	m.Need, r.answer = s.needs()
+	m.Data = r.append(s.header().append(nil))
+	return m
+}
+
+// hasExpired reports whether the whole request must not be sent any more,
+// because the member may forget an earlier copy before this one arrives.
+func (s *sender) hasExpired() bool { return time.Since(s.began) >= retryWindow(s.request.timeout) }
