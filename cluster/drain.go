@@ -17,8 +17,7 @@ import (
 // transfer of maps has stalled for Options.LeaveTimeout, a shard has ended with
 // [ErrShardLost] meanwhile or has started elsewhere while this node counted as
 // failed, or the node is cut off from all members that have its maps
-// ([ErrNotConfirmed]). A next owner of version 0.2.0 does not wait for the
-// state, and is no reason for an error.
+// ([ErrNotConfirmed]).
 //
 // If a member has failed, Drain waits until that is detected. If ctx ends
 // first, the error wraps that of ctx, and names the members or voters for which

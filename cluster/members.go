@@ -20,7 +20,7 @@ type Status uint8
 // The statuses. Their numbers are sent to other members.
 const (
 	Starting  Status = 1 // Start has not returned yet
-	Serving   Status = 2 // it takes work; also a member of version 0.1.0
+	Serving   Status = 2 // it takes work
 	Unhealthy Status = 3 // Options.Check fails
 	Draining  Status = 4 // Drain was called
 	Visiting  Status = 5 // Options.Visitor is set

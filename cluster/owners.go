@@ -21,9 +21,6 @@ import (
 // receive requests for a key that it does not own: it should answer them.
 // Shards runs work on only one member at a time.
 //
-// A member of version 0.1.0 knows no status. While the cluster has one, all
-// members except visitors are owners, so that old and new members agree.
-//
 // Before Start and after Close, there are no owners. To exclude members such as
 // gateways, use [Node.OwnersWithTags].
 func (n *Node) Owners(key string, count int) []string {

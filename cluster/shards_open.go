@@ -29,8 +29,7 @@ type ShardOption struct {
 //
 // Without this option, the loads differ by at most one, and some shards also
 // move between members that stay. The option applies to all members as long as
-// one that has called Run has it, or one of version 0.2.0 has opened the
-// shards.
+// one that has called Run has it.
 func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 
 // WithQuorum keeps shards from running twice in a partition, provided that

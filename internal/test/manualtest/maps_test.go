@@ -16,6 +16,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -74,6 +75,7 @@ func TestCountKeepsWhatItCannotDecode(t *testing.T) {
 
 // Only c has the latest counts, and it starts last.
 func TestStaggeredStartWithMinMembers(t *testing.T) {
+	longtest.Require(t)
 	withStoring(t, func(t *testing.T, s *storing) {
 		addToAll := func(m *member, want int) {
 			for key := range 16 {
