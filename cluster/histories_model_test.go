@@ -32,18 +32,19 @@ const (
 
 // change is an acknowledged Put, PutTTL or Delete.
 type change struct {
-	id       int // its place in the order of all calls
-	key      string
-	value    string        // unique; empty for a deletion
-	end      time.Time     // of its lifetime; zero if it has none
-	delay    time.Duration // how long partitions may have held up a message with it
-	wasDraft bool          // until it is stored again, its folder may have it as a weak change
-	removes  bool          // it is a deletion of a value that Get has returned
-	rank     rank
-	clock    time.Time // of its member at the call
-	low      time.Time // if it is ordinary, its version is not below this time
-	high     time.Time // its version is not above this time
-	replaces []*change // what its member had for certain
+	id         int // its place in the order of all calls
+	key        string
+	value      string        // unique; empty for a deletion
+	end        time.Time     // of its lifetime; zero if it has none
+	delay      time.Duration // how long partitions may have held up a message with it
+	wasDraft   bool          // until it is stored again, its folder may have it as a weak change
+	removes    bool          // it is a deletion of a value that Get has returned
+	removedEnd time.Time     // of that value's lifetime; zero if it has none
+	rank       rank
+	clock      time.Time // of its member at the call
+	low        time.Time // if it is ordinary, its version is not below this time
+	high       time.Time // its version is not above this time
+	replaces   []*change // what its member had for certain
 }
 
 func (c *change) String() string {
@@ -75,7 +76,10 @@ func (c *change) mayShow(value string, now time.Time) bool {
 // mayBeForgotten reports whether a member that has the data may have no entry for
 // c. Then only the clocks decide between c and a new change.
 func (c *change) mayBeForgotten(now time.Time) bool {
-	return c.mayShow("", now) && !c.removes
+	if c.removes {
+		return !c.removedEnd.IsZero() && now.After(c.removedEnd.Add(-lifetimeError))
+	}
+	return c.mayShow("", now)
 }
 
 // knowledge has the changes that a process or a folder has for certain, or ones
@@ -109,6 +113,7 @@ func (m *model) record(c *change, has knowledge, shown string) {
 		c.high = latest(c.high, other.high.Add(justAbove))
 		if shown != "" && other.value == shown {
 			c.replace(other)
+			c.removedEnd = other.end
 		}
 	}
 	if c.rank == ordinary {

@@ -35,7 +35,8 @@
 // cannot return:
 //
 //	what has happened                                     remembered for
-//	a value was deleted                                   TombstoneTTL
+//	a value without a TTL was deleted                     TombstoneTTL
+//	a value with a TTL was deleted                        as if it had expired
 //	a value has expired, or an absent key was deleted:
 //	  an older value would have lived longer              TombstoneTTL
 //	  a member is absent, and may have an older value     TombstoneTTL

@@ -36,7 +36,7 @@ type Caution struct {
 // exist when the lifetime of e is over.
 func (old *Entry) outlives(e *Entry) bool {
 	if e.Deleted {
-		return old.Covers || old.IsValue() && old.End() > e.End()
+		return old.Covers || !old.Expired && old.End() > e.End()+MaxSkew
 	}
 	return old.Covers || !old.Expired && old.End() > e.End() && (!old.Deleted || old.TTL > ShortTTL)
 }
@@ -51,21 +51,31 @@ func (e *Entry) absentSince() time.Duration {
 
 // retention returns how long an entry is kept after its lifetime, to reject
 // older versions that arrive late. An eighth of the lifetime of a tombstone
-// adds little to its cost.
-func retention(e *Entry) time.Duration {
-	if e.Deleted {
+// adds little to its cost. One that ends with its value needs no more time than
+// that value.
+func (s *Store) retention(m *Map, e *Entry) time.Duration {
+	if e.Deleted && (m.Kind != KindMap || e.TTL >= s.TombstoneTTL) {
 		return max(ShortTTL, e.TTL/8)
 	}
 	return ShortTTL
 }
 
 // tombstoneTTL returns the lifetime of a tombstone that replaces old, which may
-// be nil.
+// be nil. If that is less than TombstoneTTL, expire looks again at its end.
 func (s *Store) tombstoneTTL(old *Entry) time.Duration {
-	if old.IsValue() || old != nil && !old.Expired && old.TTL > ShortTTL || s.caution.AllTombstones {
+	switch {
+	case s.caution.AllTombstones:
+		return s.TombstoneTTL
+	case old == nil || old.Expired:
+		return ShortTTL
+	case old.TTL == 0 || old.Covers || old.isDraft && old.IsValue():
 		return s.TombstoneTTL
 	}
-	return ShortTTL // at its end, expire looks again
+	left := (old.End() - s.now).Truncate(time.Millisecond) // as it is sent
+	if old.Deleted {
+		left = max(left, ShortTTL) // as for any absent key
+	}
+	return min(max(left, MaxSkew), s.TombstoneTTL)
 }
 
 // expire handles all deadlines that are due.

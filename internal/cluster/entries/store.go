@@ -89,7 +89,7 @@ func (s *Store) retain(m *Map, e *Entry) {
 	s.memory.add(m, e, 1)
 	switch {
 	case e.Expired:
-		s.forgets.add(e.End()+retention(e), m, e)
+		s.forgets.add(e.End()+s.retention(m, e), m, e)
 	case e.TTL > 0:
 		s.ends.add(e.End(), m, e)
 	}

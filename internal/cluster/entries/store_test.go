@@ -67,11 +67,17 @@ func TestWhenKeyIsForgotten(t *testing.T) {
 		caution Caution
 		want    time.Duration
 	}{
-		"deleted value":          {[]func(*testStore, *Map){put(0), remove}, Caution{}, time.Hour},
-		"deleted without value":  {[]func(*testStore, *Map){remove}, Caution{}, ShortTTL},
-		"expired":                {[]func(*testStore, *Map){put(time.Second)}, Caution{}, ShortTTL},
-		"expired over a value":   {[]func(*testStore, *Map){put(0), put(time.Second)}, Caution{}, time.Hour},
-		"expired during absence": {[]func(*testStore, *Map){put(time.Second)}, Caution{AnyoneAbsent: true}, time.Hour},
+		"deleted value":            {[]func(*testStore, *Map){put(0), remove}, Caution{}, time.Hour},
+		"deleted without value":    {[]func(*testStore, *Map){remove}, Caution{}, ShortTTL},
+		"deleted with a TTL":       {[]func(*testStore, *Map){put(20 * time.Minute), remove}, Caution{}, 20 * time.Minute},
+		"deleted with a short TTL": {[]func(*testStore, *Map){put(time.Second), remove}, Caution{}, ShortTTL},
+		"deleted twice with a TTL": {[]func(*testStore, *Map){put(20 * time.Minute), remove, remove}, Caution{}, 20 * time.Minute},
+		"deleted with a long TTL":  {[]func(*testStore, *Map){put(5 * time.Hour), remove}, Caution{}, time.Hour},
+		"deleted over a value":     {[]func(*testStore, *Map){put(0), put(time.Second), remove}, Caution{}, time.Hour},
+		"deleted during absence":   {[]func(*testStore, *Map){put(time.Second), remove}, Caution{AnyoneAbsent: true}, time.Hour},
+		"expired":                  {[]func(*testStore, *Map){put(time.Second)}, Caution{}, ShortTTL},
+		"expired over a value":     {[]func(*testStore, *Map){put(0), put(time.Second)}, Caution{}, time.Hour},
+		"expired during absence":   {[]func(*testStore, *Map){put(time.Second)}, Caution{AnyoneAbsent: true}, time.Hour},
 	} {
 		s, m := newStore(t)
 		for _, change := range test.changes {
