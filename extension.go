@@ -119,6 +119,25 @@ func (c core) HasEnded(ctx context.Context, name string) bool {
 	return c.m.notifier.history.Cause(name, alive, s.Surroundings).Code == diagnose.ProcessEnded
 }
 
+// reportExit tells the layer if a member has departed because its process has
+// ended. Without the verdict of a watcher, that takes a refused connection, and
+// a reason why there is no verdict: a firewall refuses connections, too.
+func (m *Memberlist) reportExit(e *swim.Event) {
+	to, history := swim.Peer{Name: e.Member.Name, Addr: e.Member.Addr}, m.notifier.history
+	switch {
+	case m.layer == extension.None{} || e.Member.State != swim.Dead:
+	case e.Crashed:
+		m.layer.Gone(to.Name, extension.Exited)
+	case history.MayLackVerdict(to.Name):
+		m.loops.Go(func() {
+			m.streamPingNow(context.Background(), to)
+			if history.LatestStreamPing(to.Name) == diagnose.Refused && m.subject(to.Name).State == swim.Dead {
+				m.layer.Gone(to.Name, extension.Exited)
+			}
+		})
+	}
+}
+
 // hideSharedData returns a Delegate that does not receive the messages of package
 // cluster, unless d belongs to that package. Other nodes receive such messages
 // during an upgrade, if another member already uses the package.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/text"
 )
@@ -73,12 +74,15 @@ func (m *Memberlist) beginLeave(ctx context.Context) bool {
 // alive refutes this and becomes a member again. ForceRemove does not wait for
 // events, so NotifyLeave may call it. It returns an error if no other member,
 // living or failed, has the name.
+//
+// Package cluster stops waiting for the member, even if it has left with a data
+// directory: see MaxBytes in its Options.
 func (m *Memberlist) ForceRemove(name string) error {
 	found := false
 	if !m.engine.Step(func(c *swim.Machine, now time.Time) { found = c.ForceRemove(now, name) }) {
 		return ErrShutdown
 	}
-	if !found && !m.layer.Removed(name) {
+	if awaited := m.layer.Gone(name, extension.Removed); !found && !awaited {
 		return fmt.Errorf("force remove: no other member is named %.200q", name)
 	}
 	return nil

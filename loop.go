@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/engine"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -114,7 +115,7 @@ func (m *Memberlist) apply(out *swim.Output) {
 		answer.To <- answer
 	}
 	for _, name := range out.Removed {
-		m.layer.Removed(name)
+		m.layer.Gone(name, extension.Left)
 	}
 	if len(out.Events) > 0 {
 		m.eventLog.Record(out.Events)
@@ -153,6 +154,7 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		}
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:
+			m.reportExit(e)
 			m.joiner.Departed(e.Member.Addr, e.Member.State == swim.Left)
 			m.streams.Departed(swim.Peer{Addr: e.Member.Addr})
 			if nt != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/task"
 )
 
@@ -60,15 +61,25 @@ func (n *Node) isVisitor(name string) bool {
 // member has dismissed it yet. n.mu is held.
 func (n *Node) absent() []string { return slices.DeleteFunc(n.store.Absent(), n.isVisitor) }
 
-// dismiss records that a member is not expected back, and reports whether it was.
-func (n *Node) dismiss(name string) (wasAbsent bool) {
-	n.updateStore(func(store *replica.Member, t replica.Time) { wasAbsent = store.Dismiss(t, name) })
-	return wasAbsent
+// dismiss records that a member is not expected back.
+func (n *Node) dismiss(name string) {
+	n.updateStore(func(store *replica.Member, t replica.Time) { store.Dismiss(t, name) })
 }
 
-// Removed is called by package memberlist when a member that had failed is
-// removed. It reports whether the member was expected back.
-func (d *delegate) Removed(name string) bool { return d.node.dismiss(name) }
+// Gone implements extension.Layer.
+func (d *delegate) Gone(name string, why extension.Departure) (wasAwaited bool) {
+	d.node.updateStore(func(store *replica.Member, t replica.Time) {
+		switch why {
+		case extension.Exited:
+			store.Exited(t, name)
+		case extension.Left:
+			store.Dismiss(t, name)
+		case extension.Removed:
+			wasAwaited = store.Remove(t, name)
+		}
+	})
+	return wasAwaited
+}
 
 // findEnded opens a connection to each member that has become unreachable, and
 // tells the store of those whose process has ended. It takes twice

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
@@ -16,36 +17,72 @@ import (
 // burst thus ends before the alert MemberlistProblem fires.
 const refusalMemory = time.Minute
 
-// fullness decides whether a store counts as full. It is guarded by Node.mu.
+// fullness decides whether a store counts as full. Tombstones that would give
+// way do not count. It is guarded by Node.mu.
 type fullness struct {
 	// refusedAt is the memory that was in use when a change was last refused, or
 	// 0 if there has been more room since. Large values fail before the store is
 	// at its limit.
 	refusedAt int
 	isFull    bool
+	explainAt time.Duration // when the text of the problem is renewed
 }
 
-// update is called with the memory in use, and reports whether isFull has changed.
-func (f *fullness) update(used, limit int) (changed bool) {
+// update is called with the memory in use.
+func (f *fullness) update(used, limit int) {
 	margin := limit / 100 // so that the coming and going of small entries changes nothing
 	if used < f.refusedAt-margin {
 		f.refusedAt = 0
 	}
-	wasFull := f.isFull
 	f.isFull = used > limit-margin || f.refusedAt > limit/2 // below half, it is the value that is too large
-	return f.isFull != wasFull
 }
 
 // checkFull is called after each step of the store. n.mu is held.
-func (n *Node) checkFull() {
+func (n *Node) checkFull(now time.Duration) {
+	f, wasFull := &n.fullness, n.fullness.isFull
+	f.update(n.store.Used(), n.opts.MaxBytes)
+	if f.isFull { // Usage costs too much for each step
+		f.update(n.store.Usage().Needed(), n.opts.MaxBytes)
+	}
 	switch {
-	case !n.fullness.update(n.store.Used(), n.opts.MaxBytes):
-	case n.fullness.isFull:
+	case f.isFull && (!wasFull || now >= f.explainAt):
+		f.explainAt = now + time.Second
 		n.problems.Set(diagnose.StoreFull, "", fmt.Sprintf("Shared data has reached Options.MaxBytes, which is %d. "+
-			"Put fails for new keys and longer values. Delete keys, or raise the limit on all members.", n.opts.MaxBytes))
-	default:
+			"Put fails for new keys and longer values. %s", n.opts.MaxBytes, adviseOnFull(n.store.Usage(), n.store.Obstacles())))
+	case wasFull && !f.isFull:
 		n.problems.Clear(diagnose.StoreFull, "")
 	}
+}
+
+// adviseOnFull returns sentences about the cause of a full store, and its cure.
+func adviseOnFull(u replica.Usage, o replica.Obstacles) string {
+	cause := fmt.Sprintf("Tombstones of deleted keys take %d bytes.", u.Tombstones)
+	switch {
+	case len(o.Absent) > 0:
+		return fmt.Sprintf("%s They are kept for absent members that may return with old data: %s. "+
+			"Bring each back, or discard its data and call Memberlist.ForceRemove with its name.", cause, someNames(o.Absent))
+	case len(o.Older) > 0:
+		return fmt.Sprintf("%s None is evicted while members run a release before 0.5.0: %s. Upgrade them.", cause, someNames(o.Older))
+	case len(o.Behind) > 0:
+		return fmt.Sprintf("%s They are kept for members that have missed messages: %s. "+
+			"That ends within minutes, if TCP connections reach them.", cause, someNames(o.Behind))
+	case u.Tombstones > u.Live/10:
+		return cause + " They are too recent to be evicted. Raise the limit on all members."
+	}
+	return "Delete keys, or raise the limit on all members."
+}
+
+// someNames lists as many members as fit into the text of a problem.
+func someNames(names []string) string {
+	const maxLength = 400 // before the last name
+	list := strconv.Quote(names[0])
+	for i, name := range names[1:] {
+		if len(list) > maxLength {
+			return fmt.Sprintf("%s and %d more", list, len(names)-1-i)
+		}
+		list += ", " + strconv.Quote(name)
+	}
+	return list
 }
 
 // reportRefusal logs that a change of a space has failed for lack of room, and
@@ -56,7 +93,7 @@ func (n *Node) reportRefusal(name string, err error) {
 		n.problems.SetFor(refusalMemory, diagnose.TopicsFull, name, fmt.Sprintf(
 			"Publish to the topic %q fails: too many messages were published within a minute.", name))
 	case errors.Is(err, replica.ErrFull):
-		n.updateStore(func(store *replica.Member, _ replica.Time) { n.fullness.refusedAt = store.Used() })
+		n.updateStore(func(store *replica.Member, _ replica.Time) { n.fullness.refusedAt = store.Usage().Needed() })
 		// Programs compare ErrFull with ==, so only the log can have the details.
 		n.log.Warn("full", "no room for more shared data", slog.String("name", name), slog.Int("MaxBytes", n.opts.MaxBytes))
 	}

@@ -108,6 +108,13 @@ type Options struct {
 	// values, shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits
 	// for slow subscribers and about 1 kB for each map. 0 means 64 MiB. MaxBytes
 	// should be equal on all members.
+	//
+	// Before Put fails, all members evict their oldest tombstones: those that are
+	// over two minutes old, and older than the departure of each member that may
+	// return with data. That is a member with a Dir, or a failed one whose process
+	// was not seen to end. The problem memberlist.CodeStoreFull names it, and
+	// Memberlist.ForceRemove gives it up. Nothing is evicted while a member runs a
+	// release before 0.5.0. See Node.InspectStore.
 	MaxBytes int
 
 	// Dir is a folder in which this node stores the entries of its maps. Start
@@ -122,12 +129,18 @@ type Options struct {
 	// changes and deletions that other members made in the meantime win. If the
 	// node joins another cluster than before, both keep their data. If Dir is
 	// empty, nothing is stored.
+	//
+	// If tombstones were evicted, a copy that is older than
+	// StoreInfo.TombstoneRetention can bring deleted keys back.
 	Dir string
 
 	// TombstoneTTL is how long a deleted key is remembered, and how long a member
 	// that has failed is expected back. One that returns after a longer time discards
 	// what may have been deleted. TombstoneTTL must be equal on all members. 0 means
 	// 24 hours, and less than a minute means a minute.
+	//
+	// A deleted key with a TTL is remembered as if it had expired. A full store
+	// forgets deleted keys sooner: see MaxBytes.
 	TombstoneTTL time.Duration
 }
 

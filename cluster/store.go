@@ -49,8 +49,11 @@ func (n *Node) updateStore(f func(store *replica.Member, t replica.Time)) {
 		n.drop("shared data", reason)
 		n.log.Warn(reason, "shared data was dropped", slog.String("reason", reason))
 	}
+	if out.BeganEvicting {
+		n.log.Event(slog.LevelInfo, "a full store evicts the oldest tombstones: restoring an older backup can bring deleted keys back")
+	}
 	if out.MaybeDeleted > 0 {
-		n.log.Warn("restored", "values returned that may have been deleted: members were apart for longer than TombstoneTTL",
+		n.log.Warn("restored", "values returned that may have been deleted: a backup or a partition is older than the tombstones (see TombstoneTTL and MaxBytes)",
 			slog.Int("keys", out.MaybeDeleted))
 	}
 }
@@ -77,7 +80,7 @@ func (n *Node) stepStore(f func(store *replica.Member, t replica.Time)) replica.
 			w.changed(t.Now, c)
 		}
 	}
-	n.checkFull()
+	n.checkFull(t.Now)
 	if n.store.HasUnsaved() {
 		signal(n.unsaved)
 	}

@@ -17,15 +17,25 @@ type Layer interface {
 	// Attach is called before the node starts. The result supplies the layer's
 	// broadcasts, and may be nil.
 	Attach(Node) gossip.Supplier
-	// Removed is called when a failed member is removed by force, or turns out
-	// to have left. It reports whether the layer expected the member back, which
-	// may have failed before this node started.
-	Removed(member string) bool
+	// Gone says more about a departure than NotifyLeave, which may come before or
+	// after it. For Removed, it reports whether the layer was waiting for the
+	// member, which may have failed before this node started.
+	Gone(member string, why Departure) bool
 	// ReportedProblems returns problems that the node shows with its own.
 	ReportedProblems() []diagnose.Problem
 	// ExplainStatus returns sentences about the status of a member, or "".
 	ExplainStatus(member string) string
 }
+
+// Departure says why a member is gone.
+type Departure uint8
+
+// The departures.
+const (
+	Exited  Departure = iota // it has failed, and its process was seen to end
+	Left                     // it had failed, and turns out to have left, or some node has removed it
+	Removed                  // the application has called ForceRemove on this node
+)
 
 // Node is what the core offers to a Layer.
 type Node struct {
@@ -41,8 +51,8 @@ type None struct{}
 // Attach implements Layer.
 func (None) Attach(Node) gossip.Supplier { return nil }
 
-// Removed implements Layer.
-func (None) Removed(string) bool { return false }
+// Gone implements Layer.
+func (None) Gone(string, Departure) bool { return false }
 
 // ReportedProblems implements Layer.
 func (None) ReportedProblems() []diagnose.Problem { return nil }

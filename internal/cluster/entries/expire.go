@@ -33,12 +33,10 @@ type Caution struct {
 }
 
 // outlives reports whether old, or a value that it has replaced, would still
-// exist when the lifetime of e is over.
+// exist when the lifetime of e is over. A change that keeps the TTL may end a
+// little sooner, which the retention makes up for.
 func (old *Entry) outlives(e *Entry) bool {
-	if e.Deleted {
-		return old.Covers || !old.Expired && old.End() > e.End()+MaxSkew
-	}
-	return old.Covers || !old.Expired && old.End() > e.End() && (!old.Deleted || old.TTL > ShortTTL)
+	return old.Covers || !old.Expired && old.End()-MaxSkew > e.End() && (!old.Deleted || old.TTL > ShortTTL)
 }
 
 // absentSince returns when the key of an entry ceases to exist.
@@ -108,9 +106,9 @@ func (s *Store) mustRemember(m *Map, e *Entry) bool {
 	return m.Kind == KindMap && s.now < e.absentSince()+s.TombstoneTTL && (e.Covers || s.caution.AnyoneAbsent)
 }
 
-// remember keeps the key of e until TombstoneTTL has passed. Tombstones cannot
-// be removed early, so it makes one only if there is much room, or if other
-// members do the same.
+// remember keeps the key of e until TombstoneTTL has passed. An absent member
+// can keep tombstones from being evicted, so it makes one only if there is much
+// room, or if other members do the same.
 func (s *Store) remember(m *Map, e *Entry) {
 	if s.memory.all < s.MaxBytes/4 || s.caution.AllTombstones {
 		s.Set(m, e.Tombstone(e.absentSince(), s.TombstoneTTL))

@@ -6,6 +6,8 @@ type memory struct {
 	expired int // of those that can be removed when there is no room
 	topics  int // of the messages of all topics
 	memos   int // of what SetMemo has stored; not a part of all
+
+	tombstones cohorts // of those that can be evicted
 }
 
 // add adds an entry if n is 1, or subtracts it if n is -1.
@@ -15,6 +17,9 @@ func (u *memory) add(m *Map, e *Entry, n int) {
 	u.memos += n * int(e.memoSize)
 	if e.Expired {
 		u.expired += size
+	}
+	if isEvictable(m, e) {
+		u.tombstones.add(e.Written, size)
 	}
 	if m.Kind == KindTopic {
 		u.topics += size

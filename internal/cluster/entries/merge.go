@@ -25,6 +25,8 @@ func (s *Store) Merge(m *Map, e *Entry) Outcome {
 	switch {
 	case e.End() <= s.now && (e.Deleted || !old.IsValue() || m.Kind != KindMap):
 		return Known // it has expired in transit, and has nothing to replace
+	case old == nil && s.isEcho(m, e):
+		return Known
 	case e.Version > s.wall+MaxAhead:
 		s.drop("version too high")
 		return Refused

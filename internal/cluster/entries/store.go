@@ -41,6 +41,7 @@ type Store struct {
 	ends    deadlines // of the lifetimes of all entries that have not expired
 	forgets deadlines // until which the expired entries are kept
 	seq     uint64    // of the latest topic message of the application
+	evicted eviction
 	events  events
 }
 

@@ -76,6 +76,7 @@ func TestWhenKeyIsForgotten(t *testing.T) {
 		"deleted over a value":     {[]func(*testStore, *Map){put(0), put(time.Second), remove}, Caution{}, time.Hour},
 		"deleted during absence":   {[]func(*testStore, *Map){put(time.Second), remove}, Caution{AnyoneAbsent: true}, time.Hour},
 		"expired":                  {[]func(*testStore, *Map){put(time.Second)}, Caution{}, ShortTTL},
+		"updated with its TTL":     {[]func(*testStore, *Map){put(time.Second), put(999 * time.Millisecond)}, Caution{}, ShortTTL},
 		"expired over a value":     {[]func(*testStore, *Map){put(0), put(time.Second)}, Caution{}, time.Hour},
 		"expired during absence":   {[]func(*testStore, *Map){put(time.Second)}, Caution{AnyoneAbsent: true}, time.Hour},
 	} {

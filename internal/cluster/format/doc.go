@@ -59,7 +59,11 @@
 // difference between the two times in Age, as varints. The times are in
 // milliseconds. Then follow the identifier and Map.Forgotten of each map in the
 // same write. This record is the last one of each write, so that it is never
-// newer than the entries.
+// newer than the entries. If the Retention has changed, it follows that entry:
+//
+//	retention = removed, age of the horizon, "\x00", (removed, age, member)…
+//
+// These ages have 4 bytes: twice the seconds, plus 1 if the member is absent.
 //
 // Later records replace earlier ones. Records are never sent to other members.
 package format

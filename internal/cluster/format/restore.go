@@ -18,6 +18,7 @@ type Restorer struct {
 	Age       Age           // of the latest record of originID
 	CutOff    time.Duration // of the same record: the time since the latest contact
 	Forgotten map[uint32]uint64
+	Retention *Retention // the latest one; nil in the records of releases before 0.5.0
 }
 
 // StoredMap is a map in the records.
@@ -71,6 +72,9 @@ func (r *Restorer) addChanges(id uint32, current time.Duration, in *reader) {
 
 func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	_, e := in.entry(r.Running)
+	if !in.Empty() {
+		r.Retention = in.retention(r.Running)
+	}
 	value := newReader([]byte(e.Value))
 	r.HasOrigin, r.Age = true, Age{Origin: uint32(value.Uvarint()), Contact: contact}
 	r.CutOff = value.duration()

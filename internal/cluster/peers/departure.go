@@ -26,7 +26,7 @@ type Departure struct {
 	// Unreachable is true if it may still run: it has not left, is not
 	// dismissed, and its process is not known to have ended.
 	Unreachable bool
-	ToDismiss   bool // it is dismissed, but the directory does not show that yet
+	Pending     Fate // what the directory does not show yet; Failed if nothing
 }
 
 // Departures holds a departure until the member announces itself again.

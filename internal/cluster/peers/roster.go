@@ -18,6 +18,8 @@ type Peer struct {
 	Unanswered int           // number of requests to it since then
 	index      int           // its position in Roster.Sharing, or -1 if it is unannounced
 	HasClosed  bool          // the announcement said Closing before this join, so it is that of a previous process
+	HasMissed  bool          // a message has not reached it, and no repair has begun since
+	Pending    Fate          // what is known of a departure that is about to be reported
 }
 
 // IsReplica reports whether p shares data and is expected to stay, so that it

@@ -51,4 +51,6 @@ const (
 	Pushes = Release050
 	// CallContext is the timeout, headers and cancellation of a request.
 	CallContext = Release050
+	// Eviction lets the oldest tombstones give way when the store is full.
+	Eviction = Release050
 )

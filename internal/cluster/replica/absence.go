@@ -169,6 +169,7 @@ func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 // The entries of topics expire, and those of member maps are removed with their
 // writers.
 func (m *Member) setOutdated() {
+	m.forgetRecalled()
 	m.concludeAll() // removes the complete spaces from m.missing
 	for _, sp := range m.opened {
 		switch {
@@ -229,12 +230,12 @@ func (m *Member) adoptForgotten(sp *Space, version uint64) {
 	m.handleEvents()
 }
 
-// countMaybeDeleted counts a received value that is older than TombstoneTTL and
-// missing here, although this member has the data. Probably both sides of a
-// long partition have kept running, and this side has deleted it.
+// countMaybeDeleted counts a received value that is older than all tombstones
+// and missing here, although this member has the data. Probably it was deleted,
+// and comes from an old backup or from the other side of a long partition.
 func (m *Member) countMaybeDeleted(sp *Space, e *entries.Entry) {
 	age := m.wall - min(m.wall, e.Version) // in microseconds, because the version is usually the time of writing
-	isOld := !e.IsWeak() && age > uint64(m.TombstoneTTL.Microseconds())
+	isOld := !e.IsWeak() && age > uint64(m.retention().Microseconds())
 	if isOld && !sp.LacksData() && sp.Kind == Map && !e.Deleted && sp.Find(e.Key) == nil {
 		m.out.MaybeDeleted++
 	}

@@ -4,9 +4,9 @@ package replica
 //
 // The directory has the answer that all members share. It remembers a member
 // that is gone for TombstoneTTL, first by its announcement and then by a
-// tombstone. A member that is not expected back is dismissed: its tombstone
-// gets a mark and a higher version. If it returns nevertheless, it overrides
-// the tombstone like any other.
+// tombstone. When more is known than that it has failed, the tombstone gets the
+// mark of a peers.Fate and a higher version. If the member returns nevertheless,
+// it overrides the tombstone like any other.
 //
 // A departure is what only this member knows: since when it has no contact with
 // another one, and which spaces that one had.
@@ -16,19 +16,15 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
-const (
-	// dismissalDelay is how long a member must be gone before its entry in the
-	// directory is replaced. A member that was removed while it runs is back by
-	// then, and keeps its announcement.
-	dismissalDelay = time.Second
-	// dismissalMark is added to the lifetime of a tombstone in the directory,
-	// which is otherwise a whole number of seconds. A tombstone has no other
-	// field that members of version 0.2.0 pass on without reading it.
-	dismissalMark = time.Millisecond
-)
+// fateDelay is how long a member must be gone before its entry in the directory
+// is replaced. A member that was removed while it runs is back by then, and
+// keeps its announcement.
+const fateDelay = time.Second
 
 // Unreachable returns the sorted names of the members that have failed within
 // UnreachableTimeout, and may still run.
@@ -45,47 +41,99 @@ func (m *Member) LastProfile(name string) string {
 	return ""
 }
 
-// Ended records that the process of a member that has failed is known to have
-// ended. The member remains absent, because it may be restarted.
+// Ended records that no process answers at the address of a failed member. The
+// member remains absent: it may be restarted, or be behind a firewall.
 func (m *Member) Ended(name string) {
 	if d := m.departures.ByName[name]; d != nil {
 		d.Unreachable = false
 	}
 }
 
-// Dismiss records that a member that is gone is not expected back, and tells
-// the others. It reports whether the member was absent. It has no effect on a
-// living member.
-func (m *Member) Dismiss(t Time, name string) (wasAbsent bool) {
+// Exited records that the failure detector has seen a member's process end. It
+// may be called just before Left.
+func (m *Member) Exited(t Time, name string) {
 	m.begin(t)
-	if m.isPresent(name) {
-		return false
+	p, d := m.roster.Alive[name], m.departure(name)
+	switch {
+	case p.Shares() && !mayStore(&p.Announcement):
+		p.Pending = p.Pending.And(peers.Exited)
+	case p == nil && d != nil && !mayStore(&d.Announcement):
+		m.learnFate(name, peers.Exited)
 	}
-	wasAbsent = slices.ContainsFunc(m.directory.all, func(sp *Space) bool { return m.showsAbsent(sp.Find(name)) })
-	d := m.departures.ByName[name]
-	if d == nil {
-		m.writeDismissal(name)
-		return wasAbsent
-	}
-	d.Unreachable, d.ToDismiss = false, true
-	m.dismissAt = m.now
-	m.tickDismissals()
-	return wasAbsent
 }
 
-// tickDismissals writes the dismissals whose delay is over.
-func (m *Member) tickDismissals() {
+// mayStore reports whether a member may have a data directory. Release 0.1.0
+// does not say.
+func mayStore(a *Announcement) bool { return a.Stores || a.Protocol < protocol.NamedSpaces }
+
+// Dismiss records that a member that is gone is not expected back, and tells
+// the others. It has no effect on a living member.
+func (m *Member) Dismiss(t Time, name string) {
+	m.begin(t)
+	switch d := m.departure(name); {
+	case m.isPresent(name):
+	case d == nil || mayStore(&d.Announcement):
+		m.learnFate(name, peers.Dismissed)
+	case d.Closing:
+		m.learnFate(name, peers.Closed)
+	default:
+		m.learnFate(name, peers.Removed)
+	}
+}
+
+// Remove is like Dismiss, but also gives up the member's data directory. It may
+// be called just before Left. It reports whether anything waited for the member.
+func (m *Member) Remove(t Time, name string) (wasAwaited bool) {
+	m.begin(t)
+	if p := m.roster.Alive[name]; p != nil {
+		p.Pending = p.Pending.And(peers.Removed)
+		return false
+	}
+	m.enterRecalled()
+	fate, _, isAbsent := m.fateOf(name)
+	if isAbsent {
+		m.learnFate(name, peers.Removed)
+	}
+	return isAbsent && fate < peers.Removed
+}
+
+// departure returns that of a member's latest process, or nil.
+func (m *Member) departure(name string) *peers.Departure {
+	d := m.departures.ByName[name]
+	if a, isAnnounced := m.Announcement(name); d != nil && isAnnounced && a.Process != d.Process {
+		return nil
+	}
+	return d
+}
+
+// learnFate records more about a member that is gone, and tells the others.
+func (m *Member) learnFate(name string, fate peers.Fate) {
+	if d := m.departures.ByName[name]; d != nil && !fate.IsExpected() {
+		d.Unreachable = false
+	}
+	if d := m.departure(name); d != nil {
+		d.Pending = d.Pending.And(fate)
+		m.fatesAt = m.now
+		m.tickFates()
+	} else {
+		m.writeFate(name, fate)
+	}
+	m.updateHold(name)
+}
+
+// tickFates writes the pending fates whose delay is over.
+func (m *Member) tickFates() {
 	s := &m.departures
-	if m.now < m.dismissAt {
+	if m.now < m.fatesAt {
 		return
 	}
-	m.dismissAt = never
+	m.fatesAt = never
 	var due []string
 	for name, d := range s.ByName {
-		switch at := d.At + dismissalDelay; {
-		case !d.ToDismiss:
+		switch at := d.At + fateDelay; {
+		case d.Pending == peers.Failed:
 		case at > m.now:
-			m.dismissAt = min(m.dismissAt, at)
+			m.fatesAt = min(m.fatesAt, at)
 		default:
 			due = append(due, name)
 		}
@@ -93,65 +141,93 @@ func (m *Member) tickDismissals() {
 	slices.Sort(due)
 	for _, name := range due {
 		d := s.ByName[name]
-		d.ToDismiss = false
-		a, isAnnounced := m.Announcement(name)
-		hasRestarted := isAnnounced && a.Process != d.Process
-		if !hasRestarted && !m.isPresent(name) {
-			m.writeDismissal(name)
+		if m.departure(name) != nil && !m.isPresent(name) {
+			m.writeFate(name, d.Pending)
 		}
+		d.Pending = peers.Failed
 		if d.Closing { // this process does not return
 			delete(s.ByName, name)
 		}
 	}
 }
 
-// writeDismissal replaces the entries of a member in the directories by marked
-// tombstones. These are equal on all members that write them.
-func (m *Member) writeDismissal(name string) {
+// writeFate replaces the entries of a member in the directories by marked
+// tombstones. Their versions grow with the fate, so they are equal on all
+// members that know the same.
+func (m *Member) writeFate(name string, learned peers.Fate) {
 	for _, sp := range m.directory.all {
 		e := sp.Find(name)
-		var tombstone *entries.Entry
-		switch {
-		case e.IsValue() && m.goneTTL(sp, e) != entries.ShortTTL: // otherwise removeGone forgets it soon
-			tombstone = e.Tombstone(m.now, dismissedTTL(m.TombstoneTTL))
-		case isTombstoneOfAbsent(e):
-			tombstone = e.Tombstone(e.Written, dismissedTTL(e.TTL))
-		default:
-			continue
+		shown := m.fateIn(sp, e)
+		fate := shown.And(learned)
+		if shown == peers.Closed || e.Deleted && fate == shown {
+			continue // removeGone soon forgets the announcement of a closed member
 		}
-		tombstone.Version = min(e.Version+1, entries.MaxVersion-1)
+		written, step := m.now, fate
+		if e.Deleted {
+			written, step = e.Written, fate-shown
+		}
+		tombstone := e.Tombstone(written, fate.Mark(m.TombstoneTTL))
+		tombstone.Version = min(e.Version+uint64(step), entries.MaxVersion-1)
 		m.publish(sp, tombstone)
 	}
 }
 
-// dismissedTTL returns a lifetime of about ttl that has the dismissalMark.
-func dismissedTTL(ttl time.Duration) time.Duration {
-	return ttl.Truncate(time.Second) + dismissalMark
+// fateIn returns what an entry of a directory, which may be nil, says about a
+// member that is gone.
+func (m *Member) fateIn(sp *Space, e *entries.Entry) peers.Fate {
+	switch {
+	case e == nil || e.Expired || e.Deleted && e.TTL <= entries.ShortTTL:
+		return peers.Closed
+	case e.Deleted:
+		return peers.MarkedFate(e.TTL, m.TombstoneTTL)
+	}
+	switch a, _ := format.DecodeAnnouncement(e); {
+	case sp != m.directory.Space || !a.Closing:
+		return peers.Failed
+	case a.Stores:
+		return peers.Dismissed
+	}
+	return peers.Closed
 }
 
-// isTombstoneOfAbsent reports whether an entry of a directory, which may be
-// nil, is the tombstone of a member that is expected back.
-func isTombstoneOfAbsent(e *entries.Entry) bool {
-	return e != nil && e.Deleted && !e.Expired && e.TTL > entries.ShortTTL && e.TTL%time.Second != dismissalMark
+// fateOf returns all that is known about a member, and about when it has gone.
+// A member is absent until its announcement is back, or it is forgotten.
+func (m *Member) fateOf(name string) (fate peers.Fate, since time.Duration, isAbsent bool) {
+	if m.isAnnounced(name) {
+		return 0, m.now, false
+	}
+	fate, since, isAbsent = m.fateInDirectories(name)
+	if !isAbsent {
+		h, isRecalled := m.recalled[name]
+		return peers.Dismissed, h.Since, isRecalled
+	}
+	if d := m.departure(name); d != nil {
+		fate = fate.And(d.Pending)
+	}
+	return fate, since, true
+}
+
+// fateInDirectories returns the most cautious fate in a member's entries, and
+// the time of the latest one. ok is false if it has none.
+func (m *Member) fateInDirectories(name string) (fate peers.Fate, since time.Duration, ok bool) {
+	fate, since = peers.Closed, -never
+	for _, sp := range m.directory.all {
+		switch e := sp.Find(name); {
+		case e.IsValue():
+			fate, since, ok = min(fate, m.fateIn(sp, e)), m.now, true
+		case e != nil && !e.Expired: // removeGone may have written it
+			fate, since, ok = min(fate, m.fateIn(sp, e)), max(since, e.Written-GoneTimeout), true
+		}
+	}
+	return fate, since, ok
 }
 
 // isPresent reports whether a member is alive.
 func (m *Member) isPresent(name string) bool { return name == m.Self || m.roster.Alive[name] != nil }
 
-// showsAbsent reports whether an entry of a directory, which may be nil, is
-// that of a member that is gone and expected back.
-func (m *Member) showsAbsent(e *entries.Entry) bool {
-	if e == nil || m.isPresent(e.Key) {
-		return false
-	}
-	if d := m.departures.ByName[e.Key]; d != nil && d.ToDismiss {
-		return false
-	}
-	if !e.IsValue() {
-		return isTombstoneOfAbsent(e)
-	}
-	a, _ := m.Announcement(e.Key)
-	return !a.Closing
+// isAnnounced reports whether a member is alive and shares data.
+func (m *Member) isAnnounced(name string) bool {
+	return name == m.Self || m.roster.Alive[name].Shares()
 }
 
 // Absent returns the sorted names of the members that have failed within
@@ -159,7 +235,7 @@ func (m *Member) showsAbsent(e *entries.Entry) bool {
 func (m *Member) Absent() (names []string) {
 	for _, sp := range m.directory.all {
 		for e := range sp.Entries {
-			if m.showsAbsent(e) {
+			if fate, _, isAbsent := m.fateOf(e.Key); isAbsent && fate.IsExpected() && !m.isPresent(e.Key) {
 				names = append(names, e.Key)
 			}
 		}
@@ -169,10 +245,8 @@ func (m *Member) Absent() (names []string) {
 }
 
 // isAnyoneAbsent reports whether a member may return with changes that this one
-// does not know. That includes dismissed members, because their folders may
-// still exist. The directory is not stored, so after a restart it may lack
+// does not know. The directory is not stored, so after a restart it may lack
 // some.
 func (m *Member) isAnyoneAbsent() bool {
-	present := 1 + len(m.roster.Sharing)
-	return m.directory.Count() > present || m.older.wasInUse() || m.Store.Restored && m.now < m.TombstoneTTL
+	return len(m.absent) > 0 || m.older.wasInUse() || m.Store.Restored && m.now < m.TombstoneTTL
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
+	"github.com/memberlist/memberlist/internal/cluster/peers"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
@@ -76,7 +77,7 @@ func (m *Member) announce() {
 		return
 	}
 	a := Announcement{
-		Protocol: protocol.Current, Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
+		Protocol: m.protocol, Process: m.Process, Zone: m.Zone, Profile: m.directory.profile, Closing: m.closing,
 		Visitor: m.Visitor, Stores: m.Persistent, HasMany: len(m.opened) > format.MaxListed, OlderVersion: m.older.announce(),
 	}
 	if !a.HasMany {
@@ -111,6 +112,7 @@ func (m *Member) Announcement(name string) (a Announcement, ok bool) {
 // updatePeer is called when a member has joined, or its entry in a
 // directory has changed.
 func (m *Member) updatePeer(name string) {
+	defer m.updateHold(name)
 	m.out.Announced = append(m.out.Announced, name)
 	p := m.roster.Alive[name]
 	if p == nil {
@@ -166,9 +168,13 @@ func (m *Member) Left(t Time, name string) {
 	m.tree = nil
 	m.older.updateMember(name)
 	m.handovers.RetryWith(name, m.now)
+	if p.Pending != peers.Failed {
+		m.learnFate(name, p.Pending)
+	}
 	if wasClosing {
 		m.Dismiss(t, name)
 	}
+	m.updateHold(name)
 }
 
 // Peer returns the announcement of another living member. ok is false if it is
@@ -243,15 +249,10 @@ func (m *Member) removeGone() {
 // goneTTL returns how long the removal of a value from a member map is
 // remembered. A member that has closed and has no folder returns with nothing.
 func (m *Member) goneTTL(sp *Space, e *entries.Entry) time.Duration {
-	if sp == m.directory.Space {
-		switch a, _ := format.DecodeAnnouncement(e); {
-		case a.Closing && a.Stores:
-			return dismissedTTL(m.TombstoneTTL)
-		case a.Closing:
-			return entries.ShortTTL
-		}
+	if fate := m.fateIn(sp, e); fate != peers.Closed {
+		return fate.Mark(m.TombstoneTTL)
 	}
-	return m.TombstoneTTL.Truncate(time.Second) // whole seconds, because a fraction marks a dismissal
+	return entries.ShortTTL
 }
 
 // maintains reports whether a member is alive and has a member map open. If it

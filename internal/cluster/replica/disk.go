@@ -15,11 +15,12 @@ import (
 
 // pendingSave holds what must be stored on disk.
 type pendingSave struct {
-	restoring bool          // the entries that are being set are on the disk already
-	uptime    time.Duration // how long previous processes have run, without the time before now
-	spaces    []*Space      // with changes
-	size      int           // of the changed keys in bytes, each with entries.Overhead
-	next      Unsaved       // without the Records
+	restoring bool              // the entries that are being set are on the disk already
+	uptime    time.Duration     // how long previous processes have run, without the time before now
+	spaces    []*Space          // with changes
+	size      int               // of the changed keys in bytes, each with entries.Overhead
+	next      Unsaved           // without the Records
+	retention *format.Retention // the one in the records; nil if that is not known
 }
 
 // Unsaved is what has changed since the last call of Member.Unsaved.
@@ -109,7 +110,7 @@ func (m *Member) Unsaved(t Time) Unsaved {
 		u.Records = slices.AppendSeq(u.Records, m.recorder().Map(changes))
 		sp.unsaved = nil
 	}
-	u.Records = append(u.Records, m.originRecord(j.spaces))
+	u.Records = append(u.Records, m.appendChangedRetention(m.originRecord(j.spaces)))
 	if u.Discarded != nil { // without an origin, they are not outdated again
 		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil))
 	}
@@ -128,7 +129,9 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 	for _, sp := range spaces {
 		all = append(all, format.MapChanges{Space: sp.ID, Current: m.current(sp), Entries: sp.AllToSave()})
 	}
-	recorder, origin := m.recorder(), m.originRecord(spaces)
+	recorder := m.recorder()
+	origin := recorder.AppendRetention(m.originRecord(spaces), m.retentionToSave())
+	m.toSave.retention = nil // these records may or may not replace the others
 	return func(yield func([]byte) bool) {
 		for _, changes := range all {
 			for record := range recorder.Map(changes) {
@@ -139,6 +142,17 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 		}
 		yield(origin)
 	}
+}
+
+// appendChangedRetention appends the retention to an origin record, unless the
+// records have it. It grows with the cluster, and rarely changes.
+func (m *Member) appendChangedRetention(origin []byte) []byte {
+	saved, r := m.toSave.retention, m.retentionToSave()
+	if saved != nil && saved.Horizon == r.Horizon && slices.Equal(saved.Holders, r.Holders) {
+		return origin
+	}
+	m.toSave.retention = &r
+	return m.recorder().AppendRetention(origin, r)
 }
 
 // recorder returns the encoder for records of the current time.

@@ -41,6 +41,8 @@
 //	sync.go       waits until changes are safe on another member
 //	disk.go       what is stored, and restore.go what is read after a restart
 //	departure.go  who is absent, and may return
+//	evict.go      when tombstones give way, and hold.go who still needs them
+//	note.go       tells the other members of both, and recall.go the next process
 //	absence.go    members that were away for longer than deletions are remembered
 //	gap.go        notices that messages of a topic were lost
 //	unread.go     the changes that the application has not read yet

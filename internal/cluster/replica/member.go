@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/handover"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/repair"
 	"github.com/memberlist/memberlist/internal/cluster/spread"
 )
@@ -69,11 +71,12 @@ type Member struct {
 	// Store changes the entries of all spaces. Other packages only read it.
 	Store entries.Store
 
-	now     time.Duration // Time.Now of the latest input
-	wall    uint64        // Time.Wall of the latest input
-	phase   phase
-	closing bool // Close was called
-	out     Output
+	now      time.Duration    // Time.Now of the latest input
+	wall     uint64           // Time.Wall of the latest input
+	protocol protocol.Version // that it announces; only tests lower it
+	phase    phase
+	closing  bool // Close was called
+	out      Output
 
 	spaces map[uint32]*Space // by identifier
 	opened []*Space          // the same, without the directories
@@ -81,9 +84,14 @@ type Member struct {
 	directory  directory
 	roster     peers.Roster
 	departures peers.Departures
-	dismissAt  time.Duration // when tickDismissals is due
+	fatesAt    time.Duration // when tickFates is due
 	contactAt  time.Duration // the latest contact with any member; a long silence is a gap in topics
 	older      *edge
+
+	absent   map[string]struct{}      // the members that are gone, and may have data
+	recalled map[string]format.Holder // by name: those of the records, until enterRecalled
+	holds    peers.Holds
+	eviction eviction
 
 	gossip      spread.Gossip
 	burst       spread.Burst
@@ -99,12 +107,13 @@ type Member struct {
 
 // Output is what inputs have caused. Each slice is in chronological order.
 type Output struct {
-	Messages     []Message
-	Broadcast    bool     // there are new broadcasts: see Member.Broadcasts
-	Changes      []Change // valid until the next input
-	Announced    []string // members whose Announcement has changed
-	Dropped      []string // reasons for which data was dropped
-	MaybeDeleted int      // number of received values that may have been deleted
+	Messages      []Message
+	Broadcast     bool     // there are new broadcasts: see Member.Broadcasts
+	Changes       []Change // valid until the next input
+	Announced     []string // members whose Announcement has changed
+	Dropped       []string // reasons for which data was dropped
+	MaybeDeleted  int      // number of received values that may have been deleted
+	BeganEvicting bool     // deletions are no longer remembered for TombstoneTTL
 }
 
 // Message is a message for one member.
@@ -144,7 +153,11 @@ func NewMember(o Options) *Member {
 		schedule:    schedule{summaryAt: never, changedAt: never},
 		directory:   directory{cleanAt: never},
 		departures:  peers.NewDepartures(),
-		dismissAt:   never,
+		fatesAt:     never,
+		protocol:    protocol.Current,
+		absent:      make(map[string]struct{}),
+		holds:       make(peers.Holds),
+		eviction:    eviction{horizon: never, checkAt: never},
 		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
 		missing:     missing{checkAt: never},
 	}
@@ -208,7 +221,7 @@ func (m *Member) advanceStore() {
 // necessary.
 func (m *Member) Next() (at time.Duration, ok bool) {
 	at = min(m.Store.Next(), m.burst.Next(), m.missing.checkAt, m.handovers.Next(),
-		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.dismissAt)
+		m.schedule.summaryAt, m.schedule.changedAt, m.directory.cleanAt, m.fatesAt, m.eviction.checkAt)
 	return at, at != never
 }
 
@@ -220,7 +233,7 @@ func (m *Member) Tick(t Time) {
 	m.tickBurst()
 	m.tickHandovers()
 	m.tickComparisons()
-	m.tickDismissals()
+	m.tickFates()
 	if m.now >= m.directory.cleanAt {
 		m.directory.cleanAt = m.now + SyncInterval
 		m.removeGone()
@@ -229,7 +242,11 @@ func (m *Member) Tick(t Time) {
 			sp.ForgetSenders(m.now)
 		}
 		m.absence.createOrigin(m.Rand)
+		m.enterRecalled()
+		m.retryMissed()
+		m.eviction.checkAt = m.now
 	}
+	m.tickEviction()
 }
 
 // maxReusedChanges is the capacity above which Output.Changes is not reused. It

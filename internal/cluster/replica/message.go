@@ -114,6 +114,7 @@ func (m *Member) post(msg *format.Message, encoded []byte) {
 // if the message arrives nevertheless.
 func (m *Member) Undelivered(t Time, msg Message) {
 	m.begin(t)
+	m.noteMissed(msg.To)
 	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {
 		m.sendAll(m.currentTree().PassOn(&burst))
 	}

@@ -21,6 +21,9 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 	}
 	m.Store.Restored, m.toSave.uptime = r.Maps != nil, r.Running-m.now
 	m.restoreAge(r)
+	if r.Retention != nil {
+		m.restoreRetention(r.Retention, r.Running)
+	}
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.Wall && r.Wall > 0 {
 		stopped = time.Duration(min(m.wall-r.Wall, entries.MaxAhead)) * time.Microsecond

@@ -24,13 +24,11 @@ func TestTombstones(t *testing.T) {
 		others: limits{p99: 10 * ms}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "jobs, churn beyond MaxBytes",
-		pending: true,
 		service: &records{}, pods: 3, rate: 1, options: small,
 		during: wait(30 * time.Minute),
 		others: limits{p99: 10 * ms}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "sessions, logouts",
-		pending: true,
 		service: &records{ttl: time.Minute}, pods: 3, rate: 1,
 		during: wait(20 * time.Minute),
 		others: limits{p99: 10 * ms}, bytes: 5 * kB, heap: 370 * kB,
@@ -41,13 +39,11 @@ func TestTombstones(t *testing.T) {
 		others: limits{p99: 10 * ms}, bytes: 5 * kB, heap: 370 * kB,
 	}, row{
 		name:    "sessions, expiry after a crash",
-		pending: true,
 		service: &records{ttl: time.Minute, abandoned: true}, pods: 4, rate: 1,
 		before: inOrder(crash("w3"), wait(time.Minute)), during: wait(20 * time.Minute),
 		others: limits{p99: 10 * ms}, bytes: 5 * kB, heap: 370 * kB,
 	}, row{
 		name:    "sessions, expiry while short jobs join",
-		pending: true,
 		service: &records{ttl: time.Minute, abandoned: true}, pods: 3, rate: 1,
 		during: shortJobs,
 		others: limits{p99: 10 * ms}, bytes: 5 * kB, heap: 370 * kB,

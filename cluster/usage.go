@@ -1,0 +1,33 @@
+package cluster
+
+import "time"
+
+// StoreInfo describes the memory of a node's shared data. Sizes are counted as
+// for Options.MaxBytes. Put fails when LiveBytes + TombstoneBytes -
+// EvictableBytes reaches MaxBytes.
+type StoreInfo struct {
+	MaxBytes       int // Options.MaxBytes, or its default
+	LiveBytes      int // keys with values, topic messages, and what members announce
+	TombstoneBytes int // deleted keys of maps
+	EvictableBytes int // the part of TombstoneBytes that gives way to new entries
+
+	// TombstoneRetention is how long deletes are remembered. It is less than
+	// Options.TombstoneTTL if tombstones were evicted. Restoring an older backup
+	// can then bring deleted keys back.
+	TombstoneRetention time.Duration
+}
+
+// InspectStore describes the memory of this node's shared data. The status page
+// and the metrics use it.
+func (n *Node) InspectStore() StoreInfo {
+	if !n.isCreated() {
+		return StoreInfo{}
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	u := n.store.Usage()
+	return StoreInfo{
+		MaxBytes: n.opts.MaxBytes, LiveBytes: u.Live, TombstoneBytes: u.Tombstones, EvictableBytes: u.Evictable,
+		TombstoneRetention: u.Retention,
+	}
+}

@@ -1,0 +1,110 @@
+package entries
+
+// This file evicts the oldest tombstones of maps before their lifetime is over.
+// Whether that is safe depends on the other members, so the caller decides.
+//
+// The order is by age, not by version: ages need no synchronized clocks.
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// cohortBits makes a cohort span 2^32 ns, about 4 seconds. That is short
+// against the minutes for which tombstones are kept, and a day has only 20,000.
+const cohortBits = 32
+
+// cohort is the tombstones that were written at about the same time.
+type cohort struct {
+	end   time.Duration // all were written before this time
+	bytes int           // not 0
+}
+
+// cohorts is a histogram of the memory of tombstones, oldest first.
+type cohorts struct {
+	list  []cohort
+	bytes int // the sum of all
+}
+
+// add adds bytes, which may be negative, to the cohort of a time.
+func (h *cohorts) add(written time.Duration, bytes int) {
+	end := (written>>cohortBits + 1) << cohortBits
+	i, found := slices.BinarySearchFunc(h.list, end, func(c cohort, end time.Duration) int { return cmp.Compare(c.end, end) })
+	if !found {
+		h.list = slices.Insert(h.list, i, cohort{end: end})
+	}
+	h.bytes += bytes
+	h.list[i].bytes += bytes
+	if h.list[i].bytes == 0 {
+		h.list = slices.Delete(h.list, i, i+1)
+	}
+}
+
+// before returns the memory of the cohorts that end by limit. It subtracts the
+// others, which are usually few.
+func (h *cohorts) before(limit time.Duration) int {
+	bytes := h.bytes
+	for i := len(h.list) - 1; i >= 0 && h.list[i].end > limit; i-- {
+		bytes -= h.list[i].bytes
+	}
+	return bytes
+}
+
+// eviction is the latest call of Store.Evict.
+type eviction struct {
+	horizon time.Duration
+	// echoUntil is when all members have had time to evict the same tombstones.
+	// Until then, anti-entropy must not bring them back. Afterwards it must, or
+	// it would never converge with a member that keeps them.
+	echoUntil time.Duration
+}
+
+// isEcho reports whether a received entry is a tombstone that was just evicted.
+// Near the horizon, members disagree about that.
+func (s *Store) isEcho(m *Map, e *Entry) bool {
+	return s.now < s.evicted.echoUntil && isEvictable(m, e) && e.Written < s.evicted.horizon-MaxSkew
+}
+
+// isEvictable reports whether an entry is a tombstone of a map.
+func isEvictable(m *Map, e *Entry) bool {
+	return e.Deleted && !e.Expired && !e.isDraft && m.Kind == KindMap
+}
+
+// TombstoneBytes returns the part of Used that the tombstones of maps take.
+func (s *Store) TombstoneBytes() int { return s.memory.tombstones.bytes }
+
+// Evictable returns how many bytes a horizon up to limit can free.
+func (s *Store) Evictable(limit time.Duration) int { return s.memory.tombstones.before(limit) }
+
+// HorizonFor returns the earliest horizon up to limit that frees so many bytes,
+// or as many as possible. ok is false if it would free none.
+func (s *Store) HorizonFor(bytes int, limit time.Duration) (horizon time.Duration, ok bool) {
+	for _, c := range s.memory.tombstones.list {
+		if c.end > limit || bytes <= 0 {
+			break
+		}
+		horizon, ok = c.end, true
+		bytes -= c.bytes
+	}
+	return horizon, ok
+}
+
+// Evict removes the tombstones of maps that were written before horizon. It
+// visits each entry that has a lifetime.
+func (s *Store) Evict(horizon time.Duration) {
+	s.evicted = eviction{horizon: horizon, echoUntil: s.now + ShortTTL}
+	var oldest []deadline
+	for _, d := range s.ends {
+		if isEvictable(d.owner, d.entry) && d.entry.Written < horizon {
+			oldest = append(oldest, d)
+		}
+	}
+	// An outdated member discards its entries up to Map.Forgotten, live ones
+	// included. So that must not grow sooner than it would without eviction.
+	maxForgotten := s.wall - min(s.wall, uint64(s.TombstoneTTL.Microseconds()))
+	for _, d := range oldest {
+		s.NoteForgotten(d.owner, min(d.entry.Version, maxForgotten))
+		s.Remove(d.owner, d.entry)
+	}
+}
