@@ -37,7 +37,7 @@ func Metrics(list *memberlist.Memberlist) []Metric {
 	s := list.Stats()
 	all := slices.Concat(memberMetrics(&s), problemMetrics(list, &s), trafficMetrics(&s))
 	if node := cluster.NodeOf(list); node != nil {
-		all = slices.Concat(all, clusterMetrics(node), shardMetrics(node))
+		all = slices.Concat(all, clusterMetrics(node), storeMetrics(node.InspectStore()), shardMetrics(node))
 	}
 	return all
 }
@@ -150,6 +150,17 @@ func clusterMetrics(node *cluster.Node) []Metric {
 		keys, size = keys.plus(float64(s.Len), s.Kind), size.plus(float64(s.Bytes), s.Kind)
 	}
 	return []Metric{members, keys, size, gauge("memberlist_cluster_serves", "1 if this node takes work.").plus(oneIf(node.Self().Serves))}
+}
+
+// storeMetrics count bytes as Options.MaxBytes does.
+func storeMetrics(s cluster.StoreInfo) []Metric {
+	return []Metric{
+		gauge("memberlist_store_max_bytes", "Limit of the memory of shared data.").plus(float64(s.MaxBytes)),
+		gauge("memberlist_store_live_bytes", "Memory of values and topic messages.").plus(float64(s.LiveBytes)),
+		gauge("memberlist_store_tombstone_bytes", "Memory of the tombstones of deleted keys.").plus(float64(s.TombstoneBytes)),
+		gauge("memberlist_store_evictable_bytes", "Memory of the tombstones that give way when the store is full.").plus(float64(s.EvictableBytes)),
+		gauge("memberlist_store_tombstone_retention_seconds", "Time for which deletes are remembered.").plus(s.TombstoneRetention.Seconds()),
+	}
 }
 
 // shardMetrics have the name of the shards in the label "shards". Programs may use

@@ -246,7 +246,7 @@ function color(name) {
 // shardCard shows each shard as a square in the color of its owner, and the
 // latest moves. Pointing at an owner shows only its shards.
 const shardCards = keyed(name => Object.assign(
-  el("section", "card shards", el("div", "bar", el("h2", "", `Shards “${name}”`), el("span", "soft")), el("div"), el("div", "owners"), el("ul")),
+  el("section", "card shards", el("div", "bar", el("h2", "", `Shards “${name}”`), el("span", "soft any")), el("div"), el("div", "owners"), el("ul")),
   {owners: keyed(owner => el("span", "", el("span", "dot"), button(owner, () => details(owner)), el("span", "soft"))),
     moves: keyed(m => el("li", "any", el("span", "soft mono", clock(m.time)), moveText(m)))}));
 const moveText = m => plural(m.shards, "shard") + (!m.from ? ` assigned to ${m.to}` : !m.to ? ` of ${m.from} left without an owner` : ` moved from ${m.from} to ${m.to}`);
@@ -254,8 +254,9 @@ function shardCard(s) {
   const card = shardCards.get(s.name, s.name), [bar, squares, owners, moves] = card.children, names = Object.keys(s.owners).sort(collate), ownerOf = [];
   for (const name of names) for (const shard of s.owners[name]) ownerOf[shard] = name;
   const free = s.count - names.reduce((n, name) => n + s.owners[name].length, 0);
-  text(bar.lastChild, [`${s.count - free} on ${plural(names.length, "member")}`, free && `${free} without an owner`, `${s.running} running here`,
-    s.ending && `${s.ending} ending`, s.waiting && `${s.waiting} waiting`].filter(Boolean).join(" · "));
+  const where = s.count === 1 ? [free ? "singleton without an owner" : `singleton on ${names[0]}`, s.running && "running here"] :
+    [`${s.count - free} on ${plural(names.length, "member")}`, free && `${free} without an owner`, `${s.running} running here`];
+  text(bar.lastChild, [...where, s.ending && `${s.ending} ending`, s.waiting && `${s.waiting} waiting`].filter(Boolean).join(" · "));
   arrange(owners, names.map(name => {
     const owner = card.owners.get(name, name), point = on => { card.pointed = on ? name : undefined; data.shards.forEach(shardCard); };
     owner.style.setProperty("--owner", color(name));
@@ -323,6 +324,14 @@ function table(key, s) {
   return card;
 }
 
+// store shows the memory of shared data.
+const size = n => n < 1024 ? n + " B" : n < 1 << 20 ? (n / 1024).toFixed(1) + " KiB" : (n / (1 << 20)).toFixed(1) + " MiB";
+function store(s) {
+  $("store").hidden = !s;
+  if (s) text($("usage"), [`${size(s.live)} live`, `${size(s.tombstones)} of tombstones` + (s.tombstones ? ` (${size(s.evictable)} evictable)` : ""),
+    `limit ${size(s.limit)}`, `deletes are remembered for ${span(Math.floor(s.retention / 1e6))}`].join(" · "));
+}
+
 function sections(d) {
   const drops = Object.entries(d.stats.Dropped || {}).filter(([, n]) => n).map(([k, n]) => ({"queue or layer": k.split(": ")[0], reason: k.split(": ").slice(1).join(": "), number: n}));
   const out = (d.sections || []).map((s, i) => table(i + s.name, s));
@@ -340,7 +349,7 @@ function render() {
   stat(1, "Round trip", ms(d.rtt), "median", s.rtt, ms);
   stat(2, "Packets", short(last(s.packets)), "per second", s.packets, short);
   stat(3, "Dropped", short(d.dropped), "in total", s.drops, n => short(n) + " in 10 s");
-  members(d); groupings(d); map(d); history(d); sections(d);
+  members(d); groupings(d); map(d); history(d); store(d.store); sections(d);
   arrange($("shards"), (d.shards || []).map(shardCard));
   shardCards.next();
 }

@@ -34,6 +34,7 @@ type snapshot struct {
 	Samples  samples        `json:"samples"`
 	Sections []sectionRows  `json:"sections,omitempty"`
 	Shards   []shards       `json:"shards,omitempty"`
+	Store    *store         `json:"store,omitempty"`
 	Page     string         `json:"page,omitempty"` // probable URL of the page of a member, with HOST for its IP address
 
 	Stats namedStats `json:"stats"`
@@ -62,7 +63,7 @@ type entry struct {
 }
 
 // snapshot returns the current data of the page, except the fields that only the
-// JSON has: Sections, Shards and Page.
+// JSON has: Sections, Shards, Store and Page.
 func (h *handler) snapshot() *snapshot {
 	stats, self := h.list.Stats(), h.list.LocalNode()
 	s := &snapshot{

@@ -171,7 +171,7 @@ func (h *handler) serveJSON(w http.ResponseWriter, r *http.Request) {
 	s := h.snapshot()
 	s.Sections, s.Page = h.sections.current(), pageOfMember(r)
 	if node := cluster.NodeOf(h.list); node != nil {
-		s.Shards = shardsOf(node)
+		s.Shards, s.Store = shardsOf(node), storeOf(node)
 	}
 	writeJSON(w, s)
 }

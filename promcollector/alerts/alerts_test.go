@@ -117,6 +117,33 @@ func TestQuietWhileCountChanges(t *testing.T) {
 	}).verify([]string{promtest.Fired(`code="shards_differ"`)}, []string{promtest.Fired(`severity="critical"`)})
 }
 
+// Keys come and go, and fill the store within 20 minutes. That fires an alert
+// only if their tombstones cannot be evicted, and then before a write fails.
+func TestStoreFillingUp(t *testing.T) {
+	t.Parallel()
+	churn := func(j *job, node *cluster.Node, minutes int) {
+		jobs := cluster.OpenMap[int](node, "jobs")
+		for i := range minutes {
+			for k := range 20 {
+				j.check(errors.Join(jobs.Put(fmt.Sprint(i, k), 1), jobs.Delete(fmt.Sprint(i, k))))
+			}
+			j.run(time.Minute)
+		}
+	}
+	const maxBytes = 64 << 10
+	record(t, func(j *job) {
+		node := j.startNode("a", cluster.Options{MaxBytes: maxBytes})
+		j.startNode("b", cluster.Options{MaxBytes: maxBytes})
+		churn(j, node, 30)
+	}).verify([]string{"memberlist_store_tombstone_retention_seconds < 1500"}, []string{promtest.Fired("")})
+	record(t, func(j *job) {
+		node := j.startNode("a", cluster.Options{MaxBytes: maxBytes})
+		j.check(j.startNode("b", cluster.Options{Dir: j.t.TempDir()}).Close())
+		delete(j.lists, "b")
+		churn(j, node, 18)
+	}).verify([]string{promtest.Fired(`alertname="MemberlistStoreFillingUp"`)}, []string{promtest.Fired(`code="store_full"`)})
+}
+
 // withoutPackets is a transport behind a firewall that blocks UDP.
 type withoutPackets struct{ memberlist.NodeAwareTransport }
 

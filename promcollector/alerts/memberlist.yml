@@ -120,6 +120,22 @@ groups:
             No member serves and calls Shards.Run, there is no quorum, or a
             function does not return. The status page shows owners and problems.
 
+      # A store that is full of evictable tombstones is healthy.
+      - alert: MemberlistStoreFillingUp
+        expr: >-
+          (memberlist_store_live_bytes + memberlist_store_tombstone_bytes - memberlist_store_evictable_bytes)
+          / memberlist_store_max_bytes > 0.75
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shared data on {{ $labels.instance }} needs {{ $value | humanizePercentage }} of MaxBytes"
+          description: >-
+            Put fails at 100%. If tombstones take the room, a member is absent
+            or runs a release before 0.5.0, or too many keys were deleted within
+            minutes. Bring the member back, upgrade it, remove it with
+            ForceRemove, or raise Options.MaxBytes on all members.
+
       - alert: MemberlistMemberFlaps
         expr: max by (namespace, job) (memberlist_suppressed_members) > 0
         for: 5m

@@ -240,6 +240,7 @@ func TestPageOfCluster(t *testing.T) {
 		if err := node.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+		go cluster.OpenShards(node, "cron", 1).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
 		go cluster.OpenShards(node, "jobs", 64).Run(t.Context(), func(ctx context.Context, _ cluster.Shard) { <-ctx.Done() })
 		nodes = append(nodes, node)
 	}
@@ -252,6 +253,8 @@ func TestPageOfCluster(t *testing.T) {
 	nodes[2].Memberlist().Shutdown()
 	b.awaitText("#shards", "64 on 1 member · 64 running here")
 	b.awaitText("#shards", "to web-1")
+	b.awaitText("#shards", "singleton on web-1 · running here")
+	b.awaitText("#store", "0 B of tombstones · limit 64.0 MiB · deletes are remembered for 24 h")
 	b.awaitText("#problems", "All members with zone=west and version=1 are affected.")
 	b.wantNoErrors()
 }
