@@ -130,3 +130,17 @@ func (n shardsHost) Deliver(member string) (stalled bool) {
 	isOver := n.awaitTicket(ticket, ticket.Progress, n.opts.LeaveTimeout)
 	return !isOver && !isClosed(n.Memberlist().Done())
 }
+
+// MayHaveConfirmed implements runner.Confirmations.
+func (n shardsHost) MayHaveConfirmed() bool {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.store.MayHaveConfirmed()
+}
+
+// AdoptMaps implements runner.Confirmations.
+func (n shardsHost) AdoptMaps() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.store.AdoptMaps()
+}

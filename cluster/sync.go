@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,10 +9,12 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
+	"github.com/memberlist/memberlist/internal/cluster/runner"
 )
 
 // ErrNotConfirmed is returned by Sync and Close if no other member has confirmed
-// the latest changes of this node, although one may run. They may be lost.
+// the latest changes of this node, although one may run, or if no majority of a
+// shard's voters has. The changes may be lost.
 var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the latest changes")
 
 // Sync waits until all changes that this node has made before the call are safe:
@@ -26,8 +29,20 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // same holds with Options.Dir if the node has called Run for shards with a quorum,
 // and reaches no majority of their voters: the shards start elsewhere.
 //
-// On a healthy network, Sync takes one to three round trips and one write to the
-// disk. Before Start has returned, it also waits for Start.
+// A visitor confirms no changes. Without Options.Dir, its own Sync returns
+// ErrNotConfirmed if no member has the map open.
+//
+// If ctx is derived from the context of a running shard with [WithQuorum], or of
+// one of its handlers, a majority of that shard's voters must have the changes of
+// maps in memory. Sync returns ErrNotConfirmed if that takes longer than the
+// lease, or if the shard is lost. One member still suffices for topics, member
+// maps, and maps that no majority of the voters opens; after the shard's context
+// was canceled in a handoff; and if this node drains while the voters close.
+//
+// On a healthy network, Sync takes one round trip to the quickest member, or
+// majority, and one write to the disk, whatever the size of the maps. It takes
+// three round trips for more than 128 KiB of changes in a map, and once after a
+// failover. Before Start has returned, it also waits for Start.
 //
 // Errors: ErrNotConfirmed, ctx.Err(), memberlist.ErrShutdown, memberlist.ErrLeft
 // after Leave of the Memberlist, and that of SaveError. The changes remain in
@@ -36,37 +51,101 @@ func (n *Node) Sync(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode
 	}
+	if err := n.replicate(ctx); err != nil {
+		return err
+	}
+	return n.syncDisk(ctx) // last, because drafts have their final form only now
+}
+
+// replicate waits until other members have the changes so far.
+func (n *Node) replicate(ctx context.Context) error {
+	if lease, ok := n.serving.group.LeaseOf(ctx); ok {
+		return n.replicateToVoters(ctx, lease)
+	}
+	return n.replicateToAny(ctx)
+}
+
+// replicateToAny is replicate without a quorum.
+func (n *Node) replicateToAny(ctx context.Context) error {
 	if err := n.awaitStart(ctx); err != nil {
 		return err
 	}
 	var ticket *replica.Ticket
 	n.updateStore(func(store *replica.Member, t replica.Time) { ticket = store.Confirm(t) })
 	defer n.release(ticket)
-	confirmed := false
-	err := n.await(ctx, n.stopping, func() bool {
-		confirmed = ticket.Waiting() == nil
-		return confirmed || n.hasLeft()
-	})
-	switch {
+	return n.awaitAny(ctx, ticket)
+}
+
+// replicateToVoters is replicate for a shard with a quorum. Receipts count only
+// while the lease lasts: after that, the next owner may have fetched the maps.
+func (n *Node) replicateToVoters(ctx context.Context, lease runner.Lease) (err error) {
+	defer func() {
+		if lost := lease.Err(); lost != nil {
+			err = errors.Join(fmt.Errorf("%w: %w", ErrNotConfirmed, lost), ctx.Err())
+		}
+	}()
+	if err := n.awaitStart(ctx); err != nil {
+		return err
+	}
+	var byVoters, rest *replica.Ticket
+	n.updateStore(func(store *replica.Member, t replica.Time) { byVoters, rest = store.ConfirmBy(t, lease.Voters) })
+	defer n.release(byVoters)
+	defer n.release(rest)
+	switch confirmed, err := n.awaitVoters(ctx, byVoters, lease); {
 	case err != nil:
 		return err
 	case !confirmed:
-		return memberlist.ErrLeft
+		return n.replicateToAny(ctx)
 	}
-	if err := n.checkVisitor(ticket); err != nil {
-		return err
-	}
-	if n.opts.Dir == "" || n.serving.group.IsCutOff() {
-		if err := n.checkReached(ctx, ticket); err != nil {
-			return err
+	return n.awaitAny(ctx, rest)
+}
+
+// awaitVoters waits up to one lease for a majority. It returns false without an
+// error if none is required after all: the voters turn out not to open a map, or
+// they stop together with this node.
+func (n *Node) awaitVoters(ctx context.Context, ticket *replica.Ticket, lease runner.Lease) (confirmed bool, err error) {
+	limited, cancel := context.WithTimeout(ctx, lease.Duration)
+	defer cancel()
+	waitsFor := ""
+	err = n.await(limited, n.stopping, func() bool {
+		if space := ticket.Waiting(); space != nil {
+			waitsFor = space.Name
+			return lease.IsEnding() && n.store.VotersHaveClosed(lease.Voters)
 		}
+		confirmed = ticket.IsConfirmed()
+		return true
+	})
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		err = fmt.Errorf("%w of %q: no majority of the voters %q has stored them within %v", ErrNotConfirmed, waitsFor, lease.Voters, lease.Duration)
 	}
-	return n.syncDisk(ctx) // last, because drafts have their final form only now
+	return confirmed, err
+}
+
+// awaitAny waits until a member has confirmed the changes of a ticket, or until
+// there is none that could.
+func (n *Node) awaitAny(ctx context.Context, ticket *replica.Ticket) error {
+	if ticket.Spaces() == 0 {
+		return nil
+	}
+	isOver, confirmed := false, false
+	err := n.await(ctx, n.stopping, func() bool {
+		isOver, confirmed = ticket.Waiting() == nil, ticket.IsConfirmed()
+		return isOver || n.hasLeft()
+	})
+	switch {
+	case err != nil || confirmed:
+		return err
+	case !isOver:
+		return memberlist.ErrLeft
+	case n.opts.Dir != "" && !n.serving.group.IsCutOff():
+		return nil
+	}
+	return cmp.Or(n.checkReached(ctx, ticket), n.checkVisitor(ticket))
 }
 
 // checkVisitor returns an error if changes of a map would leave with a visitor.
 func (n *Node) checkVisitor(ticket *replica.Ticket) error {
-	if !n.opts.Visitor || n.opts.Dir != "" {
+	if !n.opts.Visitor {
 		return nil
 	}
 	n.mu.RLock()

@@ -216,6 +216,9 @@ func (t *Tracker) receiveForPush(now time.Duration, p *push, msg *format.Message
 		t.checkAt = now
 	default:
 		r.state = received
+		if p.isRetried && msg.Push && !msg.Stream { // the packet was only slow
+			t.streamsUntil = 0
+		}
 		if p.missing() == 0 {
 			p.until, p.goal.quickest = entries.Never, r.name
 			t.confirmFirstPush(now, p.goal)

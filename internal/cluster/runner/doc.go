@@ -12,7 +12,7 @@
 //   - router finds the member that admits a request (route.go, survey.go).
 //   - drainer hands all shards over (drain.go), and confirmer answers it on the
 //     other members (drain_answer.go).
-//   - fetcher gets the maps after a failure (state.go).
+//   - fetcher gets the maps after a failure (fetch.go, state.go).
 //   - monitor (problems.go) and readiness (ready.go) judge a situation, which
 //     says why shards do not start (obstacle.go).
 //

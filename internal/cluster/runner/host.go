@@ -28,6 +28,7 @@ type Host interface {
 	Members
 	Link
 	Maps
+	Confirmations
 }
 
 // Members lists the members, and tells them about this one.
@@ -68,4 +69,14 @@ type Maps interface {
 	// CheckReached returns an error if changes of the maps are only on this node,
 	// because the members that have them open have become unreachable.
 	CheckReached(ctx context.Context) error
+}
+
+// Confirmations connects failovers with the changes that Sync has confirmed.
+type Confirmations interface {
+	// MayHaveConfirmed returns false if no member relies on this one for a change,
+	// as is usual until it has started.
+	MayHaveConfirmed() bool
+	// AdoptMaps makes the next Sync of each map replicate the fetched entries, too,
+	// because this member may have their last copy.
+	AdoptMaps()
 }

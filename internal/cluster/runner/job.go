@@ -65,6 +65,7 @@ var endCauses = [...]error{
 
 // run holds the arguments of Shards.Run.
 type run struct {
+	shards        *Shards
 	ctx, draining context.Context
 	f             func(context.Context, *Gate)
 }
@@ -112,7 +113,7 @@ func (js *jobs) start(r *run, start shards.Start) {
 	defer js.mu.Unlock()
 	j := &job{run: r}
 	// The end of Run is a planned move, so it must not end the context at once.
-	j.ctx, j.cancel = context.WithCancelCause(context.WithoutCancel(j.run.ctx))
+	j.ctx, j.cancel = context.WithCancelCause(context.WithValue(context.WithoutCancel(j.run.ctx), jobKey{}, j))
 	j.gate = js.admission.newGate(j.ctx, start.Shard, start.Epoch)
 	j.unfollow = context.AfterFunc(j.run.ctx, func() {
 		js.mu.Lock()

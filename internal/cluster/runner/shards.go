@@ -37,7 +37,8 @@ type Shards struct {
 	willing     bool          // the machine knows that Run is in progress
 	outbox      []shardPacket // sent when mu is released
 	run         *run          // nil unless Run is in progress
-	cancelFetch func()        // ends the latest fetch
+	fetch       *fetch        // the latest one, or nil
+	cancelFetch func()        // stops waiting for fetch
 
 	departure departure
 	sightings sightings
@@ -58,7 +59,10 @@ func (g *Group) newShards(opts shards.Options, grace time.Duration, now func() s
 	s.admission = newAdmission(move)
 	s.jobs = &jobs{name: opts.Name, grace: grace, admission: s.admission, log: g.opts.Log, ended: s.ended, running: make(map[int]*job)}
 	s.router = newRouter(opts, g.roster, g.host, s, s.admission)
-	s.fetcher = &fetcher{name: opts.Name, process: opts.Process, usualMove: move, leaveTimeout: s.leaveTimeout, link: g.host, maps: g.host}
+	s.fetcher = &fetcher{
+		name: opts.Name, self: opts.Self, process: opts.Process, voters: s.voters,
+		usualMove: move, leaveTimeout: s.leaveTimeout, link: g.host, maps: g.host,
+	}
 	s.timer = time.AfterFunc(time.Hour, s.Tick) // the time does not matter: it is stopped at once
 	s.timer.Stop()
 	return s
@@ -70,7 +74,7 @@ func (s *Shards) Options() shards.Options { return s.opts }
 // Run makes this member take shards, and calls f for each. It returns when ctx
 // or draining is done, and all calls of f have returned.
 func (s *Shards) Run(ctx, draining context.Context, f func(context.Context, *Gate)) error {
-	if !s.setRun(&run{ctx: ctx, draining: draining, f: f}) {
+	if !s.setRun(&run{shards: s, ctx: ctx, draining: draining, f: f}) {
 		return fmt.Errorf("cluster: shards %q: Run is in progress already", s.opts.Name)
 	}
 	defer s.setRun(nil)

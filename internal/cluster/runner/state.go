@@ -7,10 +7,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/task"
 )
 
 // transfer sends a member all entries that it lacks, and tells the machine.
@@ -25,86 +23,104 @@ func (s *Shards) awaitTransfers() {
 	s.await(s.closing, func() bool { return !s.machine.IsTransferring() })
 }
 
-// beginFetch gets the changes of all members that share a map with this one. Any
-// of them may have confirmed a Sync, also without these shards. s.mu is held.
-func (s *Shards) beginFetch(ref uint64) {
+// beginFetch carries out shards.Output.Fetch. s.mu is held.
+func (s *Shards) beginFetch(ref uint64, extends bool) {
 	s.cancelFetch()
-	ctx, cancel := context.WithCancel(s.closing)
-	s.cancelFetch = cancel
-	var sources []*Member
-	for i := range s.view.Members {
-		if m := &s.view.Members[i]; m.Name != s.opts.Self && m.Protocol >= protocol.Fetches && s.host.AreShared(m.Name) {
-			sources = append(sources, m)
+	if !extends {
+		if s.fetch != nil {
+			s.fetch.cancel()
 		}
+		s.fetch = s.fetcher.newFetch(s.closing)
 	}
-	go func() {
-		defer cancel()
-		stalled := make([]bool, len(sources))
-		task.ForEach(sources, maxCalls, func(i int, m *Member) { stalled[i] = s.fetcher.fetchFrom(ctx, m) })
-		s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
-			for i, source := range sources {
-				if stalled[i] && ctx.Err() == nil {
-					s.monitor.reportStall(shards.Stall{From: source.Name, To: s.opts.Self})
-				}
-			}
-			return m.Fetched(t, ref)
-		})
-	}()
+	ctx, cancel := context.WithCancel(s.fetch.ctx)
+	s.cancelFetch = cancel
+	go s.awaitFetch(ctx, s.fetch, ref)
+}
+
+// awaitFetch tells the machine when a fetch is complete.
+func (s *Shards) awaitFetch(ctx context.Context, f *fetch, ref uint64) {
+	stalled, err := f.complete(ctx, s.host.View)
+	if err != nil {
+		return
+	}
+	s.host.AdoptMaps()
+	s.step(func(m *shards.Machine, t shards.Time) *shards.Output {
+		for _, name := range stalled {
+			s.monitor.reportStall(shards.Stall{From: name, To: s.opts.Self})
+		}
+		return m.Fetched(t, ref)
+	})
 }
 
 // fetcher gets the changes of maps from other members.
 type fetcher struct {
 	name         string // of the shards
+	self         string
 	process      uint64
+	voters       voters
 	usualMove    time.Duration
 	leaveTimeout time.Duration
 	link         caller
 	maps         Maps
 }
 
+// fetchResult says how the fetch from one member has ended.
+type fetchResult uint8
+
+const (
+	noResult        fetchResult = iota
+	fetched                     // this member has all that it needs of the other one
+	transferStalled             // the other one answers, but its entries do not arrive
+	sourceSilent                // it has not answered for LeaveTimeout
+	sourceSkipped               // it is not needed, and its first answer has not come soon
+	sourceGone
+)
+
 // fetchFrom waits until this member has all entries of another one, or that is
 // gone. It gives up if the transfer makes no progress for LeaveTimeout, and in
 // any case after rpc.RequestTTL.
-func (f *fetcher) fetchFrom(ctx context.Context, m *Member) (stalled bool) {
+func (f *fetcher) fetchFrom(ctx context.Context, member string, isNeeded bool) fetchResult {
 	ctx, cancel := context.WithTimeout(ctx, rpc.RequestTTL)
 	defer cancel()
-	results := make(chan bool, 2)
+	results := make(chan fetchResult, 2)
 	go func() {
-		if complete, err := f.askForMaps(ctx, m.Name, true); err == nil || isAbsent(err) {
-			results <- err == nil && !complete
+		switch complete, err := f.askForMaps(ctx, member, true); {
+		case complete:
+			results <- fetched
+		case err == nil:
+			results <- transferStalled
+		case isAbsent(err):
+			results <- sourceGone
 		}
 	}()
-	go func() { results <- f.watchFetch(ctx, m) }()
+	go func() { results <- f.watchFetch(ctx, member, isNeeded) }()
 	return <-results
 }
 
 // watchFetch compares digests with a member until they are equal, because gossip
-// may be faster than a stream, or until the member does not answer. One that is
-// no participant may have failed, and must not hold the shards up until that is
-// detected. So it counts as unreachable unless its first answer comes soon.
-func (f *fetcher) watchFetch(ctx context.Context, m *Member) (stalled bool) {
-	offer := m.Offers[f.name]
-	isReachable := offer.Count > 0 && !offer.Observes
-	for {
+// may be faster than a stream, or until the member does not answer.
+func (f *fetcher) watchFetch(ctx context.Context, member string, isNeeded bool) fetchResult {
+	patience, unanswered := 2*f.usualMove, sourceSkipped
+	for hasAnswered := false; ; hasAnswered = true {
+		if isNeeded || hasAnswered {
+			patience, unanswered = f.leaveTimeout, sourceSilent
+		}
 		select {
 		case <-time.After(f.usualMove / 2):
 		case <-ctx.Done():
-			return true
-		}
-		patience := 2 * f.usualMove
-		if isReachable {
-			patience = f.leaveTimeout
+			return transferStalled
 		}
 		asking, cancel := context.WithTimeout(ctx, patience)
-		complete, err := f.askForMaps(asking, m.Name, false)
+		complete, err := f.askForMaps(asking, member, false)
 		cancel()
 		switch {
-		case complete || isAbsent(err):
-			return false
+		case complete:
+			return fetched
+		case isAbsent(err):
+			return sourceGone
 		case err != nil:
-			return isReachable
+			return unanswered
 		}
-		isReachable = true
 	}
 }
 
@@ -127,12 +143,22 @@ func (f *fetcher) askForMaps(ctx context.Context, member string, deliver bool) (
 // answerFetch handles fetchQuery. A caller that has just started may be faster
 // than its announcement, without which it seems to have no maps.
 func (g *Group) answerFetch(ctx context.Context, from string, r fetchRequest) (complete bool, err error) {
+	if !g.host.MayHaveConfirmed() {
+		return true, nil
+	}
 	isCaller := func(m *Member) bool { return m != nil && m.Process == r.Process }
-	if r.Deliver {
+	isListed := func() bool { return isCaller(g.host.View().find(from)) }
+	if !r.Deliver {
+		return isListed() && r.Digest == g.host.Digest(from), nil
+	}
+	for {
 		g.roster.await(ctx, from, isCaller)
+		if !isListed() {
+			return false, nil
+		}
+		complete := r.Digest == g.host.Digest(from) || !g.host.Deliver(from)
+		if isListed() { // otherwise Deliver has ended because the caller seemed gone
+			return complete, nil
+		}
 	}
-	if !isCaller(g.host.View().find(from)) {
-		return false, nil
-	}
-	return r.Digest == g.host.Digest(from) || r.Deliver && !g.host.Deliver(from), nil
 }

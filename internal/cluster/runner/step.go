@@ -200,7 +200,7 @@ func (s *Shards) apply(out *shards.Output) {
 		s.monitor.reportStall(stall)
 	}
 	if out.Fetch != 0 {
-		s.beginFetch(out.Fetch)
+		s.beginFetch(out.Fetch, out.ExtendsFetch)
 	}
 }
 

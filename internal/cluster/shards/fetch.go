@@ -19,6 +19,7 @@ type fetchState uint8
 
 const (
 	fetchNeeded   fetchState = iota // it may lack some
+	fetchPartial                    // it has asked for them, but participants have joined since
 	fetchRunning                    // it has asked the caller for them, in the current view
 	fetchDone                       // it has those of all members in the current view
 	fetchNeedless                   // a round has confirmed that view, and no participant has failed since
@@ -31,18 +32,22 @@ type fetch struct {
 }
 
 // noteView is called when the participants have changed. A new one may have
-// changes that an unconfirmed fetch has missed.
+// changes that an unconfirmed fetch has missed. Only a lost one makes the answers
+// so far worthless, so a scale-up does not hold a failover up.
 func (f *fetch) noteView(hasLostOne bool) {
-	if hasLostOne || f.state != fetchNeedless {
+	switch {
+	case hasLostOne:
 		f.state = fetchNeeded
+	case f.state == fetchRunning || f.state == fetchDone:
+		f.state = fetchPartial
 	}
 }
 
 // beginFetch begins a fetch if one is needed.
 func (m *Machine) beginFetch() {
-	if m.fetch.state == fetchNeeded {
+	if state := m.fetch.state; state == fetchNeeded || state == fetchPartial {
 		m.fetch = fetch{fetchRunning, m.newRef()}
-		m.out.Fetch = m.fetch.ref
+		m.out.Fetch, m.out.ExtendsFetch = m.fetch.ref, state == fetchPartial
 	}
 }
 

@@ -66,6 +66,9 @@ type Output struct {
 	// any other member has, and then to call Fetched with this number. It
 	// replaces an earlier fetch.
 	Fetch uint64
+	// ExtendsFetch means that the members which the earlier fetch has asked need
+	// not be asked again.
+	ExtendsFetch bool
 }
 
 // Start tells the caller to call the function of a shard.

@@ -115,17 +115,32 @@ func (w *world) transfer(m *member, tr Transfer) {
 	}
 }
 
+// fetching is a fetch and its extensions.
+type fetching struct {
+	ref     uint64
+	asked   []*member
+	missing int
+}
+
 // fetch carries out Output.Fetch.
-func (w *world) fetch(m *member, ref uint64) {
-	missing := 1
+func (w *world) fetch(m *member, ref uint64, extends bool) {
+	if !extends {
+		m.fetching = new(fetching)
+	}
+	f := m.fetching
+	f.ref = ref
+	f.missing++
 	done := func(bool) {
-		if missing--; missing == 0 {
+		if f.missing--; f.missing == 0 {
+			ref := f.ref
 			w.input(m, func(t Time) *Output { return m.machine.Fetched(t, ref) })
 		}
 	}
 	for _, p := range m.machine.members {
-		if from := w.byName[p.Name]; w.hasState && from != nil && from != m && from.Protocol >= protocol.Fetches {
-			missing++
+		from := w.byName[p.Name]
+		if w.hasState && from != nil && from != m && from.Protocol >= protocol.Fetches && !slices.Contains(f.asked, from) {
+			f.asked = append(f.asked, from)
+			f.missing++
 			w.copyMaps(from, m, done)
 		}
 	}

@@ -72,6 +72,7 @@ type member struct {
 	data       []int         // for each shard, its latest write here
 	sum        uint64        // of data
 	hasStalled bool          // a transfer to it has
+	fetching   *fetching
 	draining   bool
 	gone       bool
 	onGone     func()
@@ -314,7 +315,7 @@ func (w *world) input(m *member, f func(Time) *Output) {
 		w.transfer(m, tr)
 	}
 	if out.Fetch != 0 {
-		w.fetch(m, out.Fetch)
+		w.fetch(m, out.Fetch, out.ExtendsFetch)
 	}
 	for _, s := range out.Starts {
 		w.begin(m, s)

@@ -36,7 +36,6 @@ func TestShards(t *testing.T) {
 		others: limits{p99: 50 * ms}, troubled: limits{failed: 3, p99: time.Second}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter reads, crash during a scale-up",
-		pending: true,
 		service: &counter{reads: true}, pods: 4, rate: 50,
 		before: formerCustomers, during: crashDuringScaleUp,
 		others: limits{p99: time.Second}, troubled: limits{failed: 10, p99: time.Second}, bytes: 50 * kB, heap: 4 * mB,
