@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// startTimeout is ample for the servers to elect their leaders.
+const startTimeout = time.Minute
+
+// natsStore is a bucket with three replicas in memory. Each embedded server has
+// one client, which reaches it without a socket.
+type natsStore struct {
+	dir     string // for the servers' metadata
+	servers []*server.Server
+	clients []*nats.Conn
+	buckets []jetstream.KeyValue
+}
+
+func (s *natsStore) start(ctx context.Context, keys int) (err error) {
+	if s.dir, err = os.MkdirTemp("", "writebench"); err != nil {
+		return err
+	}
+	ports, err := freePorts(members)
+	if err != nil {
+		return err
+	}
+	for _, port := range ports {
+		if err := s.startServer(port, ports); err != nil {
+			return err
+		}
+	}
+	for _, srv := range s.servers {
+		if err := s.connect(ctx, srv); err != nil {
+			return err
+		}
+	}
+	return fill(ctx, s, keys)
+}
+
+// freePorts returns unused ports, since a server needs its routes in advance.
+func freePorts(n int) (ports []int, err error) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close()
+		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+	}
+	return ports, nil
+}
+
+func (s *natsStore) startServer(port int, all []int) error {
+	name := fmt.Sprint("s", port)
+	opts := &server.Options{
+		ServerName: name, Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
+		JetStream: true, StoreDir: filepath.Join(s.dir, name),
+		Cluster: server.ClusterOpts{Name: "writebench", Host: "127.0.0.1", Port: port},
+	}
+	for _, other := range all {
+		opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprint("127.0.0.1:", other)})
+	}
+	srv, err := server.NewServer(opts)
+	if err != nil {
+		return err
+	}
+	srv.Start()
+	s.servers = append(s.servers, srv)
+	return nil
+}
+
+// connect opens the bucket through a server. That fails until there is a leader.
+func (s *natsStore) connect(ctx context.Context, srv *server.Server) error {
+	if !srv.ReadyForConnections(startTimeout) {
+		return errors.New("a server accepts no clients")
+	}
+	client, err := nats.Connect(srv.ClientURL(), nats.InProcessServer(srv))
+	if err != nil {
+		return err
+	}
+	s.clients = append(s.clients, client)
+	js, err := jetstream.New(client)
+	if err != nil {
+		return err
+	}
+	config := jetstream.KeyValueConfig{Bucket: "values", Replicas: members, Storage: jetstream.MemoryStorage}
+	for begun := time.Now(); time.Since(begun) < startTimeout; time.Sleep(100 * time.Millisecond) {
+		var bucket jetstream.KeyValue
+		if bucket, err = js.CreateOrUpdateKeyValue(ctx, config); err == nil {
+			s.buckets = append(s.buckets, bucket)
+			break
+		}
+	}
+	return err
+}
+
+func (s *natsStore) write(ctx context.Context, member int, key string, value []byte) error {
+	_, err := s.buckets[member].Put(ctx, key, value)
+	return err
+}
+
+func (s *natsStore) close() {
+	for _, client := range s.clients {
+		client.Close()
+	}
+	for _, srv := range s.servers {
+		srv.Shutdown()
+	}
+	_ = os.RemoveAll(s.dir) // it is temporary
+}
