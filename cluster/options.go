@@ -70,7 +70,8 @@ type Options struct {
 	Tags map[string]string
 
 	// Visitor is for tools that join the cluster for a moment. A visitor never
-	// owns a key or runs a shard, and RotateKey does not wait for one that has failed.
+	// owns a key, runs a shard or counts as a replica for Sync, and RotateKey does
+	// not wait for one that has failed.
 	Visitor bool
 
 	// Rejoin stores the addresses of other members in Dir. After a restart, the

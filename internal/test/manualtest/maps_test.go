@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -13,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -31,23 +30,21 @@ func check(t *testing.T, errs ...error) {
 // one by one.
 type storing struct {
 	t       *testing.T
-	network *memberlisttest.Network
+	network *testbed.Bed
 	dir     string
 }
 
 func withStoring(t *testing.T, f func(*testing.T, *storing)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &storing{t, memberlisttest.NewNetwork(t), t.TempDir()}
+		s := &storing{t, testbed.New(t), t.TempDir()}
 		s.network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 		f(t, s)
 	})
 }
 
 func (s *storing) newNode(name string, opts cluster.Options) *cluster.Node {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.LogOutput = name, s.network.Transport(name), io.Discard
 	opts.Seeds, opts.Dir = discover.Static(s.network.Addr("a"), s.network.Addr("b")), filepath.Join(s.dir, name)
-	node := cluster.New(conf, opts)
+	node := cluster.New(s.network.LANConfig(name), opts)
 	s.t.Cleanup(func() { node.Close() })
 	return node
 }
