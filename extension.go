@@ -115,8 +115,7 @@ func (c core) HasEnded(ctx context.Context, name string) bool {
 		return false
 	}
 	c.m.streamPingNow(ctx, swim.Peer{Name: name, Addr: s.Addr})
-	const alive = false
-	return c.m.notifier.history.Cause(name, alive, s.Surroundings).Code == diagnose.ProcessEnded
+	return c.m.notifier.history.HasEnded(name, s.Surroundings)
 }
 
 // reportExit tells the layer if a member has departed because its process has

@@ -28,19 +28,27 @@ func (l *History) Cause(member string, alive bool, s Surroundings) Cause {
 	return Cause{}
 }
 
-// causeOf returns the probable cause of a failure. If the local node refuses
-// the packets of the member, that is the cause. The port is compared, too:
-// other nodes may run on the same host. A member that has restarted, for example
-// with an old key, sends no packets, because it knows no other member. It only
-// opens streams, and closes those of the local node. The lock must be held.
+// causeOf returns the probable cause of a failure. The lock must be held.
 func (l *History) causeOf(c *contact, s Surroundings) Cause {
+	if r := l.refusalOf(c); r != nil {
+		return r.cause()
+	}
+	return c.cause(s)
+}
+
+// refusalOf returns why the local node refuses the messages of a member, or nil.
+// The port is compared, too: other nodes may run on the same host. A member that
+// has restarted, for example with an old key, sends no packets, because it knows
+// no other member. It only opens streams, and closes those of the local node. The
+// lock must be held.
+func (l *History) refusalOf(c *contact) *refusal {
 	for _, r := range l.refusedFrom(c.addr.Addr()) {
 		isMember := r.packet == c.addr || !r.packet.IsValid() && c.stream.closed()
 		if (isMember || r.code == CertificateRefused) && r.time.After(c.since) {
-			return r.cause()
+			return &r
 		}
 	}
-	return c.cause(s)
+	return nil
 }
 
 // recently is how long a message of another node explains the state of a
@@ -67,16 +75,16 @@ func (c Cause) String() string {
 	return "Probable cause: " + c.Brief + ". " + c.evidence
 }
 
-// cause returns the probable cause of the failure. A ping that arrives after the
-// first sign of the failure shows that the process runs: this sign comes a probe
-// timeout after the failure, so the ping was sent later.
+// cause returns the probable cause of the failure.
 func (c *contact) cause(s Surroundings) Cause {
-	runs := !c.since.IsZero() && c.pingedAt.After(c.since) && time.Since(c.pingedAt) < maxPingGap || c.onlySends()
+	runs := c.runs()
 	heard := time.Since(later(c.pingedAt, c.refutedAt))
-	if c.rival.IsValid() && c.rival != c.addr && c.rivalAt.After(c.since.Add(-recently)) {
+	if c.hasRival() {
 		return Cause{NameConflict, "two nodes have the same name", fmt.Sprintf("The other one is at %s. Config.Name must be unique.", c.rival)}
 	}
 	switch {
+	case c.hasEnded(s):
+		return c.endedCause(s)
 	case c.stream == Answered:
 		return Cause{Returning, "it was paused, cut off or restarted", "It answers now, and will return soon."}
 	case c.pingedFromElsewhere() && (runs || !c.answered):
@@ -90,9 +98,7 @@ func (c *contact) cause(s Surroundings) Cause {
 	case s.Isolated && !c.stream.reachedHost() && !c.ended:
 		return Cause{CutOff, "this node itself is cut off from the network", "It receives nothing from any other member. They may also have failed all at once."}
 	}
-	// Two periods, because the ping of one may be lost.
-	ended := !c.since.IsZero() && s.PingPeriod > 0 && time.Since(c.since) > 2*s.PingPeriod
-	return c.silentCause(ended)
+	return c.silentCause()
 }
 
 // pingedFromElsewhere reports whether the member has pinged the local node from
@@ -106,27 +112,30 @@ func (c *contact) pingedFromElsewhere() bool {
 	return from.Addr() != c.addr.Addr() || from.Port() != c.addr.Port() && !c.answered
 }
 
-// silentCause returns the probable cause if no ping shows that the member runs.
-// ended means that one would have arrived if its process still ran and could
-// send.
-func (c *contact) silentCause(ended bool) Cause {
+// endedCause describes the evidence for hasEnded.
+func (c *contact) endedCause(s Surroundings) Cause {
 	switch {
-	case c.stream == Refused && c.answered && ended:
+	case c.stream == Refused && c.answered && c.hasStoppedPinging(s):
 		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It crashed, was killed or was stopped without Leave. Its host is up, but refuses connections to %s, and it does not ping this node any more.", c.addr)}
 	case c.stream == Refused && c.answered:
 		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("Its host is up, but refuses connections to %s: no process listens there, or a firewall refuses them.", c.addr)}
-	case c.stream == Refused && ended:
-		return Cause{ProcessEnded, "the process ended soon after its start", fmt.Sprintf("No process listens on %s, and none pings this node.", c.addr)}
 	case c.stream == Refused:
-		return Cause{Unreachable, "the process ended soon after its start, or it advertises a wrong address", fmt.Sprintf("Connections to %s, the address that it advertises, are refused. It has never answered there.", c.addr)}
-	case c.stream == Accepted:
-		return Cause{ProcessPaused, "the process is paused or hangs", fmt.Sprintf("Its host accepts connections to %s, but the process does not answer.", c.addr)}
+		return Cause{ProcessEnded, "the process ended soon after its start", fmt.Sprintf("No process listens on %s, and none pings this node.", c.addr)}
 	case c.stream == OtherNode:
 		return Cause{ProcessEnded, "the process has ended, and another one uses its address", fmt.Sprintf("A process accepts connections to %s, but does not answer as this member. The member itself does that, too, if it has another key or label now.", c.addr)}
 	case c.stream == Closed:
 		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("Connections to %s are accepted, and then closed without an answer. A proxy does that if nothing runs behind it, and so does a node with another name, key or label.", c.addr)}
-	case c.ended && (c.stream == NoStream || c.stream == Unanswered):
-		return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It has closed its connection to a member that watched it, so its host was up then. Since then, it does not answer at %s.", c.addr)}
+	}
+	return Cause{ProcessEnded, "the process has ended", fmt.Sprintf("It has closed its connection to a member that watched it, so its host was up then. Since then, it does not answer at %s.", c.addr)}
+}
+
+// silentCause returns the probable cause if no ping shows that the member runs.
+func (c *contact) silentCause() Cause {
+	switch {
+	case c.stream == Refused:
+		return Cause{Unreachable, "the process ended soon after its start, or it advertises a wrong address", fmt.Sprintf("Connections to %s, the address that it advertises, are refused. It has never answered there.", c.addr)}
+	case c.stream == Accepted:
+		return Cause{ProcessPaused, "the process is paused or hangs", fmt.Sprintf("Its host accepts connections to %s, but the process does not answer.", c.addr)}
 	case c.stream == Failed && CodeOf(c.err, "") != "":
 		return (&refusal{code: CodeOf(c.err, ""), detail: errorText(c.err)}).cause()
 	case c.stream == Failed:
