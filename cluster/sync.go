@@ -81,10 +81,10 @@ func (n *Node) replicateToAny(ctx context.Context) error {
 func (n *Node) replicateToVoters(ctx context.Context, lease runner.Lease) (err error) {
 	defer func() {
 		if lost := lease.Err(); lost != nil {
-			err = errors.Join(fmt.Errorf("%w: %w", ErrNotConfirmed, lost), ctx.Err())
+			err = lostShardError(ctx, lost)
 		}
 	}()
-	if err := n.awaitStart(ctx); err != nil {
+	if err := cmp.Or(lease.Err(), n.awaitStart(ctx)); err != nil {
 		return err
 	}
 	var byVoters, rest *replica.Ticket
@@ -98,6 +98,15 @@ func (n *Node) replicateToVoters(ctx context.Context, lease runner.Lease) (err e
 		return n.replicateToAny(ctx)
 	}
 	return n.awaitAny(ctx, rest)
+}
+
+// lostShardError returns the error of a Sync whose shard is lost. That usually
+// cancels ctx, which callers may check for.
+func lostShardError(ctx context.Context, lost error) error {
+	if ctx.Err() != nil {
+		lost = fmt.Errorf("%w: %w", lost, ctx.Err())
+	}
+	return fmt.Errorf("%w: %w", ErrNotConfirmed, lost)
 }
 
 // awaitVoters waits up to one lease for a majority. It returns false without an

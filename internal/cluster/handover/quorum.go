@@ -15,6 +15,8 @@ type quorum struct {
 	receivers   []string // the other voters, or anyMember
 	need        int      // how many of the receivers
 	unconfirmed []*goal  // those that may need a handover
+
+	announced map[string]format.Announcement // the latest one of each other voter, which may be gone
 }
 
 // quorumOf returns the quorum of some voters, or nil if they need no other
@@ -30,6 +32,10 @@ func (t *Tracker) quorumOf(voters []string) *quorum {
 	}
 	if len(q.receivers) == 0 {
 		return nil
+	}
+	q.announced = make(map[string]format.Announcement)
+	for _, name := range q.receivers {
+		t.noteVoter(q, name)
 	}
 	t.quorums = append(t.quorums, q)
 	for _, sp := range t.spaces {
@@ -84,7 +90,7 @@ func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
 	case g.confirmed >= g.changes:
 		return false
 	case g.hasVoters():
-		return g.excused < g.changes && t.votersMayHave(g)
+		return g.excused < g.changes && g.votersMayHave()
 	case g.excused < g.changes || t.IsVisitor:
 		return true
 	}
@@ -94,8 +100,8 @@ func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
 
 // votersMayHave returns false if so many voters are known not to open the map of
 // a goal that the rest is no majority.
-func (t *Tracker) votersMayHave(g *goal) bool {
-	return t.hasMajorityWithout(g.quorum, func(name string, a *format.Announcement) bool {
+func (g *goal) votersMayHave() bool {
+	return g.quorum.hasMajorityWithout(func(name string, a format.Announcement) bool {
 		return !a.Lists(g.space.local.ID) || slices.Contains(g.without, name)
 	})
 }
@@ -104,29 +110,29 @@ func (t *Tracker) votersMayHave(g *goal) bool {
 // that the rest is no majority.
 func (t *Tracker) VotersHaveClosed(voters []string) bool {
 	q := t.quorumOf(voters)
-	return q != nil && !t.hasMajorityWithout(q, func(_ string, a *format.Announcement) bool { return a.Closing })
+	return q != nil && !q.hasMajorityWithout(func(_ string, a format.Announcement) bool { return a.Closing })
 }
 
 // hasMajorityWithout reports whether a majority remains without the voters that
 // are excluded by their latest announcement. Absence alone excludes nobody.
-func (t *Tracker) hasMajorityWithout(q *quorum, excluded func(name string, a *format.Announcement) bool) bool {
+func (q *quorum) hasMajorityWithout(excluded func(name string, a format.Announcement) bool) bool {
 	remaining := 0
 	for _, name := range q.receivers {
-		if a := t.latestAnnouncement(name); a == nil || !excluded(name, a) {
+		if a, isKnown := q.announced[name]; !isKnown || !excluded(name, a) {
 			remaining++
 		}
 	}
 	return remaining >= q.need
 }
 
-// latestAnnouncement returns the announcement of a member that may be gone, or
-// nil.
-func (t *Tracker) latestAnnouncement(name string) *format.Announcement {
+// noteVoter keeps the announcement of a member if it is a voter.
+func (t *Tracker) noteVoter(q *quorum, name string) {
+	if !slices.Contains(q.receivers, name) {
+		return
+	}
 	if p := t.Roster.Alive[name]; p.Shares() {
-		return &p.Announcement
+		q.announced[name] = p.Announcement
+	} else if d := t.Departures.ByName[name]; d != nil {
+		q.announced[name] = d.Announcement
 	}
-	if d := t.Departures.ByName[name]; d != nil {
-		return &d.Announcement
-	}
-	return nil
 }

@@ -52,7 +52,7 @@ func (p *push) isNewTo(peer *peers.Peer) bool { return p.find(peer.Name) == nil 
 func (t *Tracker) takesSpare(now time.Duration, p *push, peer *peers.Peer) bool {
 	pace := t.paceOf(now, peer.Name)
 	isBlocked := peer.Protocol < protocol.Pushes && len(pace.unanswered) > 0
-	return !isBlocked && pace.hasRoom(p.entries.Len())
+	return !isBlocked && !peer.Starting && pace.hasRoom(p.entries.Len())
 }
 
 // chooseReceivers returns the members that get a push: first those that it
@@ -82,9 +82,13 @@ func (t *Tracker) chooseVoters(now time.Duration, p *push) (chosen []*peers.Peer
 			voters = append(voters, peer)
 		}
 	}
-	slices.SortStableFunc(voters, func(a, b *peers.Peer) int {
-		return cmp.Compare(t.paceOf(now, a.Name).delay(now), t.paceOf(now, b.Name).delay(now))
-	})
+	delay := func(peer *peers.Peer) time.Duration {
+		if peer.Starting {
+			return maxRoundTrip
+		}
+		return t.paceOf(now, peer.Name).delay(now)
+	}
+	slices.SortStableFunc(voters, func(a, b *peers.Peer) int { return cmp.Compare(delay(a), delay(b)) })
 	for i, peer := range voters {
 		if i < p.missing() || p.isRetried || t.takesSpare(now, p, peer) {
 			chosen = append(chosen, peer)
@@ -105,7 +109,7 @@ func (t *Tracker) choosePair(now time.Duration, p *push) []*peers.Peer {
 		return nil
 	}
 	spare := t.Roster.Choose(t.Rand, func(peer *peers.Peer) bool {
-		return peer != first && !peer.Starting && p.accepts(peer) && t.takesSpare(now, p, peer)
+		return peer != first && p.accepts(peer) && t.takesSpare(now, p, peer)
 	})
 	if spare == nil {
 		return nil

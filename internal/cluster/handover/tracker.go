@@ -84,6 +84,9 @@ func (sp *Space) Adopt() { sp.log.widenNext() }
 // NoteMember is called when a member has joined, or has changed its spaces.
 func (t *Tracker) NoteMember(name string) {
 	t.recheck = true
+	for _, q := range t.quorums {
+		t.noteVoter(q, name)
+	}
 	for _, g := range t.active {
 		g.without = slices.DeleteFunc(g.without, func(other string) bool { return other == name })
 	}
@@ -109,7 +112,7 @@ type Situation struct {
 func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
 	asked := questions{token: t.newToken()}
 	for _, g := range t.active {
-		if g.hasVoters() && !t.votersMayHave(g) {
+		if g.hasVoters() && !g.votersMayHave() {
 			g.excused = g.changes
 		}
 		if g.isReached(g.wanted) {

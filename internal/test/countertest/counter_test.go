@@ -119,6 +119,36 @@ func TestConfirmedCountsSurvive(t *testing.T) {
 	})
 }
 
+// There are three zones, each with a voter and a further member. A minority is
+// cut off, and gets requests until its leases have ended.
+func TestCutOffMinorityLosesNoCount(t *testing.T) {
+	longtest.Require(t)
+	t.Parallel()
+	s := newService(t, settings{ProbeInterval: 400 * time.Millisecond, Voters: []string{"a1", "b1", "c1"}, Sync: true})
+	for _, name := range []string{"a1", "a2", "b1", "b2", "c1", "c2"} {
+		s.start(name)
+	}
+	s.sendRequests(s.wantNoLoss)
+	for _, names := range [][]string{{"a1", "a2"}, {"b2", "c2"}, {"c1", "c2", "a2", "b2"}} {
+		var minority []*member
+		for _, name := range names {
+			minority = append(minority, s.find(name))
+			s.awaitRunning(s.find(name))
+		}
+		reconnect := s.partition(minority...)
+		time.Sleep(5 * s.settings.ProbeInterval)
+		for _, m := range minority {
+			s.withdraw(m)
+		}
+		s.awaitRequests()
+		for _, m := range minority {
+			s.enter(m)
+		}
+		reconnect()
+	}
+	s.awaitRequests()
+}
+
 // wantNoLoss fails the test if an acknowledged count is handed out again.
 func (s *service) wantNoLoss(key, count, previous int, err error) {
 	if err == nil && count <= previous {
@@ -248,15 +278,19 @@ func (s *service) moveToAnotherHost(m *member) (repair func()) {
 
 // cutOff separates a member from the others. Clients and the store still reach
 // it.
-func (s *service) cutOff(m *member) (repair func()) {
-	var others []string
-	for _, other := range s.all() {
-		if other != m {
-			others = append(others, other.addr)
-			s.block(other, m.addr)
+func (s *service) cutOff(m *member) (repair func()) { return s.partition(m) }
+
+// partition is cutOff for several members, which still reach each other.
+func (s *service) partition(side ...*member) (repair func()) {
+	for _, m := range s.all() {
+		var beyond []string
+		for _, other := range s.all() {
+			if slices.Contains(side, m) != slices.Contains(side, other) {
+				beyond = append(beyond, other.addr)
+			}
 		}
+		s.block(m, beyond...)
 	}
-	s.block(m, others...)
 	return func() {
 		for _, m := range s.all() {
 			s.block(m)
