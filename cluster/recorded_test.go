@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -55,7 +56,12 @@ func (r *recordedMember) MergeRemoteState([]byte, bool)   {}
 func (r *recordedMember) NotifyMsg(msg []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.received = append(r.received, slices.Clone(msg))
+	err := link.Unpack(msg[recordedKindAt:], func(part []byte) {
+		r.received = append(r.received, slices.Concat(msg[:recordedKindAt], part))
+	})
+	if err != nil {
+		r.t.Error(err)
+	}
 }
 
 // The files of recorded messages.

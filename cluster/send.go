@@ -3,7 +3,8 @@ package cluster
 // This file connects package link to the members and the store of a node.
 
 import (
-	"sync"
+	"cmp"
+	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist"
@@ -24,6 +25,9 @@ const (
 	minDelay = 50 * time.Millisecond
 )
 
+// tooMuchToSend is the reason for dropping a message that the network cannot take.
+const tooMuchToSend = "too much to send"
+
 // newLink returns the link of a node.
 func newLink(n *Node) *link.Link {
 	const maxCounted = 1 << 40 // so that twice a MaxBytes of math.MaxInt does not overflow
@@ -32,7 +36,7 @@ func newLink(n *Node) *link.Link {
 		Tasks:    n.tasks,
 		Limit:    max(minOutbox, 2*min(int64(n.opts.MaxBytes), maxCounted)),
 		Hello:    replica.EmptyMessage(),
-		Dropped:  func() { n.drop("shared data", "too much to send") },
+		Dropped:  func() { n.drop("shared data", tooMuchToSend) },
 		Ended:    func(name string) { n.rpc.MemberGone(name) },
 	})
 }
@@ -51,36 +55,110 @@ func (n *Node) updateLink(name string, node *memberlist.Node) {
 		Process:  a.Process,
 		Shares:   shares,
 		Protocol: a.Protocol,
+		Zone:     a.Zone,
 		Near:     a.Zone == n.opts.Zone,
 	})
 }
 
-// sendMessage sends a message of shared data. It may be lost. That does no harm,
-// because members compare their data regularly.
-func (n *Node) sendMessage(m replica.Message) {
-	since := time.Now()
-	current := func() []byte {
-		if waited := time.Since(since); waited >= minDelay {
-			return replica.Delayed(m.Msg, waited)
+// sendMessages sends messages of shared data. They may be lost. That does no
+// harm, because members compare their data regularly.
+func (n *Node) sendMessages(msgs []replica.Message) {
+	var race *link.Race
+	for i, m := range msgs {
+		if i == 0 || m.Burst != msgs[i-1].Burst {
+			race = newRace(m.Burst)
 		}
-		return m.Msg
+		(&outgoing{node: n, msg: m, race: race, since: time.Now()}).send()
 	}
-	out := link.Message{To: m.To, Data: m.Msg, Ordered: !m.Urgent, Plain: m.Urgent, Refresh: current}
-	if m.Stream {
-		undelivered := sync.OnceFunc(func() { n.undelivered(replica.Message{To: m.To, Msg: current(), Stream: true}) })
-		out.Need, out.Late = link.Reliable, undelivered
-		out.Done = func(err error) {
-			if err != nil {
-				undelivered()
-			}
-		}
-	}
-	n.link.Send(out)
 }
 
-// undelivered tells the store that a message has failed, or is late.
-func (n *Node) undelivered(m replica.Message) {
-	if n.stopping.Err() == nil {
-		n.updateStore(func(store *replica.Member, t replica.Time) { store.Undelivered(t, m) })
+// newRace returns the race of a burst's copies, or nil if there is nothing to
+// pace or to compare.
+func newRace(b *replica.Burst) *link.Race {
+	if b == nil || !b.IsOwn && b.Copies == 1 {
+		return nil
 	}
+	return link.NewRace(b.IsOwn)
+}
+
+// outgoing is a message of shared data that the link has.
+type outgoing struct {
+	node  *Node
+	msg   replica.Message
+	race  *link.Race // may be nil
+	since time.Time  // when the ages of its entries were right
+
+	instead    atomic.Pointer[[]byte] // replaces msg.Msg after a bypass
+	isReported atomic.Bool            // the store knows that it is undelivered
+}
+
+func (o *outgoing) send() {
+	m := link.Message{
+		To: o.msg.To, Data: o.msg.Msg, Ordered: !o.msg.Urgent, Plain: o.msg.Urgent,
+		Race: o.race, Refresh: o.current,
+	}
+	if o.msg.Stream {
+		m.Need, m.Late, m.Done, m.Obsolete = link.Reliable, o.reportUndelivered, o.done, o.isObsolete
+	}
+	if o.msg.Forwarded && o.race != nil {
+		m.Slow = o.bypass
+	}
+	o.node.link.Send(m)
+}
+
+// current returns the message as it must be sent now.
+func (o *outgoing) current() []byte {
+	data := *cmp.Or(o.instead.Load(), &o.msg.Msg)
+	if waited := time.Since(o.since); waited >= minDelay {
+		return replica.Delayed(data, waited)
+	}
+	return data
+}
+
+// isObsolete reports whether the message is a copy of a burst that lags too far.
+// Writers do not wait for a slow member, so its queue would otherwise fill with
+// values that are long overwritten.
+func (o *outgoing) isObsolete() bool {
+	switch {
+	case o.msg.Burst == nil:
+		return false
+	case o.msg.Burst.IsOwn:
+		return o.race.Lead() > replica.MaxBurstLag
+	}
+	return time.Since(o.since) > replica.MaxBurstLag
+}
+
+// bypass relieves a slow receiver of forwarding the message.
+func (o *outgoing) bypass() {
+	n := o.node
+	n.mu.Lock()
+	detours, instead := n.store.Bypass(o.msg, n.link.IsSlow)
+	n.mu.Unlock()
+	o.instead.Store(&instead)
+	for _, m := range detours {
+		(&outgoing{node: n, msg: m, race: o.race, since: o.since}).send()
+	}
+}
+
+func (o *outgoing) done(err error) {
+	switch {
+	case err == nil:
+	case o.isObsolete():
+		o.node.drop("shared data", tooMuchToSend)
+		o.report((*replica.Member).Skipped)
+	default:
+		o.reportUndelivered()
+	}
+}
+
+func (o *outgoing) reportUndelivered() { o.report((*replica.Member).Undelivered) }
+
+// report tells the store once that the message has failed, or is late.
+func (o *outgoing) report(tell func(*replica.Member, replica.Time, replica.Message)) {
+	if o.isReported.Swap(true) || o.node.stopping.Err() != nil {
+		return
+	}
+	m := o.msg
+	m.Msg = o.current()
+	o.node.updateStore(func(store *replica.Member, t replica.Time) { tell(store, t, m) })
 }

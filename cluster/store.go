@@ -4,7 +4,7 @@ package cluster
 // clock and the network of a node. A Put, like every other input, passes through
 // updateStore. Package replica describes its way from there. It leaves the node
 //
-//   - in a message to one member, by sendMessage in send.go,
+//   - in a message to one member, by sendMessages in send.go,
 //   - in a broadcast, which the Memberlist takes from broadcasts, and
 //   - in a record, which the goroutine in disk_writer.go fetches.
 //
@@ -42,9 +42,7 @@ func (n *Node) updateStore(f func(store *replica.Member, t replica.Time)) {
 	if out.Broadcast {
 		n.host.Load().Wake()
 	}
-	for _, m := range out.Messages {
-		n.sendMessage(m)
-	}
+	n.sendMessages(out.Messages)
 	for _, reason := range out.Dropped {
 		n.drop("shared data", reason)
 		n.log.Warn(reason, "shared data was dropped", slog.String("reason", reason))

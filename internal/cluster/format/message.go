@@ -123,7 +123,8 @@ const (
 	// IsRefused in a receipt means that the sender could not store all entries.
 	IsRefused Flags = 0x10
 	// IsPartial means that these hashes, or those that they answer, leave out
-	// some entries, because there are more than MaxHashes.
+	// some entries, because there are more than MaxHashes. In requested entries,
+	// it means that the answer to a Want ends here, before its last key.
 	IsPartial Flags = 0x20
 	// IsReply means that these hashes answer other hashes. The receiver then
 	// only requests entries and sends none.

@@ -9,6 +9,7 @@
 //     (throttle.go) gets fewer streams.
 //   - If a message stays unanswered, the link asks the member (inquiry.go). So it
 //     learns whether packets pass, and whether the process answers or has ended.
+//   - The copies of a message for several members show who is slow (race.go).
 //
 // A message may be lost, and may arrive twice. core.go has all that the link
 // knows of the node below it.

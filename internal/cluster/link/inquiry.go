@@ -213,10 +213,10 @@ func (l *Link) setStatus(p *peer, s status) {
 		return
 	}
 	if p.status == silent {
-		l.backlog += p.ordered.size
+		l.ordered += p.ordered.size
 	}
 	if s == silent {
-		l.backlog -= p.ordered.size
+		l.ordered -= p.ordered.size
 	}
 	p.status = s
 	l.startSender(p, &p.short)
@@ -290,7 +290,7 @@ func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquir
 		l.spawn(func() { l.sendHello(ctx, p, q) })
 	}
 	if q.hasDialed && !q.witnessed && !q.hasAck {
-		if witness := l.anyWitness(p); witness != nil {
+		if witness := l.anyAnswering(func(other *peer) bool { return other != p }); witness != nil {
 			to := witness.Peer
 			l.spawn(func() { l.askWitness(ctx, p, q, to) })
 		}
@@ -316,10 +316,11 @@ func helloOptions(shares bool) extension.StreamOptions {
 	return extension.StreamOptions{Compression: wire.Uncompressed, RequireAck: shares}
 }
 
-// anyWitness returns a random other member that answers, or nil. l.mu is held.
-func (l *Link) anyWitness(except *peer) *peer {
+// anyAnswering returns a random matching member that answers, or nil. l.mu is
+// held.
+func (l *Link) anyAnswering(matches func(*peer) bool) *peer {
 	for _, p := range l.peers {
-		if p != except && p.Shares && p.status == answering {
+		if matches(p) && p.Shares && p.status == answering {
 			return p
 		}
 	}
@@ -387,9 +388,5 @@ func (p *peer) takeLate() func() {
 		m.watch = nil
 		late = append(late, m.Late)
 	}
-	return func() {
-		for _, f := range late {
-			f()
-		}
-	}
+	return func() { callAll(late) }
 }

@@ -35,9 +35,10 @@ type Link struct {
 	core      extension.Core // nil before Start, and constant after it
 	maxPacket int
 	peers     map[string]*peer
-	size      int64 // memory of all messages that wait for a stream or its acknowledgement
-	backlog   int64 // the part of size that is Ordered, and not for silent members
-	sent      int64 // total length of all messages
+	size      int64           // memory of all messages that wait for a stream or its acknowledgement
+	ordered   int64           // the sum of p.ordered.size over all p that are not silent
+	paced     map[*peer]int64 // memory of the copies of paced races; no value is 0
+	sent      int64           // total length of all messages
 }
 
 // Member is a living member.
@@ -46,6 +47,7 @@ type Member struct {
 	Process  uint64 // random, and another one after a restart; 0 if it is not known
 	Shares   bool   // it has announced that it uses package cluster
 	Protocol protocol.Version
+	Zone     string
 	Near     bool // it is in the zone of this node
 }
 
@@ -64,10 +66,13 @@ type peer struct {
 	hasTimer             bool      // Link.checkProgress will be called
 
 	reach
+	pace
 }
 
 // New returns a Link without members. It sends nothing before Start.
-func New(o Options) *Link { return &Link{opts: o, peers: make(map[string]*peer)} }
+func New(o Options) *Link {
+	return &Link{opts: o, peers: make(map[string]*peer), paced: make(map[*peer]int64)}
+}
 
 // Start is called when the node can send.
 func (l *Link) Start(core extension.Core) {
@@ -93,7 +98,7 @@ func (l *Link) SetMember(m Member) {
 	if hasRestarted || hasMoved {
 		p.abandonPath()
 		l.setStatus(p, answering)
-		p.reach = reach{}
+		p.reach, p.pace = reach{}, pace{}
 	}
 }
 

@@ -35,6 +35,7 @@ type host struct {
 	refuses   bool // connections
 	isBusy    bool // it accepts only room streams at once
 	room      int
+	delay     time.Duration // adds to the round trip, without the core knowing
 }
 
 // world is the Core of a Link with the members "a" and "b".
@@ -74,8 +75,8 @@ func inWorld(t *testing.T, f func(*testing.T, *world)) {
 		tasks.Close()
 		tasks.Wait(nil)
 		synctest.Wait()
-		if w.IsSending() || w.Backlog() != 0 {
-			t.Errorf("%d bytes are left, and a backlog of %d", w.size, w.Backlog())
+		if w.size != 0 || w.ordered != 0 || len(w.paced) > 0 {
+			t.Errorf("%d bytes are left, %d ordered ones, and paced ones for %d members", w.size, w.ordered, len(w.paced))
 		}
 		w.after(time.Minute)
 		for _, p := range w.peers {
@@ -148,13 +149,13 @@ func (c worldCore) SendPacket(_ swim.Target, msg []byte) {
 	c.w.locked(func() { c.w.packets = append(c.w.packets, string(msg)) })
 }
 
-func (c worldCore) Ping(ctx context.Context, to swim.Peer, _ time.Duration) bool {
-	passes := !c.w.hostOf(to).noPackets
-	return sleep(ctx, c.w.roundTrip) == nil && passes
+func (c worldCore) Ping(ctx context.Context, to swim.Peer, patience time.Duration) bool {
+	h := c.w.hostOf(to)
+	return sleep(ctx, c.w.roundTrip+h.delay) == nil && !h.noPackets && h.delay < patience
 }
 
 func (c worldCore) SendStream(ctx context.Context, to swim.Peer, msg []byte, _ extension.StreamOptions) error {
-	w, took := c.w, c.w.roundTrip
+	w, took := c.w, c.w.roundTrip+c.w.hostOf(to).delay
 	if h := w.hostOf(to); h.isBusy {
 		defer w.attempts.Add(-1)
 		if int(w.attempts.Add(1)) > h.room {
@@ -483,7 +484,7 @@ func TestSilentMemberLeavesRoomForOthers(t *testing.T) {
 		for range 40 {
 			for _, to := range []string{"a", "c"} {
 				report := sync.OnceFunc(func() { reported.Add(1) })
-				w.Send(Message{To: to, Data: long, Ordered: true, Late: report, Done: func(error) { report() }})
+				w.Send(Message{To: to, Data: long, Ordered: true, Race: NewRace(true), Late: report, Done: func(error) { report() }})
 			}
 			time.Sleep(100 * time.Millisecond)
 		}

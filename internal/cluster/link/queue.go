@@ -29,10 +29,11 @@ const (
 	// do not limit the number of messages per second.
 	maxLastBatch = 1 << 20
 	// Ordered messages have one stream, which is idle for a round trip after
-	// each batch. So a batch should last for orderedRoundTrips of them, and may
-	// grow to maxOrderedBatch for that.
+	// each batch. So a batch should last for orderedRoundTrips of them, within
+	// limits for its memory and for the wait of its first message.
 	orderedRoundTrips = 8
 	maxOrderedBatch   = 4 << 20
+	maxOrderedTime    = 4 * time.Second
 )
 
 // queue holds messages for one member. The zero value is empty. While messages
@@ -106,7 +107,7 @@ func (l *Link) take(p *peer, q *queue, isNewSender bool) (b batch, obsolete []*p
 	}
 	var length int
 	b.messages, length, obsolete = q.next(p.batchLimit(q))
-	l.release(p, q, obsolete)
+	l.release(p, q, obsolete, errObsolete)
 	if len(b.messages) == 0 {
 		return b, obsolete
 	}
@@ -127,7 +128,7 @@ func (p *peer) batchLimit(q *queue) int {
 	case p.Protocol < protocol.Bundles:
 		return 0
 	case q == &p.ordered:
-		length := q.window.latest.within(min(orderedRoundTrips*p.roundTrip, windowTime))
+		length := q.window.latest.within(min(orderedRoundTrips*p.roundTrip, maxOrderedTime))
 		return int(min(max(length, maxBatch), maxOrderedBatch))
 	case q.streams >= q.throttle.limit()-1:
 		return int(min(q.window.limit(), maxLastBatch))
@@ -211,14 +212,17 @@ func (l *Link) settle(p *peer, q *queue, b *batch, err error) (ended []*pending)
 		p.ackedAt = time.Time{}
 		l.ask(p)
 	}
-	l.release(p, q, ended)
+	l.release(p, q, ended, err)
 	return ended
 }
 
-// release stops counting and watching messages. l.mu is held.
-func (l *Link) release(p *peer, q *queue, messages []*pending) {
+// release stops counting and watching messages that end with err. l.mu is held.
+func (l *Link) release(p *peer, q *queue, messages []*pending, err error) {
 	for _, m := range messages {
 		l.count(p, q, -m.size())
+		if m.Race != nil {
+			l.leaveRace(raceCopy{p, m}, err == nil)
+		}
 		if m.watch != nil {
 			p.watched.Remove(m.watch)
 			m.watch = nil

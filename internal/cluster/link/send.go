@@ -6,6 +6,7 @@ package link
 import (
 	"container/list"
 	"errors"
+	"time"
 )
 
 // Need is what the protocol of a message needs. A message that is too long for a
@@ -33,6 +34,8 @@ type Message struct {
 	Ordered bool
 	// Plain saves the CPU time of the compression if the member is Near.
 	Plain bool
+	// Race, unless nil, is the same for all copies of the message.
+	Race *Race
 
 	// Obsolete reports whether the message need not be sent any more. It must
 	// not take a lock.
@@ -42,6 +45,10 @@ type Message struct {
 	// Late is called at most once, if the member is silent while others answer.
 	// The message may still arrive.
 	Late func()
+	// Slow is called at most once, if the member is much slower than others for
+	// a reason of its own. If that is known already, it is called before
+	// Refresh. It needs Race and Late.
+	Slow func()
 	// Done is called once, with nil if the member has acknowledged the message.
 	Done func(error)
 }
@@ -67,6 +74,8 @@ type pending struct {
 	Message
 	watch    *list.Element // in peer.watched, or nil
 	refusals int           // how often it has met extension.ErrBusy
+	isRacing bool          // it has a Race, and has not ended
+	due      *time.Timer   // fires when it is overdue; nil until the Race is won
 }
 
 // size returns the memory of the message in bytes.
@@ -79,6 +88,10 @@ func (m *Message) size() int64 {
 // message takes none. Otherwise its functions are called, possibly before Send
 // returns.
 func (l *Link) Send(m Message) (takesStream bool) {
+	if m.Slow != nil && l.memberIs(m.To, (*peer).isBottleneck) {
+		m.Slow()
+		m.Slow = nil
+	}
 	l.mu.Lock()
 	p := l.find(m.To)
 	if p == nil {
@@ -143,6 +156,9 @@ func (l *Link) enqueue(p *peer, m *pending) (afterwards func()) {
 	q := p.queueFor(m)
 	q.waiting = append(q.waiting, m)
 	l.count(p, q, m.size())
+	if m.Race != nil {
+		l.enterRace(raceCopy{p, m})
+	}
 	l.startSender(p, q)
 	if p.status == silent {
 		return m.Late
@@ -163,17 +179,19 @@ func (p *peer) queueFor(m *pending) *queue {
 	return &p.long
 }
 
-// hasRoom reports whether a message may be queued. Members that do not answer
-// leave room for the others. l.mu is held.
+// hasRoom reports whether a message may be queued. Members that are slow or do
+// not answer leave room for the others. l.mu is held.
 func (l *Link) hasRoom(p *peer, m *pending) bool {
 	size, limit := m.size(), l.opts.Limit
 	switch {
 	case p.status != answering:
 		return l.size+size <= limit/2
+	case m.Ordered && p.isSlow():
+		return l.ordered+size <= limit/2
 	case m.Ordered:
-		return l.backlog+size <= limit && p.ordered.size+size <= limit/2
+		return l.ordered+size <= limit && p.ordered.size+size <= limit/2
 	}
-	return l.size-l.backlog+size <= maxSize
+	return l.size-l.ordered+size <= maxSize
 }
 
 // count adds to the memory of a queue. l.mu is held.
@@ -181,16 +199,8 @@ func (l *Link) count(p *peer, q *queue, size int64) {
 	q.size += size
 	l.size += size
 	if q == &p.ordered && p.status != silent {
-		l.backlog += size
+		l.ordered += size
 	}
-}
-
-// Backlog returns the memory of the Ordered messages that are not acknowledged
-// yet, without those for silent members.
-func (l *Link) Backlog() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.backlog
 }
 
 // IsSending reports whether any message waits for a stream or its

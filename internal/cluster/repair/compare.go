@@ -15,8 +15,8 @@ import (
 const MaxWork = 4 << 20
 
 // MaxAnswer returns the size in bytes at which a member stops sending entries
-// in response to one message. The remaining entries follow in the next
-// comparison. It is a quarter of the store, but at least the longest value, and
+// in response to one message. The remaining entries need another
+// request. It is a quarter of the store, but at least the longest value, and
 // at most half of the least room in the outbox of package cluster.
 func MaxAnswer(maxBytes int) int { return min(max(maxBytes/4, entries.MaxValue), 16<<20) }
 
@@ -62,6 +62,9 @@ type Comparer struct {
 	Self      string
 	MaxAnswer int // bytes of entries at which a response to one message ends
 	Now       time.Duration
+	// Receiving returns for how long the oldest incomplete message has been
+	// arriving, or 0.
+	Receiving func() time.Duration
 	// OnlyOwn is true while the entries that others have written must not be
 	// sent, because they may have been deleted long ago.
 	OnlyOwn bool
@@ -100,7 +103,7 @@ func (c *Comparer) MayWork() bool {
 // the entries that it would find are arriving.
 func (c *Comparer) Begin(local *Copy, to format.Route, theirs format.State) Result {
 	isComplete := theirs == format.Complete
-	if local.isReceivingBurst(c.Now, isComplete) || local.pull.isWaiting(c.Now, to.To, isComplete, local.LacksData()) {
+	if local.isReceivingBurst(c.Now, isComplete) || c.isWaiting(local, to.To, isComplete) {
 		return Result{}
 	}
 	local.pull.expect(c.Now, to.To, isComplete)
@@ -140,10 +143,11 @@ func (c *Comparer) ReceiveBuckets(local *Copy, msg *format.Message) Result {
 	case msg.Token != 0: // a handover needs an answer in any case
 	case !r.Differs && isComplete || local.isReceivingBurst(c.Now, isComplete):
 		return r
-	case local.LacksData() && local.pull.isWaiting(c.Now, msg.From, isComplete, true):
+	case c.isWaiting(local, msg.From, isComplete):
 		f = format.IsReply // the sender need not offer what this member lacks
 	case local.LacksData() && isComplete:
 		f = format.WantsReply
+		local.pull.expect(c.Now, msg.From, isComplete)
 	}
 	r.Messages = []format.Message{c.Hashes(local, msg.Back(), f, differ)}
 	return r
@@ -185,14 +189,23 @@ func (c *Comparer) ReceiveHashes(local *Copy, msg *format.Message) Result {
 }
 
 // offer returns the entries that the sender of hashes lacks, or only the hashes
-// of this member if they are many.
+// of this member if they are many or large.
 func (c *Comparer) offer(local *Copy, msg *format.Message) []format.Message {
 	lacking := c.Lacking(local, msg, largePull+1)
-	if msg.Flags.Has(format.WantsReply) || len(lacking) > largePull {
+	if msg.Flags.Has(format.WantsReply) || isLarge(lacking) {
 		return []format.Message{c.Hashes(local, msg.Back(), format.IsReply|msg.Flags&format.IsPartial, msg.Selection)}
 	}
 	msgs, _ := c.Batches(local, msg.Back(), slices.Values(lacking))
 	return msgs
+}
+
+// isLarge reports whether entries are too many or too large to send unasked.
+func isLarge(list []*entries.Entry) bool {
+	size := 0
+	for _, e := range list {
+		size += len(e.Value)
+	}
+	return len(list) > largePull || size > format.MaxBatch
 }
 
 // Lacking returns up to limit entries in the selected buckets of a message that

@@ -5,8 +5,8 @@
 //
 //	Buckets    →   one digest for each bucket of keys
 //	           ←   Hashes of each entry in the buckets that differ
-//	Requested  →   the entries that the other member lacks; if they are many,
-//	               only their Hashes, and the other member requests them
+//	Requested  →   the entries that the other member lacks; if they are many or
+//	               large, only their Hashes, and the other member requests them
 //	Want       →   the keys of the entries that this member lacks
 //	           ←   Requested
 //

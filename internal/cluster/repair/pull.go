@@ -12,25 +12,29 @@ import (
 )
 
 const (
-	// If this member lacks more than largePull entries, it requests them from
-	// one member at a time, so that they are not sent several times. Fewer are
-	// cheaper to receive twice than to wait for.
+	// More than largePull entries, or more than one message of them, are only
+	// sent on request. Otherwise several members would send them.
 	largePull = 256
-	// pullTimeout is how long this member waits for hashes, or for the next of
-	// many requested entries. After that, it may ask another member. It is
-	// several round trips between continents.
+	// pullTimeout is how long this member waits for hashes, or for the next
+	// requested entries, to begin to arrive. After that, it may ask another
+	// member. It is several round trips between continents.
 	pullTimeout = time.Second
 	// maxPullTimeout limits the additional time that this member waits if the
-	// link is slow. Package cluster sends a value in at most 10 seconds.
+	// previous message has been slow.
 	maxPullTimeout = 20 * time.Second
+	// wantFactor is how much longer than its hashes a request may take. It has
+	// half of their length, but an uplink may be eight times slower.
+	wantFactor = 4
 )
 
 // pull is what this member expects from another one in a space: first hashes,
-// then entries.
+// then entries. It requests entries from one member at a time, because it does
+// not know how large they are.
 type pull struct {
 	hashesFrom     string
 	hashesComplete bool // that member lacks no entries
-	hashesUntil    time.Duration
+	hashesAskedAt  time.Duration
+	hashesUntil    time.Duration // 0 if none are expected
 
 	from     string        // the member that sends the entries
 	complete bool          // it lacks none
@@ -38,6 +42,8 @@ type pull struct {
 	keys     []uint64      // sorted hashes of their keys
 	arrived  []bool        // which of them have arrived
 	missing  int           // number of the others
+	rest     int           // the latest request was for keys[rest:]
+	patience time.Duration // for the answer to a request
 	latest   time.Duration // when one has arrived last, or else when the first request was sent
 	until    time.Duration // when the missing ones may be requested from another member
 }
@@ -45,83 +51,113 @@ type pull struct {
 // expect records that a member was asked for hashes.
 func (p *pull) expect(now time.Duration, from string, complete bool) {
 	p.hashesFrom, p.hashesComplete = from, complete
-	p.hashesUntil = now + pullTimeout
-}
-
-// isRunning reports whether requested entries are arriving.
-func (p *pull) isRunning(now time.Duration) bool { return p.missing > 0 && now < p.until }
-
-// isWaiting reports whether this member should wait instead of asking other. If
-// other is complete, it is preferred to a member that is not, unless that one
-// is sending many entries.
-func (p *pull) isWaiting(now time.Duration, other string, complete, lacksData bool) bool {
-	if p.isRunning(now) {
-		return p.complete || !complete || p.from == other || p.missing > largePull
-	}
-	return lacksData && now < p.hashesUntil && (p.hashesComplete || !complete || p.hashesFrom == other)
+	p.hashesAskedAt, p.hashesUntil = now, now+pullTimeout
 }
 
 // begin records that entries are requested.
-func (p *pull) begin(now time.Duration, from string, f format.Flags, wanted []entries.Hashes) {
+func (p *pull) begin(now time.Duration, from string, f format.Flags, keys []uint64, patience time.Duration) {
 	latest := now
 	if p.from == from && p.missing == len(p.keys) { // the response to the previous request may still arrive
 		latest = p.latest
 	}
 	*p = pull{
-		from: from, complete: f.Has(format.IsComplete), all: !f.Has(format.IsPartial), latest: latest, until: now + pullTimeout,
-		keys: make([]uint64, len(wanted)), arrived: make([]bool, len(wanted)), missing: len(wanted),
+		from: from, complete: f.Has(format.IsComplete), all: !f.Has(format.IsPartial),
+		keys: keys, arrived: make([]bool, len(keys)), missing: len(keys),
+		patience: patience, latest: latest, until: now + patience,
 	}
-	for i, h := range wanted {
-		p.keys[i] = h.Key
+}
+
+// receiveHashes records that hashes have arrived. It returns how long to wait
+// for the answer to a request for their entries.
+func (p *pull) receiveHashes(now time.Duration, from string) (patience time.Duration) {
+	patience = pullTimeout
+	if p.hashesUntil != 0 && p.hashesFrom == from {
+		patience += min(wantFactor*(now-p.hashesAskedAt), maxPullTimeout)
 	}
+	p.hashesUntil = 0
+	return patience
 }
 
 // arrive records that an entry has arrived, and reports whether it was missing.
 func (p *pull) arrive(now time.Duration, keyHash uint64) bool {
 	i, requested := slices.BinarySearch(p.keys, keyHash)
-	if !requested {
+	if !requested || p.arrived[i] {
 		return false
 	}
-	// Over a slow link, the next entry may take as long as this one.
+	// Behind a proxy that buffers, the next entry may take as long as this one
+	// without any sign of progress.
 	wait := pullTimeout + min(2*(now-p.latest), maxPullTimeout)
 	p.latest, p.until = now, max(p.until, now+wait)
-	before := p.missing
-	for ; i < len(p.keys) && p.keys[i] == keyHash && !p.arrived[i]; i++ {
+	for ; i < len(p.keys) && p.keys[i] == keyHash; i++ {
 		p.arrived[i] = true
 		p.missing--
 	}
-	return p.missing < before
+	return true
+}
+
+// mayArrive reports whether a message can still meet a deadline. It only has to
+// begin in time, because a slow line needs many seconds for a large value.
+func (c *Comparer) mayArrive(deadline time.Duration) bool {
+	return c.Now < deadline || c.Now-c.Receiving() < deadline
+}
+
+// IsPulling reports whether requested entries are arriving.
+func (c *Comparer) IsPulling(local *Copy) bool {
+	return local.pull.missing > 0 && c.mayArrive(local.pull.until)
+}
+
+// isWaiting reports whether this member should wait instead of asking other. If
+// other is complete, it is preferred to a member that is not, unless that one
+// is sending many entries.
+func (c *Comparer) isWaiting(local *Copy, other string, complete bool) bool {
+	p := &local.pull
+	if c.IsPulling(local) {
+		return p.complete || !complete || p.from == other || p.missing > largePull
+	}
+	return local.LacksData() && c.mayArrive(p.hashesUntil) && (p.hashesComplete || !complete || p.hashesFrom == other)
 }
 
 // want requests the entries with some sorted hashes from the sender of msg.
 func (c *Comparer) want(local *Copy, msg *format.Message, wanted []entries.Hashes) (r Result) {
-	local.pull.hashesUntil = 0
-	all, isComplete := !msg.Flags.Has(format.IsPartial), msg.Flags.Has(format.IsComplete)
-	switch {
-	case len(wanted) == 0:
-		if all {
-			r.Heard = &Heard{msg.From, isComplete}
-		}
+	patience := local.pull.receiveHashes(c.Now, msg.From)
+	isComplete := msg.Flags.Has(format.IsComplete)
+	if len(wanted) == 0 && !msg.Flags.Has(format.IsPartial) {
+		r.Heard = &Heard{msg.From, isComplete}
+	}
+	if len(wanted) == 0 || c.isWaiting(local, msg.From, isComplete) {
 		return r
-	case len(wanted) <= largePull && !(all && local.LacksData()): // nothing depends on their arrival
-	case local.pull.isWaiting(c.Now, msg.From, isComplete, local.LacksData()):
-		return r // another member is sending them
-	default:
-		local.pull.begin(c.Now, msg.From, msg.Flags, wanted)
 	}
-	request := local.message(format.Want, msg.Back(), 0)
-	request.Keys = make([]uint64, len(wanted))
+	keys := make([]uint64, len(wanted))
 	for i, h := range wanted {
-		request.Keys[i] = h.Key
+		keys[i] = h.Key
 	}
-	return Result{Messages: []format.Message{request}}
+	local.pull.begin(c.Now, msg.From, msg.Flags, keys, patience)
+	return local.request(msg.Back(), keys)
+}
+
+// WantRest is called after a message that ends a partial answer with the entry
+// of lastKey. It requests the entries that were left out.
+func (c *Comparer) WantRest(local *Copy, msg *format.Message, lastKey string) Result {
+	p := &local.pull
+	last, requested := slices.BinarySearch(p.keys, entries.KeyHash(lastKey))
+	if p.from != msg.From || !requested || last < p.rest || last+1 == len(p.keys) {
+		return Result{}
+	}
+	p.rest, p.until = last+1, max(p.until, c.Now+p.patience)
+	return local.request(msg.Back(), p.keys[p.rest:])
+}
+
+func (local *Copy) request(to format.Route, keys []uint64) Result {
+	msg := local.message(format.Want, to, 0)
+	msg.Keys = keys
+	return Result{Messages: []format.Message{msg}}
 }
 
 // ReceiveWant sends the entries that another member requests. If one has
 // expired meanwhile, that member does not store it, but need not wait for it
 // either.
-func (c *Comparer) ReceiveWant(local *Copy, msg *format.Message) (r Result) {
-	r.Messages, _ = c.Batches(local, msg.Back(), func(yield func(*entries.Entry) bool) {
+func (c *Comparer) ReceiveWant(local *Copy, msg *format.Message) Result {
+	msgs, all := c.Batches(local, msg.Back(), func(yield func(*entries.Entry) bool) {
 		for _, keyHash := range msg.Keys {
 			for e := range local.WithKeyHash(keyHash) {
 				if !yield(e) {
@@ -130,7 +166,10 @@ func (c *Comparer) ReceiveWant(local *Copy, msg *format.Message) (r Result) {
 			}
 		}
 	})
-	return r
+	if !all && len(msgs) > 0 {
+		msgs[len(msgs)-1].Flags |= format.IsPartial
+	}
+	return Result{Messages: msgs}
 }
 
 // Batches returns messages of about format.MaxBatch bytes with entries for
@@ -179,8 +218,17 @@ func (local *Copy) Arrive(now time.Duration, key string) (wasMissing bool, heard
 	return true, heard
 }
 
-// IsPulling reports whether requested entries are arriving.
-func (local *Copy) IsPulling(now time.Duration) bool { return local.pull.isRunning(now) }
+// KeepWaitingFor is called when a member has sent entries of any space. Its
+// answers for this copy may be queued behind further ones.
+func (local *Copy) KeepWaitingFor(now time.Duration, name string) {
+	p := &local.pull
+	if p.from == name {
+		p.until = max(p.until, now+pullTimeout)
+	}
+	if p.hashesFrom == name && p.hashesUntil != 0 {
+		p.hashesUntil = now + pullTimeout
+	}
+}
 
 // StopWaitingFor is called when a member has left. The entries that were
 // requested from it may be requested from another one at once.

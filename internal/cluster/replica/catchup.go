@@ -256,7 +256,7 @@ func (m *Member) tickCatchUp() {
 		return
 	}
 	s.checkAt = m.now + minRequestPause
-	if slices.ContainsFunc(s.spaces, func(sp *Space) bool { return sp.IsPulling(m.now) }) {
+	if slices.ContainsFunc(s.spaces, func(sp *Space) bool { return m.comparer().IsPulling(&sp.Copy) }) {
 		s.pause, s.asked = 0, 0
 	} else if m.now >= s.requestAt {
 		s.pause = min(max(2*s.pause, minRequestPause), maxRequestPause)

@@ -311,3 +311,37 @@ func TestDigestsForPreviousProcess(t *testing.T) {
 	g.settle(1)
 	g.want("k", "v")
 }
+
+func TestPartialAnswerIsContinuedAtOnce(t *testing.T) {
+	const keys, size = 30, 100_000
+	g := newGroup(t, 2, Map, withMaxBytes(4<<20)) // an answer ends after 1 MiB
+	g.stop(1)
+	g.fill(0, keys, strings.Repeat("x", size))
+	g.create(1)
+	g.join(1, nil)
+	g.run(2 * minRequestPause)
+	if g.wantEqual(); g.bytes[format.Requested] > (keys+1)*size {
+		t.Errorf("these bytes were sent: %v", g.bytes)
+	}
+}
+
+// While the value is on its way, all members compare their data with the one
+// that lacks it, in both directions.
+func TestLargeValueIsRepairedByOneMember(t *testing.T) {
+	const size = 2 * format.MaxBatch
+	g := newGroup(t, 4, Map)
+	g.lose = func(_, to int, msg []byte) bool { return to == 3 && len(msg) > size }
+	g.put(0, "large", strings.Repeat("x", size))
+	g.run(100 * time.Millisecond)
+	g.unnoticed(10*time.Second, func() {})
+	clear(g.bytes)
+	g.lose = func(_, _ int, msg []byte) bool { return len(msg) > size }
+	for i := range 3 {
+		g.compare(i, "m3")
+		g.compare(3, name(i))
+	}
+	g.run(0)
+	if copies := g.bytes[format.Requested] / size; copies != 1 {
+		t.Errorf("the value was sent %d times", copies)
+	}
+}

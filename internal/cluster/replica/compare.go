@@ -205,9 +205,12 @@ func (m *Member) apply(sp *Space, r repair.Result) {
 // handover, it answers with a receipt.
 func (m *Member) receiveRequested(msg *format.Message) error {
 	receipt := format.Message{Kind: format.Receipt, Route: msg.Back()}
+	var lastSpace *Space
+	var lastKey string
 	err := msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
 		sp, outcome := m.resolve(space), entries.Refused
 		if sp != nil {
+			lastSpace, lastKey = sp, e.Key
 			outcome = m.mergeRequested(sp, e)
 		}
 		switch {
@@ -217,8 +220,12 @@ func (m *Member) receiveRequested(msg *format.Message) error {
 			m.forward(sp, e)
 		}
 	})
-	if msg.Token != 0 && err == nil {
+	switch {
+	case err != nil:
+	case msg.Token != 0:
 		m.send(receipt)
+	default:
+		m.continuePulls(msg, lastSpace, lastKey)
 	}
 	return err
 }
@@ -233,4 +240,15 @@ func (m *Member) mergeRequested(sp *Space, e *entries.Entry) entries.Outcome {
 	}
 	m.apply(sp, repair.Result{Heard: heard})
 	return outcome
+}
+
+// continuePulls is called after requested entries that end with a key of a
+// space. sp is nil if this member does not have the space.
+func (m *Member) continuePulls(msg *format.Message, sp *Space, lastKey string) {
+	if sp != nil && msg.Flags.Has(format.IsPartial) {
+		m.apply(sp, m.comparer().WantRest(&sp.Copy, msg, lastKey))
+	}
+	for _, other := range m.missing.spaces {
+		other.KeepWaitingFor(m.now, msg.From)
+	}
 }

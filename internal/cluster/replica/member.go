@@ -30,9 +30,12 @@ type Options struct {
 
 // Link carries the messages of a Member. Its methods must not call the Member.
 type Link interface {
-	// Backlog returns the size of the messages that wait for streams, without
-	// those for silent members.
+	// Backlog returns the size of this member's own bursts that wait for
+	// streams, without the copies for slow and silent members.
 	Backlog() int64
+	// Receiving returns for how long the oldest incomplete message has been
+	// arriving, or 0.
+	Receiving() time.Duration
 	// PacketsPass returns false if a member answers only over streams.
 	PacketsPass(name string) bool
 	// HasContact returns false while other members do not answer on any path.
@@ -44,6 +47,9 @@ type idealLink struct{}
 
 // Backlog implements Link.
 func (idealLink) Backlog() int64 { return 0 }
+
+// Receiving implements Link.
+func (idealLink) Receiving() time.Duration { return 0 }
 
 // PacketsPass implements Link.
 func (idealLink) PacketsPass(string) bool { return true }
@@ -126,6 +132,11 @@ type Message struct {
 	Stream bool
 	// Urgent is true if the message should overtake earlier ones.
 	Urgent bool
+	// Burst, unless nil, is shared by consecutive messages with the same changes.
+	Burst *Burst
+	// Forwarded is true if other members wait for the receiver to pass the
+	// message on. If it is slow, Member.Bypass should be called.
+	Forwarded bool
 }
 
 // Change is a key whose value has changed, or a gap in a topic.
@@ -158,7 +169,7 @@ func NewMember(o Options) *Member {
 		absent:      make(map[string]struct{}),
 		holds:       make(peers.Holds),
 		eviction:    eviction{horizon: never, checkAt: never},
-		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes)},
+		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes), Receiving: o.Link.Receiving},
 		missing:     missing{checkAt: never},
 	}
 	m.handovers = handover.NewTracker(handover.Options{

@@ -105,7 +105,10 @@ func (m *Member) sendAll(msgs []format.Message) {
 
 // post is send for a message that is encoded.
 func (m *Member) post(msg *format.Message, encoded []byte) {
-	m.out.Messages = append(m.out.Messages, Message{To: msg.To, Msg: encoded, Stream: msg.NeedsStream(), Urgent: msg.Push})
+	m.out.Messages = append(m.out.Messages, Message{
+		To: msg.To, Msg: encoded, Stream: msg.NeedsStream(), Urgent: msg.Push,
+		Forwarded: msg.Kind == format.Burst && len(m.currentTree().Within(msg.Range)) > 0,
+	})
 }
 
 // Undelivered is called if a Message could not be sent over a stream, or waits
@@ -116,7 +119,7 @@ func (m *Member) Undelivered(t Time, msg Message) {
 	m.begin(t)
 	m.noteMissed(msg.To)
 	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {
-		m.sendAll(m.currentTree().PassOn(&burst))
+		m.passOn(&burst, *msg.Burst)
 	}
 	m.handovers.RetryWith(msg.To, m.now+handover.Pause)
 }

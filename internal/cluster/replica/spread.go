@@ -9,6 +9,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
+	"github.com/memberlist/memberlist/internal/cluster/repair"
 	"github.com/memberlist/memberlist/internal/cluster/spread"
 	"github.com/memberlist/memberlist/internal/gossip"
 )
@@ -94,8 +95,61 @@ func (m *Member) tickBurst() {
 		for _, item := range batch.Items {
 			m.spaces[item.Space.ID].Burst.Extend(m.now)
 		}
+		first := len(m.out.Messages)
 		m.sendAll(m.currentTree().Begin(batch.Encoded, m.audience(batch.Items)))
 		m.older.sendBurst(batch.Items)
+		markCopies(m.out.Messages[first:], Burst{IsOwn: true})
+	}
+}
+
+// MaxBurstLag is how long a copy of a burst is worth sending after another member
+// has got one. By then, its receiver fetches the entries in comparisons.
+const MaxBurstLag = repair.MaxBurstWait
+
+// Burst describes the messages that bring the same changes to several members.
+type Burst struct {
+	IsOwn  bool // this member has made the changes
+	Copies int  // number of the messages
+}
+
+// markCopies marks messages as all copies of a burst.
+func markCopies(msgs []Message, b Burst) {
+	b.Copies = len(msgs)
+	for i := range msgs {
+		msgs[i].Burst = &b
+	}
+}
+
+// passOn sends a burst to the members of its range.
+func (m *Member) passOn(msg *format.Message, b Burst) {
+	first := len(m.out.Messages)
+	m.sendAll(m.currentTree().PassOn(msg))
+	markCopies(m.out.Messages[first:], b)
+}
+
+// Bypass is called for a Forwarded message whose receiver is slow. It returns
+// the messages to send to others, and what to send to the receiver instead.
+func (m *Member) Bypass(msg Message, isSlow func(name string) bool) (detours []Message, instead []byte) {
+	burst, _ := format.Decode(msg.Msg[len(Prefix):]) // this member has encoded it
+	for _, d := range m.currentTree().Bypass(&burst, isSlow) {
+		detours = append(detours, Message{To: d.To, Msg: format.Encode(&d), Stream: true, Burst: msg.Burst})
+	}
+	if len(detours) == 0 {
+		return nil, msg.Msg
+	}
+	burst.Range.Before = burst.Range.After
+	return detours, format.Encode(&burst)
+}
+
+// Skipped is called instead of Undelivered for a copy of a burst that is dropped
+// after MaxBurstLag. It is not sent again.
+func (m *Member) Skipped(t Time, msg Message) {
+	m.begin(t)
+	m.noteMissed(msg.To)
+	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {
+		for _, r := range m.currentTree().Within(burst.Range) {
+			m.noteMissed(r.Name)
+		}
 	}
 }
 
@@ -134,7 +188,7 @@ func (m *Member) currentTree() *spread.Tree {
 
 // receiveBurst forwards a burst, and stores its entries.
 func (m *Member) receiveBurst(msg *format.Message) error {
-	m.sendAll(m.currentTree().PassOn(msg))
+	m.passOn(msg, Burst{})
 	return msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
 		if sp := m.resolve(space); sp != nil {
 			sp.Burst.Extend(m.now)

@@ -68,8 +68,8 @@ type Batch struct {
 	Encoded format.Entries
 }
 
-// Take removes and returns the next portion. backlog is the size of the
-// messages that still wait for their streams, unless their member is silent.
+// Take removes and returns the next portion. backlog is the size of the earlier
+// ones that still wait for their streams, unless their member is slow or silent.
 func (b *Burst) Take(now time.Duration, backlog int64) (portion []Batch) {
 	b.sendAt = now + burstInterval
 	if backlog > maxBacklog || backlog > 0 && now-b.sentAt < slowBurstInterval {

@@ -20,6 +20,14 @@ type Receiver struct {
 	position string
 }
 
+// isIn reports whether the member may have a space of an audience.
+func (r Receiver) isIn(audience []uint32) bool {
+	return audience == nil || slices.ContainsFunc(audience, r.Lists)
+}
+
+// zoneEnd returns a position between a zone and the next one.
+func zoneEnd(zone string) string { return zone + "\x01" }
+
 // position orders members by zone, and then by name.
 func position(zone, name string) string { return zone + "\x00" + name }
 
@@ -29,6 +37,7 @@ func position(zone, name string) string { return zone + "\x00" + name }
 // its range. The members are ordered by zone, so a burst enters each zone once.
 //
 // If that first member fails or is silent, the sender calls PassOn in its place.
+// If it is slow, the sender calls Bypass.
 type Tree struct {
 	self, zone string
 	receivers  []Receiver // sorted by position
@@ -50,7 +59,7 @@ func (t *Tree) Begin(changes format.Entries, audience []uint32) (msgs []format.M
 	// The ranges are the zones before that of this member, its own zone before
 	// and after itself, and the zones after it. Without zones, two of them have
 	// members, so each gets half of fanOut.
-	limits := []string{"", position(t.zone, ""), position(t.zone, t.self), t.zone + "\x01", ""}
+	limits := []string{"", position(t.zone, ""), position(t.zone, t.self), zoneEnd(t.zone), ""}
 	for i := range len(limits) - 1 {
 		members := format.Range{After: limits[i], Before: limits[i+1], Audience: audience}
 		msgs = append(msgs, t.divide(format.Message{Kind: format.Burst, Range: members, Entries: changes}, fanOut/2)...)
@@ -61,19 +70,40 @@ func (t *Tree) Begin(changes format.Entries, audience []uint32) (msgs []format.M
 // PassOn returns the messages that bring a burst to the members of its range.
 func (t *Tree) PassOn(burst *format.Message) []format.Message { return t.divide(*burst, fanOut) }
 
+// Bypass returns the messages that bring a burst to its range without the help
+// of its slow receiver. In that member's zone, the last member of the range takes
+// its place, so the sender's line carries only one more copy. If both ends of
+// the range are slow, all of it is probably behind one slow line. A second copy
+// would then do harm, and the result is nil.
+func (t *Tree) Bypass(burst *format.Message, isSlow func(name string) bool) []format.Message {
+	zone, _, _ := strings.Cut(burst.Range.After, "\x00")
+	inZone, beyond := *burst, *burst
+	beyond.Range.After = zoneEnd(zone)
+	msgs := t.PassOn(&beyond)
+	for _, r := range slices.Backward(t.Within(burst.Range)) {
+		if r.Zone != zone || !r.isIn(burst.Range.Audience) {
+			continue
+		}
+		if isSlow(r.Name) {
+			return nil
+		}
+		inZone.To, inZone.Range.Before = r.Name, r.position
+		return append(msgs, inZone)
+	}
+	return msgs
+}
+
 // divide returns copies of a burst for up to n members, among which it divides
 // the range.
 func (t *Tree) divide(burst format.Message, n int) (msgs []format.Message) {
-	for rest := t.within(burst.Range); len(rest) > 0; n-- {
+	for rest := t.Within(burst.Range); len(rest) > 0; n-- {
 		length := firstPart(rest, n, t.zone)
 		part, msg := rest[:length], burst
 		rest = rest[length:]
 		if len(rest) > 0 {
 			msg.Range.Before = rest[0].position
 		}
-		first := slices.IndexFunc(part, func(r Receiver) bool {
-			return burst.Range.Audience == nil || slices.ContainsFunc(burst.Range.Audience, r.Lists)
-		})
+		first := slices.IndexFunc(part, func(r Receiver) bool { return r.isIn(burst.Range.Audience) })
 		if first >= 0 {
 			msg.To, msg.Range.After = part[first].Name, part[first].position
 			msgs = append(msgs, msg)
@@ -82,8 +112,9 @@ func (t *Tree) divide(burst format.Message, n int) (msgs []format.Message) {
 	return msgs
 }
 
-// within returns the receivers whose positions are in a range.
-func (t *Tree) within(r format.Range) []Receiver {
+// Within returns the receivers whose positions are in a range. The result must
+// not be modified.
+func (t *Tree) Within(r format.Range) []Receiver {
 	all := t.receivers
 	all = all[sort.Search(len(all), func(i int) bool { return all[i].position > r.After }):]
 	if r.Before != "" {

@@ -35,24 +35,21 @@ func TestSpread(t *testing.T) {
 		others: limits{p99: 20 * ms}, bytes: 12 * kB, heap: 2 * mB,
 	}, row{
 		name:    "map, slow pod",
-		pending: true,
 		service: &feed{size: 2 * kB}, pods: 8, rate: 20,
 		before: slowPod("w3"), during: wait(20 * time.Second),
-		others: limits{p99: 200 * ms}, troubled: limits{p99: time.Second}, bytes: 20 * kB, heap: 2 * mB,
+		others: limits{p99: 100 * ms}, troubled: limits{p99: time.Second}, bytes: 20 * kB, heap: 2 * mB,
 	}, row{
 		// The line needs 40 s for the import.
 		name:    "map, import beside a pod behind 2 Mbit",
-		pending: true,
 		service: &feed{size: 2 * kB}, pods: 4, rate: 20,
 		before: slowLine("w3", 2, 100*ms), during: inOrder(bulkImport(10_000, kB), wait(20*time.Second)),
-		others: limits{p99: 200 * ms}, troubled: limits{failed: 50, p99: feedTimeout}, bytes: 100 * kB, heap: 20 * mB,
+		others: limits{p99: 100 * ms}, troubled: limits{failed: 25, p99: feedTimeout}, bytes: 100 * kB, heap: 20 * mB,
 	}, row{
 		// The line needs 20 s.
 		name:    "map, new pod behind 2 Mbit",
-		pending: true,
 		service: &feed{size: 2 * kB}, pods: 7,
 		before: inOrder(bulkImport(5, mB), wait(10*time.Second), slowLine("new", 2, 100*ms)), during: timedStart("new"),
-		troubled: limits{p99: 30 * time.Second}, bytes: 7500 * kB, heap: 10 * mB,
+		troubled: limits{p99: 22 * time.Second}, bytes: 5500 * kB, heap: 10 * mB,
 	})
 }
 
