@@ -100,11 +100,16 @@ func (s *Store) Evict(horizon time.Duration) {
 			oldest = append(oldest, d)
 		}
 	}
-	// An outdated member discards its entries up to Map.Forgotten, live ones
-	// included. So that must not grow sooner than it would without eviction.
-	maxForgotten := s.wall - min(s.wall, uint64(s.TombstoneTTL.Microseconds()))
 	for _, d := range oldest {
-		s.NoteForgotten(d.owner, min(d.entry.Version, maxForgotten))
-		s.Remove(d.owner, d.entry)
+		s.forgetEarly(d.owner, d.entry)
 	}
+}
+
+// forgetEarly removes a key that should have been remembered for longer. An
+// outdated member discards its entries up to Map.Forgotten, live ones included.
+// So that must not grow sooner than it would in a store with room.
+func (s *Store) forgetEarly(m *Map, e *Entry) {
+	ttl := uint64(s.TombstoneTTL.Microseconds())
+	s.NoteForgotten(m, min(e.Version, s.wall-min(s.wall, ttl)))
+	s.Remove(m, e)
 }

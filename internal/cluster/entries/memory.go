@@ -46,8 +46,10 @@ func (s *Store) makeRoom(growth, limit int) bool {
 		oldest := s.forgets[0]
 		if oldest.entry.Covers {
 			s.drop("tombstone of an expired key: the store is full")
+			s.forgetEarly(oldest.owner, oldest.entry)
+		} else {
+			s.Remove(oldest.owner, oldest.entry)
 		}
-		s.forget(oldest.owner, oldest.entry)
 	}
 	return true
 }

@@ -93,3 +93,36 @@ func TestWhenKeyIsForgotten(t *testing.T) {
 		}
 	}
 }
+
+// Members evict one after the other, and compare their maps in between.
+func TestEvictedTombstoneIsNotStoredAgain(t *testing.T) {
+	s, m := newStore(t)
+	receive := func(key string) {
+		s.Merge(m, &Entry{Key: key, Version: startWall + 1, Deleted: true, TTL: time.Hour})
+	}
+	s.must(s.Put(m, "stale", "v", 0))
+	receive("evicted")
+	s.at(10*time.Minute, Caution{})
+	s.Evict(time.Minute)
+	receive("evicted")
+	receive("stale")
+	if m.Find("evicted") != nil || m.Len() != 0 {
+		t.Errorf("the map has %+v and %+v", m.Find("evicted"), m.Find("stale"))
+	}
+	s.at(10*time.Minute+ShortTTL, Caution{})
+	if receive("evicted"); m.Find("evicted") == nil {
+		t.Error("the map never converges with one that keeps the tombstone")
+	}
+}
+
+func TestFullStorePutsNoRecentEntryInDoubt(t *testing.T) {
+	s, m := newStore(t)
+	s.must(s.Put(m, "k", "v", 0))
+	s.must(s.Put(m, "k", "v", time.Second))
+	s.must(s.Put(m, "large", string(make([]byte, s.MaxBytes-2*Overhead-20)), 0))
+	s.at(time.Minute, Caution{})
+	s.must(s.Put(m, "new", "v", 0))
+	if m.Find("k") != nil || m.Forgotten() >= startWall {
+		t.Errorf("the map has %+v, and doubts versions up to %d", m.Find("k"), m.Forgotten())
+	}
+}
