@@ -71,6 +71,8 @@ type history struct {
 	begun   time.Time
 	log     []string
 
+	maxBytes int // unless 0, the size of the stores, which begin full of tombstones
+
 	splitAt   time.Time      // when the current partition began; zero if there is none
 	calmSince int            // changes from this one on were made in a healthy cluster; -1 if it is not healthy
 	killed    sync.WaitGroup // closes the nodes of killed processes
@@ -167,6 +169,9 @@ func (h *history) play() {
 	}()
 	for _, x := range h.hosts[:1+h.r.IntN(len(h.hosts))] {
 		h.start(x)
+	}
+	if h.maxBytes > 0 {
+		h.fillWithTombstones(h.hosts[0])
 	}
 	for range historySteps {
 		h.beginQueries()
@@ -456,7 +461,8 @@ func (h *history) create(x *host) {
 		seeds = append(seeds, h.net.Addr(other.name))
 	}
 	node := cluster.New(conf, cluster.Options{
-		Dir: "/node", BootstrapTimeout: 2 * time.Second, Seeds: func(context.Context) ([]string, error) { return seeds, nil },
+		MaxBytes: h.maxBytes,
+		Dir:      "/node", BootstrapTimeout: 2 * time.Second, Seeds: func(context.Context) ([]string, error) { return seeds, nil },
 	})
 	x.process = &process{node: node, files: x.folder.files.AfterKill(), has: knowledge{}, rank: uncertain}
 	h.costs.nodes = append(h.costs.nodes, node)

@@ -1,0 +1,48 @@
+package cluster_test
+
+import (
+	"cmp"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+// TestHistoriesWithFullStore is TestHistories with stores that begin full of
+// tombstones, so that the changes cause evictions. Package replica has histories
+// in which the model's own tombstones are evicted.
+func TestHistoriesWithFullStore(t *testing.T) {
+	t.Parallel()
+	for i := range uint64(cmp.Or(*numHistories, longtest.Pick(1, 12))) {
+		seed := *firstHistory + i
+		setup := setupOf(t, seed)
+		t.Run(fmt.Sprint("seed ", seed, " ", setup.name), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHistory(t, seed, setup)
+				h.maxBytes = 512 << 10 // enough for the largest burst
+				h.play()
+			})
+		})
+	}
+}
+
+// fillWithTombstones fills the stores of all members, and waits until the
+// tombstones are old enough for eviction.
+func (h *history) fillWithTombstones(x *host) {
+	const keySize, perSecond = 255, 10
+	for i := 0; ; i++ {
+		if s := x.node.InspectStore(); s.MaxBytes-s.LiveBytes-s.TombstoneBytes < 2*keySize {
+			break
+		}
+		key := fmt.Sprintf("%0*d", keySize, i)
+		h.check(x, x.values.Put(key, ""))
+		h.check(x, x.values.Delete(key))
+		h.costs.written += 2 * (keySize + entryBytes)
+		if i%perSecond == 0 {
+			h.wait(time.Second)
+		}
+	}
+	h.wait(5 * time.Minute)
+}
