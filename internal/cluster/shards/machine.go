@@ -402,6 +402,9 @@ func (m *Machine) abandon(why Reason) {
 
 // start starts granted shards.
 func (m *Machine) start(shards Set) {
+	if shards.Empty() { // as after most inputs; noteStart visits all members
+		return
+	}
 	for shard := range shards.All {
 		m.out.Starts = append(m.out.Starts, Start{shard, m.epochs[shard]})
 	}
