@@ -14,8 +14,16 @@ import (
 // that one fails soon afterwards, the count rises, and the shard waits. Reports
 // carry the counts to members that have restarted.
 //
-// A member may also crash again and again for a reason of its own. That shows
-// when it fails although its suspect shards wait, and ends their waits.
+// Far more often, the shards are not to blame: a bad release crashes in a loop,
+// or a rollout kills one member after the other. Neither uses up the members
+// that work. So:
+//
+//	A shard first waits when it has cost the cluster an established member, and
+//	the owner before has not been replaced.
+//
+// Its victims restart, so from then on a new process counts as well, unless it
+// takes the shard from an owner that has survived it. If the latest victim fails
+// again although the shard waits, the suspicion was wrong, and the wait ends.
 //
 // The times are no multiples of the probe interval: they depend on how fast a
 // process restarts.
@@ -28,6 +36,14 @@ const (
 	// restart.
 	minCrashWait = 4 * time.Second
 	maxCrashWait = 5 * time.Minute
+
+	// probation is the uptime after which each process is established. Most bad
+	// releases fail earlier.
+	probation = time.Minute
+	// minElders is the number of much older members beside which a process is
+	// not established before that. If a shard is to blame after all, it ends
+	// one of them and then waits, so the other one survives.
+	minElders = 2
 
 	maxCrashCount = 16 // the waits have long stopped growing then
 	maxCrashes    = 32 // limits the length of a report
@@ -77,6 +93,12 @@ type crashes struct {
 	list     []Crash       // no shard is in two; at most one has the Count 1
 	seen     Set           // shards that another member has said to run, since the latest failure
 	tries    []try         // within the last crashWindow
+
+	isUnreplaced bool // no process has begun to take shards since the latest failure
+
+	// What this member's latest round has found.
+	isSenior bool // fewer than minElders
+	vacant   Set  // its bids that ran nowhere
 }
 
 // expire forgets the tries and counts that no failure can concern any more.
@@ -88,7 +110,7 @@ func (c *crashes) expire(now time.Duration) {
 // trialEnd returns when the shards of a crash have run for a crashWindow.
 func (c *crashes) trialEnd(e Crash) time.Duration { return e.waitsEnd() + c.failover + crashWindow }
 
-// onTrial returns the shards whose starts must be announced.
+// onTrial returns the shards that have not had the time to prove harmless.
 func (c *crashes) onTrial(now time.Duration) (shards Set) {
 	for _, e := range c.list {
 		if now < c.trialEnd(e) {
@@ -119,7 +141,7 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 	var blamed Crash
 	for _, e := range c.list {
 		suspects, delay := c.triedBy(failed, e.Shards.intersect(assigned), now, crashWindow)
-		if suspects.Empty() || e.Count < blamed.Count {
+		if suspects.Empty() || e.Count < blamed.Count || e.Count == 1 && !c.isUnreplaced {
 			continue
 		}
 		// Shards that have run much longer than last time are harmless, if
@@ -133,9 +155,13 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 		blamed = Crash{suspects, e.Count, now, failed.name, failed.id, delay}
 	}
 	c.excuse(failed.name, blamed.Count)
+	kept := c.waiting(now) // the shards that keep their counts
+	if blamed.Shards.Empty() {
+		kept = c.counted(2)
+	}
 	blamed.Count = min(blamed.Count+1, maxCrashCount)
-	c.seen = nil
-	c.add(Crash{Shards: assigned.minus(c.waiting(now)), Count: 1, At: now})
+	c.seen, c.isUnreplaced = nil, true
+	c.add(Crash{Shards: assigned.minus(kept), Count: 1, At: now})
 	c.add(blamed)
 }
 
@@ -238,10 +264,33 @@ func (c *crashes) next(now time.Duration, shards Set) time.Duration {
 	return at
 }
 
-// unannounced returns those of some shards that are on trial, although a round
-// has not said so. The next round does, at once.
+// isElder reports whether a report's sender takes shards, and has been up for
+// more than twice as long as this process.
+func (m *Machine) isElder(report *Message) bool {
+	return m.members.find(report.From).works() && report.Span > 2*m.uptime()
+}
+
+// isEstablished reports whether this process is no more likely to be a bad
+// release than the other members.
+func (m *Machine) isEstablished() bool {
+	others := len(m.participants) - 1
+	return m.uptime() >= probation || others < minElders || m.crashes.isSenior
+}
+
+// tries returns those of some shards whose start this member must announce,
+// because its failure would count against them.
+func (m *Machine) tries(shards Set) Set {
+	shards = shards.intersect(m.crashes.onTrial(m.now))
+	if m.isEstablished() {
+		return shards
+	}
+	return shards.intersect(m.crashes.counted(2)).intersect(m.crashes.vacant)
+}
+
+// unannounced returns those of some shards that are tries, although a round has
+// not said so. The next round does, at once.
 func (m *Machine) unannounced(r *round, shards Set) Set {
-	late := shards.intersect(m.crashes.onTrial(m.now)).minus(r.tries)
+	late := m.tries(shards).minus(r.tries)
 	if !late.Empty() {
 		m.askTimer = backoff{}
 	}

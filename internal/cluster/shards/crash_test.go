@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,8 +12,12 @@ import (
 // process restarts after another. It returns the times of the crashes.
 func (w *world) poison(shard int, delay, restart time.Duration) *[]time.Duration {
 	crashes := new([]time.Duration)
+	others := w.onStart
 	w.onStart = func(m *member, s Start) {
 		if s.Shard != shard {
+			if others != nil {
+				others(m, s)
+			}
 			return
 		}
 		w.after(delay, func() {
@@ -39,7 +44,10 @@ func TestShardThatCrashesItsProcessWaits(t *testing.T) {
 		w.loss = 0.02
 		bad := w.rand.IntN(64)
 		delay := []time.Duration{ms, 100 * ms, 2 * time.Second}[seed%3]
-		restart := []time.Duration{10 * time.Second, time.Second}[w.rand.IntN(2)] // in a second, it takes the shard back first
+		restart := []time.Duration{10 * time.Second, delay + time.Second}[w.rand.IntN(2)] // the next owner fails before
+		if voters != nil {
+			restart += 11 * time.Second // it starts the shard two leases later
+		}
 		crashes := w.poison(bad, delay, restart)
 		for range 3000 {
 			w.sleep(100 * ms)
@@ -47,7 +55,7 @@ func TestShardThatCrashesItsProcessWaits(t *testing.T) {
 				t.Fatalf("seed %d: %d of %d members are down after the crashes at %v", seed, down, size, *crashes)
 			}
 		}
-		if n := len(*crashes); n < 6 || n > 10 || (*crashes)[n-1]-(*crashes)[n-2] < time.Minute {
+		if n := len(*crashes); n < 6 || n > 14 || (*crashes)[n-1]-(*crashes)[n-2] < time.Minute {
 			t.Fatalf("seed %d: crashes at %v, want ever longer waits", seed, *crashes)
 		}
 		w.onStart = nil
@@ -65,33 +73,137 @@ func TestShardThatCrashesItsProcessWaits(t *testing.T) {
 	}
 }
 
-// The shards of a member that crashes for a reason of its own do not wait ever
-// longer.
-func TestMemberThatCrashesByItself(t *testing.T) {
-	var pauses []time.Duration // the longest of each history
-	for seed := range min(seeds(), 60) {
-		var voters []string
-		if seed%4 == 3 {
-			voters = []string{"g0", "g1", "g2"}
+// However young the members are and however fast they restart, a shard does not
+// crash them all.
+func TestPoisonShardLeavesMembers(t *testing.T) {
+	for seed := range seeds() / 2 {
+		old, young := 1+int(seed%4), 3+int(seed%3)
+		w := newStatefulWorld(seed, 16, old, 0)
+		for i := range young {
+			w.start(fmt.Sprint("young", i), 0)
 		}
-		w := newStatefulWorld(seed, 32, 3+int(seed%3), len(voters), voters...)
-		w.loss = 0.02
-		life, down := time.Second+w.upTo(8*time.Second), 100*ms+w.upTo(5*time.Second)
-		for w.now < 5*time.Minute {
-			w.crash(w.byName["n0"], w.upTo(70*ms))
-			w.sleep(down)
-			w.start("n0", 0)
-			w.sleep(life)
+		w.sleep(3*time.Second + w.upTo(10*time.Second))
+		delay, restart := w.upTo(time.Second), w.upTo(3*time.Second)
+		crashes := w.poison(w.rand.IntN(16), delay, restart)
+		for range 6000 {
+			if w.sleep(10 * ms); len(w.members) == 0 {
+				t.Fatalf("seed %d: all of %d old and %d young members are down after the crashes at %v", seed, old, young, *crashes)
+			}
 		}
-		w.sleep(maxCrashWait)
-		if err := w.checkAlways(); err != nil {
-			t.Fatalf("seed %d: n0 lives for %v and is down for %v: %v", seed, life, down, err)
-		}
-		pauses = append(pauses, slices.Max(w.gaps))
 	}
-	if slices.Sort(pauses); pauses[len(pauses)*3/4] > time.Minute {
-		t.Errorf("in five minutes of crashes, shards pause for up to %v", pauses)
+}
+
+// A shard whose owner is back before the next one fails looks like a bad
+// release. It costs no other member.
+func TestPoisonShardReturnsToItsOwner(t *testing.T) {
+	w := newStatefulWorld(1, 16, 4, 0)
+	before := slices.Clone(w.members)
+	w.poison(7, 2*time.Second, time.Second)
+	w.sleep(time.Minute)
+	if left := slices.DeleteFunc(before, func(m *member) bool { return m.gone }); len(left) != 3 {
+		t.Errorf("%d of 4 members have never crashed, want 3", len(left))
 	}
+}
+
+// crashLoop starts a member that crashes after about life, again and again.
+func (w *world) crashLoop(name func() string, life, down time.Duration) {
+	m := w.start(name(), 0)
+	w.after(life+w.upTo(time.Second), func() {
+		w.crash(m, w.upTo(70*ms))
+		w.after(down, func() { w.crashLoop(name, life, down) })
+	})
+}
+
+// names returns the names of a pod's processes.
+func (w *world) names(pod string, areNew bool) func() string {
+	return func() string {
+		if areNew {
+			return fmt.Sprint(pod, "-", w.serial)
+		}
+		return pod
+	}
+}
+
+// delayedFor sleeps for d, and returns for how much of it some shard has waited.
+func (w *world) delayedFor(d time.Duration) (delayed time.Duration) {
+	const step = 100 * ms
+	for range d / step {
+		w.sleep(step)
+		if slices.ContainsFunc(w.members, func(m *member) bool { return !m.machine.Delayed().Empty() }) {
+			delayed += step
+		}
+	}
+	return delayed
+}
+
+// eachDeployment runs f on clusters with and without voters, whose pods keep or
+// change their names.
+func eachDeployment(t *testing.T, f func(w *world, newNames bool) error) {
+	for _, voters := range [][]string{nil, {"g0", "g1", "g2"}} {
+		for _, newNames := range []bool{false, true} {
+			t.Run(fmt.Sprintf("voters=%d,newNames=%v", len(voters), newNames), func(t *testing.T) {
+				for seed := range seeds() / 10 {
+					w := newStatefulWorld(seed, 32, 2+int(seed%4), len(voters), voters...)
+					w.loss = 0.02
+					if err := f(w, newNames); err != nil || w.overlaps+w.stale+w.regress > 0 {
+						t.Errorf("seed %d: %v", seed, cmp.Or(err, w.checkAlways()))
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestBadReleaseDelaysNoShard(t *testing.T) {
+	eachDeployment(t, func(w *world, newNames bool) error {
+		pods, life, down := 1+w.rand.IntN(4), w.upTo(15*time.Second), 100*ms+w.upTo(8*time.Second)
+		for i := range pods {
+			w.after(w.upTo(5*time.Second), func() { w.crashLoop(w.names(fmt.Sprint("bad", i), newNames), life, down) })
+		}
+		if d := w.delayedFor(90 * time.Second); d > 0 {
+			return fmt.Errorf("%d pods live for %v and are down for %v: shards wait for %v", pods, life, down, d)
+		}
+		return nil
+	})
+}
+
+func TestRolloutByKillDelaysNoShard(t *testing.T) {
+	eachDeployment(t, func(w *world, newNames bool) error {
+		var delayed time.Duration
+		down, pause := 200*ms+w.upTo(3*time.Second), time.Second+w.upTo(5*time.Second)
+		for _, m := range view(w.members[0].alive).participants() {
+			w.crash(w.byName[m.Name], w.upTo(70*ms))
+			delayed += w.delayedFor(down)
+			w.start(w.names(m.Name, newNames)(), 0)
+			delayed += w.delayedFor(pause)
+		}
+		if delayed > 0 {
+			return fmt.Errorf("pods are down for %v, and the next follows %v later: shards wait for %v", down, pause, delayed)
+		}
+		w.sleep(15 * time.Second)
+		return w.check()
+	})
+}
+
+// Two members are killed in a row, so some shards are suspect. The bad release
+// that replaces them must not keep them so.
+func TestWrongSuspicionEnds(t *testing.T) {
+	eachDeployment(t, func(w *world, newNames bool) error {
+		w.start("x", 0)
+		w.start("y", 0)
+		w.sleep(probation)
+		for _, name := range []string{"x", "y"} {
+			w.crash(w.byName[name], 0)
+			w.sleep(time.Second)
+		}
+		life, down := time.Second+w.upTo(5*time.Second), 100*ms+w.upTo(3*time.Second)
+		w.crashLoop(w.names("y", newNames), life, down)
+		w.sleep(2 * time.Minute)
+		if d := w.delayedFor(30 * time.Second); d > 0 {
+			return fmt.Errorf("the pod lives for %v and is down for %v: shards still wait", life, down)
+		}
+		return nil
+	})
 }
 
 // Only a shard that was started after a failure, and just before the next one,

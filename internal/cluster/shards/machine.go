@@ -198,6 +198,9 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 		m.remove(p)
 	}
 	m.crashes.acquit(m.members)
+	if m.members.addsWorkerTo(before) {
+		m.crashes.isUnreplaced = false
+	}
 	for _, p := range m.members.without(before) {
 		if p.Name != m.opts.Self {
 			m.transfers.add(p)
@@ -413,6 +416,8 @@ func (m *Machine) start(shards Set) {
 	m.setBids(m.bids.minus(shards))
 }
 
+func (m *Machine) uptime() time.Duration { return m.now - m.created }
+
 // active returns the shards that run and are not canceled.
 func (m *Machine) active() Set { return m.runs.minus(m.ending) }
 
@@ -460,6 +465,9 @@ func (m *Machine) Running() Set { return m.runs }
 // Unstarted returns the shards that are assigned to this member, but do not run
 // here.
 func (m *Machine) Unstarted() Set { return m.own.minus(m.runs) }
+
+// Claimed returns the shards that run here and do not end, or are Unstarted.
+func (m *Machine) Claimed() Set { return m.active().Union(m.Unstarted()) }
 
 // Waiting returns the Unstarted shards that are not Delayed.
 func (m *Machine) Waiting() Set { return m.Unstarted().minus(m.Delayed()) }

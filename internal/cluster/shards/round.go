@@ -10,7 +10,7 @@ import (
 type round struct {
 	ref    uint64 // of its Asks; no other round has it
 	shards Set    // the bids that were made before it began, and have lasted since
-	tries  Set    // those that are on trial after a failure; its Asks announce them
+	tries  Set    // those that its Asks announce, after a failure
 	began  time.Duration
 	offset uint64 // of the epochClock when it began
 
@@ -20,6 +20,7 @@ type round struct {
 	runs    map[string]Set  // the part of that which has not ended
 	refused Set             // shards that another member has reported to bid for
 	vouched []string        // voters that have vouched for the view, each once
+	elders  int             // members that have reported a much longer uptime
 }
 
 // newRound returns a round for the bids that are not granted.
@@ -27,7 +28,7 @@ func (m *Machine) newRound() *round {
 	r := &round{
 		ref:     m.newRef(),
 		shards:  m.ungranted(),
-		tries:   m.ungranted().intersect(m.crashes.onTrial(m.now)),
+		tries:   m.tries(m.ungranted()),
 		began:   m.now,
 		offset:  m.clock.offset,
 		missing: make(map[string]bool),
@@ -105,7 +106,7 @@ func (m *Machine) pursueBids() {
 	if m.round == nil {
 		m.round = m.newRound()
 	}
-	if !m.round.tries.Empty() && m.settled && !m.lease.hasVoters() { // they are probably vacant
+	if m.round.shards.Overlaps(m.crashes.onTrial(m.now)) && m.settled && !m.lease.hasVoters() { // they are probably vacant
 		m.beginFetch()
 	}
 	for name := range m.late {
@@ -157,6 +158,7 @@ func (m *Machine) concludeRound() {
 		return
 	}
 	m.round = nil
+	m.crashes.isSenior, m.crashes.vacant = r.elders < minElders, r.vacant()
 	granted = granted.minus(m.unannounced(r, granted)).minus(m.introduceRivals(r))
 	if granted.Empty() {
 		return
@@ -184,7 +186,7 @@ func (m *Machine) isVouchedFor(r *round) bool {
 func (m *Machine) standing() Message {
 	return Message{
 		Kind: Report, From: m.opts.Self, View: m.viewHash, Bids: m.bids,
-		Settled: m.settled, Vouches: m.holders.allListed(m.now, m.participants), Span: min(m.now-m.created, maxSpan),
+		Settled: m.settled, Vouches: m.holders.allListed(m.now, m.participants), Span: min(m.uptime(), maxSpan),
 	}
 }
 
@@ -224,6 +226,9 @@ func (m *Machine) receiveReport(msg *Message) {
 		m.settle()
 	}
 	if m.round != nil && msg.Ref == m.round.ref {
+		if m.round.missing[msg.From] && m.isElder(msg) {
+			m.round.elders++
+		}
 		m.round.add(msg, m.opts.Count, m.lease.counts(msg))
 	}
 }

@@ -27,6 +27,8 @@ type Member struct {
 	Protocol protocol.Version
 }
 
+func (m *Member) works() bool { return m.Willing && !m.Health.Unhealthy }
+
 // view is a list of members, sorted by name.
 type view []Member
 
@@ -82,6 +84,15 @@ func (v view) without(other view) (rest view) {
 		}
 	}
 	return rest
+}
+
+// addsWorkerTo reports whether a process is willing and healthy in this view,
+// but was not in an earlier one.
+func (v view) addsWorkerTo(before view) bool {
+	return slices.ContainsFunc(v, func(m Member) bool {
+		old := before.find(m.Name)
+		return m.works() && (old == nil || old.Process != m.Process || !old.works())
+	})
 }
 
 // mayRun reports whether a member of the view may run shards.
