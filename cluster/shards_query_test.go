@@ -361,12 +361,49 @@ func TestDo(t *testing.T) {
 		if err := n0.jobs.Do(t.Context(), n0.keyOn("n1"), never); !errors.As(err, &other) || other.Owner.Name != "n1" {
 			t.Errorf("on another member: %v", err)
 		}
-		if err := f.get("n1").jobs.Do(t.Context(), n0.keyOn("n1"), never); !errors.Is(err, cluster.ErrNotAdmitted) {
+		if err := f.get("n1").jobs.Do(t.Context(), n0.keyOn("n1"), never); !errors.Is(err, cluster.ErrNotAdmitted) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("without Ready: %v", err)
 		}
 		f.remove(n0)
 		if err := n0.jobs.Do(t.Context(), "", never); !errors.Is(err, memberlist.ErrShutdown) {
 			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+func TestShardRequestsObeyTheirContext(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 0, 1, func(t *testing.T, f *fleet) {
+		var runs atomic.Int64
+		slow := cluster.ShardQuery[int, int]{Name: "slow"}
+		owner := f.start("n0", cluster.Options{}, func(w *worker) {
+			w.work = func(ctx context.Context, shard cluster.Shard) {
+				slow.Handle(shard, func(ctx context.Context, _ string, _ int) (int, error) {
+					runs.Add(1)
+					<-ctx.Done()
+					return 0, ctx.Err()
+				})
+				<-ctx.Done()
+			}
+		})
+		gateway := f.startGateway("gateway")
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		for name, jobs := range map[string]*cluster.Shards{"owner": owner.jobs, "gateway": gateway.jobs} {
+			if _, err := slow.Call(t.Context(), jobs, "", 0); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%s: a timeout returns %v", name, err)
+			}
+			_, callErr := slow.Call(canceled, jobs, "", 0)
+			doErr := jobs.Do(canceled, "", func(context.Context, cluster.Shard) { runs.Add(1) })
+			for _, err := range []error{callErr, doErr} {
+				if !errors.Is(err, context.Canceled) || !errors.Is(err, cluster.ErrNotAdmitted) {
+					t.Errorf("%s: a canceled request returns %v", name, err)
+				}
+			}
+		}
+		time.Sleep(time.Minute)
+		if n := runs.Load(); n != 2 {
+			t.Errorf("%d requests have run, want the 2 that timed out", n)
 		}
 	})
 }

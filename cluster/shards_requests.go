@@ -13,8 +13,9 @@ import (
 )
 
 // ErrNotAdmitted is returned by [ShardQuery.Call] and [Shards.Do] if their
-// context has ended while the request waited for its shard. The request has not
-// run, and never will. The error also wraps that of the context.
+// context was canceled before the call, or while the request waited for its
+// shard. The request has not run, and never will. The error also wraps the
+// context's error.
 var ErrNotAdmitted = runner.ErrNotAdmitted
 
 // NotOwnerError is returned by [Shards.Do] if the request belongs to another

@@ -128,7 +128,7 @@ func (g *Group) answerSurvey(_ context.Context, from string, r surveyRequest) (s
 	s.lockCurrent()
 	defer s.mu.Unlock()
 	all, nested := s.admission.admitting(r.Query)
-	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: all}
+	answer := surveyAnswer{Count: uint16(s.opts.Count), Admitting: all, Claimed: s.machine.Claimed()}
 	if knowsNested(s.view.find(from)) {
 		answer.Nested = nested
 	}

@@ -4,7 +4,8 @@ package runner
 // to the owner in the assignment. If that does not admit it, the caller surveys
 // the owner until it does, and sends the request again. While a move is held
 // up, the owner names the member that still runs the shard, and requests take
-// that detour. A nested request takes it also to a shard that ends.
+// that detour. A nested request takes it also to a shard that ends. After a
+// partition, the previous owner comes first (incumbent.go).
 
 import (
 	"cmp"
@@ -26,10 +27,11 @@ type router struct {
 	count         int
 	probeInterval time.Duration
 
-	roster    roster
-	link      routeLink
-	local     placement
-	admission *admission
+	roster     roster
+	link       routeLink
+	local      placement
+	admission  *admission
+	incumbents incumbents
 
 	mu       sync.Mutex
 	detours  map[int]string // the member that has admitted a shard in place of its owner
@@ -85,6 +87,9 @@ func (e *CallError) Error() string { return e.Member + ": " + e.Err.Error() }
 
 // call implements Shards.Call.
 func (r *router) call(ctx context.Context, req Request) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotAdmitted, err)
+	}
 	// The pauses grow slowly, so that a request waits little longer than its
 	// shard: from 1 to 100 ms in a LAN.
 	pause, maxPause := r.probeInterval/1000, r.probeInterval/10
@@ -103,7 +108,7 @@ func (r *router) call(ctx context.Context, req Request) ([]byte, error) {
 		case <-ctx.Done():
 		}
 	}
-	return nil, r.notAdmitted(ctx, req.key)
+	return nil, r.notAdmitted(ctx, req.key, req.query)
 }
 
 // tryCall sends a request to one member: to via, unless that is "".
@@ -134,15 +139,28 @@ func (r *router) beginCall(key, via string) (member string, ok bool) {
 	r.local.refresh()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	member = cmp.Or(via, r.detours[r.index(key)])
-	if owner := r.local.Owner(key); member == "" && owner != nil {
-		member = owner.Name
+	member = via
+	if member == "" {
+		member = r.firstChoiceLocked(key)
 	}
 	if member == "" || !r.link.Answers(member) { // a request that is not sent can wait for the next owner
 		return "", false
 	}
 	r.inFlight[member]++
 	return member, true
+}
+
+// firstChoiceLocked returns the member that gets a request without a survey, or
+// "".
+func (r *router) firstChoiceLocked(key string) string {
+	shard, owner := r.index(key), r.local.Owner(key)
+	switch {
+	case r.incumbents.of(shard) != "":
+		return ""
+	case r.detours[shard] == "" && owner != nil:
+		return owner.Name
+	}
+	return r.detours[shard]
 }
 
 // endCallLocked records that a request or a survey has ended.
@@ -180,6 +198,9 @@ func (r *router) locate(ctx context.Context, req *Request, maxAge time.Duration)
 	if owner == nil {
 		return "", false
 	}
+	if incumbent, answer := r.askIncumbent(ctx, req.key, req.query, maxAge); incumbent != "" {
+		return incumbent, answer.mayAdmit(req)
+	}
 	answer := r.survey(ctx, surveyID{owner.Name, req.query}, maxAge)
 	if answer.mayAdmit(req) {
 		return owner.Name, true
@@ -209,14 +230,17 @@ func (r *router) admitsNested(req *Request) bool {
 
 // admit implements Shards.Admit.
 func (r *router) admit(ctx context.Context, key string) (*Pass, *Member, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrNotAdmitted, err)
+	}
 	nestedAt, isHeldUp := nestedTime(ctx), false
-	for {
+	for ctx.Err() == nil {
 		opened, outdated := r.admission.nextOpening(), r.roster.view().Outdated
 		r.local.refresh()
 		if p := r.admission.admit(r.index(key), doQuery, nestedAt); p != nil {
 			return p, nil, nil
 		}
-		if other := r.redirection(key, isHeldUp); other != nil {
+		if other := r.redirection(ctx, key, isHeldUp); other != nil {
 			return nil, other, nil
 		}
 		select {
@@ -227,16 +251,21 @@ func (r *router) admit(ctx context.Context, key string) (*Pass, *Member, error) 
 		case <-r.roster.closing.Done():
 			return nil, nil, rpc.ErrClosed
 		case <-ctx.Done():
-			return nil, nil, r.notAdmitted(ctx, key)
 		}
 	}
+	return nil, nil, r.notAdmitted(ctx, key, doQuery)
 }
 
 // redirection returns the other member that should get a request which was not
-// admitted here, or nil. That is the owner. If a move to this member is held
-// up, it is the member that keeps running the shard meanwhile.
-func (r *router) redirection(key string, isHeldUp bool) *Member {
-	switch owner := r.local.Owner(key); {
+// admitted here, or nil. That is the incumbent, or else the owner. If a move to
+// this member is held up, it is the member that keeps running the shard.
+func (r *router) redirection(ctx context.Context, key string, isHeldUp bool) *Member {
+	owner := r.local.Owner(key)
+	switch incumbent, _ := r.askIncumbent(ctx, key, doQuery, 0); {
+	case incumbent == r.self:
+		return nil
+	case incumbent != "":
+		return r.roster.view().find(incumbent)
 	case owner == nil || owner.Name != r.self:
 		return owner
 	case isHeldUp:
@@ -246,11 +275,15 @@ func (r *router) redirection(key string, isHeldUp bool) *Member {
 }
 
 // notAdmitted returns the error for a request that has waited until ctx ended.
-func (r *router) notAdmitted(ctx context.Context, key string) error {
+func (r *router) notAdmitted(ctx context.Context, key, query string) error {
 	owner := r.local.Owner(key)
 	if owner == nil {
 		return fmt.Errorf("%w: no member takes the shards %q: %w", ErrNotAdmitted, r.name, ctx.Err())
 	}
-	return fmt.Errorf("%w: shard %d of %q is assigned to %q, where it does not run or its function is not ready for the request: %w",
-		ErrNotAdmitted, r.index(key), r.name, owner.Name, ctx.Err())
+	member := cmp.Or(r.incumbents.of(r.index(key)), owner.Name)
+	why := "where it does not run or its function is not ready for the request"
+	if r.isSilent(surveyID{member, query}) {
+		why = "which does not answer"
+	}
+	return fmt.Errorf("%w: shard %d of %q is assigned to %q, %s: %w", ErrNotAdmitted, r.index(key), r.name, member, why, ctx.Err())
 }

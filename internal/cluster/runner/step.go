@@ -167,9 +167,13 @@ func (s *Shards) updateView(t shards.Time) {
 	if s.willing && !willing { // a call of Drain may follow
 		s.departure.begin(s.machine)
 	}
+	if len(s.opts.Voters) == 0 && hasReturned(s.view, v, s.opts.Name, s.opts.Self) {
+		s.router.incumbents.noteReturn(mergeIntervals * s.opts.ProbeInterval)
+	}
 	s.view, s.willing = v, willing
 	before, members := s.machine.Assignment(), v.withShards(s.opts.Name, s.opts.Self, willing)
 	s.apply(s.machine.SetMembers(t, members))
+	s.router.incumbents.reassign(before, s.machine.Assignment(), v) // before a request sees the new owners
 	s.table.Store(newOwnerTable(s.machine.Assignment(), v))
 	s.moves = appendMoves(s.moves, before, s.machine.Assignment())
 	s.monitor.differ = countProblem(s.opts.Count, members, s.machine.Assignment())

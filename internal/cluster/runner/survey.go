@@ -25,11 +25,15 @@ type surveyAnswer struct {
 	Admitting shards.Set            `json:"a,omitempty"`
 	Nested    shards.Set            `json:"x,omitempty"` // they end, and admit only some nested requests
 	Elsewhere map[string]shards.Set `json:"e,omitempty"` // what runs on other members, as far as it knows
+	Claimed   shards.Set            `json:"c,omitempty"` // they run there or are about to; empty before version 0.5.0
 }
 
 func (a surveyAnswer) index(key string) int { return shards.Index(key, int(a.Count)) }
 
 func (a surveyAnswer) admits(key string) bool { return a.Admitting.Has(a.index(key)) }
+
+// kept returns the shards that the member has not given up.
+func (a surveyAnswer) kept() shards.Set { return a.Claimed.Union(a.Admitting) }
 
 // mayAdmit reports whether it is worth sending a request to the member.
 func (a surveyAnswer) mayAdmit(req *Request) bool {
@@ -45,6 +49,10 @@ type survey struct {
 	done       chan struct{}
 	answer     surveyAnswer // valid when done is closed
 	answeredAt time.Time    // zero until then; guarded by router.mu
+
+	// silentSince is the start of the first survey in a row that the member has
+	// not answered, or zero if it has answered this one. router.mu guards it.
+	silentSince time.Time
 }
 
 // isOlder reports whether the survey has an answer of at least this age.
@@ -58,7 +66,11 @@ func (r *router) survey(ctx context.Context, id surveyID, maxAge time.Duration) 
 	r.mu.Lock()
 	v := r.surveys[id]
 	if v == nil || v.isOlder(maxAge) {
-		v = &survey{done: make(chan struct{})}
+		silentSince := time.Now()
+		if v != nil && !v.silentSince.IsZero() {
+			silentSince = v.silentSince
+		}
+		v = &survey{done: make(chan struct{}), silentSince: silentSince}
 		r.inFlight[id.member]++
 		r.surveys[id] = v
 		go r.carryOut(id, v)
@@ -83,8 +95,38 @@ func (r *router) carryOut(id surveyID, v *survey) {
 	if err == nil {
 		v.answer = answer
 	}
+	if ctx.Err() == nil {
+		v.silentSince = time.Time{}
+	}
 	maps.DeleteFunc(r.surveys, func(_ surveyID, old *survey) bool { return old.isOlder(r.probeInterval) })
 	v.answeredAt = time.Now()
 	r.endCallLocked(id.member)
 	close(v.done)
+}
+
+// isSilent reports whether a member is known not to answer, or its survey is
+// overdue.
+func (r *router) isSilent(id surveyID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v := r.surveys[id]
+	isOverdue := v != nil && !v.silentSince.IsZero() && time.Since(v.silentSince) > usualMove(r.probeInterval)
+	return isOverdue || !r.link.Answers(id.member)
+}
+
+// askIncumbent returns the incumbent of a key's shard and its answer, or "" if
+// there is none any more. One that does not answer has given its shards up.
+//
+// Callers look up the owner first: an incumbent is recorded before its successor
+// is visible.
+func (r *router) askIncumbent(ctx context.Context, key, query string, maxAge time.Duration) (member string, answer surveyAnswer) {
+	member = r.incumbents.of(r.index(key))
+	if member == "" {
+		return "", answer
+	}
+	answer = r.survey(ctx, surveyID{member, query}, maxAge)
+	if ctx.Err() == nil {
+		r.incumbents.release(member, answer.kept())
+	}
+	return r.incumbents.of(r.index(key)), answer
 }

@@ -24,28 +24,67 @@ func TestShards(t *testing.T) {
 		others: limits{p99: 50 * ms}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter, crash loop",
-		pending: true,
 		service: &counter{}, pods: 3, rate: 20,
 		during: crashLoop(sameName),
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 3, p99: time.Second}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter, crash loop with new names",
-		pending: true,
 		service: &counter{}, pods: 3, rate: 20,
 		during: crashLoop(newNames),
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 3, p99: time.Second}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter reads, crash during a scale-up",
 		service: &counter{reads: true}, pods: 4, rate: 50,
 		before: formerCustomers, during: crashDuringScaleUp,
 		others: limits{p99: time.Second}, troubled: limits{failed: 10, p99: time.Second}, bytes: 50 * kB, heap: 4 * mB,
 	}, row{
+		name:    "counter, three crash loops",
+		service: &counter{}, pods: 3, rate: 20,
+		during: threeCrashLoops,
+		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 8 * kB, heap: mB,
+	}, row{
+		name:    "counter with quorum, crash loop",
+		service: &counter{quorum: true}, pods: 3, rate: 20,
+		during: crashLoop(newNames),
+		others: limits{failed: 1, p99: 50 * ms}, troubled: limits{failed: 5, p99: 2*lease + 100*ms}, bytes: 5 * kB, heap: mB,
+	}, row{
+		name:    "counter, rollout by kill -9",
+		service: &counter{}, pods: 5, rate: 50,
+		during: rolloutByKill,
+		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
+	}, row{
 		name:    "counter, cable returns",
-		pending: true,
 		service: &counter{}, pods: 3,
-		during: cableReturns,
-		others: limits{failed: 1, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
+		during: inOrder(cableReturns(11*time.Second, "w0"), cableReturns(15*time.Second, "w1"), cableReturns(30*time.Second, "w2")),
+		others: limits{failed: 1, p99: 100 * ms}, bytes: 5 * kB, heap: mB,
+	}, row{
+		name:    "counter, two cables return",
+		service: &counter{}, pods: 5,
+		during: inOrder(cableReturns(time.Minute, "w0", "w3"), cableReturns(15*time.Second, "w1", "w2")),
+		others: limits{failed: 1, p99: 100 * ms}, bytes: 5 * kB, heap: mB,
 	})
+}
+
+// threeCrashLoops is a bad release with three pods.
+func threeCrashLoops(f *fleet) {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	for i := range 3 {
+		loop := crashLoop(func(attempt int) string { return fmt.Sprint("bad", i, "-", attempt) })
+		loops.Go(func() { loop(f) })
+		f.sleepAbout(time.Second)
+	}
+}
+
+// rolloutByKill replaces the pods of a program that ignores SIGTERM.
+func rolloutByKill(f *fleet) {
+	for _, p := range f.running() {
+		f.admit(f.start("new-" + p.name))
+		f.trouble(p.name)
+		time.Sleep(2 * time.Second)
+		f.crash(p)
+		time.Sleep(time.Second)
+	}
 }
 
 // crashDuringScaleUp crashes a pod while new ones load their data. A slow line
@@ -65,19 +104,21 @@ func crashDuringScaleUp(f *fleet) {
 	time.Sleep(4 * time.Second)
 }
 
-// cableReturns pulls the cable of each pod in turn, until the others run its
-// shards. No client reaches that pod. The others are busy when it returns.
-func cableReturns(f *fleet) {
-	f.SetAll(memberlisttest.Conditions{Latency: 4 * ms, Jitter: 2 * ms})
-	for _, p := range f.running() {
-		f.withdraw(p)
-		f.Partition([]string{p.name})
-		time.Sleep(10 * time.Second)
+// cableReturns cuts pods off for a while, so that the others run their shards.
+// No client reaches these pods. The others are busy when they return.
+func cableReturns(after time.Duration, names ...string) condition {
+	return func(f *fleet) {
+		f.SetAll(memberlisttest.Conditions{Latency: 4 * ms, Jitter: 2 * ms})
+		for _, name := range names {
+			f.withdraw(f.pod(name))
+			defer f.admit(f.pod(name))
+		}
+		f.Partition(names)
+		time.Sleep(after - time.Second)
 		time.AfterFunc(time.Second, f.Heal)
-		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
 		f.sendRequests(ctx, 500)
-		cancel()
 		time.Sleep(20 * time.Second)
-		f.admit(p)
 	}
 }
