@@ -2,7 +2,8 @@
 // members, and knows which of these members answer.
 //
 //   - A sender says what its protocol needs, and the link chooses between packet
-//     and stream (send.go).
+//     and stream (send.go), also for the retries of a call (attempt.go). Few
+//     messages take both ways (hedge.go).
 //   - Messages for streams wait in the queues of their member, and take several
 //     streams side by side unless their order matters (queue.go). Short ones
 //     share a stream (bundle.go). A slow network (window.go) or a busy member

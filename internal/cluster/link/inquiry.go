@@ -36,11 +36,12 @@ const (
 	askPause = 250 * time.Millisecond
 	// packetsPause is the time after which blocked packets are tried again.
 	packetsPause = 5 * time.Second
-	// ackValidity is how long an acknowledgement shows that streams work.
-	ackValidity = 5 * time.Second
 	// pingPatience is how long the ack of a ping counts. Behind a full queue it
 	// takes longer than a probe waits.
 	pingPatience = 3 * time.Second
+	// maxUnanswered limits what unanswered pings say about the round trip, because
+	// they may be lost. It is the initial timeout of RFC 8085, section 3.1.1.
+	maxUnanswered = time.Second
 	// minPatience plus two round trips is how long streams may make no progress
 	// before the member is asked.
 	minPatience = 100 * time.Millisecond
@@ -62,7 +63,8 @@ type reach struct {
 	status    status
 	noPackets bool          // streams work, but packets do not pass in both directions
 	roundTrip time.Duration // as of the latest inquiry or Ordered batch
-	ackedAt   time.Time     // of the latest acknowledgement; zero after a stream has failed
+	hedge     hedge
+	waited    time.Duration // by the ping that ended the latest inquiry, or 0
 	inquiry   *inquiry      // in progress, or nil
 	askedAt   time.Time     // when the latest inquiry has ended
 }
@@ -72,7 +74,8 @@ type inquiry struct {
 	to     swim.Peer
 	shares bool            // see Member.Shares
 	path   context.Context // peer.path when it began
-	done   chan struct{}   // closed at its end
+	began  time.Time
+	done   chan struct{} // closed at its end
 
 	gap       time.Duration // between two pings
 	missed    int           // pings without an ack
@@ -95,10 +98,17 @@ func (l *Link) Doubt(name string) {
 // RoundTrip returns the round trip to a member, including the time in the
 // network's queues. Doubt measures it anew. It is 0 before Start.
 func (l *Link) RoundTrip(name string) time.Duration {
-	if core := l.startedCore(); core != nil {
-		return core.RoundTrip(name)
+	core := l.startedCore()
+	if core == nil {
+		return 0
 	}
-	return 0
+	roundTrip := core.RoundTrip(name)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.find(name); p != nil {
+		return max(roundTrip, p.pingDelay())
+	}
+	return roundTrip
 }
 
 // updateRoundTrip sets and returns p.roundTrip. l.mu is not held.
@@ -110,8 +120,17 @@ func (l *Link) updateRoundTrip(p *peer, name string) time.Duration {
 	return roundTrip
 }
 
-// streamsWork reports whether the member has recently acknowledged a message.
-func (r *reach) streamsWork() bool { return time.Since(r.ackedAt) < ackValidity }
+// pingDelay returns what the latest inquiry shows about the round trip. That
+// follows a growing queue sooner than the core's filtered estimate.
+func (r *reach) pingDelay() (delay time.Duration) {
+	if time.Since(r.askedAt) < pingPatience {
+		delay = r.waited
+	}
+	if r.inquiry != nil {
+		delay = max(delay, min(time.Since(r.inquiry.began), maxUnanswered))
+	}
+	return delay
+}
 
 // Answers returns false if a member was found not to answer. It does not wait,
 // but asks such a member again.
@@ -195,12 +214,20 @@ func (l *Link) checkProgress(p *peer) {
 
 func (p *peer) isStreaming() bool { return p.ordered.streams+p.short.streams+p.long.streams > 0 }
 
+// stalled returns the time for which streams have made no progress.
+func (p *peer) stalled() time.Duration {
+	if !p.isStreaming() {
+		return 0
+	}
+	return time.Since(p.progressAt)
+}
+
 func (p *peer) patience() time.Duration { return minPatience + 2*p.roundTrip }
 
 // noteAck records that a member has acknowledged a message. l.mu is held.
 func (l *Link) noteAck(p *peer) {
-	p.ackedAt = time.Now()
-	p.progressAt = p.ackedAt
+	p.hedge.noteAck()
+	p.progressAt = time.Now()
 	if p.inquiry != nil {
 		p.inquiry.hasAck = true
 	}
@@ -233,7 +260,7 @@ func (l *Link) askAfter(p *peer, pause time.Duration) {
 // ask returns the inquiry in progress, or begins one. l.mu is held.
 func (l *Link) ask(p *peer) *inquiry {
 	if p.inquiry == nil {
-		q := &inquiry{to: p.Peer, shares: p.Shares, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
+		q := &inquiry{began: time.Now(), to: p.Peer, shares: p.Shares, path: p.currentPath(l.opts.Stopping), done: make(chan struct{})}
 		p.inquiry = q
 		l.spawn(func() { l.inquire(p, q) })
 	}
@@ -280,8 +307,12 @@ func (l *Link) during(p *peer, q *inquiry, f func()) bool {
 // to wait for answers. An ack calls end. l.mu is held.
 func (l *Link) sendQuestions(ctx context.Context, end func(), p *peer, q *inquiry) time.Duration {
 	l.spawn(func() {
+		sentAt := time.Now()
 		if l.core.Ping(ctx, q.to, pingPatience) {
-			l.during(p, q, func() { l.conclude(p, answering, false) })
+			l.during(p, q, func() {
+				l.conclude(p, answering, false)
+				p.waited = time.Since(sentAt)
+			})
 			end()
 		}
 	})
@@ -377,6 +408,7 @@ func (q *inquiry) verdict() status {
 func (l *Link) conclude(p *peer, s status, noPackets bool) {
 	l.setStatus(p, s)
 	p.noPackets, p.inquiry, p.askedAt = noPackets, nil, time.Now()
+	p.waited = 0
 }
 
 // takeLate empties p.watched, and returns a function that calls Late of its

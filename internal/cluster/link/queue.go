@@ -209,7 +209,7 @@ func (l *Link) settle(p *peer, q *queue, b *batch, err error) (ended []*pending)
 		ended, q.waiting = append(ended, q.waiting...), nil
 	}
 	if err != nil && !isOver {
-		p.ackedAt = time.Time{}
+		p.hedge.noteFailure()
 		l.ask(p)
 	}
 	l.release(p, q, ended, err)

@@ -17,9 +17,9 @@ type Need uint8
 const (
 	Cheap    Need = iota // a packet; a stream if packets do not reach the member, and both if they seem to reach nobody
 	Repeated             // a packet and a stream: an earlier copy was not answered, and either way may be blocked
-	Retry                // a stream, and also a packet unless streams are known to work
+	Retry                // a stream, and also a packet if the hedge allows it
 	Reliable             // a stream
-	Spare                // another copy is on a stream already: a packet, unless streams are known to work
+	Spare                // another copy is on a stream already: a packet, if the hedge allows it
 )
 
 // Message is a message for one member. The fields from Ordered on matter only if
@@ -137,9 +137,9 @@ func (l *Link) choose(p *peer, m *Message) (packet, stream bool) {
 	case Repeated:
 		return fits, true
 	case Retry:
-		return fits && !p.streamsWork(), true
+		return fits && p.hedge.take(len(m.Data), p.stalled()), true
 	case Spare:
-		return fits && !p.streamsWork(), false
+		return fits && p.hedge.take(len(m.Data), p.stalled()), false
 	}
 	return false, true
 }

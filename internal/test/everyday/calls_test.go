@@ -44,24 +44,24 @@ func TestCalls(t *testing.T) {
 		name:    "RPC, large responses at 2 Mbit",
 		service: &rpc{response: 60 * kB, timeout: 40 * time.Second}, pods: 4,
 		before: slowLine("w3", 2, 500*ms), during: callers("w3", 64, 1),
-		troubled: limits{p99: 19 * time.Second}, bytes: 75 * kB, heap: 2 * mB,
+		troubled: limits{p99: 17 * time.Second}, bytes: 65 * kB, heap: 2 * mB,
 	}, row{
 		// The line needs 0.4 s for one response to each caller.
 		name:    "RPC, small responses at 2 Mbit",
 		service: &rpc{response: kB, timeout: 10 * time.Second}, pods: 4,
 		before: slowLine("w3", 2, 500*ms), during: callers("w3", 100, 30),
-		troubled: limits{p99: 1500 * ms}, bytes: 1500, heap: 2 * mB,
+		troubled: limits{p99: 1500 * ms}, bytes: 1350, heap: 2 * mB,
 	}, row{
 		// The line needs 25.6 s.
 		name:    "RPC, large requests at 10 Mbit",
 		service: &rpc{request: 500 * kB}, pods: 2,
 		before: slowLine("w1", 10, 100*ms), during: callers("w1", 64, 1),
-		troubled: limits{p99: 32 * time.Second}, bytes: 625 * kB, heap: 5 * mB,
+		troubled: limits{p99: 28 * time.Second}, bytes: 525 * kB, heap: 5 * mB,
 	}, row{
 		name: "RPC, burst of slow calls", short: true,
 		service: &rpc{work: 1200 * ms}, pods: 2,
 		during: callers("w1", 400, 1),
-		others: limits{p99: 3 * time.Second}, bytes: 2 * kB, heap: 2 * mB,
+		others: limits{p99: 2500 * ms}, bytes: 400, heap: 2 * mB,
 	}, row{
 		name:    "RPC, backend hangs",
 		service: &rpc{hungBackend: true, timeout: 500 * ms}, pods: 3, rate: 200,
