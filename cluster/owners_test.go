@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/runner"
 	"github.com/memberlist/memberlist/internal/test/cputime"
 )
@@ -172,7 +173,7 @@ func FuzzProfile(f *testing.F) {
 		n := New(conf, Options{})
 		defer n.Close()
 		jobs := OpenShards(n, "jobs", 4)
-		n.serving.roster.set("self", &rosterEntry{node: new(memberlist.Node), encoded: n.serving.profile().encode()})
+		n.serving.roster.set("self", &rosterEntry{node: new(memberlist.Node), protocol: protocol.Current, encoded: n.serving.profile().encode()})
 		n.serving.roster.set(name, &rosterEntry{node: new(memberlist.Node), encoded: encoded})
 		jobs.runner.Tick()
 		m, listed := n.Member(name)
