@@ -48,7 +48,7 @@ func TestNewMemberLoadsAtLineRate(t *testing.T) {
 		"several maps":     {2, time.Millisecond, 4, 500, 2000, false},
 		"several large":    {1, time.Millisecond, 3, 2, 1_000_000, false},
 		"distant":          {10, 75 * time.Millisecond, 1, 1000, 10_000, false},
-		"satellite":        {2, 300 * time.Millisecond, 1, 500, 10_000, false},
+		"satellite":        {2, 300 * time.Millisecond, 1, 1000, 10_000, false},
 		"several requests": {100, 10 * time.Millisecond, 1, 350, 100_000, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -196,6 +196,25 @@ func TestResponsesShareSlowLine(t *testing.T) {
 					t.Errorf("%s has returned %d bytes: %v", n.conf.Name, len(got), err)
 				}
 			})
+		}
+	})
+}
+
+// A queue has filled, so that acks take longer than ProbeTimeout.
+func TestLateAcksCount(t *testing.T) {
+	t.Parallel()
+	run(t, 3, func(t *testing.T, c *testCluster) {
+		time.Sleep(10 * time.Second)
+		c.net.Link("n0", "n1").Set(memberlisttest.Conditions{Latency: 700 * time.Millisecond})
+		l := c.nodes[0].link
+		l.Doubt("n1")
+		time.Sleep(750 * time.Millisecond)
+		for range 20 {
+			if !l.Answers("n1") || !l.PacketsPass("n1") {
+				t.Fatalf("the member answers: %v, and packets pass: %v", l.Answers("n1"), l.PacketsPass("n1"))
+			}
+			l.Doubt("n1")
+			time.Sleep(100 * time.Millisecond)
 		}
 	})
 }
