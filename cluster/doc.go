@@ -69,7 +69,8 @@
 // In a handoff, the next owner starts a shard after the previous callback has
 // returned, and sees what that wrote to maps. Requests wait meanwhile. After a
 // failover, it sees the writes that [Node.Sync] confirmed, if a replica that
-// has them is reachable.
+// has them is reachable. With a quorum, pass Sync the context of the shard or
+// its handler: a partition alone then loses no confirmed write.
 //
 // A split brain is possible if a running member is declared dead, or if members
 // do not find each other. [WithQuorum] prevents it, except in these cases:
