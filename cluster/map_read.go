@@ -8,7 +8,6 @@ import (
 	"iter"
 	"log/slog"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
@@ -75,11 +74,10 @@ func (h *handle) snapshot(prefix string) (values []encoded) {
 	if prefix == "" {
 		values = make([]encoded, 0, h.space.Len())
 	}
-	for key, v := range h.space.All {
-		if strings.HasPrefix(key, prefix) {
-			values = append(values, encoded{key, v.Data, v.Writer})
-		}
-	}
+	h.space.Scan(prefix, func(key string, v replica.Value) bool {
+		values = append(values, encoded{key, v.Data, v.Writer})
+		return true
+	})
 	return values
 }
 

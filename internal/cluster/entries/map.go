@@ -1,6 +1,9 @@
 package entries
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Map holds the entries of a map, of a member map or of a topic. Only a Store
 // changes them. The zero value with a Ref is an empty map.
@@ -105,14 +108,18 @@ func (s *Store) HasRoomForMemo(size int) bool {
 }
 
 // All calls yield for each value, in no particular order.
-func (m *Map) All(yield func(key string, v Value) bool) {
+func (m *Map) All(yield func(key string, v Value) bool) { m.Scan("", yield) }
+
+// Scan is like All, but only for the keys that begin with prefix. Of the other
+// entries it reads only the key, because cache misses dominate its time.
+func (m *Map) Scan(prefix string, yield func(key string, v Value) bool) {
 	for key, d := range m.drafts {
-		if d.IsValue() && !yield(key, d.export()) {
+		if strings.HasPrefix(key, prefix) && d.IsValue() && !yield(key, d.export()) {
 			return
 		}
 	}
 	for e := range m.table.all {
-		if e.IsValue() && m.drafts[e.Key] == nil && !yield(e.Key, e.export()) {
+		if strings.HasPrefix(e.Key, prefix) && e.IsValue() && m.drafts[e.Key] == nil && !yield(e.Key, e.export()) {
 			return
 		}
 	}
