@@ -37,7 +37,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // maps in memory. Sync returns ErrNotConfirmed if that takes longer than the
 // lease, or if the shard is lost. One member still suffices for topics, member
 // maps, and maps that no majority of the voters opens; after the shard's context
-// was canceled in a handoff; and if this node drains while the voters close.
+// was canceled in a handoff; and while so many voters have called Close that the
+// rest is no majority, as when the whole cluster stops.
 //
 // On a healthy network, Sync takes one round trip to the quickest member, or
 // majority, and one write to the disk, whatever the size of the maps. It takes
@@ -110,8 +111,8 @@ func lostShardError(ctx context.Context, lost error) error {
 }
 
 // awaitVoters waits up to one lease for a majority. It returns false without an
-// error if none is required after all: the voters turn out not to open a map, or
-// they stop together with this node.
+// error if none is required after all: the voters close, or turn out not to open
+// a map.
 func (n *Node) awaitVoters(ctx context.Context, ticket *replica.Ticket, lease runner.Lease) (confirmed bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, lease.Duration)
 	defer cancel()
@@ -119,7 +120,7 @@ func (n *Node) awaitVoters(ctx context.Context, ticket *replica.Ticket, lease ru
 	err = n.await(limited, n.stopping, func() bool {
 		if space := ticket.Waiting(); space != nil {
 			waitsFor = space.Name
-			return lease.IsEnding() && n.store.VotersHaveClosed(lease.Voters)
+			return false
 		}
 		confirmed = ticket.IsConfirmed()
 		return true

@@ -94,25 +94,20 @@ func TestSyncInMinorityZone(t *testing.T) {
 	}
 }
 
-// A handler waits for voters that have closed, until its own node stops, too.
+// The voters stop first, and the owner learns that only while Sync waits.
 func TestSyncWhileClusterStops(t *testing.T) {
 	t.Parallel()
 	withWriter(t, func(t *testing.T, f *fleet, w writer) {
 		var closing sync.WaitGroup
 		defer closing.Wait()
-		for name, delay := range map[string]time.Duration{"n1": 0, "n2": 0, "owner": 500 * time.Millisecond} {
-			closing.Go(func() {
-				time.Sleep(delay)
-				if err := f.remove(f.get(name)); err != nil {
-					t.Error(err)
-				}
-			})
+		for _, name := range []string{"n1", "n2"} {
+			closing.Go(func() { f.remove(f.get(name)) })
 		}
-		begun := time.Now()
-		time.Sleep(50 * time.Millisecond)
-		err := w.handle()
-		if took := time.Since(begun); err != nil || took < 500*time.Millisecond || took > 700*time.Millisecond {
-			t.Errorf("got %v after %v, want nil when the owner closes", err, took)
+		for range 2 {
+			begun := time.Now()
+			if err := w.handle(); err != nil || time.Since(begun) > 20*time.Millisecond {
+				t.Errorf("got %v after %v, want nil after a few round trips", err, time.Since(begun))
+			}
 		}
 	})
 }

@@ -26,8 +26,8 @@ const (
 	// which allows for 2 Mbit/s.
 	minPushTimeout = 50 * time.Millisecond
 	timePerByte    = 4 * time.Microsecond
-	// packetsPause is how long pushes take streams after a retry. So a network
-	// that drops packets delays few of them.
+	// packetsPause is how long pushes take streams after packets have failed. So a
+	// network that drops packets delays few of them.
 	packetsPause = 5 * time.Second
 )
 
@@ -127,7 +127,7 @@ func (t *Tracker) tickPushes(msgs []format.Message, now time.Duration, g *goal) 
 		case p.isRetried:
 			g.compareUpTo = p.changes
 		default:
-			p.isRetried, t.streamsUntil = true, now+packetsPause
+			p.isRetried = true
 			msgs = t.sendPush(msgs, now, p)
 		}
 	}
@@ -200,7 +200,7 @@ func (t *Tracker) pushTo(now time.Duration, p *push, peer *peers.Peer) format.Me
 	pace := t.paceOf(now, peer.Name)
 	to := format.Route{
 		To: peer.Name, Token: p.token, Push: peer.Protocol >= protocol.Pushes,
-		Stream: now < t.streamsUntil || !pace.hasRoom(p.entries.Len()),
+		Stream: p.isRetried || now < t.streamsUntil || !pace.hasRoom(p.entries.Len()),
 	}
 	pace.noteRequest(now, p.token, p.entries.Len())
 	p.isSerial = p.isSerial || !to.Push
@@ -216,8 +216,8 @@ func (t *Tracker) receiveForPush(now time.Duration, p *push, msg *format.Message
 		t.checkAt = now
 	default:
 		r.state = received
-		if p.isRetried && msg.Push && !msg.Stream { // the packet was only slow
-			t.streamsUntil = 0
+		if p.isRetried && msg.Stream && now >= t.streamsUntil { // it has overtaken the packets
+			t.streamsUntil = now + packetsPause
 		}
 		if p.missing() == 0 {
 			p.until, p.goal.quickest = entries.Never, r.name

@@ -72,7 +72,9 @@ func (t *Tracker) unconfirmed(now time.Duration, q *quorum) []*goal {
 		t.recheck = false
 		for _, sp := range t.spaces {
 			for _, g := range sp.own {
-				g.excused = 0
+				if g.tickets == 0 { // a ticket that is over must not wait again
+					g.excused = 0
+				}
 			}
 			sp.list()
 		}
@@ -90,7 +92,7 @@ func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
 	case g.confirmed >= g.changes:
 		return false
 	case g.hasVoters():
-		return g.excused < g.changes && g.votersMayHave()
+		return g.excused < g.changes && g.needsVoters()
 	case g.excused < g.changes || t.IsVisitor:
 		return true
 	}
@@ -98,31 +100,18 @@ func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
 	return t.Roster.AnyMayHave(id) || len(t.Departures.UnreachableHolders(id, now)) > 0
 }
 
-// votersMayHave returns false if so many voters are known not to open the map of
-// a goal that the rest is no majority.
-func (g *goal) votersMayHave() bool {
-	return g.quorum.hasMajorityWithout(func(name string, a format.Announcement) bool {
-		return !a.Lists(g.space.local.ID) || slices.Contains(g.without, name)
-	})
-}
-
-// VotersHaveClosed reports whether so many voters are closing or have closed
-// that the rest is no majority.
-func (t *Tracker) VotersHaveClosed(voters []string) bool {
-	q := t.quorumOf(voters)
-	return q != nil && !q.hasMajorityWithout(func(_ string, a format.Announcement) bool { return a.Closing })
-}
-
-// hasMajorityWithout reports whether a majority remains without the voters that
-// are excluded by their latest announcement. Absence alone excludes nobody.
-func (q *quorum) hasMajorityWithout(excluded func(name string, a format.Announcement) bool) bool {
+// needsVoters returns false if so many voters have said that they close, or do not
+// open the map of a goal, that the rest is no majority. Absence alone excuses no
+// voter, so a partition never weakens the rule.
+func (g *goal) needsVoters() bool {
 	remaining := 0
-	for _, name := range q.receivers {
-		if a, isKnown := q.announced[name]; !isKnown || !excluded(name, a) {
+	for _, name := range g.quorum.receivers {
+		a, isKnown := g.quorum.announced[name]
+		if !isKnown || !a.Closing && a.Lists(g.space.local.ID) && !slices.Contains(g.without, name) {
 			remaining++
 		}
 	}
-	return remaining >= q.need
+	return remaining >= g.quorum.need
 }
 
 // noteVoter keeps the announcement of a member if it is a voter.

@@ -33,8 +33,9 @@ func (t *Tracker) Confirm(now time.Duration, kinds ...entries.Kind) *Ticket {
 
 // ConfirmBy returns two tickets for all unconfirmed changes. byVoters is for the
 // maps that the voters open, and needs a majority of them, in which this member
-// may be. It stops waiting for a map that they turn out not to open. Any member
-// may confirm the rest. The caller must Release both, and not modify voters.
+// may be. It stops waiting if they close, or turn out not to open a map. Any
+// member may confirm the rest. The caller must Release both tickets, and must not
+// modify voters.
 func (t *Tracker) ConfirmBy(now time.Duration, voters []string) (byVoters, rest *Ticket) {
 	byVoters, rest = new(Ticket), new(Ticket)
 	q := t.quorumOf(voters)

@@ -112,7 +112,7 @@ type Situation struct {
 func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
 	asked := questions{token: t.newToken()}
 	for _, g := range t.active {
-		if g.hasVoters() && !g.votersMayHave() {
+		if g.hasVoters() && !g.needsVoters() {
 			g.excused = g.changes
 		}
 		if g.isReached(g.wanted) {

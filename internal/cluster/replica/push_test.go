@@ -192,14 +192,16 @@ func TestConfirmedChangesAreAtMajority(t *testing.T) {
 	}
 }
 
-func TestClosedVotersAreRemembered(t *testing.T) {
+func TestOnlyClosedVotersAreExcused(t *testing.T) {
 	g := newGroup(t, 3, Map)
 	voters := []string{"m0", "m1", "m2"}
-	want := func(haveClosed bool, when string) {
+	want := func(excused bool, when string) {
 		t.Helper()
 		g.run(5 * time.Second)
-		if got := g.members[0].VotersHaveClosed(voters); got != haveClosed {
-			t.Errorf("%s: got %v", when, got)
+		g.put(0, "k", when)
+		byVoters, rest := g.members[0].ConfirmBy(g.time(0), voters)
+		if got := byVoters.Spaces() == 0; got != excused || byVoters.Spaces()+rest.Spaces() != 1 {
+			t.Errorf("%s: the voters must confirm %d maps, and any member %d", when, byVoters.Spaces(), rest.Spaces())
 		}
 	}
 	stopGracefully := func(i int) {

@@ -30,10 +30,6 @@ func (m *Member) ConfirmBy(t Time, voters []string) (byVoters, rest *Ticket) {
 	return m.handovers.ConfirmBy(m.now, voters)
 }
 
-// VotersHaveClosed reports whether so many voters are closing or have closed
-// that the rest is no majority.
-func (m *Member) VotersHaveClosed(voters []string) bool { return m.handovers.VotersHaveClosed(voters) }
-
 // AdoptMaps is called when this member continues the work of one that has failed,
 // and so may have the last copy of its changes. Whoever confirms the next change
 // of a map gets these, too.

@@ -43,6 +43,3 @@ func (l Lease) Err() error {
 	}
 	return nil
 }
-
-// IsEnding reports whether this member is giving up its shards. It takes no lock.
-func (l Lease) IsEnding() bool { return !l.job.run.isWilling() || l.job.run.draining.Err() != nil }
