@@ -206,7 +206,9 @@ func TestOnlyClosedVotersAreExcused(t *testing.T) {
 	}
 	stopGracefully := func(i int) {
 		g.members[i].Close(g.time(i))
-		g.run(time.Second)
+		for g.takeBroadcasts(i) != nil { // gossip misses m0
+		}
+		g.run(0)
 		g.stop(i)
 	}
 	want(false, "all run")

@@ -80,6 +80,7 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	m.begin(t)
 	m.closing = true
 	m.announce()
+	m.TellAll() // a voter that leaves unannounced seems cut off
 	m.concludeAll()
 	defer m.tickHandovers()
 	own = m.handovers.Confirm(m.now, Map, Topic)
