@@ -439,21 +439,23 @@ type Config struct {
 	// 0, and a custom Transport that is no WatchableTransport.
 	DisableFastCrashDetection bool
 
-	// HostTimeout is the time after which a member is dead if its host gives no
-	// sign of life: it answers no ping, directly or through other members, and
-	// neither accepts nor refuses a connection. All members know that after
-	// about 1.2 times HostTimeout. The kernel of a process that only stalls
-	// still accepts connections, so that process keeps its whole suspicion.
+	// HostTimeout is the time after which a member is declared dead if its host is
+	// unreachable: it answers no ping, directly or through other members, and
+	// neither accepts nor refuses a connection. All members know that after about
+	// 1.2 times HostTimeout. The kernel of a process that only stalls still
+	// accepts connections, so that process gets the full suspicion time.
 	//
-	// A frozen virtual machine and an outage of the network look like a lost
-	// host, so choose twice the longest that a member must survive. Each node
-	// sends and answers 10 more pings per HostTimeout, in a cluster of any
-	// size. The minimum is 100 ms. 0, the default, leaves lost hosts to probes.
+	// A frozen VM and a network outage look like a lost host. So take the longest
+	// outage to tolerate, add a second for ARP if the link loses its carrier, and
+	// double that. Each node sends and answers 10 more pings per HostTimeout, in a
+	// cluster of any size. The minimum is 100 ms. 0, the default, leaves lost
+	// hosts to probes.
 	//
-	// HostTimeout needs what DisableFastCrashDetection turns off, and has no
-	// effect with a custom Transport. Probes also remain for members that run
-	// hashicorp/memberlist, have no UDP or are behind a proxy, and if half of
-	// the hosts or more are lost at once, except in a cluster of two.
+	// HostTimeout needs fast crash detection, and a NetTransport or the network
+	// of package memberlisttest. It has no effect with your own Transport. It
+	// does not cover members that run hashicorp/memberlist, have no UDP or are
+	// behind a proxy, nor the simultaneous loss of half the hosts or more,
+	// except in a cluster of two. Probes detect these failures.
 	HostTimeout time.Duration
 }
 

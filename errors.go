@@ -82,9 +82,10 @@ type AddressError struct {
 // Error implements error.
 func (e *AddressError) Error() string { return (*join.AddressError)(e).Error() }
 
-// RemoteError is returned if another node refuses a request: its delegates
-// refused this node, it is too busy, or it requires encryption. Join wraps it
-// in a *JoinError.
+// RemoteError is an error that another node has sent. Join wraps one in a
+// *JoinError if that node's delegates reject this node, it is too busy, or it
+// requires encryption. In package cluster, it also carries each error that a
+// query's handler returns.
 type RemoteError struct {
 	Text string // the first KiB of the text from the other node; untrusted
 }

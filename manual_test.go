@@ -3,7 +3,6 @@ package memberlist_test
 import (
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,12 +10,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
-
-// The page docs/delegates.md contains a copy of the following code, so it is not
-// only compiled but also run.
 
 // service is a part of a Delegate.
 type service struct {
@@ -108,23 +103,4 @@ func broadcastReach(t *testing.T, nodes, retransmitMult int, forward bool) (reac
 		}
 	})
 	return reached
-}
-
-// TestPagesShowThisCode compares the last block of code of each page with this file.
-func TestPagesShowThisCode(t *testing.T) {
-	source, err := textfile.Read("manual_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"docs/delegates.md"} {
-		page, err := textfile.Read(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		blocks := strings.Split(string(page), "```go\n")
-		code, _, _ := strings.Cut(blocks[len(blocks)-1], "```")
-		if !strings.Contains(string(source), code) {
-			t.Errorf("this code of %s is not in this file:\n%s", name, code)
-		}
-	}
 }

@@ -22,7 +22,9 @@ type Problem struct {
 	Severity Severity
 }
 
-// Severity says how urgent a Problem is.
+// Severity says how urgent a Problem is: [SeverityInfo] also occurs in a
+// healthy cluster, [SeverityWarning] needs attention, and with
+// [SeverityCritical] the node cannot do its work.
 type Severity string
 
 // The severities.

@@ -8,13 +8,13 @@
 //	}
 //	go discover.Run(ctx, list, discover.Static("peers.shop.svc:7946"))
 //
-// Nodes may start in any order. The source may return wrong or old addresses,
-// the node's own address, or no addresses for some time. If a cluster has split
-// into two parts, they merge again when the source of a node in one part
-// returns the address of a node in the other part.
+// Nodes may start in any order. The source may return wrong or stale addresses,
+// the node's own address, or no addresses for some time. Failed joins are
+// retried with exponential backoff. A partition heals when the source of a node
+// on one side returns an address on the other.
 //
 // While all addresses belong to members, a node opens no connections. After its
-// first minutes, it then calls its source only every 5 minutes.
+// first minutes, it then polls its source only every 5 minutes.
 //
 // # Kubernetes
 //
@@ -23,10 +23,10 @@
 // Kubernetes API). Pods that become ready only after they have joined would then
 // never find each other.
 //
-// For the readiness probe, use memberlist.Memberlist.WaitReady, or the path
+// For the readiness probe, use memberlist.Memberlist.WaitReady, or the endpoint
 // /ready of package status. Both also report the first pod as ready, although
-// it has no other members. The folder examples/service has a program with a
-// manifest for Kubernetes.
+// it has no other members. See examples/service for a program with a Kubernetes
+// manifest.
 //
 // # Cloud providers
 //

@@ -1,6 +1,6 @@
 // Package tcptransport sends the packets and streams of a memberlist node over
 // one TCP port, optionally with mutual TLS. It is for networks that block UDP,
-// and for clusters in which each member needs a key of its own.
+// and for clusters in which each member needs its own certificate.
 //
 //	transport, err := tcptransport.New(tcptransport.Config{
 //		BindPort: 7946,
@@ -19,29 +19,27 @@
 //
 // # Security
 //
-// With TLS, only holders of a certificate from the configured authority take
-// part in the cluster. With Config.VerifyNames, a node also checks that it has
-// reached the intended member and not another one. TLS does not prove what a
-// member says about other members. Without TLS, connections are neither
-// encrypted nor authenticated.
+// With TLS, only holders of a certificate from the configured certificate
+// authority (CA) can join the cluster. With Config.VerifyNames, a node also
+// checks that it has reached the intended member and not another one. TLS does
+// not prove what a member says about other members. Without TLS, connections
+// are neither encrypted nor authenticated.
 //
 // # Certificates
 //
-// The certificate files are read again when they change. A node notices a
-// change when it opens or accepts the next connection. To replace an authority,
-// first add the new one to the CA file of every node, then replace the
-// certificates, and then remove the old authority. A node that no longer trusts
-// the old authority closes its connections for packets to members with
-// certificates of that authority. Streams that are already open stay open, and so
-// does a connection that is being opened at that moment.
+// Changed certificate files are reloaded when the node next opens or accepts a
+// connection. To rotate the CA, add the new one to every node's CA file,
+// replace the certificates, and then remove the old CA. The node then closes
+// its packet connections to members whose certificates the old CA issued. Open
+// streams, and connections that are just being established, stay open.
 //
-// New returns an error if the certificate of the node has expired, or does not
+// New returns an error if the node's certificate has expired, or does not
 // permit both serverAuth and clientAuth. Then no member could accept it. A
-// certificate is accepted five minutes before it becomes valid, because the
-// clock of its issuer may be ahead.
+// certificate is accepted five minutes before it becomes valid, because its
+// issuer's clock may be ahead.
 //
-// Two commands (OpenSSL 3) create an authority and a certificate for tests,
-// which all nodes can use:
+// Two commands (OpenSSL 3) create a CA and a certificate for tests, which all
+// nodes can use:
 //
 //	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=test-ca -keyout ca.key -out ca.crt
 //	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=node -addext subjectAltName=DNS:node -addext basicConstraints=critical,CA:FALSE -CA ca.crt -CAkey ca.key -keyout node.key -out node.crt
@@ -62,16 +60,16 @@
 // first stream. It is closed after 10 minutes without packets, or when a
 // certificate of either end expires. On Linux it is also closed when the peer
 // has not acknowledged sent data for 5 seconds. A node has at most 1,024 packet
-// connections. To open another one, it closes the one that has not been used
-// for the longest time. After 50 seconds without packets, TCP sends a keepalive,
-// so that firewalls do not forget the connection.
+// connections. To open another one, it closes the least recently used. After 50
+// seconds without packets, TCP sends a keepalive, so that firewalls do not drop
+// the connection.
 //
-// A node also opens at most 1,024 packet connections at the same time. To begin
-// another attempt, it gives up the oldest, drops its packets and logs a warning.
+// A node also has at most 1,024 dials in progress. To start another, it cancels
+// the oldest, drops its packets and logs a warning.
 //
-// Up to 4 MiB of packets to a member wait while the connection is being opened,
-// or while the member reads slowly. If there are more, the oldest are dropped, and
-// the node logs a warning.
+// Up to 4 MiB of packets per member are buffered while the connection is being
+// opened, or while the member reads slowly. If there are more, the oldest are
+// dropped, and the node logs a warning.
 //
 // Each stream has a connection of its own. With TLS, this connection resumes
 // the session of the packet connection and so avoids a full handshake. Only the

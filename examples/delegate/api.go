@@ -37,14 +37,14 @@ func (s *store) serveGet(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *store) serveWrite(w http.ResponseWriter, r *http.Request) {
-	e := entry{Key: r.PathValue("key"), Deleted: r.Method == http.MethodDelete}
-	if e.Key == "" || !utf8.ValidString(e.Key) { // JSON would change it
+	key := r.PathValue("key")
+	if key == "" || !utf8.ValidString(key) { // JSON would change it
 		http.Error(w, "the key is empty or not UTF-8", http.StatusBadRequest)
 		return
 	}
-	var err error
-	if e.Value, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue)); err == nil {
-		err = s.write(e)
+	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue))
+	if err == nil {
+		err = s.write(entry{Key: key, Value: value, Deleted: r.Method == http.MethodDelete})
 	}
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):

@@ -37,9 +37,9 @@ func pages(t *testing.T) map[string]string {
 
 // snippetImports are the packages that a snippet may use without an import.
 var snippetImports = []string{
-	"crypto/rand", "encoding/json",
-	"context", "database/sql", "errors", "fmt", "log", "maps", "net/http", "os", "strconv", "sync", "testing",
-	"testing/synctest", "time", modulePath, modulePath + "/cluster", modulePath + "/discover",
+	"context", "crypto/rand", "database/sql", "encoding/json", "errors", "fmt", "io", "log", "maps", "net/http", "os", "slices",
+	"strconv", "sync", "sync/atomic", "testing", "testing/synctest", "time",
+	modulePath, modulePath + "/cluster", modulePath + "/discover",
 	modulePath + "/memberlisttest", modulePath + "/status", modulePath + "/tcptransport",
 }
 
@@ -60,7 +60,7 @@ const snippetVariables = `var (
 // package clause is a whole program. The other blocks of a page are snippets,
 // which may use what earlier ones have declared.
 func TestManualCompiles(t *testing.T) {
-	imports := importerOf(t, append(snippetImports, "bufio", "flag", "io", "os/signal"))
+	imports := importerOf(t, append(snippetImports, "bufio", "flag", "os/signal"))
 	for name, text := range pages(t) {
 		programs, snippets := goCode(name, text)
 		for _, program := range programs {
@@ -157,6 +157,24 @@ func TestManualNamesEachExample(t *testing.T) {
 	for _, program := range programs {
 		if name := "examples/" + filepath.Base(filepath.Dir(program)); !strings.Contains(manual.String(), name) {
 			t.Errorf("no page names %s", name)
+		}
+	}
+}
+
+// The guide's declarations are those of the example, which tests run.
+func TestDelegateGuideShowsTheExample(t *testing.T) {
+	var source []byte
+	for _, name := range []string{"store.go", "store_test.go"} {
+		text, err := os.ReadFile(filepath.Join(root, "examples", "delegate", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		source = append(source, text...)
+	}
+	declaration := regexp.MustCompile(`(?m)^(func|type) .*(\n+\t.*)*`)
+	for _, shown := range declaration.FindAllString(pages(t)["docs/delegates.md"], -1) {
+		if !strings.Contains(string(source), shown) {
+			t.Errorf("examples/delegate does not have this code of the guide:\n%s", shown)
 		}
 	}
 }
