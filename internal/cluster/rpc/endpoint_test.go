@@ -474,7 +474,7 @@ func TestResponseOfSlowHandlerIsNotLost(t *testing.T) {
 
 // The handler serves 100 requests in a second, and 1,000 arrive.
 func TestOverloadedMemberKeepsServing(t *testing.T) {
-	for _, timeout := range []time.Duration{250 * time.Millisecond, 10 * time.Second} {
+	for _, timeout := range []time.Duration{200 * time.Millisecond, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t)
 			var runs, served atomic.Int32

@@ -1,8 +1,8 @@
 package rpc
 
 // This file has the rule for overload. A request that finds no free place
-// queues for its patience, first in, first out. For each request in the queue,
-// one handler whose caller has given up is canceled, the oldest first.
+// queues for its patience. For each request in the queue, one handler whose
+// caller has given up is canceled, the oldest first.
 
 import (
 	"container/list"
@@ -34,8 +34,10 @@ func patience(timeout time.Duration) time.Duration { return min(timeout/2, maxPa
 // fields.
 type ticket struct {
 	size        int                      // memory of the request while it waits
+	timeout     time.Duration            // of the call, or 0 if it is not known
 	isAbandoned func(now time.Time) bool // the caller has given up; takes no lock
 
+	since   time.Time     // when it joined the queue, and then when it got its place
 	granted chan struct{} // closed when it leaves the queue with a place; nil if it never queued
 	cancel  func()        // cancels the handler's context
 	element *list.Element // in places.waiting or places.cancelable, or nil
@@ -62,6 +64,7 @@ type places struct {
 func (p *places) enter(t *ticket) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	t.since = time.Now()
 	switch {
 	case p.used < p.limit:
 		p.used++
@@ -102,7 +105,7 @@ func (p *places) allowCancel(t *ticket, cancel func()) {
 	t.cancel, t.element = cancel, p.cancelable.PushBack(t)
 }
 
-// leave passes a ticket's place to the first request in the queue, or frees it.
+// leave passes a ticket's place to a request in the queue, or frees it.
 func (p *places) leave(t *ticket) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,9 +116,21 @@ func (p *places) leave(t *ticket) {
 		p.used--
 		return
 	}
-	next := p.waiting.Front().Value.(*ticket)
+	next := p.next(time.Since(t.since))
+	next.since = time.Now()
 	p.dequeue(next)
 	close(next.granted)
+}
+
+// next returns the oldest request in the queue. If that would time out in a
+// handler that takes this long, it returns the newest: otherwise a lasting
+// overload could make every response late. p.mu is held.
+func (p *places) next(work time.Duration) *ticket {
+	oldest := p.waiting.Front().Value.(*ticket)
+	if oldest.timeout > 0 && time.Since(oldest.since)+work >= oldest.timeout {
+		return p.waiting.Back().Value.(*ticket)
+	}
+	return oldest
 }
 
 // dequeue removes a ticket from the queue. p.mu is held.

@@ -135,3 +135,25 @@ func TestBurstForSlowHandlerIsServed(t *testing.T) {
 		})
 	}
 }
+
+// The handler needs more than the half of the timeout that a full queue leaves.
+// It can serve 100 calls in this test, and gets 700.
+func TestQueueDoesNotMakeAllCallsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.a.Handle("work", 10, sleeper(700*time.Millisecond, new(atomic.Int32)))
+		var served atomic.Int32
+		var calls sync.WaitGroup
+		for range 700 {
+			time.Sleep(10 * time.Millisecond)
+			calls.Go(func() {
+				if _, err := n.call(time.Second, "work", nil); err == nil {
+					served.Add(1)
+				}
+			})
+		}
+		if calls.Wait(); served.Load() < 100 {
+			t.Errorf("%d calls were served, want 100", served.Load())
+		}
+	})
+}

@@ -9,7 +9,7 @@ import (
 // CallSelf is Call for a request to this member. The handler gets ctx. When
 // that is done, CallSelf returns even if the handler still runs.
 func (e *Endpoint) CallSelf(ctx context.Context, query string, value []byte) ([]byte, error) {
-	t := new(ticket)
+	t := &ticket{timeout: timeoutOf(ctx)}
 	h, err := e.enterHandler(ctx, query, t)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func (e *Endpoint) enterHandler(ctx context.Context, query string, t *ticket) (*
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.opts.Closing, cancel)()
-	if !h.places.await(waiting, t, patience(timeoutOf(ctx))) {
+	if !h.places.await(waiting, t, patience(t.timeout)) {
 		return nil, cmp.Or(e.interruption(ctx), ErrBusy)
 	}
 	return h, nil

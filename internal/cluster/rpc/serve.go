@@ -52,7 +52,7 @@ func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
 		return
 	}
 	rec.need, rec.timeout = r.answer, cmp.Or(r.timeout, olderTimeout(r))
-	t := &ticket{size: r.length + waitingOverhead, isAbandoned: rec.isAbandoned}
+	t := &ticket{size: r.length + waitingOverhead, timeout: rec.timeout, isAbandoned: rec.isAbandoned}
 	switch h := e.handlers[r.query]; {
 	case h == nil:
 		go e.respond(rec, response{status: statusNoHandler})
