@@ -1,13 +1,14 @@
 // Command querybench measures queries beside net/http with keep-alive, on
-// loopback, and prints the tables of docs/measurements.md. It takes about three
-// minutes, and fails if a call does.
+// loopback and on slow links, and prints the tables of docs/measurements.md. It
+// takes about seven minutes, and fails if a call does.
 //
 //	go run ./internal/test/querybench -update docs/measurements.md
 //	go run ./internal/test/querybench -rows '^20 ms, 64, (2|100) kB$'
 //	go run ./internal/test/querybench -rows minute
+//	go run ./internal/test/querybench -rows Mbit
 //
-// A row is named by its round trip, its callers and its size. Callers and
-// handlers share one process, so the CPU time is that of both.
+// A row is named by its first cells. Callers and handlers share one process, so
+// the CPU time is that of both.
 package main
 
 import (

@@ -46,6 +46,9 @@ func allRows(turn time.Duration) (rows []row) {
 			add(roundTrip, 10*manyCallers, small, 2_000, 100_000)
 		}
 	}
+	for _, c := range slowCases {
+		rows = append(rows, c.row())
+	}
 	return append(rows, row{enduranceHeader, []string{"a minute at the highest rate"}, endure})
 }
 

@@ -1,7 +1,7 @@
 package main
 
 // This file has the two sides of the comparison. Each is a caller and a handler
-// that returns the request, with real sockets on loopback.
+// that returns the request.
 
 import (
 	"bytes"
@@ -26,37 +26,49 @@ type side struct {
 
 var echo = cluster.Query[[]byte, []byte]{Name: "echo"}
 
+// startQueries starts two nodes on loopback.
 func startQueries(roundTrip time.Duration) (side, error) {
-	handler, err := startNode("handler", roundTrip, cluster.Options{})
+	return startQueriesOn(context.Background(), func(conf *memberlist.Config) error {
+		conf.BindAddr, conf.BindPort, conf.AdvertisePort = loopback, 0, 0
+		if roundTrip > 0 {
+			sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{loopback}, Logger: log.New(io.Discard, "", 0)})
+			if err != nil {
+				return err
+			}
+			conf.Transport = delayTransport(sockets, roundTrip/2)
+			conf.AdvertiseAddr, conf.AdvertisePort = loopback, sockets.GetAutoBindPort()
+		}
+		return nil
+	})
+}
+
+// startQueriesOn starts two nodes, which attach connects to a network. All calls
+// use ctx.
+func startQueriesOn(ctx context.Context, attach func(*memberlist.Config) error) (side, error) {
+	handler, err := startNode("handler", attach, cluster.Options{})
 	if err != nil {
 		return side{}, err
 	}
 	seeds := discover.Static(handler.Memberlist().LocalNode().Address())
-	caller, err := startNode("caller", roundTrip, cluster.Options{Seeds: seeds, MinMembers: 2})
+	caller, err := startNode("caller", attach, cluster.Options{Seeds: seeds, MinMembers: 2})
 	if err != nil {
 		_ = handler.Close()
 		return side{}, err
 	}
 	return side{
 		call: func(request []byte) ([]byte, error) {
-			return echo.Call(context.Background(), caller, "handler", request)
+			return echo.Call(ctx, caller, "handler", request)
 		},
 		close: func() { _, _ = caller.Close(), handler.Close() },
 	}, nil
 }
 
 // startNode starts a node with the default settings.
-func startNode(name string, roundTrip time.Duration, opts cluster.Options) (*cluster.Node, error) {
+func startNode(name string, attach func(*memberlist.Config) error, opts cluster.Options) (*cluster.Node, error) {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.LogOutput = name, io.Discard
-	conf.BindAddr, conf.BindPort, conf.AdvertisePort = loopback, 0, 0
-	if roundTrip > 0 {
-		sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{loopback}, Logger: log.New(io.Discard, "", 0)})
-		if err != nil {
-			return nil, err
-		}
-		conf.Transport = delayTransport(sockets, roundTrip/2)
-		conf.AdvertiseAddr, conf.AdvertisePort = loopback, sockets.GetAutoBindPort()
+	if err := attach(conf); err != nil {
+		return nil, err
 	}
 	node := cluster.New(conf, opts)
 	if err := echo.Handle(node, func(_ context.Context, _ string, request []byte) ([]byte, error) { return request, nil }); err != nil {
@@ -65,19 +77,28 @@ func startNode(name string, roundTrip time.Duration, opts cluster.Options) (*clu
 	return node, node.Start(context.Background())
 }
 
-// startHTTP starts a server, and a client that keeps a connection for each
-// caller.
+// startHTTP starts a server and its client on loopback.
 func startHTTP(roundTrip time.Duration, callers int) (side, error) {
 	listener, err := net.Listen("tcp", loopback+":0")
 	if err != nil {
 		return side{}, err
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: callers}
-	if roundTrip > 0 {
-		listener = delayedListener{listener, roundTrip / 2}
-		transport.DialContext = func(_ context.Context, network, addr string) (net.Conn, error) {
-			return delayDial(roundTrip/2, func() (net.Conn, error) { return net.Dial(network, addr) })
-		}
+	dial := func(addr string) (net.Conn, error) { return net.Dial("tcp", addr) }
+	if roundTrip == 0 {
+		return startHTTPOn(listener, dial, callers), nil
+	}
+	dialLate := func(addr string) (net.Conn, error) {
+		return delayDial(roundTrip/2, func() (net.Conn, error) { return dial(addr) })
+	}
+	return startHTTPOn(delayedListener{listener, roundTrip / 2}, dialLate, callers), nil
+}
+
+// startHTTPOn starts a server, and a client that keeps a connection for each
+// caller.
+func startHTTPOn(listener net.Listener, dial func(addr string) (net.Conn, error), callers int) side {
+	transport := &http.Transport{
+		MaxIdleConnsPerHost: callers,
+		DialContext:         func(_ context.Context, _, addr string) (net.Conn, error) { return dial(addr) },
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		request, _ := io.ReadAll(r.Body) // the caller notices a short response
@@ -98,5 +119,5 @@ func startHTTP(roundTrip time.Duration, callers int) (side, error) {
 			transport.CloseIdleConnections()
 			_ = server.Close()
 		},
-	}, nil
+	}
 }
