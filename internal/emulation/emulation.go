@@ -9,13 +9,15 @@ package emulation
 type Transport interface{ host() Host }
 
 // Host implements Transport. The zero value never pauses its node.
-type Host struct{ awaitResume Gate }
+type Host struct {
+	awaitResume *Gate // a pointer, so that transports stay comparable
+}
 
 // Gate blocks while a node is paused, at most until stop is closed.
 type Gate func(stop <-chan struct{})
 
 // Pausable returns a Host that holds the timers of its node at a Gate.
-func Pausable(awaitResume Gate) Host { return Host{awaitResume} }
+func Pausable(awaitResume Gate) Host { return Host{&awaitResume} }
 
 func (h Host) host() Host { return h }
 
@@ -23,7 +25,7 @@ func (h Host) host() Host { return h }
 // always open.
 func GateOf(transport any) Gate {
 	if t, ok := transport.(Transport); ok && t.host().awaitResume != nil {
-		return t.host().awaitResume
+		return *t.host().awaitResume
 	}
 	return func(<-chan struct{}) {}
 }
