@@ -87,6 +87,9 @@ type outgoing struct {
 	msg   replica.Message
 	race  *link.Race // may be nil
 	since time.Time  // when the ages of its entries were right
+	// isDetour is true for the result of a bypass. It is not bypassed again, or a
+	// slow site would get a copy for each of its members.
+	isDetour bool
 
 	instead    atomic.Pointer[[]byte] // replaces msg.Msg after a bypass
 	isReported atomic.Bool            // the store knows that it is undelivered
@@ -100,7 +103,7 @@ func (o *outgoing) send() {
 	if o.msg.Stream {
 		m.Need, m.Late, m.Done, m.Obsolete = link.Reliable, o.reportUndelivered, o.done, o.isObsolete
 	}
-	if o.msg.Forwarded && o.race != nil {
+	if o.msg.Forwarded && o.race != nil && !o.isDetour {
 		m.Slow = o.bypass
 	}
 	o.node.link.Send(m)
@@ -117,10 +120,11 @@ func (o *outgoing) current() []byte {
 
 // isObsolete reports whether the message is a copy of a burst that lags too far.
 // Writers do not wait for a slow member, so its queue would otherwise fill with
-// values that are long overwritten.
+// values that are long overwritten. A copy that others wait for stays: each of
+// them would fetch its entries over the same slow path.
 func (o *outgoing) isObsolete() bool {
 	switch {
-	case o.msg.Burst == nil:
+	case o.msg.Burst == nil, o.msg.Forwarded && o.instead.Load() == nil:
 		return false
 	case o.msg.Burst.IsOwn:
 		return o.race.Lead() > replica.MaxBurstLag
@@ -134,31 +138,30 @@ func (o *outgoing) bypass() {
 	n.mu.Lock()
 	detours, instead := n.store.Bypass(o.msg, n.link.IsSlow)
 	n.mu.Unlock()
-	o.instead.Store(&instead)
+	if len(detours) > 0 {
+		o.instead.Store(&instead)
+	}
 	for _, m := range detours {
-		(&outgoing{node: n, msg: m, race: o.race, since: o.since}).send()
+		(&outgoing{node: n, msg: m, race: o.race, since: o.since, isDetour: true}).send()
 	}
 }
 
 func (o *outgoing) done(err error) {
-	switch {
-	case err == nil:
-	case o.isObsolete():
-		o.node.drop("shared data", tooMuchToSend)
-		o.report((*replica.Member).Skipped)
-	default:
-		o.reportUndelivered()
+	if err == nil {
+		return
 	}
+	if o.isObsolete() {
+		o.node.drop("shared data", tooMuchToSend)
+	}
+	o.reportUndelivered()
 }
 
-func (o *outgoing) reportUndelivered() { o.report((*replica.Member).Undelivered) }
-
-// report tells the store once that the message has failed, or is late.
-func (o *outgoing) report(tell func(*replica.Member, replica.Time, replica.Message)) {
+// reportUndelivered tells the store once that the message has failed, or is late.
+func (o *outgoing) reportUndelivered() {
 	if o.isReported.Swap(true) || o.node.stopping.Err() != nil {
 		return
 	}
 	m := o.msg
 	m.Msg = o.current()
-	o.node.updateStore(func(store *replica.Member, t replica.Time) { tell(store, t, m) })
+	o.node.updateStore(func(store *replica.Member, t replica.Time) { store.Undelivered(t, m) })
 }

@@ -158,6 +158,24 @@ func TestSlowZoneIsNotBypassed(t *testing.T) {
 	})
 }
 
+// The burst takes twice replica.MaxBurstLag to enter the other zone.
+func TestSlowZoneGetsLongBurstAtLineRate(t *testing.T) {
+	t.Parallel()
+	longtest.Require(t)
+	run(t, 0, func(t *testing.T, c *testCluster) {
+		const mbit, keys, size = 1, 500, 10_000
+		all := c.startInZones("aabbb")
+		for _, near := range []string{"n0", "n1"} {
+			for _, far := range []string{"n2", "n3", "n4"} {
+				c.net.Link(near, far).Set(memberlisttest.Conditions{Latency: 40 * time.Millisecond, Bandwidth: mbit * memberlisttest.Mbit})
+			}
+		}
+		putRandom(t, all[0].values, keys, size)
+		c.eventually(time.Second, "the writer's zone has all values", allHave(all[:2], keys))
+		c.eventually(lineTime(mbit, keys*size)*5/4, "the other zone has them", allHave(all, keys))
+	})
+}
+
 // One key is overwritten four times as fast as the slow member's line allows.
 func TestSlowMemberSkipsOverwrittenValues(t *testing.T) {
 	t.Parallel()

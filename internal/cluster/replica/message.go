@@ -107,7 +107,7 @@ func (m *Member) sendAll(msgs []format.Message) {
 func (m *Member) post(msg *format.Message, encoded []byte) {
 	m.out.Messages = append(m.out.Messages, Message{
 		To: msg.To, Msg: encoded, Stream: msg.NeedsStream(), Urgent: msg.Push,
-		Forwarded: msg.Kind == format.Burst && len(m.currentTree().Within(msg.Range)) > 0,
+		Forwarded: m.isForwarded(msg),
 	})
 }
 

@@ -127,30 +127,21 @@ func (m *Member) passOn(msg *format.Message, b Burst) {
 	markCopies(m.out.Messages[first:], b)
 }
 
+// isForwarded reports whether the receiver of a message must pass it on.
+func (m *Member) isForwarded(msg *format.Message) bool {
+	return msg.Kind == format.Burst && len(m.currentTree().Within(msg.Range)) > 0
+}
+
 // Bypass is called for a Forwarded message whose receiver is slow. It returns
-// the messages to send to others, and what to send to the receiver instead.
+// the messages to send to others, and what to send to the receiver instead if
+// there are any.
 func (m *Member) Bypass(msg Message, isSlow func(name string) bool) (detours []Message, instead []byte) {
 	burst, _ := format.Decode(msg.Msg[len(Prefix):]) // this member has encoded it
 	for _, d := range m.currentTree().Bypass(&burst, isSlow) {
-		detours = append(detours, Message{To: d.To, Msg: format.Encode(&d), Stream: true, Burst: msg.Burst})
-	}
-	if len(detours) == 0 {
-		return nil, msg.Msg
+		detours = append(detours, Message{To: d.To, Msg: format.Encode(&d), Stream: true, Burst: msg.Burst, Forwarded: m.isForwarded(&d)})
 	}
 	burst.Range.Before = burst.Range.After
 	return detours, format.Encode(&burst)
-}
-
-// Skipped is called instead of Undelivered for a copy of a burst that is dropped
-// after MaxBurstLag. It is not sent again.
-func (m *Member) Skipped(t Time, msg Message) {
-	m.begin(t)
-	m.noteMissed(msg.To)
-	if burst, err := format.Decode(msg.Msg[len(Prefix):]); err == nil && burst.Kind == format.Burst {
-		for _, r := range m.currentTree().Within(burst.Range) {
-			m.noteMissed(r.Name)
-		}
-	}
 }
 
 // audience returns the spaces of which a member must have one to need the
