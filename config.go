@@ -102,6 +102,8 @@ type Config struct {
 
 	// TCPTimeout is the maximum time for opening a stream. The push/pull (see
 	// PushPullInterval) or message on the stream may take the same time again.
+	// A node keeps reading for up to 90 seconds more while at least 4 KiB per
+	// second arrive, and package cluster gives its large messages that time.
 	// 0 and negative values mean 10 seconds.
 	TCPTimeout time.Duration
 
