@@ -2,7 +2,6 @@ package everyday
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"runtime"
 	"sync"
@@ -14,8 +13,6 @@ import (
 	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
-var pending = flag.Bool("pending", false, "also run the rows whose fault is not fixed yet")
-
 const (
 	ms = time.Millisecond
 	kB = 1000
@@ -24,9 +21,8 @@ const (
 
 // row is one service under one condition.
 type row struct {
-	name    string
-	short   bool // the row also runs without the long tests
-	pending bool
+	name  string
+	short bool // the row also runs without the long tests
 
 	service service
 	pods    int             // at the start, named w0, w1 and so on
@@ -59,9 +55,6 @@ type result struct {
 func run(t *testing.T, rows ...row) {
 	for _, r := range rows {
 		t.Run(r.name, func(t *testing.T) {
-			if r.pending && !*pending {
-				t.Skip("pending")
-			}
 			if !r.short {
 				longtest.Require(t)
 			}
