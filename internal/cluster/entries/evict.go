@@ -51,9 +51,14 @@ func (h *cohorts) before(limit time.Duration) int {
 	return bytes
 }
 
+// evictionStep is the memory that one call of Advance evicts. That takes about a
+// millisecond, during which the node serves no other call.
+const evictionStep = 64 << 10
+
 // eviction is the latest call of Store.Evict.
 type eviction struct {
 	horizon time.Duration
+	pending []deadline // the tombstones that are still to be removed
 	// echoUntil is when all members have had time to evict the same tombstones.
 	// Until then, anti-entropy must not bring them back. Afterwards it must, or
 	// it would never converge with a member that keeps them.
@@ -90,19 +95,31 @@ func (s *Store) HorizonFor(bytes int, limit time.Duration) (horizon time.Duratio
 	return horizon, ok
 }
 
-// Evict removes the tombstones of maps that were written before horizon. It
-// visits each entry that has a lifetime.
+// Evict removes the tombstones of maps that were written before horizon: at
+// once as far as room is needed, and the others in the next calls of Advance.
+// It visits each entry that has a lifetime.
 func (s *Store) Evict(horizon time.Duration) {
 	s.evicted = eviction{horizon: horizon, echoUntil: s.now + ShortTTL}
-	var oldest []deadline
 	for _, d := range s.ends {
 		if isEvictable(d.owner, d.entry) && d.entry.Written < horizon {
-			oldest = append(oldest, d)
+			s.evicted.pending = append(s.evicted.pending, d)
 		}
 	}
-	for _, d := range oldest {
-		s.forgetEarly(d.owner, d.entry)
+	s.evictDownTo(min(s.MaxBytes, s.Used()-evictionStep))
+}
+
+// evictDownTo removes pending tombstones while Used is above limit.
+func (s *Store) evictDownTo(limit int) {
+	pending := s.evicted.pending
+	for ; len(pending) > 0 && s.Used() > limit; pending = pending[1:] {
+		if d := pending[0]; !d.entry.Replaced {
+			s.forgetEarly(d.owner, d.entry)
+		}
 	}
+	if len(pending) == 0 {
+		pending = nil // the array refers to the entries
+	}
+	s.evicted.pending = pending
 }
 
 // forgetEarly removes a key that should have been remembered for longer. An

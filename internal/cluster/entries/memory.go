@@ -39,6 +39,7 @@ func (s *Store) makeRoom(growth, limit int) bool {
 	if growth <= 0 {
 		return true
 	}
+	s.evictDownTo(s.MaxBytes - growth)
 	if s.Used()+growth > limit {
 		return false
 	}

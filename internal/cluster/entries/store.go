@@ -51,10 +51,16 @@ func (s *Store) Advance(t Time, c Caution) {
 	s.now, s.wall = t.Now, t.Wall
 	s.caution = c
 	s.expire()
+	s.evictDownTo(s.Used() - evictionStep)
 }
 
 // Next returns when Advance must be called next, or Never.
-func (s *Store) Next() time.Duration { return min(s.ends.next(), s.forgets.next()) }
+func (s *Store) Next() time.Duration {
+	if len(s.evicted.pending) > 0 {
+		return s.now
+	}
+	return min(s.ends.next(), s.forgets.next())
+}
 
 // publish stores a change that the others must receive.
 func (s *Store) publish(m *Map, e *Entry) {

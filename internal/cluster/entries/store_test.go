@@ -1,6 +1,7 @@
 package entries
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -124,5 +125,28 @@ func TestFullStorePutsNoRecentEntryInDoubt(t *testing.T) {
 	s.must(s.Put(m, "new", "v", 0))
 	if m.Find("k") != nil || m.Forgotten() >= startWall {
 		t.Errorf("the map has %+v, and doubts versions up to %d", m.Find("k"), m.Forgotten())
+	}
+}
+
+// Between the steps, the room is free, and the keys can be written again.
+func TestEvictionTakesSteps(t *testing.T) {
+	s, m := newStore(t)
+	const keys = 6000
+	for i := range keys {
+		s.Merge(m, &Entry{Key: fmt.Sprint(i), Version: startWall, Deleted: true, TTL: time.Hour})
+	}
+	s.at(time.Minute, Caution{})
+	if s.Evict(time.Second); m.Count() < keys*9/10 {
+		t.Errorf("one step has left %d of %d tombstones", m.Count(), keys)
+	}
+	s.must(s.Put(m, "large", string(make([]byte, s.MaxBytes/2)), 0))
+	for i := 0; i < keys; i += 100 {
+		s.must(s.Put(m, fmt.Sprint(i), "v", 0))
+	}
+	for s.Next() <= time.Minute {
+		s.at(time.Minute, Caution{})
+	}
+	if s.TombstoneBytes() != 0 || m.Len() != 1+keys/100 {
+		t.Errorf("%d bytes of tombstones and %d values remain", s.TombstoneBytes(), m.Len())
 	}
 }

@@ -26,7 +26,7 @@ const (
 	// sustains about 2,400 deletions of UUIDs per second.
 	deliveryTime = 2 * time.Minute
 	// evictionParts is the part of MaxBytes that one eviction frees. Each visits
-	// all tombstones and costs a broadcast, but a large one blocks the node.
+	// all tombstones and costs a broadcast, but a large one forgets too much.
 	evictionParts = 16
 	// horizonTolerance is how far the horizon of another member may exceed the
 	// limit of this one. Members estimate a departure with that error.
