@@ -139,7 +139,8 @@ func (n *Node) awaitAny(ctx context.Context, ticket *replica.Ticket) error {
 	}
 	isOver, confirmed := false, false
 	err := n.await(ctx, n.stopping, func() bool {
-		isOver, confirmed = ticket.Waiting() == nil, ticket.IsConfirmed()
+		isOver = ticket.Waiting() == nil
+		confirmed = isOver && ticket.IsConfirmed()
 		return isOver || n.hasLeft()
 	})
 	switch {

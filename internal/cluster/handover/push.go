@@ -217,7 +217,7 @@ func (t *Tracker) receiveForPush(now time.Duration, p *push, msg *format.Message
 	default:
 		r.state = received
 		if p.isRetried && msg.Stream && now >= t.streamsUntil { // it has overtaken the packets
-			t.streamsUntil = now + packetsPause
+			t.streamsUntil, t.overtaken = now+packetsPause, p.token
 		}
 		if p.missing() == 0 {
 			p.until, p.goal.quickest = entries.Never, r.name

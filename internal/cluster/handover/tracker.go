@@ -39,6 +39,7 @@ type Tracker struct {
 	pushes       map[uint64]*push // those of all goals, by token
 	paces        map[string]*pace // of the living members
 	streamsUntil time.Duration    // pushes take no packets until then
+	overtaken    uint64           // token of the push that has set streamsUntil
 
 	sending    map[uint64]*attempt      // those that wait for receipts, by token
 	answeredAt map[string]time.Duration // by member: when an attempt with it has last made a step
@@ -164,6 +165,9 @@ func (t *Tracker) newToken() uint64 {
 func (t *Tracker) ReceiveReceipt(now time.Duration, msg *format.Message) {
 	if !msg.Flags.Has(format.IsRefused) { // a member that refuses quickly is no good choice
 		t.noteAnswer(now, msg.Back())
+	}
+	if msg.Token == t.overtaken && msg.Push && !msg.Stream { // the packet was only late
+		t.streamsUntil = 0
 	}
 	if p := t.pushes[msg.Token]; p != nil {
 		t.receiveForPush(now, p, msg)

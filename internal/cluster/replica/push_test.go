@@ -221,3 +221,30 @@ func TestOnlyClosedVotersAreExcused(t *testing.T) {
 	g.start(1, nil)
 	want(false, "one is back")
 }
+
+func TestPushesTakeStreamsOnlyWhilePacketsFail(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	var heldBack [][]byte
+	g.lose = func(from, to int, encoded []byte) bool {
+		if msg, _ := format.Decode(encoded[len(Prefix):]); msg.Push && !msg.Stream {
+			heldBack = append(heldBack, encoded)
+			return true
+		}
+		return onlyHandovers(from, to, encoded)
+	}
+	want := func(packets int, within time.Duration) {
+		t.Helper()
+		g.put(0, "k", "v")
+		if !g.confirmWithin(0, within) || len(heldBack) != packets {
+			t.Fatalf("%d packets were sent; want %d, and a receipt within %v", len(heldBack), packets, within)
+		}
+	}
+	want(1, time.Second)
+	want(1, 0)
+	lose := g.lose
+	g.lose = nil
+	g.send(0, 1, heldBack[0])
+	g.run(0)
+	g.lose = lose
+	want(2, time.Second)
+}
