@@ -131,7 +131,8 @@ func (w *world) fetch(m *member, ref uint64, extends bool) {
 	f.ref = ref
 	f.missing++
 	done := func(bool) {
-		if f.missing--; f.missing == 0 {
+		f.missing--
+		if f.missing == 0 {
 			ref := f.ref
 			w.input(m, func(t Time) *Output { return m.machine.Fetched(t, ref) })
 		}
