@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -38,6 +39,20 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 		Seeds: discover.Static(seed), BootstrapTimeout: r.timeout, MinMembers: 2, Visitor: true, MaxBytes: maxBytes,
 	})
 	return node, node.Start(ctx)
+}
+
+// printAfterLeaving holds back the output of a command until its visitor has
+// left. Otherwise a pager would keep the visitor in the cluster, and a pipe into
+// head would kill it with SIGPIPE, which the members take for a crash.
+func printAfterLeaving(run func(context.Context, *request) error) func(context.Context, *request) error {
+	return func(ctx context.Context, r *request) error {
+		out, held := r.out, new(bytes.Buffer)
+		r.out = held
+		err := run(ctx, r)
+		r.close()
+		_, printErr := held.WriteTo(out)
+		return errors.Join(err, printErr)
+	}
 }
 
 // localAddr returns the address from which this host reaches the members, or

@@ -20,6 +20,7 @@ import (
 // shop is a member "a" with some data.
 type shop struct {
 	addr   string
+	node   *cluster.Node
 	prices *cluster.Map[int]
 	blobs  *cluster.Map[[]byte]
 }
@@ -30,7 +31,7 @@ func startShop(t *testing.T) *shop {
 	conf := localConfig("a")
 	conf.Label = t.Name()
 	node := cluster.New(conf, cluster.Options{MaxBytes: 8192})
-	s := &shop{prices: cluster.OpenMap[int](node, "prices"), blobs: cluster.OpenMap[[]byte](node, "blobs")}
+	s := &shop{node: node, prices: cluster.OpenMap[int](node, "prices"), blobs: cluster.OpenMap[[]byte](node, "blobs")}
 	cluster.OpenMap[int](node, "empty")
 	t.Cleanup(func() { node.Close() })
 	err := errors.Join(node.Start(t.Context()), cluster.OpenMemberMap[int](node, "load").Set(7),
@@ -91,6 +92,38 @@ func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
 	out = s.run(t, "delete", "prices", "tea")
 	if _, ok, err := s.prices.Lookup("tea"); ok || err != nil || out != "" {
 		t.Errorf("after delete: %v, %v; the command says %q", ok, err, out)
+	}
+}
+
+// pager is an output that blocks until its reader closes quit.
+type pager struct{ opened, quit chan struct{} }
+
+func (p pager) Write([]byte) (int, error) {
+	close(p.opened)
+	<-p.quit
+	return 0, io.ErrClosedPipe
+}
+
+func TestCommandLeavesBeforeItPrints(t *testing.T) {
+	s := startShop(t)
+	out, result := pager{make(chan struct{}), make(chan struct{})}, make(chan error, 1)
+	go func() {
+		result <- run(t.Context(), []string{"maps", "-label", t.Name(), "-timeout", "30s", s.addr, "prices"}, out, io.Discard)
+	}()
+	select {
+	case <-out.opened:
+	case err := <-result:
+		t.Fatalf("nothing is printed: %v", err)
+	}
+	for begun := time.Now(); s.node.Memberlist().NumMembers() > 1; time.Sleep(10 * time.Millisecond) {
+		if time.Since(begun) > time.Minute {
+			t.Error("the visitor stays while its output is blocked")
+			break
+		}
+	}
+	close(out.quit)
+	if err := <-result; !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("got %v, want the error of the output", err)
 	}
 }
 
