@@ -12,13 +12,13 @@ import (
 // Put sets the value of a key. The value expires after ttl, unless ttl is 0.
 func (m *Member) Put(t Time, sp *Space, key, value string, ttl time.Duration) error {
 	m.beginChange(t)
-	return m.writeWithRoom(len(key)+len(value), func() error { return m.Store.Put(&sp.Map, key, value, ttl) })
+	return m.writeWithRoom(sp, key, value, func() error { return m.Store.Put(&sp.Map, key, value, ttl) })
 }
 
 // Delete removes a key. It leaves a tombstone even if the key is absent.
 func (m *Member) Delete(t Time, sp *Space, key string) error {
 	m.beginChange(t)
-	return m.writeWithRoom(len(key), func() error { return m.Store.Delete(&sp.Map, key) })
+	return m.writeWithRoom(sp, key, "", func() error { return m.Store.Delete(&sp.Map, key) })
 }
 
 // Publish adds a message to a topic, and returns its sequence number.
@@ -27,7 +27,7 @@ func (m *Member) Publish(t Time, sp *Space, value string) (seq uint64, err error
 	if len(value) <= MaxValue && m.older.wouldDrop(sp, len(value)) {
 		return 0, ErrTopicLimit
 	}
-	err = m.writeWithRoom(len(value), func() (err error) {
+	err = m.writeWithRoom(sp, "", value, func() (err error) {
 		seq, err = m.Store.Publish(&sp.Map, m.Process, value)
 		return err
 	})

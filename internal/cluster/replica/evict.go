@@ -40,15 +40,23 @@ type eviction struct {
 	checkAt  time.Duration // when tickEviction is due
 }
 
-// writeWithRoom calls write, which stores an entry with so many bytes of key and
-// value. If tombstones are in its way, it evicts some, and tries again.
-func (m *Member) writeWithRoom(bytes int, write func() error) error {
+// writeWithRoom calls write, which stores a value under a key. If tombstones are
+// in its way, it evicts some, and tries again.
+func (m *Member) writeWithRoom(sp *Space, key, value string, write func() error) error {
 	defer m.handleEvents()
 	err := write()
-	if errors.Is(err, ErrFull) && m.evictFor(entries.Overhead+bytes) {
+	if errors.Is(err, ErrFull) && m.evictFor(growth(sp, key, value)) {
 		return write()
 	}
 	return err
+}
+
+// growth returns how many bytes a value adds to the live entries.
+func growth(sp *Space, key, value string) int {
+	if old, ok := sp.Get(key); ok {
+		return len(value) - len(old.Data)
+	}
+	return entries.Overhead + len(key) + len(value)
 }
 
 // evictFor evicts the oldest tombstones, to make room for so many bytes. It

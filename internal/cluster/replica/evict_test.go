@@ -98,6 +98,13 @@ func TestEvictionIsTheLastResort(t *testing.T) {
 	}
 }
 
+func TestGrowingValueEvicts(t *testing.T) {
+	g := newGroup(t, 1, Map, withMaxBytes(churnBytes))
+	g.put(0, "large", string(make([]byte, churnBytes/2)))
+	g.must(g.churn(0, fillTime))
+	g.put(0, "large", string(make([]byte, churnBytes*2/3)))
+}
+
 func TestRecentTombstonesStay(t *testing.T) {
 	g := newGroup(t, 1, Map, withMaxBytes(churnBytes))
 	for i := 0; i < churnBytes && g.members[0].Put(g.time(0), g.spaces[0], fmt.Sprint(i), "", 0) == nil; i++ {
@@ -222,6 +229,19 @@ func TestRollingRestartFailsNoWrite(t *testing.T) {
 		g.must(g.churn(other, time.Minute))
 		g.start(i, stored)
 		g.must(g.churn(i, 30*time.Second))
+	}
+}
+
+// Tombstones do not age on the disk of a stopped member, so it brings evicted
+// ones back. The manual thus asks for room for twice the outage plus 6 minutes.
+func TestOutageWithinTheSizingRuleFailsNoWrite(t *testing.T) {
+	const outage = (11*time.Minute - 6*time.Minute) / 2
+	for _, writer := range []int{0, 2} {
+		g := newFullGroup(t, 3)
+		stored := g.leave(2)
+		g.must(g.churn(0, outage))
+		g.start(2, stored)
+		g.must(g.churn(writer, fillTime))
 	}
 }
 
