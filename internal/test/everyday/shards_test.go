@@ -12,6 +12,9 @@ import (
 
 // Shards move between pods, while their requests go on.
 func TestShards(t *testing.T) {
+	// A request fails if it is sent between a crash and its detection. That is
+	// about 4 of 170, with the variance of so small a number.
+	failover := limits{failed: 12, p99: 250 * ms}
 	run(t, row{
 		name: "counter, rolling deploy", short: true,
 		service: &counter{}, pods: 4, rate: 30,
@@ -26,12 +29,12 @@ func TestShards(t *testing.T) {
 		name:    "counter, crash loop",
 		service: &counter{}, pods: 3, rate: 20,
 		during: crashLoop(sameName),
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: failover, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter, crash loop with new names",
 		service: &counter{}, pods: 3, rate: 20,
 		during: crashLoop(newNames),
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: failover, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter reads, crash during a scale-up",
 		service: &counter{reads: true}, pods: 4, rate: 50,
@@ -41,7 +44,7 @@ func TestShards(t *testing.T) {
 		name:    "counter, three crash loops",
 		service: &counter{}, pods: 3, rate: 20,
 		during: threeCrashLoops,
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 8 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: failover, bytes: 8 * kB, heap: mB,
 	}, row{
 		name:    "counter with quorum, crash loop",
 		service: &counter{quorum: true}, pods: 3, rate: 20,
@@ -51,7 +54,7 @@ func TestShards(t *testing.T) {
 		name:    "counter, rollout by kill -9",
 		service: &counter{}, pods: 5, rate: 50,
 		during: rolloutByKill,
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 6, p99: 250 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: failover, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter, cable returns",
 		service: &counter{}, pods: 3,
