@@ -27,6 +27,7 @@ const mergeIntervals = 3 * shards.SettleIntervals
 type incumbents struct {
 	mu      sync.Mutex
 	until   time.Time // of the latest return's mergeIntervals
+	count   int       // of the assignment's shards; this member may have another
 	byShard map[int]incumbent
 }
 
@@ -51,7 +52,8 @@ func (in *incumbents) reassign(before, after *shards.Assignment, v *View) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	now := time.Now()
-	if !now.Before(in.until) || len(before.Owners) != len(after.Owners) {
+	in.count = len(after.Owners)
+	if !now.Before(in.until) || len(before.Owners) != in.count {
 		clear(in.byShard)
 		return
 	}
@@ -68,11 +70,11 @@ func (in *incumbents) reassign(before, after *shards.Assignment, v *View) {
 	}
 }
 
-// of returns a shard's incumbent, or "".
-func (in *incumbents) of(shard int) string {
+// of returns the incumbent of a key's shard, or "".
+func (in *incumbents) of(key string) string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if first, ok := in.byShard[shard]; ok && time.Now().Before(first.until) {
+	if first, ok := in.byShard[shards.Index(key, in.count)]; ok && time.Now().Before(first.until) {
 		return first.member
 	}
 	return ""

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/shards"
@@ -81,4 +82,23 @@ func TestStartIsNoReturn(t *testing.T) {
 	want("an observer's return", "c", offering(Offer{Count: 1, Observes: true}), false)
 	n.set("a", func(m *Member) { m.Starting = true })
 	want("the own join", "d", runs, false)
+}
+
+// While the number of shards changes, a caller's own number may not be that of
+// the assignment.
+func TestIncumbentWithAnotherCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, members := newRouteTest(t), []string{"owner", "previous"}
+		r.states.Store("owner", surveyAnswer{Count: 2, Admitting: shards.SetOf(0, 1)})
+		r.states.Store("previous", surveyAnswer{Count: 2, Admitting: shards.SetOf(1)})
+		r.incumbents.noteReturn(time.Minute)
+		r.incumbents.reassign(&shards.Assignment{Members: members, Owners: []int32{0, 1}},
+			&shards.Assignment{Members: members, Owners: []int32{0, 0}}, r.node.View())
+		for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
+			want := members[shards.Index(key, 2)]
+			if got, ok := r.locate(t.Context(), &Request{query: "q", key: key}, 0); got != want || !ok {
+				t.Errorf("key %q goes to %q (%v), want %q", key, got, ok, want)
+			}
+		}
+	})
 }

@@ -155,7 +155,7 @@ func (r *router) beginCall(key, via string) (member string, ok bool) {
 func (r *router) firstChoiceLocked(key string) string {
 	shard, owner := r.index(key), r.local.Owner(key)
 	switch {
-	case r.incumbents.of(shard) != "":
+	case r.incumbents.of(key) != "":
 		return ""
 	case r.detours[shard] == "" && owner != nil:
 		return owner.Name
@@ -280,7 +280,7 @@ func (r *router) notAdmitted(ctx context.Context, key, query string) error {
 	if owner == nil {
 		return fmt.Errorf("%w: no member takes the shards %q: %w", ErrNotAdmitted, r.name, ctx.Err())
 	}
-	member := cmp.Or(r.incumbents.of(r.index(key)), owner.Name)
+	member := cmp.Or(r.incumbents.of(key), owner.Name)
 	why := "where it does not run or its function is not ready for the request"
 	if r.isSilent(surveyID{member, query}) {
 		why = "which does not answer"

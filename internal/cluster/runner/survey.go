@@ -120,7 +120,7 @@ func (r *router) isSilent(id surveyID) bool {
 // Callers look up the owner first: an incumbent is recorded before its successor
 // is visible.
 func (r *router) askIncumbent(ctx context.Context, key, query string, maxAge time.Duration) (member string, answer surveyAnswer) {
-	member = r.incumbents.of(r.index(key))
+	member = r.incumbents.of(key)
 	if member == "" {
 		return "", answer
 	}
@@ -128,5 +128,5 @@ func (r *router) askIncumbent(ctx context.Context, key, query string, maxAge tim
 	if ctx.Err() == nil {
 		r.incumbents.release(member, answer.kept())
 	}
-	return r.incumbents.of(r.index(key)), answer
+	return r.incumbents.of(key), answer
 }
