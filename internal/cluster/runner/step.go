@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // This file connects a shards.Machine to the members, the link and the clock.
@@ -23,7 +23,7 @@ type shardPacket struct {
 // encodeShards returns a message about the shards with this name.
 func encodeShards(name string, msg *shards.Message) []byte {
 	b := make([]byte, 0, 128) // enough for most messages
-	b = append(b, replica.Prefix...)
+	b = append(b, wire.SharedDataPrefix...)
 	b = append(b, protocol.KindShards, byte(len(name)))
 	b = append(b, name...)
 	return msg.Append(b)

@@ -88,7 +88,7 @@ var allowedImports = map[string][]string{
 	"cluster/handover": {"cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
 	"cluster/replica":  {"gossip", "hashing", "cluster/entries", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
 	"cluster/shards":   {"hashing", "cluster/field", "cluster/owners"},
-	"cluster/runner":   {"diagnose", "logging", "cluster/field", "cluster/owners", "cluster/replica", "cluster/rpc", "cluster/shards", "task"},
+	"cluster/runner":   {"diagnose", "logging", "cluster/field", "cluster/owners", "cluster/rpc", "cluster/shards", "task", "wire"},
 	"join":             {"address", "task", "text"},
 	"zone":             {"hashing"},
 	"cluster/entries":  {"hashing"},
