@@ -21,8 +21,8 @@ import (
 //     seconds for the first answer of the source, and tries its addresses.
 //
 // A node with a Delegate also waits for the state that it is receiving, until
-// MergeRemoteState has returned or the push/pull has failed. So MergeRemoteState
-// must not wait for WaitReady.
+// MergeRemoteState has returned or the push/pull has failed. So MergeRemoteState,
+// and the event methods that precede it, must not wait for WaitReady.
 //
 // A node does not become ready while its seeds refuse it, for example because of
 // another key or label: while more addresses refuse its joins than it has other

@@ -1,6 +1,6 @@
 // Package extension is the interface between the core, package memberlist, and
-// the layer above it, package cluster. Both import it, and share nothing else
-// but the exported API.
+// the layer above it, package cluster. Beyond the exported API, it is the only
+// way in which one reaches the other at run time.
 package extension
 
 import (
