@@ -45,17 +45,17 @@ type call struct {
 	began      time.Time
 
 	done       chan result   // has room for the only result
-	missing    chan struct{} // has an element after statusUnknown
-	ended      chan struct{} // closed when nobody waits for the result any more
-	isCanceled bool          // its context was canceled; valid when ended is closed
+	wake       chan struct{} // has an element after statusUnknown, and after the end
+	ended      atomic.Bool   // nobody waits for the result any more
+	isCanceled bool          // its context was canceled; valid once it has ended
 }
 
-func (c *call) hasEnded() bool {
+func (c *call) hasEnded() bool { return c.ended.Load() }
+
+func (c *call) wakeSender() {
 	select {
-	case <-c.ended:
-		return true
+	case c.wake <- struct{}{}:
 	default:
-		return false
 	}
 }
 
@@ -196,35 +196,30 @@ func (e *Endpoint) wait(ctx context.Context, done <-chan result) result {
 // begin registers a call, so that its response can be received. It returns nil
 // if there is no slot.
 func (e *Endpoint) begin(member string) *call {
-	c := &call{
-		member: member, began: time.Now(),
-		done: make(chan result, 1), missing: make(chan struct{}, 1), ended: make(chan struct{}),
-	}
+	c := &call{member: member, began: time.Now(), done: make(chan result, 1), wake: make(chan struct{}, 1)}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := e.slots[member]
-	if s == nil {
-		s = new(slots)
-		e.slots[member] = s
-	}
 	if s.used >= maxSlots {
 		return nil
 	}
 	e.lastNumber++
 	c.number, c.concurrent = e.lastNumber, s.used
 	c.slot = s.take()
-	e.calls[c.number] = c
+	e.slots[member], e.calls[c.number] = s, c
 	return c
 }
 
 // end removes a call, and frees its slot.
 func (e *Endpoint) end(c *call) {
-	close(c.ended)
+	c.ended.Store(true)
+	c.wakeSender()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.calls, c.number)
 	if s := e.slots[c.member]; s.used > 1 {
 		s.release(c.slot)
+		e.slots[c.member] = s
 	} else {
 		delete(e.slots, c.member)
 	}
@@ -237,10 +232,7 @@ func (e *Endpoint) receiveResponse(id messageID, r response) {
 	switch c := e.calls[id.number]; {
 	case c == nil || c.member != id.from || c.answersOlderReminder(r):
 	case r.status == statusUnknown:
-		select {
-		case c.missing <- struct{}{}:
-		default:
-		}
+		c.wakeSender()
 	default:
 		c.done <- result{response: r}
 		delete(e.calls, id.number)

@@ -49,7 +49,7 @@ type Endpoint struct {
 	mu         sync.Mutex          // is not held while the Link is called
 	lastNumber uint64              // the number of the latest call
 	calls      map[uint64]*call    // those that wait for a response, by number
-	slots      map[string]*slots   // of the members with calls in progress
+	slots      map[string]slots    // of the members with calls in progress
 	handlers   map[string]*handler // by query; never removed
 
 	history      history // of the requests with a slot
@@ -63,7 +63,7 @@ func New(o Options) *Endpoint {
 		opts:         o,
 		lastNumber:   rand.Uint64(), // others may remember the numbers of an earlier process
 		calls:        make(map[uint64]*call),
-		slots:        make(map[string]*slots),
+		slots:        make(map[string]slots),
 		handlers:     make(map[string]*handler),
 		history:      history{lasting: lastingRequests},
 		olderHistory: history{lasting: lastingRequests},

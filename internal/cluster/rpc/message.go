@@ -105,13 +105,14 @@ func decodeHeader(msg []byte) (h header, body []byte, ok bool) {
 	return h, r.Rest(), !r.Failed()
 }
 
-// request is the body of a message of kindRequest.
+// request is the body of a message of kindRequest. Its fields are packed into
+// 128 bytes: passing more to a new goroutine takes another allocation.
 type request struct {
 	query      string
 	value      []byte
+	length     int    // of the received body, which value keeps in memory
 	process    uint64 // of the receiver, as far as the caller knows
 	anyProcess bool   // the caller has sent no process
-	length     int    // of the received body, which value keeps in memory
 
 	hasSlot    bool          // the following fields are sent
 	caller     uint64        // the process of the caller

@@ -33,9 +33,9 @@ func patience(timeout time.Duration) time.Duration { return min(timeout/2, maxPa
 // ticket is a request's claim to a place. places.mu guards the last group of
 // fields.
 type ticket struct {
-	size        int                      // memory of the request while it waits
-	timeout     time.Duration            // of the call, or 0 if it is not known
-	isAbandoned func(now time.Time) bool // the caller has given up; takes no lock
+	size    int           // memory of the request while it waits
+	timeout time.Duration // of the call, or 0 if it is not known
+	record  *record       // nil if this member calls itself
 
 	since   time.Time     // when it joined the queue, and then when it got its place
 	granted chan struct{} // closed when it leaves the queue with a place; nil if it never queued
@@ -98,7 +98,8 @@ func (p *places) await(ctx context.Context, t *ticket, patience time.Duration) b
 	return false
 }
 
-// allowCancel lets the queue cancel the handler that has a ticket's place.
+// allowCancel lets the queue cancel the handler that has a ticket's place. The
+// ticket must have a record.
 func (p *places) allowCancel(t *ticket, cancel func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,7 +154,7 @@ func (p *places) reclaim(count int) {
 	for next := p.cancelable.Front(); next != nil && count > 0; {
 		t := next.Value.(*ticket)
 		next = next.Next()
-		if t.isAbandoned(now) {
+		if t.record.isAbandoned(now) {
 			p.cancelable.Remove(t.element)
 			t.element = nil
 			t.cancel()

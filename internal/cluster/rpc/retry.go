@@ -47,6 +47,14 @@ const (
 	failed                    // the link has given up
 )
 
+// deliveryOf returns what the result of a stream shows.
+func deliveryOf(err error) delivery {
+	if err != nil {
+		return failed
+	}
+	return arrived
+}
+
 // sender sends the messages of one call.
 type sender struct {
 	*call
@@ -57,8 +65,8 @@ type sender struct {
 
 	attempt   link.Attempt
 	delivery  delivery
-	delivered chan error // the result of the copy that is inTransit
-	hasAsked  bool       // a reminder has followed the latest copy
+	delivered chan delivery // the result of the copy that is inTransit
+	hasAsked  bool          // a reminder has followed the latest copy
 
 	isReminding    atomic.Bool // the link has a reminder
 	reminderFailed atomic.Bool
@@ -66,7 +74,7 @@ type sender struct {
 
 // newSender copies the value of a request.
 func (e *Endpoint) newSender(c *call, r request) *sender {
-	s := &sender{call: c, endpoint: e, encoded: e.buffers.get(len(r.value)), delivered: make(chan error, 1)}
+	s := &sender{call: c, endpoint: e, encoded: e.buffers.get(len(r.value)), delivered: make(chan delivery, 1)}
 	s.encoded.data = r.appendHead(s.header().append(s.encoded.data))
 	r.value = nil
 	s.request, s.tailAt = r, len(s.encoded.data)
@@ -120,9 +128,10 @@ func (s *sender) sleep(d time.Duration) bool {
 		select {
 		case <-timer.C:
 			return true
-		case <-s.ended:
-			return false
-		case <-s.missing:
+		case <-s.wake:
+			if s.hasEnded() {
+				return false
+			}
 			if s.hasAsked && !s.hasExpired() {
 				s.attempt.HasFailed = true
 				s.sendRequest()
@@ -151,11 +160,7 @@ func (s *sender) retry() {
 // collectResults records what the link has reported since the previous attempt.
 func (s *sender) collectResults() {
 	select {
-	case err := <-s.delivered:
-		s.delivery = arrived
-		if err != nil {
-			s.delivery = failed
-		}
+	case s.delivery = <-s.delivered:
 	default:
 	}
 	if s.delivery == failed || s.reminderFailed.Load() {
@@ -174,7 +179,7 @@ func (s *sender) sendRequest() {
 	s.encoded.data = s.request.appendTail(s.encoded.data[:s.tailAt])
 	m.Data = s.encoded.data
 	m.Obsolete = func() bool { return s.hasEnded() || s.hasExpired() }
-	m.Done = func(err error) { s.delivered <- err }
+	m.Done = func(err error) { s.delivered <- deliveryOf(err) }
 	s.delivery, s.hasAsked = uncertain, false
 	if s.endpoint.opts.Link.Send(m) {
 		s.delivery = inTransit

@@ -52,12 +52,12 @@ func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
 		return
 	}
 	rec.need, rec.timeout = r.answer, cmp.Or(r.timeout, olderTimeout(r))
-	t := &ticket{size: r.length + waitingOverhead, timeout: rec.timeout, isAbandoned: rec.isAbandoned}
+	t := &ticket{size: r.length + waitingOverhead, timeout: rec.timeout, record: rec}
 	switch h := e.handlers[r.query]; {
 	case h == nil:
 		go e.respond(rec, response{status: statusNoHandler})
 	case h.places.enter(t): // now, so that requests count while they wait for a CPU
-		go e.serve(h, t, rec, r)
+		go e.serve(h, t, *r)
 	default:
 		go e.shed(rec)
 	}
@@ -65,7 +65,8 @@ func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
 
 // serve runs the handler of a request if that gets a place in time, and sends
 // the response.
-func (e *Endpoint) serve(h *handler, t *ticket, rec *record, r *request) {
+func (e *Endpoint) serve(h *handler, t *ticket, r request) {
+	rec := t.record
 	if !h.places.await(e.opts.Closing, t, r.patience) {
 		e.shed(rec)
 		return
@@ -79,7 +80,7 @@ func (e *Endpoint) serve(h *handler, t *ticket, rec *record, r *request) {
 	ctx, cancel := context.WithTimeout(e.opts.Closing, RequestTTL)
 	defer cancel()
 	h.places.allowCancel(t, cancel)
-	res := e.run(ctx, h, rec.key.from, r)
+	res := e.run(ctx, h, rec.key.from, &r)
 	if res.status == statusError {
 		res.value = bytes.ToValidUTF8(res.value[:min(len(res.value), maxErrorText)], nil)
 	}
