@@ -40,6 +40,14 @@ func retryWindow(timeout time.Duration) time.Duration {
 	return min(max(timeout, minRetryWindow), maxRetryWindow)
 }
 
+// lastCopy returns how much later than a request a copy of it may arrive.
+func lastCopy(timeout time.Duration, length int) time.Duration {
+	if timeout == 0 {
+		return minRetryWindow + olderTransit(length)
+	}
+	return retryWindow(timeout) + maxTransit
+}
+
 // history remembers the requests of other members. The zero value is empty.
 type history struct {
 	lasting       int // so many records do not expire
@@ -74,6 +82,7 @@ type record struct {
 	number     uint64
 	acceptedAt time.Time
 	timeout    time.Duration // of the call, or 0 if it is not known
+	lastCopy   time.Duration // how long after acceptedAt a copy may arrive
 	usedAt     time.Time
 	sentAt     time.Time // when the link last had the response
 	need       link.Need // of the first response
@@ -99,8 +108,7 @@ func (r *record) isAbandoned(now time.Time) bool {
 // isNeeded reports whether the request is in progress, or a copy may still
 // arrive.
 func (r *record) isNeeded(now time.Time) bool {
-	mayArrive := r.timeout > 0 && now.Sub(r.acceptedAt) <= retryWindow(r.timeout)+maxTransit
-	return mayArrive || r.isRunning.Load()
+	return now.Sub(r.acceptedAt) <= r.lastCopy || r.isRunning.Load()
 }
 
 // find is called for each request that is received. It returns nil if its key is

@@ -72,6 +72,14 @@ func olderNeed(rec *record) link.Need {
 	return link.Cheap
 }
 
+// olderTransit returns how long this member may take to read a request: the
+// usual TCPTimeout, and the extra time of package stream. With maxTransit, short
+// requests without a slot would fill their history at a tenth of the rate.
+func olderTransit(length int) time.Duration {
+	const timeout, bytesPerSecond = 10 * time.Second, 4 << 10
+	return timeout + time.Duration(length/bytesPerSecond)*time.Second
+}
+
 // olderTimeout returns an upper bound for the timeout of a request that has
 // none, or 0. A patience below the maximum is half the timeout, rounded down.
 func olderTimeout(r *request) time.Duration {

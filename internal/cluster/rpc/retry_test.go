@@ -144,3 +144,28 @@ func TestSmallRequestPinsNoLargeBuffer(t *testing.T) {
 		t.Errorf("a request of %d bytes holds %d", MaxValue/4, got)
 	}
 }
+
+// The copies of a large request share a slow line. The second one drains from a
+// socket buffer long after its caller has given up.
+func TestCopyOnSlowLineDoesNotRun(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, n *network) {
+		const transit = 100 * time.Second
+		n.a.historyOf(n.hasSlots()).lasting = 0 // as if there were many other requests
+		var runs atomic.Int32
+		n.a.Handle("count", 1, sleeper(0, &runs))
+		n.carry = func(m link.Message, isStream bool, deliver func()) error {
+			if deliver(); isStream && m.To == "a" {
+				time.AfterFunc(transit, deliver)
+			}
+			return nil
+		}
+		_, err := n.call(time.Minute, "count", make([]byte, MaxValue))
+		for number := range uint64(2 * transit / time.Second) {
+			time.Sleep(time.Second)
+			n.sendEcho(messageID{"c", number}, n.hasSlots())
+		}
+		if err != nil || runs.Load() != 1 {
+			t.Errorf("Call returned %v, and the handler ran %d times", err, runs.Load())
+		}
+	})
+}
