@@ -15,6 +15,14 @@ var errInvalidBundle = errors.New("invalid bundle")
 // bundles holds unused buffers for bundles.
 var bundles = sync.Pool{New: func() any { return new([]byte) }}
 
+// recycleBundle returns a buffer to the pool, unless it is of a huge Ordered
+// batch. The short bundles of calls would pin one of those on each stream.
+func recycleBundle(buffer *[]byte) {
+	if cap(*buffer) <= 2*maxLastBatch { // append leaves spare capacity
+		bundles.Put(buffer)
+	}
+}
+
 func appendBundle(b []byte, messages []*pending) []byte {
 	b = append(b, wire.SharedDataPrefix...)
 	b = append(b, protocol.KindBundle)

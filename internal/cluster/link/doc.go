@@ -12,6 +12,6 @@
 //     learns whether packets pass, and whether the process answers or has ended.
 //   - The copies of a message for several members show who is slow (race.go).
 //
-// A message may be lost, and may arrive twice. core.go has all that the link
-// knows of the node below it.
+// A message may be lost, and may arrive twice. extension.Core has all that the
+// link knows of the node below it.
 package link

@@ -171,7 +171,7 @@ func (l *Link) carry(b *batch) error {
 		return l.core.SendStream(b.path, b.to, b.messages[0].current(), b.how)
 	}
 	buffer := bundles.Get().(*[]byte)
-	defer bundles.Put(buffer)
+	defer recycleBundle(buffer)
 	*buffer = appendBundle((*buffer)[:0], b.messages)
 	return l.core.SendStream(b.path, b.to, *buffer, b.how)
 }
