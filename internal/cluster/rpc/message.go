@@ -127,24 +127,24 @@ type request struct {
 }
 
 // hasContext reports whether both ends have protocol.CallContext.
-func (r request) hasContext() bool { return r.timeout > 0 }
+func (r *request) hasContext() bool { return r.timeout > 0 }
 
 // reminder returns a request that asks for the response to r.
-func (r request) reminder() request {
+func (r *request) reminder() request {
 	return request{process: r.process, hasSlot: r.hasSlot, caller: r.caller, slot: r.slot, isReminder: true}
 }
 
 func (r request) append(b []byte) []byte { return r.appendTail(r.appendHead(b)) }
 
 // appendHead appends the fields up to the process, which no retry changes.
-func (r request) appendHead(b []byte) []byte {
+func (r *request) appendHead(b []byte) []byte {
 	b = field.AppendString(b, r.query)
 	b = field.AppendString(b, r.value)
 	return binary.LittleEndian.AppendUint64(b, r.process)
 }
 
 // appendTail appends the fields after the process.
-func (r request) appendTail(b []byte) []byte {
+func (r *request) appendTail(b []byte) []byte {
 	if !r.hasSlot {
 		return b
 	}
@@ -160,7 +160,7 @@ func (r request) appendTail(b []byte) []byte {
 	return field.AppendString(b, []byte(r.headers))
 }
 
-func (r request) flags() (flags byte) {
+func (r *request) flags() (flags byte) {
 	if r.isReminder {
 		flags |= flagReminder
 	}
