@@ -67,6 +67,7 @@ func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
 // serve runs the handler of a request if that gets a place in time, and sends
 // the response.
 func (e *Endpoint) serve(h *handler, t *ticket, r request) {
+	growStack()
 	rec := t.record
 	if !h.places.await(e.opts.Closing, t, r.patience) {
 		e.shed(rec)
