@@ -36,8 +36,9 @@ type sourceID struct {
 
 // source is a process that a fetch has asked.
 type source struct {
-	result   fetchResult // the latest one
-	isAsking bool
+	result      fetchResult // the latest one
+	wasStarting bool        // when it was asked for that result
+	isAsking    bool
 }
 
 func (f *fetcher) newFetch(ctx context.Context) *fetch {
@@ -95,7 +96,7 @@ func (f *fetch) askVoters(v *View) {
 		return
 	}
 	for _, name := range f.fetcher.voters.names {
-		if m := v.find(name); m != nil && !f.hasHeardLocked(m) {
+		if m := v.find(name); m != nil && !m.Starting && !f.hasHeardLocked(m) {
 			f.askLocked(m, true)
 		}
 	}
@@ -119,7 +120,7 @@ func (f *fetch) askLocked(m *Member, isNeeded bool) {
 		<-f.slots
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		*s = source{result: result}
+		*s = source{result: result, wasStarting: m.Starting}
 		f.changed.notify()
 	}()
 }
@@ -156,10 +157,11 @@ func (f *fetch) hasMajorityLocked(v *View) bool {
 	return f.fetcher.voters.suffice(heard)
 }
 
-// hasHeardLocked reports whether a member has sent what it can.
+// hasHeardLocked reports whether a member has sent what it can. An answer during
+// its start does not count, because it may have loaded entries since.
 func (f *fetch) hasHeardLocked(m *Member) bool {
 	if s := f.sources[sourceID{m.Name, m.Process}]; s != nil {
-		return s.result == fetched || s.result == transferStalled
+		return !s.wasStarting && (s.result == fetched || s.result == transferStalled)
 	}
 	return !f.fetcher.isSource(m)
 }

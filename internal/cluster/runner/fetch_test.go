@@ -108,6 +108,17 @@ func TestFetchNeedsMajorityOfVoters(t *testing.T) {
 	}
 }
 
+// A starting voter answers at once, without the data that it is loading.
+func TestFetchAsksVoterAgainAfterItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFetchHost()
+		h.list(0, "b")
+		h.view.find("b").Starting = true
+		time.AfterFunc(time.Second, func() { h.list(time.Second, "b") })
+		h.newFetch(t, "a", "b", "c")(2 * time.Second)
+	})
+}
+
 func TestExtendedFetchAsksOnlyNewMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFetchHost()
