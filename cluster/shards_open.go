@@ -98,12 +98,13 @@ func OpenShards(n *Node, name string, count int, options ...ShardOption) *Shards
 		}
 	}
 	s, err := n.serving.open(opts, grace)
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if err != nil {
-		n.mu.Lock()
-		defer n.mu.Unlock()
 		n.startErr = cmp.Or(n.startErr, err)
 		return &Shards{err: err}
 	}
+	n.store.AddVoters(opts.Voters)
 	return s
 }
 

@@ -112,6 +112,20 @@ func TestSyncWhileClusterStops(t *testing.T) {
 	})
 }
 
+func TestFirstSyncAfterVotersHaveClosed(t *testing.T) {
+	t.Parallel()
+	withWriter(t, func(t *testing.T, f *fleet, w writer) {
+		f.remove(f.get("n1"))
+		time.Sleep(5 * time.Second) // the directory forgets it
+		var closing sync.WaitGroup
+		defer closing.Wait()
+		closing.Go(func() { f.remove(f.get("n2")) })
+		if err := w.handle(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // Calls overlap, but none waits for the round trip of another one.
 func TestSyncTakesOneRoundTripToDistantVoters(t *testing.T) {
 	t.Parallel()

@@ -19,6 +19,10 @@ type quorum struct {
 	announced map[string]format.Announcement // the latest one of each other voter, which may be gone
 }
 
+// AddVoters begins to keep the announcements of some voters. Otherwise one that
+// closes before the first ConfirmBy is forgotten, and seems cut off.
+func (t *Tracker) AddVoters(voters []string) { t.quorumOf(voters) }
+
 // quorumOf returns the quorum of some voters, or nil if they need no other
 // member. A node has one for each list of voters of its shards.
 func (t *Tracker) quorumOf(voters []string) *quorum {

@@ -22,6 +22,9 @@ func (m *Member) Confirm(t Time) *Ticket {
 	return m.handovers.Confirm(m.now, Map, MemberMap, Topic)
 }
 
+// AddVoters prepares for ConfirmBy: see handover.Tracker.AddVoters.
+func (m *Member) AddVoters(voters []string) { m.handovers.AddVoters(voters) }
+
 // ConfirmBy is like Confirm, but a majority of some voters must confirm the maps
 // that they open: see handover.Tracker.ConfirmBy.
 func (m *Member) ConfirmBy(t Time, voters []string) (byVoters, rest *Ticket) {
