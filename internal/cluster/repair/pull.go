@@ -236,4 +236,7 @@ func (local *Copy) StopWaitingFor(name string) {
 	if local.pull.from == name {
 		local.pull = pull{}
 	}
+	if local.pull.hashesFrom == name { // they may still arrive, but no entries will
+		local.pull.hashesUntil = 0
+	}
 }
