@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,7 +35,7 @@ type router struct {
 	incumbents incumbents
 
 	mu       sync.Mutex
-	detours  map[int]string // the member that has admitted a shard in place of its owner
+	detours  map[int]string // the member that runs a shard in place of its owner
 	surveys  map[surveyID]*survey
 	inFlight map[string]int // requests and surveys without an answer, by member; never 0
 	answered notifier       // a member has left inFlight
@@ -161,6 +162,27 @@ func (r *router) firstChoiceLocked(key string) string {
 		return owner.Name
 	}
 	return r.detours[shard]
+}
+
+// reassign is called before requests see new owners. No shard moves while a
+// participant does not answer, so requests stay with the previous owners. The
+// new owner may be the silent one, and could not name them then.
+func (r *router) reassign(before, after *shards.Assignment, v *View) {
+	r.incumbents.reassign(before, after, v)
+	isSilent := func(member string) bool { return !r.link.Answers(member) }
+	if before == after || len(before.Owners) != len(after.Owners) || !slices.ContainsFunc(after.Members, isSilent) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for shard := range after.Owners {
+		previous := cmp.Or(r.detours[shard], before.Owner(shard))
+		if previous == after.Owner(shard) || v.find(previous) == nil || isSilent(previous) {
+			delete(r.detours, shard)
+		} else {
+			r.detours[shard] = previous
+		}
+	}
 }
 
 // endCallLocked records that a request or a survey has ended.

@@ -99,6 +99,27 @@ func TestRequestFollowsMove(t *testing.T) {
 	})
 }
 
+func TestShardThatIsAssignedToSilentMemberKeepsItsRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := func(owner int32) *shards.Assignment {
+			return &shards.Assignment{Members: []string{"a", "owner", "previous"}, Owners: []int32{owner}}
+		}
+		r := newRouteTest(t)
+		r.node.silent = "owner"
+		r.states.Store("previous", admitsAll)
+		r.reassign(to(2), to(0), r.node.View())
+		r.reassign(to(0), to(1), r.node.View())
+		r.wantOneCall("previous")
+
+		r.node.silent = ""
+		r.states.Store("previous", runsNone)
+		r.states.Store("owner", admitsAll)
+		r.wantResponse("owner")
+		r.reassign(to(2), to(1), r.node.View()) // an ordinary move
+		r.wantOneCall("owner")
+	})
+}
+
 func TestRequestThatMayHaveRunIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRouteTest(t)

@@ -173,7 +173,7 @@ func (s *Shards) updateView(t shards.Time) {
 	s.view, s.willing = v, willing
 	before, members := s.machine.Assignment(), v.withShards(s.opts.Name, s.opts.Self, willing)
 	s.apply(s.machine.SetMembers(t, members))
-	s.router.incumbents.reassign(before, s.machine.Assignment(), v) // before a request sees the new owners
+	s.router.reassign(before, s.machine.Assignment(), v)
 	s.table.Store(newOwnerTable(s.machine.Assignment(), v))
 	s.moves = appendMoves(s.moves, before, s.machine.Assignment())
 	s.monitor.differ = countProblem(s.opts.Count, members, s.machine.Assignment())
