@@ -72,7 +72,7 @@ func (v *View) withShards(name, self string, willing bool) []shards.Member {
 		}
 		list = append(list, shards.Member{
 			Name: m.Name, Process: m.Process, Count: o.Count, Method: method,
-			Observer: o.Observes, Willing: runs && m.TakesWork, Health: m.Health, Protocol: m.Protocol,
+			Observer: o.Observes, Starting: m.Starting, Willing: runs && m.TakesWork, Health: m.Health, Protocol: m.Protocol,
 		})
 	}
 	return list

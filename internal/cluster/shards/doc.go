@@ -36,6 +36,8 @@
 //
 //   - A group of new members waits before its first shard, so that the cluster
 //     can find it if there is one. Then it asks the observers, too (settle.go).
+//   - A participant that is still starting may report other participants. Like
+//     an observer, it must settle afterwards (settle.go).
 //   - With voters, a member runs shards only while it has a lease (lease.go).
 //   - A process that wakes from a pause ends its shards (pause.go).
 //   - Epochs order the owners of a shard (epoch.go). When two groups merge, the

@@ -72,6 +72,8 @@ func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member,
 	change := func() {
 		m := w.pick()
 		switch kind := w.rand.IntN(6); {
+		case kind == 0 && len(w.members) < 50 && w.rand.IntN(2) == 0:
+			join(asStarting)
 		case kind == 0 && len(w.members) < 50:
 			join()
 		case kind == 1 && len(w.members) < 50:
@@ -81,7 +83,7 @@ func plannedHistory(seed uint64, largest int, loss float64, tamper func(*member,
 			w.drain(m, func() {})
 		case kind == 3:
 			w.drain(m, func() { w.after(w.upTo(500*ms), func() { restart(m) }) })
-		case m.Observer:
+		case m.Observer || m.Starting:
 			w.run(m)
 		default: // its check fails, or succeeds again
 			m.Health.Unhealthy = !m.Health.Unhealthy

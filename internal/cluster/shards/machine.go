@@ -273,6 +273,8 @@ func (m *Machine) Receive(t Time, msg *Message) *Output {
 		case Confirm:
 			m.receiveConfirm(msg)
 		}
+	} else if msg.Kind == Ask && m.isStarting(m.opts.Self) { // its view may lag (settle.go)
+		m.send(msg.From, m.report(msg.From, msg.Ref))
 	}
 	return m.finish()
 }

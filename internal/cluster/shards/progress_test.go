@@ -63,6 +63,21 @@ func TestObserversHoldUpNothing(t *testing.T) {
 	}
 }
 
+func TestLaggingViewOfStartingMemberHoldsUpNoFailover(t *testing.T) {
+	for seed := range seeds() {
+		w := newWorld(seed, 64)
+		w.startAll(3)
+		starting := w.start("new", 0, asStarting)
+		w.sleep(time.Second)
+		w.setFailed(starting, "n0", true)
+		w.crash(w.byName["n2"], 100*ms)
+		w.sleep(time.Second)
+		if err := w.checkAlways(); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
 // The first worker needs the reports of the observers. It waits for those that
 // are dead when it asks, but not for those that fail later.
 func TestObserversHoldUpTheFirstWorkerOnce(t *testing.T) {

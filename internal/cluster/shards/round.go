@@ -216,7 +216,10 @@ func (m *Machine) receiveReport(msg *Message) {
 		delete(m.round.silent, msg.From)
 	}
 	if msg.View != m.viewHash {
-		return // it is asked again
+		if m.round != nil && msg.Ref == m.round.ref && m.mayLag(msg) {
+			m.round.add(msg, m.opts.Count, false)
+		}
+		return // otherwise it is asked again
 	}
 	if msg.Count == m.opts.Count {
 		m.crashes.adopt(m.now, msg.Crashes, m.members)

@@ -24,6 +24,10 @@ import (
 //
 // An observer never settles. Shards move without its report, so nothing makes
 // sure that it knows who runs them.
+//
+// Neither does a participant while it is starting. Its view may lag behind the
+// data that it loads, so it need not match. Its report is still needed: a
+// process that claims the name of a running member can never send one.
 
 // SettleIntervals is the number of probe intervals after which a new member
 // concludes that it knows all others. That is enough for a cluster to find a
@@ -34,7 +38,7 @@ const SettleIntervals = 5
 type newcomer struct {
 	foundAt  time.Duration // when the other members have found it; never before Start
 	knownAt  time.Duration // when it has been a participant for SettleIntervals
-	observes bool          // it is an observer
+	observes bool          // it is an observer, or is starting
 
 	// missesOne means that a participant has gone from its view. That one may
 	// have passed its shards to another, which this member does not list yet.
@@ -89,10 +93,21 @@ func (m *Machine) updateNewcomer(gone view) {
 	if self == nil {
 		return
 	}
-	if m.newcomer.observes && !self.Observer {
+	observes := self.Observer || self.Starting
+	if m.newcomer.observes && !observes {
 		m.newcomer.knownAt = m.now + m.settleTime()
 	}
-	m.newcomer.observes = self.Observer
+	m.newcomer.observes = observes
+}
+
+// mayLag reports whether a report counts in a round even with another view.
+func (m *Machine) mayLag(report *Message) bool {
+	return m.settled && m.isStarting(report.From) && !report.Settled
+}
+
+func (m *Machine) isStarting(name string) bool {
+	member := m.members.find(name)
+	return member != nil && member.Starting
 }
 
 // settle permits rounds without the observers.

@@ -20,6 +20,9 @@ type Member struct {
 	// only wants to know their owners, or is a voter. Once false, it stays so.
 	Observer bool
 
+	// Starting means that it has not finished its start, and so is not Willing.
+	Starting bool
+
 	// Willing means that it takes shards now, if its Health permits.
 	Willing bool
 	Health  owners.Health

@@ -138,9 +138,12 @@ func (w *world) time(m *member) Time {
 // asObserver makes a member one that does not call Run.
 func asObserver(m *member) { m.Observer, m.Willing = true, false }
 
-// run makes an observer call Run.
+// asStarting makes a member one that has called Run, but still loads its data.
+func asStarting(m *member) { m.Starting, m.Willing = true, false }
+
+// run makes an observer call Run, or a member finish its start.
 func (w *world) run(m *member) {
-	m.Observer, m.Willing = false, true
+	m.Observer, m.Starting, m.Willing = false, false, true
 	w.announce(m)
 }
 
