@@ -18,7 +18,7 @@ func TestCalls(t *testing.T) {
 		name:    "cache, rolling deploy",
 		service: cache{}, pods: 4, rate: 50,
 		during: rollingDeploy,
-		others: limits{p99: 6 * ms}, bytes: 4 * kB, heap: mB,
+		others: limits{p99: 4800 * time.Microsecond}, bytes: 4 * kB, heap: mB,
 	}, row{
 		name:    "cache, crash loop",
 		service: cache{}, pods: 4, rate: 20,

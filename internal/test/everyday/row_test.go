@@ -1,9 +1,11 @@
 package everyday
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -23,6 +25,12 @@ const (
 type row struct {
 	name  string
 	short bool // the row also runs without the long tests
+
+	// varies is for a row whose figures depend on a handful of requests: those
+	// that happen to meet a crash, or the slowest of a few hundred. Its limits
+	// then apply to the median of three runs. What must not happen at all
+	// must not happen in any.
+	varies bool
 
 	service service
 	pods    int             // at the start, named w0, w1 and so on
@@ -58,11 +66,15 @@ func run(t *testing.T, rows ...row) {
 			if !r.short {
 				longtest.Require(t)
 			}
-			synctest.Test(t, func(t *testing.T) {
-				got := r.measure(t)
-				r.check(t, got)
-				table = append(table, got.format(r.name))
-			})
+			runs := make([]result, 1)
+			if r.varies {
+				runs = make([]result, 3)
+			}
+			for i := range runs {
+				synctest.Test(t, func(t *testing.T) { runs[i] = r.measure(t) })
+				table = append(table, runs[i].format(r.name))
+			}
+			r.check(t, runs)
 		})
 	}
 }
@@ -92,6 +104,7 @@ func (r row) measure(t *testing.T) (got result) {
 		for _, p := range f.running() {
 			got.lost = max(got.lost, s.lost(p))
 		}
+		s.reset()
 	}
 	return got
 }
@@ -104,33 +117,43 @@ func liveHeap() int64 {
 	return int64(stats.HeapAlloc)
 }
 
-func (r row) check(t *testing.T, got result) {
-	r.others.check(t, "other", got.others)
-	r.troubled.check(t, "troubled", got.troubled)
-	if got.bytes > r.bytes {
-		t.Errorf("%d bytes per request, want at most %d", got.bytes, r.bytes)
+func (r row) check(t *testing.T, runs []result) {
+	var others, troubled []*tally
+	for _, got := range runs {
+		others, troubled = append(others, &got.others), append(troubled, &got.troubled)
+		if got.bytes > r.bytes {
+			t.Errorf("%d bytes per request, want at most %d", got.bytes, r.bytes)
+		}
+		if got.heap > r.heap {
+			t.Errorf("%d kB of heap per pod, want at most %d", got.heap/kB, r.heap/kB)
+		}
+		if got.lost > 0 {
+			t.Errorf("%d acknowledged writes are lost", got.lost)
+		}
 	}
-	if got.heap > r.heap {
-		t.Errorf("%d kB of heap per pod, want at most %d", got.heap/kB, r.heap/kB)
-	}
-	if got.lost > 0 {
-		t.Errorf("%d acknowledged writes are lost", got.lost)
-	}
+	r.others.check(t, "other", others)
+	r.troubled.check(t, "troubled", troubled)
 }
 
-func (l limits) check(t *testing.T, class string, got tally) {
-	if got.count() == 0 && l != (limits{}) {
-		t.Errorf("%s requests have a budget, but there were none", class)
+func (l limits) check(t *testing.T, class string, runs []*tally) {
+	slices.SortFunc(runs, func(a, b *tally) int { return cmp.Compare(a.p99(), b.p99()) })
+	if p99 := runs[len(runs)/2].p99(); p99 > l.p99 {
+		t.Errorf("the p99 of %s requests is %v, want at most %v", class, p99, l.p99)
+	}
+	slices.SortFunc(runs, func(a, b *tally) int { return cmp.Compare(a.failed*b.count(), b.failed*a.count()) })
+	got := runs[len(runs)/2]
+	if l.failed == 0 {
+		got = runs[len(runs)-1]
 	}
 	if 100*got.failed > l.failed*got.count() {
 		t.Errorf("%d of %d %s requests fail, want at most %d %%; the first: %v", got.failed, got.count(), class, l.failed, got.firstErr)
 	}
-	if got.p99() > l.p99 {
-		t.Errorf("the p99 of %s requests is %v, want at most %v", class, got.p99(), l.p99)
+	if got.count() == 0 && l != (limits{}) {
+		t.Errorf("%s requests have a budget, but there were none", class)
 	}
 }
 
-// table has a line of Markdown for each row that has run.
+// table has a line of Markdown for each run of a row.
 var table []string
 
 func (r result) format(name string) string {

@@ -23,6 +23,8 @@ type service interface {
 type stateful interface {
 	// lost returns the number of acknowledged writes that a pod lacks.
 	lost(p *pod) int
+	// reset forgets the writes, for the next run.
+	reset()
 }
 
 // noise is data that compression does not shorten. It must not be modified.
@@ -113,6 +115,8 @@ func read(ctx context.Context, shard cluster.Shard, totals *cluster.Map[int]) {
 	<-ctx.Done()
 }
 
+func (c *counter) reset() { clear(c.acked[:]) }
+
 func (c *counter) lost(p *pod) (n int) {
 	for i := range customers {
 		total, _ := counts(p).Get(customer(i))
@@ -147,6 +151,8 @@ func (r *records) open(_ *fleet, p *pod) handler {
 		return errors.Join(err, p.Sync(ctx))
 	}
 }
+
+func (r *records) reset() { r.last.Store(0) }
 
 // lost also counts deleted keys that are back.
 func (r *records) lost(p *pod) int {

@@ -10,6 +10,17 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
+const (
+	// quietCount is the p99 of a count on a quiet day. Another pod's trouble may
+	// double it.
+	quietCount = 2600 * time.Microsecond
+	// movedCount is the exception, for rows in which over 1 % of the requests
+	// are the first after a change of the owners. These take up to six round
+	// trips: a caller has to find a shard whose move is held up, and the first
+	// Sync after a failover uses anti-entropy.
+	movedCount = 9 * ms
+)
+
 // Shards move between pods, while their requests go on.
 func TestShards(t *testing.T) {
 	// A request fails if it is sent between a crash and its detection. That is
@@ -19,52 +30,55 @@ func TestShards(t *testing.T) {
 		name: "counter, rolling deploy", short: true,
 		service: &counter{}, pods: 4, rate: 30,
 		during: rollingDeploy,
-		others: limits{p99: 50 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 2 * quietCount}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter with quorum, rolling deploy",
 		service: &counter{quorum: true}, pods: 4, rate: 30,
 		during: rollingDeploy,
-		others: limits{p99: 50 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: movedCount}, bytes: 5 * kB, heap: mB,
 	}, row{
-		name:    "counter, crash loop",
+		name: "counter, crash loop", varies: true,
 		service: &counter{}, pods: 3, rate: 20,
 		during: crashLoop(sameName),
-		others: limits{p99: 50 * ms}, troubled: failover, bytes: 5 * kB, heap: mB,
+		others: limits{p99: movedCount}, troubled: failover, bytes: 5 * kB, heap: mB,
 	}, row{
-		name:    "counter, crash loop with new names",
+		name: "counter, crash loop with new names", varies: true,
 		service: &counter{}, pods: 3, rate: 20,
 		during: crashLoop(newNames),
-		others: limits{p99: 50 * ms}, troubled: failover, bytes: 5 * kB, heap: mB,
+		others: limits{p99: movedCount}, troubled: failover, bytes: 5 * kB, heap: mB,
 	}, row{
-		name:    "counter reads, crash during a scale-up",
+		name: "counter reads, crash during a scale-up", varies: true,
 		service: &counter{reads: true}, pods: 4, rate: 50,
 		before: formerCustomers, during: crashDuringScaleUp,
-		others: limits{p99: time.Second}, troubled: limits{failed: 10, p99: time.Second}, bytes: 50 * kB, heap: 4 * mB,
+		others: limits{p99: movedCount}, troubled: limits{failed: 10, p99: time.Second}, bytes: 50 * kB, heap: 4 * mB,
 	}, row{
 		name:    "counter, three crash loops",
 		service: &counter{}, pods: 3, rate: 20,
 		during: threeCrashLoops,
-		others: limits{p99: 50 * ms}, troubled: failover, bytes: 8 * kB, heap: mB,
+		others: limits{p99: movedCount}, troubled: failover, bytes: 8 * kB, heap: mB,
 	}, row{
+		// A shard that waits for its move is assigned to the bad pod already. A
+		// request that is on its way there at the crash fails.
 		name:    "counter with quorum, crash loop",
 		service: &counter{quorum: true}, pods: 3, rate: 20,
 		during: crashLoop(newNames),
-		others: limits{failed: 1, p99: 50 * ms}, troubled: limits{failed: 5, p99: 2*lease + 100*ms}, bytes: 5 * kB, heap: mB,
+		others: limits{failed: 1, p99: movedCount}, troubled: limits{failed: 5, p99: 2*lease + 100*ms}, bytes: 5 * kB, heap: mB,
 	}, row{
-		name:    "counter, rollout by kill -9",
+		name: "counter, rollout by kill -9", varies: true,
 		service: &counter{}, pods: 5, rate: 50,
 		during: rolloutByKill,
-		others: limits{p99: 50 * ms}, troubled: failover, bytes: 5 * kB, heap: mB,
+		others: limits{p99: movedCount}, troubled: failover, bytes: 5 * kB, heap: mB,
 	}, row{
+		// A count takes 22 ms on these links, and a survey of its incumbent 11.
 		name:    "counter, cable returns",
 		service: &counter{}, pods: 3,
 		during: inOrder(cableReturns(11*time.Second, "w0"), cableReturns(15*time.Second, "w1"), cableReturns(30*time.Second, "w2")),
-		others: limits{failed: 1, p99: 100 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 70 * ms}, bytes: 5 * kB, heap: mB,
 	}, row{
 		name:    "counter, two cables return",
 		service: &counter{}, pods: 5,
 		during: inOrder(cableReturns(time.Minute, "w0", "w3"), cableReturns(15*time.Second, "w1", "w2")),
-		others: limits{failed: 1, p99: 100 * ms}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 70 * ms}, bytes: 5 * kB, heap: mB,
 	})
 }
 

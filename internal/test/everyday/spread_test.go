@@ -17,33 +17,33 @@ func TestSpread(t *testing.T) {
 		name:    "topic, rolling deploy",
 		service: &feed{topic: true, size: 100}, pods: 5, rate: 20,
 		during: rollingDeploy,
-		others: limits{p99: 60 * ms}, bytes: 6 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, bytes: 6 * kB, heap: mB,
 	}, row{
 		name:    "topic, crash loop",
 		service: &feed{topic: true, size: 100}, pods: 5, rate: 20,
 		during: crashLoop(newNames),
-		others: limits{p99: 60 * ms}, bytes: 6 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, bytes: 6 * kB, heap: mB,
 	}, row{
 		name:    "topic, zone cut off",
 		service: &feed{topic: true, size: 100}, pods: 6, rate: 20,
 		during: inOrder(cutOff(20*time.Second, "w0", "w3"), wait(20*time.Second)),
-		others: limits{p99: 60 * ms}, troubled: limits{failed: 40, p99: feedTimeout}, bytes: 5 * kB, heap: mB,
+		others: limits{p99: 50 * ms}, troubled: limits{failed: 40, p99: feedTimeout}, bytes: 5 * kB, heap: mB,
 	}, row{
-		name:    "map, quiet",
+		name: "map, quiet", varies: true,
 		service: &feed{size: 2 * kB}, pods: 5, rate: 20,
 		during: wait(20 * time.Second),
 		others: limits{p99: 20 * ms}, bytes: 12 * kB, heap: 2 * mB,
 	}, row{
-		name:    "map, slow pod",
+		name: "map, slow pod", varies: true,
 		service: &feed{size: 2 * kB}, pods: 8, rate: 20,
 		before: slowPod("w3"), during: wait(20 * time.Second),
-		others: limits{p99: 100 * ms}, troubled: limits{p99: time.Second}, bytes: 20 * kB, heap: 2 * mB,
+		others: limits{p99: 30 * ms}, troubled: limits{p99: time.Second}, bytes: 20 * kB, heap: 2 * mB,
 	}, row{
 		// The line needs 40 s for the import.
-		name:    "map, import beside a pod behind 2 Mbit",
+		name: "map, import beside a pod behind 2 Mbit", varies: true,
 		service: &feed{size: 2 * kB}, pods: 4, rate: 20,
 		before: slowLine("w3", 2, 100*ms), during: inOrder(bulkImport(10_000, kB), wait(20*time.Second)),
-		others: limits{p99: 100 * ms}, troubled: limits{failed: 25, p99: feedTimeout}, bytes: 100 * kB, heap: 20 * mB,
+		others: limits{p99: 30 * ms}, troubled: limits{failed: 25, p99: feedTimeout}, bytes: 100 * kB, heap: 20 * mB,
 	}, row{
 		// The line needs 20 s.
 		name:    "map, new pod behind 2 Mbit",

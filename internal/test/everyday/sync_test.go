@@ -40,15 +40,15 @@ func TestSync(t *testing.T) {
 		before: slowPod("w2"), during: wait(20 * time.Second),
 		others: limits{p99: 4 * ms}, troubled: limits{p99: 500 * ms}, bytes: 2 * kB, heap: mB,
 	}, row{
-		name:    "counter with quorum, zone cut off",
+		name: "counter with quorum, zone cut off", varies: true,
 		service: &counter{quorum: true}, pods: 6, rate: 40,
 		during: inOrder(cutOff(20*time.Second, "w0", "w3"), wait(20*time.Second)),
-		others: limits{p99: 50 * ms}, troubled: limits{failed: 35, p99: 2 * lease}, bytes: 3 * kB, heap: mB,
+		others: limits{p99: movedCount}, troubled: limits{failed: 35, p99: 2 * lease}, bytes: 3 * kB, heap: mB,
 	}, row{
-		name:    "counter, host with two pods is lost",
+		name: "counter, host with two pods is lost", varies: true,
 		service: &counter{}, pods: 5, rate: 200,
-		during: inOrder(loseHost("w3", "w4"), wait(2*time.Second)),
-		others: limits{p99: 60 * ms}, troubled: limits{failed: 50, p99: 10 * time.Second}, bytes: 3 * kB, heap: mB,
+		during: inOrder(loseHost("w3", "w4"), wait(10*time.Second)),
+		others: limits{p99: 2 * quietCount}, troubled: limits{failed: 50, p99: 10 * time.Second}, bytes: 3 * kB, heap: mB,
 	})
 }
 
