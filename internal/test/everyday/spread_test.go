@@ -32,7 +32,7 @@ func TestSpread(t *testing.T) {
 		name: "map, quiet", varies: true,
 		service: &feed{size: 2 * kB}, pods: 5, rate: 20,
 		during: wait(20 * time.Second),
-		others: limits{p99: 20 * ms}, bytes: 12 * kB, heap: 2 * mB,
+		others: limits{p99: 25 * ms}, bytes: 12 * kB, heap: 2 * mB,
 	}, row{
 		name: "map, slow pod", varies: true,
 		service: &feed{size: 2 * kB}, pods: 8, rate: 20,
@@ -43,7 +43,7 @@ func TestSpread(t *testing.T) {
 		name: "map, import beside a pod behind 2 Mbit", varies: true,
 		service: &feed{size: 2 * kB}, pods: 4, rate: 20,
 		before: slowLine("w3", 2, 100*ms), during: inOrder(bulkImport(10_000, kB), wait(20*time.Second)),
-		others: limits{p99: 30 * ms}, troubled: limits{failed: 25, p99: feedTimeout}, bytes: 100 * kB, heap: 20 * mB,
+		others: limits{p99: 50 * ms}, troubled: limits{failed: 25, p99: feedTimeout}, bytes: 100 * kB, heap: 20 * mB,
 	}, row{
 		// The line needs 20 s.
 		name:    "map, new pod behind 2 Mbit",

@@ -7,18 +7,19 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// A count takes one round trip to the owner, and one for Sync.
+// A count takes one round trip to the owner, and one for Sync. Each lasts up to
+// 1.4 ms, and a Sync may wait 1 ms for the previous one.
 func TestSync(t *testing.T) {
 	run(t, row{
 		name: "counter, quiet", short: true,
 		service: &counter{}, pods: 5, rate: 50,
 		during: wait(10 * time.Second),
-		others: limits{p99: 3 * ms}, bytes: 2 * kB, heap: mB,
+		others: limits{p99: 4 * ms}, bytes: 2 * kB, heap: mB,
 	}, row{
 		name:    "counter, 100 times the keys",
 		service: &counter{}, pods: 5, rate: 50,
 		before: formerCustomers, during: wait(10 * time.Second),
-		others: limits{p99: 3 * ms}, bytes: 2 * kB, heap: 5 * mB,
+		others: limits{p99: 4 * ms}, bytes: 2 * kB, heap: 5 * mB,
 	}, row{
 		name:    "counter, slow pod",
 		service: &counter{}, pods: 5, rate: 50,
@@ -33,7 +34,7 @@ func TestSync(t *testing.T) {
 		name:    "counter with quorum, quiet",
 		service: &counter{quorum: true}, pods: 5, rate: 50,
 		during: wait(10 * time.Second),
-		others: limits{p99: 3 * ms}, bytes: 2 * kB, heap: mB,
+		others: limits{p99: 4 * ms}, bytes: 2 * kB, heap: mB,
 	}, row{
 		name:    "counter with quorum, slow voter",
 		service: &counter{quorum: true}, pods: 5, rate: 50,
