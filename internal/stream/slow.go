@@ -22,9 +22,10 @@ const (
 	maxExtraTime = 90 * time.Second
 )
 
-// extraTime returns the time that so many bytes add to Options.Timeout.
+// extraTime returns the time that so many bytes add to Options.Timeout. A short
+// message adds none, so it times out as with hashicorp/memberlist.
 func extraTime(length int) time.Duration {
-	return min(time.Duration(length)*time.Second/minRate, maxExtraTime)
+	return min(time.Duration(length/minRate)*time.Second, maxExtraTime)
 }
 
 // SendAcked is Send for a node that is known to have wire.FeatureAck. It returns
