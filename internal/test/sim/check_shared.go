@@ -105,14 +105,37 @@ func (d *shared) readMessage(m receivedMessage) {
 	d.reader.received[m] = struct{}{}
 }
 
-// checkSize checks that the store is not larger than twice its limit, plus 200
-// bytes per node: the store also lists which maps and topics each node has
-// open.
+// checkSize checks that the application's data is not larger than twice the
+// store's limit. The directory has its own bound: an announcement and a hold for
+// each node, and the horizon of eviction.
 func (d *shared) checkSize() {
+	const entrySize = 200 // of the directory or the member map, at most
 	s := d.node.sim
-	if limit := 2*s.opt.Shared.MaxBytes + 200*len(s.nodes); d.member.Size() > limit {
-		s.violate(d.node, "", invSharedBounds, "stores %d bytes, more than %d", d.member.Size(), limit)
+	dataLimit := 2*s.opt.Shared.MaxBytes + entrySize // a member always keeps its own value
+	directoryLimit := (2*len(s.nodes) + 1) * entrySize
+	if d.member.Size() <= dataLimit {
+		return
 	}
+	data := d.dataSize()
+	if data > dataLimit {
+		s.violate(d.node, "", invSharedBounds, "stores %d bytes of data, more than %d", data, dataLimit)
+	}
+	if directory := d.member.Size() - data; directory > directoryLimit {
+		s.violate(d.node, "", invSharedBounds, "has a directory of %d bytes, more than %d", directory, directoryLimit)
+	}
+}
+
+// dataSize returns the memory of the application's entries, drafts included.
+func (d *shared) dataSize() (size int) {
+	for _, sp := range d.spaces {
+		if sp == nil {
+			break
+		}
+		for _, e := range sp.AllToSave() {
+			size += e.Size()
+		}
+	}
+	return size
 }
 
 // sharedHistory is what the members have written.
