@@ -175,24 +175,28 @@ func forEachVersion(t *testing.T, f func(*testing.T, *network)) {
 	}
 }
 
-// While a process is suspended for longer than RequestTTL, a copy of an earlier
-// request waits in a buffer, behind a new request.
+// While a process is suspended for longer than it remembers a request, a copy
+// waits in a buffer, behind a new request.
 func TestRequestsAfterSuspension(t *testing.T) {
 	forEachVersion(t, func(t *testing.T, n *network) {
 		n.a.historyOf(n.hasSlots()).lasting = 0 // as if there were many other requests
+		retention := RequestTTL
+		if n.hasSlots() {
+			retention += minRetryWindow + maxTransit
+		}
 		n.sendEcho(messageID{"b", 1}, n.hasSlots())
-		time.Sleep(2 * RequestTTL)
+		time.Sleep(2 * retention)
 		n.sendEcho(messageID{"b", 2}, n.hasSlots())
 		n.sendEcho(messageID{"b", 1}, n.hasSlots())
 		if n.runs.Load() != 2 {
 			t.Errorf("the handler ran %d times for 2 requests", n.runs.Load())
 		}
 		for number := range uint64(100) {
-			time.Sleep(time.Second)
+			time.Sleep(retention / 30)
 			n.sendEcho(messageID{"b", 10 + number}, n.hasSlots())
 		}
 		if kept := len(n.a.historyOf(n.hasSlots()).records); kept > 32 {
-			t.Errorf("%d requests are remembered, want those of 30 seconds", kept)
+			t.Errorf("%d requests are remembered, want those of %v", kept, retention)
 		}
 	})
 }

@@ -41,11 +41,11 @@ func retryWindow(timeout time.Duration) time.Duration {
 }
 
 // lastCopy returns how much later than a request a copy of it may arrive.
-func lastCopy(timeout time.Duration, length int) time.Duration {
-	if timeout == 0 {
-		return minRetryWindow + olderTransit(length)
+func lastCopy(r *request) time.Duration {
+	if !r.hasSlot {
+		return minRetryWindow + olderTransit(r.length)
 	}
-	return retryWindow(timeout) + maxTransit
+	return retryWindow(r.timeout) + maxTransit
 }
 
 // history remembers the requests of other members. The zero value is empty.

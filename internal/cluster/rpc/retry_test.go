@@ -146,7 +146,8 @@ func TestSmallRequestPinsNoLargeBuffer(t *testing.T) {
 }
 
 // The copies of a large request share a slow line. The second one drains from a
-// socket buffer long after its caller has given up.
+// socket buffer long after its caller has given up. Members with slots also send
+// bundles, in which a small request takes as long.
 func TestCopyOnSlowLineDoesNotRun(t *testing.T) {
 	forEachVersion(t, func(t *testing.T, n *network) {
 		const transit = 100 * time.Second
@@ -159,7 +160,11 @@ func TestCopyOnSlowLineDoesNotRun(t *testing.T) {
 			}
 			return nil
 		}
-		_, err := n.call(time.Minute, "count", make([]byte, MaxValue))
+		size := MaxValue
+		if n.hasSlots() {
+			size = maxPacket
+		}
+		_, err := n.call(time.Minute, "count", make([]byte, size))
 		for number := range uint64(2 * transit / time.Second) {
 			time.Sleep(time.Second)
 			n.sendEcho(messageID{"c", number}, n.hasSlots())

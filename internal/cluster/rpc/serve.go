@@ -52,7 +52,7 @@ func (e *Endpoint) accept(now time.Time, id messageID, r *request) {
 		return
 	}
 	rec.need, rec.timeout = r.answer, cmp.Or(r.timeout, olderTimeout(r))
-	rec.lastCopy = lastCopy(rec.timeout, r.length)
+	rec.lastCopy = lastCopy(r)
 	t := &ticket{size: r.length + waitingOverhead, timeout: rec.timeout, record: rec}
 	switch h := e.handlers[r.query]; {
 	case h == nil:
