@@ -32,16 +32,20 @@ type ShardOption struct {
 // one that has called Run has it.
 func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 
-// WithQuorum keeps shards from running twice in a partition, provided that
-// their functions return within the time lease after their context has ended. A
-// member runs shards only while more than half of the voters have confirmed,
-// within that time, that they list it. The others start its shards after twice
-// that time. The package documentation has the cases that remain. [Node.Quorum]
-// only reports whether a majority is present, and has no effect on shards.
+// WithQuorum prevents a split brain in a partition. A member runs shards only
+// while a majority of the voters renew its lease. If it is cut off, it cancels
+// its shards within one lease, and their callbacks must return within another:
+// the other members start those shards after two leases. The package
+// documentation lists the exceptions.
 //
 // The voters are names of members that open these shards; they need not call
-// Run. A lease of 0 means 5 times Config.ProbeInterval. It must be between
-// Config.ProbeInterval and an hour. Both should be equal on all members.
+// Run. A lease of 0 means 5 times Config.ProbeInterval. Any other must be
+// between Config.ProbeInterval and an hour. Give all members the same voters
+// and lease.
+//
+// [Node.Sync] also waits for a majority of the voters if it is given the
+// context of a shard or its handler. [Node.Quorum] is unrelated to shards: it
+// only reports whether a majority is present.
 func WithQuorum(voters []string, lease time.Duration) ShardOption {
 	names := []string{}
 	for _, name := range voters {
