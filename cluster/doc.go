@@ -55,10 +55,10 @@
 //
 // # Topics and queries
 //
-// Delivery is at most once, in any order, and without earlier messages. A
-// subscriber misses messages if it reads too slowly, is cut off from the
-// publisher for a minute, has no room for them, or cannot decode them.
-// [Message].Missed and [Topic.Gaps] report that.
+// Delivery is at most once, in any order, and without replay. A subscriber
+// misses messages if it reads too slowly, is cut off from the publisher for a
+// minute, has no room for them, or cannot decode them. [Message].Missed and
+// [Topic.Gaps] report that.
 //
 // A query's handler runs at most once per call, even if its process restarts.
 // It may have run although the caller gets no response, so retry only
@@ -67,7 +67,7 @@
 // # Shards
 //
 // In a handoff, the next owner starts a shard after the previous callback has
-// returned, and sees what that wrote to maps. Requests wait meanwhile. After a
+// returned, and sees its map writes. Requests wait meanwhile. After a
 // failover, it sees the writes that [Node.Sync] confirmed, if a replica that
 // has them is reachable. With a quorum, pass Sync the context of the shard or
 // its handler: a partition alone then loses no confirmed write.

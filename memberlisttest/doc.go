@@ -1,13 +1,16 @@
 // Package memberlisttest provides an in-memory network for testing programs
 // that use memberlist.
 //
-// A Network connects nodes without sockets. A test can change the conditions of
-// its links at any time: latency, loss, duplicates, bandwidth, blocked UDP,
-// refused and broken streams (Link, SetAll). It can also put a node behind a slow
-// line (SetLine), split the network or pull a cable (Partition, Heal), stall a
-// process (Pause, Resume) and crash it (Crash). In a testing/synctest bubble, all
-// delays use the fake clock, so that a test of several minutes does not have to
-// wait for them.
+// A Network connects nodes without sockets. A test can inject faults at any
+// time:
+//
+//   - latency, loss, duplicates, limited bandwidth, blocked UDP, and refused or
+//     reset connections (Link, SetAll);
+//   - a node behind a slow link (SetLine);
+//   - a partition or a pulled cable (Partition, Heal);
+//   - a stalled or crashed process (Pause, Resume, Crash).
+//
+// In a testing/synctest bubble, all delays use virtual time:
 //
 //	func TestNotes(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {
@@ -20,8 +23,8 @@
 //			time.Sleep(10 * time.Second)
 //			network.Heal()
 //
-// In a bubble, create the network inside the bubble and shut down every
-// Memberlist before the bubble ends.
+// Create the network inside the bubble, and shut down every node before the
+// bubble ends.
 //
 // TestTransport and TestCluster test implementations of memberlist.Transport.
 // TestTransport calls their methods directly. TestCluster runs real nodes on

@@ -3,14 +3,14 @@
 //
 //	prometheus.MustRegister(promcollector.New(list))
 //
-// The names of the metrics begin with memberlist_. Package status serves the
+// All metric names begin with memberlist_. Package status serves the
 // same metrics at /metrics, so Prometheus should scrape only one of the two.
 //
 // If the program has configured go-metrics without a prefix, its Prometheus
 // sink exports memberlist_health_score, too. The series of this package then
 // has the label source="promcollector".
 //
-// The folder alerts has alerting rules and a Grafana dashboard for these
+// The directory alerts has alerting rules and a Grafana dashboard for these
 // metrics.
 //
 // OpenTelemetry reads the metrics through its bridge for Prometheus:
