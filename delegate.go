@@ -11,8 +11,9 @@ import (
 // unless stated otherwise. They may call every method of Memberlist, with one
 // exception: a method that handles an event (NotifyJoin, NotifyLeave,
 // NotifyUpdate, NotifyConflict or NotifyPingComplete) must not wait for Join,
-// Leave, UpdateNode, UpdateMeta, Shutdown or their variants, because these wait
-// until the event has been handled. No delegate is called after Shutdown.
+// Leave, UpdateNode, UpdateMeta, WaitReady, Shutdown or their variants, because
+// these wait until the event has been handled. No delegate is called after
+// Shutdown.
 //
 // A panic in a delegate ends the process. Only a panic in NodeMeta can be
 // recovered, because it runs on the goroutine that has called Create or

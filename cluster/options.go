@@ -118,14 +118,14 @@ type Options struct {
 	// release before 0.5.0. See Node.InspectStore.
 	MaxBytes int
 
-	// Dir is a folder in which this node stores the entries of its maps. Start
+	// Dir is the data directory, in which this node stores its maps. Start
 	// restores them, so they survive a restart of all members. A kill or a power
 	// failure loses at most the changes of the last second. Start returns an
-	// error if another process uses the folder, or if older data in it is damaged
-	// or was written by a newer version. It never overwrites such data. If the
-	// disk is full or hangs, the node continues without storing: see SaveError.
+	// error if another process uses the directory, or if its data is damaged or
+	// was written by a newer version. It never overwrites such data. If the disk
+	// is full or hangs, the node continues without storing: see SaveError.
 	//
-	// The folder is created if necessary. Each node needs its own. It can be
+	// The directory is created if necessary. Each node needs its own. It can be
 	// copied at any time, and the copy can be restored while the node is stopped:
 	// changes and deletions that other members made in the meantime win. If the
 	// node joins another cluster than before, both keep their data. If Dir is

@@ -23,8 +23,8 @@ import (
 //     member advertises, such as that of a load balancer, is joined each time.
 //
 // With more than 20 members, the pauses are longer, up to 5 minutes. Run extends
-// each by up to 50 % at random. Once the node is ready, it tries an address at
-// which another cluster answers less and less often, down to once in some hours.
+// each by up to 50 % at random. Once the node is ready, an address at which
+// another cluster answers is retried with exponential backoff, up to some hours.
 //
 // Run returns the error of ctx when ctx is done, memberlist.ErrLeft after Leave,
 // and memberlist.ErrShutdown after Shutdown. It cancels a call of source that is
