@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 	"unicode/utf8"
@@ -66,9 +67,9 @@ func (r *request) printEntries(entries []cluster.EntryInfo) error {
 	return cmp.Or(table.Flush(), out.Flush())
 }
 
-// cell returns s, or a quoted Go string if s is empty or not printable.
+// cell returns s, or a quoted Go string if a table would not show s exactly.
 func cell(s string) string {
-	if s == "" || text.Printable(s) != s {
+	if s == "" || strings.TrimSpace(s) != s || text.Printable(s) != s {
 		return strconv.Quote(s)
 	}
 	return s

@@ -5,6 +5,7 @@ package main
 import (
 	"flag"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -21,8 +22,7 @@ var (
 // flags returns the flags, which store their values in r.
 func (r *request) flags() *flag.FlagSet {
 	flags := flag.NewFlagSet("memberlist", flag.ContinueOnError)
-	flags.SetOutput(r.notes)
-	flags.Usage = func() { fmt.Fprint(r.notes, usage); flags.PrintDefaults() }
+	flags.SetOutput(io.Discard) // run prints errors and help
 	flags.Var(onceFlag{&r.conf.Label}, "label", "`label` of the cluster")
 	flags.Var(onceFlag{&r.keyFile}, "key-file", "`file` with an encryption key on each line, in base64 or hex; the first one encrypts")
 	flags.Var(onceFlag{&r.tls.ca}, "tls-ca", "`file` with the authorities that have signed the certificates of the members, in PEM or DER")
@@ -33,9 +33,9 @@ func (r *request) flags() *flag.FlagSet {
 	flags.Var(onceFlag{&r.filter.name}, "name", "members, watch: only members whose name matches this `pattern`, such as 'web-*'")
 	flags.Var(onceFlag{&r.filter.meta}, "meta", "members, watch: only members whose metadata or tags contain this `text`")
 	flags.Var(onceFlag{&r.near}, "near", "members: sort by the estimated round trip from the member with this `name`")
-	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer; 0 means the default")
+	flags.Var((*text.DurationFlag)(&r.timeout), "timeout", "longest `time` to wait for an answer (default 5s), or to download a map (default 1m)")
 	flags.Func("ttl", "put: `time` after which the key expires; 0 means never (default: keep its TTL)", r.setTTL)
-	flags.Var(onceFlag{&r.valueFile}, "value-file", "put: `file` whose bytes are the value")
+	flags.Var(onceFlag{&r.valueFile}, "value-file", "put: `file` whose bytes are the value; - is standard input")
 	flags.BoolVar(&r.json, "json", false, "print JSON")
 	return flags
 }

@@ -5,9 +5,13 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"net"
+	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
@@ -41,15 +45,21 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 	return node, node.Start(ctx)
 }
 
-// printAfterLeaving holds back the output of a command until its visitor has
-// left. Otherwise a pager would keep the visitor in the cluster, and a pipe into
-// head would kill it with SIGPIPE, which the members take for a crash.
-func printAfterLeaving(run func(context.Context, *request) error) func(context.Context, *request) error {
+// asVisitor makes sure that a command's visitor leaves, or the members would
+// report a crash. Until then it catches signals, and holds back the output: a
+// pager would keep the visitor in the cluster, and a pipe into head would kill it
+// with SIGPIPE.
+func asVisitor(run func(context.Context, *request) error) func(context.Context, *request) error {
 	return func(ctx context.Context, r *request) error {
 		out, held := r.out, new(bytes.Buffer)
 		r.out = held
+		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		err := run(ctx, r)
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("interrupted: %w", err)
+		}
 		r.close()
+		stop()
 		_, printErr := held.WriteTo(out)
 		return errors.Join(err, printErr)
 	}

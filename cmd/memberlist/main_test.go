@@ -402,6 +402,7 @@ func TestWrongArguments(t *testing.T) {
 		"":                        "usage",
 		"members":                 "members needs 1 argument",
 		"members a b":             `"b"`,
+		"get a m":                 "usage: memberlist get [flags] ADDRESS MAP KEY",
 		"explain a":               "explain needs 2 arguments",
 		"other a":                 `unknown command "other"`,
 		"ping -other a":           "not defined: -other",
@@ -422,6 +423,29 @@ func TestWrongArguments(t *testing.T) {
 		if text := stderr.String(); !errors.Is(err, errUsage) || !strings.Contains(text, want) || !strings.Contains(text, "usage: memberlist") {
 			t.Errorf("%q: %v, %s", args, err, text)
 		}
+		if args != "" && strings.Count(stderr.String(), "\n") > 3 {
+			t.Errorf("%q: the usage buries the error: %s", args, &stderr)
+		}
+	}
+}
+
+func TestHelpListsFlags(t *testing.T) {
+	for _, args := range []string{"help", "put -h", "get a --help"} {
+		var stderr bytes.Buffer
+		_ = run(t.Context(), strings.Fields(args), io.Discard, &stderr)
+		if text := stderr.String(); !strings.HasPrefix(text, usage) || !strings.Contains(text, "-value-file") {
+			t.Errorf("%q: %s", args, text)
+		}
+	}
+}
+
+// Such a node answers the preamble of package tcptransport, with an error.
+func TestLabelForEncryptedClusterWithoutOne(t *testing.T) {
+	t.Parallel()
+	node, _, flags := startCluster(t, func(c *memberlist.Config) { c.Label = "" })
+	err := run(t.Context(), append([]string{"members", node.LocalNode().Address()}, flags...), io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "omit -label") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -5,7 +5,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -13,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/text"
 )
 
 // listMaps lists the maps, or the keys of one. The arguments are the address of
@@ -58,13 +56,9 @@ func getKey(ctx context.Context, r *request) error {
 // value unless -value-file has it.
 func putKey(ctx context.Context, r *request) error {
 	name, key := r.args[1], r.args[2]
-	value, err := r.value()
-	if err != nil {
-		return err
-	}
-	written := cluster.EntryInfo{Key: key, Value: value}
-	err = r.write(ctx, name, func(node *cluster.Node, m *cluster.Map[string]) error {
-		err := r.put(m, key, value)
+	written := cluster.EntryInfo{Key: key, Value: r.value}
+	err := r.write(ctx, name, func(node *cluster.Node, m *cluster.Map[string]) error {
+		err := r.put(m, key, r.valueFor(m, key))
 		if e, ok := findEntry(entriesOf(node, kindMap), key); ok { // otherwise it has expired already
 			written = e
 		}
@@ -76,21 +70,9 @@ func putKey(ctx context.Context, r *request) error {
 	return r.printEntry(written)
 }
 
-// value returns the value for putKey.
-func (r *request) value() (string, error) {
-	if r.valueFile == "" {
-		return r.args[3], nil
-	}
-	content, err := text.ReadFile(r.valueFile)
-	return string(content), err
-}
-
 // put writes a value. Without -ttl it keeps the key's TTL, so that repairing a
 // session does not make it permanent.
 func (r *request) put(m *cluster.Map[string], key, value string) error {
-	if old, _ := m.Get(key); json.Valid([]byte(old)) && !json.Valid([]byte(value)) {
-		fmt.Fprintln(r.notes, "memberlist: the old value is JSON and the new one is not, so members may be unable to decode it")
-	}
 	if r.ttl != nil {
 		return m.PutTTL(key, value, *r.ttl)
 	}
@@ -131,9 +113,38 @@ func (r *request) visit(ctx context.Context) (*cluster.Node, error) {
 	return node, nil
 }
 
+// openMap opens and downloads a map.
+func (r *request) openMap(ctx context.Context, node *cluster.Node, name string) (*cluster.Map[string], error) {
+	m := cluster.OpenMap[string](node, name)
+	return m, r.download(ctx, node, name, func(ctx context.Context) error {
+		_, err := m.Wait(ctx)
+		return err
+	})
+}
+
+// download calls the method Wait of a map or member map, with a timeout. Wait
+// also returns nil if the last replica is lost, which leaves a part of the map.
+func (r *request) download(ctx context.Context, node *cluster.Node, name string, wait func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, r.downloadTimeout)
+	defer cancel()
+	members := len(replicasOf(node))
+	err := wait(limited)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return withHint(fmt.Errorf("the download of %q has not finished within %v", name, r.downloadTimeout),
+			"The map is large, or a member does not answer. Raise -timeout.")
+	}
+	if err != nil || len(replicasOf(node)) >= members {
+		return err
+	}
+	if c := r.readCatalog(ctx, node); c.missing == nil && !c.has(kindMap, name) && !c.has(kindMemberMap, name) {
+		return fmt.Errorf("a member was lost during the download, and no other has %q", name)
+	}
+	return nil
+}
+
 // readMap returns the entries of a map or member map, sorted by key.
 func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) ([]cluster.EntryInfo, error) {
-	if _, err := cluster.OpenMap[string](node, name).Wait(ctx); err != nil {
+	if _, err := r.openMap(ctx, node, name); err != nil {
 		return nil, err
 	}
 	if entries := entriesOf(node, kindMap); len(entries) > 0 {
@@ -143,7 +154,7 @@ func (r *request) readMap(ctx context.Context, node *cluster.Node, name string) 
 	case c.has(kindMap, name):
 		return entriesOf(node, kindMap), nil
 	case c.has(kindMemberMap, name):
-		err := cluster.OpenMemberMap[string](node, name).Wait(ctx)
+		err := r.download(ctx, node, name, cluster.OpenMemberMap[string](node, name).Wait)
 		return entriesOf(node, kindMemberMap), err
 	default:
 		return nil, c.notFound(name)
@@ -156,8 +167,8 @@ func (r *request) write(ctx context.Context, name string, change func(*cluster.N
 	if err != nil {
 		return err
 	}
-	m := cluster.OpenMap[string](node, name)
-	if _, err := m.Wait(ctx); err != nil {
+	m, err := r.openMap(ctx, node, name)
+	if err != nil {
 		return err
 	}
 	var notFound error
@@ -168,6 +179,9 @@ func (r *request) write(ctx context.Context, name string, change func(*cluster.N
 				return notFound
 			}
 		}
+	}
+	if err := ctx.Err(); err != nil { // Close would deliver the change
+		return err
 	}
 	if err := change(node, m); err != nil {
 		return err

@@ -1,20 +1,29 @@
 package main
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // shop is a member "a" with some data.
@@ -86,7 +95,7 @@ func TestMapCommands(t *testing.T) {
 func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
 	s := startShop(t)
 	out := s.run(t, "put", "prices", "tea", "cheap")
-	if _, _, err := s.prices.Lookup("tea"); !errors.Is(err, cluster.ErrUndecodable) || !strings.Contains(out, "the old value is JSON") {
+	if _, _, err := s.prices.Lookup("tea"); !errors.Is(err, cluster.ErrUndecodable) || !strings.Contains(out, "the map holds JSON") {
 		t.Errorf("after put: %v; the command says %q", err, out)
 	}
 	out = s.run(t, "delete", "prices", "tea")
@@ -139,6 +148,89 @@ func TestBinaryValueIsUnchanged(t *testing.T) {
 	err := json.Unmarshal([]byte(out), &printed)
 	if stored, _ := s.blobs.Get("k"); err != nil || string(stored) != value || string(printed.ValueBase64) != value {
 		t.Errorf("the member has %q, and the command says %s", stored, out)
+	}
+}
+
+func TestValuesAsPeopleSaveThem(t *testing.T) {
+	s := startShop(t)
+	for _, test := range []struct{ name, key, value, want, note string }{
+		{"prices", "tea", "\ufeff1\r\n", `"1\r\n"`, "byte order mark"},
+		{"prices", "new", "\xff\xfe2\x00", "2", "byte order mark"},
+		{"prices", "newer", "3\x00", `"3\x00"`, "not JSON"},
+		{"blobs", "k", "\ufeff4", `"\ufeff4"`, ""},
+		{"empty", "k", "Grüße ", `"Grüße "`, ""},
+	} {
+		notes, table, _ := strings.Cut(s.run(t, "put", test.name, test.key, test.value), "KEY")
+		if !strings.HasSuffix(table, " "+test.want) || !strings.Contains(notes, test.note) || test.note == "" && notes != "" {
+			t.Errorf("%q: got %s%s", test, notes, table)
+		}
+	}
+}
+
+// The download takes 8 seconds, which is longer than defaultTimeout.
+func TestSlowDownload(t *testing.T) {
+	for name, test := range map[string]struct {
+		timeout time.Duration
+		crash   bool
+		want    string
+	}{
+		"default":              {want: "<nil>"},
+		"timeout":              {timeout: time.Second, want: "has not finished within 1s"},
+		"only replica crashes": {crash: true, want: "lost during the download"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			network := memberlisttest.NewNetwork(t)
+			member := startInMemory(t, network, "member", cluster.Options{})
+			r, value := &request{conf: new(memberlist.Config), timeout: test.timeout}, make([]byte, 800_000)
+			rand.Read(value)
+			if err := errors.Join(r.applyFlags(), cluster.OpenMap[[]byte](member, "m").Put("k", value)); err != nil {
+				t.Fatal(err)
+			}
+			visitor := startInMemory(t, network, "visitor", cluster.Options{Seeds: discover.Static(network.Addr("member")), Visitor: true})
+			network.SetAll(memberlisttest.Conditions{Bandwidth: 800_000})
+			if test.crash {
+				time.AfterFunc(time.Second, func() { network.Crash("member") })
+			}
+			if _, err := r.readMap(t.Context(), visitor, "m"); !strings.Contains(fmt.Sprint(err), test.want) {
+				t.Errorf("%s: got %v, want %s", name, err, test.want)
+			}
+		})
+	}
+}
+
+func startInMemory(t *testing.T, network *memberlisttest.Network, name string, opts cluster.Options) *cluster.Node {
+	conf := localConfig(name)
+	conf.Transport = network.Transport(name)
+	node := cluster.New(conf, opts)
+	t.Cleanup(func() { node.Close() })
+	if err := node.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return node
+}
+
+// The command waits, because the only replica has no room for its standard input.
+func TestSignalMakesCommandLeave(t *testing.T) {
+	longtest.Require(t)
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot send these signals")
+	}
+	t.Parallel()
+	program := filepath.Join(proctest.Build(t, ".", "."), "memberlist")
+	for _, signal := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
+		t.Run(signal.String(), func(t *testing.T) {
+			s := startShop(t)
+			put := proctest.Start(t, "put", exec.Command(program, "put", s.addr, "prices", "k", "-value-file", "-", "-label", t.Name(), "-timeout", "1h"))
+			put.TypeLine(strings.Repeat("x", 20_000))
+			put.Stdin.Close()
+			put.Expect("not JSON")
+			put.Signal(signal)
+			put.WantExit(1)
+			put.Expect("interrupted: the write is not confirmed")
+			if members := s.run(t, "members", "-state", "left"); !strings.Contains(members, "memberlist-put-") {
+				t.Errorf("the command has not left:\n%s", members)
+			}
+		})
 	}
 }
 

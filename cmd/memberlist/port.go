@@ -119,7 +119,9 @@ func (r *request) flagHint(ctx context.Context, addr string, failed error) strin
 		return "The node refuses the certificate of -tls-cert."
 	case isTimeout(failed):
 		return "Its host accepts connections, but the process does not answer: it is paused or overloaded, or it is no node."
-	case !secure && r.conf.Transport != nil && r.answersOver(ctx, nil):
+	case r.conf.Label != "" && r.answers(ctx, r.conf.Transport, ""):
+		return "The cluster has no label: omit -label."
+	case !secure && r.conf.Transport != nil && r.answers(ctx, nil, r.conf.Label):
 		return "The node does not use package tcptransport: omit -tcp and the flags for TLS."
 	case !secure && (r.conf.Transport == nil || r.tls.given()) && r.usesTCPTransport(ctx):
 		return "The node uses package tcptransport without TLS: pass -tcp, and no flags for TLS."
@@ -145,12 +147,12 @@ func (r *request) connect(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// answersOver reports whether the node answers over another transport.
-func (r *request) answersOver(ctx context.Context, transport memberlist.Transport) bool {
+// answers reports whether the node answers with another transport or label.
+func (r *request) answers(ctx context.Context, transport memberlist.Transport, label string) bool {
 	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	conf := *r.conf
-	conf.Transport = transport
+	conf.Transport, conf.Label = transport, label
 	_, err := memberlist.FetchMembers(ctx, &conf, r.args[0])
 	return err == nil || keyFileHint(err) != ""
 }
@@ -162,7 +164,7 @@ func (r *request) usesTCPTransport(ctx context.Context) bool {
 		return false
 	}
 	defer transport.Shutdown()
-	return r.answersOver(ctx, transport)
+	return r.answers(ctx, transport, r.conf.Label)
 }
 
 // speaksHTTP reports whether there is an HTTP server at an address. It uses no

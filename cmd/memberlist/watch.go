@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/signal"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/text"
@@ -16,6 +18,8 @@ const watchPeriod = time.Second
 // until the program is interrupted. If the node stops answering, watch tries
 // again.
 func watch(ctx context.Context, r *request) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // the usual way to end it
+	defer stop()
 	var last *view // nil before the first answer
 	for failed := false; ; {
 		v, err := r.view(ctx)
