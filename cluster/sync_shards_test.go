@@ -126,6 +126,28 @@ func TestFirstSyncAfterVotersHaveClosed(t *testing.T) {
 	})
 }
 
+// A write that only n0 has would be lost if n1 returned, and a partition then cut
+// off n0 and the owner. Opening the map on the third voter is the cure.
+func TestSyncWhenOneOfTwoVotersWithMapCrashes(t *testing.T) {
+	t.Parallel()
+	withWriter(t, func(t *testing.T, f *fleet, w writer) {
+		openOn := func(voter string) {
+			cluster.OpenMap[int](f.get(voter).Node, "local")
+			time.Sleep(2 * time.Second)
+			if err := w.write(w.shard, "local"); err != nil {
+				t.Fatalf("with the map on n0 and %s: %v", voter, err)
+			}
+		}
+		openOn("n1")
+		f.crash(f.get("n1"))
+		begun := time.Now()
+		if err := w.write(w.shard, "local"); !errors.Is(err, cluster.ErrNotConfirmed) || time.Since(begun) > voterLease {
+			t.Errorf("got %v after %v, want ErrNotConfirmed within a lease", err, time.Since(begun))
+		}
+		openOn("n2")
+	})
+}
+
 // Calls overlap, but none waits for the round trip of another one.
 func TestSyncTakesOneRoundTripToDistantVoters(t *testing.T) {
 	t.Parallel()
