@@ -9,8 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/memberlist/memberlist"
+	current "github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/proctest"
 )
 
 // TestCommand uses the current command on members of each release that has Sync.
@@ -31,8 +33,9 @@ func TestCommand(t *testing.T) {
 func useCommand(t *testing.T, command, program string) {
 	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
 	m := c.start(program, "members")
+	label := fmt.Sprint("unconfirmed-", os.Getpid())
 	newCommand := func(name string, args ...string) *exec.Cmd {
-		flags := []string{name, "-label", fmt.Sprint("unconfirmed-", os.Getpid()), "-timeout", patience.String(), m.address}
+		flags := []string{name, "-label", label, "-timeout", patience.String(), m.address}
 		return exec.Command(command, append(flags, args...)...)
 	}
 	for _, step := range []struct {
@@ -50,14 +53,20 @@ func useCommand(t *testing.T, command, program string) {
 		}
 	}
 
-	// The command stays a member until its long output has been read.
-	visitor, out := proctest.StartPiped(t, "command", newCommand("get", "values", "fits"))
-	_, err := io.CopyN(io.Discard, out, 1)
-	check(t, err)
+	visit(t, m.address, label)
 	if got := m.do("sync")["error"]; !strings.Contains(got, context.DeadlineExceeded.Error()) {
-		t.Errorf("Sync returned %s, although only the command had room for the write", got)
+		t.Errorf("Sync returned %s, although only a visitor had room for the write", got)
 	}
-	_, err = io.Copy(io.Discard, out)
+}
+
+// visit joins and opens the map as the command does, but stays until the test ends.
+func visit(t *testing.T, seed, label string) {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort = "visitor", "127.0.0.1", 0, 0
+	conf.Label, conf.LogOutput = label, io.Discard
+	node := current.New(conf, current.Options{Seeds: discover.Static(seed), BootstrapTimeout: patience, MinMembers: 2, Visitor: true})
+	t.Cleanup(func() { node.Close() })
+	check(t, node.Start(t.Context()))
+	_, err := current.OpenMap[string](node, "values").Wait(t.Context())
 	check(t, err)
-	visitor.WantExit(0)
 }
