@@ -1,0 +1,57 @@
+package upgradetest
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
+)
+
+const module = "github.com/memberlist/memberlist"
+
+// TestFullStoresUpgradeAndBack runs the test in testdata/fullstore with each
+// release. Tombstones are evicted only after minutes, so it needs virtual time,
+// and therefore both versions in one process.
+func TestFullStoresUpgradeAndBack(t *testing.T) {
+	longtest.Require(t)
+	longtest.RequireProgram(t, "git")
+	t.Parallel()
+	current := relocate(t, "current", "./cluster", "./memberlisttest")
+	for _, release := range releases {
+		t.Run(release.version, func(t *testing.T) {
+			dir := checkOut(t, release.commit)
+			check(t, os.CopyFS(dir, os.DirFS(current)))
+			test := exec.Command("go", "test", "-trimpath", "-vet=off", "-count=1", "./programs/fullstore")
+			test.Dir = dir
+			if out, err := test.CombinedOutput(); err != nil {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+}
+
+// relocate returns a directory that has some packages of this module, and those
+// that they import, in a subdirectory. Their import paths match that place.
+func relocate(t *testing.T, subdir string, packages ...string) string {
+	const format = `{{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}`
+	list := exec.Command("go", append([]string{"list", "-deps", "-f", format}, packages...)...)
+	list.Dir = "../../.."
+	files, err := list.Output()
+	check(t, err)
+	dir := t.TempDir()
+	for file := range strings.FieldsSeq(string(files)) {
+		if file, ok := strings.CutPrefix(file, module+"/"); ok {
+			source, err := os.ReadFile(filepath.Join(list.Dir, file))
+			check(t, err)
+			source = bytes.ReplaceAll(source, []byte(`"`+module), []byte(`"`+module+"/"+subdir))
+			target := filepath.Join(dir, subdir, file)
+			check(t, os.MkdirAll(filepath.Dir(target), 0o700))
+			check(t, os.WriteFile(target, source, 0o600))
+		}
+	}
+	return dir
+}
