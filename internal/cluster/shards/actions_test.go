@@ -21,6 +21,7 @@ type phase uint8
 const (
 	absent    phase = iota // it has not started, or another one has not heard of it
 	observing              // it has not called Run
+	starting               // it has called Run, but still loads its data
 	serving
 	failing // its check
 	draining
@@ -29,7 +30,7 @@ const (
 )
 
 func (p phase) String() string {
-	return [...]string{"is absent", "observes", "serves", "is unhealthy", "drains", "leaves", "is killed"}[p]
+	return [...]string{"is absent", "observes", "is starting", "serves", "is unhealthy", "drains", "leaves", "is killed"}[p]
 }
 
 func (p phase) isAlive() bool { return p != absent && p < left }
@@ -48,7 +49,8 @@ type setup struct {
 	name   string
 	lives  []life
 	voters []string
-	goal   int // the process to which the shard must be able to move
+	goal   int  // the process to which the shard must be able to move
+	isLong bool // it is one of the long tests
 
 	waits     uint8  // how often time passes
 	writes    uint8  // how often the function of the shard writes to a map
@@ -107,7 +109,7 @@ func (s *setup) members(phases [maxProcesses]phase) (members []Member) {
 			p, version := phases[latest], s.lives[latest].version
 			members = append(members, Member{
 				Name: name, Process: processID(latest), Count: 1,
-				Protocol: cmp.Or(version, protocol.Current),
+				Protocol: cmp.Or(version, protocol.Current), Starting: p == starting,
 				Observer: p == observing && version != protocol.Release020, Willing: p == serving || p == failing, Health: owners.Health{Unhealthy: p == failing},
 			})
 		}

@@ -35,6 +35,13 @@ type check struct {
 	setup
 }
 
+func (c *check) explorer(t *testing.T, weaken weakening) *explorer {
+	if c.isLong {
+		longtest.Require(t)
+	}
+	return newExplorer(&c.setup, weaken)
+}
+
 var checks = []check{
 	{10, setup{name: "two join", goal: 2, waits: 1,
 		lives: []life{always("a", serving), joins("b", serving), joins("c", serving)}}},
@@ -67,6 +74,19 @@ var checks = []check{
 		lives: []life{from("a", serving, killed), joins("b", serving), asOlder(from("c", observing, left))}}},
 	{10, setup{name: "older member hides a call of Run", goal: 1, waits: 1,
 		lives: []life{always("a", serving), from("b", observing, serving), asOlder(from("c", observing, left))}}},
+
+	{10, setup{name: "two start", goal: 2,
+		lives: []life{always("a", serving), joins("b", starting, serving), joins("c", starting, serving)}}},
+	{12, setup{name: "starting member misses a move", isLong: true, goal: 1,
+		lives: []life{from("a", serving, killed), joins("b", serving), from("c", starting, serving)}}},
+	{11, setup{name: "starting member misses a failure", goal: 0, timeouts: true,
+		lives: []life{always("a", serving), from("b", serving, killed), joins("c", starting, serving)}}},
+	{8, setup{name: "all are starting", goal: 2, timeouts: true,
+		lives: []life{from("a", starting), from("b", starting, serving), joins("c", starting, serving)}}},
+	{9, setup{name: "starting voter", isLong: true, goal: 1, voters: []string{"a"}, waits: 2, removable: "bc",
+		lives: []life{always("a", starting), always("b", serving), always("c", serving)}}},
+	{9, setup{name: "starting member has the state", goal: 1, waits: 1, writes: 1,
+		lives: []life{joins("a", starting, serving), always("b", serving), from("c", serving, killed)}}},
 
 	{9, setup{name: "one voter, removals", goal: 1, voters: []string{"a"}, waits: 2, removable: "bc",
 		lives: []life{always("a", observing), always("b", serving), always("c", serving)}}},
@@ -101,7 +121,7 @@ func TestRuleExhaustively(t *testing.T) {
 	skipWithRaceDetector(t)
 	for _, c := range checks {
 		t.Run(c.name, func(t *testing.T) {
-			e := newExplorer(&c.setup, nil)
+			e := c.explorer(t, nil)
 			r := e.search(c.depth + *deeper)
 			t.Logf("depth %d: %d states", c.depth+*deeper, r.states)
 			if r.fault != "" {
@@ -137,6 +157,11 @@ func TestExhaustiveCheckFindsWeakenedRules(t *testing.T) {
 			}
 		}},
 		{"observers trust their view", "observer misses a move", func(m *Machine, _ *Message) { m.newcomer.missesOne = false }},
+		{"starting members trust their view", "starting member misses a move", func(m *Machine, _ *Message) {
+			if m.opts.Self == "c" && len(m.members) > 0 {
+				m.settle()
+			}
+		}},
 		{"voters always vouch", "one voter, removals", func(_ *Machine, msg *Message) { msg.Vouches = true }},
 		{"voters forget after one lease", "one voter, removals", func(_ *Machine, msg *Message) {
 			if msg.Kind == Renew {
@@ -180,7 +205,7 @@ func TestExhaustiveCheckFindsMissingState(t *testing.T) {
 // wantFault explores the check with a name, in which a rule is weakened.
 func wantFault(t *testing.T, name string, weaken weakening, want string) {
 	c := checks[slices.IndexFunc(checks, func(c check) bool { return c.name == name })]
-	e := newExplorer(&c.setup, weaken)
+	e := c.explorer(t, weaken)
 	r := e.search(c.depth + *deeper)
 	if r.fault != want {
 		t.Fatalf("found %q in %d states, want %q", r.fault, r.states, want)
