@@ -22,8 +22,9 @@ import (
 //	the owner before has not been replaced.
 //
 // Its victims restart, so from then on a new process counts as well, unless it
-// takes the shard from an owner that has survived it. If the latest victim fails
-// again although the shard waits, the suspicion was wrong, and the wait ends.
+// has a new name and takes the shard from a living owner. If the latest victim
+// fails again although the shard waits, the suspicion was wrong, and the wait
+// ends.
 //
 // The times are no multiples of the probe interval: they depend on how fast a
 // process restarts.
@@ -36,6 +37,9 @@ const (
 	// restart.
 	minCrashWait = 4 * time.Second
 	maxCrashWait = 5 * time.Minute
+	// lastMemberWait is the least wait while only one member takes shards. It
+	// lets a victim restart, and learn the counts.
+	lastMemberWait = 10 * time.Second
 
 	// probation is the uptime after which each process is established. Most bad
 	// releases fail earlier.
@@ -93,8 +97,10 @@ type crashes struct {
 	list     []Crash       // no shard is in two; at most one has the Count 1
 	seen     Set           // shards that another member has said to run, since the latest failure
 	tries    []try         // within the last crashWindow
+	victims  []string      // names of the latest maxCrashes members that have failed
 
-	isUnreplaced bool // no process has begun to take shards since the latest failure
+	isUnreplaced  bool // no process has begun to take shards since the latest failure
+	hasLastMember bool // only one member takes shards
 
 	// What this member's latest round has found.
 	isSenior bool // fewer than minElders
@@ -134,10 +140,20 @@ func (c *crashes) noteTry(latest try) {
 	c.tries = append(slices.DeleteFunc(c.tries, func(t try) bool { return t.shards.Empty() }), latest)
 }
 
+// noteWorker records that a process has begun to take shards. A restarted victim
+// does not know that it is one, so this counts as its try of the suspects.
+func (c *crashes) noteWorker(now time.Duration, p process) {
+	c.isUnreplaced = false
+	if slices.Contains(c.victims, p.name) {
+		c.noteTry(try{p, c.counted(2).intersect(c.onTrial(now)).minus(c.waiting(now)), now})
+	}
+}
+
 // noteFailure counts the failure of a process to which some shards were
 // assigned. Of the shards that it has just tried, those with the highest count
 // are to blame.
 func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
+	c.victims = append(c.victims[max(0, len(c.victims)+1-maxCrashes):], failed.name)
 	var blamed Crash
 	for _, e := range c.list {
 		suspects, delay := c.triedBy(failed, e.Shards.intersect(assigned), now, crashWindow)
@@ -236,11 +252,15 @@ func (c *crashes) counted(least int) (shards Set) {
 // waits yields the shards that must not start yet, and when they may.
 func (c *crashes) waits(now time.Duration, yield func(shard int, until time.Duration)) {
 	for _, e := range c.list {
-		if now >= e.waitsEnd() {
+		earliest := e.At
+		if c.hasLastMember && e.Count > 1 {
+			earliest = max(e.At+lastMemberWait, e.waitsEnd())
+		}
+		if now >= max(e.waitsEnd(), earliest) {
 			continue
 		}
 		for shard := range e.Shards.All {
-			if until := e.waitsUntil(shard); until > now {
+			if until := max(e.waitsUntil(shard), earliest); until > now {
 				yield(shard, until)
 			}
 		}

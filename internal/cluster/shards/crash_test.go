@@ -11,6 +11,13 @@ import (
 // poison makes a shard crash each process on which it has run for a time. The
 // process restarts after another. It returns the times of the crashes.
 func (w *world) poison(shard int, delay, restart time.Duration) *[]time.Duration {
+	return w.poisonWith(shard, delay, func(int) time.Duration { return restart })
+}
+
+// poisonWith is like poison, with a pause that depends on how often the member
+// has restarted before.
+func (w *world) poisonWith(shard int, delay time.Duration, pause func(restarts int) time.Duration) *[]time.Duration {
+	restarts := make(map[string]int)
 	crashes := new([]time.Duration)
 	others := w.onStart
 	w.onStart = func(m *member, s Start) {
@@ -24,7 +31,8 @@ func (w *world) poison(shard int, delay, restart time.Duration) *[]time.Duration
 			if !m.gone && m.jobs[shard] == s.Epoch {
 				*crashes = append(*crashes, w.now)
 				w.crash(m, w.upTo(70*ms))
-				w.after(restart, func() { w.start(m.Name, 0) })
+				w.after(pause(restarts[m.Name]), func() { w.start(m.Name, 0) })
+				restarts[m.Name]++
 			}
 		})
 	}
@@ -90,6 +98,44 @@ func TestPoisonShardLeavesMembers(t *testing.T) {
 				t.Fatalf("seed %d: all of %d old and %d young members are down after the crashes at %v", seed, old, young, *crashes)
 			}
 		}
+	}
+}
+
+func TestPoisonShardLeavesOneOfThree(t *testing.T) {
+	for supervisor, pause := range map[string]func(restarts int) time.Duration{
+		"systemd": func(int) time.Duration { return 5 * time.Second },
+		"Kubernetes": func(restarts int) time.Duration {
+			if restarts == 0 {
+				return time.Second
+			}
+			return time.Second + 5*time.Second<<restarts
+		},
+	} {
+		t.Run(supervisor, func(t *testing.T) {
+			for seed := range seeds() {
+				w := newStatefulWorld(seed, 16, 3, 0)
+				w.sleep(probation)
+				delay := []time.Duration{ms, 300 * ms, 2 * time.Second, 5 * time.Second}[seed%4]
+				crashes := w.poisonWith(w.rand.IntN(16), delay, pause)
+				for range 3000 {
+					if w.sleep(100 * ms); len(w.members) == 0 {
+						t.Fatalf("seed %d: all members are down after the crashes at %v", seed, *crashes)
+					}
+				}
+			}
+		})
+	}
+}
+
+// Two members that are killed in a row look like the victims of a shard.
+func TestLastMemberRunsSuspectShardsInTheEnd(t *testing.T) {
+	w := newStatefulWorld(1, 32, 3, 0)
+	w.crash(w.byName["n0"], 0)
+	w.sleep(time.Second)
+	w.crash(w.byName["n1"], 0)
+	w.sleep(lastMemberWait + 1100*ms)
+	if err := w.checkAlways(); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -198,9 +198,6 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 		m.remove(p)
 	}
 	m.crashes.acquit(m.members)
-	if m.members.addsWorkerTo(before) {
-		m.crashes.isUnreplaced = false
-	}
 	for _, p := range m.members.without(before) {
 		if p.Name != m.opts.Self {
 			m.transfers.add(p)
@@ -216,6 +213,9 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 		m.tickAt = min(m.tickAt, m.now+m.opts.ProbeInterval/10)
 	}
 	m.assign()
+	for _, p := range m.members.newWorkers(before) {
+		m.crashes.noteWorker(m.now, process{p.Name, p.Process})
+	}
 	m.pruneTakeovers(nil)
 	return m.finish()
 }
@@ -242,6 +242,7 @@ func (m *Machine) remove(p Member) {
 // assign computes the owners of the shards.
 func (m *Machine) assign() {
 	names, count := m.participants.candidates()
+	m.crashes.hasLastMember = len(names) == 1
 	next := m.assignment.next(names, count, m.participants.method(), hashing.String(m.opts.Name))
 	if next != m.assignment {
 		m.assignment, m.own = next, next.shardsOf(m.opts.Self)

@@ -89,13 +89,15 @@ func (v view) without(other view) (rest view) {
 	return rest
 }
 
-// addsWorkerTo reports whether a process is willing and healthy in this view,
-// but was not in an earlier one.
-func (v view) addsWorkerTo(before view) bool {
-	return slices.ContainsFunc(v, func(m Member) bool {
-		old := before.find(m.Name)
-		return m.works() && (old == nil || old.Process != m.Process || !old.works())
-	})
+// newWorkers returns the processes that are willing and healthy in this view,
+// but were not in an earlier one.
+func (v view) newWorkers(before view) (added view) {
+	for _, m := range v {
+		if old := before.find(m.Name); m.works() && (old == nil || old.Process != m.Process || !old.works()) {
+			added = append(added, m)
+		}
+	}
+	return added
 }
 
 // mayRun reports whether a member of the view may run shards.
