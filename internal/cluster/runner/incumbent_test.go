@@ -51,8 +51,17 @@ func TestRequestsStayWithIncumbent(t *testing.T) {
 		r.states.Store("previous", admitsAll)
 		r.wantResponse("previous")
 	})
+	inBubble(t, "although it misses a survey", func(t *testing.T) {
+		r := afterReturn(t)
+		time.AfterFunc(1500*time.Millisecond, func() { r.states.Store("previous", admitsAll) })
+		r.wantResponse("previous")
+	})
 	inBubble(t, "unless it has failed", func(t *testing.T) {
 		r := afterReturn(t)
+		time.AfterFunc(time.Second, func() {
+			r.node.set("previous", nil)
+			r.reassign(assignedTo("owner"), assignedTo("owner"), r.node.View())
+		})
 		r.wantResponse("owner")
 		r.wantOneCall("owner")
 	})

@@ -26,6 +26,8 @@ type surveyAnswer struct {
 	Nested    shards.Set            `json:"x,omitempty"` // they end, and admit only some nested requests
 	Elsewhere map[string]shards.Set `json:"e,omitempty"` // what runs on other members, as far as it knows
 	Claimed   shards.Set            `json:"c,omitempty"` // they run there or are about to; empty before version 0.5.0
+
+	isKnown bool // the member has answered, or no process can
 }
 
 func (a surveyAnswer) index(key string) int { return shards.Index(key, int(a.Count)) }
@@ -95,6 +97,7 @@ func (r *router) carryOut(id surveyID, v *survey) {
 	if err == nil {
 		v.answer = answer
 	}
+	v.answer.isKnown = err == nil || isAbsent(err)
 	if ctx.Err() == nil {
 		v.silentSince = time.Time{}
 	}
@@ -115,7 +118,7 @@ func (r *router) isSilent(id surveyID) bool {
 }
 
 // askIncumbent returns the incumbent of a key's shard and its answer, or "" if
-// there is none any more. One that does not answer has given its shards up.
+// there is none any more. One that does not answer stays until it has failed.
 //
 // Callers look up the owner first: an incumbent is recorded before its successor
 // is visible.
@@ -125,7 +128,7 @@ func (r *router) askIncumbent(ctx context.Context, key, query string, maxAge tim
 		return "", answer
 	}
 	answer = r.survey(ctx, surveyID{member, query}, maxAge)
-	if ctx.Err() == nil {
+	if answer.isKnown {
 		r.incumbents.release(member, answer.kept())
 	}
 	return r.incumbents.of(key), answer
