@@ -170,11 +170,13 @@ func (r *router) firstChoiceLocked(key string) string {
 func (r *router) reassign(before, after *shards.Assignment, v *View) {
 	r.incumbents.reassign(before, after, v)
 	isSilent := func(member string) bool { return !r.link.Answers(member) }
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// A member that is gone may return with stale copies.
+	maps.DeleteFunc(r.detours, func(_ int, to string) bool { return v.find(to) == nil })
 	if before == after || len(before.Owners) != len(after.Owners) || !slices.ContainsFunc(after.Members, isSilent) {
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	for shard := range after.Owners {
 		previous := cmp.Or(r.detours[shard], before.Owner(shard))
 		if previous == after.Owner(shard) || v.find(previous) == nil || isSilent(previous) {

@@ -120,6 +120,22 @@ func TestShardThatIsAssignedToSilentMemberKeepsItsRequests(t *testing.T) {
 	})
 }
 
+// A member that was cut off returns with a stale copy of each shard.
+func TestDetourEndsWhenItsMemberFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRouteTest(t)
+		r.states.Store("previous", admitsAll)
+		r.states.Store("owner", admitsAll)
+		r.node.silent = "owner"
+		r.reassign(assignedTo("previous"), assignedTo("owner"), r.node.View())
+		r.node.silent = ""
+		r.node.set("previous", nil)
+		r.reassign(assignedTo("owner"), assignedTo("owner"), r.node.View())
+		r.node.set("previous", func(*Member) {})
+		r.wantOneCall("owner")
+	})
+}
+
 func TestRequestThatMayHaveRunIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRouteTest(t)
