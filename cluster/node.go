@@ -171,6 +171,7 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.opts.Created != nil {
 		n.opts.Created(list)
 	}
+	n.serving.announce(func(p *profile) { p.Addr = addrOf(list.LocalNode()).String() })
 	n.updateStore((*replica.Member).Start)
 	n.tasks.Go(n.runTimers)
 	if n.opts.Seeds != nil {

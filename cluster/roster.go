@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"iter"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -57,18 +58,37 @@ type listed struct {
 // updateRoster updates the roster and the link when a member has joined, changed
 // or left, or its entry in the directory has changed. n.mu is held.
 func (n *Node) updateRoster(name string) {
-	n.updateLink(name, n.members[name])
 	a, announced := n.store.Announcement(name)
 	if name == n.conf.Name { // the entry may still be that of an earlier process
 		a.Protocol, a.Zone, a.Profile = protocol.Current, n.opts.Zone, n.serving.profile().encode()
 	}
-	if node := n.members[name]; node != nil && announced {
-		n.store.SetStarting(name, decodeProfile(name, a.Profile).status() == Starting)
+	node, p := n.members[name], decodeProfile(name, a.Profile)
+	if node != nil && n.serving.roster.isNamesake(node, p) {
+		return // the member overrides that announcement, or loses its name
+	}
+	n.updateLink(name, node)
+	if node != nil && announced {
+		n.store.SetStarting(name, p.status() == Starting)
 		n.serving.roster.set(name, &rosterEntry{node: node, protocol: a.Protocol, zone: a.Zone, encoded: a.Profile})
 	} else {
 		n.serving.roster.set(name, nil)
 	}
 }
+
+// isNamesake reports whether a profile is from another process than the listed
+// member with its name. If that counted as a restart, the member's shards would
+// run twice.
+func (r *roster) isNamesake(member *memberlist.Node, p *profile) bool {
+	if p.Addr == "" || p.Addr == addrOf(member).String() {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := r.entries[member.Name]
+	return e != nil && addrOf(e.node) == addrOf(member)
+}
+
+func addrOf(node *memberlist.Node) netip.AddrPort { return address.FromBytes(node.Addr, node.Port) }
 
 // set replaces the entry of a member, or removes it if e is nil.
 func (r *roster) set(name string, e *rosterEntry) {
@@ -144,7 +164,7 @@ func (r *roster) list() []listed {
 			e.profile = decodeProfile(name, e.encoded)
 		}
 		m := e.profile.member(name, e.zone)
-		m.Addr = address.FromBytes(e.node.Addr, e.node.Port)
+		m.Addr = addrOf(e.node)
 		members = append(members, listed{Member: m, protocol: e.protocol, profile: e.profile})
 		allKnowAge = allKnowAge && (e.protocol >= protocol.StatusAge || m.Status == Visiting)
 	}

@@ -116,6 +116,7 @@ func (s *serving) setStatus(status Status, checkError string) {
 	s.announce(func(p *profile) {
 		if !p.hasFinalStatus() {
 			p.Status, p.CheckError = uint8(status), checkError
+			p.Addr = ""
 		}
 	})
 }

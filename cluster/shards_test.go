@@ -134,19 +134,29 @@ func TestSeedRestarts(t *testing.T) {
 // shards or make the others take them.
 func TestNamesakeRunsNoShards(t *testing.T) {
 	t.Parallel()
-	withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
-		conf := memberlist.DefaultLANConfig()
-		conf.Name, conf.Transport, conf.LogOutput = "n1", f.net.Transport("namesake"), io.Discard
-		namesake := cluster.New(conf, cluster.Options{Seeds: discover.Static(f.net.Addr("n0"))})
-		go cluster.OpenShards(namesake, "jobs", 32).Run(t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
-		if err := namesake.Start(t.Context()); !errors.Is(err, cluster.ErrNameInUse) {
-			t.Errorf("Start returns %v", err)
-		}
-		time.Sleep(20 * time.Second)
-		f.wantStatus("n1", cluster.Serving, "")
-		f.drain(f.get("n2"))
-		f.wantOnce()
-	})
+	for name, beforeStart := range map[string]func(*testing.T, *cluster.Node){
+		"participant": func(t *testing.T, n *cluster.Node) {
+			go cluster.OpenShards(n, "jobs", 32).Run(t.Context(), func(context.Context, cluster.Shard) { t.Error("the namesake runs a shard") })
+		},
+		"observer":       func(_ *testing.T, n *cluster.Node) { cluster.OpenShards(n, "jobs", 32) },
+		"without shards": func(*testing.T, *cluster.Node) {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
+				conf := memberlist.DefaultLANConfig()
+				conf.Name, conf.Transport, conf.LogOutput = "n1", f.net.Transport("namesake"), io.Discard
+				namesake := cluster.New(conf, cluster.Options{Seeds: discover.Static(f.net.Addr("n0"))})
+				beforeStart(t, namesake)
+				if err := namesake.Start(t.Context()); !errors.Is(err, cluster.ErrNameInUse) {
+					t.Errorf("Start returns %v", err)
+				}
+				time.Sleep(20 * time.Second)
+				f.wantStatus("n1", cluster.Serving, "")
+				f.drain(f.get("n2"))
+				f.wantOnce()
+			})
+		})
+	}
 }
 
 // Two members stay alive if no packet passes between them, so that must not stop
