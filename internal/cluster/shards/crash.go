@@ -37,9 +37,6 @@ const (
 	// restart.
 	minCrashWait = 4 * time.Second
 	maxCrashWait = 5 * time.Minute
-	// lastMemberWait is the least wait while only one member takes shards. It
-	// lets a victim restart, and learn the counts.
-	lastMemberWait = 10 * time.Second
 
 	// probation is the uptime after which each process is established. Most bad
 	// releases fail earlier.
@@ -99,8 +96,7 @@ type crashes struct {
 	tries    []try         // within the last crashWindow
 	victims  []string      // names of the latest maxCrashes members that have failed
 
-	isUnreplaced  bool // no process has begun to take shards since the latest failure
-	hasLastMember bool // only one member takes shards
+	isUnreplaced bool // no process has begun to take shards since the latest failure
 
 	// What this member's latest round has found.
 	isSenior bool // fewer than minElders
@@ -252,15 +248,11 @@ func (c *crashes) counted(least int) (shards Set) {
 // waits yields the shards that must not start yet, and when they may.
 func (c *crashes) waits(now time.Duration, yield func(shard int, until time.Duration)) {
 	for _, e := range c.list {
-		earliest := e.At
-		if c.hasLastMember && e.Count > 1 {
-			earliest = max(e.At+lastMemberWait, e.waitsEnd())
-		}
-		if now >= max(e.waitsEnd(), earliest) {
+		if now >= e.waitsEnd() {
 			continue
 		}
 		for shard := range e.Shards.All {
-			if until := max(e.waitsUntil(shard), earliest); until > now {
+			if until := e.waitsUntil(shard); until > now {
 				yield(shard, until)
 			}
 		}

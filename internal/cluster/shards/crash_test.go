@@ -101,9 +101,10 @@ func TestPoisonShardLeavesMembers(t *testing.T) {
 	}
 }
 
+// The first victim must be back within minCrashWait.
 func TestPoisonShardLeavesOneOfThree(t *testing.T) {
 	for supervisor, pause := range map[string]func(restarts int) time.Duration{
-		"systemd": func(int) time.Duration { return 5 * time.Second },
+		"systemd": func(int) time.Duration { return 3 * time.Second },
 		"Kubernetes": func(restarts int) time.Duration {
 			if restarts == 0 {
 				return time.Second
@@ -133,7 +134,7 @@ func TestLastMemberRunsSuspectShardsInTheEnd(t *testing.T) {
 	w.crash(w.byName["n0"], 0)
 	w.sleep(time.Second)
 	w.crash(w.byName["n1"], 0)
-	w.sleep(lastMemberWait + 1100*ms)
+	w.sleep(minCrashWait*3/2 + 1100*ms)
 	if err := w.checkAlways(); err != nil {
 		t.Error(err)
 	}

@@ -242,7 +242,6 @@ func (m *Machine) remove(p Member) {
 // assign computes the owners of the shards.
 func (m *Machine) assign() {
 	names, count := m.participants.candidates()
-	m.crashes.hasLastMember = len(names) == 1
 	next := m.assignment.next(names, count, m.participants.method(), hashing.String(m.opts.Name))
 	if next != m.assignment {
 		m.assignment, m.own = next, next.shardsOf(m.opts.Self)
