@@ -15,7 +15,7 @@ import (
 // member. [OpenShards] opens them, and [Shards.Run] takes part in the work. A
 // [ShardQuery] or [Shards.Do] brings a request to the shard of its key.
 //
-// A move is planned if a member starts, drains, closes, ends Run or becomes
+// A handoff occurs if a member starts, drains, closes, ends Run or becomes
 // unhealthy. The next owner then starts the shard only after the function of
 // the previous one has returned, and it sees all that this has written to a
 // [Map] which both members have open. After a failure, the shard moves when
@@ -81,7 +81,7 @@ func (s Shard) Ending() <-chan struct{} {
 // has no effect. One above 2^62 is an error.
 //
 // Do not call it after a later refusal. Another owner has then claimed the shard,
-// and the two would take turns. Stop writing, and wait until the context ends.
+// and the two would take turns. Stop writing, and wait for the cancellation.
 func (s Shard) RestartAbove(epoch uint64) error {
 	switch {
 	case s.gate == nil || s.Index < 0 || s.Index >= s.shards.count:
@@ -95,7 +95,7 @@ func (s Shard) RestartAbove(epoch uint64) error {
 }
 
 // ErrShardLost is the cause of the context of a shard that ends without a
-// planned move: its lease has ended, its process was paused, or it has run twice
+// handoff: its lease has ended, its process was paused, or it has run twice
 // and the other copy stays. Requests may still be in progress, and another
 // member may run the shard already. Its state in a [Map] may then be newer than
 // that in memory:
@@ -107,11 +107,11 @@ func (s Shard) RestartAbove(epoch uint64) error {
 var ErrShardLost = runner.ErrShardLost
 
 // Run makes this member take shards while it serves. For each of them it calls
-// f on a goroutine of its own. f must work until its context ends, and then
+// f on a goroutine of its own. f must work until its context is done, and then
 // return soon: the next owner waits for that. context.Cause says why the
-// context has ended, and is [ErrShardLost] unless the move is planned.
+// context has ended, and is [ErrShardLost] except in a handoff.
 //
-// In a planned move, the next owner also waits for the changes that f has made
+// In a handoff, the next owner also waits for the changes that f has made
 // to maps. If their transfer stalls for Options.LeaveTimeout, the shard starts
 // without them. If f returns earlier or panics, that is logged and counted, the
 // shard stays on this member, and f is called again after 1 to 30 seconds. If f
@@ -158,7 +158,7 @@ func (s *Shards) Index(key string) int { return shards.Index(key, s.count) }
 // for a lock.
 //
 // Owner can name a member that does not run the shard: for a moment in a
-// planned move, and as long as a move is held up. After a failure, that is
+// handoff, and as long as a move is held up. After a failure, that is
 // until it is detected, and with a quorum for up to two leases more. Members
 // can disagree meanwhile. A [ShardQuery] finds the member that runs the shard,
 // or waits for one.

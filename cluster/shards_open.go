@@ -56,7 +56,7 @@ func WithQuorum(voters []string, lease time.Duration) ShardOption {
 }
 
 // WithGracePeriod sets the time that the handlers of a [ShardQuery] and of
-// [Shards.Do] have to finish in a planned move. Then their contexts end. 0 means
+// [Shards.Do] have to finish in a handoff. Then they are canceled. 0 means
 // 7 seconds. Other requests for the shard wait meanwhile, and so does
 // [Node.Drain]: with a longer time, give both a later deadline. Each member may
 // have another time. [Node.Close] shortens it to Options.LeaveTimeout.

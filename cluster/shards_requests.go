@@ -35,7 +35,7 @@ func (e *NotOwnerError) Error() string {
 //	var add = cluster.ShardQuery[int, int]{Name: "add"}
 //
 // The function of each shard loads its state, and then calls Handle. In a
-// planned move, the shard stops admitting requests, its handlers return, and
+// handoff, the shard stops admitting requests, its handlers return, and
 // then its context ends. Further requests wait for the next owner. So none runs
 // twice, none fails if the handlers finish within the time of
 // [WithGracePeriod], and the function can store the final state when its context
@@ -50,7 +50,7 @@ type ShardQuery[Req, Resp any] struct{ Name string }
 // requests wait.
 //
 // f must be safe for concurrent use. Its errors, its panics and its context are
-// as for [Query.Handle]. In a planned move, [Shard.Ending] tells f at once. Its
+// as for [Query.Handle]. In a handoff, [Shard.Ending] tells f at once. Its
 // context ends after the time of [WithGracePeriod], and in [Node.Close] at the
 // latest after Options.LeaveTimeout. It ends at once if the shard is lost, or
 // its function returns or panics. If f ignores that, the shard runs nowhere else
@@ -127,7 +127,7 @@ func (s Shard) Ready() {
 
 // Do calls f if this member runs the shard of a key, and its function has
 // called [Shard.Ready]. It is for requests that do not come from [ShardQuery],
-// such as those of HTTP. A planned move waits until f has returned. The context
+// such as those of HTTP. A handoff waits until f has returned. The context
 // of f ends with ctx, and as described at [ShardQuery.Handle]. If f lasts, it
 // should return when [Shard.Ending] tells it to.
 //

@@ -17,10 +17,10 @@ import (
 // shard's voters has. The changes may be lost.
 var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the latest changes")
 
-// Sync waits until all changes that this node has made before the call are safe:
-// they are on its disk, if Options.Dir is set, and at another member, if there is
-// one that has the map or topic open. A change that a newer one has replaced counts
-// as safe if that one is.
+// Sync waits until all changes that this node has made before the call are
+// durable: on its disk, if Options.Dir is set, and on another member, if one has
+// the map or topic open. An overwritten change counts as durable if the newer one
+// is.
 //
 // Without Options.Dir, a node that has lost its network holds the only copy. So
 // Sync returns ErrNotConfirmed if no member with the map or topic is left, and one
