@@ -168,3 +168,30 @@ func TestMessagesInARowKeepTheirOrder(t *testing.T) {
 		}
 	})
 }
+
+// Gossip misses a member now and then, also on a healthy network.
+func TestRepairedMessagesKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		const count = 8
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		topic, messages := OpenTopic[int](c.nodes[0], "t"), OpenTopic[int](c.nodes[1], "t").Subscribe(ctx)
+		time.Sleep(5 * time.Second)
+		c.net.SetAll(memberlisttest.Conditions{NoUDP: true})
+		for i := range count {
+			if err := topic.Publish(i); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Second)
+		c.net.SetAll(memberlisttest.Conditions{})
+		var order []uint64
+		for m := range messages {
+			order = append(order, m.Seq)
+		}
+		if len(order) != count || !slices.IsSorted(order) {
+			t.Errorf("the subscriber receives %v", order)
+		}
+	})
+}

@@ -10,6 +10,7 @@ package replica
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
@@ -205,29 +206,47 @@ func (m *Member) apply(sp *Space, r repair.Result) {
 // handover, it answers with a receipt.
 func (m *Member) receiveRequested(msg *format.Message) error {
 	receipt := format.Message{Kind: format.Receipt, Route: msg.Back()}
-	var lastSpace *Space
-	var lastKey string
+	var list []requested
+	var last requested
 	err := msg.Entries.Each(m.now-msg.Waited, func(space entries.Ref, e *entries.Entry) {
-		sp, outcome := m.resolve(space), entries.Refused
-		if sp != nil {
-			lastSpace, lastKey = sp, e.Key
-			outcome = m.mergeRequested(sp, e)
-		}
-		switch {
-		case outcome == entries.Refused:
+		if sp := m.resolve(space); sp != nil {
+			last = requested{sp, e}
+			list = append(list, last)
+		} else {
 			receipt.Flags = format.IsRefused
-		case outcome == entries.Stored && m.overtakesGossip(sp, msg):
-			m.forward(sp, e)
 		}
 	})
+	sortMessages(list)
+	for _, r := range list {
+		switch outcome := m.mergeRequested(r.space, r.entry); {
+		case outcome == entries.Refused:
+			receipt.Flags = format.IsRefused
+		case outcome == entries.Stored && m.overtakesGossip(r.space, msg):
+			m.forward(r.space, r.entry)
+		}
+	}
 	switch {
 	case err != nil:
 	case msg.Token != 0:
 		m.send(receipt)
 	default:
-		m.continuePulls(msg, lastSpace, lastKey)
+		m.continuePulls(msg, last)
 	}
 	return err
+}
+
+// requested is a received entry of a space that this member has.
+type requested struct {
+	space *Space
+	entry *entries.Entry
+}
+
+// sortMessages sorts a topic's messages by sender and sequence number.
+// Anti-entropy finds them in the order of their hashes.
+func sortMessages(list []requested) {
+	if len(list) > 0 && list[0].space.Kind == Topic {
+		slices.SortFunc(list, func(a, b requested) int { return strings.Compare(a.entry.Key, b.entry.Key) })
+	}
 }
 
 // mergeRequested is merge for an entry that a comparison has found.
@@ -242,11 +261,11 @@ func (m *Member) mergeRequested(sp *Space, e *entries.Entry) entries.Outcome {
 	return outcome
 }
 
-// continuePulls is called after requested entries that end with a key of a
-// space. sp is nil if this member does not have the space.
-func (m *Member) continuePulls(msg *format.Message, sp *Space, lastKey string) {
-	if sp != nil && msg.Flags.Has(format.IsPartial) {
-		m.apply(sp, m.comparer().WantRest(&sp.Copy, msg, lastKey))
+// continuePulls is called after requested entries. last is the last one that was
+// sent, or zero if this member does not have their space.
+func (m *Member) continuePulls(msg *format.Message, last requested) {
+	if sp := last.space; sp != nil && msg.Flags.Has(format.IsPartial) {
+		m.apply(sp, m.comparer().WantRest(&sp.Copy, msg, last.entry.Key))
 	}
 	for _, other := range m.missing.spaces {
 		other.KeepWaitingFor(m.now, msg.From)
