@@ -313,6 +313,7 @@ func (b *badDays) pullCableInDrain(w *worker) {
 // poisonShard lets shard 0 crash three processes. Only the second may follow at
 // once.
 func (b *badDays) poisonShard(*worker) {
+	time.Sleep(time.Minute)                                   // the crash of a newer process counts as a bad release
 	b.permit(event{anyVictim: b.hasQuorum, failsCalls: true}) // two voters may be down
 	close(b.poison)
 	first, second := b.awaitCrash(), b.awaitCrash()
