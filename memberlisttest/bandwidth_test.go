@@ -22,12 +22,15 @@ const narrow = 800 * memberlisttest.Kbit
 func (network *testNetwork) transfer(from, to string, size int) (expect func(time.Duration)) {
 	sent := make([]byte, size)
 	rand.NewChaCha8([32]byte{}).Read(sent)
-	begun, took := time.Now(), make(chan time.Duration, 1)
 	dialed, accepted := network.openStream(from, to)
-	go func() {
+	// The delay lets the test dial its other streams first. They would wait in
+	// the queue that this one fills, which would give this one a head start.
+	const delay = 20 * time.Millisecond
+	begun, took := time.Now().Add(delay), make(chan time.Duration, 1)
+	time.AfterFunc(delay, func() {
 		dialed.Write(sent)
 		dialed.Close()
-	}()
+	})
 	go func() {
 		if got, err := io.ReadAll(accepted); err != nil || !bytes.Equal(got, sent) {
 			network.t.Errorf("%s has read %d bytes, not the %d of %s: %v", to, len(got), size, from, err)
