@@ -409,7 +409,7 @@ func TestRepeatedRequestQueuesNoSecondResponse(t *testing.T) {
 		n.carry = func(m link.Message, _ bool, deliver func()) error {
 			if m.To == "b" {
 				responses.Add(1)
-				time.Sleep(8 * time.Second)
+				time.Sleep(7 * time.Second) // ends between two retries
 			}
 			deliver()
 			return nil
