@@ -70,6 +70,7 @@ const (
 	messagesOf020 = "testdata/messages-cccbd06.json"
 	messagesOf030 = "testdata/messages-2410b8ef.json"
 	messagesOf040 = "testdata/messages-cd0cb392.json"
+	messagesOf050 = "testdata/messages-d1b94cd4.json"
 )
 
 // sinceVersion020 calls f for each file of version 0.2.0 or later.
@@ -77,6 +78,7 @@ func sinceVersion020(t *testing.T, f func(t *testing.T, old *recordedMember, n *
 	t.Run("0.2.0", func(t *testing.T) { withRecordedMember(t, messagesOf020, f) })
 	t.Run("0.3.0", func(t *testing.T) { withRecordedMember(t, messagesOf030, f) })
 	t.Run("0.4.0", func(t *testing.T) { withRecordedMember(t, messagesOf040, f) })
+	t.Run("0.5.0", func(t *testing.T) { withRecordedMember(t, messagesOf050, f) })
 }
 
 // withRecordedMember calls f with a node "n1" that has met a recordedMember.
@@ -287,6 +289,7 @@ func TestRecordedProtocols(t *testing.T) {
 	for file, want := range map[string]protocol.Version{
 		messagesOf010: protocol.Release010, messagesOf020: protocol.Release020,
 		messagesOf030: protocol.Release030, messagesOf040: protocol.Release040,
+		messagesOf050: protocol.Release050,
 	} {
 		withRecordedMember(t, file, func(t *testing.T, _ *recordedMember, n *Node) {
 			if got := n.view().members[0].protocol; got != want {
@@ -332,6 +335,18 @@ func TestRecordedMessagesSince020(t *testing.T) {
 	})
 }
 
+func TestRecordedAdditionsOf050(t *testing.T) {
+	withRecordedMember(t, messagesOf050, func(t *testing.T, old *recordedMember, n *Node) {
+		old.firstOfKind(old.send("push"), "receipt")
+		old.wantValue(OpenMap[string](n, "prices").Get, "coffee", "300")
+
+		old.send("note of a horizon")
+		if got := n.InspectStore().TombstoneRetention; got > 10*time.Minute {
+			t.Errorf("after the note of a horizon, tombstones are kept for %v", got)
+		}
+	})
+}
+
 // The folders were written in a bubble, by a member "n0" with Rejoin.
 func TestRecordedFolders(t *testing.T) {
 	prices := map[string]string{"tea": "270", "coffee": "300", "session": "open", "large": strings.Repeat("x", 1500)}
@@ -339,15 +354,27 @@ func TestRecordedFolders(t *testing.T) {
 	prices["before"], prices["own"] = "1", "a value of n1"
 	t.Run("0.3.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-2410b8ef", prices) })
 	t.Run("0.4.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-cd0cb392", prices) })
+	t.Run("0.5.0", func(t *testing.T) {
+		// Its store was full. n2 has left with a data directory, and n3 has
+		// just returned with one.
+		info, absent := openRecordedFolder(t, "testdata/folder-d1b94cd4", prices)
+		if info.TombstoneBytes != 15491 || info.TombstoneRetention > 15*time.Minute {
+			t.Errorf("the tombstones or the horizon are lost: %+v", info)
+		}
+		if !slices.Contains(absent, "n2") {
+			t.Errorf("tombstones are kept for %q, but not for n2", absent)
+		}
+	})
 }
 
-func openRecordedFolder(t *testing.T, folder string, prices map[string]string) {
+// openRecordedFolder also returns the members for which tombstones are kept.
+func openRecordedFolder(t *testing.T, folder string, prices map[string]string) (info StoreInfo, absent []string) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(folder)); err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(3 * time.Minute) // to the end of the recording
+		time.Sleep(14 * time.Minute) // to the end of the longest recording
 		n := New(memberlisttest.NewNetwork(t).Config("n0"), Options{Dir: dir})
 		defer n.Close()
 		if err := n.Start(t.Context()); err != nil {
@@ -361,5 +388,11 @@ func openRecordedFolder(t *testing.T, folder string, prices map[string]string) {
 				t.Errorf("%s has %.20q, want %.20q", name, got, want)
 			}
 		}
+		time.Sleep(3 * time.Minute) // until the last tombstones are old enough
+		info = n.InspectStore()
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		absent = n.store.Obstacles().Absent
 	})
+	return info, absent
 }

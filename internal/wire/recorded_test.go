@@ -10,7 +10,7 @@ import (
 
 // recordedExtensions are the messages in testdata, which versions 0.3.0 and
 // 0.4.0 have encoded. Their fields are not in the vectors of
-// hashicorp/memberlist.
+// hashicorp/memberlist. Version 0.5.0 has added none.
 var recordedExtensions = map[string]message{
 	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 	"stream ping of a watch":     &Ping{SeqNo: 2, Node: "a", Watch: true},

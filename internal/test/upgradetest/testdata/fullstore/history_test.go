@@ -9,11 +9,13 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	releasedcluster "github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/current/memberlisttest"
 )
 
@@ -34,7 +36,7 @@ func TestHistory(t *testing.T) {
 		for _, name := range names {
 			h.start(earlier, name)
 		}
-		if h.work(fillTime) == 0 {
+		if h.work(fillTime) == 0 && !evicts() {
 			t.Fatal("the stores are not full")
 		}
 		for range 2 {
@@ -46,6 +48,12 @@ func TestHistory(t *testing.T) {
 			h.rollOut(earlier)
 		}
 	})
+}
+
+// evicts reports whether the release evicts tombstones.
+func evicts() bool {
+	_, ok := reflect.TypeFor[*releasedcluster.Node]().MethodByName("InspectStore")
+	return ok
 }
 
 // history is a cluster with a model of its map. Each key is written once.
