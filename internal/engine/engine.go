@@ -118,6 +118,7 @@ func (e *Engine) step(messages Place, f func(m *swim.Machine, now time.Time), ou
 		return false
 	}
 	now := time.Now()
+	e.machine.SetClock(now)
 	f(e.machine, now)
 	e.machine.Take(out)
 	for range out.Dropped {
@@ -169,10 +170,12 @@ func (e *Engine) TimerLate() bool {
 
 // View calls f with the machine, for reading only. f must not retain data of
 // the machine, except values of type *swim.Identity. View also works after
-// Stop.
+// Stop. Like Step, it sets the machine's clock, so no answer depends on how long
+// ago the last step was.
 func (e *Engine) View(f func(m *swim.Machine)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.machine.SetClock(time.Now())
 	f(e.machine)
 }
 

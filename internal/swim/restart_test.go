@@ -34,7 +34,7 @@ func TestTrustInRestartedProcess(t *testing.T) {
 		m.addMembers("b", "c")
 		c.end(m)
 		m.advance(c.after)
-		m.observe(m.now)
+		m.SetClock(m.now)
 		x := m.Begin(PushPull{Purpose: Reconnect})
 		x.Refused()
 		if again, err := m.Response(&x, tableOf(c.table)); again != c.trusted {

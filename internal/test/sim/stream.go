@@ -308,6 +308,7 @@ func (x *stream) answered(s *Sim) {
 	defer s.recycleBytes(x.state)
 	theirs := x.read(s)
 	var again bool
+	n.machine.SetClock(s.time())
 	switch again, x.err = n.machine.Response(&x.exchange, &theirs); {
 	case again:
 		x.next()
