@@ -1,0 +1,11 @@
+package longtest
+
+// found lists the seeds that have found a fault, by the full name of their test
+// without the part "/seed_N". ForEachSeed runs all of them before the other
+// seeds. Seed and Rand return the first, so a test with several needs
+// ForEachSeed.
+var found = map[string][]uint64{
+	"TestRandomClustersStaySeparate": {
+		10696364538842606278, // the trust in a failed member's name lasted too long
+	},
+}
