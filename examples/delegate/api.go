@@ -43,14 +43,23 @@ func (s *store) serveWrite(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue))
+	e := entry{Key: key, Value: value}
+	if r.Method == http.MethodDelete {
+		e = entry{Key: key, Deleted: true}
+	}
 	if err == nil {
-		err = s.write(entry{Key: key, Value: value, Deleted: r.Method == http.MethodDelete})
+		err = s.write(e)
 	}
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
 		http.Error(w, fmt.Sprintf("the value is too large: the limit is %d bytes", maxValue), http.StatusRequestEntityTooLarge)
 	case errors.Is(err, memberlist.ErrMessageTooLarge):
 		http.Error(w, "key and value do not fit into a gossip packet: "+err.Error(), http.StatusRequestEntityTooLarge)
+	case errors.Is(err, errFull):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
+	case errors.Is(err, errBusy):
+		w.Header().Set("Retry-After", "1")
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:

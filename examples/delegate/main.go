@@ -2,17 +2,18 @@
 // state with a memberlist.Delegate: gossip spreads each write, and push/pull
 // repairs what gossip misses. Run it in several terminals:
 //
-//	go run ./examples/delegate -name a
-//	go run ./examples/delegate -name b -port 7947 -http 127.0.0.1:8081 127.0.0.1:7946
+//	go run ./examples/delegate -name a 127.0.0.1:7946 127.0.0.1:7947
+//	go run ./examples/delegate -name b -port 7947 -http 127.0.0.1:8081 127.0.0.1:7946 127.0.0.1:7947
 //
 //	curl -X PUT -d blue 127.0.0.1:8080/kv/color
 //	curl 127.0.0.1:8081/kv/color
 //	curl -X DELETE 127.0.0.1:8081/kv/color
 //	curl 127.0.0.1:8080/kv 127.0.0.1:8080/members
 //
-// The arguments are seeds: addresses of other members. On several hosts, add
-// -bind 0.0.0.0. The map is eventually consistent, lives in memory, and keeps its
-// tombstones for ever. docs/delegates.md explains the code.
+// The arguments are seeds: the addresses of a few members, the same for all. On
+// several hosts, add -bind 0.0.0.0. The map is eventually consistent, lives in
+// memory, and holds 8 MiB of JSON, including its tombstones, which it keeps for
+// ever. docs/delegates.md explains the code.
 package main
 
 import (

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"log"
 	"maps"
@@ -20,11 +22,20 @@ type entry struct {
 	Deleted bool
 	Time    int64  // of the write, in Unix nanoseconds
 	Writer  string // breaks ties
+	size    int    // in a push/pull, in bytes
 }
 
-// newer reports whether e replaces old: the last write wins.
+// newer reports whether e replaces old: the last write wins. Any two different
+// writes have an order, or each replica would keep the one that it got first.
 func (e entry) newer(old entry) bool {
-	return e.Time > old.Time || e.Time == old.Time && e.Writer > old.Writer
+	order := cmp.Or(cmp.Compare(e.Time, old.Time), cmp.Compare(e.Writer, old.Writer), bytes.Compare(e.Value, old.Value))
+	return order > 0 || order == 0 && e.Deleted && !old.Deleted
+}
+
+// encode returns e as a broadcast.
+func (e entry) encode() []byte {
+	msg, _ := json.Marshal(e) // cannot fail with these types
+	return msg
 }
 
 // store is one replica of the map. It implements memberlist.Delegate.
@@ -32,9 +43,11 @@ type store struct {
 	name, url string // of this member
 	list      atomic.Pointer[memberlist.Memberlist]
 	queue     memberlist.TransmitLimitedQueue
+	unsent    atomic.Int64 // bytes of this member's writes in the queue
 
 	mu      sync.Mutex
 	entries map[string]entry
+	size    int // of all entries, including tombstones
 }
 
 // start creates a store and its node.
@@ -64,28 +77,32 @@ func (s *store) snapshot() []entry {
 	return slices.Collect(maps.Values(s.entries))
 }
 
-// write applies a local put or delete, unless it is too large to broadcast.
+// write applies a local put or delete, unless it exceeds a limit.
 func (s *store) write(e entry) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.Writer = s.name
 	e.Time = max(time.Now().UnixNano(), s.entries[e.Key].Time+1) // the last writer's clock may be ahead
-	msg, err := json.Marshal(e)
-	if err != nil {
+	msg := e.encode()
+	if err := s.checkRoom(len(msg) - s.entries[e.Key].size); err != nil {
 		return err
 	}
-	if err := s.queue.TryQueueBroadcast(update{e.Key, msg}); err != nil {
+	if err := s.queue.TryQueueBroadcast(ownUpdate{update{e.Key, msg}, &s.unsent}); err != nil {
 		return err
 	}
-	s.entries[e.Key] = e
+	s.unsent.Add(int64(len(msg)))
+	s.merge(e)
 	return nil
 }
 
 // merge stores e if it is news, and reports whether it was. s.mu must be held.
 func (s *store) merge(e entry) bool {
-	if !e.newer(s.entries[e.Key]) {
+	old := s.entries[e.Key]
+	if !e.newer(old) {
 		return false
 	}
+	e.size = len(e.encode())
+	s.size += e.size - old.size
 	s.entries[e.Key] = e
 	return true
 }

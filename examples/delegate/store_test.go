@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -72,6 +73,9 @@ func TestGossipReachesNearlyAll(t *testing.T) {
 		if received < 380 {
 			t.Errorf("the members have %d of 400 entries", received)
 		}
+		if unsent := stores[0].unsent.Load(); unsent != 0 {
+			t.Errorf("%d bytes still count as unsent", unsent)
+		}
 	})
 }
 
@@ -99,6 +103,72 @@ func TestConvergesAfterPartition(t *testing.T) {
 		for _, s := range stores {
 			if got := request(t, s, "GET /kv", "", http.StatusOK); got != `{"both":"later","left":"1"}`+"\n" {
 				t.Errorf("%s has %s", s.name, got)
+			}
+		}
+	})
+}
+
+func TestTiedWritesConverge(t *testing.T) {
+	tied := []entry{{}, {Deleted: true}, {Value: []byte("a")}, {Value: []byte("b")}, {Value: []byte("a"), Deleted: true}}
+	for i, a := range tied {
+		for j, b := range tied {
+			if decided := a.newer(b) != b.newer(a); decided != (i != j) {
+				t.Errorf("%+v replaces %+v: %v, and the reverse: %v", a, b, a.newer(b), b.newer(a))
+			}
+		}
+	}
+}
+
+// fill writes the largest values to new keys, and returns how many s accepts.
+func fill(t *testing.T, s *store, refusal error) (accepted int) {
+	t.Helper()
+	for ; accepted < 20_000; accepted++ {
+		err := s.write(entry{Key: fmt.Sprint(s.name, "/", accepted), Value: make([]byte, maxValue)})
+		if errors.Is(err, refusal) {
+			return accepted
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Fatalf("%s accepts more than a push/pull carries", s.name)
+	return accepted
+}
+
+func TestFullMapDoesNotGrow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startCluster(t, memberlisttest.NewNetwork(t), 1)[0]
+		fill(t, s, errFull)
+		largest := strings.Repeat("x", maxValue)
+		request(t, s, "PUT /kv/n0/a-new-key", largest, http.StatusInsufficientStorage)
+		request(t, s, "DELETE /kv/"+largest+largest[:400], "", http.StatusInsufficientStorage) // a new tombstone
+		request(t, s, "PUT /kv/n0/0", largest, http.StatusNoContent)
+		request(t, s, "DELETE /kv/n0/0", largest, http.StatusNoContent)
+		request(t, s, "DELETE /kv/n0/1", "", http.StatusNoContent)
+		request(t, s, "PUT /kv/n0/a-new-key", largest, http.StatusNoContent)
+	})
+}
+
+// No time passes between the writes, so no member knows of the others' writes.
+func TestSimultaneousWritesFitPushPull(t *testing.T) {
+	longtest.Require(t)
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		stores := startCluster(t, network, 3)
+		time.Sleep(5 * time.Second)
+		accepted := 0
+		for _, s := range stores {
+			accepted += fill(t, s, errBusy)
+			request(t, s, "PUT /kv/more", "x", http.StatusServiceUnavailable)
+		}
+		for _, seed := range []string{"n1", "n2", "n1"} {
+			if _, err := stores[0].list.Load().Join([]string{network.Addr(seed)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		for _, s := range stores {
+			if got := len(s.snapshot()); got != accepted {
+				t.Errorf("%s has %d of %d writes", s.name, got, accepted)
 			}
 		}
 	})

@@ -164,7 +164,7 @@ func TestManualNamesEachExample(t *testing.T) {
 // The guide's declarations are those of the example, which tests run.
 func TestDelegateGuideShowsTheExample(t *testing.T) {
 	var source []byte
-	for _, name := range []string{"store.go", "store_test.go"} {
+	for _, name := range []string{"store.go", "limits.go", "store_test.go"} {
 		text, err := os.ReadFile(filepath.Join(root, "examples", "delegate", name))
 		if err != nil {
 			t.Fatal(err)
