@@ -134,6 +134,8 @@ type Node interface {
 	Broadcast(msg []byte)
 	// Queued returns the number of messages in that queue.
 	Queued() int
+	// Queue returns that queue, for named broadcasts.
+	Queue() Queue
 
 	AddKey(key []byte) error
 	UseKey(key []byte) error

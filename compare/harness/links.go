@@ -2,6 +2,7 @@ package harness
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -11,6 +12,8 @@ import (
 // lost without an error, and streams over it cannot be opened. The zero value
 // cuts no links. Links is safe for concurrent use.
 type Links struct {
+	Loss float64 // probability that any other datagram is lost; constant
+
 	mu      sync.Mutex
 	packets map[string]bool // addresses "ip:port" to which datagrams are lost; the key "" means all addresses
 	streams map[string]bool // addresses to which no stream can be opened, in the same form
@@ -55,7 +58,7 @@ func (l *Links) Write(to string, send func() (time.Time, error)) (time.Time, err
 	l.mu.Lock()
 	lost := l.packets[""] || l.packets[to]
 	l.mu.Unlock()
-	if lost {
+	if lost || rand.Float64() < l.Loss {
 		return time.Now(), nil
 	}
 	return send()

@@ -15,6 +15,7 @@ type Hook struct {
 	Merged       func()            // Delegate.MergeRemoteState
 	Asked        func()            // Delegate.LocalState
 	Message      func([]byte)      // Delegate.NotifyMsg; also enables the broadcast queue
+	Taken        func(count int)   // Delegate.GetBroadcasts, with the number of messages
 	Updated      func()            // EventDelegate.NotifyUpdate
 	CheckedAlive func()            // AliveDelegate.NotifyAlive
 
@@ -95,4 +96,5 @@ type Queue interface {
 	Add(name string, msg []byte)
 	Take(overhead, limit int) int // returns the number of messages taken
 	Len() int
+	Reset()
 }

@@ -36,7 +36,11 @@ func (h hooks) NotifyJoin(*memberlist.Node)        { call(h.Joined) }
 func (h hooks) MergeRemoteState([]byte, bool)      { call(h.Merged) }
 func (h hooks) NotifyAlive(*memberlist.Node) error { call(h.CheckedAlive); return nil }
 func (h hooks) GetBroadcasts(overhead, limit int) [][]byte {
-	return h.queue.GetBroadcasts(overhead, limit)
+	msgs := h.queue.GetBroadcasts(overhead, limit)
+	if h.Taken != nil {
+		h.Taken(len(msgs))
+	}
+	return msgs
 }
 
 func (h hooks) NotifyLeave(n *memberlist.Node) {
@@ -120,12 +124,12 @@ func (n *manualNode) Connect(conn net.Conn) { n.memTransport.streams <- conn }
 
 // queue implements harness.Queue.
 type queue struct {
-	memberlist.TransmitLimitedQueue
+	*memberlist.TransmitLimitedQueue
 }
 
 // NewQueue returns a queue that sends each message once (see numNodes).
 func NewQueue() harness.Queue {
-	return &queue{memberlist.TransmitLimitedQueue{RetransmitMult: 1, NumNodes: numNodes}}
+	return &queue{&memberlist.TransmitLimitedQueue{RetransmitMult: 1, NumNodes: numNodes}}
 }
 
 func (q *queue) Add(name string, msg []byte)  { q.QueueBroadcast(&namedBroadcast{name, msg}) }

@@ -117,6 +117,7 @@ func (n *node) Ping(name string, addr net.Addr) (time.Duration, error) {
 func (n *node) Listed() int { return len(n.list.Members()) }
 func (n *node) Queued() int { return n.queue.NumQueued() }
 
+func (n *node) Queue() harness.Queue { return &queue{n.queue} }
 func (n *node) Broadcast(msg []byte) { n.queue.QueueBroadcast(broadcast(msg)) }
 
 func (n *node) Members() []harness.Peer {

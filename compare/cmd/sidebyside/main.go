@@ -40,8 +40,6 @@
 //
 // These need Linux.
 //
-//   - broadcast of an application: 100 bytes, which each receiver broadcasts
-//     again. A node that does not receive it counts as 4 s.
 //   - kill -9: the time until the last member has called NotifyLeave for all
 //     killed ones. Of two neighbors, one watches the other in this library.
 //   - reliable message: the CPU time of both processes. The message is JSON,
@@ -59,6 +57,28 @@
 //     host that has lost its port at the bridge.
 //   - a process stops: it gets SIGSTOP, and SIGCONT later. The result is the
 //     number of members for which any node has called NotifyLeave.
+//
+// # The store of examples/delegate
+//
+// The subcommand store prints two tables of its own, with a row for each size of
+// the cluster and each loss. It needs about four minutes of CPU time.
+//
+//	go run ./cmd/sidebyside store -update ../docs/measurements.md
+//	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
+//
+// Members write new keys with values of 32 bytes, in the example's encoding, and
+// queue each one again that is news to them. Push/pulls carry no entries, so
+// all that arrives has come by gossip. Other settings have their defaults.
+//
+//   - gossip: runs in virtual time, on a network with a delay of 0.2 to 0.5 ms.
+//     p50 and p99 are the time until all members have a write, at 10 writes per
+//     second; "missed" means that it needs a push/pull. The highest rate is
+//     the one that the queues sustain if CPU time is no limit, to about 5 %.
+//     Bytes and packets are all datagrams that a member receives, per write,
+//     with the headers of IPv4 and UDP.
+//   - cpu: each member is a process with real sockets, because system calls are
+//     most of the cost. The result is that of one member. A row takes about a
+//     minute.
 package main
 
 import (
@@ -84,6 +104,10 @@ func main() {
 		if err := runWorker(); err != nil {
 			log.Fatal(err)
 		}
+		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == storeArg {
+		runStore(os.Args[2:])
 		return
 	}
 	out := flag.String("o", "", "write the table to this `file` as Markdown")

@@ -17,17 +17,7 @@ import (
 // processBenchmarks returns the benchmarks in which each node runs in its own
 // process.
 func processBenchmarks() []benchmark {
-	all := []benchmark{
-		{name: "broadcast of an application in 30 nodes", pairs: 3, quantities: []quantity{
-			{name: ": until half have it", unit: "ms"}, {name: ": until all have it", unit: "ms"},
-		}, run: singleBroadcasts},
-		{name: "200 broadcasts of an application per second in 30 nodes", pairs: 3, quantities: []quantity{
-			{name: ": 99th percentile of the delay", unit: "ms"}, {name: ": not received within 2 s", unit: "%"},
-		}, run: manyBroadcasts},
-		{name: "idle node with a delegate", pairs: 3, quantities: []quantity{
-			{name: ": CPU per second", unit: "ms CPU"},
-		}, run: idleProcesses},
-	}
+	var all []benchmark
 	for _, m := range []struct {
 		sizeName    string
 		size, count int // size in bytes, and number of messages
@@ -269,110 +259,4 @@ func joinWithState(library harness.Kind, s Setup) ([]float64, error) {
 		peak = max(peak, u.PeakMemory)
 	}
 	return []float64{milliseconds(cpu), float64(peak) / 1e6}, nil
-}
-
-// idleProcesses measures the CPU time of ten idle nodes for 30 seconds. In this
-// time each node starts one push/pull.
-func idleProcesses(library harness.Kind) ([]float64, error) {
-	const count, settleTime, idleTime = 10, 15 * time.Second, 30 * time.Second
-	nodes, stop, err := startCluster(count, Setup{Library: library, Compress: true, ClusterSize: count})
-	if err != nil {
-		return nil, err
-	}
-	defer stop()
-	time.Sleep(settleTime)
-	cpu, err := measureTotalCPU(nodes, func() error { time.Sleep(idleTime); return nil })
-	return []float64{milliseconds(cpu) / count / idleTime.Seconds()}, err
-}
-
-const (
-	// broadcastNodes is the number of nodes in benchmarks of broadcasts.
-	broadcastNodes = 30
-	// broadcastTimeout is the time after which a broadcast counts as not
-	// received.
-	broadcastTimeout = 2 * time.Second
-)
-
-// singleBroadcasts sends ten broadcasts, one every two seconds. It returns how
-// long a broadcast takes to reach half of the nodes, and to reach all of them,
-// in milliseconds.
-func singleBroadcasts(library harness.Kind) ([]float64, error) {
-	const count = 10
-	nodes, stop, err := startCluster(broadcastNodes, Setup{Library: library, Compress: true, ClusterSize: broadcastNodes})
-	if err != nil {
-		return nil, err
-	}
-	defer stop()
-	time.Sleep(5 * time.Second) // until the broadcasts about the joins have ended
-	for i := range count {
-		if err := nodes[i].callWorker("Broadcast", Broadcasts{First: uint64(i), Count: 1}); err != nil {
-			return nil, err
-		}
-		time.Sleep(broadcastTimeout)
-	}
-	delays, err := broadcastDelays(nodes, count)
-	if err != nil {
-		return nil, err
-	}
-	var untilHalf, untilAll []float64
-	for _, d := range delays {
-		untilHalf = append(untilHalf, milliseconds(d[len(d)/2-1]))
-		untilAll = append(untilAll, milliseconds(d[len(d)-1]))
-	}
-	return []float64{median(untilHalf), median(untilAll)}, nil
-}
-
-// manyBroadcasts makes all nodes send broadcasts for ten seconds, 200 per
-// second in total. It returns the 99th percentile of the delays in
-// milliseconds, and the percentage of broadcasts that are not received within
-// broadcastTimeout.
-func manyBroadcasts(library harness.Kind) ([]float64, error) {
-	const perNode, interval = 66, broadcastNodes * time.Second / 200 // number and interval of the broadcasts of one node
-	nodes, stop, err := startCluster(broadcastNodes, Setup{Library: library, Compress: true, ClusterSize: broadcastNodes})
-	if err != nil {
-		return nil, err
-	}
-	defer stop()
-	time.Sleep(5 * time.Second) // until the broadcasts about the joins have ended
-	var sending sync.WaitGroup
-	errs := make([]error, len(nodes))
-	for i, p := range nodes {
-		sending.Go(func() {
-			errs[i] = p.callWorker("Broadcast", Broadcasts{First: uint64(i * perNode), Count: perNode, Interval: interval})
-		})
-		time.Sleep(interval / broadcastNodes) // so that the nodes do not send at the same time
-	}
-	sending.Wait()
-	time.Sleep(2 * broadcastTimeout)
-	delays, err := broadcastDelays(nodes, len(nodes)*perNode)
-	if err = errors.Join(append(errs, err)...); err != nil {
-		return nil, err
-	}
-	sorted := slices.Sorted(slices.Values(slices.Concat(delays...)))
-	inTime, _ := slices.BinarySearch(sorted, broadcastTimeout+1) // number of delays up to broadcastTimeout
-	return []float64{milliseconds(sorted[len(sorted)*99/100]), 100 * float64(len(sorted)-inTime) / float64(len(sorted))}, nil
-}
-
-// broadcastDelays returns, for each of count broadcasts, how long it took to
-// reach each node, in ascending order. If a node has not received the
-// broadcast, the delay is twice the broadcastTimeout.
-func broadcastDelays(nodes []*process, count int) ([][]time.Duration, error) {
-	all := make([][]time.Duration, count)
-	for _, p := range nodes {
-		var received map[uint64]time.Duration
-		if err := p.Call("Worker.TakeDelays", Nothing{}, &received); err != nil {
-			return nil, err
-		}
-		for i := range all {
-			d, ok := received[uint64(i)]
-			if !ok {
-				d = 2 * broadcastTimeout
-			}
-			all[i] = append(all[i], d)
-		}
-	}
-	for _, d := range all {
-		slices.Sort(d)
-	}
-	return all, nil
 }

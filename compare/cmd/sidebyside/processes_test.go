@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestWorkers checks that nodes in separate processes form a cluster, and that
-// the delays of broadcasts and the resource usage are measured.
+// writes reach them, and that the resource usage is measured.
 func TestWorkers(t *testing.T) {
 	for _, library := range []harness.Kind{harness.Ours, harness.Reference} {
 		t.Run(string(library), func(t *testing.T) {
@@ -31,20 +31,8 @@ func TestWorkers(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer stop()
-			if err := nodes[1].callWorker("Broadcast", Broadcasts{First: 1, Count: 2, Interval: time.Millisecond}); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(broadcastTimeout)
-			delays, err := broadcastDelays(nodes, 3)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i, d := range delays {
-				sent := i > 0 // broadcasts 1 and 2 were sent, broadcast 0 was not
-				receivedByAll := d[len(nodes)-1] < broadcastTimeout
-				if sent != receivedByAll {
-					t.Errorf("broadcast %d took %v to arrive", i, d)
-				}
+			if cpu, err := cpuPerWrite(nodes, 4); err != nil || cpu <= 0 {
+				t.Errorf("a write takes %v, %v", cpu, err)
 			}
 			for _, p := range nodes {
 				if u, err := p.usage(); err != nil || u.CPU <= 0 || u.CPU > time.Minute || u.PeakMemory < 1<<20 || u.PeakMemory > 1<<30 {

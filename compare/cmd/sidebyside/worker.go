@@ -3,7 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -26,7 +26,7 @@ const workerArg = "worker"
 // writes the results to standard output, until the input ends.
 func runWorker() error {
 	server := rpc.NewServer()
-	if err := server.Register(&Worker{messages: harness.NewCounter(), states: harness.NewCounter(), delays: make(map[uint64]time.Duration)}); err != nil {
+	if err := server.Register(&Worker{messages: harness.NewCounter(), states: harness.NewCounter(), entries: make(map[string]entry)}); err != nil {
 		return err
 	}
 	server.ServeConn(struct {
@@ -42,12 +42,12 @@ type Worker struct {
 	node       harness.Node
 	messages   *harness.Counter // counts received messages, including broadcasts
 	states     *harness.Counter // counts application states received from other nodes
-	broadcasts bool             // all messages are broadcasts
+	broadcasts bool             // all messages are entries of the store
 	lastSent   []byte           // the last message sent by Send
 
 	mu       sync.Mutex
-	delays   map[uint64]time.Duration // time until the node received each broadcast, by number of the broadcast
-	departed map[string]time.Time     // when each member has failed or left
+	entries  map[string]entry     // the store
+	departed map[string]time.Time // when each member has failed or left
 }
 
 // Setup is the configuration of a Worker's node. All other settings have their
@@ -57,9 +57,10 @@ type Setup struct {
 	Name        string
 	Key         []byte
 	Compress    bool
-	StateSize   int  // size of the application state in bytes
-	ClusterSize int  // number of nodes in the cluster; 0 disables broadcasts
-	Departures  bool // record them, for WaitForDepartures
+	StateSize   int     // size of the application state in bytes
+	ClusterSize int     // number of nodes in the cluster; 0 disables broadcasts
+	Loss        float64 // probability that a datagram is lost
+	Departures  bool    // record them, for WaitForDepartures
 
 	HostTimeout time.Duration
 	Bind        string // IP address; "" for loopback
@@ -78,6 +79,9 @@ func (w *Worker) Start(s Setup, addr *string) error {
 		c.HostTimeout, c.Bind = s.HostTimeout, cmp.Or(s.Bind, c.Bind)
 		c.Hook = &harness.Hook{
 			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
+		}
+		if s.Loss > 0 {
+			c.Links = &harness.Links{Loss: s.Loss}
 		}
 		if s.Departures {
 			w.departed, c.Hook.Departed = make(map[string]time.Time), w.noteDeparture
@@ -199,57 +203,32 @@ func (w *Worker) WaitForMessages(Nothing, *Nothing) error { return w.messages.Wa
 // another node for the first time.
 func (w *Worker) WaitForState(Nothing, *Nothing) error { return w.states.Wait(clusterTimeout) }
 
-// broadcastSize is the size of a broadcast in bytes. The first eight bytes are
-// the number of the broadcast. The next eight are the time when it was sent.
-const broadcastSize = 100
-
-// Broadcasts describes broadcasts that a node sends at regular intervals. They
-// are numbered.
-type Broadcasts struct {
-	First    uint64 // number of the first broadcast
-	Count    int
-	Interval time.Duration
-}
-
-// Broadcast sends broadcasts. It passes each of them to receive, as if it came
-// from another node. receive then broadcasts it.
-func (w *Worker) Broadcast(b Broadcasts, _ *Nothing) error {
-	began := time.Now()
-	for i := range b.Count {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * b.Interval)))
-		msg := binary.BigEndian.AppendUint64(make([]byte, 0, broadcastSize), b.First+uint64(i))
-		msg = binary.BigEndian.AppendUint64(msg, uint64(time.Now().UnixNano()))
-		w.receive(msg[:broadcastSize])
-	}
+// Write writes the key with a number to the store.
+func (w *Worker) Write(number int, _ *Nothing) error {
+	w.receive(newEntry(number, w.node.Name()).encode())
 	return nil
 }
 
-// receive handles a received message. When the node receives a broadcast for
-// the first time, it broadcasts it again. Many programs do this to reach all
-// members.
+// receive handles a message. If it is an entry, receive does what NotifyMsg of
+// examples/delegate does.
 func (w *Worker) receive(msg []byte) {
 	w.messages.Count()
-	if !w.broadcasts {
+	var e entry
+	if !w.broadcasts || json.Unmarshal(msg, &e) != nil {
 		return
 	}
-	number := binary.BigEndian.Uint64(msg)
-	sent := time.Unix(0, int64(binary.BigEndian.Uint64(msg[8:])))
 	w.mu.Lock()
-	_, known := w.delays[number]
-	if !known {
-		w.delays[number] = time.Since(sent)
-	}
-	w.mu.Unlock()
-	if !known {
-		w.node.Broadcast(msg)
+	defer w.mu.Unlock()
+	if e.Time > w.entries[e.Key].Time {
+		w.entries[e.Key] = e
+		w.node.Queue().Add(e.Key, bytes.Clone(msg)) // the reference may reuse msg
 	}
 }
 
-// TakeDelays returns how long each broadcast took to reach this node, by number
-// of the broadcast. The next call returns only later broadcasts.
-func (w *Worker) TakeDelays(_ Nothing, delays *map[uint64]time.Duration) error {
+// Keys returns the number of keys in the store.
+func (w *Worker) Keys(_ Nothing, n *int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*delays, w.delays = w.delays, make(map[uint64]time.Duration)
+	*n = len(w.entries)
 	return nil
 }

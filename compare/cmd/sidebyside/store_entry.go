@@ -1,0 +1,34 @@
+package main
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+// entry is a write as examples/delegate encodes it.
+type entry struct {
+	Key     string
+	Value   []byte
+	Deleted bool
+	Time    int64
+	Writer  string
+}
+
+// newEntry returns the write with a number. It has its own key, and a value of 32
+// random bytes.
+func newEntry(number int, writer string) entry {
+	var seed [32]byte
+	binary.BigEndian.PutUint64(seed[:], uint64(number))
+	random, value := rand.NewChaCha8(seed), make([]byte, 32)
+	_, _ = random.Read(value) // never fails
+	return entry{Key: fmt.Sprintf("user/%07d", number), Value: value, Time: time.Now().UnixNano(), Writer: writer}
+}
+
+// encode returns e as a broadcast of about 145 bytes.
+func (e entry) encode() []byte {
+	msg, _ := json.Marshal(e) // cannot fail with these types
+	return msg
+}
