@@ -119,9 +119,10 @@ func TestOutputResetFreesMemory(t *testing.T) {
 	var out Output
 	out.arena = make([]byte, 10, maxKeptArena+1) // the bytes of packets, in a buffer that is too large for Reset to keep
 	out.Events = []Event{{Payload: []byte("x")}}
+	out.Packets = make([]Packet, maxKeptEntries+1)
 	events := out.Events
 	out.Reset()
-	if cap(out.arena) != 0 || events[0].Payload != nil {
+	if cap(out.arena) != 0 || cap(out.Packets) != 0 || events[0].Payload != nil {
 		t.Error("an empty output keeps its memory")
 	}
 }

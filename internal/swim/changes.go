@@ -19,7 +19,7 @@ func (m *Machine) receiveAlive(a *wire.Alive, via carrier) {
 	}
 	c := m.params.read(a)
 	if known == nil {
-		if via != fromGossip || !m.fromOtherCluster(a) {
+		if !m.fromOtherCluster(a) {
 			m.receiveUnknown(&c)
 		}
 		return

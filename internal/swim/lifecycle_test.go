@@ -74,8 +74,20 @@ func TestInputsBeforeStart(t *testing.T) {
 	m.Tick(noon)
 	m.Rejoin(noon)
 	m.UserPing(noon, Peer{}, nil)
-	if m.Leave(noon, nil, nil) || m.Update(noon, nil, nil) || m.ForceRemove(noon, "b") || m.HasLeft() {
+	m.Ping(noon, Arrival{}, &wire.Ping{Node: "a"}, nil)
+	m.StreamPinged(noon, Peer{Name: "b"})
+	m.MergeJoinReply(noon, tableOf("b").Rows)
+	m.PushPullDone(noon, PushPull{Purpose: Reconnect}, 0, nil)
+	m.Move(noon, addrOf(9))
+	if m.Leave(noon, nil, nil) || m.Update(noon, nil, nil) || m.ForceRemove(noon, "b") || m.HasLeft() || m.SayGoodbye(noon) {
 		t.Error("an input before Start has an effect")
+	}
+	if err := m.Receive(noon, tableOf("b"), addrOf(2)); err != nil {
+		t.Errorf("a push/pull before Start: %v", err)
+	}
+	var out Output
+	if m.Take(&out); len(out.Packets)+len(out.PushPulls)+len(out.Events) > 0 {
+		t.Errorf("output before Start: %+v", out)
 	}
 	if _, ok := m.Deadline(); ok || m.Len() != 0 || m.Self().Name != "" || len(m.Rows(nil)) != 0 {
 		t.Error("the table is not empty")

@@ -69,7 +69,7 @@ func (r *testRing) set(c conduct, names ...string) {
 // endStreams ends the watch streams to those of the members that have one.
 func (r *testRing) endStreams(how WatchEnd, names ...string) {
 	for _, name := range names {
-		if n := r.watches.of(r.table.find(name)); n.state == watched {
+		if n := r.watches.of(r.table.find(name)); n != nil && n.state == watched {
 			r.WatchEnded(r.now, n.seq, how)
 		}
 	}

@@ -100,3 +100,59 @@ func TestGoodbyeGoesToAllWhoMightCheck(t *testing.T) {
 		}
 	}
 }
+
+// A packet shows that some member runs, so there are no last pings.
+func TestSurvivorThatHearsAnythingJudgesNobody(t *testing.T) {
+	r := newTestRing(t, 5, 0)
+	r.crash(r.names...)
+	r.wait(aloneTime - 100*time.Millisecond)
+	r.endSilence()
+	asked := r.pings
+	r.wait(101 * time.Millisecond)
+	if r.pings-asked >= len(r.names) {
+		t.Errorf("%d pings, although this node is not alone", r.pings-asked)
+	}
+	r.wait(time.Second)
+	r.wantDead()
+}
+
+// A node knows only of its neighbors whether they would have said goodbye.
+func TestWhomTheLastSurvivorSpares(t *testing.T) {
+	t.Run("all in a large cluster", func(t *testing.T) {
+		r := newTestRing(t, numNeighbors+2, 0)
+		r.crash(r.names...)
+		r.wait(aloneTime + time.Second)
+		r.wantDead()
+	})
+	t.Run("a member whose host is silent", func(t *testing.T) {
+		r := newTestRing(t, 5, 0)
+		r.crash(r.names...)
+		r.set(vanished, r.names[3])
+		r.wait(aloneTime + time.Second)
+		r.wantDead(r.names[:3]...)
+	})
+	t.Run("all if a message arrives during the last pings", func(t *testing.T) {
+		r := newTestRing(t, 5, 0)
+		r.crash(r.names...)
+		r.wait(aloneTime + 100*time.Millisecond)
+		r.endSilence()
+		r.wait(time.Second)
+		r.wantDead()
+	})
+}
+
+func TestOrphansWithSilentHostsAreFound(t *testing.T) {
+	r := newTestRing(t, 12, 500*time.Millisecond)
+	r.set(vanished, r.names[:4]...)
+	r.wait(time.Second)
+	r.wantDead(r.names[:4]...)
+}
+
+// The third neighbor only stalls, so it still watches the fourth.
+func TestSilentHostWithAWatcherIsNoOrphan(t *testing.T) {
+	r := newTestRing(t, 12, 500*time.Millisecond)
+	r.set(vanished, r.names[:4]...)
+	r.set(stalled, r.names[2])
+	r.wait(1500 * time.Millisecond)
+	r.wantDead(r.names[:2]...)
+}

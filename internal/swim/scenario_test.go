@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"encoding/binary"
 	"flag"
 	"fmt"
 	"net/netip"
@@ -74,6 +75,7 @@ type scenario struct {
 	gossip bool // the output contains packets that have only broadcasts
 	began  time.Time
 	output strings.Builder
+	others others
 }
 
 // command is one line of a scenario: a verb, arguments, and key=value pairs.
@@ -100,6 +102,15 @@ func (w *command) number(i int) uint32 {
 	return uint32(n)
 }
 
+// seq returns the first argument as a sequence number. It may be a key of latest.
+func (w *command) seq(latest map[string]uint32) uint32 {
+	w.Helper()
+	if seq, ok := latest[w.word(1)]; ok {
+		return seq
+	}
+	return w.number(1)
+}
+
 // has reports whether the command contains a word.
 func (w *command) has(word string) bool { return slices.Contains(w.words, word) }
 
@@ -120,10 +131,17 @@ func (s *scenario) do(line string) {
 	if s.m == nil {
 		s.start(&command{TB: s.TB}) // with the default settings
 	}
-	if !s.doClaim(w) && !s.doCall(w) && !s.doPacket(w) {
+	if !s.doClaim(w) && !s.doCall(w) && !s.doPacket(w) && !s.doOthers(w) {
 		s.Fatalf("unknown command %q", line)
 	}
 	s.print()
+}
+
+// doAll runs commands that are separated by semicolons.
+func (s *scenario) doAll(commands string) {
+	for line := range strings.SplitSeq(commands, ";") {
+		s.do(line)
+	}
 }
 
 // start starts a new machine. Arguments change its settings. For example,
@@ -155,8 +173,28 @@ func (s *scenario) start(w *command) {
 		if d, err := time.ParseDuration(w.set["reclaim-after"]); err == nil {
 			p.DeadNodeReclaimTime = d
 		}
+		if w.has("watches-to-suspect") {
+			p.Watches = WatchToSuspect
+		}
+		if w.has("no-gossip") {
+			p.GossipInterval = 0
+		}
+		if w.has("no-helpers") {
+			p.IndirectChecks = 0
+		}
+		p.DisableStreamPings = w.has("no-stream-pings")
+		p.Without |= rulesByName[w.set["without"]]
+		p.HostTimeout, _ = time.ParseDuration(w.set["host-timeout"])
+		p.MaxMembers, _ = strconv.Atoi(w.set["max-members"])
+		p.MaxBroadcast, _ = strconv.Atoi(w.set["max-broadcast"])
 	})
-	s.began, s.gossip = s.m.now, w.has("gossip")
+	s.began, s.gossip, s.others = s.m.now, w.has("gossip"), newOthers()
+}
+
+var rulesByName = map[string]Rule{
+	"Buddy": Buddy, "Corroboration": Corroboration, "Verification": Verification, "Forward": Forward,
+	"JoinExchanges": JoinExchanges, "HoldDown": HoldDown, "FlapDamping": FlapDamping, "Contradiction": Contradiction,
+	"LeaveNotices": LeaveNotices, "Takeover": Takeover, "Separation": Separation,
 }
 
 // doClaim runs a command that lets the machine receive a claim about a member.
@@ -167,18 +205,18 @@ func (s *scenario) doClaim(w *command) bool {
 	switch w.word(0) {
 	case "know": // know b c d: they are alive with incarnation 1
 		m.addMembers(w.words[1:]...)
-	case "alive": // alive b 2 [addr=…] [meta=…] [vsn=1,5,2,0,0,0]: b is alive with incarnation 2
+	case "alive": // alive b 2 [addr=…] [meta=…] [vsn=1,5,2,0,0,0] [via=c] [zone=…]: b is alive with incarnation 2
 		a := w.alive()
 		m.Alive(m.now, &a)
-	case "suspect": // suspect b 2 from c: c is the accuser
-		m.Suspect(m.now, &wire.Suspect{Node: w.word(1), Incarnation: w.number(2), From: w.word(4)})
-	case "dead": // dead b 2 from c
-		m.Dead(m.now, &wire.Dead{Node: w.word(1), Incarnation: w.number(2), From: w.word(4)})
+	case "suspect": // suspect b 2 from c [ended]: c is the accuser
+		m.Suspect(m.now, &wire.Suspect{Node: w.word(1), Incarnation: w.number(2), From: w.word(4), Ended: w.has("ended")})
+	case "dead": // dead b 2 from c [crashed] [silent]
+		m.Dead(m.now, &wire.Dead{Node: w.word(1), Incarnation: w.number(2), From: w.word(4), Crashed: w.has("crashed"), Silent: w.has("silent")})
 	case "row": // row alive b 2 [addr=…] [joining]: a push/pull, or the response to a join, brings this row
 		state := slices.Index([]string{"alive", "suspect", "dead", "left"}, w.word(1))
 		w.words = w.words[1:] // the rest is like the command alive
 		a := w.alive()
-		row := wire.Row{Name: a.Node, Addr: a.Addr, Port: a.Port, Meta: a.Meta, Incarnation: a.Incarnation, State: state, Vsn: a.Vsn}
+		row := wire.Row{Name: a.Node, Addr: a.Addr, Port: a.Port, Meta: a.Meta, Incarnation: a.Incarnation, State: state, Vsn: a.Vsn, Zone: a.Zone}
 		if w.has("joining") {
 			m.MergeJoinReply(m.now, []wire.Row{row})
 		} else {
@@ -204,6 +242,11 @@ func (w *command) alive() wire.Alive {
 		ap := netip.MustParseAddrPort(addr)
 		a.Addr, a.Port = ap.Addr().AsSlice(), ap.Port()
 	}
+	if name, ok := w.set["via"]; ok {
+		via := addrOf(numberOf(name))
+		a.Via = binary.BigEndian.AppendUint16(via.Addr().AsSlice(), via.Port())
+	}
+	a.Zone = w.set["zone"]
 	if meta, ok := w.set["meta"]; ok {
 		a.Meta = []byte(meta)
 	}
@@ -243,8 +286,16 @@ func (s *scenario) doCall(w *command) bool {
 		fmt.Fprintf(&s.output, "known: %v\n", m.ForceRemove(m.now, w.word(1)))
 	case "user-ping":
 		m.UserPing(m.now, Peer{Name: w.word(1), Addr: addrOf(numberOf(w.word(1)))}, nil)
+	case "move": // move 10.0.0.9:7946
+		m.Move(m.now, netip.MustParseAddrPort(w.word(1)))
+	case "shutdown":
+		fmt.Fprintf(&s.output, "sent: %v\n", m.SayGoodbye(m.now))
+	case "ping-failed":
+		m.PingFailed(m.now, w.word(1))
 	case "members":
 		s.members()
+	case "status":
+		s.status()
 	default:
 		return false
 	}
@@ -261,6 +312,16 @@ func (s *scenario) members() {
 	fmt.Fprintf(&s.output, "%d alive, health %d\n", s.m.NumAlive(), s.m.Health())
 }
 
+// status prints what the getters say besides the table.
+func (s *scenario) status() {
+	m := s.m
+	fmt.Fprintf(&s.output, "failed %d, lost half %v, suppressed %d, held down %v, unanswered %d, pinged by %v\n",
+		m.NumFailed(), m.LostHalf(), m.Suppressed(), m.HeldDown(), m.Unanswered(), m.PingedBy())
+	for x := range m.Machine.Failed {
+		fmt.Fprintf(&s.output, "%s is remembered\n", x.Name)
+	}
+}
+
 // doPacket runs a command that lets the machine receive a ping, an ack or a
 // nack. Pings have these options:
 //
@@ -269,6 +330,9 @@ func (s *scenario) members() {
 //   - stated and by are the address and the name that the sender states as its
 //     own.
 //   - trusted means that the packet is authenticated.
+//
+// The name of a member stands for the sequence number of the latest ping or
+// watch stream to it.
 func (s *scenario) doPacket(w *command) bool {
 	m := s.m
 	from := Arrival{Authenticated: w.has("trusted")}
@@ -290,15 +354,17 @@ func (s *scenario) doPacket(w *command) bool {
 			SourceAddr: stated, SourcePort: port, SourceNode: w.set["by"],
 		})
 	case "ack": // ack 7 [watch]: it agrees to a watch
-		m.Ack(m.now, &wire.Ack{SeqNo: w.number(1), Watch: w.has("watch")})
+		m.Ack(m.now, &wire.Ack{SeqNo: w.seq(s.others.pings), Watch: w.has("watch")})
 	case "watch-opened":
-		m.WatchOpened(m.now, w.number(1))
-	case "watch-ended": // watch-ended 7 broken|goodbye
-		m.WatchEnded(m.now, w.number(1), map[string]WatchEnd{"broken": WatchBroken, "goodbye": WatchClosed}[w.word(2)])
+		if !m.WatchOpened(m.now, w.seq(s.others.watches)) {
+			s.output.WriteString("not wanted\n")
+		}
+	case "watch-ended": // watch-ended 7 broken|goodbye|declined
+		m.WatchEnded(m.now, w.seq(s.others.watches), map[string]WatchEnd{"declined": WatchDeclined, "broken": WatchBroken, "goodbye": WatchClosed}[w.word(2)])
 	case "nack":
-		m.Nack(m.now, &wire.Nack{SeqNo: w.number(1)})
+		m.Nack(m.now, &wire.Nack{SeqNo: w.seq(s.others.pings)})
 	case "stream-pinged": // stream-pinged 7 yes|no|refused: the outcome of stream ping 7
-		m.StreamPingDone(m.now, w.number(1), map[string]Outcome{"yes": Answered, "refused": Refused}[w.word(2)])
+		m.StreamPingDone(m.now, w.seq(s.others.pings), outcomesByName[w.word(2)])
 	default:
 		return false
 	}
@@ -317,11 +383,13 @@ var purposeTexts = map[Purpose]string{
 	Routine:     "push/pull",
 	AntiEntropy: "push/pull (anti-entropy)",
 	Reconnect:   "push/pull (join)",
+	Inquiry:     "push/pull (inquiry)",
 }
 
 // write adds an output of the machine to s.output, one line for each action,
-// with the time.
+// with the time. Then the other members reply.
 func (s *scenario) write(out *Output) {
+	defer s.reply(out)
 	add := func(format string, args ...any) {
 		fmt.Fprintf(&s.output, "%7s  %s\n", s.sinceStart(s.m.now), fmt.Sprintf(format, args...))
 	}
@@ -370,6 +438,12 @@ func (s *scenario) write(out *Output) {
 		if text := eventText(e); text != "" {
 			add("event      %s", text)
 		}
+	}
+	for _, name := range out.Removed {
+		add("gave up    %s", name)
+	}
+	if out.Dropped > 0 {
+		add("dropped    %d broadcasts", out.Dropped)
 	}
 	for _, a := range out.Answers {
 		add("answer     %v after %v", a.OK, a.RTT)
@@ -432,6 +506,9 @@ func messageText(t testing.TB, msg []byte) string {
 		var x wire.Suspect
 		err = x.Decode(body)
 		text = fmt.Sprintf("suspect %s@%d from %s", x.Node, x.Incarnation, x.From)
+		if x.Ended {
+			text += ", ended"
+		}
 	case wire.TypeDead:
 		var x wire.Dead
 		err = x.Decode(body)

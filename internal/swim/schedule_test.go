@@ -201,6 +201,7 @@ func TestProbeOrderDuringChurn(t *testing.T) {
 			due[x] = true
 		case r.IntN(5) == 0: // remove a member
 			if x := all[r.IntN(len(all))]; x != self {
+				tab.setState(x, Dead, 0)
 				tab.remove(x)
 				delete(due, x)
 			}

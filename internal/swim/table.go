@@ -123,12 +123,9 @@ func (t *table) add(id *Identity, now instant, r *rand.Rand) *member {
 	return x
 }
 
-// remove removes a member. It moves other members in the probe order so that
-// none of them is skipped or probed twice in the current pass.
+// remove removes a dead or left member. It moves other members in the probe
+// order so that none of them is skipped or probed twice in the current pass.
 func (t *table) remove(x *member) {
-	if x.state.present() {
-		t.present--
-	}
 	t.setAnswered(x, false)
 	t.exitZone(x)
 	delete(t.byName, x.Name)
