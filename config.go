@@ -31,38 +31,30 @@ const (
 // limit of hashicorp/memberlist.
 const MetaMaxSize = 512
 
-// Config is the configuration of a node. Start with DefaultLANConfig,
-// DefaultWANConfig or DefaultLocalConfig and change the fields that differ.
-// Validate returns likely mistakes. All members of a cluster should have the
-// same settings, except for names, addresses and delegates.
+// Config is the configuration of a node. Start with [DefaultLANConfig]. Most
+// programs set only Name, Label, Delegate, Events and SecretKey. All members
+// should have the same settings, except for names, addresses and delegates.
+// [Validate] returns likely mistakes.
 //
-// Create copies the Config, so later changes have no effect. Only delegates can
-// be set later: see the field Delegate. Create changes the original Config in
-// three cases: it sets BindPort and AdvertisePort if it has chosen a free port,
-// Keyring if it has created a Keyring for SecretKey, and Name if there are
-// spaces or line ends around it. Use one Config per node.
+// Use one Config per node. Create copies it, and changes the original only to
+// record the port that it has chosen, the Keyring for SecretKey, and the Name
+// without spaces around it.
 //
-// The minimum of all times is 1 ms, because a number without a unit is in
-// nanoseconds: ProbeInterval = 1 is not a second. For shorter times, Create logs
-// an error and uses the value of DefaultLANConfig. For HostTimeout,
-// ReconcileTimeout and SuspicionFloor, which hashicorp/memberlist does not have,
-// it returns an error.
+// A positive duration below 1 ms is a mistake: ProbeInterval = 1 is a
+// nanosecond. Create logs it and uses the default, or returns an error for a
+// setting that hashicorp/memberlist does not have.
 type Config struct {
-	// Name identifies this node. It must be unique in the cluster and should
-	// stay the same after a restart. The default configurations use the host
-	// name, so set it if several nodes run on one host. If two running nodes
-	// have the same name, each member lists only one of them, and they may
-	// not agree on which. ConflictDelegate is called.
+	// Name identifies this node. It must be unique in the cluster, and should
+	// stay the same after a restart. The default is the host name.
 	Name string
 
 	// Transport sends and receives packets and streams. nil means a
 	// NetTransport on BindAddr and BindPort.
 	Transport Transport
 
-	// Label separates clusters whose nodes can reach each other: each packet
-	// and stream contains it, and those with another label are dropped. It is
-	// authenticated if encryption is enabled. It takes up space in every
-	// packet. The maximum is LabelMaxSize bytes.
+	// Label keeps clusters apart: traffic with another label is dropped. Set it
+	// wherever an address can go from one cluster to another. It takes space in
+	// every packet, up to LabelMaxSize bytes.
 	Label string
 
 	// SkipInboundLabelCheck accepts packets and streams with any label. Use it
@@ -71,26 +63,19 @@ type Config struct {
 	// nodes with a label cannot decrypt messages without one.
 	SkipInboundLabelCheck bool
 
-	// BindAddr is the IP address to listen on, or a host name that resolves to
-	// one. "0.0.0.0" means all addresses of the host. An IPv6 address may be in
-	// brackets. BindPort is the port for
-	// packets (UDP) and streams (TCP), and the default port of addresses passed
-	// to Join. If BindPort is 0, a free port is chosen.
+	// BindAddr is the IP address or host name to listen on; "0.0.0.0" means all
+	// addresses. BindPort is the port for UDP and TCP, and the default port of
+	// addresses passed to Join. With 0, a free port is chosen.
 	BindAddr string
 	BindPort int
 
 	// AdvertiseAddr and AdvertisePort are the address at which other members
-	// reach this node, if address translation or a proxy makes it differ from
-	// the bind address. A configured address never changes.
+	// reach this node. Set them behind NAT or a proxy. AdvertisePort has no
+	// effect without AdvertiseAddr.
 	//
-	// If AdvertiseAddr is empty, "0.0.0.0" or "::", BindAddr is used. If BindAddr is "0.0.0.0" or
-	// "::", the node chooses an address of the host, preferably a private one.
-	// When the node joins a cluster, it changes to the local address from which
-	// it reaches the other members. Later it chooses another address if the
-	// host loses the current one, or if no other host can reach the current
-	// one. Other members then see the node leave and join. LocalNode returns
-	// the current address. A NetTransport ignores AdvertisePort if
-	// AdvertiseAddr is empty, and advertises the port that it listens on.
+	// Without AdvertiseAddr, the node advertises BindAddr. If it listens on all
+	// addresses, it advertises the one from which it reaches the other members.
+	// That address can change, and the others then see the node leave and join.
 	AdvertiseAddr string
 	AdvertisePort int // 0 means the bound port
 
@@ -100,111 +85,85 @@ type Config struct {
 	// port.
 	ProtocolVersion uint8
 
-	// TCPTimeout is the maximum time for opening a stream. The push/pull (see
-	// PushPullInterval) or message on the stream may take the same time again.
-	// A node keeps reading for up to 90 seconds more while at least 4 KiB per
-	// second arrive, and package cluster gives its large messages that time.
-	// 0 and negative values mean 10 seconds.
+	// TCPTimeout limits the time to open a stream, and again the time for the
+	// push/pull or message on it. A transfer that keeps arriving gets up to 90
+	// seconds more. 0 means 10 seconds.
 	TCPTimeout time.Duration
 
-	// IndirectChecks is the number of other members that are asked to ping a
-	// member that has not answered in time. Higher values make false suspicions
-	// less likely when only the path between two members fails.
+	// IndirectChecks is the number of members that are asked to ping one that
+	// has not answered. Raise it if single paths often fail.
 	IndirectChecks int
 
-	// RetransmitMult determines how many times a node sends a broadcast:
-	// RetransmitMult * ceil(log10(N+1)) times in a cluster of N members, and at
-	// least once. Higher values help if packets are lost. Membership changes
-	// are sent at least min(11, 3*(N-1)) times. Otherwise a member of a small
-	// cluster would sometimes miss a change.
+	// RetransmitMult scales how often a node sends a broadcast: RetransmitMult
+	// * ceil(log10(N+1)) times among N members. Raise it if many packets are
+	// lost.
 	RetransmitMult int
 
-	// SuspicionMult determines how much time a suspected member has to refute
-	// the suspicion before it is declared dead: at least SuspicionMult *
-	// max(1, log10(N)) * ProbeInterval in a cluster of N members. Higher values
-	// tolerate slower members and detect real failures later. The time may be
-	// shorter if the host of the member refuses connections, because the
-	// process of the member has then ended. With 0, suspected members are
-	// declared dead at once.
+	// SuspicionMult scales the time that a suspect has to refute before it is
+	// declared dead: SuspicionMult * max(1, log10(N)) * ProbeInterval among N
+	// members. Raise it to tolerate longer stalls, at the price of slower
+	// detection. With 0, a suspect is declared dead at once.
 	SuspicionMult int
 
-	// SuspicionMaxTimeoutMult multiplies the time to refute a suspicion that no
-	// other member confirms. Each confirmation shortens the time. After
-	// SuspicionMult-2 confirmations, the time is as short as without this
-	// setting (Lifeguard, section IV-B). It also ends then if the member ignores
-	// another ping while other nodes answer. In clusters with fewer than
-	// SuspicionMult members, SuspicionMaxTimeoutMult has no effect. 0 and 1
-	// disable it.
+	// SuspicionMaxTimeoutMult limits how many times longer a suspicion can last
+	// if no other member confirms it (Lifeguard, section IV-B). 0 and 1 disable
+	// this.
 	SuspicionMaxTimeoutMult int
 
 	// SuspicionFloor shortens a suspicion to this time if three other members
-	// have pinged the suspect without an answer, or all other members if there
-	// are fewer than three. It has no effect in a cluster of two, nor for ten
-	// minutes after the member has refuted a suspicion. 0 disables it.
+	// confirm it. 0 disables it.
 	//
-	// Deprecated: use HostTimeout, which finds a lost host sooner. With
-	// SuspicionFloor, a process that only stalls for that long is dead, too.
+	// Deprecated: use HostTimeout, which detects a lost host sooner, and
+	// tolerates a process that only stalls.
 	SuspicionFloor time.Duration
 
-	// PushPullInterval is the time between two push/pulls. In a push/pull, this
-	// node and a random member send each other their member tables and the data
-	// of Delegate.LocalState, over a stream. This repairs lost gossip. In a
-	// cluster of N > 32 members, the interval is multiplied by
-	// ceil(log2(N)-5)+1. 0 disables periodic push/pulls, and also those that
-	// follow a join or many changes. Join itself always does a push/pull.
+	// PushPullInterval is the time between two push/pulls, in which this node
+	// and a random member exchange their member tables and Delegate.LocalState.
+	// It grows with the cluster above 32 members. Lower it to repair lost
+	// gossip sooner, and raise it for a large state. 0 disables the periodic
+	// ones, and those that follow a join or many changes.
 	PushPullInterval time.Duration
 
 	// PushPullNodes is the number of push/pulls in each PushPullInterval, one
 	// after another. 0 means 1.
 	PushPullNodes int
 
-	// ProbeInterval is the time between two probes. Each probe checks one
-	// member. Shorter intervals detect failures sooner and cost more packets. 0
-	// disables failure detection.
+	// ProbeInterval is the time between two probes, each of one member. A
+	// shorter one detects failures sooner and costs more packets. 0 disables
+	// failure detection.
 	//
-	// ProbeTimeout is how long a member may take to answer before other members
-	// are asked to ping it. It should be above the 99th percentile of the
-	// round-trip time and below ProbeInterval.
+	// ProbeTimeout is how long a member may take to answer before others are
+	// asked to ping it. Keep it above the 99th percentile of the round trip,
+	// and below ProbeInterval. A distant member gets 1.5 times its measured
+	// round trip instead, up to four probe intervals more.
 	ProbeInterval time.Duration
 	ProbeTimeout  time.Duration
 
-	// DisableTcpPings disables stream pings: pings over TCP, which are sent
-	// together with indirect pings. A member that answers only the stream ping
-	// is not suspected. If that happens repeatedly, the node logs why packets
-	// are probably lost.
-	//
-	// DisableTcpPingsForNode disables stream pings to the members for which it
-	// returns true. It may be called from any goroutine and must not block.
-	// Probes ignore both fields if ProbeByStream is set.
+	// DisableTcpPings disables the pings over TCP that keep a member alive
+	// while its packets are lost. DisableTcpPingsForNode disables them for the
+	// members for which it returns true; it may be called concurrently, and
+	// must not block. Probes ignore both if ProbeByStream is set.
 	DisableTcpPings        bool
 	DisableTcpPingsForNode func(nodeName string) bool
 
-	// AwarenessMaxMultiplier limits how long a node waits for acks if the node
-	// itself seems to be slow (Lifeguard, section IV-A). A node that misses
-	// acks increases its health score, which is 0 at first. It then suspects a
-	// member only after ProbeInterval * (score+1) without an ack. The maximum
-	// score is AwarenessMaxMultiplier-1. 0 and 1 disable this.
+	// AwarenessMaxMultiplier limits how many times longer a node waits for acks
+	// while it seems to be slow itself (Lifeguard, section IV-A). 0 and 1
+	// disable this.
 	AwarenessMaxMultiplier int
 
-	// GossipInterval is the time between two gossip rounds. In each round,
-	// queued messages are sent to GossipNodes random members. Membership
-	// changes are forwarded earlier, after 1/40 of GossipInterval. If
-	// GossipInterval or GossipNodes is 0, messages are only sent together with
-	// probes.
+	// GossipInterval is the time between two gossip rounds, each to GossipNodes
+	// members. New messages do not wait for a round. If either is 0, messages
+	// are only sent together with probes.
 	//
-	// GossipToTheDeadTime is the time for which dead members still receive
-	// gossip, so that a member that was wrongly declared dead can refute this.
-	// Afterwards, dead members and those that have left are removed from the
-	// member table.
+	// GossipToTheDeadTime is how long dead members stay in the member table and
+	// receive gossip, so that they can refute their death.
 	GossipInterval      time.Duration
 	GossipNodes         int
 	GossipToTheDeadTime time.Duration
 
 	// GossipVerifyIncoming rejects messages that are not encrypted, and
 	// GossipVerifyOutgoing encrypts messages. Both have no effect without keys.
-	// To enable encryption in a running cluster, set keys on all nodes with
-	// both disabled, then enable GossipVerifyOutgoing on all, then
-	// GossipVerifyIncoming.
+	// Turn them off only to encrypt a running cluster: see docs/encrypt.md.
 	GossipVerifyIncoming bool
 	GossipVerifyOutgoing bool
 
@@ -218,41 +177,29 @@ type Config struct {
 	// reads.
 	CompressionAlgorithm CompressionAlgorithm
 
-	// SecretKey enables encryption with AES-128, AES-192 or AES-256. It must
-	// have 16, 24 or 32 random bytes; ParseKeyring reads keys in hexadecimal and
-	// base64. Create makes it the primary key of Keyring, and creates the Keyring
-	// if there is none. GossipVerifyOutgoing and GossipVerifyIncoming must be on,
-	// as in the default configurations.
+	// SecretKey enables encryption with AES. It must have 16, 24 or 32 random
+	// bytes; ParseKeyring reads keys in hexadecimal and base64. Create makes it
+	// the primary key of Keyring.
 	//
-	// Packages fmt and log/slog print only the length of SecretKey. But fmt
-	// prints the key itself if a struct has a Config (not a *Config) in an
-	// unexported field, and may do so with other verbs than %v. Encoders that
-	// use reflection, such as encoding/json, also output the key.
+	// Packages fmt and log/slog print only its length. But fmt prints the key
+	// if a struct has a Config (not a *Config) in an unexported field, and may
+	// do so with other verbs than %v. So do encoders such as encoding/json.
 	SecretKey SecretKey
 
-	// Keyring holds the encryption keys. Messages are encrypted with the
-	// primary key. Received messages may be encrypted with any key of the
-	// Keyring, so keys can be changed while the cluster runs. Without keys,
-	// nothing is encrypted.
+	// Keyring holds the encryption keys. Use it instead of SecretKey to rotate
+	// keys while the cluster runs.
 	Keyring *Keyring
 
 	// Delegate and the other delegates are the interface to the application.
 	// Each may be nil. DelegateProtocolVersion is the version of the
-	// application's own protocol that this node uses. The node understands the
-	// versions from DelegateProtocolMin to DelegateProtocolMax. Push/pulls with
-	// members that have incompatible versions are refused.
+	// application's own protocol, and DelegateProtocolMin and
+	// DelegateProtocolMax are the versions that it understands. Push/pulls with
+	// incompatible members are refused.
 	//
-	// A delegate that needs the Memberlist can be set in the same Config after
-	// Create. The node uses it from the next call of Join, UpdateNode or Members
-	// on; Join(nil) suffices. These methods read the Config without a lock, so
-	// they must not run while the program sets a delegate. If the Config is
-	// passed to Create again, only the newer node uses delegates that are set
-	// later.
-	//
-	// A delegate that is already set cannot be replaced, except Ping. The node
-	// reads the field Ping of the original Config before each call, so a new
-	// value takes effect at once. It reads the field without a lock, so a
-	// program that changes it must prevent a data race.
+	// A delegate that is nil in Create can be set in the same Config later, and
+	// is used from the next Join, UpdateNode or Members on. Only Ping can also
+	// be replaced, with immediate effect. The node reads these fields without a
+	// lock.
 	Delegate                Delegate
 	DelegateProtocolVersion uint8
 	DelegateProtocolMin     uint8
@@ -263,34 +210,21 @@ type Config struct {
 	Ping                    PingDelegate
 	Alive                   AliveDelegate
 
-	// Zone is the name of the availability zone or region of this node. Gossip,
-	// large broadcasts and periodic push/pulls then stay inside of the zone,
-	// except for a few copies of each broadcast. Members without a zone still
-	// receive gossip. Applications must forward the broadcasts that they
-	// receive, as gossip always requires. A NodeSelection has priority. Only the
-	// first 128 bytes count. See docs/regions.md.
-	//
-	// The deprecated Options.Zone of package cluster has priority if both
-	// are set. That package also uses it to choose owners.
+	// Zone is the availability zone or region of this node, up to 128 bytes.
+	// Set it to keep most gossip and push/pulls inside each zone: see
+	// docs/tuning.md. Package cluster also uses it to choose owners.
 	Zone string
 
-	// NodeSelection restricts gossip and periodic push/pulls to some of the
-	// members, if Zone does not suffice. Probes, reconnects with failed
-	// members, the message of Leave, and broadcasts above UDPBufferSize (see
-	// LargeBroadcastSize) are not restricted. It must be set before Create. nil
-	// selects all members.
-	//
-	// Some members of each zone must select members of other zones. Otherwise
-	// only probes transfer changes from one zone to another.
+	// NodeSelection restricts gossip and periodic push/pulls to some members,
+	// if Zone does not suffice, and takes priority over it. It does not
+	// restrict probes, reconnects, the leave message or large broadcasts. Some
+	// members of each zone must select members of other zones. Set it before
+	// Create.
 	NodeSelection NodeSelectionDelegate
 
-	// DNSConfigPath is the path of a resolv.conf. Host names passed to Join are
-	// resolved by the system, including its search list and hosts file. The
-	// system may return only some of the addresses of a name, because DNS
-	// responses over UDP may be truncated. So the node then also looks the name
-	// up over TCP. If the path is not /etc/resolv.conf, the name servers and the
-	// search list in that file are used for this, and also for names that the
-	// system does not know. If the path is empty, only the system is used.
+	// DNSConfigPath is the resolv.conf with which host names are also looked up
+	// over TCP, because the system resolver may return only some of their
+	// addresses. If it is empty, only the system resolver is used.
 	DNSConfigPath string
 
 	// LogOutput or Logger, but not both, receives log lines, such as "[WARN]
@@ -300,11 +234,9 @@ type Config struct {
 	LogOutput io.Writer
 	Logger    *log.Logger
 
-	// HandoffQueueDepth is the maximum length of each of two queues. In one,
-	// messages of the application that have arrived in packets wait for
-	// Delegate.NotifyMsg. In the other, alive messages wait for
-	// AliveDelegate.NotifyAlive. Further messages are dropped and counted in
-	// Stats.Dropped. Each queue also has a limit of 64 MiB. 0 means 1024.
+	// HandoffQueueDepth is the number of messages from packets that can wait
+	// for Delegate.NotifyMsg, and again for AliveDelegate.NotifyAlive. Raise it
+	// if Stats.Dropped shows that bursts overflow it. 0 means 1024.
 	HandoffQueueDepth int
 
 	// UDPBufferSize is the maximum size of the packets that this node fills
@@ -313,34 +245,16 @@ type Config struct {
 	UDPBufferSize int
 
 	// DeadNodeReclaimTime is how long a member must have been dead before a
-	// node with another address can take its name without a check. The check
-	// takes about a second: the name moves to the new address only if the node
-	// there answers, and no node answers at the old address. 0 means that the
-	// check is always made. The name of a member that has left can be taken
-	// immediately. With a ProbeInterval of 0, the check never succeeds.
+	// node at another address gets its name without a check. Few programs need
+	// it: with 0, the name moves within seconds if the new address answers and
+	// the old one does not. That check needs a ProbeInterval.
 	DeadNodeReclaimTime time.Duration
 
-	// ReconcileTimeout is the time for which this node tries to reconnect to a
-	// failed member at its last address. If the member answers, a push/pull
-	// follows as in a Join. This merges the parts of a cluster after a
-	// partition. Members that have left, or were removed by ForceRemove, are
-	// not contacted. 0 disables reconnects, except in the ten probe intervals
-	// after a failure, in which a process may restart.
-	//
-	// A node that has lost at least half of the members tries every few seconds,
-	// so a partition heals at once. Crashes that were seen do not count. Other
-	// attempts become rarer after 30 s, and so do those at an address that
-	// another node has received.
-	//
-	// For the same time, the node tries its seeds again: the latest 64
-	// addresses of successful calls of Join. While at least half of the cluster
-	// has failed, it joins whoever runs there. Otherwise it tries only an address
-	// whose member has failed or left, and does not merge with another cluster.
-	// Without a Label, that address must have a host name or a node name. For
-	// example, a recreated container keeps its host name, but may have another
-	// address and node name. A node name in a seed must match. With a Label, a
-	// seed that no member advertises, such as a load balancer, is also tried in
-	// the first minutes after Join, because it may lead to further nodes.
+	// ReconcileTimeout is how long this node tries to reconnect to a failed
+	// member, and to the addresses of its successful Joins. So it is the
+	// longest partition that heals by itself. Members that have left are not
+	// contacted. 0 disables reconnects, except in the ten probe intervals after
+	// a failure.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a
@@ -377,18 +291,14 @@ type Config struct {
 	// because existing programs ignore members in other states.
 	ReportSuspects bool
 
-	// ProbeByStream sends pings only by stream, for networks that block UDP.
-	// Each probe then opens a connection, and membership changes are only
-	// transferred by push/pulls. There are no indirect pings, and Leave waits
-	// for no acknowledgement. Probes measure neither distances nor round trips,
-	// so a round trip above half of ProbeInterval causes repeated suspicions.
+	// ProbeByStream sends pings over TCP, for networks that block UDP.
+	// Membership changes then spread only by push/pull, and a round trip above
+	// half of ProbeInterval causes suspicions. Prefer package tcptransport.
 	ProbeByStream bool
 
-	// MaxMembers limits the size of the member table: this node, living
-	// members, and dead ones until GossipToTheDeadTime has passed. Further
-	// nodes are ignored, and counted in Stats.Dropped. MaxMembers limits the
-	// memory that forged members can take in clusters without encryption. Use
-	// at least twice the expected size. 0 means no limit.
+	// MaxMembers limits the member table, including recently dead members, and
+	// so the memory that forged members can take in a cluster without
+	// encryption. Use at least twice the expected size. 0 means no limit.
 	MaxMembers int
 
 	// MaxStreamsPerSource limits the number of concurrent streams from one IP
@@ -398,26 +308,15 @@ type Config struct {
 	// in each direction. 0 means no limit.
 	MaxStreamsPerSource int
 
-	// LargeBroadcastSize enables broadcasts that are too large for a packet, up
-	// to this size in bytes. The maximum is 20,971,496. They are sent by stream.
-	// A member that receives such a broadcast for the first time passes it to
-	// Delegate.NotifyMsg and forwards it to 2 + ln N other members in a cluster
-	// of N members. Repetitions are ignored. 0 disables large broadcasts.
+	// LargeBroadcastSize enables broadcasts that do not fit into a packet (see
+	// TransmitLimitedQueue.MaxMessageSize), up to this size in bytes. The
+	// maximum is 20,971,496. Nodes forward them over TCP without the
+	// application's help, and treat equal ones within ten minutes as one. Under
+	// overload, some are delivered but not forwarded. 0 disables them.
 	//
-	// To get large broadcasts, the node also calls Delegate.GetBroadcasts with
-	// an overhead of LargeBroadcastSize and a limit of twice that size, so that
-	// each call returns only one message, of up to the maximum size. Equal
-	// messages within ten minutes are treated as one broadcast.
-	//
-	// A node forwards at most 256 messages at the same time. Their total size
-	// is limited to 32 MiB, or to four times LargeBroadcastSize if that is
-	// more. A node forwards at most 65,536 messages in 30 seconds. Further
-	// messages are delivered, but not forwarded.
-	//
-	// All members must use the same value. Members on which it is 0, and nodes
-	// of hashicorp/memberlist, do not forward large broadcasts. The
-	// applications of these nodes receive 24 additional bytes before each large
-	// broadcast.
+	// All members must use the same value. On members without it, including
+	// nodes of hashicorp/memberlist, NotifyMsg receives 24 additional bytes
+	// before each large broadcast.
 	LargeBroadcastSize int
 
 	// ReclaimUnreachable has no effect.
@@ -426,38 +325,24 @@ type Config struct {
 	// address gets its name back.
 	ReclaimUnreachable bool
 
-	// DisableFastCrashDetection leaves the detection of crashes to probes, which
-	// take some seconds. By default each node keeps an idle stream to two
-	// members. On Linux and macOS, a member is declared dead within about a
-	// tenth of a second if that stream ends, its host refuses a new one, and it
-	// answers no pings.
-	// That is so after a panic or kill -9, but not if a host vanishes, and not
-	// after Shutdown. So a crash with a quick restart shows as a failure and a
-	// join. If a proxy or a firewall imitates all three signs, the member
-	// returns as soon as packets pass again.
+	// DisableFastCrashDetection leaves crashes to probes, which take some
+	// seconds. By default, nodes keep idle streams to each other, and on Linux
+	// detect a crash in about a tenth of a second. Set it if a quick restart
+	// must not show as a failure, or if the restart of a proxy causes false
+	// positives.
 	//
-	// With this setting, a node neither watches other members nor is watched.
-	// The same applies with DisableTcpPings, ProbeByStream, a ProbeInterval of
-	// 0, and a custom Transport that is no WatchableTransport.
+	// DisableTcpPings, ProbeByStream, a ProbeInterval of 0, and a custom
+	// Transport that is no WatchableTransport have the same effect.
 	DisableFastCrashDetection bool
 
-	// HostTimeout is the time after which a member is declared dead if its host is
-	// unreachable: it answers no ping, directly or through other members, and
-	// neither accepts nor refuses a connection. All members know that after about
-	// 1.2 times HostTimeout. The kernel of a process that only stalls still
-	// accepts connections, so that process gets the full suspicion time.
+	// HostTimeout is the time after which a member is declared dead if its host
+	// is unreachable. A process that only stalls still gets the full suspicion
+	// time, unless its listen backlog is full. Set it to twice the longest
+	// network outage or VM freeze to tolerate: see docs/tuning.md. The minimum
+	// is 100 ms. 0, the default, leaves lost hosts to probes.
 	//
-	// A frozen VM and a network outage look like a lost host. So take the longest
-	// outage to tolerate, add a second for ARP if the link loses its carrier, and
-	// double that. Each node sends and answers 10 more pings per HostTimeout, in a
-	// cluster of any size. The minimum is 100 ms. 0, the default, leaves lost
-	// hosts to probes.
-	//
-	// HostTimeout needs fast crash detection, and a NetTransport or the network
-	// of package memberlisttest. It has no effect with your own Transport. It
-	// does not cover members that run hashicorp/memberlist, have no UDP or are
-	// behind a proxy, nor the simultaneous loss of half the hosts or more,
-	// except in a cluster of two. Probes detect these failures.
+	// It needs fast crash detection, and has no effect with your own Transport.
+	// docs/guarantees.md lists the failures that it does not cover.
 	HostTimeout time.Duration
 }
 

@@ -5,19 +5,18 @@ import (
 	"time"
 )
 
-// Delegate sends and receives data of the application.
+// Delegate sends and receives data of the application. docs/delegates.md shows
+// how to implement one.
 //
 // The methods of all delegates are called without a lock, and concurrently
 // unless stated otherwise. They may call every method of Memberlist, with one
 // exception: a method that handles an event (NotifyJoin, NotifyLeave,
 // NotifyUpdate, NotifyConflict or NotifyPingComplete) must not wait for Join,
 // Leave, UpdateNode, UpdateMeta, WaitReady, Shutdown or their variants, because
-// these wait until the event has been handled. No delegate is called after
-// Shutdown.
+// these wait until the event has been handled.
 //
-// A panic in a delegate ends the process. Only a panic in NodeMeta can be
-// recovered, because it runs on the goroutine that has called Create or
-// UpdateNode.
+// A method that blocks does not stop failure detection. A panic crashes the
+// process. No delegate is called after Shutdown.
 type Delegate interface {
 	// NodeMeta returns the metadata of this node, at most limit bytes. It is
 	// called by Create and UpdateNode, which return ErrMetaTooLarge if the
@@ -34,13 +33,11 @@ type Delegate interface {
 	// Further messages are dropped and counted.
 	//
 	// Messages from streams are delivered concurrently. If too many of them
-	// wait, no further ones are read, and their senders block.
+	// wait, their senders block, and calls of MergeRemoteState may be skipped.
 	//
 	// Before the node delivers a membership event, it waits for up to 100 ms
 	// until NotifyMsg has handled all earlier messages. So when NotifyLeave is
-	// called, the earlier messages of that member have usually been handled. If
-	// NotifyMsg calls a method that waits for events, such as Join, the events
-	// and NotifyMsg wait for each other for up to 100 ms.
+	// called, the earlier messages of that member have usually been handled.
 	//
 	// During a Join, messages from packets wait until MergeRemoteState has
 	// returned, for at most 1 s. So the application has the state of the other
@@ -53,7 +50,8 @@ type Delegate interface {
 	// messages, plus overhead for each, should not exceed limit in total.
 	// Messages beyond limit are sent in further packets. The messages must not
 	// be modified afterwards. If Config.LargeBroadcastSize is set,
-	// GetBroadcasts is also called with a larger overhead and limit.
+	// GetBroadcasts is also called with that overhead and twice that limit, to
+	// get one large message.
 	//
 	// Calls of GetBroadcasts do not overlap. It is called:
 	//
@@ -77,22 +75,21 @@ type Delegate interface {
 
 	// MergeRemoteState handles the state of another node. It is not called for
 	// an empty state. Before the call, the node delivers the events that the
-	// push/pull has caused, unless the context of the join ends first.
-	// MergeRemoteState may block. join has the same meaning as in LocalState. The
-	// slice belongs to the application.
+	// push/pull has caused, unless the context of the join ends first. It may
+	// block, which delays that push/pull and the readiness of a new node. join
+	// has the same meaning as in LocalState. The slice belongs to the
+	// application.
 	MergeRemoteState(buf []byte, join bool)
 }
 
 // EventDelegate receives membership events, including those about this node.
 // The methods are called one at a time and in order.
 //
-// While a method blocks, further events wait. So do messages from packets: each
-// is delivered only after the events that preceded it. Methods that wait for
-// events, such as Join, also block. Failure detection continues. A method that
-// has not returned after 5 s is logged. If more than 16,384 events wait, those
-// that are outdated by later events about the same member are removed.
+// While a method blocks, further events wait. So do messages from packets,
+// MergeRemoteState, and calls such as Join. If more than 16,384 events wait,
+// those that are outdated by later events about the same member are removed.
 //
-// A Node does not change and may be kept. It must not be modified.
+// The Nodes may be kept, but not modified.
 type EventDelegate interface {
 	// NotifyJoin is called when a node becomes a member: a new one, or one that
 	// was dead or had left. For this node, it is called before Create returns.
@@ -117,8 +114,8 @@ type AliveDelegate interface {
 	// NotifyAlive returns an error if peer must not be a member, or not with
 	// this address or metadata. It is called for every alive message, also
 	// about known members and the local node. It should return quickly: while
-	// it runs, alive messages from packets wait, including those with which
-	// suspected members refute suspicions.
+	// it runs, alive messages from packets wait, including refutations, so this
+	// node may declare live members dead.
 	//
 	// If NotifyAlive refuses the local node in Create, the node sees the
 	// members, but is not one itself. The next Join calls NotifyAlive again.

@@ -19,9 +19,8 @@ const LabelMaxSize = 255
 var errNoConn = errors.New("no connection")
 
 // AddLabelHeaderToPacket returns a copy of the packet with a label header
-// before it, or buf if the label is empty. It returns an error if the label has
-// more than LabelMaxSize bytes. It is for custom transports: a Memberlist adds
-// the header to its packets itself.
+// before it, or buf if the label is empty. It is for custom transports: a
+// Memberlist adds the header itself. A label above LabelMaxSize is an error.
 func AddLabelHeaderToPacket(buf []byte, label string) ([]byte, error) {
 	if err := checkLabel(label); err != nil || label == "" {
 		return buf, err

@@ -36,15 +36,9 @@ func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 }
 
 // UpdateNodeContext calls Delegate.NodeMeta, announces the result, and waits
-// until the announcement has been sent to enough members (see
-// Config.RetransmitMult). Without other members it does not wait. It also
-// returns when a newer message about this node replaces the announcement. If
-// ctx is done first, the update continues to spread. If several calls run
-// concurrently, the latest metadata is announced last.
-//
-// If Delegate.NodeMeta returns no metadata, metadata that was assigned to
-// LocalNode().Meta is announced. Like Join, UpdateNodeContext starts to use
-// delegates that were set in the Config after Create.
+// until the announcement has been sent to enough members, or a newer one
+// replaces it. If ctx is done first, the update continues to spread. If
+// NodeMeta returns nothing, what was assigned to LocalNode().Meta is announced.
 //
 // Errors: ErrShutdown, ErrLeft, ErrMetaTooLarge, *VetoError, and the error of
 // ctx.

@@ -11,15 +11,11 @@ import (
 	"github.com/memberlist/memberlist/internal/memnet"
 )
 
-// MockNetwork is a network in memory for tests. It connects the transports that
-// NewTransport returns. Packets arrive immediately and in order. A packet is
-// lost if the receiver's channel is full. Streams have buffers, like TCP
-// connections. The network works with testing/synctest. The zero value is an
-// empty network. MockNetwork is safe for concurrent use.
+// MockNetwork is a network in memory for tests. Packets arrive immediately and
+// in order, unless the receiver's channel is full. The zero value is an empty
+// network. It is safe for concurrent use, and works with testing/synctest.
 //
-// MockNetwork exists for compatibility. New tests should use package
-// memberlisttest, which also simulates latency, packet loss, partitions and
-// pauses.
+// New tests should use package memberlisttest, which also simulates faults.
 type MockNetwork struct {
 	net memnet.Network
 }
@@ -98,15 +94,13 @@ func (t *MockTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.node.Write(b, addr, "")
 }
 
-// WriteToAddress sends a copy of b as a packet to the node at addr. It does not
-// block. If the node's PacketCh is full, the packet is lost, and WriteToAddress
-// returns no error. A packet may have any size. WriteToAddress returns an error
-// if there is no such node, and after Shutdown.
+// WriteToAddress implements NodeAwareTransport. It sends a copy of b, of any
+// size, and returns an error if there is no such node.
 func (t *MockTransport) WriteToAddress(b []byte, addr Address) (time.Time, error) {
 	return t.node.Write(b, addr.Addr, addr.Name)
 }
 
-// PacketCh returns the channel of received packets. Shutdown does not close it.
+// PacketCh implements Transport. The channel is never closed.
 func (t *MockTransport) PacketCh() <-chan *Packet { return t.packets }
 
 // DialTimeout is DialAddressTimeout without a node name.
@@ -114,22 +108,17 @@ func (t *MockTransport) DialTimeout(addr string, timeout time.Duration) (net.Con
 	return t.node.Dial(addr, "", timeout)
 }
 
-// DialAddressTimeout opens a stream to the node at addr. It returns an error if
-// there is no such node, and after Shutdown. If the node's StreamCh is full, it
-// blocks for at most timeout. A timeout of 0 means no limit.
+// DialAddressTimeout implements NodeAwareTransport. While the other node's
+// StreamCh is full, it blocks for at most timeout; 0 means no limit.
 func (t *MockTransport) DialAddressTimeout(addr Address, timeout time.Duration) (net.Conn, error) {
 	return t.node.Dial(addr.Addr, addr.Name, timeout)
 }
 
-// StreamCh returns the channel of streams that other nodes have opened.
-// Shutdown does not close it.
+// StreamCh implements Transport. The channel is never closed.
 func (t *MockTransport) StreamCh() <-chan net.Conn { return t.node.Streams() }
 
-// IngestPacket reads all data from conn and puts it into PacketCh as one packet
-// from addr, with the given time as its Timestamp. IngestPacket returns an
-// error if reading fails, if the packet is empty or longer than 64 KiB, if the
-// channel is full, and after Shutdown. If shouldClose is true, it always closes
-// conn.
+// IngestPacket implements IngestionAwareTransport. It returns an error if the
+// packet is empty or longer than 64 KiB, or if PacketCh is full.
 func (t *MockTransport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time, shouldClose bool) error {
 	err := t.node.IngestPacket(conn, addr, now, shouldClose)
 	if errors.Is(err, memnet.ErrTooLarge) {
@@ -138,13 +127,12 @@ func (t *MockTransport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time
 	return err
 }
 
-// IngestStream puts conn into StreamCh. It returns an error if the channel is
-// full, and after Shutdown. After an error, the caller must close conn.
+// IngestStream implements IngestionAwareTransport. It returns an error if
+// StreamCh is full.
 func (t *MockTransport) IngestStream(conn net.Conn) error { return t.node.IngestStream(conn) }
 
-// Shutdown removes the transport from the network and closes the streams that
-// are still in StreamCh. Other streams stay open. It always returns nil.
-// Further calls have no effect.
+// Shutdown removes the transport from the network. Streams that were already
+// received stay open.
 func (t *MockTransport) Shutdown() error {
 	t.node.Shutdown()
 	return nil

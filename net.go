@@ -27,7 +27,8 @@ var errNoNode = errors.New("no node or address")
 // Errors: ErrShutdown, ErrNameRequired, those of the transport, and
 // ErrMessageTooLarge if the packet would exceed 65,507 bytes. With a custom
 // transport, the limit is Config.UDPBufferSize if that is larger. Networks lose
-// large packets more often.
+// large packets more often. On Linux, packets to a host that does not answer
+// ARP may be refused, so that they do not delay others.
 func (m *Memberlist) SendBestEffort(to *Node, msg []byte) error {
 	if to == nil {
 		return errNoNode
@@ -73,24 +74,10 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 // the message. Connecting may take Config.TCPTimeout, and sending may take the
 // same time again.
 //
-// A member that runs this library acknowledges each message that it has
-// received completely, even if it has no Delegate. If there is no
-// acknowledgement, SendReliableContext returns an error, but the message may
-// still be delivered. The connection is kept for 5 s and used for further
-// messages.
-//
-// A member that runs hashicorp/memberlist does not acknowledge messages. Before
-// the first message to a member, SendReliableContext may not know which library
-// the member runs. If no acknowledgement arrives within 10 ms plus two round
-// trips, it then pings the member by stream, and returns an error if that fails.
-// If the ping is answered, it returns nil, although an overloaded member may still
-// drop the message. It remembers the library for up to ten minutes, also if the
-// member is migrated meanwhile.
-//
-// A member that runs hashicorp/memberlist may still refuse a message and reply
-// with an error. So after each later message to such a member,
-// SendReliableContext waits for up to 10 ms for this reply. It does so only if
-// the member is near, which means that connecting took at most 5 ms.
+// It returns nil when the member has acknowledged the message. After an error,
+// the message may still be delivered. A member that runs hashicorp/memberlist
+// sends no acknowledgement, so it may still drop a message after nil. To
+// recognize such a member, the node may open a second connection for a ping.
 //
 // Errors: ErrShutdown, ErrMessageTooLarge, ErrNameRequired, *RemoteError, those
 // of the transport, and the error of ctx.

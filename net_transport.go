@@ -122,20 +122,10 @@ func (t *NetTransport) deliver(p *Packet) bool {
 // GetAutoBindPort returns the port on which the transport listens.
 func (t *NetTransport) GetAutoBindPort() int { return t.sockets.Port() }
 
-// FinalAdvertiseAddr returns the address that is announced to other members. If
-// ip is not empty, it returns ip and port; port 0 means the bound port.
-// Otherwise, and for "0.0.0.0" and "::", it returns the first bound address and
-// the bound port.
-//
-// If the first bound address is "0.0.0.0" or "::", it chooses an address of
-// this host: a private one if possible, else a public one, else loopback. Of
-// several such addresses, it prefers one with a route to other networks. If
-// other members cannot reach the chosen address, the Memberlist replaces it
-// later.
-//
-// An IPv4 address has 4 bytes. But if it was chosen for "0.0.0.0", it has 16
-// bytes, as in hashicorp/memberlist. Nodes of hashicorp/memberlist compare
-// addresses byte by byte, so the same address must always have the same length.
+// FinalAdvertiseAddr returns ip and port if they are set, and otherwise the
+// first bound address and the bound port. For "0.0.0.0" and "::", it chooses an
+// address of this host: a private one if possible, else a public one, else
+// loopback.
 func (t *NetTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
 	addr, err := parseAdvertiseAddr(ip)
 	if err != nil {
@@ -234,10 +224,8 @@ func (t *NetTransport) DialAddressTimeout(a Address, timeout time.Duration) (net
 // StreamCh returns the channel of accepted connections. It is never closed.
 func (t *NetTransport) StreamCh() <-chan net.Conn { return t.sockets.Conns }
 
-// IngestPacket reads all data from conn, at most 1 MiB, and puts it into
-// PacketCh as one packet from addr, with the given time as its Timestamp.
-// IngestPacket blocks while the channel is full. After Shutdown the error is
-// ErrShutdown. If shouldClose is true, IngestPacket always closes conn.
+// IngestPacket implements IngestionAwareTransport, for packets of up to 1 MiB.
+// It blocks while PacketCh is full.
 func (t *NetTransport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time, shouldClose bool) error {
 	if conn == nil {
 		return fmt.Errorf("ingest packet from %v: %w", addr, errNoConn)
@@ -261,9 +249,8 @@ func (t *NetTransport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time,
 	return nil
 }
 
-// IngestStream sends conn to StreamCh. It blocks until the receiver of the
-// channel has taken conn. After Shutdown the error is ErrShutdown, and the
-// caller must close conn.
+// IngestStream implements IngestionAwareTransport. It blocks until conn has
+// been received from StreamCh.
 func (t *NetTransport) IngestStream(conn net.Conn) error {
 	if conn == nil {
 		return fmt.Errorf("ingest stream: %w", errNoConn)
@@ -274,10 +261,8 @@ func (t *NetTransport) IngestStream(conn net.Conn) error {
 	return nil
 }
 
-// Shutdown closes all sockets. It also closes accepted connections that were
-// not received from StreamCh. All other connections stay open. Shutdown returns
-// when all goroutines of the transport have ended. Further calls have no
-// effect.
+// Shutdown closes all sockets, and waits for the goroutines of the transport.
+// Connections that were dialed or received from StreamCh stay open.
 func (t *NetTransport) Shutdown() error {
 	t.sockets.Close()
 	t.closing.Do(func() {

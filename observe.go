@@ -37,11 +37,9 @@ type MemberStatus struct {
 	CauseCode string
 }
 
-// MemberTable returns, in no particular order, this node, the members, those
-// that have left within Config.GossipToTheDeadTime, and those that have failed.
-// A failed member is included as long as this node tries to reach it, which is
-// Config.ReconcileTimeout unless it returns, leaves or is removed with
-// ForceRemove. MemberTable is for status pages; Members costs less.
+// MemberTable returns the members, those that have just left, and the failed
+// ones that this node still tries to reach, in no particular order. It is for
+// status pages; Members costs less.
 func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 	rttOf := m.notifier.history.RTTs()
 	m.engine.View(func(c *swim.Machine) {
@@ -66,16 +64,10 @@ func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 	return rows
 }
 
-// Explain describes the state of a member and the probable cause of this state.
-// For example, a member may have left, its process may have ended or be paused,
-// its network may be down, or it may advertise a wrong address. The text is for
-// people and may change. If this node has not probed a failed member itself,
-// Explain opens a connection to it, which takes at most twice
-// Config.ProbeTimeout.
-//
-// The argument may also be an address, "ip" or "ip:port". Explain then
-// describes the member that has it or, by the History, had it last, and why a node
-// there is not a member, for example because it has another encryption key.
+// Explain describes the state of a member and its probable cause, in a text for
+// people. Given an address, "ip" or "ip:port", it describes the member that has
+// or had it, or why the node there is not a member. Explain may open a
+// connection to a failed member, which takes at most twice Config.ProbeTimeout.
 func (m *Memberlist) Explain(memberOrAddr string) string {
 	if !m.subject(memberOrAddr).Known {
 		memberOrAddr = strings.TrimSpace(memberOrAddr)

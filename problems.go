@@ -22,9 +22,7 @@ type Problem struct {
 	Severity Severity
 }
 
-// Severity says how urgent a Problem is: [SeverityInfo] also occurs in a
-// healthy cluster, [SeverityWarning] needs attention, and with
-// [SeverityCritical] the node cannot do its work.
+// Severity says how urgent a Problem is.
 type Severity string
 
 // The severities.
@@ -34,13 +32,9 @@ const (
 	SeverityCritical Severity = "critical" // this node cannot do its work
 )
 
-// Problems returns the current problems, the most severe first, and then the
-// latest. These are faults of the network of this node, nodes with the name of
-// another one, and the problems of package cluster, such as a full disk.
-// Messages that this node refused and addresses that it could not join count for
-// 5 minutes, the latter also until it has met a member. While the node is
-// not ready, a problem says why. Members that have failed are not included; see
-// MemberTable.
+// Problems returns what is wrong with this node now, the most severe first, and
+// then the latest. docs/troubleshooting.md has a fix for each code. Members
+// that have failed are not included; see MemberTable.
 func (m *Memberlist) Problems() (all []Problem) {
 	for _, p := range m.problems() {
 		all = append(all, Problem{Time: p.Time, Text: p.Text, Code: string(p.Code), Severity: Severity(p.Severity)})

@@ -144,10 +144,8 @@ func rowNodes(rows []wire.Row, conf *Config) []*Node {
 }
 
 // Members returns the members that are alive or suspected, including this node.
-// The slice belongs to the caller; the Nodes must not be modified. After
-// Shutdown, it returns the last known members. For a nil or zero Memberlist it
-// returns nil. AllMembers is an iterator that does not copy the list. Like Join,
-// Members starts to use delegates that were set in the Config after Create.
+// The slice belongs to the caller; the Nodes must not be modified. For a nil or
+// zero Memberlist it returns nil.
 func (m *Memberlist) Members() []*Node {
 	if !m.created() {
 		return nil
@@ -158,10 +156,8 @@ func (m *Memberlist) Members() []*Node {
 	return list
 }
 
-// Member returns the member with the given name, if Members would list it: it
-// is alive or suspected, and may be this node. Member takes constant time and
-// does not copy the Node, which must not be modified. For a nil or zero
-// Memberlist it finds no member.
+// Member returns the member with the given name, if Members would list it. It
+// takes constant time.
 func (m *Memberlist) Member(name string) (n *Node, ok bool) {
 	if !m.created() {
 		return nil, false
@@ -185,14 +181,11 @@ func (m *Memberlist) NumMembers() (alive int) {
 }
 
 // LocalNode returns a snapshot of this node. It is never nil. After Leave its
-// State is StateLeft. After Shutdown, LocalNode returns the last snapshot. All
-// calls return the same pointer until something about the node changes.
+// State is StateLeft.
 //
-// To change the metadata of this node, the program may assign a value to the
-// Meta field of the result. The next call of UpdateNode or Join announces the
-// value, even Join(nil). The assignment must not run concurrently with these
-// two methods. UpdateMeta also changes the metadata, and has no such
-// restriction.
+// As with hashicorp/memberlist, a program may assign to the Meta field of the
+// result. The next UpdateNode or Join announces the value, and must not run
+// concurrently with the assignment. UpdateMeta has no such restriction.
 func (m *Memberlist) LocalNode() (n *Node) {
 	m.engine.View(func(c *swim.Machine) {
 		if m.list.local.node == nil || m.list.local.version != c.Version() {
@@ -222,9 +215,8 @@ func (m *Memberlist) nodeOfSelf(self swim.Member) *Node {
 }
 
 // GetHealthScore returns the health score of this node (Lifeguard, section
-// IV-A). 0 means healthy. Missed acks and refuted suspicions increase the
-// score, up to Config.AwarenessMaxMultiplier-1. With a higher score, the node
-// waits longer for acks.
+// IV-A): 0 if it is healthy, and up to Config.AwarenessMaxMultiplier-1 while it
+// misses acks or must refute suspicions.
 func (m *Memberlist) GetHealthScore() (score int) {
 	m.engine.View(func(c *swim.Machine) { score = c.Health() })
 	return score
@@ -293,9 +285,8 @@ func (l *memberList) update(c *swim.Machine, reportSuspects bool) []*Node {
 	return l.nodes
 }
 
-// AllMembers returns an iterator over the members that Members returns. It does
-// not allocate. The nodes must not be modified. All methods may be called
-// during the iteration. Changes during the iteration are not visible in it.
+// AllMembers iterates over a snapshot of the members that Members returns,
+// without allocating.
 func (m *Memberlist) AllMembers() iter.Seq[*Node] {
 	return func(yield func(*Node) bool) { m.eachMember(yield) } // a method value would allocate
 }
@@ -335,18 +326,15 @@ func (m *Memberlist) Zone(member string) (zone string) {
 	return zone
 }
 
-// Distance estimates the round-trip time between two members, from their network
-// coordinates. If one of them is this node, the result is the shorter of the two
-// latest measured round trips. Distance sends nothing.
+// Distance estimates the round-trip time between two members from their network
+// coordinates, or returns the measured one if one of them is this node. It
+// sends nothing. ok is false until this node has probed or pinged them, and
+// always for nodes of hashicorp/memberlist, with Config.ProbeByStream, or if
+// NAT changes the source address of acks.
 //
-// This node learns the coordinate of a member when it probes the member, or in
-// Ping. It probes one member per ProbeInterval. Until then ok is false. It stays
-// false for nodes of hashicorp/memberlist. With Config.ProbeByStream, probes carry
-// no coordinates.
-//
-// Use the result to choose near members, not for timeouts: half of the estimates
-// between other members are wrong by a tenth or more, and they cannot tell apart
-// distances that are much shorter than the usual ones.
+// Use the result to choose near members, not for timeouts: half of the
+// estimates are wrong by a tenth or more, and in a cluster that spans
+// continents those within a region are unreliable.
 func (m *Memberlist) Distance(a, b string) (rtt time.Duration, ok bool) {
 	if m.created() {
 		m.engine.View(func(c *swim.Machine) { rtt, ok = c.Distance(a, b) })

@@ -101,10 +101,9 @@ type NodeAwareTransport interface {
 }
 
 // BoundTransport is a Transport over TCP connections of this host, such as that
-// of package tcptransport. A node uses the additional method in two ways. If
-// the transport listens on all addresses and Config.AdvertiseAddr is empty, the
-// node advertises another address when the host loses the current one. And it
-// can tell a seed that refuses it from one that is down.
+// of package tcptransport. With it, a node can advertise another address when
+// the host loses the current one, and tell a seed that refuses it from one that
+// is down.
 type BoundTransport interface {
 	Transport
 

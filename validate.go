@@ -21,10 +21,8 @@ import (
 var errNoConfig = errors.New("no configuration is given: start from DefaultLANConfig")
 
 // Validate returns all problems of a configuration, joined with errors.Join, or
-// nil if there are none. Create returns an error only for problems that prevent
-// the node from working, so that existing programs continue to run.
-//
-// The method Config.Validate returns fewer problems.
+// nil if there are none. Create returns an error only for those that prevent
+// the node from working.
 func Validate(c *Config) error {
 	if c == nil {
 		return errNoConfig
