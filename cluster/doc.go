@@ -48,7 +48,7 @@
 // A write reaches the other replicas within milliseconds on a healthy network,
 // and the data directory, [Options].Dir, within a second. [Node.Sync] and
 // [Node.Close] wait until it is durable. Other members may still read the old
-// value then: for read-your-writes, see docs/recipes/sessions.md.
+// value then: for read-your-writes, see the session store in docs/recipes.md.
 //
 // Writes before [Node.Start] returns are defaults: they fill only keys without
 // a value.
@@ -82,9 +82,9 @@
 //
 // [Shard].Epoch is a fencing token that protects a database even then.
 //
-// A single shard is a leader election: see docs/recipes/leader.md. A [Quorum]
-// is neither an election nor a lock. Once both sides of a partition have
-// detected it, at most one has quorum.
+// A single shard is a leader election: see docs/recipes.md. A [Quorum] is
+// neither an election nor a lock. Once both sides of a partition have detected
+// it, at most one has quorum.
 //
 // # Values
 //
@@ -97,7 +97,7 @@
 //
 // A value that does not fit the reader's type stays stored. [Map.Get] treats it
 // as absent, [Map.Lookup] and [Map.Update] return [ErrUndecodable], and the
-// node reports a problem. To change a type, see docs/values.md.
+// node reports a problem. To change a type, see docs/maps.md.
 //
 // # Other delegates and members
 //
@@ -107,9 +107,7 @@
 // hashicorp/memberlist, their delegates receive this package's messages, and
 // must ignore them.
 //
-// # Corner cases
+// # Guarantees
 //
-// The rare exceptions, such as clock skew or a member that returns after more
-// than [Options].TombstoneTTL, are in docs/corner-cases.md. Clusters with
-// several releases are described in docs/compatibility.md.
+// docs/guarantees.md lists each guarantee with its exceptions, and the limits.
 package cluster

@@ -7,23 +7,25 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
-// Drain hands the work of this node over to other members. The node becomes
-// [Draining], for good: it owns no keys any more, and its shards move. Drain
-// returns nil when they run on other members, and all members know the status.
-// If no other member takes these shards, they only end. The node still answers
-// queries. Call Close next, also after an error.
+// Drain hands the work of this node off to other members. The node becomes
+// [Draining], for good: it owns no keys any more, and hands off its shards.
+// Drain returns nil when they run on other members, and all members know the
+// status. If no other member takes these shards, they only stop. The node still
+// answers queries. Call Close next, also after an error.
 //
 // Drain returns an error if the state of the shards has not followed: the
-// transfer of maps has stalled for Options.LeaveTimeout, a shard has ended with
-// [ErrShardLost] meanwhile or has started elsewhere while this node counted as
-// failed, or the node is cut off from all members that have its maps
+// transfer of maps has stalled for Options.LeaveTimeout, a shard has stopped
+// with [ErrShardLost] meanwhile or has started elsewhere while this node
+// counted as failed, or the node is cut off from all members that have its maps
 // ([ErrNotConfirmed]).
 //
-// If a member has failed, Drain waits until that is detected. If ctx ends
-// first, the error wraps that of ctx, and names the members or voters for which
-// Drain waits. The shards continue to move. If they have ended and cannot start
-// elsewhere because no majority of their voters is left, Drain returns an error
-// without waiting. After Close, the error is memberlist.ErrShutdown.
+// If a member has failed, Drain waits until that is detected. It also waits up
+// to 5 seconds for a member that has just joined, which may already call
+// shards. If ctx is done first, the error wraps its error, and names the
+// members or voters for which Drain waits. The handoffs continue. If the shards
+// have stopped and cannot start elsewhere because no majority of their voters
+// is left, Drain returns an error without waiting. After Close, the error is
+// memberlist.ErrShutdown.
 func (n *Node) Drain(ctx context.Context) error {
 	if !n.isCreated() {
 		return errNoNode

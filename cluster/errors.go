@@ -24,9 +24,10 @@ var (
 	ErrInvalidName = errors.New("cluster: invalid name")
 	// ErrNoResponse is returned when a member has not responded in time.
 	ErrNoResponse = errors.New("cluster: no response")
-	// ErrOverloaded is returned when the called member has more requests than its
-	// handler takes. The handler has not run, so the call can be repeated later, or
-	// with another member. errors.Is also reports it as ErrNoResponse.
+	// ErrOverloaded is returned when the called member has more requests than
+	// its handler takes. The handler has not run, so the call can be retried
+	// later, or with another member. errors.Is also reports it as
+	// ErrNoResponse.
 	ErrOverloaded error = overloadedError{}
 	// ErrUndecodable is returned by Lookup and Update if a stored value does not
 	// fit the map's type. The node also logs a warning with the map and the key,

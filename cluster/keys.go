@@ -48,10 +48,10 @@ type keyRequest struct {
 // keyQuery changes the keys of a member and returns all its keys.
 var keyQuery = Query[keyRequest, [][]byte]{Name: "\x00keys"}
 
-// ChangeKeys makes a KeyChange on all members, including this one. key is ignored
-// for ListKeys. It returns the result of each member, sorted by name. The error
-// is nil only if all members have succeeded. ChangeKeys can be repeated: a change
-// that was made already has no effect.
+// ChangeKeys makes a KeyChange on all members, including this one. key is
+// ignored for ListKeys. It returns the result of each member, sorted by name.
+// The error is nil only if all members have succeeded. ChangeKeys is
+// idempotent: a change that was made already has no effect.
 //
 // A member that has failed may return with its old keys, so it is included with
 // ErrMemberGone. That ends when it returns, when Memberlist.ForceRemove removes

@@ -152,10 +152,10 @@ func publicError(err error) error {
 }
 
 // Delete removes a key on all members, even if its value has not reached this
-// member yet. A deleted key takes memory for a little longer than
+// member yet. Its tombstone takes memory for a little longer than
 // Options.TombstoneTTL, or for two minutes if it had no value. One with a TTL
-// takes it as long as if it had expired. In a full store, the oldest deleted
-// keys give way: see Options.MaxBytes.
+// takes it as long as if it had expired. In a full store, the oldest tombstones
+// are evicted: see Options.MaxBytes.
 //
 // Before this node has the data of the other members, Delete removes only the
 // value that Get returns on this node: see Put.

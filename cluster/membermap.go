@@ -9,8 +9,10 @@ import (
 )
 
 // MemberMap holds one value per member, which only that member can set. The
-// value is removed one minute after the member has left or failed. All methods
-// are safe for concurrent use.
+// value is not stored on disk. It is removed one minute after the member has
+// left or failed, or when the member restarts and sets none. With over 128
+// maps, it can stay in a map that the member does not reopen. All methods are
+// safe for concurrent use.
 type MemberMap[T any] struct{ handle }
 
 // OpenMemberMap opens the member map with this name, which has 1 to 64 bytes.

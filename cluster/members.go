@@ -92,7 +92,8 @@ func (m *Member) hasStatus(s Status) bool {
 //
 // Only the members with the tags count for [Member.Serves] in the result, as
 // for [Node.OwnersWithTags]. So if the checks of all workers fail, a filter for
-// serving workers selects all of them, even if a gateway is healthy.
+// serving workers selects all of them, even if a gateway is healthy. The
+// workers themselves then do not count as serving, and are not ready.
 type Filter struct {
 	Status Status            // unless 0, the member has this status; Serving selects all members that serve
 	Tags   map[string]string // the member has all these tags, with exactly these values

@@ -248,16 +248,16 @@ func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 
 // Close leaves the cluster and shuts the node down. All subscriptions end, and
 // changes return memberlist.ErrShutdown from now on. Close does not wait for
-// the handlers of a Query. It ends the shards that Drain has not moved, and gives
-// their requests up to Options.LeaveTimeout. It returns an error if their
-// functions do not return within another LeaveTimeout.
+// the handlers of a Query. It stops the shards that Drain has not handed off,
+// and gives their requests up to Options.LeaveTimeout. It returns an error if
+// their callbacks do not return within another LeaveTimeout.
 //
-// Before the node leaves, Close makes its changes safe like Sync. If no member
-// confirms them, and the transfer makes no progress for Options.LeaveTimeout,
-// Close returns ErrNotConfirmed. It also does if the node has no Options.Dir and is
-// cut off from the members that have the data: see Sync. It is no error if all other
-// members close, too. Changes of a node whose Start has not returned nil are not
-// made safe.
+// Before the node leaves, Close makes its writes durable like Sync. If no
+// member confirms them, and the transfer makes no progress for
+// Options.LeaveTimeout, Close returns ErrNotConfirmed. It also does if the node
+// has no Options.Dir and is cut off from the members that have the data: see
+// Sync. It is no error if all other members close, too. Changes of a node whose
+// Start has not returned nil are not made durable.
 //
 // Close also returns the errors of Memberlist.Leave and SaveError. It shuts the
 // node down in any case. Further calls return nil.

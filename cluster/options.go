@@ -57,11 +57,12 @@ type Options struct {
 	Zone string
 
 	// Check, unless nil, reports whether this node can do its work, for example
-	// whether it reaches its database. It is called every CheckInterval, first at
-	// the end of Start. It fails if it returns an error, panics, or has not
+	// whether it reaches its database. It is called every CheckInterval, first
+	// at the end of Start. It fails if it returns an error, panics, or has not
 	// returned after CheckTimeout. The first result decides whether the node is
-	// Serving or Unhealthy. Later, the node becomes Unhealthy after three failures
-	// in a row, and Serving again after two successes.
+	// Serving or Unhealthy. Later, the node becomes Unhealthy after three
+	// failures in a row, and Serving again after two successes. While 16 calls
+	// are blocked, the check fails without another call.
 	Check         func(ctx context.Context) error
 	CheckInterval time.Duration // 0 means 1 second
 	CheckTimeout  time.Duration // 0 means 2 seconds
@@ -74,8 +75,11 @@ type Options struct {
 	// not wait for one that has failed.
 	Visitor bool
 
-	// Rejoin stores the addresses of other members in Dir. After a restart, the
-	// node tries them in addition to the Seeds, until it has found a member.
+	// Rejoin stores the addresses of up to 64 members in Dir. After a restart,
+	// the node tries them in addition to the Seeds, until it has found a
+	// member. If they now belong to a cluster with another label, Start of a
+	// lone node returns memberlist.ErrRefused: delete the file "members" in
+	// Dir.
 	Rejoin bool
 
 	// KeysChanged, unless nil, is called after ChangeKeys or RotateKey has
@@ -102,12 +106,12 @@ type Options struct {
 	// long it waits for a member to confirm changes. 0 means 5 seconds.
 	LeaveTimeout time.Duration
 
-	// MaxBytes limits the memory of keys, values and topic messages. Each counts
-	// about 160 bytes more than its content, and a deleted key counts until it is
-	// forgotten (see TombstoneTTL). Put returns ErrFull above the limit. Data from
-	// other members is stored up to twice the limit. With queues and decoded
-	// values, shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits
-	// for slow subscribers and about 1 kB for each map. 0 means 64 MiB. MaxBytes
+	// MaxBytes limits the memory of keys, values and topic messages. Each
+	// counts about 160 bytes more than its content, and so does a tombstone
+	// (see TombstoneTTL). Put returns ErrFull above the limit. Data from other
+	// members is stored up to twice the limit. With queues and decoded values,
+	// shared data takes at most 16 × MaxBytes + 64 MiB, besides what waits for
+	// slow subscribers and about 1 kB for each map. 0 means 64 MiB. MaxBytes
 	// should be equal on all members.
 	//
 	// Before Put fails, all members evict their oldest tombstones: those that are
@@ -126,22 +130,28 @@ type Options struct {
 	// is full or hangs, the node continues without storing: see SaveError.
 	//
 	// The directory is created if necessary. Each node needs its own. It can be
-	// copied at any time, and the copy can be restored while the node is stopped:
-	// changes and deletions that other members made in the meantime win. If the
-	// node joins another cluster than before, both keep their data. If Dir is
-	// empty, nothing is stored.
+	// copied at any time, and the copy can be restored while the node is
+	// stopped: changes and deletions that other members made in the meantime
+	// win. If the node joins another cluster than before, both keep their data.
+	// If Dir is empty, nothing is stored.
+	//
+	// Plan disk space for three times the size of the entries, plus twice the
+	// largest burst of writes, plus 1 MiB. An entry or tombstone takes its key,
+	// its value, its writer's name and about 30 bytes. Without room to compact
+	// the file, the node logs a warning and appends until the disk is full.
 	//
 	// If tombstones were evicted, a copy that is older than
 	// StoreInfo.TombstoneRetention can bring deleted keys back.
 	Dir string
 
-	// TombstoneTTL is how long a deleted key is remembered, and how long a member
-	// that has failed is expected back. One that returns after a longer time discards
-	// what may have been deleted. TombstoneTTL must be equal on all members. 0 means
-	// 24 hours, and less than a minute means a minute.
+	// TombstoneTTL is how long a deleted key keeps its tombstone, and how long
+	// a member that has failed is expected back. One that returns after a
+	// longer time discards what may have been deleted. TombstoneTTL must be
+	// equal on all members. 0 means 24 hours, and less than a minute means a
+	// minute.
 	//
-	// A deleted key with a TTL is remembered as if it had expired. A full store
-	// forgets deleted keys sooner: see MaxBytes.
+	// A deleted key with a TTL keeps it as long as if it had expired. A full
+	// store evicts tombstones sooner: see MaxBytes.
 	TombstoneTTL time.Duration
 }
 

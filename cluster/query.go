@@ -41,7 +41,8 @@ const (
 //
 // If f returns an error, the caller gets its text, and the errors of
 // Options.Errors that it matches. The caller also gets an error if the encoded
-// response exceeds 1 MiB, or if f panics. A panic is logged.
+// response exceeds 1 MiB, or if f panics. A panic is logged, at most once in 10
+// seconds.
 //
 // For a request of another member, f's context is canceled after 30 seconds, when
 // the node is closed, or when the caller has given up and a queued request needs
@@ -100,6 +101,12 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 // declares. The other errors are [ErrOverloaded], [ErrMemberGone],
 // [ErrNoHandler], memberlist.ErrMessageTooLarge for a request over 1 MiB,
 // memberlist.ErrShutdown, context.Canceled, and those of the encoding.
+//
+// Under overload, a call with a deadline of a few round trips can time out
+// before ErrOverloaded arrives. If a firewall near the caller refuses TCP, a
+// call to a distant member can return ErrMemberGone until this node has
+// measured the round trip. While the member's NotifyMsg blocks, small calls
+// take 500 ms.
 func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req Req) (resp Resp, err error) {
 	if !n.isCreated() {
 		return resp, errNoNode

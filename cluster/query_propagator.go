@@ -23,7 +23,8 @@ import (
 //	}
 //
 // Both functions must be safe for concurrent use, and either may be nil. They
-// also run when a node calls itself.
+// also run when a node calls itself. A call can arrive without its headers if
+// the called member has just restarted, so a handler must not depend on them.
 type Propagator struct {
 	// Inject adds headers to an empty map, once for each call. If they exceed
 	// 16 KiB, the call returns memberlist.ErrMessageTooLarge.

@@ -15,8 +15,8 @@ import (
 //
 // The node must be ready as described at Memberlist.WaitReady, and it must
 // serve: see Member.Serves. While other members run shards that it has opened
-// and cannot take, for example with misspelt voters, it is not ready either. So a
-// rolling update stops before the shards do. The errors are those of
+// and cannot take, for example with misspelled voters, it is not ready either.
+// So a rolling deploy stops before the shards do. The errors are those of
 // Memberlist.CheckReady, or have only a text for people, such as "draining".
 func (n *Node) CheckReady() error {
 	list := n.Memberlist()

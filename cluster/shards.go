@@ -15,17 +15,18 @@ import (
 // member. [OpenShards] opens them, and [Shards.Run] takes part in the work. A
 // [ShardQuery] or [Shards.Do] brings a request to the shard of its key.
 //
-// A handoff occurs if a member starts, drains, closes, ends Run or becomes
-// unhealthy. The next owner then starts the shard only after the function of
-// the previous one has returned, and it sees all that this has written to a
-// [Map] which both members have open. After a failure, the shard moves when
-// that is detected. The next owner then sees each change for which [Node.Sync]
-// had returned nil, if a member that has the change is reachable.
+// A handoff occurs if a member starts, drains, closes, cancels Run or becomes
+// unhealthy. The next owner then starts the shard only after the previous
+// owner's callback has returned, and it sees all that the callback has written
+// to a [Map] which both members have open. A failover follows when a failure is
+// detected. The next owner then sees each change for which [Node.Sync] had
+// returned nil, if a member that has the change is reachable.
 //
-// A member that is declared dead may still run, for example in a partition. Its
-// shards then run twice, unless [WithQuorum] is used. [Shard].Epoch lets a
-// database refuse the earlier owner. For strict locks, use a system with
-// consensus, such as etcd. The package documentation has the exceptions.
+// A member that is declared dead may still run, for example in a partition.
+// That is a split brain: its shards run twice, unless [WithQuorum] is used.
+// [Shard].Epoch lets a database refuse the earlier owner. For strict locks, use
+// a system with consensus, such as etcd. The package documentation has the
+// exceptions.
 //
 // All methods are safe for concurrent use.
 type Shards struct {
@@ -63,11 +64,11 @@ var errNoShard = errors.New("cluster: the Shard is not from Shards.Run")
 // Has reports whether a key belongs to the shard.
 func (s Shard) Has(key string) bool { return shards.Index(key, s.Count) == s.Index }
 
-// Ending returns a channel that is closed as soon as the shard wants to move or
-// is lost, or its function has returned. The shard then admits no new request,
-// and a move waits for those in progress. So a handler that lasts, such as a
-// long poll or a WebSocket, should select on Ending, and send its client to the
-// next owner. The function of the shard waits for its context instead.
+// Ending returns a channel that is closed as soon as a handoff begins, the
+// shard is lost, or its callback has returned. The shard then admits no new
+// request, and a handoff waits for those in progress. So a handler that lasts,
+// such as a long poll or a WebSocket, should select on Ending, and send its
+// client to the next owner. The shard's callback waits for its context instead.
 func (s Shard) Ending() <-chan struct{} {
 	if s.gate == nil {
 		return nil
@@ -75,10 +76,10 @@ func (s Shard) Ending() <-chan struct{} {
 	return s.gate.Ending()
 }
 
-// RestartAbove is for a function that claims its shard in a database when it
-// starts, and is refused because the database knows a higher epoch. The context
-// of the shard ends, and the shard starts again above that epoch. A lower epoch
-// has no effect. One above 2^62 is an error.
+// RestartAbove is for a callback that claims its shard in a database when it
+// starts, and is refused because the database knows a higher epoch. The shard's
+// context is canceled, and the shard starts again above that epoch. A lower
+// epoch has no effect. One above 2^62 is an error.
 //
 // Do not call it after a later refusal. Another owner has then claimed the shard,
 // and the two would take turns. Stop writing, and wait for the cancellation.
@@ -94,8 +95,8 @@ func (s Shard) RestartAbove(epoch uint64) error {
 	return nil
 }
 
-// ErrShardLost is the cause of the context of a shard that ends without a
-// handoff: its lease has ended, its process was paused, or it has run twice
+// ErrShardLost is the cause of a shard's context if the shard stops without a
+// handoff: its lease has expired, its process was paused, or it has run twice
 // and the other copy stays. Requests may still be in progress, and another
 // member may run the shard already. Its state in a [Map] may then be newer than
 // that in memory:
@@ -107,9 +108,9 @@ func (s Shard) RestartAbove(epoch uint64) error {
 var ErrShardLost = runner.ErrShardLost
 
 // Run makes this member take shards while it serves. For each of them it calls
-// f on a goroutine of its own. f must work until its context is done, and then
-// return soon: the next owner waits for that. context.Cause says why the
-// context has ended, and is [ErrShardLost] except in a handoff.
+// the callback f on a goroutine of its own. f must work until its context is
+// done, and then return soon: the next owner waits for that. context.Cause says
+// why the context was canceled, and is [ErrShardLost] except in a handoff.
 //
 // In a handoff, the next owner also waits for the changes that f has made
 // to maps. If their transfer stalls for Options.LeaveTimeout, the shard starts
@@ -158,10 +159,10 @@ func (s *Shards) Index(key string) int { return shards.Index(key, s.count) }
 // for a lock.
 //
 // Owner can name a member that does not run the shard: for a moment in a
-// handoff, and as long as a move is held up. After a failure, that is
-// until it is detected, and with a quorum for up to two leases more. Members
-// can disagree meanwhile. A [ShardQuery] finds the member that runs the shard,
-// or waits for one.
+// handoff, and as long as a handoff is held up. After a failure, that is until
+// it is detected, and with a quorum for up to two leases more. Members can
+// disagree meanwhile. A [ShardQuery] finds the member that runs the shard, or
+// waits for one.
 func (s *Shards) Owner(key string) (owner Member, ok bool) {
 	if s.runner != nil {
 		if m := s.runner.Owner(key); m != nil {

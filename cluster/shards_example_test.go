@@ -136,7 +136,7 @@ func ExampleShards_Do() {
 	// Output: 200 42
 }
 
-// A long poll returns as soon as its shard wants to move.
+// A long poll returns as soon as a handoff of its shard begins.
 func ExampleShard_Ending() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
@@ -151,7 +151,7 @@ func ExampleShard_Ending() {
 
 	events := make(chan string)
 	err := rooms.Do(context.Background(), "lobby", func(ctx context.Context, shard cluster.Shard) {
-		go node.Drain(context.Background()) // an update begins
+		go node.Drain(context.Background()) // a rolling deploy begins
 		select {
 		case event := <-events:
 			fmt.Println(event)
@@ -173,7 +173,7 @@ func ExampleNode_Owners() {
 	defer a.Close()
 	defer b.Close()
 	start(a, b)
-	fmt.Println(b.Owners("customer-17", 2)) // the main owner, and its substitute
+	fmt.Println(b.Owners("customer-17", 2)) // the main owner, and its fallback
 	// Output: [a b]
 }
 
@@ -222,7 +222,7 @@ func ExampleNode_WatchMembers() {
 	// Output: b is draining
 }
 
-// A whole program, which hands its shards over when it is interrupted.
+// A whole program, which hands its shards off when it is interrupted.
 func ExampleShards() {
 	stopped, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

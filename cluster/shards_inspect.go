@@ -13,14 +13,14 @@ type ShardsInfo struct {
 	Owners []string // the member to which each shard is assigned, or ""
 
 	Running []Shard // on this node, sorted
-	Ending  []int   // they end on this node, but their requests or their function have not returned
+	Ending  []int   // they stop on this node, but their requests or their callback have not returned
 	Waiting []int   // assigned to this node, but not started yet
 
 	Problem string      // the texts that Memberlist.Problems has about these shards, or ""
 	Moves   []ShardMove // the latest 32, oldest first
 
 	Starts       uint64 // shards that have started on this node
-	EarlyReturns uint64 // calls that have returned or panicked before their context ended
+	EarlyReturns uint64 // callbacks that have returned or panicked before their context was canceled
 }
 
 // ShardMove says that shards were assigned to another member.

@@ -34,34 +34,34 @@ func (e *NotOwnerError) Error() string {
 //
 //	var add = cluster.ShardQuery[int, int]{Name: "add"}
 //
-// The function of each shard loads its state, and then calls Handle. In a
-// handoff, the shard stops admitting requests, its handlers return, and
-// then its context ends. Further requests wait for the next owner. So none runs
-// twice, none fails if the handlers finish within the time of
-// [WithGracePeriod], and the function can store the final state when its context
-// ends.
+// Each shard's callback loads its state, and then calls Handle. In a handoff,
+// the shard stops admitting requests, its handlers return, and then its context
+// is canceled. Further requests wait for the next owner. So none runs twice,
+// none fails if the handlers finish within the time of [WithGracePeriod], and
+// the callback can store the final state when its context is canceled.
 //
 // To call a member by its name, use [Query].
 type ShardQuery[Req, Resp any] struct{ Name string }
 
 // Handle registers f for the keys of a shard, and calls [Shard.Ready]. Call it
-// in the function of the shard, when that has loaded its state. The
-// registration lasts until the shard ends or the function returns. Until then,
-// requests wait.
+// in the shard's callback, when that has loaded its state. Until then, requests
+// wait. The registration lasts until the shard stops or the callback returns.
 //
 // f must be safe for concurrent use. Its errors, its panics and its context are
 // as for [Query.Handle]. In a handoff, [Shard.Ending] tells f at once. Its
-// context ends after the time of [WithGracePeriod], and in [Node.Close] at the
-// latest after Options.LeaveTimeout. It ends at once if the shard is lost, or
-// its function returns or panics. If f ignores that, the shard runs nowhere else
-// until f returns.
+// context is canceled after the time of [WithGracePeriod], and in [Node.Close]
+// at the latest after Options.LeaveTimeout. It is canceled at once if the shard
+// is lost, or its callback returns or panics. If f ignores that, the shard runs
+// nowhere else until f returns.
 //
-// f may call other shards. It must pass its context, or one derived from it, for
-// example by context.WithoutCancel. Otherwise, two shards that move can wait for
-// each other until the calls time out.
+// f may call other shards. It must pass its context, or one derived from it,
+// for example by context.WithoutCancel. Otherwise, two shards in a handoff can
+// wait for each other until the calls time out. Such a call fails if the called
+// shard cannot start before f returns: on the last participant, or when the
+// number of shards changes.
 //
 // Handle returns [ErrInvalidName] if the name is invalid or has a handler for
-// this shard. It is no error if the shard has just ended.
+// this shard. It is no error if the shard has just stopped.
 func (q ShardQuery[Req, Resp]) Handle(shard Shard, f func(ctx context.Context, key string, req Req) (Resp, error)) error {
 	switch err := checkQueryName(q.Name); {
 	case err != nil:
@@ -80,7 +80,7 @@ func (q ShardQuery[Req, Resp]) Handle(shard Shard, f func(ctx context.Context, k
 
 // Call sends a request to the member that runs the shard of a key, and waits
 // for the response. That member may be this one, which need not call
-// [Shards.Run]. If no member admits the request, for example during a move,
+// [Shards.Run]. If no member admits the request, for example during a handoff,
 // Call waits. If ctx has no deadline, it takes up to 10 seconds in all. The
 // handler runs at most once.
 //
@@ -116,8 +116,8 @@ func (q ShardQuery[Req, Resp]) Call(ctx context.Context, s *Shards, key string, 
 	return decodeBytes[Resp](answer)
 }
 
-// Ready says that the function of the shard has loaded its state. From now on,
-// [Shards.Do] admits requests, until the shard ends or the function returns.
+// Ready says that the shard's callback has loaded its state. From now on,
+// [Shards.Do] admits requests, until the shard stops or the callback returns.
 // [ShardQuery.Handle] calls Ready. Further calls have no effect.
 func (s Shard) Ready() {
 	if s.gate != nil {
@@ -125,14 +125,14 @@ func (s Shard) Ready() {
 	}
 }
 
-// Do calls f if this member runs the shard of a key, and its function has
+// Do calls f if this member runs the shard of a key, and its callback has
 // called [Shard.Ready]. It is for requests that do not come from [ShardQuery],
-// such as those of HTTP. A handoff waits until f has returned. The context
-// of f ends with ctx, and as described at [ShardQuery.Handle]. If f lasts, it
+// such as those of HTTP. A handoff waits until f has returned. f's context is
+// canceled with ctx, and as described at [ShardQuery.Handle]. If f lasts, it
 // should return when [Shard.Ending] tells it to.
 //
-// If the shard is about to start here, or has no owner, Do waits: until ctx
-// ends, or for 10 seconds if it has no deadline.
+// If the shard is about to start here, or has no owner, Do waits: until ctx is
+// done, or for 10 seconds if it has no deadline.
 //
 // Do returns nil if it has called f. Otherwise the error is a [*NotOwnerError],
 // [ErrNotAdmitted], memberlist.ErrShutdown, or that of [OpenShards].

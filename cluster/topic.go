@@ -111,13 +111,17 @@ func (t *Topic[T]) skip(from string, err error) {
 // the topic. A cache that the topic invalidates should then be emptied. Without
 // Gaps, a subscriber learns of the gap from Missed of the next message.
 //
-// Messages are kept for a minute. So there is a gap when this node regains contact
-// with a member that has the topic open, after both ran without contact for about
-// that long. With DefaultLANConfig, a gap can be reported after 40 seconds.
-// There is also one after this node was cut off from all members or suspended
-// for that long, and when the store has no room for a message. Whether a
-// message was published meanwhile is not known. A message that a subscriber
-// cannot decode is a gap, too.
+// Messages are kept for a minute. So there is a gap when this node regains
+// contact with a member that has the topic open, after both ran without contact
+// for about that long. With DefaultLANConfig, a gap can be reported after 40
+// seconds. There is also one after this node was cut off from all members or
+// suspended for that long, and when the store has no room for a message.
+// Whether a message was published meanwhile is not known. A message that a
+// subscriber cannot decode is a gap, too.
+//
+// A node that still reaches some members reports no gap for a publisher across
+// a partition if that publisher opened the topic during the partition,
+// restarts, or never returns.
 //
 // Gaps that the loop has not read yet are reported as one. Like a subscription,
 // the sequence begins with the call, and ends when ctx is done or the node is

@@ -11,9 +11,9 @@ type StoreInfo struct {
 	TombstoneBytes int // deleted keys of maps
 	EvictableBytes int // the part of TombstoneBytes that gives way to new entries
 
-	// TombstoneRetention is how long deletes are remembered. It is less than
-	// Options.TombstoneTTL if tombstones were evicted. Restoring an older backup
-	// can then bring deleted keys back.
+	// TombstoneRetention is how long tombstones are kept. It is less than
+	// Options.TombstoneTTL if tombstones were evicted. Restoring an older
+	// backup can then bring deleted keys back.
 	TombstoneRetention time.Duration
 }
 

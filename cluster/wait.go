@@ -7,10 +7,12 @@ import "context"
 // than a second on a healthy network. Before Start has returned, Wait also waits
 // for Start.
 //
-// Changes that this node makes before it has the entries are drafts: they replace
-// no value and no later deletion that arrives with the entries. Wait returns the
-// sorted keys for which a draft was ignored, and which no earlier call of Wait has
-// returned. For all other keys the change is effective.
+// Changes that this node makes before it has the entries are drafts: they
+// replace no value and no later deletion that arrives with the entries. Wait
+// returns the sorted keys for which a draft was ignored, and which no earlier
+// call of Wait has returned. For all other keys the change is effective. A
+// draft can still replace a value that is not fully replicated yet, or whose
+// replicas do not answer.
 //
 // Errors: ErrInvalidName, memberlist.ErrShutdown after Close, and ctx.Err().
 func (m *Map[T]) Wait(ctx context.Context) (ignored []string, err error) { return m.wait(ctx) }

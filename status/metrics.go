@@ -30,9 +30,9 @@ type Series struct {
 	Value  float64
 }
 
-// Metrics returns the metrics that Handler serves, for exporters such as package
-// promcollector. For one node, it always returns the same names.
-// docs/codes.md lists them.
+// Metrics returns the metrics that Handler serves, for exporters such as
+// package promcollector. For one node, it always returns the same names.
+// docs/monitoring.md lists them.
 func Metrics(list *memberlist.Memberlist) []Metric {
 	s := list.Stats()
 	all := slices.Concat(memberMetrics(&s), problemMetrics(list, &s), trafficMetrics(&s))

@@ -52,11 +52,25 @@ const maxExamined = 16
 // A node of package cluster is ready only while it serves: see cluster.Member.
 //
 // The handler works at any path, with or without a slash at the end, with
-// http.StripPrefix, and behind a proxy that changes the path. The plain table is
-// an exception: if the proxy passes on a prefix, mount the handler at the prefix.
-// At a path such as /debug/metrics, it serves that route instead of the page.
-// For the plots on the page, the handler records statistics every 10 seconds
-// until the node shuts down.
+// http.StripPrefix, and behind a proxy that changes the path. The plain table
+// is an exception: if the proxy passes on a prefix, mount the handler at the
+// prefix. At a path such as /debug/metrics, it serves that route instead of the
+// page. For the plots on the page, the handler records statistics every 10
+// seconds until the node shuts down.
+//
+// Behind a proxy that changes the path, "?get=json" and "?get=explain&member=b"
+// select the same routes. Durations in the JSON are in microseconds, but in
+// nanoseconds below "stats". /compare asks up to 100 members.
+//
+// The page filters and groups the members by zone, by tags, and by metadata
+// that is a JSON object or has the form "role=web zone=a". If names collide,
+// tags take precedence, then metadata, then the zone. These filters select members:
+//
+//	web                 with this text in name, address, state, status, zone, tags or metadata
+//	role=web            with this whole value; quote one with spaces
+//	place.rack=7        with the metadata {"place": {"rack": 7}}
+//	role=               with any role
+//	!role               without one
 func Handler(list *memberlist.Memberlist, sections ...Section) http.Handler {
 	if list == nil {
 		panic("status: Handler needs a Memberlist: create it first")
