@@ -21,6 +21,14 @@ var (
 
 // TestHistories checks that no random history is worse with this library than
 // with the reference. Each subtest is named after its seed.
+//
+// A history begins with two to nine members, and has up to five incidents,
+// which may overlap: kills, leaves, failed hosts, restarts, rollouts,
+// partitions and pauses. For each pair of processes, the test adds up how long
+// one misses the other while nothing separates them, or lists it after its end.
+// A history is worse if for some pair that takes over 20 s longer than in the
+// slowest of three runs of the reference. Without a label, splits that
+// docs/protocol.md demands do not count.
 func TestHistories(t *testing.T) { testHistories(t, 0) }
 
 func TestHistoriesWithHostTimeout(t *testing.T) { testHistories(t, time.Second) }

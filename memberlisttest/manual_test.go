@@ -1,6 +1,6 @@
 package memberlisttest_test
 
-// docs/testing.md shows the code of this file, so that it is also run.
+// docs/testing.md shows the first test of this file, and links to the second.
 
 import (
 	"context"

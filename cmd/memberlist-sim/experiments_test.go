@@ -15,7 +15,7 @@ import (
 	"github.com/memberlist/memberlist/internal/test/textfile"
 )
 
-// TestExperiments runs the commands in docs/experiments.md and checks that
+// TestExperiments runs the commands in testdata/experiments.txt and checks that
 // their results are those on the page. With -update, it writes them into the
 // page.
 //
@@ -27,7 +27,7 @@ func TestExperiments(t *testing.T) {
 	if !*updateGolden && !longtest.Enabled() {
 		t.Skip("takes a minute; set MEMBERLIST_LONG_TESTS=1")
 	}
-	const page = "../../docs/experiments.md"
+	const page = "testdata/experiments.txt"
 	text, err := textfile.Read(page)
 	if err != nil {
 		t.Fatal(err)

@@ -205,7 +205,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("the help does not mention %s", name)
 		}
 	}
-	if !strings.Contains(usage.String(), "docs/experiments.md") {
+	if !strings.Contains(usage.String(), "testdata/experiments.txt") {
 		t.Error("the help does not say where the rules are described")
 	}
 }
@@ -242,7 +242,7 @@ func TestWithoutBuddy(t *testing.T) {
 // documents have valid arguments.
 func TestDocumentedCommands(t *testing.T) {
 	command := regexp.MustCompile("-scenario [^`#\n]*")
-	for _, name := range []string{"docs/testing.md", "docs/experiments.md"} {
+	for _, name := range []string{"docs/testing.md", "cmd/memberlist-sim/testdata/experiments.txt"} {
 		text, err := textfile.Read(filepath.Join("../..", name))
 		if err != nil {
 			t.Fatal(err)

@@ -75,7 +75,7 @@ func writeHelp(fs *flag.FlagSet, w io.Writer) {
 	fmt.Fprint(w, "\nFlags (defaults that are not shown depend on the profile or the scenario):\n")
 	fs.SetOutput(w)
 	fs.PrintDefaults()
-	fmt.Fprint(w, "\ndocs/experiments.md describes the rules for -without.\n")
+	fmt.Fprint(w, "\ncmd/memberlist-sim/testdata/experiments.txt describes the rules for -without.\n")
 }
 
 // minSuspicion returns the minimum suspicion timeout. The formula is from the

@@ -100,5 +100,5 @@ spec:
             httpGet: {path: /ready, port: admin}
             periodSeconds: 2
           lifecycle:
-            preStop: # waits until the service sends no more requests to this pod
+            preStop: # Kubernetes removes a pod from its load balancers while it stops the pod, not before
               sleep: {seconds: 5}

@@ -8,7 +8,7 @@ import (
 )
 
 // Code names a kind of problem, or the cause of a member's failure. Alerts and
-// programs depend on its text. docs/codes.md lists all codes.
+// programs depend on its text. docs/troubleshooting.md lists all codes.
 type Code string
 
 // Problems of the local node and its network.

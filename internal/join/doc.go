@@ -14,6 +14,11 @@
 //	Memberlist.JoinMissing    those of no member     no
 //	discover.Run, cluster     those of no member     always
 //
+// A seed is an address that the user has given, and a source is a list of seeds
+// with one retry schedule. A stranger is a node that refuses this one, or is
+// refused. A forwarder is a seed that leads to a member with another address,
+// such as a load balancer.
+//
 // The files are:
 //
 //	target, resolve, resolvconf    from a text to its IP addresses

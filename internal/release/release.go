@@ -62,6 +62,7 @@ var versionPlaces = []struct {
 	pattern *regexp.Regexp
 }{
 	{"CHANGELOG.md", regexp.MustCompile(`(?m)^## \[?v?([^\s\]]+)`)},
+	{"README.md", regexp.MustCompile(`go get ` + modulePath + `@v(\S+)`)},
 	{"dropin/go.mod", regexp.MustCompile(modulePath + ` v(\S+)`)},
 	{"dropin/README.md", regexp.MustCompile(modulePath + `/dropin v(\S+)`)},
 	{"dropin/doc.go", regexp.MustCompile(modulePath + `/dropin v(\S+)`)},

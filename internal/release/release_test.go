@@ -21,6 +21,7 @@ func newTestRepo(t *testing.T) testRepo {
 	r := testRepo{t, t.TempDir()}
 	r.git("init")
 	r.write("CHANGELOG.md", "# Changelog\n\n## [0.3.0] - today\n\n## 0.2.0\n")
+	r.write("README.md", "go get "+modulePath+"@v0.3.0\n")
 	r.write("dropin/go.mod", "require "+modulePath+" v0.3.0\n")
 	r.write("dropin/README.md", modulePath+"/dropin v0.3.0\n")
 	r.write("dropin/doc.go", "// "+modulePath+"/dropin v0.3.0\n")
@@ -71,6 +72,10 @@ func TestObstaclesAreNamed(t *testing.T) {
 			r.write("CHANGELOG.md", "## Unreleased\n\n## 0.3.0\n")
 			r.commit()
 		}, "CHANGELOG.md names the version Unreleased"},
+		"old README": {"0.3.0", func(r testRepo) {
+			r.write("README.md", "go get "+modulePath+"@v0.2.0\n")
+			r.commit()
+		}, "README.md names the version 0.2.0"},
 		"tag of another commit": {"0.3.0", func(r testRepo) {
 			r.git("tag", "dropin/v0.3.0")
 			r.commit()

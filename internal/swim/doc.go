@@ -64,6 +64,19 @@
 // every GossipInterval. In a push/pull two nodes send each other their whole
 // tables.
 //
+// # Terms
+//
+//   - An ask is the pings to one node for one reason, until it answers or the
+//     time is over.
+//   - A helper is a member that is asked for an indirect ping, and a relay is
+//     that request at the helper.
+//   - A witness is a member whose answer shows that this node's network works.
+//   - A silence is a time in which this node receives nothing. A sweep asks
+//     many members at once.
+//   - A row is a member in a table, and a record is what a node remembers after
+//     it has removed the row.
+//   - A search is the retries to reach a failed member.
+//
 // # Files
 //
 //   - Values: clock, timers, ratelimit, params, rule, versions, member, event,

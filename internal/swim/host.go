@@ -13,10 +13,14 @@ import "time"
 //     a rack that is cut off judges nobody, and has no dead messages to spread
 //     when it returns.
 //
-// Only a direct ack ends the check. After any other sign of life, or without the
-// third fact, the member is spared: it is left to probes until it answers
+// Only a direct ack ends the check. After any other sign of life, or without
+// the third fact, the member is spared: it is left to probes until it answers
 // directly again. Further connections would fill the backlog of a stalled
-// process, whose host would then be silent, too.
+// process, whose host would then be silent, too. That also happens if other
+// connections fill it before the check begins, within about a third of the
+// timeout. The backlog holds 4,096 connections since Linux 5.4
+// (net.core.somaxconn), and 128 on older kernels, on macOS and in package
+// memberlisttest.
 //
 // The attempts are counted, not timed. A watcher that stalls makes the rest of
 // them afterwards, so its own absence is no silence of the member.

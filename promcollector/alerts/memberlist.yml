@@ -1,7 +1,8 @@
 # Alerting rules for the metrics of the packages promcollector and status. A
 # cluster is the targets with the same labels namespace and job; namespace may be
 # missing. All its members must be scraped. Load this file with rule_files in the
-# configuration of Prometheus. docs/codes.md explains the labels code and cause.
+# configuration of Prometheus. docs/troubleshooting.md explains the labels code
+# and cause.
 groups:
   - name: memberlist
     rules:

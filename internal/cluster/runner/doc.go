@@ -16,6 +16,11 @@
 //   - monitor (problems.go) and readiness (ready.go) judge a situation, which
 //     says why shards do not start (obstacle.go).
 //
+// Here and in package shards, a move is what the manual calls a handoff, and a
+// shard's function is its callback. A vacant shard runs nowhere. After a
+// partition, requests stay with the incumbent, the shard's owner before a
+// member returned (incumbent.go).
+//
 // The first three have locks of their own, and hold none when they call a
 // method of Shards that takes one.
 package runner

@@ -2,7 +2,6 @@ package manualtest
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -96,6 +95,20 @@ func TestStaggeredStartWithMinMembers(t *testing.T) {
 	})
 }
 
+// retire takes the steps of docs/maps.md for a map that is no longer used.
+func retire(ctx context.Context, node *cluster.Node, name string) error {
+	old := cluster.OpenMap[[]byte](node, name) // any value can be read as bytes
+	if _, err := old.Wait(ctx); err != nil {
+		return err
+	}
+	for key := range old.All() {
+		if err := old.Delete(key); err != nil {
+			return err
+		}
+	}
+	return node.Sync(ctx)
+}
+
 func TestRetireEmptiesMapThatNobodyOpens(t *testing.T) {
 	withStoring(t, func(t *testing.T, s *storing) {
 		old := s.newNode("a", cluster.Options{})
@@ -110,16 +123,21 @@ func TestRetireEmptiesMapThatNobodyOpens(t *testing.T) {
 	})
 }
 
-// The release with the type user runs beside the one before, and then beside the
-// one after.
-func TestTypeChangeReadsAndKeepsBothForms(t *testing.T) {
-	for stored, want := range map[string]userID{
-		`{"ID":7,"Name":"Ann"}`: "7", `{"ID":"u7","Name":"Ann"}`: "u7", `{"ID":"007","Name":"Ann"}`: "007",
-	} {
-		var u user
-		check(t, json.Unmarshal([]byte(stored), &u))
-		if written, err := json.Marshal(u); u.ID != want || string(written) != stored {
-			t.Errorf("%s is read as %+v, and written as %s, %v", stored, u, written, err)
+func TestRateLimitIsSharedByDemand(t *testing.T) {
+	withStoring(t, func(t *testing.T, s *storing) {
+		a, b := s.newNode("a", cluster.Options{}), s.newNode("b", cluster.Options{})
+		demandOnA, demandOnB := cluster.OpenMemberMap[int](a, "demand"), cluster.OpenMemberMap[int](b, "demand")
+		check(t, a.Start(t.Context()), b.Start(t.Context()))
+		var ofA, ofB int
+		for range 2 {
+			var errA, errB error
+			ofA, errA = share(a, demandOnA, 1000, 2999)
+			ofB, errB = share(b, demandOnB, 1000, 999)
+			check(t, errA, errB)
+			time.Sleep(time.Second)
 		}
-	}
+		if ofA != 750 || ofB != 250 {
+			t.Errorf("the shares are %d and %d, want 750 and 250", ofA, ofB)
+		}
+	})
 }

@@ -4,11 +4,6 @@ package manualtest
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"net/http"
-	"strconv"
 	"sync"
 	"time"
 
@@ -30,28 +25,6 @@ func count(ctx context.Context, shard cluster.Shard, node *cluster.Node, counts 
 		return total, node.Sync(ctx) // with the handler's context, it waits for the quorum
 	})
 	<-ctx.Done()
-}
-
-// longPoll answers GET /events/{key} with the next event of the key.
-func longPoll(rooms *cluster.Shards, events func(key string) <-chan string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		key := r.PathValue("key")
-		err := rooms.Do(r.Context(), key, func(ctx context.Context, shard cluster.Shard) {
-			select {
-			case event := <-events(key):
-				fmt.Fprint(w, event)
-			case <-shard.Ending():
-				w.WriteHeader(http.StatusNoContent) // the client retries, and reaches the next owner
-			case <-ctx.Done(): // the client is gone
-				w.WriteHeader(http.StatusNoContent)
-			}
-		})
-		if other := new(cluster.NotOwnerError); errors.As(err, &other) {
-			http.Redirect(w, r, "http://"+other.Owner.Tags["http"]+r.URL.RequestURI(), http.StatusTemporaryRedirect)
-		} else if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		}
-	}
 }
 
 type row struct {
@@ -97,46 +70,6 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
-}
-
-// retire deletes all keys of a map that the program no longer uses.
-func retire(ctx context.Context, node *cluster.Node, name string) error {
-	old := cluster.OpenMap[[]byte](node, name) // any value can be read as bytes
-	if _, err := old.Wait(ctx); err != nil {
-		return err
-	}
-	for key := range old.All() {
-		if err := old.Delete(key); err != nil {
-			return err
-		}
-	}
-	return node.Sync(ctx)
-}
-
-type user struct {
-	ID   userID // was int
-	Name string
-}
-
-type userID string
-
-// UnmarshalJSON reads both forms. Keep it while old values exist.
-func (id *userID) UnmarshalJSON(data []byte) error {
-	var old int
-	if json.Unmarshal(data, &old) == nil {
-		*id = userID(strconv.Itoa(old))
-		return nil
-	}
-	return json.Unmarshal(data, (*string)(id))
-}
-
-// MarshalJSON writes the old form where it can. Use only numeric IDs until the
-// first deploy is complete, and delete this method in the second.
-func (id userID) MarshalJSON() ([]byte, error) {
-	if old, err := strconv.Atoi(string(id)); err == nil && strconv.Itoa(old) == string(id) {
-		return json.Marshal(old)
-	}
-	return json.Marshal(string(id))
 }
 
 const idleTimeout = 30 * time.Minute
@@ -202,4 +135,16 @@ func addToCart(ctx context.Context, owners *cluster.Shards, token, item string) 
 			return s, err
 		}
 	}
+}
+
+// share returns how many requests this member may admit in the next second.
+func share(node *cluster.Node, demand *cluster.MemberMap[int], limit, asked int) (int, error) {
+	own := asked + 1 // so that an idle member has a share, too
+	total := own
+	for member, n := range demand.All() {
+		if _, alive := node.Member(member); alive && member != node.Self().Name {
+			total += n
+		}
+	}
+	return max(1, limit*own/total), demand.Set(own)
 }

@@ -25,7 +25,7 @@ import (
 func TestPagesShowTheTestedFunctions(t *testing.T) {
 	tested, err := textfile.Read("page_test.go")
 	check(t, err)
-	for _, name := range []string{"maps", "values", "shard-state", "shard-requests", "split-brain", "recipes/sessions"} {
+	for _, name := range []string{"shard-state", "recipes"} {
 		page, err := textfile.Read("../../../docs/" + name + ".md")
 		check(t, err)
 		if !strings.Contains(string(page), "\nfunc ") {
@@ -160,6 +160,28 @@ func TestCountLosesNothingInCrash(t *testing.T) {
 type roundTripper func(*http.Request) *http.Response
 
 func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r), nil }
+
+// longPoll answers GET /events/{key} with the next event of the key.
+func longPoll(rooms *cluster.Shards, events func(key string) <-chan string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		err := rooms.Do(r.Context(), key, func(ctx context.Context, shard cluster.Shard) {
+			select {
+			case event := <-events(key):
+				fmt.Fprint(w, event)
+			case <-shard.Ending():
+				w.WriteHeader(http.StatusNoContent) // the client retries, and reaches the next owner
+			case <-ctx.Done(): // the client is gone
+				w.WriteHeader(http.StatusNoContent)
+			}
+		})
+		if other := new(cluster.NotOwnerError); errors.As(err, &other) {
+			http.Redirect(w, r, "http://"+other.Owner.Tags["http"]+r.URL.RequestURI(), http.StatusTemporaryRedirect)
+		} else if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	}
+}
 
 func TestLongPollGoesThroughUpdate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// tracing is the function of docs/messages.md.
+// tracing is the code in the comment of cluster.Propagator, with baggage.
 func tracing() cluster.Propagator {
 	w3c := propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{})
 	return cluster.Propagator{

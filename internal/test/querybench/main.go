@@ -1,6 +1,6 @@
 // Command querybench measures queries beside net/http with keep-alive, on
-// loopback and on slow links, and prints the tables of docs/measurements.md. It
-// takes about seven minutes, and fails if a call does.
+// loopback and on slow links, and prints tables. docs/measurements.md has some
+// rows. It takes about seven minutes, and fails if a call does.
 //
 //	go run ./internal/test/querybench -update docs/measurements.md
 //	go run ./internal/test/querybench -rows '^20 ms, 64, (2|100) kB$'
@@ -92,17 +92,20 @@ func (l line) start() string { return "| " + strings.Join(l.key, " | ") + " |" }
 func (l line) String() string { return l.start() + " " + strings.Join(l.figures, " | ") + " |" }
 
 // update replaces the rows of a page that begin with the same cells as lines.
+// The page need not have all of them.
 func update(page string, lines []line) error {
 	text, err := os.ReadFile(page)
 	if err != nil {
 		return err
 	}
+	found := false
 	for _, l := range lines {
 		old := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(l.start()) + `.*$`)
-		if !old.Match(text) {
-			return fmt.Errorf("%s has no row that begins with %q", page, l.start())
-		}
+		found = found || old.Match(text)
 		text = old.ReplaceAllLiteral(text, []byte(l.String()))
+	}
+	if !found {
+		return fmt.Errorf("%s has none of the measured rows", page)
 	}
 	return os.WriteFile(page, text, 0o644)
 }

@@ -31,8 +31,8 @@ func TestBothSidesAreDelayed(t *testing.T) {
 	}
 }
 
-// TestUpdate checks that the page has a place for each row, and that nothing
-// else in it changes.
+// TestUpdate checks that each row of queries in the page is replaced, and that
+// nothing else in it changes.
 func TestUpdate(t *testing.T) {
 	before, err := textfile.Read("../../../docs/measurements.md")
 	if err != nil {
@@ -50,8 +50,9 @@ func TestUpdate(t *testing.T) {
 		t.Fatal(err)
 	}
 	after, _ := textfile.Read(page)
-	if got := strings.Count(string(after), "| NEW |\n"); got != len(lines) {
-		t.Errorf("%d rows have new figures, want %d", got, len(lines))
+	rows := strings.Count(string(before), "\n| loopback |") + strings.Count(string(before), "\n| 20 ms |")
+	if got := strings.Count(string(after), "| NEW |\n"); got != rows {
+		t.Errorf("%d rows have new figures, want %d", got, rows)
 	}
 	if got, want := strings.Count(string(after), "\n"), strings.Count(string(before), "\n"); got != want {
 		t.Errorf("the page has %d lines, want %d", got, want)

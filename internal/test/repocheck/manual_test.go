@@ -62,6 +62,9 @@ const snippetVariables = `var (
 func TestManualCompiles(t *testing.T) {
 	imports := importerOf(t, append(snippetImports, "bufio", "flag", "os/signal"))
 	for name, text := range pages(t) {
+		if name == delegateGuide {
+			text = withoutDeclarations(text)
+		}
 		programs, snippets := goCode(name, text)
 		for _, program := range programs {
 			for _, err := range typeErrors(program, imports) {
@@ -74,6 +77,20 @@ func TestManualCompiles(t *testing.T) {
 			}
 		}
 	}
+}
+
+// delegateGuide shows only some declarations of an example, so they do not
+// compile alone. TestDelegateGuideShowsTheExample checks them instead.
+const delegateGuide = "docs/delegates.md"
+
+// withoutDeclarations unmarks the blocks of Go code that declare functions.
+func withoutDeclarations(text string) string {
+	return codeBlock.ReplaceAllStringFunc(text, func(block string) string {
+		if strings.Contains(block, "\nfunc ") {
+			return strings.Replace(block, "```go", "```", 1)
+		}
+		return block
+	})
 }
 
 // goCode returns the programs of a page, and a file with its snippets. Line
@@ -112,8 +129,8 @@ func typeErrors(source string, imports types.Importer) (errs []error) {
 	return errs
 }
 
-// TestManualLinks checks that each link of a page leads to a file and a heading,
-// and that each page which a comment names exists.
+// TestManualLinks checks that each link of a page leads to a file and a
+// heading.
 func TestManualLinks(t *testing.T) {
 	all := pages(t)
 	link := regexp.MustCompile(`\]\(([^):#]*)#?([^):]*)\)`)
@@ -130,15 +147,28 @@ func TestManualLinks(t *testing.T) {
 			}
 		}
 	}
-	pageName := regexp.MustCompile(`docs/[\w/-]+\.md`)
-	for _, f := range sources(t) {
-		for _, comment := range f.tree.Comments {
-			for _, name := range pageName.FindAllString(comment.Text(), -1) {
-				if all[name] == "" {
-					t.Errorf("%s: there is no %s", f.at(comment), name)
-				}
+}
+
+// TestCodeNamesExistingPages checks the pages that comments, log messages,
+// alerts, dashboards and manifests name, in all modules.
+func TestCodeNamesExistingPages(t *testing.T) {
+	all := pages(t)
+	kinds := regexp.MustCompile(`\.(go|ya?ml|json|html|js)$|^\.ci/`)
+	pageName := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || !kinds.MatchString(name) {
+			return err
+		}
+		text, err := os.ReadFile(filepath.Join(root, name))
+		for _, match := range pageName.FindAllStringSubmatch(string(text), -1) {
+			if page, anchor := all[match[1]], match[2]; page == "" || anchor != "" && !anchorsOf(page)[anchor] {
+				t.Errorf("%s: there is no %s", name, match[0])
 			}
 		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -172,7 +202,7 @@ func TestDelegateGuideShowsTheExample(t *testing.T) {
 		source = append(source, text...)
 	}
 	declaration := regexp.MustCompile(`(?m)^(func|type) .*(\n+\t.*)*`)
-	for _, shown := range declaration.FindAllString(pages(t)["docs/delegates.md"], -1) {
+	for _, shown := range declaration.FindAllString(pages(t)[delegateGuide], -1) {
 		if !strings.Contains(string(source), shown) {
 			t.Errorf("examples/delegate does not have this code of the guide:\n%s", shown)
 		}
