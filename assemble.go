@@ -70,6 +70,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	engineOptions := engine.Options{
 		Params:         params(conf),
 		UserBroadcasts: conf.Delegate != nil, Apply: m.apply, Drop: m.metrics.Drop, QueueDepth: conf.HandoffQueueDepth,
+		Rand: emulation.RandOf(transport, emulation.Protocol),
 	}
 	engineOptions.Params.Watches = watchMode(conf, transport)
 	engineOptions.Params.Room, engineOptions.Params.MaxBroadcast = m.packets.Room, packetOptions.MaxBroadcast()
@@ -158,7 +159,8 @@ func (m *Memberlist) streamOptions(log *logging.Limiter) stream.Options {
 		Timeout: conf.TCPTimeout, MaxPerSource: conf.MaxStreamsPerSource,
 		Dialer: link{transport: m.transport}, Framer: m.packets,
 		Tasks: m.loops, Calls: m.calls, Engine: m.engine,
-		App: m.app, Inbox: streamInbox{m.engine.Inbox, m.packets}, Merge: m.mergeCheck,
+		Rand: emulation.RandOf(conf.Transport, emulation.Streams),
+		App:  m.app, Inbox: streamInbox{m.engine.Inbox, m.packets}, Merge: m.mergeCheck,
 		Admission: m.admission, Address: m.address, Rejoin: m.rejoin,
 		BeginTransfer: func() stream.Transfer { return m.joiner.BeginTransfer() },
 		Undelivered:   m.undelivered, Pinged: m.pingArrived,
@@ -203,6 +205,7 @@ func (m *Memberlist) newBulk(size int) *packet.Broadcaster {
 	return packet.NewBroadcaster(packet.BroadcasterOptions{
 		MaxSize: size, Self: m.conf.Name, Members: func() []swim.Peer { return m.engine.Peers() }, Tasks: m.loops,
 		Zones: func() (string, map[string][]swim.Peer) { return m.engine.Zones() },
+		Rand:  emulation.RandOf(m.conf.Transport, emulation.LargeBroadcasts),
 		Drop:  func(reason string) { m.metrics.Drop("large broadcasts", reason) },
 		Frame: func(msg []byte) ([]byte, error) { return m.streams.Frame(msg) },
 		Send: func(ctx context.Context, to swim.Peer, framed []byte) error {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -187,6 +188,7 @@ func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 		Slow:    func(message, addr string) { log.Event(slog.LevelInfo, message, slog.String("address", addr)) },
 		Labeled: m.conf.Label != "", LostTimeout: m.conf.ReconcileTimeout, JoinTimeout: m.conf.TCPTimeout,
 		ProbeInterval: cmp.Or(max(m.conf.ProbeInterval, 0), time.Second), // as in package cluster
+		Rand:          emulation.RandOf(m.conf.Transport, emulation.Joins),
 	})
 }
 
@@ -288,7 +290,7 @@ func (j joinNode) findNew(nodes []*Node) (found bool, err error) {
 	if len(failed) == 0 {
 		return false, nil
 	}
-	j.m.engine.Step(func(c *swim.Machine, now time.Time) { c.PingFailed(now, failed[rand.IntN(len(failed))]) })
+	j.m.engine.Step(func(c *swim.Machine, now time.Time) { c.PingFailed(now, failed[j.m.joiner.Rand.IntN(len(failed))]) })
 	return false, join.ErrNothingNew
 }
 

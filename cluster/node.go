@@ -21,6 +21,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/task"
@@ -33,6 +34,7 @@ import (
 type Node struct {
 	conf     memberlist.Config // not changed after New
 	opts     Options
+	rand     *rand.Rand
 	log      *logging.Limiter
 	problems diagnose.Board // shown by Memberlist.Problems
 	host     atomic.Pointer[host]
@@ -106,6 +108,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n := &Node{
 		startErr: startErr,
 		conf:     *conf, opts: opts, clock: newClock(),
+		rand:         emulation.RandOf(conf.Transport, emulation.Cluster),
 		log:          logging.NewLimiter(logging.New(logging.Options{Slog: conf.Slog, Logger: conf.Logger, Output: conf.LogOutput})),
 		tasks:        task.NewGroup(),
 		timerChanged: make(chan struct{}, 1),
@@ -123,7 +126,8 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	n.link = newLink(n)
 	n.store = replica.NewMember(replica.Options{
 		Self: conf.Name, Zone: opts.Zone, MaxBytes: opts.MaxBytes, TombstoneTTL: opts.TombstoneTTL,
-		Rand:           rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+		Rand:           emulation.RandOf(conf.Transport, emulation.SharedData),
+		Identities:     emulation.Unseeded(),
 		DetectionTime:  detectionTime(conf),
 		Persistent:     opts.Dir != "",
 		Visitor:        opts.Visitor,

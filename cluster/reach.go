@@ -8,7 +8,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -126,7 +125,7 @@ func (n *Node) membersToAsk() (members []join.Peer) {
 	rows := slices.DeleteFunc(n.Memberlist().MemberTable(), func(row memberlist.MemberStatus) bool {
 		return row.Node.Name == n.conf.Name || row.Node.State == memberlist.StateLeft
 	})
-	rand.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
+	n.rand.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	for _, row := range rows[:min(len(rows), askedForReach)] {
 		if addr, err := netip.ParseAddrPort(row.Node.Address()); err == nil {
 			members = append(members, join.Peer{Name: row.Node.Name, Addr: addr})

@@ -91,7 +91,7 @@ func (s *seeds) keepStored() {
 		if len(current) > 0 {
 			s.found.Store(true)
 		}
-		if next := mergeAddresses(current, stored); !slices.Equal(next, stored) {
+		if next := mergeAddresses(current, stored, n.rand); !slices.Equal(next, stored) {
 			stored = next
 			n.disk.replace(membersFile, strings.Join(stored, "\n")+"\n")
 			select {
@@ -119,7 +119,7 @@ func (s *seeds) addressesOf(v *view) (addresses []string) {
 // mergeAddresses returns up to maxStoredMembers addresses, sorted. It prefers
 // current ones that are stored already, so that the file rarely changes, then
 // other current ones, selected at random.
-func mergeAddresses(current, stored []string) []string {
+func mergeAddresses(current, stored []string, random *rand.Rand) []string {
 	var kept, added, gone []string
 	for _, a := range current {
 		if slices.Contains(stored, a) {
@@ -133,7 +133,7 @@ func mergeAddresses(current, stored []string) []string {
 			gone = append(gone, a)
 		}
 	}
-	rand.Shuffle(len(added), func(i, j int) { added[i], added[j] = added[j], added[i] })
+	random.Shuffle(len(added), func(i, j int) { added[i], added[j] = added[j], added[i] })
 	all := slices.Concat(kept, added, gone)
 	return slices.Sorted(slices.Values(all[:min(len(all), maxStoredMembers)]))
 }

@@ -35,9 +35,12 @@ type Network struct {
 // Option is an option of NewNetwork.
 type Option func(*Network)
 
-// WithSeed sets the seed for random faults. The random faults between two nodes
-// depend only on the seed and on the traffic between these nodes, not on other
-// traffic. The seed is logged if the test fails. By default it is random, or
+// WithSeed sets the seed for random faults, and for the random choices of the
+// nodes, such as whom they probe. The random faults between two nodes depend
+// only on the seed and on the traffic between these nodes, not on other traffic.
+// The order of goroutines stays random.
+//
+// The seed is logged if the test fails. By default it is random, or
 // the number in the environment variable MEMBERLIST_SEED.
 func WithSeed(seed uint64) Option {
 	return func(n *Network) { n.net.Seed = seed }
@@ -61,7 +64,7 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 		t.Cleanup(func() {
 			n.Close()
 			if t.Failed() {
-				t.Logf("to repeat the same link faults, set %s=%d or use memberlisttest.WithSeed(%[2]d); %s=1 adds debug messages",
+				t.Logf("to repeat the same random faults and choices, set %s=%d or use memberlisttest.WithSeed(%[2]d); %s=1 adds debug messages",
 					seedEnv, n.Seed(), debugEnv)
 			}
 			n.log.close()
@@ -70,8 +73,8 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 	return n
 }
 
-// Seed returns the seed for random faults. A Network that is created with
-// WithSeed of this value repeats them.
+// Seed returns the seed for random faults and choices. A Network that is created
+// with WithSeed of this value repeats them.
 func (n *Network) Seed() uint64 { return n.net.Seed }
 
 // Close shuts down all transports and resets all streams. A Transport that is

@@ -55,6 +55,7 @@ func newTransport(n *Network, name string, addr netip.AddrPort) *Transport {
 	t := &Transport{network: n, name: name, addrPort: addr, packets: packets}
 	t.node = n.net.Attach(name, nodeAddr(addr.String()), t.enqueue)
 	t.emulatedHost = emulation.Pausable(t.node.AwaitResume)
+	emulation.SetSeed(t, t.node.Seed())
 	return t
 }
 

@@ -1,25 +1,28 @@
 // Package emulation is the optional interface of transports that stand in for
-// a host with UDP and TCP. Its method is unexported, so it adds nothing to the
-// API of a transport.
+// a host with UDP and TCP. Through it, a test pauses a node and seeds its random
+// choices. Its method is unexported, so it adds nothing to the API of a
+// transport.
 package emulation
 
 // Transport is implemented by the transports that embed a Host. A node usually
 // trusts the source addresses of a custom transport. It distrusts these as it
 // does with UDP, so tests run what programs run.
-type Transport interface{ host() Host }
+type Transport interface{ host() *Host }
 
-// Host implements Transport. The zero value never pauses its node.
+// Host implements Transport. The zero value never pauses its node, and has no
+// seed.
 type Host struct {
 	awaitResume *Gate // a pointer, so that transports stay comparable
+	seed        *uint64
 }
 
 // Gate blocks while a node is paused, at most until stop is closed.
 type Gate func(stop <-chan struct{})
 
 // Pausable returns a Host that holds the timers of its node at a Gate.
-func Pausable(awaitResume Gate) Host { return Host{&awaitResume} }
+func Pausable(awaitResume Gate) Host { return Host{awaitResume: &awaitResume} }
 
-func (h Host) host() Host { return h }
+func (h *Host) host() *Host { return h }
 
 // GateOf returns the Gate of any transport. Without a pausable Host, it is
 // always open.

@@ -53,7 +53,7 @@ type Options struct {
 	Drop func(queue, reason string)
 	// QueueDepth is the maximum number of user messages in the Inbox.
 	QueueDepth int
-	// Rand is the source of random decisions. nil means a random seed.
+	// Rand is the source of the machine's random choices.
 	Rand *rand.Rand
 }
 
@@ -76,9 +76,6 @@ type Engine struct {
 
 // New returns an Engine whose machine has not been started.
 func New(o Options) *Engine {
-	if o.Rand == nil {
-		o.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	}
 	e := &Engine{
 		apply: o.Apply, drop: o.Drop,
 		machine: swim.New(o.Params, o.Rand),

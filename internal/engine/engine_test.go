@@ -8,12 +8,14 @@ import (
 
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 func TestViewAnswersForThePresent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := engine.New(engine.Options{
+			Rand:   longtest.Rand(t),
 			Params: swim.Params{Name: "a", ProbeInterval: time.Second, GossipToTheDeadTime: time.Second, ReconcileTimeout: time.Hour},
 			Apply:  func(*swim.Output) {}, Drop: func(string, string) {},
 		})

@@ -10,6 +10,7 @@ import (
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
@@ -19,6 +20,7 @@ import (
 func TestSelectionRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := engine.New(engine.Options{
+			Rand:   longtest.Rand(t),
 			Params: swim.Params{Name: "a"}, Apply: func(*swim.Output) {}, Drop: func(string, string) {},
 		})
 		addr := netip.MustParseAddrPort("10.0.0.1:7946")

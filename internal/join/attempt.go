@@ -148,7 +148,7 @@ func (j *Joiner) newAttempt(r request) *attempt {
 	}
 	if r.mode != All {
 		a.joins = newSlots(missingAtOnce)
-		a.texts = shuffled(r.texts) // otherwise all nodes would join the first address
+		a.texts = shuffled(r.texts, j.Rand) // otherwise all nodes would join the first address
 		if members := a.updateMembers(); len(members) <= 1 {
 			j.forgetForwarders() // one of them may have led to this node itself
 		}
@@ -208,7 +208,7 @@ func (a *attempt) resolve(ctx context.Context, text string) {
 	a.resolved[text] = addrs
 	a.mu.Unlock()
 	if a.mode != All {
-		addrs = shuffled(addrs)
+		addrs = shuffled(addrs, a.Rand)
 	}
 	for _, addr := range addrs {
 		switch to := (Peer{name, addr}); {
@@ -264,7 +264,7 @@ func (a *attempt) pushPull(ctx context.Context, text string, to Peer) error {
 		a.change(func() {
 			a.readiness.refusals.add(text, to.Addr, err, time.Now())
 			if !errors.Is(err, ErrNothingNew) {
-				a.strangers.add(to.Addr, time.Now(), a.status.Living)
+				a.strangers.add(to.Addr, time.Now(), a.status.Living, a.Rand)
 			}
 		})
 		return err
@@ -381,8 +381,8 @@ func (a *attempt) reportSlow(message, addr string) (stop func()) {
 }
 
 // shuffled returns the elements of list in random order.
-func shuffled[T any](list []T) []T {
+func shuffled[T any](list []T, random *rand.Rand) []T {
 	list = slices.Clone(list)
-	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+	random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	return list
 }

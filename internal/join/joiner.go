@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -45,6 +46,7 @@ type Options struct {
 	Resolver *Resolver
 	Tasks    *task.Group // closed when the node shuts down
 	Log      *slog.Logger
+	Rand     *rand.Rand                 // for pauses and the order of addresses; safe for concurrent use
 	Slow     func(message, addr string) // logs an address for which Join has been waiting for slowJoin
 	// Finish waits until the application knows the members that an attempt has
 	// added, and returns the failures as the application sees them.
@@ -83,9 +85,9 @@ func NewJoiner(o Options) *Joiner {
 	j := &Joiner{
 		Options: o, wake: make(chan struct{}, 1), changed: make(chan struct{}),
 		readiness: newReadiness(time.Now()), strangers: make(strangers),
-		remembered: newSource(context.Background(), remembered),
+		remembered: newSource(context.Background(), remembered, o.Rand),
 	}
-	j.sources = []*source{j.remembered, newSource(context.Background(), refusing)}
+	j.sources = []*source{j.remembered, newSource(context.Background(), refusing, o.Rand)}
 	j.forgetForwarders()
 	return j
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 var (
@@ -60,7 +61,7 @@ func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeN
 		log := slog.New(slog.DiscardHandler)
 		o := Options{
 			Node: n, Resolver: &Resolver{Port: 9, System: n.lookUp, Log: log}, Tasks: task.NewGroup(),
-			Log: log, Slow: func(string, string) {}, Finish: firstError,
+			Log: log, Slow: func(string, string) {}, Finish: firstError, Rand: longtest.Rand(t),
 			LostTimeout: time.Hour, JoinTimeout: 10 * time.Second, ProbeInterval: time.Second,
 		}
 		change(&o)

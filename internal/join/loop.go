@@ -103,7 +103,7 @@ func (j *Joiner) stepRegular(s *source, f *facts, now time.Time) {
 	if !s.regular.take(now) {
 		return
 	}
-	s.begin(f.members)
+	s.begin(f.members, j.Rand)
 	if f.forwarding && f.isYoung() {
 		j.forgetForwarders()
 	}
@@ -241,7 +241,7 @@ func (j *Joiner) pollQuickly(s *source, r request) {
 // use any more.
 func (j *Joiner) Poll(ctx context.Context, addresses func(context.Context) ([]string, error)) (remove func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	s := newSource(ctx, polled)
+	s := newSource(ctx, polled, j.Rand)
 	s.addresses, s.problems.log = addresses, j.Log
 	s.addedAt = time.Now()
 	s.regular.due = s.addedAt

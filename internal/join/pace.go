@@ -183,7 +183,7 @@ func (s *schedule) take(now time.Time) bool {
 
 // randomize extends the following pauses by up to a half, because all members
 // notice a departure at the same time.
-func (s *schedule) randomize() { s.extra = rand.Float64() / 2 }
+func (s *schedule) randomize(random *rand.Rand) { s.extra = random.Float64() / 2 }
 
 // earliest returns the earlier one of two times. The zero time means never.
 func earliest(a, b time.Time) time.Time {

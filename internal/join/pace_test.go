@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 func TestPauses(t *testing.T) {
@@ -70,27 +72,27 @@ func TestEventsDoNotPostponeAttempt(t *testing.T) {
 }
 
 func TestStrangersAreBounded(t *testing.T) {
-	all, now := make(strangers), time.Now()
+	all, now, random := make(strangers), time.Now(), longtest.Rand(t)
 	for port := range uint16(2 * maxStrangers) {
-		all.add(netip.AddrPortFrom(seedAt.Addr(), 100+port), now, 3)
+		all.add(netip.AddrPortFrom(seedAt.Addr(), 100+port), now, 3, random)
 	}
 	if len(all) != maxStrangers {
 		t.Errorf("%d strangers", len(all))
 	}
-	all.add(seedAt, now.Add(2*maxSpared), 3)
+	all.add(seedAt, now.Add(2*maxSpared), 3, random)
 	if len(all) != 1 {
 		t.Errorf("%d strangers after the old ones have ended", len(all))
 	}
 }
 
 func TestLastingStrangerIsSparedForLong(t *testing.T) {
-	all, now := make(strangers), time.Now()
-	all.add(seedAt, now, 3)
-	all.add(seedAt, now.Add(time.Minute), 3)
+	all, now, random := make(strangers), time.Now(), longtest.Rand(t)
+	all.add(seedAt, now, 3, random)
+	all.add(seedAt, now.Add(time.Minute), 3, random)
 	if all.spares(seedAt, now.Add(6*time.Minute)) {
 		t.Error("a seed whose label was wrong for a minute is not tried again soon")
 	}
-	all.add(seedAt, now.Add(mistakeTime), 3)
+	all.add(seedAt, now.Add(mistakeTime), 3, random)
 	if !all.spares(seedAt, now.Add(mistakeTime+maxSpared)) {
 		t.Error("a node that has refused for long is tried again within an hour")
 	}

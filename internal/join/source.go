@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"time"
 )
@@ -46,9 +47,9 @@ type source struct {
 	manyDeparted bool // since then, the members have dropped to half of peak
 }
 
-func newSource(ctx context.Context, k kind) *source {
+func newSource(ctx context.Context, k kind, random *rand.Rand) *source {
 	s := &source{kind: k, ctx: ctx, calling: make(chan struct{}, 1)}
-	s.regular.randomize()
+	s.regular.randomize(random)
 	return s
 }
 
@@ -67,11 +68,11 @@ func (s *source) countMembers(living int) {
 }
 
 // begin records that a regular attempt begins.
-func (s *source) begin(living int) {
+func (s *source) begin(living int, random *rand.Rand) {
 	s.trying = true
 	s.attempts++
 	s.peak, s.manyDeparted = living, false
-	s.regular.randomize()
+	s.regular.randomize(random)
 }
 
 // finish records the result of a regular attempt of a polled source.

@@ -38,7 +38,7 @@ type sparing struct {
 }
 
 // add records a refusal. members is the size of the cluster of this node.
-func (all strangers) add(addr netip.AddrPort, now time.Time, members int) {
+func (all strangers) add(addr netip.AddrPort, now time.Time, members int, random *rand.Rand) {
 	if len(all) >= maxStrangers {
 		maps.DeleteFunc(all, func(_ netip.AddrPort, s sparing) bool { return now.After(s.until.Add(maxSpared)) })
 	}
@@ -54,7 +54,7 @@ func (all strangers) add(addr netip.AddrPort, now time.Time, members int) {
 		spared = maxSpared
 	}
 	mean := spared * time.Duration(min(members, maxSharing))
-	s.until = now.Add(mean/2 + rand.N(mean+1))
+	s.until = now.Add(mean/2 + time.Duration(random.Int64N(int64(mean)+1)))
 	all[addr] = s
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/hashing"
 )
 
 // Limits of a network. They imitate the buffers of a kernel, so that tests meet
@@ -56,7 +58,8 @@ type Network struct {
 	mu      sync.Mutex
 	addrs   int // number of addresses that NextAddr has returned
 	byAddr  map[string]endpoint
-	byName  map[string]*Node // the latest node with each name
+	byName  map[string]*Node  // the latest node with each name
+	starts  map[string]uint64 // number of nodes that have had each name
 	streams map[*stream]struct{}
 	faults  faults
 	changed chan struct{} // closed at the next change that may unblock a dial or end a pause; nil if nobody waits
@@ -107,8 +110,11 @@ func (n *Network) Attach(name string, addr net.Addr, handle func(b []byte, from 
 	if n.byAddr == nil {
 		n.byAddr = make(map[string]endpoint)
 		n.byName = make(map[string]*Node)
+		n.starts = make(map[string]uint64)
 		n.streams = make(map[*stream]struct{})
 	}
+	n.starts[name]++
+	node.seed = hashing.Mix(hashing.Mix(n.Seed^hashing.FNV(name)) + n.starts[name])
 	if n.closed {
 		node.closed = true
 		close(node.done)

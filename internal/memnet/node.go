@@ -13,6 +13,7 @@ import (
 type Node struct {
 	net     *Network
 	name    string
+	seed    uint64
 	addr    net.Addr
 	addrKey string                                           // addr.String(), the key in Network.byAddr
 	handle  func(b []byte, from net.Addr, at time.Time) bool // receives each datagram; false: its queue is full
@@ -24,6 +25,10 @@ type Node struct {
 	inTransit delayQueue // datagrams in transit to this node
 	held      held       // empty unless this node is paused
 }
+
+// Seed returns a seed for the random choices of the node. It depends only on
+// Network.Seed, the name, and the number of earlier nodes with that name.
+func (n *Node) Seed() uint64 { return n.seed }
 
 // target is the destination of a datagram or stream: an address, a name, or
 // both.

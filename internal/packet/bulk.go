@@ -7,9 +7,10 @@ package packet
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
+	cryptorand "crypto/rand"
 	"crypto/sha256"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -60,6 +61,7 @@ type BroadcasterOptions struct {
 	Members func() []swim.Peer  // living members, including the local node
 	Tasks   *task.Group         // runs the sends; closed when the node shuts down
 	Drop    func(reason string) // counts a broadcast that was not sent or not forwarded
+	Rand    *rand.Rand          // selects receivers; safe for concurrent use
 
 	// Zones returns the zone of the local node and the living members by zone,
 	// or "" if the node does not use zones.
@@ -93,7 +95,7 @@ type Broadcaster struct {
 func NewBroadcaster(o BroadcasterOptions) *Broadcaster {
 	b := &Broadcaster{BroadcasterOptions: o, sends: make(chan struct{}, maxSends), slow: make(map[string]int)}
 	b.transfers.Limit, b.held.Limit = maxTransfers, int64(max(maxHeld, 4*o.MaxSize))
-	_, _ = rand.Read(b.salt[:]) // never returns an error
+	_, _ = cryptorand.Read(b.salt[:]) // never returns an error
 	return b
 }
 
@@ -277,7 +279,7 @@ func (t *transfer) deliver(r *ring, successor bool, skip func(swim.Peer) bool) b
 		case <-t.Tasks.Closed():
 			return true
 		}
-		to, ok := r.next(successor)
+		to, ok := r.next(successor, t.Rand)
 		done := ok && (skip != nil && skip(to) || t.send(to))
 		<-t.sends
 		if done || !ok {

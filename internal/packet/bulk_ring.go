@@ -46,13 +46,13 @@ func position(name string, id id) uint64 {
 // next selects a member that was not selected before. If successor is true, it
 // selects the nearest one after the local node on the ring, otherwise a random
 // one. It returns false if all members were selected.
-func (r *ring) next(successor bool) (swim.Peer, bool) {
+func (r *ring) next(successor bool, random *rand.Rand) (swim.Peer, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.left) == 0 {
 		return swim.Peer{}, false
 	}
-	selected := rand.IntN(len(r.left))
+	selected := random.IntN(len(r.left))
 	if successor {
 		for i := range r.left {
 			if r.left[i].distance < r.left[selected].distance {

@@ -33,7 +33,7 @@ func missed(n, messages int, passive float64, r *rand.Rand) (missed int) {
 		for queue := []int{0}; len(queue) > 0; queue = queue[1:] {
 			ring := newRing(all, all[queue[0]].Name, x)
 			for k := range fanOut(n - 1) {
-				next, _ := ring.next(k < successors)
+				next, _ := ring.next(k < successors, r)
 				if to := index[next.Name]; !received[to] {
 					received[to] = true
 					if !isPassive[to] {
@@ -89,7 +89,7 @@ func TestSuccessorsAreInOtherRacks(t *testing.T) {
 		for i := range x {
 			x[i] = byte(r.Uint32())
 		}
-		next, _ := newRing(all, all[0].Name, x).next(true)
+		next, _ := newRing(all, all[0].Name, x).next(true, r)
 		if next.Name[:len("rack-0")] == "rack-0" {
 			sameRack++
 		}

@@ -11,8 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 // peers returns n members with the names "0", "1" and so on.
@@ -29,7 +31,7 @@ func peers(n int) (all []swim.Peer) {
 func newTestBroadcaster() (b *Broadcaster, countSent func() int) {
 	messages := make(chan struct{}, 1000)
 	b = NewBroadcaster(BroadcasterOptions{
-		MaxSize: 1 << 20, Self: "0", Tasks: task.NewGroup(),
+		MaxSize: 1 << 20, Self: "0", Tasks: task.NewGroup(), Rand: emulation.NewRand(1, 0),
 		Members: func() []swim.Peer { return peers(3) },
 		Drop:    func(string) {},
 		Frame:   func(msg []byte) ([]byte, error) { return bytes.Clone(msg), nil },
@@ -132,7 +134,7 @@ func TestRing(t *testing.T) {
 	// From any member, following the successors must visit all members.
 	all, successor := peers(10), map[string]string{}
 	for _, m := range all {
-		next, _ := newRing(all, m.Name, id{1}).next(true)
+		next, _ := newRing(all, m.Name, id{1}).next(true, longtest.Rand(t))
 		successor[m.Name] = next.Name
 	}
 	at, visited := "0", map[string]bool{}
@@ -145,14 +147,14 @@ func TestRing(t *testing.T) {
 	}
 	// Select a successor and a random member in turn. Each other member must
 	// be selected once.
-	r := newRing(all, "0", id{1})
+	r, random := newRing(all, "0", id{1}), longtest.Rand(t)
 	selected := map[string]bool{}
 	for i := range all[1:] {
-		m, _ := r.next(i%2 == 0)
+		m, _ := r.next(i%2 == 0, random)
 		selected[m.Name] = true
 	}
-	_, moreSuccessors := r.next(true)
-	_, moreRandom := r.next(false)
+	_, moreSuccessors := r.next(true, random)
+	_, moreRandom := r.next(false, random)
 	if len(selected) != 9 || selected["0"] || moreSuccessors || moreRandom {
 		t.Errorf("selected %v", selected)
 	}

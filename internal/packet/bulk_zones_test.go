@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/task"
 )
@@ -36,6 +37,7 @@ func newTwoZones(entry func(*Broadcaster) bool) *twoZones {
 		for _, p := range list {
 			c.nodes[p.Name] = NewBroadcaster(BroadcasterOptions{
 				MaxSize: 1 << 20, Self: p.Name, Tasks: task.NewGroup(), Drop: func(string) {},
+				Rand:    emulation.NewRand(uint64(len(c.nodes)), 0),
 				Members: func() []swim.Peer { return all },
 				Zones:   func() (string, map[string][]swim.Peer) { return zone, members },
 				Frame:   func(msg []byte) ([]byte, error) { return bytes.Clone(msg), nil },

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync"
@@ -103,6 +104,7 @@ type Options struct {
 	Tasks  *task.Group // goroutines of the node
 	Calls  *task.Group // calls of methods of the application
 	Engine *engine.Engine
+	Rand   *rand.Rand // for pauses; safe for concurrent use
 
 	App   func() App // returns nil if there is none
 	Inbox Inbox

@@ -154,7 +154,7 @@ func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 	if isOutdated(own, theirs, m.TombstoneTTL) {
 		m.setOutdated()
 	}
-	m.absence.meet(m.now, theirs, m.Rand)
+	m.absence.meet(m.now, theirs, m.Identities)
 	if m.absence.atStart.Contact-own.Contact > ageTolerance {
 		// Beside the new age, restoreMap would take the stored maps for
 		// outdated.

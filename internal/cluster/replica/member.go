@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -22,10 +23,11 @@ type Options struct {
 	DetectionTime  time.Duration // the longest usual time from a failure to the call of Left
 	MaxBroadcast   int           // longest message that is gossiped; longer ones take the tree
 	RetransmitMult int           // times the logarithm of the number of members: how often a broadcast is sent
-	Rand           *rand.Rand
-	Persistent     bool // the member stores the data on disk: see Unsaved
-	Visitor        bool // the member is a tool, and no replica
-	Link           Link // nil: one that never waits or fails
+	Rand           *rand.Rand    // for choices and delays
+	Identities     *rand.Rand    // for Process and origins, which must differ after a restart; nil: Rand
+	Persistent     bool          // the member stores the data on disk: see Unsaved
+	Visitor        bool          // the member is a tool, and no replica
+	Link           Link          // nil: one that never waits or fails
 }
 
 // Link carries the messages of a Member. Its methods must not call the Member.
@@ -157,7 +159,8 @@ func NewMember(o Options) *Member {
 	if o.Link == nil {
 		o.Link = idealLink{}
 	}
-	process := o.Rand.Uint64() | 1 // never 0
+	o.Identities = cmp.Or(o.Identities, o.Rand)
+	process := o.Identities.Uint64() | 1 // never 0
 	m := &Member{
 		Options: o, Process: process, spaces: make(map[uint32]*Space), roster: peers.NewRoster(),
 		absence:     absence{ttl: o.TombstoneTTL},
@@ -209,7 +212,7 @@ func (m *Member) Running(t Time) {
 	m.Searched(t)
 	m.phase = running
 	if len(m.roster.Alive) == 0 {
-		m.absence.createOrigin(m.Rand)
+		m.absence.createOrigin(m.Identities)
 	}
 	m.concludeAll()
 }
@@ -252,7 +255,7 @@ func (m *Member) Tick(t Time) {
 		for _, sp := range m.opened {
 			sp.ForgetSenders(m.now)
 		}
-		m.absence.createOrigin(m.Rand)
+		m.absence.createOrigin(m.Identities)
 		m.enterRecalled()
 		m.retryMissed()
 		m.eviction.checkAt = m.now

@@ -18,7 +18,12 @@ func TestPickLongTests(t *testing.T) {
 
 func TestPrintedSeedRepeats(t *testing.T) {
 	seeds := func() (list []uint64) {
-		longtest.ForEachSeed(t, 3, func(_ *testing.T, seed uint64) { list = append(list, seed) })
+		longtest.ForEachSeed(t, 3, func(t *testing.T, seed uint64) {
+			list = append(list, seed)
+			if got := longtest.Seed(t); got != seed {
+				t.Errorf("a part of the test gets another seed, %d", got)
+			}
+		})
 		return list
 	}
 	t.Setenv(longtest.SeedEnv, "")

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
-	"sync"
 	"testing"
+
+	"github.com/memberlist/memberlist/internal/emulation"
 )
 
 // The environment variables that replace the fixed seeds.
@@ -20,7 +22,8 @@ const (
 	ExploreEnv = "MEMBERLIST_EXPLORE"
 )
 
-// Seed returns the seed of a random test, and logs how to repeat the test.
+// Seed returns the seed of a random test, and logs how to repeat the test. Each
+// call in one test returns the same: use ForEachSeed or subtests for more.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := seeds(t, 1)[0]
@@ -54,11 +57,19 @@ func logSeed(t testing.TB, seed uint64) {
 	t.Logf("to repeat this test, set %s=%d", SeedEnv, seed)
 }
 
-// seeds returns the number in SeedEnv, or else the seeds with which the test has
-// found a fault, and its next n.
+// subtestSeed matches the name of a test that runs within ForEachSeed.
+var subtestSeed = regexp.MustCompile(`/seed_(\d+)(/|$)`)
+
+// seeds returns the number in SeedEnv, or that of an enclosing ForEachSeed.
+// Otherwise it returns the seeds with which the test has found a fault, and n
+// that depend only on its name and on ExploreEnv.
 func seeds(t testing.TB, n int) []uint64 {
 	t.Helper()
-	if text := os.Getenv(SeedEnv); text != "" {
+	text := os.Getenv(SeedEnv)
+	if match := subtestSeed.FindStringSubmatch(t.Name()); match != nil {
+		text = match[1]
+	}
+	if text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
 			t.Fatalf("%s: %v", SeedEnv, err)
@@ -70,37 +81,15 @@ func seeds(t testing.TB, n int) []uint64 {
 	if explore == "" {
 		list = slices.Clone(found[t.Name()])
 	}
+	source := rand.NewChaCha8(sha256.Sum256([]byte(explore + " " + t.Name())))
 	for range n {
-		list = append(list, nextSeed(explore+" "+t.Name()))
+		list = append(list, source.Uint64())
 	}
 	return list
-}
-
-// sequences holds a *lockedSource for each name that nextSeed has seen.
-var sequences sync.Map
-
-// nextSeed returns the next number of a sequence that depends only on its name.
-// So other tests do not change the seeds of a test, and a test that is repeated,
-// in a loop or by -count, gets further ones.
-func nextSeed(name string) uint64 {
-	sequence, _ := sequences.LoadOrStore(name, &lockedSource{source: rand.NewChaCha8(sha256.Sum256([]byte(name)))})
-	return sequence.(rand.Source).Uint64()
 }
 
 // Rand returns random numbers from Seed. It is safe for concurrent use.
 func Rand(t testing.TB) *rand.Rand {
 	t.Helper()
-	return rand.New(&lockedSource{source: rand.NewPCG(Seed(t), 0)})
-}
-
-// lockedSource is a rand.Source that is safe for concurrent use.
-type lockedSource struct {
-	mu     sync.Mutex
-	source rand.Source
-}
-
-func (s *lockedSource) Uint64() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.source.Uint64()
+	return emulation.NewRand(Seed(t), 0)
 }

@@ -9,11 +9,10 @@ import (
 	"testing"
 )
 
-// firstSeeds returns the seeds that a test gets at the start of a process.
+// firstSeeds returns the seeds that ForEachSeed would use.
 func firstSeeds(t *testing.T, explore string) []uint64 {
 	t.Setenv(SeedEnv, "")
 	t.Setenv(ExploreEnv, explore)
-	sequences.Clear()
 	return seeds(t, 2)
 }
 

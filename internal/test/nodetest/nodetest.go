@@ -22,20 +22,24 @@ import (
 
 	"github.com/hashicorp/go-metrics"
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/engine"
 	"github.com/memberlist/memberlist/internal/inspect"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // InVirtualTime runs f in a testing/synctest bubble: the clock advances only
 // while all goroutines are blocked. Nodes that f creates with env are connected
-// by an in-memory network.
+// by an in-memory network, and draw their choices from longtest.Seed.
 func InVirtualTime(t *testing.T, f func(t *testing.T, env *Env)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(t, &Env{T: t, Net: new(memberlist.MockNetwork)}) })
+	synctest.Test(t, func(t *testing.T) {
+		f(t, &Env{T: t, Net: new(memberlist.MockNetwork), seeds: emulation.NewRand(longtest.Seed(t), 1)})
+	})
 }
 
 // Env creates the nodes of a test. They are shut down when the test ends.
@@ -44,6 +48,15 @@ func InVirtualTime(t *testing.T, f func(t *testing.T, env *Env)) {
 type Env struct {
 	T   *testing.T
 	Net *memberlist.MockNetwork
+
+	seeds *rand.Rand // one for each node
+}
+
+// transport returns the transport of a new node.
+func (env *Env) transport(name string) *memberlist.MockTransport {
+	t := env.Net.NewTransport(name)
+	emulation.SetSeed(t, env.seeds.Uint64())
+	return t
 }
 
 // Config returns the configuration of a node: the LAN defaults, the in-memory
@@ -51,7 +64,7 @@ type Env struct {
 func (env *Env) Config(name string) *memberlist.Config {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = name
-	conf.Transport = env.Net.NewTransport(name)
+	conf.Transport = env.transport(name)
 	conf.DNSConfigPath = "" // use only the system resolver, which some tests replace
 	conf.Logger = log.New(testLog{env.T}, name+" ", 0)
 	return conf
@@ -438,7 +451,7 @@ func (p *Interceptor) DialAddressTimeout(to memberlist.Address, limit time.Durat
 // SilentAddr returns an address that accepts streams and packets, but never
 // answers.
 func (env *Env) SilentAddr(name string) string {
-	tr := env.Net.NewTransport(name)
+	tr := env.transport(name)
 	env.T.Cleanup(func() { tr.Shutdown() })
 	return AddrOf(tr).String()
 }

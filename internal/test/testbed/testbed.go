@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -25,7 +26,14 @@ type Bed struct {
 
 // New returns a bed without nodes.
 func New(t testing.TB, options ...memberlisttest.Option) *Bed {
-	return &Bed{memberlisttest.NewNetwork(t, options...), make(map[string]*memberlist.Memberlist), t}
+	return &Bed{Network(t, options...), make(map[string]*memberlist.Memberlist), t}
+}
+
+// Network is memberlisttest.NewNetwork with longtest.Seed in place of a fresh
+// seed.
+func Network(t testing.TB, options ...memberlisttest.Option) *memberlisttest.Network {
+	t.Helper()
+	return memberlisttest.NewNetwork(t, append([]memberlisttest.Option{memberlisttest.WithSeed(longtest.Seed(t))}, options...)...)
 }
 
 // LAN replaces the short timers of Network.Config with the default ones.
