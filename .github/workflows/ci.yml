@@ -4,6 +4,10 @@ on:
   push:
     branches: [main]
   pull_request:
+  # Each night, and on request, the step explore runs in place of the others.
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -30,7 +34,13 @@ jobs:
           persist-credentials: false
       - name: Let Git read a clone that belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: bash .ci/run
+      - if: github.event_name == 'push' || github.event_name == 'pull_request'
+        run: bash .ci/run
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: bash .ci/run explore
+      - name: Print the inputs that fuzzing has found
+        if: failure()
+        run: git ls-files -z --others -- '*/testdata/fuzz/*' 'testdata/fuzz/*' | xargs -0 -r tail -v -n +1
 
   other-systems:
     name: go test on ${{ matrix.os }}
