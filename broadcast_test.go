@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 )
 
 // service is a part of a Delegate.
@@ -76,7 +76,7 @@ func TestBroadcastReach(t *testing.T) {
 // broadcast.
 func broadcastReach(t *testing.T, nodes, retransmitMult int, forward bool) (reached int) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		all := make([]*optionalForwarder, nodes)
 		for i := range all {
 			r := &optionalForwarder{forward: forward}

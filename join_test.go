@@ -19,8 +19,8 @@ import (
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/internal/wire"
-	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 func TestJoinWithoutAddresses(t *testing.T) {
@@ -506,7 +506,7 @@ func TestRecreatedSeedIsFound(t *testing.T) {
 		},
 	} {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
-			network := memberlisttest.NewNetwork(t)
+			network := testbed.Network(t)
 			create := func(name, host string) *Memberlist { // all nodes of a host have the same address
 				return env.Create(name, func(c *Config) { c.Transport = network.Transport(host) })
 			}
@@ -842,7 +842,7 @@ func TestJoinMissingThroughLoadBalancer(t *testing.T) {
 // through its seed, even if that is only an IP address.
 func TestCutOffNodeFollowsSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		start := func(name, host, seed string) *Memberlist {
 			conf := DefaultLANConfig()
 			conf.Name, conf.Transport, conf.Slog = name, network.Transport(host), slog.New(slog.DiscardHandler)

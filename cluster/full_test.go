@@ -16,6 +16,7 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/test/disktest"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -34,7 +35,7 @@ type jobQueue struct {
 
 func runJobQueue(t *testing.T, rate int, f func(*testing.T, *jobQueue)) {
 	synctest.Test(t, func(t *testing.T) {
-		q := &jobQueue{t: t, net: memberlisttest.NewNetwork(t), rate: rate, nodes: map[string]*cluster.Node{}, disks: map[string]*disktest.FS{}}
+		q := &jobQueue{t: t, net: testbed.Network(t), rate: rate, nodes: map[string]*cluster.Node{}, disks: map[string]*disktest.FS{}}
 		q.net.SetAll(memberlisttest.Conditions{Latency: 500 * time.Microsecond})
 		defer func() {
 			for name := range q.nodes {

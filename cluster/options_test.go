@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 )
 
 // Start refuses numbers without a unit. It accepts 0, which means the default.
@@ -27,7 +27,7 @@ func TestOptionsWithoutUnit(t *testing.T) {
 		"MaxBytes -1":               {Options{MaxBytes: -1}, "MaxBytes is -1"},
 		"MinMembers -1":             {Options{MinMembers: -1}, "MinMembers is -1"},
 	} {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		n := New(network.Config("a"), tc.opts)
 		err := n.Start(t.Context())
 		if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
@@ -41,7 +41,7 @@ func TestOptionsWithoutUnit(t *testing.T) {
 
 // The methods that take a duration refuse a number without a unit.
 func TestTimesWithoutUnit(t *testing.T) {
-	n := New(memberlisttest.NewNetwork(t).Config("a"), Options{})
+	n := New(testbed.Network(t).Config("a"), Options{})
 	defer n.Close()
 	values := OpenMap[int](n, "values")
 	for ttl, accepted := range map[time.Duration]bool{0: true, time.Minute: true, -1: true, 30: false} {
@@ -66,7 +66,7 @@ func TestTimesWithoutUnit(t *testing.T) {
 // A missing function, and a Node that is nil or that New has not created, are
 // errors, not panics.
 func TestNilArguments(t *testing.T) {
-	n := New(memberlisttest.NewNetwork(t).Config("a"), Options{})
+	n := New(testbed.Network(t).Config("a"), Options{})
 	defer n.Close()
 	var query = Query[int, int]{Name: "double"}
 	var nobody []error
@@ -98,7 +98,7 @@ func TestNilArguments(t *testing.T) {
 // Start refuses a name that is too long for a key of a MemberMap.
 func TestLongName(t *testing.T) {
 	for length, accepted := range map[int]bool{255: true, 256: false} {
-		n := New(memberlisttest.NewNetwork(t).Config(strings.Repeat("n", length)), Options{})
+		n := New(testbed.Network(t).Config(strings.Repeat("n", length)), Options{})
 		if err := n.Start(t.Context()); (err == nil) != accepted {
 			t.Errorf("with a name of %d bytes, Start returns %v", length, err)
 		}
@@ -110,7 +110,7 @@ func TestLongName(t *testing.T) {
 
 // Programs may compare this error by ==, so it is not wrapped.
 func TestTooLongData(t *testing.T) {
-	n := New(memberlisttest.NewNetwork(t).Config("a"), Options{})
+	n := New(testbed.Network(t).Config("a"), Options{})
 	defer n.Close()
 	values := OpenMap[string](n, "values")
 	_, callErr := Query[string, int]{Name: "length"}.Call(t.Context(), n, "a", strings.Repeat("v", 1<<20+1))

@@ -15,7 +15,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 )
 
 // textFunc is either end of a call.
@@ -28,7 +28,7 @@ func forEachWayToCall(t *testing.T, opts cluster.Options, handler textFunc, chec
 	synctest.Test(t, func(t *testing.T) {
 		query, shardQuery := cluster.Query[string, string]{Name: "q"}, cluster.ShardQuery[string, string]{Name: "q"}
 		handle := func(ctx context.Context, _, request string) (string, error) { return handler(ctx, request) }
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		opts.Seeds = discover.Static(network.Addr("local"))
 		for _, name := range []string{"local", "remote"} {
 			node := cluster.New(network.Config(name), opts)
@@ -105,7 +105,7 @@ func TestDeclaredErrorsSurviveCall(t *testing.T) {
 
 func TestInvalidDeclaredErrors(t *testing.T) {
 	for name, declared := range map[string]error{"": io.EOF, "nil": nil, "busy": fmt.Errorf("db: %w", cluster.ErrOverloaded)} {
-		node := cluster.New(memberlisttest.NewNetwork(t).Config("a"), cluster.Options{Errors: map[string]error{name: declared}})
+		node := cluster.New(testbed.Network(t).Config("a"), cluster.Options{Errors: map[string]error{name: declared}})
 		if err, want := node.Start(t.Context()), fmt.Sprintf("Errors[%q]", name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Start returned %v, want an error about %s", err, want)
 		}

@@ -20,7 +20,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 )
 
 // recordedMember sends the messages that a member "n0" of a released version has
@@ -84,7 +84,7 @@ func sinceVersion020(t *testing.T, f func(t *testing.T, old *recordedMember, n *
 // withRecordedMember calls f with a node "n1" that has met a recordedMember.
 func withRecordedMember(t *testing.T, file string, f func(t *testing.T, old *recordedMember, n *Node)) {
 	synctest.Test(t, func(t *testing.T) {
-		old, net := &recordedMember{t: t}, memberlisttest.NewNetwork(t)
+		old, net := &recordedMember{t: t}, testbed.Network(t)
 		content, err := os.ReadFile(file)
 		old.check(err)
 		old.check(json.Unmarshal(content, &old.messages))
@@ -375,7 +375,7 @@ func openRecordedFolder(t *testing.T, folder string, prices map[string]string) (
 	}
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(14 * time.Minute) // to the end of the longest recording
-		n := New(memberlisttest.NewNetwork(t).Config("n0"), Options{Dir: dir})
+		n := New(testbed.Network(t).Config("n0"), Options{Dir: dir})
 		defer n.Close()
 		if err := n.Start(t.Context()); err != nil {
 			t.Fatal(err)

@@ -153,7 +153,7 @@ func TestLostRequestIsAnswered(t *testing.T) {
 // announcements.
 func TestDrainAwaitsUnannouncedCaller(t *testing.T) {
 	t.Parallel()
-	for range 5 { // the order of the announcements is random
+	longtest.ForEachSeed(t, 5, func(t *testing.T, _ uint64) { // the order of the announcements is random
 		withFleet(t, 0, 8, func(t *testing.T, f *fleet) {
 			f.startAll(3, handleWhere(t, 0))
 			n1 := f.get("n1")
@@ -176,7 +176,7 @@ func TestDrainAwaitsUnannouncedCaller(t *testing.T) {
 				t.Error(err)
 			}
 		})
-	}
+	})
 }
 
 // A request must not keep a shard running beyond its lease, even if a planned

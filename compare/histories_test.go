@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/history"
+	"github.com/memberlist/memberlist/internal/test/longtest"
 )
 
 var (
@@ -17,6 +18,7 @@ var (
 	control      = flag.Bool("control", false, "compare the reference with itself, to see what happens by chance")
 	once         = flag.Bool("once", false, "only count the worse histories, and do not repeat them")
 	logOf        = flag.String("log", "", `print the logs of a run of each history with "ours" or the "reference"`)
+	logRun       = flag.Uint64("log-run", 0, "the run whose logs -log prints")
 )
 
 // TestHistories checks that no random history is worse with this library than
@@ -40,12 +42,12 @@ func testHistories(t *testing.T, hostTimeout time.Duration) {
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
 	numWorse, numWorseLists := 0, 0
-	for i := range uint64(*histories) {
-		h := history.Random(*firstHistory + i)
+	for _, seed := range historySeeds(t) {
+		h := history.Random(seed)
 		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
 			if *logOf != "" {
-				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", HostTimeout: hostTimeout, Log: t.Output()}))
-			} else if worse := worseThanReference(t, h, hostTimeout); len(worse) > 0 {
+				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", HostTimeout: hostTimeout, Run: *logRun, Log: t.Output()}))
+			} else if worse := worseThanReference(t, h, hostTimeout, 0); len(worse) > 0 {
 				numWorse++
 				if worse.AboutLists() {
 					numWorseLists++
@@ -63,14 +65,26 @@ func testHistories(t *testing.T, hostTimeout time.Duration) {
 	}
 }
 
+// historySeeds returns the seeds that the flags select. Those that have found a
+// fault come before the default ones.
+func historySeeds(t *testing.T) (seeds []uint64) {
+	if *firstHistory == 1 {
+		seeds = longtest.Found(t)
+	}
+	for i := range uint64(*histories) {
+		seeds = append(seeds, *firstHistory+i)
+	}
+	return seeds
+}
+
 // worseThanReference plays a history with this library, and returns the errors
 // that are worse than in each of three runs of the reference. The reference takes
 // most of the time, so it runs only while there are such errors.
-func worseThanReference(t *testing.T, h *history.History, hostTimeout time.Duration) history.Errors {
-	worse := h.Play(t, history.Options{Reference: *control, HostTimeout: hostTimeout}).WorseThan(nil)
+func worseThanReference(t *testing.T, h *history.History, hostTimeout time.Duration, run uint64) history.Errors {
+	worse := h.Play(t, history.Options{Reference: *control, HostTimeout: hostTimeout, Run: run}).WorseThan(nil)
 	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
 	for i := 0; i < 3 && len(worse) > 0; i++ {
-		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Enough: noneWorse}))
+		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Run: run, Enough: noneWorse}))
 	}
 	return worse
 }
@@ -84,7 +98,7 @@ func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse h
 	const failingLead = 20
 	lead, runs := 1, 1
 	for ; lead >= 0 && lead < failingLead; runs++ {
-		if again := worseThanReference(t, h, hostTimeout); len(again) > 0 {
+		if again := worseThanReference(t, h, hostTimeout, uint64(runs)); len(again) > 0 {
 			lead, worse = lead+1, again
 		} else {
 			lead--
@@ -92,6 +106,6 @@ func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse h
 	}
 	t.Logf("worse than the reference in %d of %d runs:\n%v", (runs+lead)/2, runs, worse)
 	if lead == failingLead {
-		t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours", h, path.Dir(t.Name()), h.Seed)
+		t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours -log-run %d", h, path.Dir(t.Name()), h.Seed, runs-1)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -155,7 +156,7 @@ func TestLineWithoutUnit(t *testing.T) {
 			t.Errorf("SetLine panics with %s", got)
 		}
 	}()
-	memberlisttest.NewNetwork(t).SetLine("a", memberlisttest.Line{Down: 2})
+	testbed.Network(t).SetLine("a", memberlisttest.Line{Down: 2})
 }
 
 func TestNoUDP(t *testing.T) {

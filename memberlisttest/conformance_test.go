@@ -8,6 +8,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -43,7 +44,7 @@ func TestClusters(t *testing.T) {
 			return func(_ *testing.T, name string) memberlist.Transport { return n.NewTransport(name) }
 		},
 		"lossy Network": func(t *testing.T) newTransport {
-			n := memberlisttest.NewNetwork(t)
+			n := testbed.Network(t)
 			n.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.1, Duplicate: 0.1})
 			return func(_ *testing.T, name string) memberlist.Transport { return n.Transport(name) }
 		},
@@ -79,7 +80,7 @@ func TestTransportConforms(t *testing.T) {
 			}
 			t.Parallel()
 			memberlisttest.TestTransport(t, func(t *testing.T) (a, b memberlist.Transport) {
-				n := memberlisttest.NewNetwork(t)
+				n := testbed.Network(t)
 				n.SetAll(conditions)
 				return n.Transport("a"), n.Transport("b")
 			})

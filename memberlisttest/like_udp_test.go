@@ -5,15 +5,15 @@ import (
 	"testing/synctest"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/internal/wire"
-	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // A ping names the address for its ack. Over UDP without a key, a node does not
 // believe that of an unknown sender.
 func TestNodeIsAsCarefulAsOverUDP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		node, err := memberlist.Create(network.Config("node"))
 		if err != nil {
 			t.Fatal(err)

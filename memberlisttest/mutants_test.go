@@ -314,7 +314,7 @@ func TestMutantsAreDetected(t *testing.T) {
 		tested[m.check] = true
 		t.Run(bug, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // the timeouts take no real time here
-				n := NewNetwork(t)
+				n := NewNetwork(t, WithSeed(longtest.Seed(t)))
 				a, b := m.make().start(n.Transport("a")), m.make().start(n.Transport("b"))
 				err := byName[m.check].run(a, b)
 				if err == nil {
@@ -345,7 +345,7 @@ func TestClusterStepsCanFail(t *testing.T) {
 		step := steps[i]
 		t.Run(step.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := NewNetwork(t)
+				n := NewNetwork(t, WithSeed(longtest.Seed(t)))
 				c := &testCluster{log: n.log, encrypted: true, newTransport: func(name string) memberlist.Transport {
 					return n.Transport(name)
 				}}
@@ -371,7 +371,7 @@ func TestClusterStepsCanFail(t *testing.T) {
 func TestCorrectMutantConforms(t *testing.T) {
 	t.Parallel()
 	TestTransport(t, func(t *testing.T) (a, b memberlist.Transport) {
-		n := NewNetwork(t)
+		n := NewNetwork(t, WithSeed(longtest.Seed(t)))
 		return new(mutant).start(n.Transport("a")), new(mutant).start(n.Transport("b"))
 	})
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -611,7 +612,7 @@ func TestCloseUnblocksAll(t *testing.T) {
 // TestConcurrentChanges changes the faults while nodes send data. It is a test
 // for the race detector. It runs in real time.
 func TestConcurrentChanges(t *testing.T) {
-	n := memberlisttest.NewNetwork(t)
+	n := testbed.Network(t)
 	allFaults := memberlisttest.Conditions{Latency: 50 * time.Microsecond, Jitter: 100 * time.Microsecond, Loss: 0.1, Duplicate: 0.1, Refuse: 0.1, BreakAfter: 3000}
 	names := []string{"a", "b", "c"}
 	var work sync.WaitGroup
@@ -664,7 +665,7 @@ func TestInvalidConditions(t *testing.T) {
 		"Bandwidth is 10 bit/s": {Bandwidth: 10},
 		"Queue is 64ns":         {Queue: 64},
 	} {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		for _, set := range []func(memberlisttest.Conditions){network.SetAll, network.Link("a", "b").Set} {
 			got := func() (text string) {
 				defer func() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -46,7 +47,7 @@ func wantMembers(t *testing.T, when string, lists map[string]*memberlist.Memberl
 
 func TestPausedNodeJudgesNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		lists := startMembers(t, network, "a", "b", "c")
 		network.Pause("c")
 		time.Sleep(time.Minute)
@@ -63,7 +64,7 @@ func TestPausedNodeJudgesNobody(t *testing.T) {
 
 func TestPausedNodeShutsDownAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		lists := startMembers(t, network, "a", "b")
 		network.Pause("b")
 		time.Sleep(time.Second)

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 )
 
 // TestTenTimesTheSize checks that with ten times the input, the allocated memory
 // grows by a factor of ten. Past the limit, the error names it.
 func TestTenTimesTheSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		create := func(name string) *memberlist.Memberlist {
 			m, err := memberlist.Create(network.Config(name))
 			if err != nil {

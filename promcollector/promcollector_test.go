@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/promcollector"
 	"github.com/memberlist/memberlist/status"
 )
@@ -24,7 +24,7 @@ import (
 // nodes have not joined each other.
 func withNodes(t *testing.T, f func(t *testing.T, a, b *memberlist.Memberlist)) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		var nodes []*memberlist.Memberlist
 		for _, name := range []string{"a", "b"} {
 			m, err := memberlist.Create(network.Config(name))

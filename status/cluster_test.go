@@ -14,7 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/status"
 )
 
@@ -22,7 +22,7 @@ import (
 // waits for a seed that does not run.
 func TestCreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		created := make(chan *memberlist.Memberlist, 1)
 		conf := memberlist.DefaultLANConfig()
 		conf.Name, conf.Transport, conf.LogOutput = "a", network.Transport("a"), io.Discard
@@ -49,7 +49,7 @@ func TestCreated(t *testing.T) {
 // send. Stats and the metrics must show the number and the reason.
 func TestDropsAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		var maps []*cluster.Map[int]
 		var lists []*memberlist.Memberlist
 		for i, name := range []string{"a", "b"} {
@@ -83,7 +83,7 @@ func TestDropsAreCounted(t *testing.T) {
 // operator reads must show it.
 func TestStatusIsShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		var failing [2]atomic.Bool
 		var nodes [2]*cluster.Node
 		for i, name := range []string{"a", "b"} {
@@ -133,7 +133,7 @@ func TestStatusIsShown(t *testing.T) {
 // Here the other member never tells one, so the node serves in the end.
 func TestUnhealthyAmongUnknownMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		node := cluster.New(network.Config("a"), cluster.Options{Check: func(context.Context) error { return errors.New("no database") }})
 		defer node.Close()
 		other, err := memberlist.Create(network.Config("b"))
@@ -163,7 +163,7 @@ func TestUnhealthyAmongUnknownMembers(t *testing.T) {
 // long after the node has forgotten them.
 func TestLabelsOfFailedMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		var lists []*memberlist.Memberlist
 		for _, name := range []string{"a", "b"} {
 			conf := network.Config(name)

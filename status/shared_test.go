@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/status"
 )
 
@@ -18,7 +18,7 @@ import (
 // not be shown.
 func TestSharedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node := cluster.New(memberlisttest.NewNetwork(t).Config("a"), cluster.Options{})
+		node := cluster.New(testbed.Network(t).Config("a"), cluster.Options{})
 		prices := cluster.OpenMap[string](node, "prices")
 		load := cluster.OpenMemberMap[float64](node, "load")
 		events := cluster.OpenTopic[string](node, "events")

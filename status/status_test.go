@@ -165,7 +165,7 @@ func TestOwnNetworkFault(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network := memberlisttest.NewNetwork(t)
+				network := testbed.Network(t)
 				var a *memberlist.Memberlist
 				for _, name := range []string{"a", "b", "c"} {
 					m, err := memberlist.Create(network.Config(name))
@@ -238,7 +238,7 @@ func TestEndedNode(t *testing.T) {
 
 func TestReadyNamesRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		start := func(name, label string) *memberlist.Memberlist {
 			conf := network.Config(name)
 			conf.Label = label
@@ -266,7 +266,7 @@ func TestReadyNamesRefusal(t *testing.T) {
 // of its cluster. It is then ready.
 func TestReadyEndpoint(t *testing.T) {
 	withNodes(t, func(t *testing.T, nodes []*memberlist.Memberlist, _ http.Handler) {
-		alone := memberlisttest.NewNetwork(t).Config("alone")
+		alone := testbed.Network(t).Config("alone")
 		m, err := memberlist.Create(alone)
 		if err != nil {
 			t.Fatal(err)
@@ -410,7 +410,7 @@ func TestSectionForms(t *testing.T) {
 		{2, `"the program returned a int instead of rows: return a slice or a map"`},
 	}
 	synctest.Test(t, func(t *testing.T) {
-		list, err := memberlist.Create(memberlisttest.NewNetwork(t).Config("a"))
+		list, err := memberlist.Create(testbed.Network(t).Config("a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -438,7 +438,7 @@ func TestSectionForms(t *testing.T) {
 // the sections as possible.
 func TestBadSections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		list, err := memberlist.Create(memberlisttest.NewNetwork(t).Config("a"))
+		list, err := memberlist.Create(testbed.Network(t).Config("a"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -565,7 +565,7 @@ func (h hangingStreams) DialAddressTimeout(to memberlist.Address, timeout time.D
 // lists of the others.
 func TestComparisonWithSilentMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // until all dials have returned
 		var first *memberlist.Memberlist
 		for i := range 30 {

@@ -115,7 +115,7 @@ func TestSilentPeer(t *testing.T) {
 					t.Fatal("no packet arrives while another peer is silent")
 				}
 			}
-			if took := time.Since(begun); took > writeTimeout/2 {
+			if took := time.Since(begun); took >= writeTimeout { // what one blocked write or dial would take
 				t.Errorf("the packets took %v", took)
 			}
 		})

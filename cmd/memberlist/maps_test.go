@@ -23,6 +23,7 @@ import (
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -179,7 +180,7 @@ func TestSlowDownload(t *testing.T) {
 		"only replica crashes": {crash: true, want: "lost during the download"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			network := memberlisttest.NewNetwork(t)
+			network := testbed.Network(t)
 			member := startInMemory(t, network, "member", cluster.Options{})
 			r, value := &request{conf: new(memberlist.Config), timeout: test.timeout}, make([]byte, 800_000)
 			rand.Read(value)

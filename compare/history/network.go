@@ -19,9 +19,9 @@ type network struct {
 	side    map[Host]string // hosts reach each other if their sides are equal
 }
 
-func newNetwork(h *History) *network {
+func newNetwork(h *History, run uint64) *network {
 	n := &network{outages: h.Outages, failed: map[Host]bool{}, paused: map[Host]bool{}, side: map[Host]string{}}
-	n.Seed = h.Seed
+	n.Seed = h.Seed + run<<32
 	for _, p := range h.Processes {
 		if !slices.Contains(n.hosts, p.Host) {
 			n.hosts = append(n.hosts, p.Host)

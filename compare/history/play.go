@@ -36,6 +36,7 @@ const (
 type Options struct {
 	Reference   bool              // all processes run the reference
 	HostTimeout time.Duration     // of the processes of this library
+	Run         uint64            // each number gives the network and this library other random choices
 	Enough      func(Errors) bool // if not nil, ends the run early by returning true
 	Hook        *harness.Hook     // if not nil, the delegates of all nodes, unless the history has LastBroadcasts
 	Log         io.Writer         // if not nil, gets the events and the logs of all nodes
@@ -45,7 +46,7 @@ type Options struct {
 func (h *History) Play(t *testing.T, o Options) (errors Errors) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &run{
-			Options: o, t: t, history: h, network: newNetwork(h), began: time.Now(),
+			Options: o, t: t, history: h, network: newNetwork(h, o.Run), began: time.Now(),
 			errors: Errors{}, latest: map[listing]*Process{},
 		}
 		defer r.close()

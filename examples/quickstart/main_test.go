@@ -35,7 +35,7 @@ func TestRun(t *testing.T) {
 			log.SetOutput(&warnings)
 			defer log.SetOutput(os.Stderr)
 			synctest.Test(t, func(t *testing.T) {
-				network := memberlisttest.NewNetwork(t)
+				network := memberlisttest.NewNetwork(t, memberlisttest.WithSeed(1))
 				ctx, cancel := context.WithCancel(t.Context())
 				var running sync.WaitGroup
 				for _, self := range []string{"a", "b"} {
@@ -63,7 +63,7 @@ func TestRunRetries(t *testing.T) {
 	log.SetOutput(io.Discard)
 	defer log.SetOutput(os.Stderr)
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := memberlisttest.NewNetwork(t, memberlisttest.WithSeed(1))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		start := func(self string, seeds ...string) {

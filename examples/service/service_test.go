@@ -17,6 +17,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/internal/test/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -36,7 +37,7 @@ type instances struct {
 // ready.
 func start(t *testing.T, f func(s *instances)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &instances{t: t, network: memberlisttest.NewNetwork(t), caches: make(map[string]*cache)}
+		s := &instances{t: t, network: testbed.Network(t), caches: make(map[string]*cache)}
 		names := []string{"a", "b", "c"}
 		for _, name := range names {
 			var err error
@@ -218,7 +219,7 @@ func TestKeyIsReplacedByUpdates(t *testing.T) {
 	const oldKey, newKey = "MDEyMzQ1Njc4OWFiY2RlZg==\n", "ZmVkY2JhOTg3NjU0MzIxMA==\n"
 	secrets := []string{oldKey, oldKey + newKey, newKey + oldKey, newKey}
 	synctest.Test(t, func(t *testing.T) {
-		network := memberlisttest.NewNetwork(t)
+		network := testbed.Network(t)
 		var previous *memberlist.Memberlist
 		for step, secret := range secrets {
 			s := settings{conf: network.Config(fmt.Sprint("step-", step))}

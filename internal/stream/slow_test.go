@@ -9,6 +9,7 @@ import (
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/swim"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/internal/wire"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -27,7 +28,7 @@ func TestSendAckedOverSlowLine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network, received := memberlisttest.NewNetwork(t), make(chan []byte, 1)
+				network, received := testbed.Network(t), make(chan []byte, 1)
 				m := createOn(t, network, "m", &App{Msg: func(b []byte) { received <- b }})
 				z := createOn(t, network, "z", &App{})
 				network.SetLine("m", memberlisttest.Line{Down: test.bandwidth})

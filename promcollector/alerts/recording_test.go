@@ -14,6 +14,7 @@ import (
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/test/promtest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
 )
@@ -42,7 +43,7 @@ func record(t *testing.T, scenario func(*job)) *job {
 	j := &job{lists: make(map[string]*memberlist.Memberlist), handlers: make(map[*memberlist.Memberlist]http.Handler)}
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // until all dials have returned
-		j.Network, j.t = memberlisttest.NewNetwork(t), t
+		j.Network, j.t = testbed.Network(t), t
 		scenario(j)
 	})
 	j.t = t

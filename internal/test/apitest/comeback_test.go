@@ -9,6 +9,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -46,7 +47,7 @@ func TestNodeLearnsOfEachDeath(t *testing.T) {
 		"stall":        {stall, 22 * time.Second, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			network, app := memberlisttest.NewNetwork(t), new(nodetest.App)
+			network, app := testbed.Network(t), new(nodetest.App)
 			network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 			for _, other := range []string{"a", "b", "c", "d"} {
 				startWithApp(t, network, other, new(nodetest.App), "a")
@@ -71,7 +72,7 @@ func TestNodeLearnsOfEachDeath(t *testing.T) {
 func TestRestartIsNoComeback(t *testing.T) {
 	for _, down := range []time.Duration{2 * time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			network, app := memberlisttest.NewNetwork(t), new(nodetest.App)
+			network, app := testbed.Network(t), new(nodetest.App)
 			for _, name := range []string{"a", "b", "c"} {
 				startWithApp(t, network, name, new(nodetest.App), "a")
 			}

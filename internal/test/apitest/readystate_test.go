@@ -10,6 +10,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -30,7 +31,7 @@ func TestReadyNodeHasTheState(t *testing.T) {
 		"a member finds the node":  {merge: slow, isJoined: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			network := memberlisttest.NewNetwork(t)
+			network := testbed.Network(t)
 			network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 			full := startWithApp(t, network, "full", &nodetest.App{State: func(bool) []byte {
 				pauseInTest(t, c.encode)

@@ -19,7 +19,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/memberlisttest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/status"
 )
 
@@ -39,7 +39,7 @@ func startWeb(t testing.TB) []*memberlist.Memberlist {
 
 // startWith starts the nodes web-1, web-2 and so on, with metadata.
 func startWith(t testing.TB, metas ...string) (nodes []*memberlist.Memberlist) {
-	network := memberlisttest.NewNetwork(t)
+	network := testbed.Network(t)
 	for i, meta := range metas {
 		conf := network.Config(fmt.Sprint("web-", i+1))
 		conf.Meta, conf.SuspicionMult = []byte(meta), suspicionMult
@@ -227,7 +227,7 @@ func TestGroupsAndFilters(t *testing.T) {
 // their zone and their tags.
 func TestPageOfCluster(t *testing.T) {
 	t.Parallel()
-	network := memberlisttest.NewNetwork(t)
+	network := testbed.Network(t)
 	var nodes []*cluster.Node
 	for i, zone := range []string{"east", "west", "west"} {
 		conf := network.Config(fmt.Sprint("web-", i+1))
@@ -284,7 +284,7 @@ func TestFilterSyntax(t *testing.T) {
 // with that name.
 func TestFilterFindsHiddenZone(t *testing.T) {
 	t.Parallel()
-	conf := memberlisttest.NewNetwork(t).Config("web-1")
+	conf := testbed.Network(t).Config("web-1")
 	conf.Zone, conf.Meta = "eu-west", []byte("zone=a")
 	m, err := memberlist.Create(conf)
 	if err != nil {

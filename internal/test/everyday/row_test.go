@@ -66,13 +66,18 @@ func run(t *testing.T, rows ...row) {
 			if !r.short {
 				longtest.Require(t)
 			}
-			runs := make([]result, 1)
+			seeds := 1
 			if r.varies {
-				runs = make([]result, 3)
+				seeds = 3
 			}
-			for i := range runs {
-				synctest.Test(t, func(t *testing.T) { runs[i] = r.measure(t) })
-				table = append(table, runs[i].format(r.name))
+			var runs []result
+			longtest.ForEachSeed(t, seeds, func(t *testing.T, _ uint64) {
+				var got result
+				synctest.Test(t, func(t *testing.T) { got = r.measure(t) })
+				runs, table = append(runs, got), append(table, got.format(r.name))
+			})
+			if len(runs) == 0 {
+				t.Skip("-run has selected none of its seeds")
 			}
 			r.check(t, runs)
 		})

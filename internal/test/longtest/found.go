@@ -1,5 +1,10 @@
 package longtest
 
+import (
+	"slices"
+	"testing"
+)
+
 // found lists the seeds that have found a fault, by the full name of their test
 // without the part "/seed_N". ForEachSeed runs all of them before the other
 // seeds. Seed and Rand return the first, so a test with several needs
@@ -9,3 +14,6 @@ var found = map[string][]uint64{
 		10696364538842606278, // the trust in a failed member's name lasted too long
 	},
 }
+
+// Found returns the seeds with which a test has found a fault.
+func Found(t testing.TB) []uint64 { return slices.Clone(found[t.Name()]) }

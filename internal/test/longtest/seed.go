@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -79,7 +78,7 @@ func seeds(t testing.TB, n int) []uint64 {
 	var list []uint64
 	explore := os.Getenv(ExploreEnv)
 	if explore == "" {
-		list = slices.Clone(found[t.Name()])
+		list = Found(t)
 	}
 	source := rand.NewChaCha8(sha256.Sum256([]byte(explore + " " + t.Name())))
 	for range n {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -72,7 +73,7 @@ func (m member) runShard(ctx context.Context, shard cluster.Shard) {
 func TestOneTraceAcrossMembers(t *testing.T) {
 	for _, last := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
-			network, spans := memberlisttest.NewNetwork(t), tracetest.NewSpanRecorder()
+			network, spans := testbed.Network(t), tracetest.NewSpanRecorder()
 			a, b := start(t, network, "a", spans), start(t, network, "b", spans)
 			go b.shards.Run(t.Context(), b.runShard)
 
