@@ -15,7 +15,7 @@ import (
 // unless that is empty.
 func benchmarkNode(b *testing.B, dir string) (*Node, *Map[string]) {
 	b.Helper()
-	network := memberlisttest.NewNetwork(nil)
+	network := memberlisttest.NewNetwork(nil, memberlisttest.WithSeed(1))
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = "a", network.Transport("a"), io.Discard
 	n := New(conf, Options{Dir: dir})

@@ -124,3 +124,12 @@ func TestTooLongData(t *testing.T) {
 		}
 	}
 }
+
+// A test may restart a node on a new network with the same seed. Its peers and its
+// data directory must still see another process.
+func TestSeedDoesNotRepeatIdentity(t *testing.T) {
+	process := func() uint64 { return New(testbed.Network(t).Config("a"), Options{}).store.Process }
+	if first, second := process(), process(); first == second {
+		t.Errorf("two nodes are the process %d", first)
+	}
+}
