@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
 	"github.com/memberlist/memberlist/internal/extension"
 	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
@@ -107,34 +106,35 @@ func (c core) Ping(ctx context.Context, to swim.Peer, patience time.Duration) bo
 	return err == nil
 }
 
-// HasEnded implements extension.Facts. Earlier evidence counts, too: the host may have
-// been removed since the process ended.
-func (c core) HasEnded(ctx context.Context, name string) bool {
-	s := c.m.subject(name)
-	if !s.Known || s.State != swim.Dead {
+// HasExited implements extension.Facts.
+func (c core) HasExited(ctx context.Context, name string) bool {
+	row, known := c.m.lookup(name)
+	if !known {
 		return false
 	}
-	c.m.streamPingNow(ctx, swim.Peer{Name: name, Addr: s.Addr})
-	return c.m.notifier.history.HasEnded(name, s.Surroundings)
+	var watches swim.WatchEvidence
+	c.m.engine.View(func(machine *swim.Machine) { watches = machine.WatchEvidence() })
+	dial := func() { c.m.streamPingNow(ctx, swim.Peer{Name: name, Addr: row.Addr}) }
+	return c.m.notifier.history.HasExited(name, watches, dial)
 }
 
 // reportExit tells the layer if a member has departed because its process has
-// ended. Without the verdict of a watcher, that takes a refused connection, and
-// a reason why there is no verdict: a firewall refuses connections, too.
+// exited.
 func (m *Memberlist) reportExit(e *swim.Event) {
-	to, history := swim.Peer{Name: e.Member.Name, Addr: e.Member.Addr}, m.notifier.history
-	switch {
-	case m.layer == extension.None{} || e.Member.State != swim.Dead:
-	case e.Crashed:
-		m.layer.Gone(to.Name, extension.Exited)
-	case history.MayLackVerdict(to.Name):
-		m.loops.Go(func() {
-			m.streamPingNow(context.Background(), to)
-			if history.LatestStreamPing(to.Name) == diagnose.Refused && m.subject(to.Name).State == swim.Dead {
-				m.layer.Gone(to.Name, extension.Exited)
-			}
-		})
+	if m.layer == (extension.None{}) || e.Member.State != swim.Dead {
+		return
 	}
+	name := e.Member.Name
+	if e.Crashed { // at once, before the member can restart
+		m.layer.Gone(name, extension.Exited)
+		return
+	}
+	m.loops.Go(func() {
+		hasExited := core{m}.HasExited(context.Background(), name)
+		if row, known := m.lookup(name); hasExited && known && row.State == swim.Dead {
+			m.layer.Gone(name, extension.Exited)
+		}
+	})
 }
 
 // hideSharedData returns a Delegate that does not receive the messages of package

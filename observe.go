@@ -105,19 +105,23 @@ func (m *Memberlist) withStatus(member, text string) string {
 func (m *Memberlist) subject(name string) diagnose.Subject {
 	s := diagnose.Subject{Name: name, Surroundings: m.notifier.history.Surroundings(m.condition())}
 	s.Ping = func(addr netip.AddrPort) { m.streamPingNow(context.Background(), swim.Peer{Name: name, Addr: addr}) }
+	if row, ok := m.lookup(name); ok {
+		s.Known, s.State, s.Addr, s.Since = true, row.State, row.Addr, row.Since
+	}
+	return s
+}
+
+// lookup returns a member of the table, or a failed one that has left the table.
+func (m *Memberlist) lookup(name string) (row swim.Member, ok bool) {
 	m.engine.View(func(c *swim.Machine) {
-		row, ok := c.Lookup(name)
-		if !ok {
+		if row, ok = c.Lookup(name); !ok {
 			c.Failed(func(failed swim.Member) bool {
 				row, ok = failed, failed.Name == name
 				return !ok
 			})
 		}
-		if ok {
-			s.Known, s.State, s.Addr, s.Since = true, row.State, row.Addr, row.Since
-		}
 	})
-	return s
+	return row, ok
 }
 
 // streamPingNow sends a stream ping, unless stream pings to the node are

@@ -42,11 +42,8 @@ func (n *Node) removeMember(m *memberlist.Node) {
 	wasVisitor := n.isVisitor(m.Name)
 	n.mu.RUnlock()
 	n.setMember(m.Name, nil)
-	switch {
-	case m.State == memberlist.StateLeft || wasVisitor:
+	if m.State == memberlist.StateLeft || wasVisitor {
 		n.dismiss(m.Name)
-	case n.numMembers.Load() == 1: // the end of the others is no gap in a topic
-		n.tasks.Go(func() { n.findEnded(n.stopping) })
 	}
 }
 
@@ -81,34 +78,14 @@ func (d *delegate) Gone(name string, why extension.Departure) (wasAwaited bool) 
 	return wasAwaited
 }
 
-// findEnded opens a connection to each member that has become unreachable, and
-// tells the store of those whose process has ended. It takes twice
-// Config.ProbeTimeout for each 64 members that do not answer, unless ctx ends.
-func (n *Node) findEnded(ctx context.Context) {
-	n.mu.RLock()
-	names := n.store.Unreachable()
-	n.mu.RUnlock()
-	task.ForEach(names, maxCalls, func(_ int, name string) {
-		if n.link.HasEnded(ctx, name) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.store.Ended(name)
-		}
-	})
-}
-
-// haveAllEnded reports whether the processes of some members have ended,
-// although their failure is not known yet. It returns false for no members, and
-// waits about as long as findEnded.
-func (n *Node) haveAllEnded(names []string) bool {
-	ctx, cancel := context.WithTimeout(n.stopping, 2*n.conf.ProbeTimeout)
-	defer cancel()
+// haveAllExited reports whether the processes of some members, which may still be
+// listed, are known to have exited. It takes up to twice Config.ProbeTimeout.
+func (n *Node) haveAllExited(ctx context.Context, names []string) bool {
 	var mayRun atomic.Bool
 	task.ForEach(names, maxCalls, func(_ int, name string) {
-		hasEnded := n.link.HasEnded(ctx, name)
-		if _, isMember := n.link.Member(name); isMember && !hasEnded {
+		if !mayRun.Load() && !n.host.Load().Core.HasExited(ctx, name) {
 			mayRun.Store(true)
 		}
 	})
-	return len(names) > 0 && !mayRun.Load()
+	return !mayRun.Load()
 }

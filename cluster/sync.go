@@ -25,7 +25,10 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // Without Options.Dir, a node that has lost its network holds the only copy. So
 // Sync returns ErrNotConfirmed if no member with the map or topic is left, and one
 // has become unreachable within the past 5 minutes. Members do not count if they
-// have left, were closing or were removed, or if their process has ended. The
+// have left, were closing or were removed, or if their process is known to have
+// exited. That takes the end of the watch streams (see
+// Config.DisableFastCrashDetection) and a refused connection. A firewall that
+// rejects traffic, or a proxy that closes connections, does not suffice. The
 // same holds with Options.Dir if the node has called Run for shards with a quorum,
 // and reaches no majority of their voters: the shards start elsewhere.
 //
@@ -172,27 +175,13 @@ func (n *Node) checkVisitor(ticket *replica.Ticket) error {
 // checkReached returns an error if changes of a ticket are only on this node,
 // because it is cut off from the other members that have their space.
 func (n *Node) checkReached(ctx context.Context, ticket *replica.Ticket) error {
-	unreached := func() (space *replica.Space, holders []string) {
-		n.mu.RLock()
-		defer n.mu.RUnlock()
-		return n.store.Unreached(ticket)
-	}
-	space, holders := unreached()
-	if space == nil {
+	n.mu.RLock()
+	space, holders := n.store.Unreached(ticket)
+	n.mu.RUnlock()
+	if space == nil || n.haveAllExited(ctx, holders) {
 		return nil
 	}
-	n.findEnded(ctx)
-	if space, holders := unreached(); space != nil {
-		return fmt.Errorf("%w of %q: %s has become unreachable", ErrNotConfirmed, space.Name, holders[0])
-	}
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	for _, name := range holders {
-		if n.members[name] != nil { // it has come back meanwhile, which confirms nothing
-			return fmt.Errorf("%w of %q: %s was unreachable", ErrNotConfirmed, space.Name, name)
-		}
-	}
-	return nil
+	return fmt.Errorf("%w of %q: %s has become unreachable", ErrNotConfirmed, space.Name, holders[0])
 }
 
 // hasLeft reports whether this node is no member, so that nobody answers it. n.mu
@@ -244,7 +233,7 @@ func (n *Node) handOver(list *memberlist.Memberlist) error {
 	n.mu.Lock()
 	space, awaited := own.Waiting(), n.store.Awaited(own)
 	n.mu.Unlock()
-	if space != nil && (!isMember || !n.haveAllEnded(awaited)) {
+	if space != nil && (!isMember || len(awaited) == 0 || !n.haveAllExited(n.stopping, awaited)) {
 		return fmt.Errorf("%w of %q", ErrNotConfirmed, space.Name)
 	}
 	if n.opts.Dir != "" {

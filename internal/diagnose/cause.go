@@ -83,7 +83,7 @@ func (c *contact) cause(s Surroundings) Cause {
 		return Cause{NameConflict, "two nodes have the same name", fmt.Sprintf("The other one is at %s. Config.Name must be unique.", c.rival)}
 	}
 	switch {
-	case c.hasEnded(s):
+	case c.seemsEnded(s):
 		return c.endedCause(s)
 	case c.stream == Answered:
 		return Cause{Returning, "it was paused, cut off or restarted", "It answers now, and will return soon."}
@@ -101,6 +101,40 @@ func (c *contact) cause(s Surroundings) Cause {
 	return c.silentCause()
 }
 
+// seemsEnded reports whether the member's host suggests that the process is gone,
+// and nothing suggests that it runs. It only names a cause: exit.go has the proof.
+func (c *contact) seemsEnded(s Surroundings) bool {
+	if c.runs() || c.hasRival() || c.pingedFromElsewhere() && !c.answered {
+		return false
+	}
+	switch c.stream {
+	case Refused:
+		return c.answered || c.hasStoppedPinging(s)
+	case OtherNode, Closed:
+		return true
+	case NoStream, Unanswered:
+		return c.ended
+	}
+	return false
+}
+
+// runs reports whether a ping has arrived after the first sign of the failure.
+// This sign comes a probe timeout after the failure, so the ping was sent later.
+func (c *contact) runs() bool {
+	return !c.since.IsZero() && c.pingedAt.After(c.since) && time.Since(c.pingedAt) < maxPingGap || c.onlySends()
+}
+
+// hasRival reports whether another node has recently used the member's name.
+func (c *contact) hasRival() bool {
+	return c.rival.IsValid() && c.rival != c.addr && c.rivalAt.After(c.since.Add(-recently))
+}
+
+// hasStoppedPinging reports whether a ping would have arrived if the process
+// still ran and could send. It allows two periods, because one ping may be lost.
+func (c *contact) hasStoppedPinging(s Surroundings) bool {
+	return !c.since.IsZero() && s.PingPeriod > 0 && time.Since(c.since) > 2*s.PingPeriod
+}
+
 // pingedFromElsewhere reports whether the member has pinged the local node from
 // another address than it advertises. If the member has never answered, another
 // port counts, too, and so does the source of a stream.
@@ -112,7 +146,7 @@ func (c *contact) pingedFromElsewhere() bool {
 	return from.Addr() != c.addr.Addr() || from.Port() != c.addr.Port() && !c.answered
 }
 
-// endedCause describes the evidence for hasEnded.
+// endedCause describes the evidence for seemsEnded.
 func (c *contact) endedCause(s Surroundings) Cause {
 	switch {
 	case c.stream == Refused && c.answered && c.hasStoppedPinging(s):

@@ -55,6 +55,7 @@ type contact struct {
 	suspected bool           // there was another sign than failed probes
 	answered  bool           // the member has answered at addr, or was long alive there
 	ended     bool           // a member has seen its process end, so its host was up then
+	crashed   bool           // a watcher has declared it dead for that reason
 	health    uint8          // highest health score of the local node since then
 
 	stream   StreamPing // result of the latest stream ping
@@ -114,6 +115,7 @@ func (c *contact) noteFailure(e *Entry) {
 	c.answered = c.answered || e.Answered
 	c.health = max(c.health, e.Health)
 	c.ended = c.ended || e.Ended || e.Crashed
+	c.crashed = c.crashed || e.Crashed
 	switch { // a watcher has had an answer before
 	case e.Silent:
 		c.answered, c.stream, c.streamAt = true, Unanswered, e.Time
@@ -137,6 +139,7 @@ func (c *contact) noteSignOfLife(e *Entry) {
 	}
 	if !c.since.IsZero() {
 		c.since, c.suspected, c.ended, c.health, c.stream, c.err = time.Time{}, false, false, 0, NoStream, nil
+		c.crashed = false
 	}
 }
 
@@ -150,6 +153,7 @@ const maxIndirect = 3
 func (l *History) recordAnswered(e *swim.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.answeredAt = time.Now()
 	c := l.contacts.peek(truncateName(e.Member.Name))
 	if e.Direct {
 		if c != nil {

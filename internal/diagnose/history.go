@@ -109,6 +109,7 @@ type History struct {
 	refused     *lru[netip.Addr, []refusal] // by host, latest first
 	failedJoins *lru[string, failedJoin]    // by address
 	lastPing    time.Time                   // time of the latest RecordReached
+	answeredAt  time.Time                   // when any member last answered a probe
 	met         bool                        // another node has been a member
 	rtts        map[string]time.Duration    // round-trip times by member name; nil until the first call of RTTs
 }
@@ -199,25 +200,6 @@ func (l *History) Of(member string) (list []Entry) {
 		}
 	}
 	return list
-}
-
-// MayLackVerdict reports whether the process of a member that has just failed
-// may have ended without a watcher's verdict: it was too new to be watched, or
-// watch streams have ended, so it has said goodbye or its watchers are gone.
-func (l *History) MayLackVerdict(member string) bool {
-	const detectionTime = time.Minute // for the last survivor of 100 members
-	member = truncateName(member)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for n := l.entries.count; n > l.entries.oldest(); n-- {
-		switch e := l.entries.at(n - 1); {
-		case time.Since(e.Time) > detectionTime:
-			return false
-		case e.Crashed || e.Ended || e.Kind == Joined && e.Member == member:
-			return true
-		}
-	}
-	return false
 }
 
 // Position returns the position that the next entry will have, for Next.

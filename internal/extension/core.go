@@ -56,9 +56,9 @@ type Facts interface {
 	// Ping sends one ping in a packet, and reports whether its ack has arrived.
 	// It waits at least as long as patience.
 	Ping(ctx context.Context, to swim.Peer, patience time.Duration) bool
-	// HasEnded reports whether a member has failed because its process has
-	// ended. It opens a connection to the member.
-	HasEnded(ctx context.Context, name string) bool
+	// HasExited reports whether the process of a member, which may still be
+	// listed, is known to have exited. It may open a connection to the member.
+	HasExited(ctx context.Context, name string) bool
 }
 
 // Contact is what the probes of a node show of its own network.

@@ -152,6 +152,7 @@ func (m *Machine) crashCheckAnswered(a *ask) {
 		m.adjustWatches()
 		return
 	}
+	n.intact = true // a proxy or firewall has ended the stream
 	m.offerAgainLater(a)
 }
 

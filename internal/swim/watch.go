@@ -73,6 +73,7 @@ type neighbor struct {
 	rtt      time.Duration // of the latest offer
 	consent  consent
 	ended    bool       // it has ended its stream or said goodbye, and has not answered since
+	intact   bool       // it has not ended its latest stream, or runs nevertheless; false if nearer watches have replaced it
 	hostSeq  uint32     // of the ask that checks its host, or 0; it outlasts the replacement of a stream
 	hostRTTs roundTrips // of the latest of these checks
 }
@@ -86,11 +87,12 @@ func (n *neighbor) roundTrip() time.Duration {
 }
 
 // saidGoodbye records that the neighbor may end without a crash.
-func (n *neighbor) saidGoodbye() { n.consent, n.ended = notAsked, true }
+func (n *neighbor) saidGoodbye() { n.consent, n.ended, n.intact = notAsked, true, false }
 
 // opened records that the stream is open.
 func (n *neighbor) opened(now instant) {
 	n.state, n.openedAt, n.due = watched, now, now.after(WatchLifetime)
+	n.intact = true
 }
 
 // closed records that the stream has ended. One that has lasted longer than the
@@ -115,11 +117,24 @@ func (n *neighbor) decline(now instant, unit time.Duration) {
 	n.retry(now, unit)
 }
 
+// WatchEvidence is what the watch streams of a node show while no member answers
+// it. A process that exits ends its streams. A firewall leaves them open, because
+// nothing is sent on them.
+type WatchEvidence uint8
+
+// The kinds of evidence.
+const (
+	NeverWatched WatchEvidence = iota // no stream has opened yet
+	StreamsEnded                      // the watched members have ended all streams
+	StreamIntact                      // a stream is open, or was when its member failed
+)
+
 // watches are the neighbors of this node.
 type watches struct {
-	timer                 // for the next offer, or the next replacement of a stream
-	neighbors []*neighbor // at most numNeighbors, the nearest first
-	outdated  bool        // another member may be among the nearest ones
+	timer                   // for the next offer, or the next replacement of a stream
+	neighbors []*neighbor   // at most numNeighbors, the nearest first
+	outdated  bool          // another member may be among the nearest ones
+	latest    WatchEvidence // of the latest stream that has ended, or whose member has failed
 }
 
 // ringDistance returns how far along the ring one name is behind another one.

@@ -7,6 +7,14 @@ import "time"
 // Watchable reports whether this node agrees to be watched.
 func (n *node) Watchable() bool { return n.params.Watches != NoWatches && !n.HasLeft() }
 
+// WatchEvidence returns what the watch streams show now.
+func (m *Machine) WatchEvidence() WatchEvidence {
+	if m.watches.find(func(n *neighbor) bool { return n.intact }) != nil {
+		return StreamIntact
+	}
+	return m.watches.latest
+}
+
 // WatchOpened is called when the member has agreed to one of Output.Watches. If
 // it returns false, the caller must close the stream.
 func (m *Machine) WatchOpened(now time.Time, seq uint32) (wanted bool) {
@@ -29,6 +37,7 @@ func (m *Machine) WatchEnded(now time.Time, seq uint32, how WatchEnd) {
 	wasOpen := n.state == watched
 	if wasOpen {
 		n.closed(m.clock.now)
+		n.intact, m.watches.latest = false, StreamsEnded
 	}
 	switch {
 	case how == WatchBroken && wasOpen:
@@ -53,6 +62,9 @@ func (m *Machine) neighborChanged(x *member) {
 		return
 	}
 	if n := w.of(x); n != nil && !isPresent(x) {
+		if n.intact && x.state == Dead {
+			w.latest = StreamIntact
+		}
 		m.release(n)
 		w.remove(n)
 	}
@@ -116,6 +128,7 @@ func (m *Machine) adjustWatches() {
 	for _, n := range w.neighbors {
 		if n.state == watched && (open >= numWatched || n.due <= m.clock.now) {
 			m.unwatch(n)
+			n.intact = open < numWatched
 		}
 		unknown := n.consent == notAsked && m.params.Watches == WatchToDeclare
 		needed := n.state == unwatched && isAlive(n.member) && (unknown || w.needs(n))

@@ -164,27 +164,6 @@ func (l *Link) packetsPass(p *peer) bool {
 	return !p.noPackets && !onlyStreamsWork
 }
 
-// HasEnded asks whether the process of a member has ended, which may be listed or
-// have failed. It returns false if that is not known when ctx is done.
-func (l *Link) HasEnded(ctx context.Context, name string) bool {
-	l.mu.Lock()
-	core, p := l.core, l.find(name)
-	if p == nil {
-		l.mu.Unlock()
-		return core != nil && core.HasEnded(ctx, name)
-	}
-	q := l.ask(p)
-	l.mu.Unlock()
-	select {
-	case <-q.done:
-	case <-ctx.Done():
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return p.status == ended
-}
-
 // watchProgress is called before a stream begins. l.mu is held.
 func (l *Link) watchProgress(p *peer) {
 	if !p.isStreaming() {

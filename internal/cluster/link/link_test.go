@@ -139,11 +139,11 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 type worldCore struct{ w *world }
 
-func (worldCore) MaxPacket() int                        { return maxPacket }
-func (worldCore) Receiving() time.Duration              { return 0 }
-func (worldCore) Contact() extension.Contact            { return extension.Contact{} }
-func (c worldCore) RoundTrip(string) time.Duration      { return c.w.roundTrip }
-func (worldCore) HasEnded(context.Context, string) bool { return false }
+func (worldCore) MaxPacket() int                         { return maxPacket }
+func (worldCore) Receiving() time.Duration               { return 0 }
+func (worldCore) Contact() extension.Contact             { return extension.Contact{} }
+func (c worldCore) RoundTrip(string) time.Duration       { return c.w.roundTrip }
+func (worldCore) HasExited(context.Context, string) bool { return false }
 
 func (c worldCore) SendPacket(_ swim.Target, msg []byte) {
 	c.w.locked(func() { c.w.packets = append(c.w.packets, string(msg)) })
@@ -445,9 +445,6 @@ func TestInquiry(t *testing.T) {
 				if w.Answers("a") != (test.want == answering) || w.PacketsPass("a") == test.noPackets ||
 					late.Load() != (test.want == silent) || (len(w.ended) > 0) != (test.want == ended) {
 					t.Errorf("answers: %v, packets pass: %v, late: %v, ended: %v", w.Answers("a"), w.PacketsPass("a"), late.Load(), w.ended)
-				}
-				if got := w.HasEnded(t.Context(), "a"); got != (test.want == ended) {
-					t.Errorf("HasEnded returns %v", got)
 				}
 				w.set(1, host{})
 				for begun := time.Now(); !w.Answers("a") || !w.PacketsPass("a"); time.Sleep(10 * time.Millisecond) {

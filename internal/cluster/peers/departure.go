@@ -37,7 +37,7 @@ type Departures struct {
 
 // Add records that a peer is gone.
 func (s *Departures) Add(p *Peer, now time.Duration) {
-	d := &Departure{Announcement: p.Announcement, At: now, Unreachable: true}
+	d := &Departure{Announcement: p.Announcement, At: now, Unreachable: !p.HasExited}
 	s.ByName[p.Name], s.latest = d, now
 }
 
@@ -55,24 +55,19 @@ func (s *Departures) Trim() {
 	}
 }
 
-// Unreachable returns the sorted names of the selected members that have become
-// unreachable within UnreachableTimeout.
-func (s *Departures) Unreachable(now time.Duration, selected func(*Departure) bool) (names []string) {
+// UnreachableHolders returns the sorted names of the members that may have a
+// space, and have become unreachable within UnreachableTimeout.
+func (s *Departures) UnreachableHolders(space uint32, now time.Duration) (names []string) {
 	if now-s.latest >= UnreachableTimeout {
 		return nil
 	}
 	for name, d := range s.ByName {
-		if d.Unreachable && now-d.At < UnreachableTimeout && selected(d) {
+		if d.Unreachable && now-d.At < UnreachableTimeout && d.Lists(space) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	return names
-}
-
-// UnreachableHolders selects the members that may have a space.
-func (s *Departures) UnreachableHolders(space uint32, now time.Duration) []string {
-	return s.Unreachable(now, func(d *Departure) bool { return d.Lists(space) })
 }
 
 // NewDepartures returns an empty set of departures.

@@ -19,6 +19,7 @@ type Peer struct {
 	index      int           // its position in Roster.Sharing, or -1 if it is unannounced
 	HasClosed  bool          // the announcement said Closing before this join, so it is that of a previous process
 	HasMissed  bool          // a message has not reached it, and no repair has begun since
+	HasExited  bool          // its departure is about to be reported, and its process has exited
 	Pending    Fate          // what is known of a departure that is about to be reported
 }
 

@@ -26,12 +26,6 @@ import (
 // keeps its announcement.
 const fateDelay = time.Second
 
-// Unreachable returns the sorted names of the members that have failed within
-// UnreachableTimeout, and may still run.
-func (m *Member) Unreachable() []string {
-	return m.departures.Unreachable(m.now, func(*peers.Departure) bool { return true })
-}
-
 // LastProfile returns the profile that a member had when it left or failed, or
 // "" if this member has not seen that.
 func (m *Member) LastProfile(name string) string {
@@ -41,24 +35,21 @@ func (m *Member) LastProfile(name string) string {
 	return ""
 }
 
-// Ended records that no process answers at the address of a failed member. The
-// member remains absent: it may be restarted, or be behind a firewall.
-func (m *Member) Ended(name string) {
-	if d := m.departures.ByName[name]; d != nil {
-		d.Unreachable = false
-	}
-}
-
 // Exited records that the failure detector has seen a member's process end. It
 // may be called just before Left.
 func (m *Member) Exited(t Time, name string) {
 	m.begin(t)
-	p, d := m.roster.Alive[name], m.departure(name)
-	switch {
-	case p.Shares() && !mayStore(&p.Announcement):
-		p.Pending = p.Pending.And(peers.Exited)
-	case p == nil && d != nil && !mayStore(&d.Announcement):
-		m.learnFate(name, peers.Exited)
+	switch p, d := m.roster.Alive[name], m.departure(name); {
+	case p.Shares():
+		p.HasExited = true
+		if !mayStore(&p.Announcement) {
+			p.Pending = p.Pending.And(peers.Exited)
+		}
+	case p == nil && d != nil:
+		d.Unreachable = false
+		if !mayStore(&d.Announcement) {
+			m.learnFate(name, peers.Exited)
+		}
 	}
 }
 

@@ -65,7 +65,7 @@ func TestGapAfterPublishersWereReplaced(t *testing.T) {
 		m := withTopic(t)
 		m.Left(Time{}, "b")
 		if hasEnded {
-			m.Ended("b")
+			m.Exited(Time{}, "b")
 		}
 		m.Joined(Time{Now: 2 * time.Minute}, "c")
 		if got := hasGap(m); got == hasEnded {

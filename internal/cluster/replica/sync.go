@@ -95,16 +95,21 @@ func (m *Member) Close(t Time) (own, all *Ticket) {
 	return own, m.handovers.Confirm(m.now, Map, MemberMap, Topic)
 }
 
-// Unreached returns a space in which changes of a ticket are not confirmed,
-// with the members that had it and have become unreachable within
-// UnreachableTimeout. It returns nil if there is none.
+// Unreached returns the members that could have confirmed the remaining changes
+// of a ticket, and have become unreachable within UnreachableTimeout. The first
+// one had the space sp, which is nil if there are none.
 func (m *Member) Unreached(t *Ticket) (sp *Space, holders []string) {
 	for space := range t.Unconfirmed {
-		if holders := m.departures.UnreachableHolders(space.ID, m.now); len(holders) > 0 {
-			return m.spaces[space.ID], holders
+		for _, name := range m.departures.UnreachableHolders(space.ID, m.now) {
+			if sp == nil {
+				sp = m.spaces[space.ID]
+			}
+			if !slices.Contains(holders, name) {
+				holders = append(holders, name)
+			}
 		}
 	}
-	return nil, nil
+	return sp, holders
 }
 
 // Awaited returns the members that are listed as alive, and could confirm the

@@ -1,0 +1,136 @@
+package cluster
+
+// These tests are about the node that has lost all members. It is the last
+// survivor if they have exited, and otherwise cut off.
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// walledTransport is a host whose firewall can reject its outgoing connections.
+type walledTransport struct {
+	*memberlisttest.Transport
+	rejects atomic.Bool
+}
+
+func (w *walledTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	if w.rejects.Load() {
+		return nil, syscall.ECONNREFUSED
+	}
+	return w.Transport.DialAddressTimeout(to, timeout)
+}
+
+// startWalled starts the node "job". reject cuts it off as a firewall with REJECT
+// does: new connections are refused, and open ones fall silent.
+func (c *testCluster) startWalled(noWatches bool) (job *Node, reject func()) {
+	wall := new(walledTransport)
+	job = c.add(c.newWith("job", func(conf *memberlist.Config) {
+		wall.Transport = conf.Transport.(*memberlisttest.Transport)
+		conf.Transport, conf.DisableFastCrashDetection = wall, noWatches
+	}))
+	openMaps(c.nodes)
+	return job, func() {
+		wall.rejects.Store(true)
+		c.net.Partition([]string{"job"})
+	}
+}
+
+// wantFromSyncAndClose puts keys on a node for 15 s, and then closes it.
+func (c *testCluster) wantFromSyncAndClose(n *Node, want error) {
+	c.t.Helper()
+	prices := OpenMap[price](n, "prices")
+	for i := range 3 {
+		c.put(prices, "tea", i)
+		if err := n.Sync(c.t.Context()); !errors.Is(err, want) {
+			c.t.Errorf("call %d of Sync returns %v, want %v", i+1, err, want)
+		}
+		time.Sleep(5 * time.Second)
+	}
+	if err := n.Close(); !errors.Is(err, want) {
+		c.t.Errorf("Close returns %v, want %v", err, want)
+	}
+}
+
+func TestRejectedNodeConfirmsNothing(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		others    int
+		age       time.Duration // of the node when the firewall appears
+		before    func(c *testCluster)
+		noWatches bool
+	}{
+		"pair":          {others: 1, age: 3 * time.Second},
+		"just joined":   {others: 4, age: 500 * time.Millisecond},
+		"watches renew": {others: 2, age: swim.WatchLifetime - time.Second},
+		"no watches":    {others: 2, age: 5 * time.Second, noWatches: true},
+		"after a crash": {others: 2, age: 3 * time.Second, before: func(c *testCluster) {
+			c.crash("n1")
+			time.Sleep(200 * time.Millisecond)
+		}},
+		"after a restart of a proxy": {others: 1, age: 3 * time.Second, before: func(c *testCluster) {
+			c.net.Break("job", "n0")
+			time.Sleep(20 * time.Millisecond)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, test.others, func(t *testing.T, c *testCluster) {
+				job, reject := c.startWalled(test.noWatches)
+				time.Sleep(test.age)
+				if test.before != nil {
+					test.before(c)
+				}
+				reject()
+				c.wantFromSyncAndClose(job, ErrNotConfirmed)
+			})
+		})
+	}
+}
+
+// The members are still listed when Close gives up.
+func TestCloseBehindNewFirewall(t *testing.T) {
+	t.Parallel()
+	runWith(t, 2, Options{LeaveTimeout: time.Second}, func(t *testing.T, c *testCluster) {
+		job, reject := c.startWalled(false)
+		time.Sleep(3 * time.Second)
+		reject()
+		c.put(OpenMap[price](job, "prices"), "tea", 250)
+		if err := job.Close(); !errors.Is(err, ErrNotConfirmed) {
+			t.Errorf("Close returns %v", err)
+		}
+	})
+}
+
+func TestLastSurvivorConfirms(t *testing.T) {
+	t.Parallel()
+	ends := map[string]func(*testCluster, string){"crash": (*testCluster).crash, "shut down": (*testCluster).kill}
+	for how, end := range ends {
+		for _, others := range []int{1, 4} {
+			for _, gap := range []time.Duration{0, 30 * time.Millisecond, 8 * time.Second} {
+				if others == 1 && gap > 0 {
+					continue
+				}
+				t.Run(fmt.Sprint(others, " ", how, " ", gap, " apart"), func(t *testing.T) {
+					run(t, others+1, func(t *testing.T, c *testCluster) {
+						openMaps(c.nodes)
+						time.Sleep(65 * time.Second) // no member is new
+						for i := range others {
+							end(c, fmt.Sprint("n", i))
+							time.Sleep(gap)
+						}
+						c.wantFromSyncAndClose(c.nodes[0], nil)
+					})
+				})
+			}
+		}
+	}
+}
