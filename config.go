@@ -310,9 +310,10 @@ type Config struct {
 
 	// LargeBroadcastSize enables broadcasts that do not fit into a packet (see
 	// TransmitLimitedQueue.MaxMessageSize), up to this size in bytes. The
-	// maximum is 20,971,496. Nodes forward them over TCP without the
-	// application's help, and treat equal ones within ten minutes as one. Under
-	// overload, some are delivered but not forwarded. 0 disables them.
+	// maximum is 20,971,496. Nodes forward them over TCP themselves, so
+	// receivers must not queue them again. A node sends equal ones only once in
+	// ten minutes. Under overload, some are delivered but not forwarded. 0
+	// disables them.
 	//
 	// All members must use the same value. On members without it, including
 	// nodes of hashicorp/memberlist, NotifyMsg receives 24 additional bytes

@@ -140,8 +140,9 @@ type ConflictDelegate interface {
 type MergeDelegate interface {
 	// NotifyMerge returns an error to refuse a join. peers are the members that
 	// the other node knows, in any state. NotifyMerge is called on both nodes,
-	// and Join returns the error. It may block for up to Config.TCPTimeout. The
-	// Nodes may be kept, but not modified.
+	// and Join returns the error. It can also refuse a reconnect, but after a
+	// short partition gossip merges the sides anyway. It may block for up to
+	// Config.TCPTimeout. The Nodes may be kept, but not modified.
 	NotifyMerge(peers []*Node) error
 }
 

@@ -60,8 +60,10 @@ type neighbor struct {
 // blocks while the buffer is full (send(2)), so a few failed hosts would delay the
 // packets to all others.
 //
-// Therefore, while the buffer is more than a quarter full, packets whose next hop
-// has no known link-layer address are refused. This is only necessary on Linux.
+// Therefore, while the buffer is more than a quarter full, packets whose next
+// hop has no known link-layer address are refused. This is only necessary on
+// Linux. It does not cover tunnels, such as VXLAN, that start in the node's
+// network namespace.
 type sendBuffer struct {
 	socket     syscall.RawConn
 	size       int                               // 0: nothing is refused

@@ -16,8 +16,13 @@ import (
 // judges only neighbors that have agreed to a watch, and a node that shuts down
 // withdraws that by a packet.
 //
-// The last survivor has no witness, and its own firewall may be what refuses the
-// connections. So it waits for aloneTime, and tells nobody what it concludes.
+// The last survivor has no witness, and its own firewall may be what refuses
+// the connections. So it waits for aloneTime, and tells nobody what it
+// concludes.
+//
+// An orphan is left to probes if it is behind a proxy, or if all numNeighbors
+// members before it on the ring have crashed. A firewall that rejects
+// everything makes a running orphan look crashed.
 
 // aloneTime is how long a node must have received nothing before it takes
 // refusals for the end of all other processes. A firewall that is reloaded or a

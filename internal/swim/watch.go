@@ -22,6 +22,10 @@ import (
 // nodes. And other implementations answer it like any ping, so they get no
 // stream. Each neighbor gets one offer even if no watch is needed, so that this
 // node knows whom it may check as an orphan.
+//
+// So only probes detect the crash of a process that joined within the last
+// tenth of a second, or whose network disappears with it, unless there is a
+// HostTimeout.
 const (
 	// numWatched is the number of members that a node watches. With two, a
 	// member still has a watcher if it crashes together with one of them.

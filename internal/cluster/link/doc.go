@@ -12,6 +12,8 @@
 //     learns whether packets pass, and whether the process answers or has ended.
 //   - The copies of a message for several members show who is slow (race.go).
 //
-// A message may be lost, and may arrive twice. extension.Core has all that the
-// link knows of the node below it.
+// A message may be lost, and may arrive twice. If one TCP connection silently
+// drops everything while the member answers pings, a large message fails only
+// after up to 100 seconds. extension.Core has all that the link knows of the
+// node below it.
 package link

@@ -7,6 +7,10 @@ package link
 //
 // A member in another zone may only be as slow as the path to that zone. It is
 // the bottleneck itself if a neighbor in its zone answers a ping much sooner.
+//
+// If all receivers are slow, that looks like this node's own line, and none
+// counts as slow. A member with a slow uplink is noticed only when its acks are
+// late.
 
 import (
 	"sync/atomic"

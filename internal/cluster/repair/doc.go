@@ -10,6 +10,7 @@
 //	Want       →   the keys of the entries that this member lacks
 //	           ←   Requested
 //
+// Loading a map thus takes about six round trips, and 24 extra bytes per key.
 // If two versions of an entry cross, the older one is ignored on arrival. A
 // [Comparer] takes each step, and returns a [Result]. It changes no entries,
 // and does not decide when or with whom a comparison begins.

@@ -36,8 +36,11 @@ func position(zone, name string) string { return zone + "\x00" + name }
 // burst to the first member of each. That one does the same with the rest of
 // its range. The members are ordered by zone, so a burst enters each zone once.
 //
-// If that first member fails or is silent, the sender calls PassOn in its place.
-// If it is slow, the sender calls Bypass.
+// If that first member fails or is silent, the sender calls PassOn in its
+// place. If it is slow, the sender calls Bypass. A member that answers pings
+// while its streams hang is neither, and one that fails after it has accepted
+// the burst goes unnoticed. Anti-entropy then brings the changes to its range
+// some seconds later.
 type Tree struct {
 	self, zone string
 	receivers  []Receiver // sorted by position
