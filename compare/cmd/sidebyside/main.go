@@ -72,13 +72,14 @@
 //
 //   - gossip: runs in virtual time, on a network with a delay of 0.2 to 0.5 ms.
 //     p50 and p99 are the time until all members have a write, at 10 writes per
-//     second; "missed" means that it needs a push/pull. The highest rate is
-//     the one that the queues sustain if CPU time is no limit, to about 5 %.
+//     second; "missed" means that it needs a push/pull. A share is that of 200 to
+//     2,000 writes. The highest rate is the one that the queues sustain if CPU
+//     time is no limit, to about 5 %.
 //     Bytes and packets are all datagrams that a member receives, per write,
 //     with the headers of IPv4 and UDP.
 //   - cpu: each member is a process with real sockets, because system calls are
 //     most of the cost. The result is that of one member. A row takes about a
-//     minute.
+//     minute. With loss, the nodes have a custom transport, which drops packets.
 package main
 
 import (

@@ -47,10 +47,10 @@ func measureGossip(library harness.Kind, r storeRow) (result gossipResult, err e
 	if err := c.start(library, r); err != nil {
 		return result, err
 	}
-	writes := min(1000, 30_000/r.members) // their CPU time grows with the cluster
+	writes := max(200, min(1000, 6000/r.members)) // their CPU time grows with the cluster
 	result.low = c.spread(lowRate, writes)
 
-	const costWrites = 10 * costRate
+	const costWrites = 5 * costRate
 	c.spread(costRate, costWrites)
 	result.bytes = float64(c.bytes.Load()) / float64(costWrites*r.members)
 	result.packets = float64(c.packets.Load()) / float64(costWrites*r.members)
@@ -64,28 +64,39 @@ func measureGossip(library harness.Kind, r storeRow) (result gossipResult, err e
 }
 
 // trialTime is the time for which a cluster must sustain a rate.
-const trialTime = 5 * time.Second
+const trialTime = 4 * time.Second
 
-// highestRate returns the highest rate that the cluster sustains: the queues
-// then hold less than the writes of the last half of a trial. It begins with far
-// too many writes, and learns from the transmissions in each trial how many
-// writes they are enough for. A binary search would need twice the CPU time.
+// highestRate returns the highest rate that the cluster sustains: its
+// transmissions keep up with the writes, and its queues stay short. An overload
+// shows which rate to try first, which takes much less CPU time than a binary
+// search.
 func highestRate(c *virtualCluster) (float64, error) {
-	const tooMany, step = 4000, 0.95
-	perWrite := float64(len(c.nodes) * retransmitLimit(len(c.nodes)))
-	for rate := float64(tooMany); rate >= 1; {
-		c.reset()
-		half := int(math.Ceil(rate * trialTime.Seconds() / 2))
-		c.write(rate, half) // uses up what a node may send in a burst
-		taken, began := c.taken.Load(), time.Now()
-		c.write(rate, half)
-		carried := float64(c.taken.Load()-taken) / perWrite / time.Since(began).Seconds()
-		if carried >= step*step*rate && c.queued() < half*len(c.nodes) {
+	const overload, step = 3000, 0.95
+	limit := carriedRate(c, overload)
+	if limit > step*overload {
+		return 0, fmt.Errorf("%d writes per second are no overload", overload)
+	}
+	for rate := step * limit; rate >= 1; rate *= step {
+		keepsUp := carriedRate(c, rate) >= step*rate
+		backlog := float64(c.queued()) / float64(len(c.nodes)) / rate // in seconds
+		if keepsUp && backlog < trialTime.Seconds()/2 {
 			return rate, nil
 		}
-		rate = step * min(rate, carried)
 	}
 	return 0, errors.New("the cluster sustains less than one write per second")
+}
+
+// carriedRate writes at a rate for trialTime, and returns for how many writes per
+// second the transmissions were enough. Only the second half counts, because a
+// node that has rested may send a burst.
+func carriedRate(c *virtualCluster, rate float64) float64 {
+	c.reset()
+	half := int(math.Ceil(rate * trialTime.Seconds() / 2))
+	c.write(rate, half)
+	taken, began := c.taken.Load(), time.Now()
+	c.write(rate, half)
+	perWrite := len(c.nodes) * retransmitLimit(len(c.nodes))
+	return float64(c.taken.Load()-taken) / float64(perWrite) / time.Since(began).Seconds()
 }
 
 // retransmitLimit returns how often a queue with the default RetransmitMult sends

@@ -42,6 +42,9 @@ func TestSpreadCountsMisses(t *testing.T) {
 // rounds to two members, a ping and an ack. A packet holds 9 writes, and each
 // is sent 4 times. That is enough for 27 writes per second.
 func TestHighestRateOfReference(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the reference has data races, and the race detector runs with -short")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := new(virtualCluster)
 		defer c.stop()
