@@ -58,6 +58,7 @@ type Inbox struct {
 	minor      int   // number of queued conflicts and ping results
 	coalesceAt int   // outdated events are removed when there are more events than this and maxEvents
 
+	overflow *overflow   // nil unless messages has been full since it was last empty
 	messages []*messages // from packets, not delivered yet, by place
 	count    int         // number of these messages
 	bytes    int         // size of these messages and of those that the application is handling
@@ -266,7 +267,7 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
-		if b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes) {
+		if b.admits(body) {
 			b.count++
 			b.bytes += len(body)
 			m.bodies = append(m.bodies, bytes.Clone(body))
@@ -287,6 +288,17 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.messages = slices.Insert(b.messages, at, m)
 	Wake(b.wakeMessages)
 	return dropped
+}
+
+// admits reports whether a message may be queued. The lock must be held.
+func (b *Inbox) admits(body []byte) bool {
+	if b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes) {
+		return b.overflow == nil || b.overflow.take(body)
+	}
+	if b.overflow == nil {
+		b.overflow = newOverflow(b.messages)
+	}
+	return false
 }
 
 // DelayMessages is called by a Join. It delays the messages in packets that are
@@ -418,6 +430,7 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.messages) == 0 {
+		b.overflow = nil
 		return nil, 0
 	}
 	m = b.messages[0]
