@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/stream"
+	"github.com/memberlist/memberlist/internal/swim"
 )
 
 // delegates are the delegates that a node uses. They are in an atomic.Pointer,
@@ -113,7 +114,7 @@ func (m *Memberlist) adoptDelegates() {
 	}
 	app, others := m.setDelegates()
 	if app {
-		m.engine.EnableUserBroadcasts()
+		m.engine.PollUser(swim.PollInRounds)
 	}
 	if app || others {
 		m.startDelegates()

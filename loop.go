@@ -97,7 +97,7 @@ func (m *Memberlist) apply(out *swim.Output) {
 		m.packets.GossipRound(out.Gossip)
 	}
 	if len(out.User) > 0 {
-		m.packets.SendUserBroadcasts(out.User, out.UserSpare)
+		m.packets.SendUserBroadcasts(out)
 	}
 	for _, repeat := range out.Repeats {
 		m.packets.Repeat(repeat)

@@ -14,16 +14,16 @@ import (
 // equally long ones the newest. Each broadcast is sent RetransmitMult *
 // ceil(log10(n+1)) times in a cluster of n nodes, and at least once.
 //
-// The queue notifies the node whose Delegate uses it, so new broadcasts are
-// sent within a few milliseconds. If the Delegate passes the call of
-// GetBroadcasts to another goroutine, they wait for the next gossip round, or
-// for Memberlist.PollBroadcasts.
-//
 // The transmissions of one node reach only some members of a large cluster:
-// with a RetransmitMult of 4, they reach all members of a cluster of 5, but
-// only 12 % of a cluster of 100. A broadcast reaches all members with high
-// probability if each member queues it again when it receives it for the first
-// time. docs/delegates.md has the code for that.
+// with a RetransmitMult of 4, all members of a cluster of 5, but only 12 % of a
+// cluster of 100. So each member must queue a broadcast again when it receives
+// it for the first time. It then reaches all members, unless packets are lost
+// or members have just failed. docs/delegates.md has the code for that.
+//
+// Call GetBroadcasts on the goroutine of Delegate.GetBroadcasts, so that the
+// queue finds its node. Otherwise the node logs none of the warnings below, new
+// broadcasts wait for the next gossip round or for Memberlist.PollBroadcasts,
+// and one in thirty misses a member.
 //
 // Set NumNodes and RetransmitMult before use. The node logs a warning, once, if
 // broadcasts cannot reach the cluster because one of them is missing. All
@@ -95,21 +95,35 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil
 	}
+	node := q.senders.Caller()
 	if q.NumQueued() == 0 { // avoids a needless call of NumNodes
-		q.senders.AddCaller()
 		return nil
 	}
 	call := packet.QueueCall{Overhead: overhead, Limit: limit, RetransmitMult: q.RetransmitMult}
 	call.Transmissions, call.NumNodes = q.limit()
-	room := gossip.ListRoom(overhead, limit)
 	var buf [8]Broadcast // avoids an allocation
-	q.mu.Lock()
-	msgs, removed := q.queue.Take(nil, buf[:0], &room, call.Transmissions)
-	call.LongestUnsent = q.queue.LongestFresh()
-	q.mu.Unlock()
+	msgs, removed := q.take(&call, node.SeparatesNew(&call), buf[:0])
 	finishAll(removed)
-	q.senders.Report(call)
+	node.Report(&call)
 	return msgs
+}
+
+// take returns the messages for a call of GetBroadcasts, and records its result.
+// If separateNew is true, new messages come without retransmissions. take appends
+// the broadcasts that have left the queue to removed.
+func (q *TransmitLimitedQueue) take(call *packet.QueueCall, separateNew bool, removed []Broadcast) (msgs [][]byte, _ []Broadcast) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	room, fresh := gossip.ListRoom(call.Overhead, call.Limit), q.queue.Load().Fresh
+	if separateNew {
+		msgs, removed = q.queue.TakeFresh(nil, removed, &room, 1, call.Transmissions)
+	}
+	if len(msgs) == 0 {
+		msgs, removed = q.queue.Take(nil, removed, &room, call.Transmissions)
+	}
+	call.Returned, call.NewBytes = len(msgs), fresh-q.queue.Load().Fresh
+	call.LongestUnsent = q.queue.LongestFresh()
+	return msgs, removed
 }
 
 // NumQueued returns the number of queued broadcasts.

@@ -43,7 +43,7 @@ type Admission interface {
 // Options are the settings of an Engine.
 type Options struct {
 	Params         swim.Params
-	UserBroadcasts bool // there may be user broadcasts, so gossip rounds are always needed
+	UserBroadcasts bool // there may be user broadcasts, so gossip rounds poll for them
 
 	// Apply carries out the Output of a call to Step, for example by sending
 	// packets. It is called without the lock of the Engine, and must not
@@ -81,7 +81,9 @@ func New(o Options) *Engine {
 		machine: swim.New(o.Params, o.Rand),
 		timer:   time.NewTimer(time.Hour),
 	}
-	e.machine.PollUser(o.UserBroadcasts)
+	if o.UserBroadcasts {
+		e.machine.PollUser(swim.PollInRounds)
+	}
 	e.Inbox = newInbox(max(1, o.QueueDepth), o.Drop)
 	e.timer.Stop()
 	return e
@@ -176,18 +178,17 @@ func (e *Engine) View(f func(m *swim.Machine)) {
 	f(e.machine)
 }
 
-// EnableUserBroadcasts has the same effect as Options.UserBroadcasts: there are
-// gossip rounds even without membership broadcasts.
-func (e *Engine) EnableUserBroadcasts() {
-	e.Step(func(m *swim.Machine, _ time.Time) { m.PollUser(true) })
+// PollUser sets when the application is asked for broadcasts.
+func (e *Engine) PollUser(p swim.Polling) {
+	e.Step(func(m *swim.Machine, _ time.Time) { m.PollUser(p) })
 }
 
-// ScheduleUserSend has the effect of EnableUserBroadcasts. It also makes the
-// machine send user broadcasts soon, before the next gossip round. It returns
-// false if sends between gossip rounds are disabled.
+// ScheduleUserSend makes the machine send user broadcasts soon, and then poll
+// for them in gossip rounds. It returns false if sends between gossip rounds
+// are disabled.
 func (e *Engine) ScheduleUserSend() (ok bool) {
 	e.Step(func(m *swim.Machine, now time.Time) {
-		m.PollUser(true)
+		m.PollUser(swim.PollInRounds)
 		ok = m.UserBroadcasts(now)
 	})
 	return ok
@@ -200,16 +201,17 @@ func (e *Engine) SendUserNow() (ok bool) {
 	return ok
 }
 
-// StopUserBroadcasts reverses EnableUserBroadcasts.
-func (e *Engine) StopUserBroadcasts() {
-	e.Step(func(m *swim.Machine, _ time.Time) { m.PollUser(false) })
+// UserBroadcastsSent is called after user broadcasts were sent between gossip
+// rounds.
+func (e *Engine) UserBroadcastsSent(s swim.UserSend) {
+	e.Step(func(m *swim.Machine, now time.Time) { m.UserBroadcastsSent(now, s) })
 }
 
-// UserBroadcastsSent is called after user broadcasts were sent between gossip
-// rounds. bytes is the total size of the packets. hasMore is true if the
-// application may have further broadcasts.
-func (e *Engine) UserBroadcastsSent(bytes int, hasMore bool) {
-	e.Step(func(m *swim.Machine, now time.Time) { m.UserBroadcastsSent(now, bytes, hasMore) })
+// Successor returns the member that gets the first transmission of each user
+// broadcast.
+func (e *Engine) Successor() (to swim.Target, ok bool) {
+	e.View(func(m *swim.Machine) { to, ok = m.Successor() })
+	return to, ok
 }
 
 // Len returns the number of rows in the member table, including dead members.

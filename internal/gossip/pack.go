@@ -163,6 +163,17 @@ func (r *Room) Add(n int) {
 	r.tooLong = r.tooLong || n+r.typeByte > r.maxLength
 }
 
+// Fills reports whether messages fill limit bytes: another one like the longest
+// would not fit. Each takes its length plus overhead.
+func Fills(msgs [][]byte, overhead, limit int) bool {
+	size, longest := 0, 0
+	for _, msg := range msgs {
+		size += len(msg) + overhead
+		longest = max(longest, len(msg)+overhead)
+	}
+	return size+longest > limit
+}
+
 // Batch holds the membership broadcasts of a few packets. Each of several
 // members receives all of them. They are taken from the queue only once, with
 // [Queue.TakeFresh]. A Batch reuses its memory and does not allocate once it

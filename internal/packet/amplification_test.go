@@ -148,7 +148,7 @@ func (n *udpNode) apply(out *swim.Output) {
 		n.GossipRound(out.Gossip)
 	}
 	if len(out.User) > 0 {
-		n.SendUserBroadcasts(out.User, out.UserSpare)
+		n.SendUserBroadcasts(out)
 	}
 }
 

@@ -84,7 +84,7 @@ func (u *userBroadcasts) lastSend() userProgress {
 	}
 	select {
 	case request := <-u.sends:
-		u.send(request.targets, request.spare)
+		u.send(request)
 		u.sendUser(u.prefetched, request.targets[0]) // they would follow in the packets of the leave
 	default: // postponed, because many bytes were sent just now
 		return userProgress{}

@@ -148,7 +148,7 @@ func (e *Endpoint) StartApp(app App) {
 	e.updateQueues(func(q *queues) {
 		if q.app == nil {
 			u := &userBroadcasts{
-				Endpoint: e, app: app, sender: &sender{newMessages: make(chan struct{}, 1), checker: queueChecker{endpoint: e}},
+				Endpoint: e, app: app, sender: &Sender{newMessages: make(chan struct{}, 1), checker: queueChecker{endpoint: e}},
 				sends: make(chan userSend, 1), rounds: make(chan []swim.Packet), lastSends: make(chan chan<- userProgress),
 			}
 			q.app = u
@@ -156,7 +156,9 @@ func (e *Endpoint) StartApp(app App) {
 			e.Tasks.Go(func() {
 				e.engine.Inbox.DeliverMessages(e.Calls.Closed(), func(msg []byte) {
 					e.Calls.Do(func() { app.NotifyMsg(msg) })
-					engine.Wake(u.sender.newMessages)
+					if !u.onlyQueues() { // a queue says itself if there is news, and most messages are duplicates
+						engine.Wake(u.sender.newMessages)
+					}
 				})
 			})
 		}
@@ -220,12 +222,10 @@ func (e *Endpoint) PollBroadcasts() {
 	}
 }
 
-// NotifyBroadcasts is what a TransmitLimitedQueue does for a new broadcast. Unlike
-// PollBroadcasts, it does not end the calls of GetBroadcasts in gossip rounds. It
-// is called when Shared has new messages.
+// NotifyBroadcasts is called when Shared has new messages. Unlike PollBroadcasts,
+// it does not end the calls of GetBroadcasts in gossip rounds.
 func (e *Endpoint) NotifyBroadcasts() {
 	if u := e.queues.Load().app; u != nil {
-		u.sender.hasQueue.Store(true)
 		engine.Wake(u.sender.newMessages)
 	}
 }
@@ -239,14 +239,14 @@ func (e *Endpoint) MessageHandled() {
 	}
 }
 
-// SendUserBroadcasts sends new user messages to the targets. It does not wait
-// for the application. spare is swim.Output.UserSpare.
-func (e *Endpoint) SendUserBroadcasts(targets []swim.Target, spare int) {
+// SendUserBroadcasts sends user messages to out.User. It does not wait for the
+// application.
+func (e *Endpoint) SendUserBroadcasts(out *swim.Output) {
 	u := e.queues.Load().app
 	if u == nil {
 		return
 	}
-	request := userSend{slices.Clone(targets), spare}
+	request := userSend{targets: slices.Clone(out.User), spare: out.UserSpare, few: out.UserFew}
 	for {
 		select {
 		case u.sends <- request:

@@ -23,6 +23,7 @@ func (u *userBroadcasts) prefetch(to swim.Target) {
 	if u.prefetched.Waiting() {
 		return
 	}
+	u.latest, u.result.To = nil, nil // only sends use them
 	whole := u.maxUserMessage(withChecksum)
 	room := gossip.PacketRoom(max(whole/2, whole-pingReserve))
 	for _, msg := range u.getFromApp(&room) {

@@ -19,15 +19,6 @@ const (
 		"or raise Config.LargeBroadcastSize; with TransmitLimitedQueue.MaxMessageSize, TryQueueBroadcast rejects such messages"
 )
 
-// A QueueCall describes a call of GetBroadcasts on a queue that was not empty.
-type QueueCall struct {
-	Overhead, Limit int // the arguments
-	RetransmitMult  int
-	NumNodes        int // the result of that function; 0 if it is nil
-	Transmissions   int // of each broadcast, as it follows from these two
-	LongestUnsent   int // length of the longest message that the queue has never returned
-}
-
 // sendsTooFew reports whether a missing setting makes a difference among that
 // many members. A low setting is the application's choice.
 func (c *QueueCall) sendsTooFew(members int) bool {
@@ -45,12 +36,12 @@ type queueChecker struct {
 	warnedFew, warnedOversize atomic.Bool
 }
 
-func (q *queueChecker) check(c QueueCall) {
+func (q *queueChecker) check(c *QueueCall) {
 	if (c.RetransmitMult <= 0 || c.NumNodes <= 0) && !q.warnedFew.Load() {
-		q.checkTransmissions(&c)
+		q.checkTransmissions(c)
 	}
 	if c.LongestUnsent > max(0, c.Limit-c.Overhead) && !q.warnedOversize.Load() {
-		q.checkSize(&c)
+		q.checkSize(c)
 	}
 }
 

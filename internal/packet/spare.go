@@ -11,12 +11,6 @@ import (
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
-// userSend is a request to send new user messages.
-type userSend struct {
-	targets []swim.Target
-	spare   int
-}
-
 // common returns the messages that were in all packets so far: those of before
 // that are also in the latest packet, or all of that packet if it is the first.
 func common(before, latest [][]byte, first bool) [][]byte {

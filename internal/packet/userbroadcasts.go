@@ -32,20 +32,29 @@ type userBroadcasts struct {
 	*Endpoint
 	app         App
 	appNotifies atomic.Bool              // the application has called PollBroadcasts
-	sender      *sender                  // for the queues that GetBroadcasts uses
+	otherSource atomic.Bool              // GetBroadcasts has returned a message that no queue announced
+	sender      *Sender                  // for the queues that GetBroadcasts uses
 	sends       chan userSend            // requests to send new messages
 	rounds      chan []swim.Packet       // each value has the packets of a gossip round
 	lastSends   chan chan<- userProgress // requests of SendLastBroadcasts
 
 	requested   bool      // engine.ScheduleUserSend was called, so a send or a round follows soon
+	idle        bool      // gossip rounds do not call GetBroadcasts until the next notification
 	sharedFirst bool      // Endpoint.Shared had the first choice of room in the latest packet
 	lastAt      time.Time // when GetBroadcasts last returned a message
 
 	// The state of the current send or round:
+	result  swim.UserSend
 	drained bool     // GetBroadcasts has returned nothing although a whole packet was free
-	bytes   int      // size of all messages that GetBroadcasts has returned
 	latest  [][]byte // messages that GetBroadcasts has returned for the latest packet
 	unsent  [][]byte // messages that GetBroadcasts has returned although they did not fit
+}
+
+// userSend is a request to send user messages: see swim.Output.User.
+type userSend struct {
+	targets []swim.Target
+	spare   int
+	few     bool
 }
 
 // tryRound makes run do a gossip round and returns true. It returns false if
@@ -75,9 +84,10 @@ func (u *userBroadcasts) run() {
 		case packets := <-u.rounds:
 			u.round(packets)
 		case <-newMessages:
+			u.idle = false
 			u.requested = u.engine.ScheduleUserSend()
 		case request := <-u.sends:
-			u.send(request.targets, request.spare)
+			u.send(request)
 		case result := <-u.lastSends:
 			result <- u.lastSend()
 		case to := <-u.prefetched.requests:
@@ -94,6 +104,7 @@ func (u *userBroadcasts) round(packets []swim.Packet) {
 	begun := time.Now()
 	u.reset()
 	for i := range packets {
+		u.latest = nil
 		u.gossip(&packets[i], u)
 		u.sendUnsent(packets[i].To)
 	}
@@ -101,128 +112,99 @@ func (u *userBroadcasts) round(packets []swim.Packet) {
 	u.finish(packets[0].To)
 }
 
-// send sends one packet of new messages to each target.
-func (u *userBroadcasts) send(targets []swim.Target, spare int) {
+// send sends a packet of user messages for each target. A packet of new messages
+// goes to the successor instead, which then takes the place of a target.
+func (u *userBroadcasts) send(r userSend) {
 	u.reset()
-	select {
-	case <-u.sender.newMessages: // remove the token, because GetBroadcasts is called below
-	default:
+	if len(u.sender.newMessages) > 0 { // the calls of GetBroadcasts below answer this notification
+		<-u.sender.newMessages
+		u.adjustPolling(false)
 	}
+	u.sender.separates.Store(!r.few)
+	defer u.sender.separates.Store(false)
 	var sentToAll [][]byte
-	for i, to := range targets {
-		if u.isSlow(to.Peer) {
-			continue
-		}
-		u.latest = nil
-		u.sendUser(u, to)
-		u.sendUnsent(to)
+	left := slices.DeleteFunc(slices.Clone(r.targets), func(to swim.Target) bool { return u.isSlow(to.Peer) })
+	for first := true; len(left) > 0; first = false {
+		to := u.sendNext(left[0])
 		if u.drained {
 			break
 		}
-		if spare > 0 {
-			sentToAll = common(sentToAll, u.latest, i == 0)
+		left = without(left, to)
+		if r.spare > 0 {
+			sentToAll = common(sentToAll, u.latest, first)
 		}
 	}
-	u.leaveOut(sentToAll, spare, targets[0])
-	// An application that does not notify the node might return messages in
-	// every call.
-	more := !u.finish(targets[0]) && (u.appNotifies.Load() || u.sender.hasQueue.Load())
-	u.engine.UserBroadcastsSent(u.bytes, more)
+	u.leaveOut(sentToAll, r.spare, r.targets[0])
+	u.result.More = !u.finish(r.targets[0]) && u.announces()
+	u.engine.UserBroadcastsSent(u.result)
+}
+
+// sendNext sends one packet of user messages, and returns its receiver: the given
+// member, or the successor.
+func (u *userBroadcasts) sendNext(to swim.Target) swim.Target {
+	u.latest = nil
+	before := len(u.result.To)
+	u.sendUser(u, to)
+	u.sendUnsent(to)
+	switch {
+	case len(u.result.To) > before: // by sendOnRing
+		return u.result.To[before]
+	case len(u.latest) > 0:
+		u.result.To = append(u.result.To, to)
+	}
+	return to
+}
+
+// without removes a member from the targets, or the last one if it is not among
+// them.
+func without(targets []swim.Target, member swim.Target) []swim.Target {
+	if i := slices.Index(targets, member); i >= 0 {
+		return slices.Delete(targets, i, i+1)
+	}
+	return targets[:len(targets)-1]
 }
 
 // reset begins a send or a round.
 func (u *userBroadcasts) reset() {
-	u.requested, u.drained, u.bytes = false, false, 0
+	u.requested, u.drained, u.result = false, false, swim.UserSend{To: u.result.To[:0]}
 }
 
 // finish ends a send or a round: it sends the large broadcasts. It reports
 // whether the application has no more messages.
 func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 	drained = u.sendLargeBroadcasts(to) && u.drained
-	if drained && u.appNotifies.Load() { // gossip rounds need not call GetBroadcasts until the next notification
-		u.engine.StopUserBroadcasts()
-	}
+	u.adjustPolling(drained)
 	return drained
 }
 
-// Waiting implements gossip.Supplier. The application may have messages until
-// GetBroadcasts returns none.
-func (u *userBroadcasts) Waiting() bool { return !u.drained }
-
-// Take implements gossip.Supplier.
-func (u *userBroadcasts) Take(dst [][]byte, room *gossip.Room) [][]byte {
-	u.latest = u.getForPacket(room)
-	return append(dst, u.latest...)
-}
-
-// getForPacket returns new messages for a packet. If there are shared data, they
-// and the application have the first choice of room in turn, so that neither
-// starves the other.
-func (u *userBroadcasts) getForPacket(room *gossip.Room) [][]byte {
-	if u.Shared == nil || !u.Shared.Waiting() {
-		return u.getFromApp(room)
+// sendOnRing sends the latest result of GetBroadcasts to the successor if it has
+// new messages, and reports whether it did. See swim.Machine.Successor.
+func (u *userBroadcasts) sendOnRing(msgs [][]byte) (sent bool) {
+	newBytes := int(u.sender.forRing.Load())
+	if len(msgs) == 0 || newBytes == 0 {
+		return false
 	}
-	var msgs [][]byte
-	u.sharedFirst = !u.sharedFirst
-	if u.sharedFirst {
-		msgs = u.getShared(nil, room)
-		msgs = append(msgs, u.getFromApp(room)...)
-	} else {
-		msgs = u.getShared(u.getFromApp(room), room)
+	to, ok := u.engine.Successor()
+	if !ok || u.isSlow(to.Peer) {
+		return false
 	}
-	u.drained = u.drained && len(msgs) == 0 && !u.Shared.Waiting()
-	return msgs
-}
-
-// getShared appends the messages of Endpoint.Shared that fit into room.
-func (u *userBroadcasts) getShared(dst [][]byte, room *gossip.Room) [][]byte {
-	all := u.Shared.Take(dst, room)
-	for _, msg := range all[len(dst):] {
-		u.bytes += len(msg) + userOverhead
-	}
-	return all
-}
-
-// getFromApp calls GetBroadcasts and returns the messages that fit into room. It
-// appends the others to u.unsent.
-func (u *userBroadcasts) getFromApp(room *gossip.Room) (fit [][]byte) {
-	limit := room.Longest() + userOverhead
-	if limit <= userOverhead {
-		return nil
-	}
-	all := u.getBroadcasts(userOverhead, limit)
-	u.drained = len(all) == 0 && room.Longest() >= u.maxUserMessage(withChecksum)
-	for _, msg := range all {
-		u.bytes += len(msg) + userOverhead
-		if len(u.unsent) == 0 && len(msg) <= room.Longest() {
-			room.Add(len(msg))
-			fit = append(fit, msg)
-			if u.HasZone {
-				u.sent.add(msg, time.Now())
-			}
-		} else {
-			u.unsent = append(u.unsent, msg)
-		}
-	}
-	return fit
-}
-
-// getBroadcasts calls GetBroadcasts.
-func (u *userBroadcasts) getBroadcasts(overhead, limit int) (msgs [][]byte) {
-	u.sender.calling.Store(true)
-	defer u.sender.calling.Store(false)
-	u.Calls.Do(func() { msgs = u.app.GetBroadcasts(overhead, limit) })
-	if len(msgs) > 0 {
-		u.lastAt = time.Now()
-	}
-	return msgs
+	u.sendAll(to, msgs)
+	u.result.To = append(u.result.To, to)
+	u.result.OnRing += newBytes
+	return true
 }
 
 // sendUnsent sends the messages in u.unsent. They must not be dropped, because
 // the application counts them as sent.
 func (u *userBroadcasts) sendUnsent(to swim.Target) {
+	u.sendAll(to, u.unsent)
+	u.unsent = nil
+}
+
+// sendAll sends messages of any size, in as many packets as they need.
+func (u *userBroadcasts) sendAll(to swim.Target, msgs [][]byte) {
 	var short gossip.UserQueue // the messages that fit into a packet of Options.Size
-	for _, msg := range u.unsent {
+	for _, msg := range msgs {
 		switch {
 		case len(msg) <= u.maxUserMessage(to.Checksum):
 			short.Put(msg)
@@ -232,7 +214,6 @@ func (u *userBroadcasts) sendUnsent(to swim.Target) {
 			u.sendLarge(to, msg)
 		}
 	}
-	u.unsent = nil
 	for short.Waiting() {
 		if !u.sendUser(&short, to) { // nothing fits: a key was just added, and encryption needs space
 			u.Metrics.Drop("user data", "too large")
@@ -260,9 +241,11 @@ func (u *userBroadcasts) sendLargeBroadcasts(to swim.Target) (drained bool) {
 		for _, msg := range all {
 			longest = max(longest, len(msg))
 		}
-		u.unsent = append(u.unsent, all...)
-		u.sendUnsent(to)
-		if longest <= u.maxUserMessage(to.Checksum) {
+		short := longest <= u.maxUserMessage(to.Checksum)
+		if !short || !u.sendOnRing(all) {
+			u.sendAll(to, all)
+		}
+		if short {
 			return true
 		}
 	}

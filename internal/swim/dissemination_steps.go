@@ -160,11 +160,11 @@ func (m *Machine) gossip() {
 func (m *Machine) gossipTo(x *member) {
 	p := Packet{To: x.target()}
 	m.dissemination.packets++
-	leftToUser := m.userSends.polled && m.dissemination.packets%userTurn == 0 && m.dissemination.queue.Load().Bytes > m.params.PacketSize
+	leftToUser := m.userSends.polling == PollInRounds && m.dissemination.packets%userTurn == 0 && m.dissemination.queue.Load().Bytes > m.params.PacketSize
 	if !leftToUser && m.dissemination.queue.NeedsPacket(m.transmitLimit()) {
 		m.fill(&p)
 	}
-	if len(p.Broadcasts) > 0 || m.userSends.polled {
+	if len(p.Broadcasts) > 0 || m.userSends.needsRounds() {
 		m.out.Gossip = append(m.out.Gossip, p)
 	}
 }
@@ -175,5 +175,5 @@ func (m *Machine) transmitLimit() int { return m.dissemination.limit(&m.params, 
 // needsGossip reports whether something is queued for gossip rounds.
 func (m *Machine) needsGossip() bool {
 	return m.Queued() > 0 && m.dissemination.queue.NeedsPacket(m.transmitLimit()) ||
-		m.userSends.polled && m.Len() > 1 // the table includes this node
+		m.userSends.needsRounds() && m.Len() > 1 // the table includes this node
 }

@@ -112,6 +112,7 @@ type Output struct {
 	Gossip      []Packet // the packets of a gossip round
 	User        []Target // send user broadcasts; see Machine.UserBroadcasts
 	UserSpare   int      // transmissions to leave out for each user broadcast that all of User have received
+	UserFew     bool     // User is shorter than usual, so each of them gets several transmissions of a broadcast
 	Repeats     []Repeat
 	PushPulls   []PushPull // start these push/pulls
 	StreamPings []StreamPing
@@ -159,7 +160,7 @@ func (o *Output) Reset() {
 	if cap(o.arena) > maxKeptArena {
 		o.arena = nil
 	}
-	o.UserSpare, o.Dropped, o.Goodbye = 0, 0, false
+	o.UserSpare, o.UserFew, o.Dropped, o.Goodbye = 0, false, 0, false
 }
 
 // empty removes the elements of a slice. It drops a slice with more than that

@@ -67,9 +67,9 @@ func (x *member) zone() string {
 	return x.place.zone
 }
 
-// entry describes a member with a zone for table.zones.
+// entry describes a member for package zone.
 func (x *member) entry() zone.Placement {
-	return zone.Placement{Zone: x.place.zone, Name: x.Name, Alive: x.state == Alive}
+	return zone.Placement{Zone: x.zone(), Name: x.Name, Alive: x.state == Alive}
 }
 
 // enterZone adds a member to table.zones, if it has a zone. exitZone removes it.

@@ -59,6 +59,9 @@ func (m *Machine) tick(t *ticker) {
 	switch t {
 	case &m.probing:
 		m.probe()
+		if m.userSends.polling == PollAtProbes {
+			m.sendUser()
+		}
 	case &m.dissemination.rounds:
 		m.gossip()
 	case &m.pushPulls.ticker:

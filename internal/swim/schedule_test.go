@@ -73,7 +73,7 @@ func TestGossipTimer(t *testing.T) {
 	if at, ok := m.Deadline(); ok {
 		t.Fatalf("a timer is set for %v, want none", at)
 	}
-	m.PollUser(true) // as if broadcasts of the application were queued
+	m.PollUser(PollInRounds) // as if broadcasts of the application were queued
 	m.takeOutput()
 	first, ok := m.Deadline()
 	if d := first.Sub(m.now); !ok || d <= 0 || d > 200*time.Millisecond {
@@ -99,13 +99,13 @@ func TestGossipTimer(t *testing.T) {
 	if rounds != 50 {
 		t.Errorf("%d rounds in 10 s, want 50", rounds)
 	}
-	m.PollUser(false)
+	m.PollUser(PollNever)
 	m.takeOutput()
 	if _, ok := m.Deadline(); ok {
 		t.Error("gossip is still due")
 	}
 	m.advance(1333 * time.Millisecond)
-	m.PollUser(true)
+	m.PollUser(PollInRounds)
 	m.Tick(m.now)
 	m.takeOutput()
 	again, _ := m.Deadline()

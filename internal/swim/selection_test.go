@@ -120,7 +120,7 @@ func TestPreferredMemberIsTakenFirst(t *testing.T) {
 	m := newTestMachine(t)
 	m.addMembers("b", "c", "d", "e", "f")
 	m.Select(m.now, Selection{Members: []string{"b", "c", "d", "e"}, Preferred: "d"})
-	m.PollUser(true) // so that there are packets without broadcasts
+	m.PollUser(PollInRounds) // so that there are packets without broadcasts
 	for range 50 {
 		m.gossip()
 		var names []string

@@ -12,8 +12,8 @@ const (
 	zoneLossTime = 10
 	// zoneLossRepeats is the number of members to which each node repeats the
 	// broadcasts. Three random ones in any zone make it very likely that each zone
-	// gets them. The last one is the successor on the ring of our zone, because
-	// random choices alone would leave out one in e^3 = 20 members.
+	// gets them. The last one is the successor, because random choices alone
+	// would leave out one in e^3 = 20 members.
 	zoneLossRepeats = 4
 )
 
@@ -61,10 +61,8 @@ func (m *Machine) repeatUserBroadcasts() {
 // repeatReceivers returns the receiver of a repetition, unless this node is
 // alone.
 func (n *node) repeatReceivers(last bool) []*member {
-	if last && n.usesZones() {
-		if x, ok := n.table.zones.Successor(n.self.entry()); ok {
-			return []*member{x}
-		}
+	if x := n.successor(); last && x != nil {
+		return []*member{x}
 	}
 	return n.sample(1, nil, isAlive)
 }

@@ -78,6 +78,11 @@ func (e Placement) rank() uint64 {
 	return rank
 }
 
+// Compare orders members by their zones, and within a zone as on its ring.
+func (e Placement) Compare(other Placement) int {
+	return cmp.Or(strings.Compare(e.Zone, other.Zone), cmp.Compare(e.rank(), other.rank()), strings.Compare(e.Name, other.Name))
+}
+
 // Len returns the number of members.
 func (t *Table[M]) Len() int { return t.len }
 
@@ -98,15 +103,6 @@ func (t *Table[M]) Alive(name string) int {
 		return t.zones[i].alive
 	}
 	return 0
-}
-
-// Successor returns the next member on the ring after a living one that is in
-// the table. ok is false if that member is alone there.
-func (t *Table[M]) Successor(e Placement) (member M, ok bool) {
-	i, _ := t.find(e.Zone)
-	z := t.zones[i]
-	next := (z.search(e.rank()) + 1) % z.alive
-	return z.seats[next].member, z.alive > 1
 }
 
 // NotAlive iterates over the members of a zone that are not on its ring.

@@ -112,7 +112,11 @@ func (s *Sim) startAt(hostNum int, name string, meta []byte) *Node {
 func (n *Node) act() {
 	s := n.sim
 	out := &s.scratch.out
-	n.machine.PollUser(n.messages.Waiting())
+	polling := swim.PollNever
+	if n.messages.Waiting() {
+		polling = swim.PollInRounds
+	}
+	n.machine.PollUser(polling)
 	n.machine.Take(out)
 	if s.hooks != nil && s.hooks.output != nil {
 		s.hooks.output(n, out)
@@ -233,12 +237,16 @@ func (n *Node) send(p *swim.Packet) {
 // are queued.
 func (n *Node) sendUser(to []swim.Target) {
 	before := n.traffic.BytesOut
+	var sent swim.UserSend
 	for i := range to {
-		if msgs := n.sim.scratch.packer.Pack(n.budget(to[i].Checksum), nil, &n.messages); len(msgs) > 0 {
+		budget := n.budget(to[i].Checksum)
+		if msgs := n.sim.scratch.packer.Pack(budget, nil, &n.messages); len(msgs) > 0 {
 			n.put(&to[i], msgs)
+			sent.To, sent.Full = to[:i+1], sent.Full || gossip.Fills(msgs, 0, budget)
 		}
 	}
-	n.machine.UserBroadcastsSent(n.sim.time(), n.traffic.BytesOut-before, n.messages.Waiting())
+	sent.Bytes, sent.More = n.traffic.BytesOut-before, n.messages.Waiting()
+	n.machine.UserBroadcastsSent(n.sim.time(), sent)
 	n.wakeup.set()
 }
 

@@ -1,0 +1,251 @@
+package apitest
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/test/longtest"
+	. "github.com/memberlist/memberlist/internal/test/nodetest"
+)
+
+// gossiper is a Delegate with a TransmitLimitedQueue, as in the guide. Its
+// broadcasts begin with their number.
+type gossiper struct {
+	App
+	queue    TransmitLimitedQueue
+	forwards bool          // it queues each new broadcast again
+	handling time.Duration // that NotifyMsg takes
+	polls    atomic.Int64  // calls of GetBroadcasts
+
+	mu     sync.Mutex
+	copies map[uint32]int // by number; its own writes count as one
+}
+
+type numbered []byte
+
+func (n numbered) Message() []byte          { return n }
+func (numbered) Invalidates(Broadcast) bool { return false }
+func (numbered) Finished()                  {}
+func (numbered) UniqueBroadcast()           {}
+
+func (g *gossiper) GetBroadcasts(overhead, limit int) [][]byte {
+	g.polls.Add(1)
+	return g.queue.GetBroadcasts(overhead, limit)
+}
+
+func (g *gossiper) NotifyMsg(msg []byte) {
+	time.Sleep(g.handling)
+	if g.isNew(msg) && g.forwards {
+		g.queue.QueueBroadcast(numbered(msg))
+	}
+}
+
+func (g *gossiper) isNew(msg []byte) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	number := binary.BigEndian.Uint32(msg)
+	g.copies[number]++
+	return g.copies[number] == 1
+}
+
+func (g *gossiper) write(number, size int) {
+	msg := make([]byte, size)
+	binary.BigEndian.PutUint32(msg, uint32(number))
+	g.isNew(msg)
+	g.queue.QueueBroadcast(numbered(msg))
+}
+
+// received returns the number of different broadcasts, and the most copies of one.
+func (g *gossiper) received() (broadcasts, mostCopies int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, copies := range g.copies {
+		mostCopies = max(mostCopies, copies)
+	}
+	return len(g.copies), mostCopies
+}
+
+// startGossipers starts a cluster of n gossipers that forward. change may be nil.
+func startGossipers(env *Env, n int, change func(i int, g *gossiper, c *Config)) (all []*gossiper) {
+	env.Cluster(n, func(c *Config) {
+		g := &gossiper{forwards: true, copies: make(map[uint32]int)}
+		g.queue.NumNodes, g.queue.RetransmitMult = func() int { return n }, c.RetransmitMult
+		c.Delegate, c.EnableCompression = g, false
+		if change != nil {
+			change(len(all), g, c)
+		}
+		all = append(all, g)
+	})
+	time.Sleep(5 * time.Second)
+	return all
+}
+
+// writeAtRate makes count writes at random members.
+func writeAtRate(all []*gossiper, count, perSecond, size int) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for number := range count {
+		all[random.IntN(len(all))].write(number, size)
+		time.Sleep(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(perSecond)))
+	}
+}
+
+func wantReceived(t *testing.T, all []*gossiper, want int) {
+	t.Helper()
+	for i, g := range all {
+		if got, _ := g.received(); got != want {
+			t.Errorf("member %d has %d of %d broadcasts", i, got, want)
+		}
+	}
+}
+
+// With two transmissions, random receivers would miss a member in most writes.
+func TestEachBroadcastReachesEachMember(t *testing.T) {
+	const count = 60
+	for name, test := range map[string]struct {
+		perSecond, size int
+		configure       func(i int, c *Config)
+	}{
+		"few":              {10, 100, func(int, *Config) {}},
+		"several packets":  {100, 800, func(int, *Config) {}},
+		"burst":            {1e6, 400, func(int, *Config) {}},
+		"zones":            {100, 400, func(i int, c *Config) { c.Zone = []string{"x", "x", "y", ""}[i%4] }},
+		"large broadcasts": {100, 800, func(_ int, c *Config) { c.LargeBroadcastSize = 1 << 20 }},
+		"rare rounds":      {10, 100, func(_ int, c *Config) { c.GossipInterval = 2 * time.Second }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T, env *Env) {
+				all := startGossipers(env, longtest.Pick(9, 40), func(i int, g *gossiper, c *Config) {
+					g.queue.NumNodes, g.queue.RetransmitMult = nil, 2
+					test.configure(i, c)
+				})
+				writeAtRate(all, count, test.perSecond, test.size)
+				time.Sleep(15 * time.Second)
+				wantReceived(t, all, count)
+			})
+		})
+	}
+}
+
+// The successor must not use up transmissions: a cluster with members of other
+// implementations depends on the random ones.
+func TestTransmissionsGoToDifferentMembers(t *testing.T) {
+	for _, members := range []int{5, 12} {
+		t.Run(fmt.Sprint(members), func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T, env *Env) {
+				all := startGossipers(env, members, func(_ int, g *gossiper, _ *Config) { g.forwards = false })
+				writeAtRate(all[:1], 50, 20, 10)
+				time.Sleep(time.Second)
+				for i, g := range all {
+					if _, copies := g.received(); copies != 1 {
+						t.Errorf("member %d has got %d copies of a broadcast", i, copies)
+					}
+				}
+			})
+		})
+	}
+}
+
+// In a small cluster, the retransmissions make up for losses. So the successor
+// gets its share of them, also while there are always new broadcasts.
+func TestSmallClusterSharesRetransmissions(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		all := startGossipers(env, 3, func(_ int, g *gossiper, _ *Config) { g.forwards = false })
+		writeAtRate(all[:1], 50, 50, 10)
+		time.Sleep(time.Second)
+		for _, g := range all[1:] {
+			if _, copies := g.received(); copies != 2 {
+				t.Errorf("a member has got %d of the 4 copies of a broadcast", copies)
+			}
+		}
+	})
+}
+
+func TestSingleTransmissionsGoToAllMembers(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		all := startGossipers(env, 5, func(_ int, g *gossiper, _ *Config) { g.forwards, g.queue.RetransmitMult = false, 1 })
+		for number := range 8 {
+			all[0].write(number, 10)
+			time.Sleep(time.Second)
+		}
+		wantReceived(t, all[1:], 2)
+	})
+}
+
+func TestSmallClusterSustainsItsRate(t *testing.T) {
+	for _, test := range []struct{ members, perSecond, size int }{{2, 900, 135}, {3, 900, 135}, {3, 150, 800}, {2, 150, 696}} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			all := startGossipers(env, test.members, nil)
+			count := 2 * test.perSecond
+			writeAtRate(all, count, test.perSecond, test.size)
+			if left := all[0].queue.NumQueued(); left > count/10 {
+				t.Errorf("%+v: %d of %d writes are still queued", test, left, count)
+			}
+		})
+	}
+}
+
+// The copies of a burst overflow the queue of a slow NotifyMsg. A few new ones
+// arrive just when it is full.
+func TestBurstReachesSlowMembers(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const count = 1200
+		all := startGossipers(env, 3, func(_ int, g *gossiper, _ *Config) { g.handling = 3 * time.Millisecond })
+		writeAtRate(all[:1], count, 1e6, 135)
+		time.Sleep(20 * time.Second)
+		for i, g := range all {
+			if got, _ := g.received(); got < count*97/100 {
+				t.Errorf("member %d has %d of %d broadcasts", i, got, count)
+			}
+		}
+	})
+}
+
+func TestIdleNodePollsOnlyAtProbes(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		all := startGossipers(env, 3, nil)
+		writeAtRate(all, 100, 10, 10)
+		time.Sleep(time.Second)
+		before := all[0].polls.Load()
+		time.Sleep(20 * time.Second)
+		if polls := all[0].polls.Load() - before; polls > 21 {
+			t.Errorf("%d calls of GetBroadcasts in 20 s, want one for each probe", polls)
+		}
+	})
+}
+
+// Only the first message of a second source may wait for a probe.
+func TestSourceBesideQueueIsPolled(t *testing.T) {
+	for name, take := range map[string]func(q *TransmitLimitedQueue, msg []byte) [][]byte{
+		"it returns messages itself": func(_ *TransmitLimitedQueue, msg []byte) [][]byte { return [][]byte{msg} },
+		"it fills the queue late": func(q *TransmitLimitedQueue, msg []byte) [][]byte {
+			q.QueueBroadcast(numbered(msg))
+			return nil
+		},
+	} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			queue, source := &TransmitLimitedQueue{RetransmitMult: 1}, make(chan []byte, 1)
+			app := &App{Broadcasts: func(overhead, limit int) (msgs [][]byte) {
+				if len(source) > 0 {
+					msgs = take(queue, <-source)
+				}
+				return append(msgs, queue.GetBroadcasts(overhead, limit)...)
+			}}
+			var in MessageRecorder
+			env.Join(env.Create("b", in.Install), env.Create("a", app.Install))
+			for i, wait := 0, 1010*time.Millisecond; i < 10; i, wait = i+1, 210*time.Millisecond {
+				time.Sleep(3333 * time.Millisecond)
+				source <- []byte("message")
+				time.Sleep(wait)
+				if len(in.Take()) != 1 {
+					t.Fatalf("%s: message %d has not arrived after %v", name, i, wait)
+				}
+			}
+		})
+	}
+}
