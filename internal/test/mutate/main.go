@@ -27,6 +27,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -40,6 +41,7 @@ type options struct {
 	seed     uint64
 	own      bool
 	tests    []string
+	workers  int
 }
 
 func main() {
@@ -51,6 +53,7 @@ func main() {
 	flag.IntVar(&o.size, "n", 100, "size of the sample, or 0 for all conditions")
 	flag.Uint64Var(&o.seed, "seed", rand.Uint64N(1e6), "seed of the sample")
 	flag.BoolVar(&o.own, "own", false, "run only the tests of the condition's own package")
+	flag.IntVar(&o.workers, "p", runtime.GOMAXPROCS(0), "number of tests that run at the same time")
 	flag.Parse()
 	o.packages, o.tests = strings.Split(*packages, ","), strings.Split(*tests, ",")
 
@@ -83,7 +86,7 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	}
 	for _, p := range targets {
 		own := filter(mutants, func(m *mutant) bool { return m.owner == p.ImportPath })
-		if err := testPackage(ctx, p, dir, own); err != nil {
+		if err := testPackage(ctx, p, dir, max(1, o.workers), own); err != nil {
 			return err
 		}
 	}
@@ -94,7 +97,7 @@ func run(ctx context.Context, o options, out io.Writer) error {
 		}
 		for _, p := range users {
 			foreign := filter(mutants, func(m *mutant) bool { return m.owner != p.ImportPath && p.uses(m.owner) })
-			if err := testPackage(ctx, p, dir, foreign); err != nil {
+			if err := testPackage(ctx, p, dir, max(1, o.workers), foreign); err != nil {
 				return err
 			}
 		}

@@ -9,7 +9,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -40,10 +42,9 @@ type test struct {
 	state   []byte
 }
 
-// testPackage marks the mutants that the tests of p catch. Each test runs once
-// unchanged. Then, the fastest first, it runs with the mutants that are still
-// alive and that it reaches: others cannot change its result.
-func testPackage(ctx context.Context, p goPackage, workDir string, mutants []*mutant) error {
+// testPackage marks the mutants that the tests of p catch. They are divided among
+// so many workers.
+func testPackage(ctx context.Context, p goPackage, workDir string, workers int, mutants []*mutant) error {
 	mutants = filter(mutants, (*mutant).alive)
 	if len(mutants) == 0 {
 		return nil
@@ -61,16 +62,17 @@ func testPackage(ctx context.Context, p goPackage, workDir string, mutants []*mu
 	if err != nil {
 		return err
 	}
-	for _, t := range tests {
-		affected := filter(mutants, func(m *mutant) bool { return m.alive() && t.state[m.id] == reached })
-		for _, group := range groups(affected) {
-			if err := s.bisect(ctx, t, group); err != nil {
-				return err
-			}
-		}
-		for _, m := range affected {
-			m.runs++
-		}
+	parts := slices.Collect(slices.Chunk(mutants, (len(mutants)+workers-1)/workers))
+	errs := make([]error, len(parts))
+	var wg sync.WaitGroup
+	for i, part := range parts {
+		own := s
+		own.state += strconv.Itoa(i)
+		wg.Go(func() { errs[i] = own.try(ctx, tests, part) })
+	}
+	wg.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return err
 	}
 	log.Printf("%s: %d tests catch %d of %d", p.ImportPath, len(tests), len(mutants)-len(filter(mutants, (*mutant).alive)), len(mutants))
 	return nil
@@ -102,6 +104,23 @@ func (s suite) record(ctx context.Context) ([]test, error) {
 	}
 	slices.SortFunc(tests, func(a, b test) int { return cmp.Compare(a.elapsed, b.elapsed) })
 	return tests, nil
+}
+
+// try runs each test with the mutants that are still alive and that it reaches:
+// others cannot change its result.
+func (s suite) try(ctx context.Context, tests []test, mutants []*mutant) error {
+	for _, t := range tests {
+		affected := filter(mutants, func(m *mutant) bool { return m.alive() && t.state[m.id] == reached })
+		for _, group := range groups(affected) {
+			if err := s.bisect(ctx, t, group); err != nil {
+				return err
+			}
+		}
+		for _, m := range affected {
+			m.runs++
+		}
+	}
+	return nil
 }
 
 // groups divides mutants into the sets that are disabled together.
