@@ -558,3 +558,21 @@ func TestTakeFresh(t *testing.T) {
 		t.Errorf("finished %v, want the message that was sent four times", finished)
 	}
 }
+
+func TestWhatIsQueued(t *testing.T) {
+	var q Queue[int]
+	check := func(step string, longestFresh int, needsPacket bool) {
+		t.Helper()
+		if q.LongestFresh() != longestFresh || q.NeedsPacket(2) != needsPacket {
+			t.Errorf("%s: the longest fresh message has %d bytes; a packet is needed: %v", step, q.LongestFresh(), q.NeedsPacket(2))
+		}
+	}
+	check("empty", 0, false)
+	q.Add(Message[int]{Body: make([]byte, 5)}, nil)
+	q.Add(Message[int]{Body: make([]byte, 50)}, nil)
+	check("new", 50, true)
+	takeBytes(&q, 100, 2)
+	check("sent once", 0, true)
+	takeBytes(&q, 100, 2)
+	check("finished", 0, false)
+}
