@@ -39,11 +39,11 @@ type suite struct {
 type test struct {
 	name    string
 	elapsed time.Duration
-	state   []byte
+	state   []byte // nil if it fails
 }
 
-// testPackage marks the mutants that the tests of p catch. They are divided among
-// so many workers.
+// testPackage marks the mutants that the tests of p catch. The fastest tests run
+// first.
 func testPackage(ctx context.Context, p goPackage, workDir string, workers int, mutants []*mutant) error {
 	mutants = filter(mutants, (*mutant).alive)
 	if len(mutants) == 0 {
@@ -58,57 +58,71 @@ func testPackage(ctx context.Context, p goPackage, workDir string, workers int, 
 	if _, err := output(ctx, p.Dir, "go", "test", "-c", "-vet=off", "-overlay", filepath.Join(workDir, overlayFile), "-o", s.binary); err != nil {
 		return err
 	}
-	tests, err := s.record(ctx)
+	tests, err := s.listTests(ctx)
 	if err != nil {
 		return err
 	}
-	parts := slices.Collect(slices.Chunk(mutants, (len(mutants)+workers-1)/workers))
-	errs := make([]error, len(parts))
-	var wg sync.WaitGroup
-	for i, part := range parts {
-		own := s
-		own.state += strconv.Itoa(i)
-		wg.Go(func() { errs[i] = own.try(ctx, tests, part) })
+	if err := divide(s, workers, tests, func(s suite, part []*test) error { return s.record(ctx, part) }); err != nil {
+		return err
 	}
-	wg.Wait()
-	if err := cmp.Or(errs...); err != nil {
+	tests = filter(tests, func(t *test) bool { return t.state != nil })
+	slices.SortFunc(tests, func(a, b *test) int { return cmp.Compare(a.elapsed, b.elapsed) })
+	if err := divide(s, workers, mutants, func(s suite, part []*mutant) error { return s.try(ctx, tests, part) }); err != nil {
 		return err
 	}
 	log.Printf("%s: %d tests catch %d of %d", p.ImportPath, len(tests), len(mutants)-len(filter(mutants, (*mutant).alive)), len(mutants))
 	return nil
 }
 
-// record returns the tests that pass while nothing is disabled, the fastest
-// first.
-func (s suite) record(ctx context.Context) ([]test, error) {
-	names, err := output(ctx, s.dir, s.binary, "-test.list", "^(Test|Fuzz|Example)")
-	if err != nil {
-		return nil, err
+// divide calls f concurrently for parts of all, each with a state file of its
+// own.
+func divide[T any](s suite, workers int, all []T, f func(suite, []T) error) error {
+	parts := make([][]T, workers)
+	for i, e := range all {
+		parts[i%workers] = append(parts[i%workers], e)
 	}
-	var tests []test
+	errs := make([]error, workers)
+	var wg sync.WaitGroup
+	for i, part := range parts {
+		own := s
+		own.state += strconv.Itoa(i)
+		wg.Go(func() { errs[i] = f(own, part) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
+
+func (s suite) listTests(ctx context.Context) (tests []*test, err error) {
+	names, err := output(ctx, s.dir, s.binary, "-test.list", "^(Test|Fuzz|Example)")
 	for name := range strings.FieldsSeq(string(names)) {
+		tests = append(tests, &test{name: name})
+	}
+	return tests, err
+}
+
+// record runs each test while nothing is disabled.
+func (s suite) record(ctx context.Context, tests []*test) error {
+	for _, t := range tests {
 		start := time.Now()
-		passed, err := s.passes(ctx, name, nil, 10*time.Minute) // the default of go test
+		passed, err := s.passes(ctx, t.name, nil, 10*time.Minute) // the default of go test
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if !passed {
-			log.Printf("%s: %s fails without a mutant, and is left out", s.dir, name)
+			log.Printf("%s: %s fails without a mutant, and is left out", s.dir, t.name)
 			continue
 		}
-		t := test{name: name, elapsed: time.Since(start)}
+		t.elapsed = time.Since(start)
 		if t.state, err = os.ReadFile(s.state); err != nil {
-			return nil, err
+			return err
 		}
-		tests = append(tests, t)
 	}
-	slices.SortFunc(tests, func(a, b test) int { return cmp.Compare(a.elapsed, b.elapsed) })
-	return tests, nil
+	return nil
 }
 
 // try runs each test with the mutants that are still alive and that it reaches:
 // others cannot change its result.
-func (s suite) try(ctx context.Context, tests []test, mutants []*mutant) error {
+func (s suite) try(ctx context.Context, tests []*test, mutants []*mutant) error {
 	for _, t := range tests {
 		affected := filter(mutants, func(m *mutant) bool { return m.alive() && t.state[m.id] == reached })
 		for _, group := range groups(affected) {
@@ -133,7 +147,7 @@ func groups(mutants []*mutant) [][]*mutant {
 // bisect marks the mutants of a group that fail t. One run clears a group that
 // passes. A mutant is caught only if it fails alone, so mutants that hide each
 // other can lower the score, but not raise it.
-func (s suite) bisect(ctx context.Context, t test, group []*mutant) error {
+func (s suite) bisect(ctx context.Context, t *test, group []*mutant) error {
 	if len(group) == 0 {
 		return nil
 	}
