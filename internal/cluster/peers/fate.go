@@ -28,10 +28,6 @@ func (f Fate) IsExpected() bool { return f < Dismissed }
 // MayHaveData reports whether the member's replica may still exist.
 func (f Fate) MayHaveData() bool { return f != Exited && f != Closed }
 
-// NeedsTombstones reports whether even a full store must keep the tombstones
-// that the member has missed.
-func (f Fate) NeedsTombstones() bool { return f == Failed || f == Dismissed }
-
 // And returns the fate of a member of which both f and other are known.
 func (f Fate) And(other Fate) Fate {
 	if min(f, other) == Exited && !max(f, other).IsExpected() {

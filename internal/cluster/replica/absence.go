@@ -169,7 +169,9 @@ func (m *Member) meet(from format.Route, theirs format.Age) (compare bool) {
 // The entries of topics expire, and those of member maps are removed with their
 // writers.
 func (m *Member) setOutdated() {
-	m.forgetRecalled()
+	for _, h := range m.eviction.ForgetRecalled() { // the cluster may have stopped waiting for them long ago
+		m.updateHold(h.Name)
+	}
 	m.concludeAll() // removes the complete spaces from m.missing
 	for _, sp := range m.opened {
 		switch {
@@ -235,7 +237,7 @@ func (m *Member) adoptForgotten(sp *Space, version uint64) {
 // and comes from an old backup or from the other side of a long partition.
 func (m *Member) countMaybeDeleted(sp *Space, e *entries.Entry) {
 	age := m.wall - min(m.wall, e.Version) // in microseconds, because the version is usually the time of writing
-	isOld := !e.IsWeak() && age > uint64(m.retention().Microseconds())
+	isOld := !e.IsWeak() && age > uint64(m.eviction.Retention(m.now).Microseconds())
 	if isOld && !sp.LacksData() && sp.Kind == Map && !e.Deleted && sp.Find(e.Key) == nil {
 		m.out.MaybeDeleted++
 	}

@@ -189,8 +189,8 @@ func (m *Member) fateOf(name string) (fate peers.Fate, since time.Duration, isAb
 	}
 	fate, since, isAbsent = m.fateInDirectories(name)
 	if !isAbsent {
-		h, isRecalled := m.recalled[name]
-		return peers.Dismissed, h.Since, isRecalled
+		since, isAbsent = m.eviction.Recalled(name)
+		return peers.Dismissed, since, isAbsent
 	}
 	if d := m.departure(name); d != nil {
 		fate = fate.And(d.Pending)

@@ -144,6 +144,17 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 	}
 }
 
+// retentionToSave returns what the next process must know about eviction.
+func (m *Member) retentionToSave() format.Retention {
+	var storing []string
+	for _, p := range m.roster.Sharing {
+		if p.Stores {
+			storing = append(storing, p.Name)
+		}
+	}
+	return m.eviction.Save(storing)
+}
+
 // appendChangedRetention appends the retention to an origin record, unless the
 // records have it. It grows with the cluster, and rarely changes.
 func (m *Member) appendChangedRetention(origin []byte) []byte {

@@ -19,6 +19,7 @@
 //	spread    gossip and the tree
 //	repair    the comparison of one space with one member
 //	handover  makes sure that another member has the changes
+//	eviction  which tombstones a full store may evict
 //
 // # The three ways of a change
 //
@@ -41,8 +42,8 @@
 //	sync.go       waits until changes are safe on another member
 //	disk.go       what is stored, and restore.go what is read after a restart
 //	departure.go  who is absent, and may return
-//	evict.go      when tombstones give way, and hold.go who still needs them
-//	note.go       tells the other members of both, and recall.go the next process
+//	evict.go      evicts tombstones, and hold.go tells who still needs them
+//	note.go       tells the other members of both
 //	absence.go    members that were away for longer than deletions are remembered
 //	gap.go        notices that messages of a topic were lost
 //	unread.go     the changes that the application has not read yet

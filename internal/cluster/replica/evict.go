@@ -1,14 +1,7 @@
 package replica
 
-// This file decides when tombstones give way to new entries.
-//
-// The invariant: a tombstone is evicted only if a member's store is full, and if
-// each member that may have the deleted value has had minutes to receive the
-// tombstone. hold.go knows which members have not. Otherwise the write fails.
-//
-// The member whose store is full chooses the horizon, and publishes it in a
-// note. The others evict the same tombstones, or anti-entropy would send them
-// back.
+// This file evicts tombstones when package eviction allows it. The member whose
+// store is full publishes the horizon in a note, and the others follow.
 
 import (
 	"errors"
@@ -16,28 +9,24 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/eviction"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 )
 
-const (
-	// deliveryTime is how long a tombstone may take to reach a listed member: a
-	// dozen rounds of anti-entropy. With it, a store of the default size
-	// sustains about 2,400 deletions of UUIDs per second.
-	deliveryTime = 2 * time.Minute
-	// evictionParts is the part of MaxBytes that one eviction frees. Each visits
-	// all tombstones and costs a broadcast, but a large one forgets too much.
-	evictionParts = 16
-	// horizonTolerance is how far the horizon of another member may exceed the
-	// limit of this one. Members estimate a departure with that error.
-	horizonTolerance = GoneTimeout + SyncInterval
-)
-
-// eviction is the state of this file.
-type eviction struct {
-	horizon  time.Duration // tombstones from before it were evicted; never if none were
-	followed uint64        // the version of the note that has set it
+// evictor is the state of this file.
+type evictor struct {
+	*eviction.Tracker
+	followed uint64        // the version of the note with the latest horizon
 	checkAt  time.Duration // when tickEviction is due
+}
+
+func newEvictor(o Options, store *entries.Store) evictor {
+	tracker := eviction.NewTracker(eviction.Options{
+		Store: store, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL, DetectionTime: o.DetectionTime,
+		DepartureError: GoneTimeout + SyncInterval, Interval: SyncInterval,
+	})
+	return evictor{Tracker: tracker, checkAt: never}
 }
 
 // writeWithRoom calls write, which stores a value under a key. If tombstones are
@@ -62,50 +51,31 @@ func growth(sp *Space, key, value string) int {
 // evictFor evicts the oldest tombstones, to make room for so many bytes. It
 // reports whether it has evicted any.
 func (m *Member) evictFor(bytes int) bool {
-	live := m.Used() - m.Store.TombstoneBytes()
-	limit, ok := m.evictionLimit()
-	if !ok || live+bytes > m.MaxBytes {
+	horizon, ok := m.eviction.HorizonFor(bytes, m.now)
+	if !ok || !m.canEvict() {
 		return false
 	}
-	excess := m.Used() + bytes - m.MaxBytes
-	horizon, ok := m.Store.HorizonFor(excess+m.MaxBytes/evictionParts, limit)
-	if ok {
-		m.evict(m.publishNote(horizonNote, horizon, horizon+m.TombstoneTTL))
-	}
-	return ok
+	m.evict(m.publishNote(horizonNote, horizon, horizon+m.TombstoneTTL))
+	return true
 }
 
 // evict evicts the tombstones that are older than a note.
 func (m *Member) evict(note *entries.Entry) {
-	m.out.BeganEvicting = m.out.BeganEvicting || m.retention() == m.TombstoneTTL
-	m.eviction.horizon, m.eviction.followed = note.Written, note.Version
+	m.out.BeganEvicting = m.out.BeganEvicting || m.eviction.Retention(m.now) == m.TombstoneTTL
+	m.eviction.followed = note.Version
+	m.eviction.Evicted(note.Written)
 	m.Store.Evict(note.Written)
 	m.handleEvents()
 }
 
-// evictionLimit returns the latest horizon that is safe. ok is false if this
-// member does not know who is absent, or if another one would not follow.
-func (m *Member) evictionLimit() (limit time.Duration, ok bool) {
+// canEvict returns false if this member does not know who is absent, or if
+// another one would not follow.
+func (m *Member) canEvict() bool {
 	isUninformed := len(m.roster.Sharing) > 0 && (!m.hasDirectory() || m.absence.suspended)
-	if isUninformed || m.protocol < protocol.Eviction || slices.ContainsFunc(m.roster.Sharing, cannotEvict) {
-		return 0, false
-	}
-	return m.holds.Earliest(m.now) - m.minRetention(), true
+	return !isUninformed && m.protocol >= protocol.Eviction && !slices.ContainsFunc(m.roster.Sharing, cannotEvict)
 }
 
 func cannotEvict(p *peers.Peer) bool { return p.Protocol < protocol.Eviction }
-
-// minRetention returns the age below which no tombstone is evicted. A member
-// that is still listed may have failed DetectionTime ago.
-func (m *Member) minRetention() time.Duration { return deliveryTime + m.DetectionTime }
-
-// retention returns the age up to which deletions are remembered.
-func (m *Member) retention() time.Duration {
-	if m.eviction.horizon == never {
-		return m.TombstoneTTL
-	}
-	return min(m.now-m.eviction.horizon, m.TombstoneTTL)
-}
 
 // tickEviction follows the horizon of another member. It also makes room for
 // received entries, whose writers may have fewer maps than this member.
@@ -115,10 +85,9 @@ func (m *Member) tickEviction() {
 	}
 	m.eviction.checkAt = never
 	m.shareHolds()
-	if note := m.note(horizonNote); note != nil && note.Version != m.eviction.followed {
-		if limit, ok := m.evictionLimit(); ok && note.Written <= limit+horizonTolerance {
-			m.evict(note)
-		}
+	note := m.note(horizonNote)
+	if note != nil && note.Version != m.eviction.followed && m.canEvict() && m.eviction.MayFollow(note.Written, m.now) {
+		m.evict(note)
 	}
 	if m.Used() > m.MaxBytes {
 		m.evictFor(0)
@@ -138,10 +107,10 @@ func (u Usage) Needed() int { return u.Live + u.Tombstones - u.Evictable }
 
 // Usage returns the memory of the store. It visits all members.
 func (m *Member) Usage() Usage {
-	u := Usage{Tombstones: m.Store.TombstoneBytes(), Retention: m.retention()}
+	u := Usage{Tombstones: m.Store.TombstoneBytes(), Retention: m.eviction.Retention(m.now)}
 	u.Live = m.Used() - u.Tombstones
-	if limit, ok := m.evictionLimit(); ok {
-		u.Evictable = m.Store.Evictable(limit)
+	if m.canEvict() {
+		u.Evictable = m.eviction.Evictable(m.now)
 	}
 	return u
 }
@@ -156,21 +125,19 @@ type Obstacles struct {
 
 // Obstacles returns who prevents eviction.
 func (m *Member) Obstacles() (o Obstacles) {
-	oldEnough := m.Store.Evictable(m.now - m.minRetention())
+	o.Absent, o.Behind = m.eviction.Obstacles(m.now)
+	if m.eviction.OldEnough(m.now) == 0 {
+		return o
+	}
 	for _, p := range m.roster.Sharing {
-		if oldEnough > 0 && cannotEvict(p) {
+		if cannotEvict(p) {
 			o.Older = append(o.Older, p.Name)
 		}
 	}
 	slices.Sort(o.Older)
-	for _, name := range m.holds.Names(m.now) {
-		switch h := m.holds[name]; {
-		case m.Store.Evictable(h.Since-m.minRetention()) == oldEnough:
-		case h.Until == peers.WhileAbsent:
-			o.Absent = append(o.Absent, name)
-		default:
-			o.Behind = append(o.Behind, name)
-		}
-	}
 	return o
 }
+
+// Forecast returns the time until the tombstones that are kept for absent
+// members fill the store. ok is false if that is not expected.
+func (m *Member) Forecast() (left time.Duration, ok bool) { return m.eviction.Forecast(m.now) }

@@ -110,7 +110,7 @@ func TestRecentTombstonesStay(t *testing.T) {
 	for i := 0; i < churnBytes && g.members[0].Put(g.time(0), g.spaces[0], fmt.Sprint(i), "", 0) == nil; i++ {
 		g.delete(0, fmt.Sprint(i))
 	}
-	g.run(deliveryTime - churnPause)
+	g.run(2*time.Minute - churnPause)
 	if err := g.churn(0, churnPause); !errors.Is(err, ErrFull) {
 		t.Errorf("got %v, want ErrFull", err)
 	}

@@ -1,48 +1,54 @@
 package replica
 
-// This file knows which members may lack tombstones, and since when. A member
-// has a hold
-//
-//   - while it is absent and may return with data,
-//   - for a while afterwards, until it and those that have copied its data have
-//     caught up, and
-//   - while it is listed, but messages do not reach it.
-//
-// The directory shows the first case to all members, and notes show the others.
+// This file tells package eviction what the directory knows about each member,
+// and enters in the directory what only that package knows.
 
 import (
-	"time"
-
+	"github.com/memberlist/memberlist/internal/cluster/entries"
+	"github.com/memberlist/memberlist/internal/cluster/eviction"
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 )
 
-// holdTolerance is how much of a hold other members need not know. It is small
-// against deliveryTime, and keeps members from correcting each other's notes.
-const holdTolerance = 30 * time.Second
-
 // updateHold is called when a member has come or gone, or more is known of it.
 func (m *Member) updateHold(name string) {
-	m.checkRecalled(name)
-	fate, since, isAbsent := m.fateOf(name)
-	delete(m.absent, name)
-	if isAbsent && fate.MayHaveData() {
+	l := m.listing(name)
+	if l.Presence == eviction.Absent || l.Presence == eviction.Removed {
 		m.absent[name] = struct{}{}
+	} else {
+		delete(m.absent, name)
 	}
-	switch {
+	m.eviction.Update(name, l, m.now)
+	if m.eviction.MayEvictSoon() {
+		m.eviction.checkAt = m.now
+	}
+}
+
+// listing returns what the directory says about a member.
+func (m *Member) listing(name string) (l eviction.Listing) {
+	switch fate, since, isAbsent := m.fateOf(name); {
+	case m.isAnnounced(name):
+		l.Presence = eviction.Present
 	case isAbsent && fate == peers.Removed:
-		delete(m.holds, name)
-		return
-	case isAbsent && fate.NeedsTombstones():
-		m.holds.Add(name, peers.Hold{Since: since, Until: peers.WhileAbsent}, m.now)
-	default:
-		m.holds.EndAbsence(name, m.now)
+		l.Presence = eviction.Removed
+	case isAbsent && fate.MayHaveData():
+		l.Presence, l.Since = eviction.Absent, since
 	}
 	if note := m.note(holdKey(name)); note != nil {
-		m.holds.Add(name, peers.Hold{Since: note.Written, Until: note.End()}, m.now)
+		l.Note = eviction.Hold{Since: note.Written, Until: note.End()}
 	}
-	if m.mayEvictSoon() {
-		m.eviction.checkAt = m.now
+	return l
+}
+
+// holdKey returns the key of the note with a member's hold.
+func holdKey(name string) string { return holdNote + name[:min(len(name), MaxKey-len(holdNote))] }
+
+// shareHolds publishes the holds that other members may not know.
+func (m *Member) shareHolds() {
+	for _, name := range m.eviction.Holders(m.now) {
+		if note, ok := m.eviction.NoteFor(name, m.listing(name), m.now); ok {
+			m.publishNote(holdKey(name), note.Since, note.Until)
+		}
 	}
 }
 
@@ -50,7 +56,7 @@ func (m *Member) updateHold(name string) {
 func (m *Member) noteMissed(name string) {
 	if p := m.roster.Alive[name]; p.Shares() {
 		p.HasMissed = true
-		m.holds.Missed(name, m.now)
+		m.eviction.Missed(name, m.now)
 	}
 }
 
@@ -66,36 +72,15 @@ func (m *Member) retryMissed() {
 	}
 }
 
-// holdKey returns the key of the note with a member's hold.
-func holdKey(name string) string { return holdNote + name[:min(len(name), MaxKey-len(holdNote))] }
-
-// mayEvictSoon reports whether holds are worth any traffic.
-func (m *Member) mayEvictSoon() bool { return m.Used() > m.MaxBytes/2 && m.Store.TombstoneBytes() > 0 }
-
-// shareHolds publishes the holds that other members may not know.
-func (m *Member) shareHolds() {
-	for _, name := range m.holds.Names(m.now) {
-		recalled, ok := m.recalled[name]
-		isInDoubt := ok && !recalled.IsAbsent // see checkRecalled
-		if h := m.holds[name]; m.mayEvictSoon() && !isInDoubt && !m.isShared(name, h) {
-			m.publishNote(holdKey(name), h.Since, m.noteEnd(h))
+// enterRecalled adds the members to the directory that only the records know.
+// Any other entry replaces such a tombstone.
+func (m *Member) enterRecalled() {
+	for _, h := range m.eviction.TakeRecalled() {
+		if m.directory.Find(h.Name) == nil && !m.isAnnounced(h.Name) {
+			written := min(h.Since+GoneTimeout, m.now) // see fateInDirectories
+			lowest := entries.Entry{Key: h.Name, Writer: h.Name, Version: 1}
+			m.set(m.directory.Space, lowest.Tombstone(written, peers.Dismissed.Mark(m.TombstoneTTL)))
 		}
+		m.updateHold(h.Name)
 	}
-}
-
-// noteEnd returns the end of a new note for a hold. If the hold lasts longer,
-// the note is renewed.
-func (m *Member) noteEnd(h peers.Hold) time.Duration { return min(h.Until, m.now+peers.MaxCatchUp) }
-
-// isShared reports whether a new member would know enough of a hold.
-func (m *Member) isShared(name string, h peers.Hold) bool {
-	known := m.now
-	if h.Until == peers.WhileAbsent {
-		_, known, _ = m.fateOf(name)
-	}
-	if note := m.note(holdKey(name)); note != nil && note.End() >= m.noteEnd(h)-holdTolerance {
-		known = min(known, note.Written)
-	}
-	isAlmostOver := h.Until < m.now+SyncInterval
-	return known <= h.Since+holdTolerance || isAlmostOver
 }

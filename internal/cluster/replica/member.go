@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
-	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/handover"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
@@ -96,10 +95,8 @@ type Member struct {
 	contactAt  time.Duration // the latest contact with any member; a long silence is a gap in topics
 	older      *edge
 
-	absent   map[string]struct{}      // the members that are gone, and may have data
-	recalled map[string]format.Holder // by name: those of the records, until enterRecalled
-	holds    peers.Holds
-	eviction eviction
+	absent   map[string]struct{} // the members that are gone, and may have data
+	eviction evictor
 
 	gossip      spread.Gossip
 	burst       spread.Burst
@@ -170,8 +167,6 @@ func NewMember(o Options) *Member {
 		fatesAt:     never,
 		protocol:    protocol.Current,
 		absent:      make(map[string]struct{}),
-		holds:       make(peers.Holds),
-		eviction:    eviction{horizon: never, checkAt: never},
 		comparisons: repair.Comparer{Self: o.Self, MaxAnswer: repair.MaxAnswer(o.MaxBytes), Receiving: o.Link.Receiving},
 		missing:     missing{checkAt: never},
 	}
@@ -179,6 +174,7 @@ func NewMember(o Options) *Member {
 		Self: o.Self, Process: process, IsVisitor: o.Visitor, Roster: &m.roster, Departures: &m.departures, Rand: o.Rand,
 	})
 	m.Store.Options = entries.Options{Self: o.Self, MaxBytes: o.MaxBytes, TombstoneTTL: o.TombstoneTTL}
+	m.eviction = newEvictor(o, &m.Store)
 	m.directory.Space = m.addDirectory(directoryRef)
 	m.older = newEdge(m)
 	return m

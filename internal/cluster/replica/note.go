@@ -16,7 +16,7 @@ import (
 // The keys of notes.
 const (
 	horizonNote = "\x00evicted" // begins at the horizon of the latest eviction
-	holdNote    = "\x00hold "   // and a member's name: its peers.Hold
+	holdNote    = "\x00hold "   // and a member's name: its eviction.Hold
 )
 
 // note returns the note with a key, or nil if its span is over.

@@ -22,7 +22,10 @@ func (m *Member) Restore(t Time, r *Restorer) error {
 	m.Store.Restored, m.toSave.uptime = r.Maps != nil, r.Running-m.now
 	m.restoreAge(r)
 	if r.Retention != nil {
-		m.restoreRetention(r.Retention, r.Running)
+		m.eviction.Restore(r.Retention, r.Running, m.now)
+		for _, h := range r.Retention.Holders {
+			m.updateHold(h.Name)
+		}
 	}
 	stopped := time.Duration(0) // how long no process of this member was running
 	if m.wall > r.Wall && r.Wall > 0 {

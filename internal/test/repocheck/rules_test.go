@@ -11,7 +11,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/cluster/entries", "internal/cluster/field", "internal/cluster/format", "internal/cluster/spread", "internal/cluster/repair", "internal/cluster/peers", "internal/cluster/handover", "internal/cluster/replica", "internal/cluster/owners", "internal/cluster/shards"}
+var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/cluster/entries", "internal/cluster/field", "internal/cluster/format", "internal/cluster/spread", "internal/cluster/repair", "internal/cluster/peers", "internal/cluster/handover", "internal/cluster/eviction", "internal/cluster/replica", "internal/cluster/owners", "internal/cluster/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -86,7 +86,8 @@ var allowedImports = map[string][]string{
 	"cluster/repair":   {"cluster/entries", "cluster/format"},
 	"cluster/peers":    {"cluster/format"},
 	"cluster/handover": {"cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
-	"cluster/replica":  {"gossip", "hashing", "cluster/entries", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
+	"cluster/eviction": {"cluster/entries", "cluster/format"},
+	"cluster/replica":  {"gossip", "hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
 	"cluster/shards":   {"hashing", "cluster/field", "cluster/owners"},
 	"cluster/runner":   {"diagnose", "logging", "cluster/field", "cluster/owners", "cluster/rpc", "cluster/shards", "task", "wire"},
 	"join":             {"address", "task", "text"},
