@@ -1,6 +1,7 @@
 package cluster
 
-// This file reports as problems of the node that changes of shared data fail.
+// This file reports as problems of the node that changes of shared data fail,
+// or will fail.
 
 import (
 	"errors"
@@ -26,6 +27,8 @@ type fullness struct {
 	refusedAt int
 	isFull    bool
 	explainAt time.Duration // when the text of the problem is renewed
+	// forecastAt is when checkForecast is due.
+	forecastAt time.Duration
 }
 
 // update is called with the memory in use.
@@ -52,6 +55,24 @@ func (n *Node) checkFull(now time.Duration) {
 	case wasFull && !f.isFull:
 		n.problems.Clear(diagnose.StoreFull, "")
 	}
+	if now >= f.forecastAt || f.isFull != wasFull {
+		f.forecastAt = now + replica.SyncInterval
+		n.checkForecast()
+	}
+}
+
+// checkForecast warns while the tombstones that are kept for absent members are
+// going to fill the store. n.mu is held.
+func (n *Node) checkForecast() {
+	const subject = "forecast"
+	left, ok := n.store.Forecast()
+	if !ok || n.fullness.isFull {
+		n.problems.Clear(diagnose.StoreFull, subject)
+		return
+	}
+	n.problems.Warn(diagnose.StoreFull, subject, fmt.Sprintf("At the present rate of deletes, shared data reaches "+
+		"Options.MaxBytes in about %v. Put will then fail for new keys and longer values. %s",
+		left.Round(time.Second), adviseOnFull(n.store.Usage(), n.store.Obstacles())))
 }
 
 // adviseOnFull returns sentences about the cause of a full store, and its cure.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -179,6 +180,39 @@ func TestWhoBlocksEviction(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The deletes would fill the store 9 minutes after a departure.
+func TestWarningPrecedesFullStore(t *testing.T) {
+	t.Parallel()
+	runJobQueue(t, 1, func(t *testing.T, q *jobQueue) {
+		wantSeverities := func(want ...memberlist.Severity) {
+			t.Helper()
+			var got []memberlist.Severity
+			for _, p := range q.nodes["a"].Memberlist().Problems() {
+				if p.Code == memberlist.CodeStoreFull && strings.Contains(p.Text, "db") {
+					got = append(got, p.Severity)
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Fatalf("the problems that name the member are %v, want %v: %s", got, want, q.problem("a"))
+			}
+		}
+		q.start("a", "db")
+		q.must(q.churn("a", 3*time.Minute))
+		q.close("db")
+		q.must(q.churn("a", 2*time.Minute))
+		wantSeverities() // it may just restart
+		q.must(q.churn("a", 3*time.Minute))
+		wantSeverities(memberlist.SeverityWarning)
+		if err := q.churn("a", 5*time.Minute); !errors.Is(err, cluster.ErrFull) {
+			t.Fatalf("got %v, want ErrFull", err)
+		}
+		wantSeverities(memberlist.SeverityCritical)
+		q.must(q.nodes["a"].Memberlist().ForceRemove("db"))
+		q.must(q.churn("a", 3*time.Second))
+		wantSeverities()
+	})
 }
 
 // In each round, a member crashes, a job joins, and all members are replaced.

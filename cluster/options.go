@@ -117,9 +117,10 @@ type Options struct {
 	// Before Put fails, all members evict their oldest tombstones: those that are
 	// over two minutes old, and older than the departure of each member that may
 	// return with data. That is a member with a Dir, or a failed one whose process
-	// was not seen to end. The problem memberlist.CodeStoreFull names it, and
-	// Memberlist.ForceRemove gives it up. Nothing is evicted while a member runs a
-	// release before 0.5.0. See Node.InspectStore.
+	// was not seen to end. The problem memberlist.CodeStoreFull names it, at first
+	// as a warning that the store will fill up. Memberlist.ForceRemove gives it up.
+	// Nothing is evicted while a member runs a release before 0.5.0. See
+	// Node.InspectStore.
 	MaxBytes int
 
 	// Dir is the data directory, in which this node stores its maps. Start

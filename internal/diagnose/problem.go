@@ -65,15 +65,23 @@ type boardKey struct {
 // Set reports a problem, which lasts until Clear. subject distinguishes problems
 // with the same code, and may be empty. Another Set changes the text, but not
 // the time.
-func (b *Board) Set(code Code, subject, text string) { b.set(code, subject, text, time.Time{}) }
+func (b *Board) Set(code Code, subject, text string) {
+	b.set(code, code.Severity(), subject, text, time.Time{})
+}
+
+// Warn is like Set, for a problem that is only expected so far. It is a Warning,
+// whatever the code.
+func (b *Board) Warn(code Code, subject, text string) {
+	b.set(code, Warning, subject, text, time.Time{})
+}
 
 // SetFor is like Set, for a problem whose end nobody notices. It ends unless it
 // is set again within d.
 func (b *Board) SetFor(d time.Duration, code Code, subject, text string) {
-	b.set(code, subject, text, time.Now().Add(d))
+	b.set(code, code.Severity(), subject, text, time.Now().Add(d))
 }
 
-func (b *Board) set(code Code, subject, text string, until time.Time) {
+func (b *Board) set(code Code, severity Severity, subject, text string, until time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.problems == nil {
@@ -83,7 +91,7 @@ func (b *Board) set(code Code, subject, text string, until time.Time) {
 	if p.Code == "" || p.isOver() {
 		p.Problem = newProblem(code, time.Now(), "")
 	}
-	p.Text, p.until = logging.Truncate(text, maxText), until
+	p.Severity, p.Text, p.until = severity, logging.Truncate(text, maxText), until
 }
 
 // Clear ends a problem, if it exists.

@@ -16,10 +16,11 @@ import (
 var numHistories = flag.Int("histories", 0, "number of histories in TestFullHistories; 0 means the default")
 
 // TestFullHistories plays hours of faults with full stores: partitions with
-// deletions on each side, crashes, outages, backups, rollbacks, message loss and
-// clock skew. Writes may be refused. But no member may show a key that it has
-// seen deleted, and in the end all must have exactly the other keys, accept
-// writes, and be quiet.
+// deletions on each side, crashes, lost hosts, hung processes, new names,
+// outages, backups, rollbacks, message loss and clock skew. Each old host and
+// volume returns in the end. Writes may be refused. But no member may show a key
+// that it has seen deleted, and in the end all must have exactly the other keys,
+// accept writes, and be quiet.
 func TestFullHistories(t *testing.T) {
 	count := *numHistories
 	if count == 0 {
@@ -30,24 +31,26 @@ func TestFullHistories(t *testing.T) {
 	}
 }
 
-// fullHistory is a group with a model. Each key is written once. The last member
-// has no disk, and only reads, so that each change is durable.
+// fullHistory is a group with a model. Each key is written once. One member has
+// no disk, and only reads, so that each change is durable.
 type fullHistory struct {
 	*group
 	disks []*Restorer       // of the stopped members
+	hung  map[int]*Member   // the stopped members whose process may continue
 	live  map[string]bool   // by key; false if it was deleted
 	gone  []map[string]bool // by member: the keys that its process has seen vanish
 	shown [][]string        // by member: its keys after the latest step
 }
 
 const (
-	historyMembers = 5
+	historyMembers = 5 // at first
+	maxNames       = 7
 	diskless       = historyMembers - 1
 )
 
 func newFullHistory(t *testing.T, seed uint64) *fullHistory {
 	h := &fullHistory{
-		disks: make([]*Restorer, historyMembers), live: map[string]bool{"old": true},
+		disks: make([]*Restorer, historyMembers), hung: make(map[int]*Member), live: map[string]bool{"old": true},
 		gone: make([]map[string]bool, historyMembers), shown: make([][]string, historyMembers),
 	}
 	h.group = newFullGroup(t, historyMembers, withSeed(seed), func(g *group) {
@@ -84,9 +87,11 @@ func (h *fullHistory) play() {
 }
 
 func (h *fullHistory) fault() {
-	i, kind := h.rand.IntN(historyMembers), h.rand.IntN(10)
+	i, kind := h.rand.IntN(len(h.members)), h.rand.IntN(15)
 	h.t.Logf("%v: fault %d of m%d; sides %v", h.now, kind, i, h.side)
 	switch {
+	case h.hung[i] != nil && kind%2 == 0: // otherwise it is killed
+		h.resume(i)
 	case h.members[i] == nil:
 		h.begin(i, protocol.Current)
 	case kind == 0:
@@ -102,16 +107,73 @@ func (h *fullHistory) fault() {
 	case kind == 4:
 		h.restoreBackup(i)
 	case kind <= 6:
-		h.partition(h.rand.IntN(2), h.rand.IntN(2), h.rand.IntN(2), h.rand.IntN(3), h.rand.IntN(2))
+		h.split()
+	case kind == 7: // a lost host
+		h.disks[i] = h.stop(i)
+		h.beginWithNewName(nil)
+	case kind == 8: // a deploy with new volumes
+		h.beginWithNewName(nil)
+		h.disks[i] = h.leave(i)
+	case kind == 9 && i != diskless && len(h.members) < maxNames: // a deploy that keeps the volume
+		h.disks[i] = nil
+		h.beginWithNewName(h.leave(i))
+	case kind == 10 && i != diskless:
+		h.hung[i] = h.members[i]
+		h.disks[i] = h.stop(i)
+	case kind == 11 && i != diskless:
+		h.killWhileStarting(i)
 	default:
 		h.repair()
 	}
 }
 
-// begin starts a process from the disk of its member. A member that starts
-// during a partition knows of no diskless one on the other side, which is a
-// documented exception. So that one is stopped.
+// split partitions the members into up to three sides.
+func (h *fullHistory) split() {
+	sides := make([]int, len(h.members))
+	for i := range sides {
+		sides[i] = []int{0, 0, 0, 1, 1, 1, 2}[h.rand.IntN(7)]
+	}
+	h.partition(sides...)
+}
+
+// beginWithNewName adds a member, unless there are too many.
+func (h *fullHistory) beginWithNewName(disk *Restorer) {
+	if len(h.members) == maxNames {
+		return
+	}
+	h.members, h.spaces, h.disks = append(h.members, nil), append(h.spaces, nil), append(h.disks, disk)
+	h.side, h.born, h.skew = append(h.side, 0), append(h.born, 0), append(h.skew, 0)
+	h.gone, h.shown = append(h.gone, make(map[string]bool)), append(h.shown, nil)
+	h.begin(len(h.members)-1, protocol.Current)
+}
+
+// resume lets a hung process continue.
+func (h *fullHistory) resume(i int) {
+	h.members[i] = h.hung[i]
+	delete(h.hung, i)
+	h.updateMembers()
+}
+
+// killWhileStarting restarts a member, and stops it before its Start returns.
+func (h *fullHistory) killWhileStarting(i int) {
+	disk := h.crash(i)
+	h.prepare(i, protocol.Current)
+	h.create(i)
+	h.join(i, disk)
+	h.run(time.Duration(h.rand.IntN(500)) * time.Millisecond)
+	h.disks[i] = h.stop(i)
+}
+
+// begin starts a process from the disk of its member.
 func (h *fullHistory) begin(i int, version protocol.Version) {
+	h.prepare(i, version)
+	h.start(i, h.disks[i])
+}
+
+// prepare is called before a process is created. A member that starts during a
+// partition knows of no diskless one on the other side, which is a documented
+// exception. So that one is stopped.
+func (h *fullHistory) prepare(i int, version protocol.Version) {
 	if h.side[i] != h.side[diskless] {
 		h.crash(diskless)
 	}
@@ -119,7 +181,7 @@ func (h *fullHistory) begin(i int, version protocol.Version) {
 	h.disks[diskless] = nil
 	h.shown[i] = nil
 	clear(h.gone[i])
-	h.start(i, h.disks[i])
+	delete(h.hung, i)
 }
 
 func (h *fullHistory) outage() {
@@ -150,6 +212,9 @@ func (h *fullHistory) repair() {
 		if m != nil && m.protocol < protocol.Current {
 			h.disks[i] = h.leave(i)
 		}
+		if h.hung[i] != nil && h.hung[i].protocol == protocol.Current {
+			h.resume(i)
+		}
 		if h.members[i] == nil {
 			h.begin(i, protocol.Current)
 		}
@@ -159,7 +224,7 @@ func (h *fullHistory) repair() {
 // work lets random members put keys, and delete those of any member.
 func (h *fullHistory) work(d time.Duration) {
 	for range 2 * d / churnPause {
-		if i := h.rand.IntN(diskless); h.members[i] != nil {
+		if i := h.rand.IntN(len(h.members)); h.members[i] != nil && i != diskless {
 			h.change(i)
 		}
 		h.run(churnPause / 2)

@@ -293,3 +293,64 @@ func TestEvictionDiscardsNoLiveEntry(t *testing.T) {
 	g.want("old", "")
 	g.want("recent", "v")
 }
+
+// Member 0 starts empty and alone, so it evicts without regard for member 2.
+// Then it meets member 1, which knows better.
+func TestUnsafeHorizonIsNotFollowed(t *testing.T) {
+	for name, test := range map[string]struct {
+		protocol protocol.Version // of member 2
+		side     int
+	}{
+		"absent member":   {protocol.Current, 2},
+		"earlier release": {protocol.Release040, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newFullGroup(t, 3)
+			g.protocol = test.protocol
+			g.restart(2)
+			g.protocol = protocol.Current
+			g.partition(0, 1, test.side)
+			g.start(0, nil)
+			g.delete(1, "old")
+			g.must(g.churn(0, 2*fillTime))
+			g.partition(1, 1, test.side)
+			g.run(time.Minute)
+			if got := g.members[1].Usage().Retention; got < 2*fillTime {
+				t.Errorf("member 1 remembers deletions for only %v", got)
+			}
+			g.partition()
+			g.run(time.Minute)
+			g.want("old", "")
+		})
+	}
+}
+
+// These histories defeat the rule "evict whoever is absent, and let a returning
+// member drop what is older than the separation and missing on the other side".
+// The first one defeats every rule that forgets tombstones during an absence.
+func TestAgeDoesNotShowWhatWasDeleted(t *testing.T) {
+	t.Run("a value from after the separation was deleted", func(t *testing.T) {
+		g := newFullGroup(t, 2)
+		g.partition(0, 1)
+		g.run(time.Minute)
+		g.put(1, "lock", "of member 1")
+		g.put(1, "live", "v") // without a tombstone, nothing tells it from the lock
+		g.run(time.Minute)
+		g.put(0, "lock", "of member 0")
+		g.delete(0, "lock")
+		_ = g.churn(0, 2*fillTime) // it fails when the store is full
+		g.partition()
+		g.run(time.Minute)
+		g.want("lock", "")
+		g.want("live", "v")
+	})
+	t.Run("a value from before the separation is live", func(t *testing.T) {
+		g := newFullGroup(t, 2, withoutDisks)
+		g.partition(0, 1)
+		g.start(0, nil)
+		g.must(g.churn(0, 2*fillTime))
+		g.partition()
+		g.run(time.Minute)
+		g.want("old", "v")
+	})
+}
