@@ -9,7 +9,14 @@ import (
 // Only its own member sees it. When the data has arrived, the draft is
 // published with the time of its call, unless the key has a value that the
 // application has not seen, or a later deletion. So a program can put default
-// values at any time.
+// values at any time. It can still replace a value that is not fully replicated
+// yet, or whose replicas do not answer.
+//
+// If Start finds nobody, or the process exits first, a draft becomes weak: it
+// loses to every change that its member had not seen, even an earlier deletion.
+// Of two weak values, the first wins. A member without stored data also puts
+// weak values until it meets another member. Its deletions after Start are not
+// weak, nor are its later changes of those keys.
 type draft struct {
 	*Entry        // its version is the time of the call
 	seen   uint64 // hash of the stored entry at the first call for this key, or 0

@@ -7,7 +7,8 @@ package entries
 // An older value may exist if the entry covers one, which means that it has
 // replaced an entry that would have lived longer, or if a member is absent that
 // may have written one. Otherwise the key is remembered for a minute, which
-// is enough for messages on their way.
+// is enough for messages on their way. So after an expiry, or the deletion of a
+// missing key, an older value that nobody knew of can return.
 //
 // A key is remembered in one of two forms. A tombstone is compared and sent
 // like a value, so new members learn of it. An expired entry is known only to

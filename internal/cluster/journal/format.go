@@ -32,8 +32,16 @@ import (
 // invalid frame ends the file, unless it is in the base or a later write
 // follows. Then the file is damaged.
 //
+// Close appends an empty write, so that damage to the last records is not taken
+// for a power failure.
+//
+// All releases have format 1, and open each other's files. Since 0.2.0, a
+// directory also has the files names and members. cluster/testdata has a sample
+// of each release: data-1 of 0.1.0, and folder-COMMIT of the later ones.
+//
 // Version 0.1.0 skips marks and ignores tags when it reads. It writes no marks,
-// so each of its frames counts as a write.
+// so each of its frames counts as a write, and a torn last write can be an
+// error.
 const (
 	// Version is the version of the format that this package writes.
 	Version = 1

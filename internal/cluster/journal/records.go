@@ -26,6 +26,7 @@ var errIncomplete = errors.New("the file lacks earlier records")
 
 // recordFile is a file of records. It is opened by its name for each write, and
 // checked: it may have been removed, overwritten, replaced or mounted over.
+// The next write then keeps a copy of the other file, and stores all records.
 type recordFile struct {
 	dir  dir
 	name string

@@ -12,7 +12,19 @@ package replica
 // To notice such an absence, members store the age of their data, and send it
 // with each summary and digests. The outdated member then discards these
 // entries, and receives those that still exist. Its folder keeps a copy: see
-// Unsaved.
+// Unsaved. When two running clusters merge for the first time, nothing is
+// discarded, unless one was restored from the other's backup.
+//
+// The rule has limits:
+//
+//   - Deleted keys return if both sides of a partition run for longer than
+//     TombstoneTTL. They can also return if the absent member was alone or had
+//     not shared the map yet, if its cluster has merged with another one
+//     meanwhile, or if the only two members both ran alone for hours.
+//   - If an outdated member is the first of its cluster that a new cluster
+//     meets, the new cluster discards its own old entries, too.
+//   - Outside Linux, a process may not notice that the computer has slept: see
+//     maxPause.
 
 import (
 	"math/rand/v2"

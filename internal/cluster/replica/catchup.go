@@ -4,6 +4,10 @@ package replica
 // until then. It has the data when it has received the entries of a member that
 // has it. If there is none, because all members are new, it needs the entries
 // of all.
+//
+// A member that does not answer is given up, so Start can return without the
+// data: after about 10 seconds, or 30 with DefaultWANConfig. A member that is
+// its own only seed waits for nobody, and gets the data when others find it.
 
 import (
 	"cmp"
