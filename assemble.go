@@ -69,7 +69,7 @@ func assemble(conf *Config, transport Transport, log *slog.Logger) *Memberlist {
 	m.packets = packet.New(packetOptions)
 	engineOptions := engine.Options{
 		Params:         params(conf),
-		UserBroadcasts: conf.Delegate != nil, Apply: m.apply, Drop: m.metrics.Drop, QueueDepth: conf.HandoffQueueDepth,
+		UserBroadcasts: conf.Delegate != nil, Apply: m.apply, Drop: m.engineDrops(limiter), QueueDepth: conf.HandoffQueueDepth,
 		Rand: emulation.RandOf(transport, emulation.Protocol),
 	}
 	engineOptions.Params.Watches = watchMode(conf, transport)
@@ -104,6 +104,18 @@ type (
 	joinable    = join.Handle
 	inspectable = inspect.Handle[Config]
 )
+
+// engineDrops returns the function that counts what the engine discards. It also
+// warns of lost user messages.
+func (m *Memberlist) engineDrops(log *logging.Limiter) func(queue, reason string) {
+	return func(queue, reason string) {
+		m.metrics.Drop(queue, reason)
+		if queue == engine.MessageQueue {
+			log.Warn("messages dropped", "messages for the application are dropped, because too many wait for NotifyMsg, "+
+				"an event delegate or the first Join: raise Config.HandoffQueueDepth", slog.Int("limit", m.conf.HandoffQueueDepth))
+		}
+	}
+}
 
 // gossipsRarely reports whether gossip rounds are disabled, or rarer than probes.
 func (c *Config) gossipsRarely() bool {
@@ -163,6 +175,7 @@ func (m *Memberlist) streamOptions(log *logging.Limiter) stream.Options {
 		App:  m.app, Inbox: streamInbox{m.engine.Inbox, m.packets}, Merge: m.mergeCheck,
 		Admission: m.admission, Address: m.address, Rejoin: m.rejoin,
 		BeginTransfer: func() stream.Transfer { return m.joiner.BeginTransfer() },
+		Interrupted:   m.joiner.Interrupted,
 		Undelivered:   m.undelivered, Pinged: m.pingArrived,
 		Log: m.log, Limiter: log, Metrics: m.metrics, History: m.notifier.history,
 	}
@@ -225,11 +238,6 @@ type streamInbox struct {
 func (b streamInbox) Finish(place engine.Place) {
 	b.Inbox.Finish(place)
 	b.packets.MessageHandled()
-}
-
-// DelayMessages delays the user messages in packets until release is called.
-func (b streamInbox) DelayMessages() (release func()) {
-	return b.Inbox.DelayMessages(false) // true would delay them only until a Join has succeeded
 }
 
 // selectNodes calls the NodeSelectionDelegate with all members.

@@ -17,6 +17,7 @@ import (
 	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/join"
 	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/stream"
 	"github.com/memberlist/memberlist/internal/swim"
 )
 
@@ -68,8 +69,8 @@ func (m *Memberlist) JoinContext(ctx context.Context, existing []string) (int, e
 	if len(existing) == 0 {
 		return 0, nil
 	}
-	resumeMessages := m.engine.Inbox.DelayMessages(true) // during a first Join, user messages wait: see Delegate.NotifyMsg
-	defer resumeMessages()
+	const onlyForNewcomer = true
+	defer m.engine.Inbox.DelayMessages(onlyForNewcomer)() // already during the lookups
 	result := m.joiner.Attempt(ctx, join.All, existing)
 	joined, err := result.Joined, m.finishAttempt(ctx, result.Failures)
 	switch {
@@ -203,6 +204,9 @@ func (j joinNode) PushPull(ctx context.Context, mode join.Mode, with join.Peer) 
 	to, begun := swim.Peer{Name: with.Name, Addr: with.Addr}, time.Now()
 	if err = j.pushPull(ctx, mode, to); err == nil {
 		return false, nil
+	}
+	if stream.IsInterrupted(err) { // a node runs there, but only Verify asks for no more than that
+		return mode == join.Verify, fmt.Errorf("push/pull: %w", publicError(err))
 	}
 	_, overTCP := j.m.conf.Transport.(BoundTransport)
 	refused = isOwnRefusal(err) || j.m.streams.Refused(ctx, to, err, time.Since(begun), overTCP)

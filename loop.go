@@ -155,6 +155,9 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		switch e := &events[i]; {
 		case e.Kind == swim.Departed:
 			m.reportExit(e)
+			if e.Member.Local || m.NumMembers() <= 1 {
+				m.engine.Inbox.SetNewcomer(true)
+			}
 			m.joiner.Departed(e.Member.Addr, e.Member.State == swim.Left)
 			m.streams.Departed(swim.Peer{Addr: e.Member.Addr})
 			if nt != nil {

@@ -41,7 +41,7 @@ func (m *Memberlist) WaitReady(ctx context.Context) error {
 		switch {
 		case verdict.Ready():
 			return nil
-		case ctx.Err() != nil && verdict.State == join.Refused:
+		case ctx.Err() != nil && verdict.IsKeptOut():
 			return fmt.Errorf("%w (%w)", verdict.Refusal, ctx.Err())
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -86,9 +86,9 @@ func (n *Node) mayStart(verdict join.Verdict, timedOut bool) (done bool, err err
 	search, members := verdict.Search, int(n.numMembers.Load())
 	invalid := addressErrors(search.Invalid)
 	switch {
-	case verdict.State == join.Refused && timedOut:
+	case verdict.IsKeptOut() && timedOut:
 		return false, fmt.Errorf("cluster: %w", verdict.Refusal)
-	case verdict.State == join.Refused, verdict.State == join.Awaiting:
+	case verdict.IsKeptOut(), verdict.State == join.Awaiting:
 		return false, nil
 	case invalid != nil && !search.Usable:
 		return false, fmt.Errorf("cluster: no seed is usable: %w", invalid)
@@ -98,6 +98,8 @@ func (n *Node) mayStart(verdict join.Verdict, timedOut bool) (done bool, err err
 		return false, nil
 	case foundMember:
 		return haveAll, nil
+	case verdict.State == join.Loading && members <= 1: // a seed is sending the state of the Delegate
+		return false, nil
 	case timedOut && members <= 1 && invalid != nil:
 		return false, fmt.Errorf("cluster: no other member found, and some seeds are not usable: %w", invalid)
 	}

@@ -30,6 +30,9 @@ const (
 	maxJoinDelay = time.Second
 )
 
+// MessageQueue is the name of the queue of user messages in Options.Drop.
+const MessageQueue = "messages"
+
 // Inbox is the queue of everything that the application is told: membership
 // events and the user messages in packets. They are delivered in the order in
 // which they were received.
@@ -64,9 +67,9 @@ type Inbox struct {
 	bytes    int         // size of these messages and of those that the application is handling
 	awaited  []Place     // of the messages for which later events wait, in order
 
-	joins      int  // push/pulls of joins in progress: see DelayMessages
-	firstJoins int  // calls of Join in progress
-	joined     bool // a Join has succeeded
+	delays         int  // number of calls of DelayMessages that are in effect for any node
+	newcomerDelays int  // the same for those that are only for a newcomer
+	isMember       bool // the node is no newcomer
 }
 
 // A Place is the position of an event, of the user messages of one packet, or of
@@ -257,7 +260,7 @@ func (b *Inbox) finish(p Place) {
 // first. If there is no space, Put drops messages. It never blocks.
 func (b *Inbox) Put(p Place, bodies [][]byte) {
 	for range b.put(p, bodies) {
-		b.drop("messages", "queue full")
+		b.drop(MessageQueue, "queue full")
 	}
 }
 
@@ -278,7 +281,7 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 		b.finish(p)
 		return dropped
 	}
-	if b.delays() {
+	if b.isDelaying() {
 		m.delayedUntil = time.Now().Add(maxJoinDelay)
 		b.finish(p) // events do not wait for it
 	}
@@ -307,33 +310,40 @@ func (b *Inbox) admits(body []byte) bool {
 // already includes. A message is delayed for maxJoinDelay at most. Events do
 // not wait for delayed messages, because the Join waits for events.
 //
-// If first is set, messages are delayed only until any Join has succeeded. If
-// one has succeeded before, there is no delay.
-func (b *Inbox) DelayMessages(first bool) (release func()) {
-	joins := &b.joins
-	if first {
-		joins = &b.firstJoins
+// If onlyForNewcomer is set, messages are delayed only while IsNewcomer is true.
+func (b *Inbox) DelayMessages(onlyForNewcomer bool) (release func()) {
+	delays := &b.delays
+	if onlyForNewcomer {
+		delays = &b.newcomerDelays
 	}
 	change := func(n int) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		*joins += n
+		*delays += n
 		Wake(b.wakeMessages)
 	}
 	change(1)
 	return func() { change(-1) }
 }
 
-// JoinSucceeded records that a Join has succeeded.
-func (b *Inbox) JoinSucceeded() {
+// IsNewcomer reports whether the node has merged no state of another member since
+// it has started, left, or lost all other members.
+func (b *Inbox) IsNewcomer() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.joined = true
+	return !b.isMember
+}
+
+// SetNewcomer sets the result of IsNewcomer.
+func (b *Inbox) SetNewcomer(isNewcomer bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.isMember = !isNewcomer
 	Wake(b.wakeMessages)
 }
 
-// delays reports whether a Join delays messages. The lock must be held.
-func (b *Inbox) delays() bool { return b.joins > 0 || b.firstJoins > 0 && !b.joined }
+// isDelaying reports whether a Join delays messages. The lock must be held.
+func (b *Inbox) isDelaying() bool { return b.delays > 0 || b.newcomerDelays > 0 && !b.isMember }
 
 // DeliverEvents calls deliver for each event until closing is closed.
 func (b *Inbox) DeliverEvents(closing <-chan struct{}, deliver func(*Event)) {
@@ -437,7 +447,7 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	if b.delivering != 0 && b.delivering <= m.place || len(b.events) > 0 && b.events[0].place <= m.place {
 		return nil, 0
 	}
-	if b.delays() && !m.delayedUntil.IsZero() {
+	if b.isDelaying() && !m.delayedUntil.IsZero() {
 		if wait := time.Until(m.delayedUntil); wait > 0 {
 			return nil, wait
 		}

@@ -360,7 +360,7 @@ func TestFirstJoinDelaysMessages(t *testing.T) {
 		defer d.DelayMessages(true)()
 		d.receive("a")
 		d.want(t, "before a Join has succeeded", "")
-		d.JoinSucceeded()
+		d.SetNewcomer(false)
 		d.receive("b")
 		defer d.DelayMessages(true)()
 		d.receive("c")

@@ -166,6 +166,9 @@ type joinCase struct {
 	others []string           // further addresses to join
 	want   string             // the expected calls of NotifyMsg and MergeRemoteState on m
 	after  time.Duration      // expected time from the call of Join to the call of NotifyMsg
+
+	before     func(env *Env, m, other *Memberlist) // the history of m; may be nil
+	joinsOther bool                                 // m joins other together with peer
 }
 
 // The node m joins peer, and receives a user message 100 ms later. NotifyMsg
@@ -199,28 +202,55 @@ func TestJoinHoldsMessages(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T, env *Env) { c.run(t, env, false) })
-		})
-		t.Run(c.name+", as a member of another cluster", func(t *testing.T) {
-			InVirtualTime(t, func(t *testing.T, env *Env) { c.run(t, env, true) })
+			InVirtualTime(t, func(t *testing.T, env *Env) { c.run(t, env) })
 		})
 	}
 	t.Run("during LocalState, before m connects to peer", func(t *testing.T) {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
 			slowLocalState := func(m, _ *App) { m.State = func(bool) []byte { time.Sleep(half); return nil } }
-			joinCase{change: slowLocalState, want: merged + delivered, after: half}.run(t, env, false)
+			joinCase{change: slowLocalState, want: merged + delivered, after: half}.run(t, env)
 		})
 	})
 }
 
-// run tests one case. If member is true, m is already a member of another
-// cluster when it joins peer.
-func (c joinCase) run(t *testing.T, env *Env, member bool) {
+// Only a newcomer waits for the state of peer, which takes half a second to merge.
+func TestJoinHoldsMessagesOfNewcomers(t *testing.T) {
+	const atOnce, afterMerge = 100 * time.Millisecond, time.Second / 2
+	for name, c := range map[string]joinCase{
+		"has joined":        {after: atOnce, before: func(env *Env, m, other *Memberlist) { env.Join(m, other) }},
+		"has been joined":   {after: atOnce, before: func(env *Env, m, other *Memberlist) { env.Join(other, m) }},
+		"has joined itself": {after: afterMerge, before: func(env *Env, m, _ *Memberlist) { env.Join(m, m) }},
+		"has left": {after: afterMerge, before: func(env *Env, m, other *Memberlist) {
+			env.Join(m, other)
+			m.Leave(time.Second)
+		}},
+		"has lost its members": {after: afterMerge, before: func(env *Env, m, other *Memberlist) {
+			env.Join(m, other)
+			m.ForceRemove("other")
+		}},
+		"joins another newcomer, too": {after: afterMerge, joinsOther: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.want = "MergeRemoteState state true, NotifyMsg x"
+			c.change = func(m, _ *App) { m.MergeState = func([]byte, bool) { time.Sleep(afterMerge) } }
+			InVirtualTime(t, c.run)
+		})
+	}
+}
+
+// run tests one case.
+func (c joinCase) run(t *testing.T, env *Env) {
 	t.Helper()
 	app, remote := &App{}, &App{State: func(bool) []byte { return []byte("state") }}
 	m, peer := env.Create("m", NoTimers, app.Install, Intercept(&Interceptor{Dial: dialUnreachable})), env.Create("peer", NoTimers, remote.Install)
-	if member {
-		env.Join(m, env.Create("other", NoTimers))
+	other := env.Create("other", NoTimers, func(c *Config) { // it answers when the state of peer has arrived
+		c.Delegate = &App{State: func(bool) []byte { time.Sleep(time.Millisecond); return nil }}
+	})
+	if c.before != nil {
+		c.before(env, m, other)
+	}
+	if c.joinsOther {
+		c.others = append(c.others, other.LocalNode().Address())
 	}
 	begun, after := time.Now(), time.Duration(0)
 	app.Set(func() {

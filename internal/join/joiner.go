@@ -127,6 +127,12 @@ func (j *Joiner) Departed(addr netip.AddrPort, left bool) {
 // Reached records that a member has pinged this node.
 func (j *Joiner) Reached() { j.set(&j.readiness.reached, true) }
 
+// Interrupted records that the state of a seed has arrived only in part. So there
+// is a cluster, and this node is not its first one while the seed runs.
+func (j *Joiner) Interrupted(seed netip.AddrPort, err error) {
+	j.change(func() { j.readiness.refusals.addInterruption(seed, err, time.Now()) })
+}
+
 // ShardsWait records that the shards of this node start after d, even if it has
 // not found a cluster in which they run.
 func (j *Joiner) ShardsWait(d time.Duration) {

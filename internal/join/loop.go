@@ -17,6 +17,9 @@ const lookupTimeout = 30 * time.Second
 // One that heeds its context has returned by then, and may still have addresses.
 const sourceTimeout = lookupTimeout + answerTime
 
+// attemptTimeout returns the limit of a regular attempt.
+func (j *Joiner) attemptTimeout() time.Duration { return lookupTimeout + j.JoinTimeout }
+
 // Run is the loop of a node. It returns when Options.Tasks is closed.
 func (j *Joiner) Run() {
 	timer := time.NewTimer(never)
@@ -64,7 +67,7 @@ func (j *Joiner) factsOf(s *source, now time.Time) *facts {
 	return &facts{
 		members:       j.status.Living,
 		halfLost:      j.status.HalfLost && len(s.seeds.list) > 0,
-		refused:       j.readiness.verdict.State == Refused,
+		refused:       j.readiness.verdict.IsKeptOut(),
 		polls:         slices.ContainsFunc(j.sources, (*source).hasAnswered),
 		shardsWait:    j.shardsStart.Sub(now),
 		lookout:       j.lookout,
@@ -116,7 +119,7 @@ func (j *Joiner) stepRegular(s *source, f *facts, now time.Time) {
 
 // regularAttempt returns the function that makes a regular attempt.
 func (j *Joiner) regularAttempt(s *source, f *facts, now time.Time) func() {
-	r := request{timeout: lookupTimeout + j.JoinTimeout, sparesStrangers: true}
+	r := request{timeout: j.attemptTimeout(), sparesStrangers: true}
 	switch {
 	case s.kind == polled:
 		return func() { j.poll(s) }
@@ -214,7 +217,7 @@ func (j *Joiner) noteAnswer(s *source) {
 // joinAnswer joins the addresses that a source has returned, and adds the result
 // to answer. The timeout includes Options.Finish, because a delegate may block.
 func (j *Joiner) joinAnswer(ctx context.Context, answer *pollResult) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, j.attemptTimeout())
 	defer cancel()
 	result, found := j.attempt(ctx, request{mode: Missing, texts: answer.texts, sparesStrangers: true})
 	answer.joinErr = j.Finish(ctx, result.Failures)

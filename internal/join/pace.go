@@ -53,7 +53,7 @@ type facts struct {
 	// Of the node:
 	members       int           // living members, including this node
 	halfLost      bool          // half of its cluster is still failed, and may have been replaced
-	refused       bool          // its verdict is Refused
+	refused       bool          // see Verdict.IsKeptOut
 	polls         bool          // a source of kind polled has addresses
 	shardsWait    time.Duration // until its shards start without a running cluster; 0 or less if they do not wait
 	lookout       bool          // it must find a restarted seed before the shards of that one start

@@ -20,24 +20,47 @@ const (
 // ErrRefused is memberlist.ErrRefused.
 var ErrRefused = errors.New("the seeds have refused this node")
 
-// refusals are the latest refusals of a node that is not ready, by address.
+// refusals are the latest refusals of a node that is not ready, by address. A
+// state that has arrived only in part is kept and checked like a refusal.
 type refusals map[netip.AddrPort]*refusal
 
 // refusal is the latest refusal at an address.
 type refusal struct {
 	text     string    // what was resolved to the address
-	err      error     // wraps ErrRefused and the cause
+	err      error     // wraps the cause, and ErrRefused unless it is an interruption
 	at       time.Time // when the join was refused
 	seen     time.Time // when a node was last found at the address; not before at
 	outdated bool      // a later attempt has not found it
+
+	isInterruption bool
 }
 
 // add records that the node at an address of text has refused a join.
 func (all refusals) add(text string, addr netip.AddrPort, cause error, now time.Time) {
+	all.put(addr, &refusal{text: text, err: fmt.Errorf("%w: %v: %w", ErrRefused, addr, cause), at: now, seen: now})
+}
+
+// addInterruption records that the state of the node at an address has arrived
+// only in part.
+func (all refusals) addInterruption(addr netip.AddrPort, cause error, now time.Time) {
+	err := fmt.Errorf("this node could not load the state of the seed %v: %w", addr, cause)
+	all.put(addr, &refusal{text: addr.String(), err: err, at: now, seen: now, isInterruption: true})
+}
+
+func (all refusals) put(addr netip.AddrPort, r *refusal) {
 	if all[addr] != nil || len(all) < maxRefusals {
-		err := fmt.Errorf("%w: %v: %w", ErrRefused, addr, cause)
-		all[addr] = &refusal{text: text, err: err, at: now, seen: now}
+		all[addr] = r
 	}
+}
+
+// count returns the number of refusals, without the interruptions.
+func (all refusals) count() (n int) {
+	for _, r := range all {
+		if !r.isInterruption {
+			n++
+		}
+	}
+	return n
 }
 
 // confirm records that a seed still leads to a node that has refused a join.
@@ -72,11 +95,12 @@ func (all refusals) expire(now time.Time) (next time.Time) {
 	return next
 }
 
-// latest returns the error of the latest refusal, or nil if there is none.
-func (all refusals) latest() error {
+// latest returns the error of the latest refusal or interruption, or nil if there
+// is none.
+func (all refusals) latest(interruption bool) error {
 	var latest refusal
 	for _, r := range all {
-		if r.at.After(latest.at) {
+		if r.isInterruption == interruption && r.at.After(latest.at) {
 			latest = *r
 		}
 	}

@@ -35,16 +35,17 @@ type State uint8
 // The states. First and Joined are the ready ones, and last until Left or
 // Stopped.
 const (
-	Awaiting  State = iota // its first attempt may still be refused
-	Searching              // it is alone, but not for long enough to be the first node
-	Deserted               // the same, after all its members have gone
-	Unreached              // it has members, but none has pinged it
-	Loading                // it would be ready, but the state of the application is on its way
-	Refused                // more addresses refuse it than it has other members
-	Left                   // it has left, or was not admitted
-	Stopped                // it has shut down
-	First                  // it has been alone for long enough
-	Joined                 // a member has pinged it
+	Awaiting    State = iota // its first attempt may still be refused
+	Searching                // it is alone, but not for long enough to be the first node
+	Deserted                 // the same, after all its members have gone
+	Unreached                // it has members, but none has pinged it
+	Loading                  // it would be ready, but the state of the application is on its way
+	Interrupted              // it is alone, and the state of a seed that still runs has arrived only in part
+	Refused                  // more addresses refuse it than it has other members
+	Left                     // it has left, or was not admitted
+	Stopped                  // it has shut down
+	First                    // it has been alone for long enough
+	Joined                   // a member has pinged it
 )
 
 // Verdict says whether a node is ready.
@@ -53,13 +54,16 @@ type Verdict struct {
 	Since      time.Time // when the node has started, left or joined again
 	Met        time.Time // since when it has had other members; zero while it has none
 	Reached    bool      // a member has pinged it; that can be false for a node that was First and has members now
-	Refusal    error     // in the state Refused, the latest refusal; it wraps ErrRefused
+	Refusal    error     // the reason for the states Interrupted and Refused; in the latter it wraps ErrRefused
 	Unresolved bool      // a lookup is in progress, or one of the latest attempt has failed
 	Search     Search
 }
 
 // Ready reports whether the node is ready.
 func (v Verdict) Ready() bool { return v.State == First || v.State == Joined }
+
+// IsKeptOut reports whether a node runs at a seed, but this one cannot join it.
+func (v Verdict) IsKeptOut() bool { return v.State == Interrupted || v.State == Refused }
 
 // Err returns why the node is not ready, or nil if it is.
 func (v Verdict) Err() error {
@@ -74,7 +78,7 @@ func (v Verdict) Err() error {
 		return ErrUnreached
 	case Loading:
 		return errors.New("this node is receiving the state of a member, or Delegate.MergeRemoteState has not returned yet")
-	case Refused:
+	case Interrupted, Refused:
 		return v.Refusal
 	case Left:
 		return errors.New("this node is not a member")
@@ -155,8 +159,8 @@ func (r *readiness) review(s *Status, search Search, now time.Time) {
 		v.State = Loading
 	}
 	switch {
-	case v.State == Refused:
-		v.Refusal = r.refusals.latest()
+	case v.IsKeptOut():
+		v.Refusal = r.refusals.latest(v.State == Interrupted)
 	case v.Ready():
 		clear(r.refusals)
 	case !s.isMember():
@@ -178,7 +182,7 @@ func (r *readiness) judge(s *Status, v *Verdict, now time.Time) (state State, un
 		return Left, until
 	case r.verdict.Ready():
 		return r.verdict.State, until
-	case len(r.refusals) > others:
+	case r.refusals.count() > others:
 		return Refused, until
 	case now.Before(r.awaitedUntil):
 		return Awaiting, r.awaitedUntil
@@ -186,6 +190,8 @@ func (r *readiness) judge(s *Status, v *Verdict, now time.Time) (state State, un
 		return Joined, until
 	case others > 0:
 		return Unreached, until
+	case len(r.refusals) > 0:
+		return Interrupted, until
 	case s.HadMembers: // the attempts to join them again may show that they live
 		state, until = Deserted, s.Received.Add(FirstInDoubt)
 	case v.Unresolved:

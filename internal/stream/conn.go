@@ -45,6 +45,8 @@ type conn struct {
 	// Of a stream that this node opened:
 	connectTime  time.Duration
 	transfer     Transfer // of a push/pull, until the first bytes of the response
+	meter        *meter   // of a push/pull; may be nil
+	isCut        bool     // a read has failed after the first bytes of the response
 	ack          wire.Ack // the latest acknowledgement
 	acked        bool     // the other side has acknowledged a message
 	closedByPeer bool     // the other side has closed the stream without an answer
@@ -97,11 +99,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.conn.Read(b)
 	c.server.Metrics.TCPReceived(n)
 	c.received += n
-	if c.transfer != nil && n > 0 {
-		c.transfer.Arrive()
-		c.transfer = nil
-	}
 	if c.progress == nil {
+		c.noteResponse(n, err)
 		return n, err
 	}
 	if c.received == n && n > 0 {
@@ -109,6 +108,18 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	c.progress.received.Add(int64(n))
 	return n, err
+}
+
+// noteResponse records the result of a read on a stream that this node opened.
+func (c *conn) noteResponse(n int, err error) {
+	if c.transfer != nil && n > 0 {
+		c.transfer.Arrive()
+		c.transfer = nil
+	}
+	if c.meter != nil {
+		c.meter.add(n, c.in.Missing()-n, c.deadline)
+	}
+	c.isCut = err != nil && n == 0 && c.received > 0
 }
 
 // beginMessage is called when the first bytes of a request have arrived.

@@ -62,6 +62,17 @@ func isAnswer(err, answer error) bool {
 	return errors.As(err, &remote) && remote.Text == answer.Error()
 }
 
+// interruptedError is the error of a push/pull whose response has begun, but is
+// not complete.
+type interruptedError struct{ err error }
+
+func (e *interruptedError) Error() string { return "the state arrived only in part: " + e.err.Error() }
+func (e *interruptedError) Unwrap() error { return e.err }
+
+// IsInterrupted reports whether a push/pull has failed while the other node was
+// sending its state.
+func IsInterrupted(err error) bool { return errors.As(err, new(*interruptedError)) }
+
 // tooLargeError says why a message is too large.
 type tooLargeError struct{ err error }
 

@@ -27,7 +27,8 @@ func (c *conn) answerPushPull() error {
 		c.answerBusyToPushPull()
 		return ErrBusy
 	}
-	t := s.beginTransfer()
+	const isJoin = false // of this node
+	t := s.beginTransfer(isJoin)
 	t.Arrive()
 	theirs, err := c.mergePushPull()
 	s.PushPullSlots.Leave(c.progress) // the application may be slow

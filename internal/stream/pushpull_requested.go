@@ -70,12 +70,16 @@ func (s *Server) pushPull(x swim.PushPull, release func()) {
 func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
-	if x.Purpose.Joins() {
-		if err := s.preview(ctx, x.Peer); err != nil {
-			return result{}, err
-		}
+	o := &outbound{transfer: noTransfer{}}
+	if !x.MembersOnly {
+		const isJoin = false // no user waits for it
+		o.transfer = s.beginTransfer(isJoin)
 	}
-	return s.pushPullMembers(ctx, x, nil)
+	r, err := s.pushPullMembers(ctx, x, o)
+	if len(r.user) == 0 {
+		o.transfer.End(err == nil)
+	}
+	return r, err
 }
 
 // logPushPull logs the result of a push/pull that the swim.Machine has

@@ -6,6 +6,7 @@ package stream
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -71,10 +72,6 @@ type Inbox interface {
 	Reserve() engine.Place
 	// Finish is called when the application has handled the message.
 	Finish(engine.Place)
-	// DelayMessages delays the messages in packets until release is called.
-	DelayMessages() (release func())
-	// JoinSucceeded records that a join has succeeded.
-	JoinSucceeded()
 }
 
 // Address determines which address this node advertises.
@@ -121,6 +118,9 @@ type Options struct {
 	Pinged func(member string, from netip.AddrPort)
 	// BeginTransfer is called when a push/pull begins, if there is an App.
 	BeginTransfer func() Transfer
+	// Interrupted is called if the response to a join has begun, but is not
+	// complete. The Transfer ends afterwards.
+	Interrupted func(seed netip.AddrPort, err error)
 	// Rejoin makes this node a member again after it has left.
 	Rejoin func(context.Context)
 
@@ -148,6 +148,8 @@ type Server struct {
 	busyReads chan struct{}                   // an element for each stream that is read after a "busy" answer
 	exceeding chan struct{}                   // an element if a message is read although Backlog is full
 	requested [swim.NumPurposes]chan struct{} // by purpose; an element if such a push/pull is in progress
+
+	line line // of the joins that this node has begun
 
 	features   features   // of other nodes
 	idle       idleConns  // to other nodes
@@ -419,7 +421,7 @@ func (s *Server) write(conn net.Conn, label string, msg []byte, first bool, how 
 
 // writeParts is write for a message that consists of head and body. It does not
 // copy a long body that is sent neither compressed nor encrypted.
-func (s *Server) writeParts(conn net.Conn, label string, head, body []byte, first bool, how wire.Compression) error {
+func (s *Server) writeParts(conn io.Writer, label string, head, body []byte, first bool, how wire.Compression) error {
 	b, ok := s.buffers.Get().(*[]byte)
 	if !ok {
 		b = new([]byte)

@@ -42,16 +42,32 @@ const minSeparate = 64 << 10
 
 // State returns this node's state for a push/pull. The state announces the
 // given features.
-func (s *Server) State(ctx context.Context, join bool, features wire.Features) (ours LocalState, err error) {
+func (s *Server) State(ctx context.Context, join bool, features wire.Features) (LocalState, error) {
+	user, err := s.userState(ctx, join, features)
+	if err != nil {
+		return LocalState{}, err
+	}
+	return s.encodeState(user, join, features), nil
+}
+
+// userState returns the application's state, unless the features leave it out.
+func (s *Server) userState(ctx context.Context, join bool, features wire.Features) ([]byte, error) {
+	app := s.App()
+	if app == nil || features&wire.FeatureMembersOnly != 0 {
+		return nil, nil
+	}
 	var user []byte
-	if app := s.App(); app != nil && features&wire.FeatureMembersOnly == 0 {
-		if err := s.Queries.Call(ctx, func() { user = app.LocalState(join) }); err != nil {
-			return ours, CallError(err)
-		}
+	if err := s.Queries.Call(ctx, func() { user = app.LocalState(join) }); err != nil {
+		return nil, CallError(err)
 	}
 	if len(user) > maxUserState {
-		return ours, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
+		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
 	}
+	return user, nil
+}
+
+// encodeState returns the members of this node, followed by user.
+func (s *Server) encodeState(user []byte, join bool, features wire.Features) LocalState {
 	members := s.pool.getBytes(int(s.stateSize.Load()) + stateSlack)
 	head := wire.PushPullHeader{UserStateLen: len(user), Join: join, Features: features}
 	s.Engine.View(func(m *swim.Machine) {
@@ -62,7 +78,7 @@ func (s *Server) State(ctx context.Context, join bool, features wire.Features) (
 		members, user = append(members, user...), nil
 	}
 	s.stateSize.Store(int64(len(members)))
-	return LocalState{Members: members, User: user}, nil
+	return LocalState{Members: members, User: user}
 }
 
 // readState reads the state of the other node.

@@ -110,6 +110,10 @@ func (s *StreamReader) ReuseBuffer() int {
 // is allocated, for which the budget function is called.
 func (s *StreamReader) AllowAhead(f func(grow int) bool) { s.in.ahead = f }
 
+// Missing returns how many bytes the reader is waiting for. It is meant for the
+// Read method that the reader calls.
+func (s *StreamReader) Missing() int { return s.in.want - len(s.in.unread()) }
+
 // Label reads the label header at the start of the stream. It returns an empty
 // string if there is none.
 func (s *StreamReader) Label() (string, error) {
