@@ -32,12 +32,15 @@ func (m *Memberlist) Join(existing []string) (int, error) {
 // itself counts, too. When JoinContext returns, NotifyJoin has been called for
 // every new member.
 //
-// An address is [name/]host[:port]. The name may contain slashes. The default
+// An address is [name/]host[:port]. The name ends at the last slash. The default
 // port is Config.BindPort. Host names are resolved as described at
 // Config.DNSConfigPath, and all addresses of a name are tried. Spaces and empty
-// strings are ignored. One string may contain several addresses with commas
-// between them. About ten addresses are tried at once. An address that does not
-// answer takes up to twice Config.TCPTimeout, without delaying the others.
+// strings are ignored. Commas, semicolons and newlines separate several addresses
+// in one string, but "x,y/10.0.0.7" is the node "x,y" unless x has a port.
+//
+// About ten addresses are tried at once. One that hangs takes up to twice
+// Config.TCPTimeout, without delaying the others. If the states of the seeds
+// would not arrive within Config.TCPTimeout together, they are loaded one by one.
 //
 // After a success, the addresses are the seeds of the node. It tries them again
 // when members have failed: see Config.ReconcileTimeout.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/extension"
+	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/text"
 )
@@ -18,12 +20,16 @@ func (m *Memberlist) Leave(timeout time.Duration) error {
 }
 
 // LeaveContext notifies the cluster that this node leaves, so that it is not
-// declared dead. Without other members it does not wait. It has two steps:
+// declared dead. Without other members it does not wait. It has three steps, of
+// which the first two take at most half the time until the deadline of ctx:
 //
 //   - It sends the broadcasts that the Delegate still has, and lets a
 //     GossipInterval pass after the last one, so that they arrive first. This
-//     takes up to five intervals, and at most half the time until the deadline
-//     of ctx. Without recent broadcasts it takes no time.
+//     takes up to five intervals, and no time without recent broadcasts.
+//   - If broadcasts remain, it hands the result of Delegate.LocalState over to a
+//     member, for up to Config.TCPTimeout. So does a node that has just received
+//     such a handover. If that fails and data may be lost, it logs a warning, but
+//     returns no error. Do not hold a lock that the Delegate needs.
 //   - It sends the leave message, and waits until some members have
 //     acknowledged it and one has applied it. If they do not, it returns nil
 //     after ten tries. With Config.ProbeByStream or a Config.GossipInterval of
@@ -42,7 +48,11 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 		return fmt.Errorf("leave: another call is in progress: %w", ifTimeout(ctx.Err(), wordsLeaveTimeout))
 	}
 	defer func() { <-m.leaving }()
-	m.packets.SendLastBroadcasts(ctx, m.conf.GossipInterval)
+	isHeir, end := m.streams.BeginLeave()
+	defer end()
+	if ctx.Err() == nil && !m.hasLeft() && m.NumMembers() > 1 {
+		m.saveLastWrites(ctx, isHeir)
+	}
 	acked := make(chan struct{})
 	err := m.announce(ctx, acked, func(c *swim.Machine, now time.Time, sent chan struct{}) bool {
 		return !c.HasLeft() && c.Leave(now, sent, acked)
@@ -51,6 +61,61 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 		return fmt.Errorf("leave: %w", ifTimeout(err, wordsLeaveTimeout))
 	}
 	return nil
+}
+
+const (
+	// maxLastIntervals limits the last broadcasts, in gossip intervals. A burst
+	// needs about three, and the pause after it another one.
+	maxLastIntervals = 5
+	// queueCheckTime is the time in which GetBroadcasts must show what remains,
+	// if there is no time left to send it.
+	queueCheckTime = 25 * time.Millisecond
+)
+
+// saveLastWrites does the first two steps of LeaveContext. isHeir is true if the
+// state must be handed over even without broadcasts.
+func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
+	begun, interval := time.Now(), m.conf.GossipInterval
+	gossipTime := maxLastIntervals * min(max(interval, 0), time.Hour) // prevents an overflow
+	limit := gossipTime + min(m.conf.TCPTimeout, time.Hour)
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	checkTime := min(queueCheckTime, limit/8)
+	send := func(until time.Duration) packet.Remainder {
+		ctx, cancel := context.WithDeadline(ctx, begun.Add(until))
+		defer cancel()
+		return m.packets.SendLastBroadcasts(ctx, interval)
+	}
+	remainder := send(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
+	var err error
+	if isHeir || remainder == packet.SentRemain || remainder == packet.UnsentRemain {
+		ctx, cancel := context.WithDeadline(ctx, begun.Add(limit-checkTime))
+		defer cancel()
+		err = m.streams.HandOver(ctx)
+	}
+	until := gossipTime
+	if took := time.Since(begun); err != nil && took > gossipTime+checkTime { // gossip has continued meanwhile
+		until = took + checkTime
+	}
+	if latest := send(min(until, limit)); latest != packet.NotKnown {
+		remainder = latest
+	}
+	m.warnOfLoss(remainder, isHeir, err)
+}
+
+// warnOfLoss logs a warning if data may be lost with this node. err is the error
+// of the handover, or nil.
+func (m *Memberlist) warnOfLoss(remainder packet.Remainder, isHeir bool, err error) {
+	switch {
+	case m.isShutdown(): // Leave returns an error
+	case err != nil && remainder == packet.UnsentRemain:
+		m.log.Warn("this node leaves with unsent broadcasts, and could not hand its state over: writes may be lost", logging.Error(err))
+	case err != nil && isHeir:
+		m.log.Warn("this node leaves with the state of a member that has left, and could not hand it over: writes may be lost", logging.Error(err))
+	case remainder == packet.NotKnown:
+		m.log.Warn("this node leaves while Delegate.GetBroadcasts blocks: unsent broadcasts may be lost")
+	}
 }
 
 // beginLeave waits until no other call of Leave is in progress, and puts a

@@ -8,8 +8,8 @@ import (
 )
 
 // WaitReady waits until the node is ready, and then returns nil. The node stays
-// ready until Leave. It becomes ready in one of two ways, whether or not anybody
-// waits for that:
+// ready until Leave, even if a later Join is refused. It becomes ready in one of
+// two ways, whether or not anybody waits for that:
 //
 //   - A member has pinged it, which shows that members reach it. The result of
 //     Members does not show this: it contains other nodes even if this one
@@ -17,24 +17,24 @@ import (
 //   - It is the first node of its cluster: it is alone, and has received nothing
 //     for 10 seconds. This takes a minute if a DNS lookup for the latest join
 //     has failed, or if it has lost all other members. So call Join within 10
-//     seconds after Create. With discover.Run, the node also waits up to 30
-//     seconds for the first answer of the source, and tries its addresses.
+//     seconds after Create, or use discover.Run.
 //
 // A node with a Delegate also waits for the state that it is receiving, until
 // MergeRemoteState has returned or the push/pull has failed. So MergeRemoteState,
-// and the event methods that precede it, must not wait for WaitReady.
+// and the event methods that precede it, must not wait for WaitReady. That state
+// may be the empty one of another new node: after one push/pull, the node does
+// not wait for a seed that has not begun to answer.
 //
-// A node does not become ready while its seeds refuse it, for example because of
-// another key or label: while more addresses refuse its joins than it has other
-// members. A refusal ends when the address is joined. After a minute, it also
-// ends if no seed leads to the refusing node any more, which the node checks by
-// itself. If the node has other members, an IP address counts as a seed for more
-// than a minute only if joins repeat it.
+// A node does not become ready while more addresses refuse its joins than it has
+// other members, for example because of another encryption key or label. Nor is
+// it the first node if the state of a seed has arrived only in part. Both end
+// when the address is joined, or after a minute if no seed leads to that node any
+// more, which the node checks by itself. If the node has other members, an IP
+// address counts as a seed for more than a minute only if joins repeat it.
 //
 // Errors: ErrShutdown, and the error of ctx, which is wrapped together with
 // ErrRefused and its cause if the seeds refuse the node. If ctx is already done,
-// WaitReady does not wait: it returns nil if the node is ready, and an error
-// otherwise. CheckReady names all reasons.
+// WaitReady returns nil if the node is ready. CheckReady names all reasons.
 func (m *Memberlist) WaitReady(ctx context.Context) error {
 	for !m.isShutdown() {
 		verdict, changed := m.joiner.Verdict()

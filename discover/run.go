@@ -24,7 +24,13 @@ import (
 //
 // With more than 20 members, the pauses are longer, up to 5 minutes. Run extends
 // each by up to 50 % at random. Once the node is ready, an address at which
-// another cluster answers is retried with exponential backoff, up to some hours.
+// another cluster answers is retried with exponential backoff: after 10 minutes,
+// each of N members retries about every N hours, up to ten. So a seed that had a
+// wrong encryption key, and has no seeds itself, is found late.
+//
+// A new node is not the first of its cluster until it has tried the first answer
+// of source, for which it waits up to 30 seconds. That wait ends if another node
+// joins this one: two new nodes can then form a cluster of their own.
 //
 // Run returns the error of ctx when ctx is done, memberlist.ErrLeft after Leave,
 // and memberlist.ErrShutdown after Shutdown. It cancels a call of source that is

@@ -6,22 +6,35 @@ import (
 )
 
 // This file sends the broadcasts that the application has queued when the node
-// is about to leave.
+// is about to leave, and finds out which remain.
 
+// lastSendsPerInterval is the pace of the last sends. It is that of new
+// broadcasts at any other time.
+const lastSendsPerInterval = 8
+
+// Remainder says which broadcasts the application still has. Those of package
+// cluster do not count: it hands over its data itself.
+type Remainder int32
+
+// The remainders. The first three are in the order of their urgency.
 const (
-	// maxLastIntervals limits the wait, in gossip intervals, because some
-	// applications always have broadcasts. A burst needs about three, and the
-	// pause after it another one.
-	maxLastIntervals = 5
-	// lastSendsPerInterval is the pace of the last sends. It is that of new
-	// broadcasts at any other time.
-	lastSendsPerInterval = 8
+	NoneRemain   Remainder = iota
+	SentRemain             // each has been sent, but not often enough
+	UnsentRemain           // no member may have got some of them
+	NotKnown               // GetBroadcasts has not returned
 )
 
 // userProgress is the state of the user broadcasts after a send.
 type userProgress struct {
-	finished bool      // nothing is left to send, or nobody to send it to
-	lastAt   time.Time // when a message of the application was last sent; zero if never
+	finished  bool      // nothing is left to send, or nobody to send it to
+	lastAt    time.Time // when a message of the application was last sent; zero if never
+	remainder Remainder
+}
+
+// lastSendRequest asks run for a call of lastSend.
+type lastSendRequest struct {
+	interval time.Duration // the gossip interval; without one, nothing is sent
+	result   chan userProgress
 }
 
 // SendLastBroadcasts sends user broadcasts until there are none, and the last
@@ -29,42 +42,41 @@ type userProgress struct {
 // message could overtake it, because hashicorp/memberlist handles the newest
 // packets first. Serf would then report an orderly leave as a failure.
 //
-// SendLastBroadcasts returns at once if there are no recent broadcasts. It
-// takes at most maxLastIntervals, and half the time until the deadline of ctx.
-// The other half is left for the leave message.
-func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) {
+// SendLastBroadcasts returns at once if there are no recent broadcasts, and at
+// the latest when ctx is done. Some applications always have broadcasts.
+func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) Remainder {
 	u := e.queues.Load().app
-	if u == nil || interval <= 0 || currentSender() == u.sender { // GetBroadcasts cannot wait for itself
-		return
+	if u == nil || currentSender() == u.sender { // GetBroadcasts cannot wait for itself
+		return NoneRemain
 	}
-	limit := maxLastIntervals * min(interval, time.Hour) // prevents an overflow
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	remainder := NotKnown
 	for ctx.Err() == nil {
-		progress, ok := u.requestLastSend(ctx)
-		if !ok || progress.finished && time.Since(progress.lastAt) >= interval {
-			return
+		progress, ok := u.requestLastSend(ctx, interval)
+		if !ok {
+			break
+		}
+		remainder = progress.remainder
+		if progress.finished && time.Since(progress.lastAt) >= interval {
+			break
 		}
 		select {
 		case <-time.After(interval / lastSendsPerInterval):
 		case <-ctx.Done():
 		case <-u.Calls.Closed():
-			return
+			return remainder
 		}
 	}
+	return remainder
 }
 
 // requestLastSend makes run call lastSend, and waits for the result. ok is
 // false if ctx is done or the node shuts down first.
-func (u *userBroadcasts) requestLastSend(ctx context.Context) (_ userProgress, ok bool) {
+func (u *userBroadcasts) requestLastSend(ctx context.Context, interval time.Duration) (_ userProgress, ok bool) {
 	result := make(chan userProgress, 1)
 	request := u.lastSends
 	for {
 		select {
-		case request <- result:
+		case request <- lastSendRequest{interval, result}:
 			request = nil
 		case progress := <-result:
 			return progress, true
@@ -76,9 +88,19 @@ func (u *userBroadcasts) requestLastSend(ctx context.Context) (_ userProgress, o
 	}
 }
 
-// lastSend sends user broadcasts without the usual delay. It also finds those
-// of which the application has not notified the node.
-func (u *userBroadcasts) lastSend() userProgress {
+// lastSend answers a request of SendLastBroadcasts.
+func (u *userBroadcasts) lastSend(r lastSendRequest) {
+	progress := userProgress{finished: true}
+	if r.interval > 0 {
+		progress = u.sendNow()
+	}
+	progress.remainder = u.remainder(r.interval)
+	r.result <- progress
+}
+
+// sendNow sends user broadcasts without the usual delay. It also finds those of
+// which the application has not notified the node.
+func (u *userBroadcasts) sendNow() userProgress {
 	if !u.engine.SendUserNow() {
 		return userProgress{finished: true}
 	}
@@ -93,9 +115,47 @@ func (u *userBroadcasts) lastSend() userProgress {
 	if taken := u.prefetched.lastTaken(); taken.After(progress.lastAt) {
 		progress.lastAt = taken
 	}
-	if u.Large != nil {
-		transfers, _ := u.Large.Pending()
-		progress.finished = progress.finished && transfers == 0
-	}
+	progress.finished = progress.finished && !u.isSendingLarge()
 	return progress
+}
+
+// isSendingLarge reports whether large broadcasts are being sent.
+func (u *userBroadcasts) isSendingLarge() bool {
+	if u.Large == nil {
+		return false
+	}
+	transfers, _ := u.Large.Pending()
+	return transfers > 0
+}
+
+// remainder returns which broadcasts remain. Only a TransmitLimitedQueue tells
+// whether it has sent them before.
+func (u *userBroadcasts) remainder(interval time.Duration) Remainder {
+	inQueues := u.askQueues()
+	returnsMore := !u.drained && time.Since(u.lastAt) < interval
+	if returnsMore && inQueues == NoneRemain || len(u.unsent) > 0 || u.prefetched.Waiting() || u.isSendingLarge() {
+		return UnsentRemain
+	}
+	return inQueues
+}
+
+// askQueues calls GetBroadcasts without room for a message. Each queue that is
+// not empty then calls noteRemainder.
+func (u *userBroadcasts) askQueues() Remainder {
+	if !u.sender.hasQueue.Load() {
+		return NoneRemain
+	}
+	reported := &u.sender.checker.remainder
+	reported.Store(int32(NoneRemain))
+	u.unsent = append(u.unsent, u.getBroadcasts(userOverhead, 0)...) // the application may ignore the limit
+	return Remainder(reported.Load())
+}
+
+// noteRemainder records the report of a queue that is not empty.
+func (q *queueChecker) noteRemainder(hasUnsent bool) {
+	if hasUnsent {
+		q.remainder.Store(int32(UnsentRemain))
+	} else {
+		q.remainder.CompareAndSwap(int32(NoneRemain), int32(SentRemain))
+	}
 }

@@ -149,7 +149,7 @@ func (e *Endpoint) StartApp(app App) {
 		if q.app == nil {
 			u := &userBroadcasts{
 				Endpoint: e, app: app, sender: &Sender{newMessages: make(chan struct{}, 1), checker: queueChecker{endpoint: e}},
-				sends: make(chan userSend, 1), rounds: make(chan []swim.Packet), lastSends: make(chan chan<- userProgress),
+				sends: make(chan userSend, 1), rounds: make(chan []swim.Packet), lastSends: make(chan lastSendRequest),
 			}
 			q.app = u
 			e.Tasks.Go(func() { u.sender.run(u.run) })

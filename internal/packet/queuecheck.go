@@ -34,9 +34,11 @@ func (c *QueueCall) sendsTooFew(members int) bool {
 type queueChecker struct {
 	endpoint                  *Endpoint
 	warnedFew, warnedOversize atomic.Bool
+	remainder                 atomic.Int32 // the Remainder that queues have reported: see userBroadcasts.askQueues
 }
 
 func (q *queueChecker) check(c *QueueCall) {
+	q.noteRemainder(c.LongestUnsent > 0)
 	if (c.RetransmitMult <= 0 || c.NumNodes <= 0) && !q.warnedFew.Load() {
 		q.checkTransmissions(c)
 	}

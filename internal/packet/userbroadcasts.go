@@ -31,12 +31,12 @@ const (
 type userBroadcasts struct {
 	*Endpoint
 	app         App
-	appNotifies atomic.Bool              // the application has called PollBroadcasts
-	otherSource atomic.Bool              // GetBroadcasts has returned a message that no queue announced
-	sender      *Sender                  // for the queues that GetBroadcasts uses
-	sends       chan userSend            // requests to send new messages
-	rounds      chan []swim.Packet       // each value has the packets of a gossip round
-	lastSends   chan chan<- userProgress // requests of SendLastBroadcasts
+	appNotifies atomic.Bool          // the application has called PollBroadcasts
+	otherSource atomic.Bool          // GetBroadcasts has returned a message that no queue announced
+	sender      *Sender              // for the queues that GetBroadcasts uses
+	sends       chan userSend        // requests to send new messages
+	rounds      chan []swim.Packet   // each value has the packets of a gossip round
+	lastSends   chan lastSendRequest // requests of SendLastBroadcasts
 
 	requested   bool      // engine.ScheduleUserSend was called, so a send or a round follows soon
 	idle        bool      // gossip rounds do not call GetBroadcasts until the next notification
@@ -88,8 +88,8 @@ func (u *userBroadcasts) run() {
 			u.requested = u.engine.ScheduleUserSend()
 		case request := <-u.sends:
 			u.send(request)
-		case result := <-u.lastSends:
-			result <- u.lastSend()
+		case request := <-u.lastSends:
+			u.lastSend(request)
 		case to := <-u.prefetched.requests:
 			u.prefetch(to)
 		case <-u.Calls.Closed():

@@ -36,7 +36,7 @@ func (c *conn) answerPushPull() error {
 		return c.detachState(theirs, t)
 	}
 	t.End(err == nil && theirs.Features&wire.FeatureMembersOnly == 0)
-	if errors.Is(err, errReconnectRefused) {
+	if errors.Is(err, errReconnectRefused) || errors.Is(err, errLeaving) {
 		return nil
 	}
 	return err
@@ -82,6 +82,10 @@ func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
 	c.progress.Complete()
 	from := netip.AddrPortFrom(address.Of(c.conn.RemoteAddr()).Addr(), 0) // it does not listen at this port
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
+	if err == nil && isHandover(theirs) {
+		err = s.inherit(ctx, theirs.User)
+		theirs.User = nil
+	}
 	if err != nil {
 		c.sendError(err)
 		if errors.Is(err, swim.ErrOtherCluster) && theirs.Features&wire.FeatureReconnect != 0 {

@@ -75,7 +75,11 @@ func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 		const isJoin = false // no user waits for it
 		o.transfer = s.beginTransfer(isJoin)
 	}
+	inherited := s.inheritance.unshared.Load()
 	r, err := s.pushPullMembers(ctx, x, o)
+	if err == nil && !x.MembersOnly {
+		s.inheritance.unshared.CompareAndSwap(inherited, 0)
+	}
 	if len(r.user) == 0 {
 		o.transfer.End(err == nil)
 	}

@@ -101,7 +101,7 @@ type Options struct {
 	Tasks  *task.Group // goroutines of the node
 	Calls  *task.Group // calls of methods of the application
 	Engine *engine.Engine
-	Rand   *rand.Rand // for pauses; safe for concurrent use
+	Rand   *rand.Rand // for pauses and the choice of members; safe for concurrent use
 
 	App   func() App // returns nil if there is none
 	Inbox Inbox
@@ -149,7 +149,8 @@ type Server struct {
 	exceeding chan struct{}                   // an element if a message is read although Backlog is full
 	requested [swim.NumPurposes]chan struct{} // by purpose; an element if such a push/pull is in progress
 
-	line line // of the joins that this node has begun
+	line        line // of the joins that this node has begun
+	inheritance inheritance
 
 	features   features   // of other nodes
 	idle       idleConns  // to other nodes

@@ -184,7 +184,7 @@ func TestOwnLargeStateTakesTurns(t *testing.T) {
 		s.network.SetLine("new", memberlisttest.Line{Up: scale * slowLine})
 		state := RandomBytes(scale * largeState)
 		s.store.state.Store(&state)
-		s.wantJoin(3, 2*untilYield+3*copyTime)
+		s.wantJoin(3, 3*untilYield+3*copyTime)
 	})
 }
 

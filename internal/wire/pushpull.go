@@ -36,8 +36,9 @@ const (
 	// the join. The sender reconnects to a former member by itself, and the
 	// receiver may refuse if it belongs to another cluster.
 	FeatureReconnect
-	// FeatureMembersOnly means that the message lacks the state of the
-	// application. The response to such a request need not have it either.
+	// FeatureMembersOnly in a request means that the response need not have the
+	// state of the application. The message lacks that state, too, unless it is
+	// the request of a node that hands its state over before it leaves.
 	FeatureMembersOnly
 )
 
