@@ -112,8 +112,8 @@ func (h *fullHistory) fault() {
 		h.disks[i] = h.stop(i)
 		h.beginWithNewName(nil)
 	case kind == 8: // a deploy with new volumes
-		h.beginWithNewName(nil)
 		h.disks[i] = h.leave(i)
+		h.beginWithNewName(nil)
 	case kind == 9 && i != diskless && len(h.members) < maxNames: // a deploy that keeps the volume
 		h.disks[i] = nil
 		h.beginWithNewName(h.leave(i))
