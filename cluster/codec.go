@@ -21,17 +21,22 @@ func encode[T any](v T) (string, error) { return encodeAt(&v) }
 
 // decode is the reverse of encode. After an error it returns the zero value, not
 // the fields that were decoded until then.
-func decode[T any](data string) (_ T, err error) {
-	defer func() {
-		if p := recover(); p != nil { // the type's own method did not expect this data
-			err = fmt.Errorf("panic while decoding: %v", p)
-		}
-	}()
+func decode[T any](data string) (T, error) {
 	var v, zero T
-	if err := decodeTo(&v, data); err != nil {
+	if err := decodeSafely(&v, data); err != nil {
 		return zero, err
 	}
 	return v, nil
+}
+
+// decodeSafely is decodeTo for data from other members.
+func decodeSafely(p any, data string) (err error) {
+	defer func() {
+		if reason := recover(); reason != nil { // the type's own method did not expect this data
+			err = fmt.Errorf("panic while decoding: %v", reason)
+		}
+	}()
+	return decodeTo(p, data)
 }
 
 // encodeAt implements encode for the value at p, a pointer.

@@ -138,6 +138,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 	_ = keyQuery.Handle(n, n.changeOwnKeys) // the name is valid, and not in use yet
 	_ = spacesQuery.Handle(n, n.listSpaces)
 	_ = olderAbsentQuery.Handle(n, n.absentForOlder)
+	n.handleAdmin()
 	n.serving.init(n)
 	n.conf.Delegate = &delegate{node: n, app: conf.Delegate}
 	n.conf.Events = &events{node: n, app: conf.Events}

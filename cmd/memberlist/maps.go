@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strings"
@@ -49,6 +50,10 @@ func getKey(ctx context.Context, r *request) error {
 	if !ok {
 		return fmt.Errorf("%q has no key %.300q", name, key)
 	}
+	if r.raw {
+		_, err := io.WriteString(r.out, e.Value)
+		return err
+	}
 	return r.printEntry(e)
 }
 
@@ -58,7 +63,11 @@ func putKey(ctx context.Context, r *request) error {
 	name, key := r.args[1], r.args[2]
 	written := cluster.EntryInfo{Key: key, Value: r.value}
 	err := r.write(ctx, name, func(node *cluster.Node, m *cluster.Map[string]) error {
-		err := r.put(m, key, r.valueFor(m, key))
+		value, err := r.valueFor(ctx, node, name, m, key)
+		if err != nil {
+			return err
+		}
+		err = r.put(m, key, value)
 		if e, ok := findEntry(entriesOf(node, kindMap), key); ok { // otherwise it has expired already
 			written = e
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/cluster/admin"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/test/proctest"
 	"github.com/memberlist/memberlist/internal/test/testbed"
@@ -95,13 +96,47 @@ func TestMapCommands(t *testing.T) {
 
 func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
 	s := startShop(t)
-	out := s.run(t, "put", "prices", "tea", "cheap")
+	out := s.run(t, "put", "-force", "prices", "tea", "cheap")
 	if _, _, err := s.prices.Lookup("tea"); !errors.Is(err, cluster.ErrUndecodable) || !strings.Contains(out, "the map holds JSON") {
 		t.Errorf("after put: %v; the command says %q", err, out)
 	}
 	out = s.run(t, "delete", "prices", "tea")
 	if _, ok, err := s.prices.Lookup("tea"); ok || err != nil || out != "" {
 		t.Errorf("after delete: %v, %v; the command says %q", ok, err, out)
+	}
+}
+
+// The other values of a map say nothing about its type.
+func TestPutAsksForTheType(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct{ name, value, refusal string }{
+		"no JSON":           {"flags", "False", "the value is not JSON"},
+		"JSON of a string":  {"flags", `"yes"`, "as bool, and cannot decode"},
+		"first key":         {"empty", "one", "the value is not JSON"},
+		"long and no JSON":  {"flags", strings.Repeat("x", admin.MaxData+1), "the value is not JSON"},
+		"binary type":       {"times", "12", "as time.Time, and cannot decode"},
+		"JSON":              {"flags", "false", ""},
+		"text after digits": {"names", "Ann", ""},
+		"digits as text":    {"names", "678", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startShop(t)
+			cluster.OpenMap[bool](s.node, "flags")
+			cluster.OpenMap[time.Time](s.node, "times")
+			if err := cluster.OpenMap[string](s.node, "names").Put("k", "12345"); err != nil {
+				t.Fatal(err)
+			}
+			out := s.run(t, "put", test.name, "k", test.value)
+			isStored := slices.ContainsFunc(s.node.Inspect(1), func(m cluster.SpaceInfo) bool {
+				return m.Name == test.name && m.Len == 1 && m.Entries[0].Value == test.value
+			})
+			switch {
+			case test.refusal == "" && (!isStored || !strings.HasPrefix(out, "KEY")):
+				t.Errorf("stored: %v; want that, and no warning: %s", isStored, out)
+			case test.refusal != "" && (isStored || !strings.HasPrefix(out, "error: ") || !strings.Contains(out, test.refusal)):
+				t.Errorf("stored: %v; want the error %q: %s", isStored, test.refusal, out)
+			}
+		})
 	}
 }
 
@@ -150,6 +185,11 @@ func TestBinaryValueIsUnchanged(t *testing.T) {
 	if stored, _ := s.blobs.Get("k"); err != nil || string(stored) != value || string(printed.ValueBase64) != value {
 		t.Errorf("the member has %q, and the command says %s", stored, out)
 	}
+	var raw strings.Builder
+	err = run(t.Context(), []string{"get", "-raw", "-label", t.Name(), "-timeout", "30s", s.addr, "blobs", "k"}, &raw, &raw)
+	if err != nil || raw.String() != value {
+		t.Errorf("get -raw prints %q, and returns %v", raw.String(), err)
+	}
 }
 
 func TestValuesAsPeopleSaveThem(t *testing.T) {
@@ -157,9 +197,8 @@ func TestValuesAsPeopleSaveThem(t *testing.T) {
 	for _, test := range []struct{ name, key, value, want, note string }{
 		{"prices", "tea", "\ufeff1\r\n", `"1\r\n"`, "byte order mark"},
 		{"prices", "new", "\xff\xfe2\x00", "2", "byte order mark"},
-		{"prices", "newer", "3\x00", `"3\x00"`, "not JSON"},
 		{"blobs", "k", "\ufeff4", `"\ufeff4"`, ""},
-		{"empty", "k", "Grüße ", `"Grüße "`, ""},
+		{"blobs", "k", "Grüße ", `"Grüße "`, ""},
 	} {
 		notes, table, _ := strings.Cut(s.run(t, "put", test.name, test.key, test.value), "KEY")
 		if !strings.HasSuffix(table, " "+test.want) || !strings.Contains(notes, test.note) || test.note == "" && notes != "" {
@@ -221,7 +260,7 @@ func TestSignalMakesCommandLeave(t *testing.T) {
 	for _, signal := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
 		t.Run(signal.String(), func(t *testing.T) {
 			s := startShop(t)
-			put := proctest.Start(t, "put", exec.Command(program, "put", s.addr, "prices", "k", "-value-file", "-", "-label", t.Name(), "-timeout", "1h"))
+			put := proctest.Start(t, "put", exec.Command(program, "put", s.addr, "prices", "k", "-value-file", "-", "-force", "-label", t.Name(), "-timeout", "1h"))
 			put.TypeLine(strings.Repeat("x", 20_000))
 			put.Stdin.Close()
 			put.Expect("not JSON")

@@ -3,6 +3,7 @@ package main
 // This file decides which bytes the command put stores.
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/cluster/admin"
 	"github.com/memberlist/memberlist/internal/text"
 )
 
@@ -33,21 +35,61 @@ func (r *request) readValue() (string, error) {
 	return string(content), err
 }
 
-// valueFor returns the value to store under a key. It warns if the members seem
-// to expect JSON, and the value is none.
-func (r *request) valueFor(m *cluster.Map[string], key string) string {
-	if isJSON(r.value) || !expectsJSON(m, key) {
-		return r.value
+// valueFor returns the value to store under a key. Without -force, it refuses one
+// that a member cannot decode.
+func (r *request) valueFor(ctx context.Context, node *cluster.Node, name string, m *cluster.Map[string], key string) (string, error) {
+	value := r.value
+	c := r.checkValue(ctx, node, name, value)
+	if !c.isAnswered {
+		c.isJSON = expectsJSON(m, key)
 	}
-	if plain, err := text.Decode([]byte(r.value)); err == nil && hasByteOrderMark(r.value) && isJSON(plain) {
+	if plain, err := text.Decode([]byte(value)); c.isJSON && err == nil && hasByteOrderMark(value) && isJSON(plain) {
 		fmt.Fprintln(r.notes, "memberlist: the map holds JSON, so the value is stored as UTF-8 without its byte order mark")
-		return plain
+		value = plain
+		c.err = r.checkValue(ctx, node, name, value).err
 	}
-	fmt.Fprintln(r.notes, "memberlist: the map holds JSON and the new value is not JSON, so members may be unable to decode it")
-	return r.value
+	switch {
+	case c.err != nil && !r.force:
+		return "", withHint(c.err, "Nothing was written. -force stores the value anyway.")
+	case c.err != nil:
+		return value, printLines(r.notes, "memberlist: "+c.err.Error())
+	case !c.isAnswered && c.isJSON && !isJSON(value):
+		fmt.Fprintln(r.notes, "memberlist: the map holds JSON and the new value is not JSON, so members may be unable to decode it")
+	}
+	return value, ctx.Err()
 }
 
-// expectsJSON reports whether a key's value is JSON, or else all other values are.
+// valueCheck is what the members say about a value.
+type valueCheck struct {
+	isAnswered bool  // a member has opened the map, and has answered
+	isJSON     bool  // one of them encodes it as JSON
+	err        error // why one of them cannot decode the value
+}
+
+// checkValue asks all members, because each may open a map with another type.
+func (r *request) checkValue(ctx context.Context, node *cluster.Node, name, value string) (c valueCheck) {
+	request := admin.Value{Map: []byte(name)}
+	fits := len(value) <= admin.MaxData
+	if fits {
+		request.Data = []byte(value)
+	}
+	for _, reply := range askAll[admin.Value, admin.Verdict](ctx, r, node, admin.Decode, request) {
+		v := reply.value
+		c.isAnswered = c.isAnswered || v.Type != ""
+		c.isJSON = c.isJSON || v.IsJSON
+		switch {
+		case v.Error == "":
+		case v.IsJSON && !isJSON(value):
+			c.err = fmt.Errorf("the map holds JSON, and the value is not JSON: %q reads %q as %s", reply.member, name, v.Type)
+		case fits:
+			c.err = fmt.Errorf("%q reads %q as %s, and cannot decode the value: %s", reply.member, name, v.Type, v.Error)
+		}
+	}
+	return c
+}
+
+// expectsJSON guesses the encoding for members up to release 0.5.0, which cannot
+// be asked. It reports whether a key's value is JSON, or else all other values are.
 func expectsJSON(m *cluster.Map[string], key string) (found bool) {
 	if old, _ := m.Get(key); isJSON(old) {
 		return true

@@ -1,0 +1,74 @@
+package cluster
+
+// This file answers the command memberlist: see package admin.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/admin"
+	"github.com/memberlist/memberlist/internal/cluster/replica"
+)
+
+// handleAdmin registers the handlers. Their names are valid, and not in use yet.
+func (n *Node) handleAdmin() {
+	_ = Query[admin.Name, admin.Member]{Name: admin.Find}.Handle(n, n.findForAdmin)
+	_ = Query[admin.Name, bool]{Name: admin.Remove}.Handle(n, n.removeForAdmin)
+	_ = Query[admin.Value, admin.Verdict]{Name: admin.Decode}.Handle(n, n.decodeForAdmin)
+}
+
+// findForAdmin is the handler of admin.Find.
+func (n *Node) findForAdmin(_ context.Context, _ string, name admin.Name) (admin.Member, error) {
+	list := n.Memberlist()
+	if list == nil {
+		return admin.Member{}, errStarting
+	}
+	for _, row := range list.MemberTable() {
+		if m := row.Node; m.Name == name && m.State != memberlist.StateLeft {
+			return admin.Member{IsListed: m.State != memberlist.StateDead, Address: m.Address()}, nil
+		}
+	}
+	return admin.Member{}, nil
+}
+
+var errStarting = errors.New("the member is starting")
+
+// removeForAdmin is the handler of admin.Remove.
+func (n *Node) removeForAdmin(ctx context.Context, from string, name admin.Name) (wasKnown bool, err error) {
+	switch m, err := n.findForAdmin(ctx, from, name); {
+	case err != nil:
+		return false, err
+	case m.IsListed:
+		return false, fmt.Errorf("%.200q is alive", name)
+	}
+	return n.Memberlist().ForceRemove(name) == nil, nil
+}
+
+// decodeForAdmin is the handler of admin.Decode.
+func (n *Node) decodeForAdmin(_ context.Context, _ string, v admin.Value) (verdict admin.Verdict, _ error) {
+	typ := n.typeOfMap(string(v.Map))
+	if typ == nil {
+		return verdict, nil
+	}
+	isRaw := typ == reflect.TypeFor[string]() || typ == reflect.TypeFor[[]byte]()
+	verdict = admin.Verdict{Type: typ.String(), IsJSON: !isRaw && !isBinary(typ)}
+	if err := decodeSafely(reflect.New(typ).Interface(), string(v.Data)); err != nil {
+		verdict.Error = fmt.Sprintf("%.300s", err)
+	}
+	return verdict, nil
+}
+
+// typeOfMap returns the type with which the program has opened a map, or nil.
+func (n *Node) typeOfMap(name string) reflect.Type {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for space, typ := range n.types {
+		if space.Kind == replica.Map && space.Name == name {
+			return typ
+		}
+	}
+	return nil
+}

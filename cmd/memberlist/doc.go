@@ -1,0 +1,110 @@
+// Command memberlist inspects a running cluster, reads and writes its maps, and
+// manages its members and encryption keys.
+//
+//	memberlist members 10.0.0.7              members that this node knows, and why some have failed
+//	memberlist watch 10.0.0.7                joins, leaves and failures, one line each
+//	memberlist ping 10.0.0.7 [NAME]          round-trip time of a ping
+//	memberlist explain 10.0.0.7 NAME         why a member has its state
+//	memberlist problems 10.0.0.7:8080/debug/members/    what is wrong with this node
+//	memberlist maps 10.0.0.7                 maps, member maps and topics
+//	memberlist maps 10.0.0.7 MAP [PREFIX]    keys of a map, with writer, TTL and value
+//	memberlist get 10.0.0.7 MAP KEY          one key
+//	memberlist put 10.0.0.7 MAP KEY VALUE    sets a key
+//	memberlist delete 10.0.0.7 MAP KEY       deletes a key
+//	memberlist remove 10.0.0.7 NAME...       removes members that are gone for good
+//	memberlist keygen [FILE]                 creates an encryption key; never overwrites a file
+//	memberlist keys 10.0.0.7 rotate FILE     replaces the encryption key of all members by the one in FILE
+//	memberlist version                       version of this program
+//
+// # Addresses and status pages
+//
+// The commands members, watch, explain and ping do not join the cluster, and the
+// nodes may also use hashicorp/memberlist. All but ping also accept the URL of a
+// status page (see package status), which may contain a password. At the port of
+// a node, the program gets only the states of the members, and asks those that
+// have failed itself. A page also has the problems of the node, the history,
+// members that failed up to a day ago, and the zone, status and tags of each
+// member. A proxy in HTTP_PROXY or HTTPS_PROXY is tried first, and only for pages.
+//
+// # Visitors
+//
+// Each call of maps, get, put, delete, remove and keys joins the cluster as a
+// visitor, named like memberlist-get-7KQ2M4XA, and leaves before it prints. So it
+// causes NotifyJoin and NotifyLeave in every member. The members must use package
+// cluster, and be able to reach this host. After Ctrl-C and SIGTERM the visitor
+// leaves, too.
+//
+// A visitor never counts as a replica. Each call for a map downloads all of it
+// into memory, whatever Options.MaxBytes the members have. That limit still
+// applies to writes: put fails if no member has room for the value.
+//
+// # Flags
+//
+// Flags and arguments may come in any order. Negative numbers and all words after
+// -- are arguments. A command refuses flags and arguments that it does not use.
+//
+//	-label LABEL      the cluster's label
+//	-key-file FILE    its encryption keys, in any form that memberlist.ParseKeyring reads
+//	-tcp              it uses package tcptransport without TLS
+//	-tls-ca FILE, -tls-cert FILE, -tls-key FILE
+//	                  it uses tcptransport with TLS: files like a member's; for a URL, those of HTTPS
+//	-timeout TIME     limit of each step (default 5s, and 1m for the download of a map)
+//	-json             print JSON
+//	-state STATES     members, watch: only these states, such as suspect,dead
+//	-name PATTERN     members, watch: only matching names, such as 'web-*'
+//	-meta TEXT        members, watch: only if the metadata or, with a URL, the tags contain it
+//	-near NAME        members: sort by the distance from this member; pings the members
+//	-raw              get: print only the value, byte for byte, without a newline
+//	-ttl TIME         put: new TTL, or 0 for none (default: keep the key's TTL)
+//	-value-file FILE  put: its exact bytes are the value; - is standard input
+//	-force            put: store a value that members cannot decode
+//
+// A node reports a call with a wrong label or key as a problem, like any other
+// such sender.
+//
+// # Values and quoting
+//
+// Values are in their stored encoding: plain for string and []byte, that of
+// MarshalBinary if the type has it, and otherwise JSON. In a table, keys and values
+// that are empty, not printable, or begin or end with a space are quoted Go
+// strings. With -json, an entry has key, value, writer and, if it expires,
+// ttl_seconds. For bytes that are not UTF-8 it also has key_base64 or value_base64.
+// This copies any value:
+//
+//	memberlist get -raw 10.0.0.7 MAP A | memberlist put -value-file - 10.0.0.7 MAP B
+//
+// The command put asks the members to decode the value with their program's type,
+// and refuses it if one cannot: False is no bool. Above 700 KiB, it only checks
+// that a JSON map gets JSON. If no member can tell, as up to release 0.5.0, it
+// guesses the encoding from the other values, and only warns. It stores the value
+// unchanged, except that JSON with a byte order mark becomes plain UTF-8 in a JSON
+// map. A write bypasses the owners of shards, so a concurrent one can overwrite it.
+//
+// # Removing members
+//
+// The command remove makes all members call Memberlist.ForceRemove. They stop
+// pinging the named member, and no longer wait for it in Sync, in key rotation and
+// in the eviction of tombstones. Delete its data directory first: if it returns
+// with old data, deleted keys may return, too. Nothing is removed if a member lists
+// one of the names as alive or suspect, or if that one answers this program.
+// Members that do not answer or run release 0.5.0 learn of the removal by gossip.
+//
+// # Encryption keys
+//
+// "keys ADDRESS list" prints the keys of all members. "rotate FILE [MEMBER...]" does
+// not wait for the named members, which have failed. Its steps are "install FILE",
+// "use FILE" and "remove FILE".
+//
+// # Exit status
+//
+// The status is 0 for success, 1 after an error, and 2 for wrong arguments.
+//
+//   - put and delete succeed only when a member has confirmed the write. After
+//     "the write is not confirmed" it may still take effect.
+//   - An unknown map is an error, even for put. A missing key is an error for get,
+//     but not for delete.
+//   - maps prints what it has got, and then fails if a member has not answered.
+//   - remove fails for a living member and for an unknown name. It still removes
+//     the known names beside an unknown one.
+//   - problems succeeds even if there are some.
+package main
