@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
@@ -51,7 +50,7 @@ func (n *Node) checkFull(now time.Duration) {
 	case f.isFull && (!wasFull || now >= f.explainAt):
 		f.explainAt = now + time.Second
 		n.problems.Set(diagnose.StoreFull, "", fmt.Sprintf("Shared data has reached Options.MaxBytes, which is %d. "+
-			"Put fails for new keys and longer values. %s", n.opts.MaxBytes, adviseOnFull(n.store.Usage(), n.store.Obstacles())))
+			"Put fails for new keys and longer values. %s", n.opts.MaxBytes, n.adviseOnFull(n.store.Usage(), n.store.Obstacles())))
 	case wasFull && !f.isFull:
 		n.problems.Clear(diagnose.StoreFull, "")
 	}
@@ -72,16 +71,21 @@ func (n *Node) checkForecast() {
 	}
 	n.problems.Warn(diagnose.StoreFull, subject, fmt.Sprintf("At the present rate of deletes, shared data reaches "+
 		"Options.MaxBytes in about %v. Put will then fail for new keys and longer values. %s",
-		left.Round(time.Second), adviseOnFull(n.store.Usage(), n.store.Obstacles())))
+		left.Round(time.Second), n.adviseOnFull(n.store.Usage(), n.store.Obstacles())))
 }
 
 // adviseOnFull returns sentences about the cause of a full store, and its cure.
-func adviseOnFull(u replica.Usage, o replica.Obstacles) string {
+// n.mu is held.
+func (n *Node) adviseOnFull(u replica.Usage, o replica.Obstacles) string {
 	cause := fmt.Sprintf("Tombstones of deleted keys take %d bytes.", u.Tombstones)
 	switch {
 	case len(o.Absent) > 0:
+		addr := "ADDRESS"
+		if self := n.members[n.conf.Name]; self != nil {
+			addr = self.Address()
+		}
 		return fmt.Sprintf("%s They are kept for absent members that may return with old data: %s. "+
-			"Bring each back, or discard its data and call Memberlist.ForceRemove with its name.", cause, someNames(o.Absent))
+			"Bring each back, or delete its data directory, if it has one, and %s", cause, someNames(o.Absent), adviseRemoval(&n.conf, addr, o.Absent))
 	case len(o.Older) > 0:
 		return fmt.Sprintf("%s None is evicted while members run a release before 0.5.0: %s. Upgrade them.", cause, someNames(o.Older))
 	case len(o.Behind) > 0:
@@ -95,13 +99,13 @@ func adviseOnFull(u replica.Usage, o replica.Obstacles) string {
 
 // someNames lists as many members as fit into the text of a problem.
 func someNames(names []string) string {
-	const maxLength = 400 // before the last name
-	list := strconv.Quote(names[0])
+	const maxLength = 60 // of a name, and of the list before its last name
+	list := fmt.Sprintf("%.*q", maxLength, names[0])
 	for i, name := range names[1:] {
 		if len(list) > maxLength {
 			return fmt.Sprintf("%s and %d more", list, len(names)-1-i)
 		}
-		list += ", " + strconv.Quote(name)
+		list += fmt.Sprintf(", %.*q", maxLength, name)
 	}
 	return list
 }

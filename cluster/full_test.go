@@ -167,7 +167,7 @@ func TestWhoBlocksEviction(t *testing.T) {
 				}
 				time.Sleep(3 * time.Minute)
 				if test.obstacle != "" {
-					advice := fmt.Sprintf("%q. Bring each back, or discard its data and call Memberlist.ForceRemove", test.obstacle)
+					advice := fmt.Sprintf(": memberlist remove %s %s", q.net.Addr("a"), test.obstacle)
 					if err := q.churn("a", 3*time.Second); !errors.Is(err, cluster.ErrFull) || !strings.Contains(err.Error(), advice) {
 						t.Fatalf("got %v, want ErrFull because of %s", err, test.obstacle)
 					}

@@ -3,6 +3,7 @@
 # missing. All its members must be scraped. Load this file with rule_files in the
 # configuration of Prometheus. docs/troubleshooting.md explains the labels code
 # and cause.
+# The alerts about failures assume a Config.ReconcileTimeout above 15 minutes.
 groups:
   - name: memberlist
     rules:
@@ -42,8 +43,8 @@ groups:
           summary: "Failed members of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }}: {{ $value }}, probable cause: {{ $labels.cause }}"
           description: >-
             The status page names them. A process that ends without Leave counts
-            as failed. The alert ends when they return or are removed with
-            ForceRemove, or after an hour.
+            as failed. The alert ends when they return or after an hour. If one
+            is gone for good, run: memberlist remove ADDRESS MEMBER
 
       - alert: MemberlistNodeNotReached
         expr: >-
@@ -134,8 +135,9 @@ groups:
           description: >-
             Put fails at 100%. If tombstones take the room, a member is absent
             or runs a release before 0.5.0, or too many keys were deleted within
-            minutes. Bring the member back, upgrade it, remove it with
-            ForceRemove, or raise Options.MaxBytes on all members.
+            minutes. Bring the member back, upgrade it, or raise
+            Options.MaxBytes on all members. If it is gone for good, run:
+            memberlist remove ADDRESS MEMBER
 
       - alert: MemberlistMemberFlaps
         expr: max by (namespace, job) (memberlist_suppressed_members) > 0
