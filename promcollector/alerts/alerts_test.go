@@ -141,7 +141,10 @@ func TestStoreFillingUp(t *testing.T) {
 		j.check(j.startNode("b", cluster.Options{Dir: j.t.TempDir()}).Close())
 		delete(j.lists, "b")
 		churn(j, node, 18)
-	}).verify([]string{promtest.Fired(`alertname="MemberlistStoreFillingUp"`)}, []string{promtest.Fired(`code="store_full"`)})
+	}).verify(
+		[]string{promtest.Fired(`alertname="MemberlistStoreFillingUp"`), promtest.Fired(`code="store_full", severity="warning"`)},
+		[]string{promtest.Fired(`severity="critical"`)},
+	)
 }
 
 // withoutPackets is a transport behind a firewall that blocks UDP.
