@@ -576,3 +576,28 @@ func TestWhatIsQueued(t *testing.T) {
 	takeBytes(&q, 100, 2)
 	check("finished", 0, false)
 }
+
+// One message stays, so the queue is never empty.
+func TestPositionsAreReused(t *testing.T) {
+	var q Queue[int]
+	q.Add(Message[int]{Name: "stays"}, nil)
+	for range 10 * chunk {
+		q.Add(Message[int]{Name: "replaced"}, nil)
+	}
+	if len(q.items) != 1 {
+		t.Errorf("%d chunks for two messages", len(q.items))
+	}
+}
+
+// The queue has freed the memory to which the reference points.
+func TestRemoveAfterLongQueueWasEmptied(t *testing.T) {
+	var q Queue[int]
+	for range (spareChunks + 1) * chunk {
+		q.Add(Message[int]{Plain: true}, nil)
+	}
+	refs := q.Plain(make([]Ref[int], 0, 3), 0)
+	q.Reset(nil)
+	if finished := q.Remove(refs[0], nil); len(refs) != 3 || len(finished) != 0 {
+		t.Errorf("a portion of %d, want 3; %d messages are finished twice", len(refs), len(finished))
+	}
+}

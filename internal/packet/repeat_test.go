@@ -24,3 +24,15 @@ func TestSentBroadcastsAreRecentAndLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestRepetitionsDisplaceNoBroadcast(t *testing.T) {
+	var sent sentBroadcasts
+	start := time.Now()
+	sent.add([]byte("first"), start)
+	for range 3 {
+		sent.add(make([]byte, maxRepeatedBytes/2), start)
+	}
+	if got := sent.since(start.Add(-1)).Len(); got != 2 {
+		t.Errorf("%d messages are kept, want 2", got)
+	}
+}
