@@ -61,7 +61,8 @@
 // # The store of examples/delegate
 //
 // The subcommand store prints two tables of its own, with a row for each size of
-// the cluster and each loss. It needs about four minutes of CPU time.
+// the cluster and each loss. It needs several minutes of CPU time, most of them
+// for the largest cluster.
 //
 //	go run ./cmd/sidebyside store -update ../docs/measurements.md
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip

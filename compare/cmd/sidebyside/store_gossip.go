@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -63,40 +62,41 @@ func measureGossip(library harness.Kind, r storeRow) (result gossipResult, err e
 	return result, nil
 }
 
-// trialTime is the time for which a cluster must sustain a rate.
+// trialTime is the shortest time for which a cluster must sustain a rate.
 const trialTime = 4 * time.Second
 
-// highestRate returns the highest rate that the cluster sustains: its
-// transmissions keep up with the writes, and its queues stay short. An overload
-// shows which rate to try first, which takes much less CPU time than a binary
-// search.
-func highestRate(c *virtualCluster) (float64, error) {
-	const overload, step = 3000, 0.95
-	limit := carriedRate(c, overload)
-	if limit > step*overload {
-		return 0, fmt.Errorf("%d writes per second are no overload", overload)
-	}
-	for rate := step * limit; rate >= 1; rate *= step {
-		keepsUp := carriedRate(c, rate) >= step*rate
-		backlog := float64(c.queued()) / float64(len(c.nodes)) / rate // in seconds
-		if keepsUp && backlog < trialTime.Seconds()/2 {
-			return rate, nil
+// highestRate finds the highest rate that the cluster sustains, by binary search.
+// An overload does not show it: a node may then send less than it can.
+func highestRate(c *virtualCluster) (highest float64, err error) {
+	const lowest, limit, precision = 10, 2000, 1.05
+	low, high := float64(lowest), float64(limit)
+	for high > precision*low {
+		rate := math.Sqrt(low * high)
+		if carried, ok := sustains(c, rate); ok {
+			low, highest = rate, min(rate, carried)
+		} else {
+			high = rate
 		}
 	}
-	return 0, errors.New("the cluster sustains less than one write per second")
+	if low == lowest || high == limit {
+		return 0, fmt.Errorf("the highest rate is not between %d and %d writes per second", lowest, limit)
+	}
+	return highest, nil
 }
 
-// carriedRate writes at a rate for trialTime, and returns for how many writes per
-// second the transmissions were enough. Only the second half counts, because a
-// node that has rested may send a burst.
-func carriedRate(c *virtualCluster, rate float64) float64 {
+// sustains writes at a rate, and reports whether the transmissions keep up and
+// the queues stay short. carried is the rate for which the transmissions were
+// enough. Only the second half counts, because a rested node may send a burst.
+func sustains(c *virtualCluster, rate float64) (carried float64, ok bool) {
+	const tolerance = 0.95 // for the writes that are on their way at both ends
+	members, perHalf := len(c.nodes), rate*trialTime.Seconds()/2
+	half := max(int(perHalf), 50, 600/members) // with fewer, chance exceeds the tolerance
 	c.reset()
-	half := int(math.Ceil(rate * trialTime.Seconds() / 2))
 	c.write(rate, half)
 	taken, began := c.taken.Load(), time.Now()
 	c.write(rate, half)
-	perWrite := len(c.nodes) * retransmitLimit(len(c.nodes))
-	return float64(c.taken.Load()-taken) / float64(perWrite) / time.Since(began).Seconds()
+	carried = float64(c.taken.Load()-taken) / float64(members*retransmitLimit(members)) / time.Since(began).Seconds()
+	return carried, carried >= tolerance*rate && float64(c.queued()/members) < perHalf
 }
 
 // retransmitLimit returns how often a queue with the default RetransmitMult sends

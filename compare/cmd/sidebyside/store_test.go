@@ -41,7 +41,7 @@ func TestSpreadCountsMisses(t *testing.T) {
 // Each of three members of the reference sends 12 packets per second: 5 gossip
 // rounds to two members, a ping and an ack. A packet holds 9 writes, and each
 // is sent 4 times. That is enough for 27 writes per second.
-func TestHighestRateOfReference(t *testing.T) {
+func TestReferenceSustainsItsPackets(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the reference has data races, and the race detector runs with -short")
 	}
@@ -51,8 +51,10 @@ func TestHighestRateOfReference(t *testing.T) {
 		if err := c.start(harness.Reference, storeRow{members: 3}); err != nil {
 			t.Fatal(err)
 		}
-		if rate, err := highestRate(c); rate < 20 || rate > 30 {
-			t.Errorf("%.1f writes per second, %v", rate, err)
+		for rate, want := range map[float64]bool{22: true, 32: false} {
+			if carried, got := sustains(c, rate); got != want {
+				t.Errorf("sustains %v writes per second: %v; it carries %.1f", rate, got, carried)
+			}
 		}
 	})
 }
