@@ -115,6 +115,7 @@ func (u *userBroadcasts) round(packets []swim.Packet) {
 // send sends a packet of user messages for each target. A packet of new messages
 // goes to the successor instead, which then takes the place of a target.
 func (u *userBroadcasts) send(r userSend) {
+	begun := time.Now()
 	u.reset()
 	if len(u.sender.newMessages) > 0 { // the calls of GetBroadcasts below answer this notification
 		<-u.sender.newMessages
@@ -135,6 +136,7 @@ func (u *userBroadcasts) send(r userSend) {
 		}
 	}
 	u.leaveOut(sentToAll, r.spare, r.targets[0])
+	u.Metrics.Gossip(time.Since(begun)) // sends take the place of gossip rounds
 	u.result.More = !u.finish(r.targets[0]) && u.announces()
 	u.engine.UserBroadcastsSent(u.result)
 }

@@ -112,7 +112,7 @@ type Output struct {
 	Gossip      []Packet // the packets of a gossip round
 	User        []Target // send user broadcasts; see Machine.UserBroadcasts
 	UserSpare   int      // transmissions to leave out for each user broadcast that all of User have received
-	UserFew     bool     // User is shorter than usual, so each of them gets several transmissions of a broadcast
+	UserFew     bool     // there are no others to choose than User, so retransmissions go to the same members
 	Repeats     []Repeat
 	PushPulls   []PushPull // start these push/pulls
 	StreamPings []StreamPing

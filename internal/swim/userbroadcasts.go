@@ -34,10 +34,10 @@ const (
 	// KiB/s. An application may broadcast all the time, while membership
 	// changes come in bursts.
 	userRate = 3
-	// New broadcasts may use 1/ringParts of that. It is their share of a steady
-	// load with the default RetransmitMult, so it only paces a burst. The
-	// successor gets all of a burst before the first retransmission, and its
-	// NotifyMsg may be slow.
+	// Among few members, new broadcasts may use 1/ringParts of that. It is their
+	// share of a steady load with the default RetransmitMult, so it only paces a
+	// burst. A slow NotifyMsg of the successor would lose much of it, and there
+	// are few others to make up for that.
 	ringParts = 4
 	// maxPollPause is the longest probe interval with which PollAtProbes
 	// applies. It is that of the settings for a WAN.
@@ -73,7 +73,8 @@ type userSends struct {
 	gap     time.Duration // time until the next send if no new broadcasts are queued; it doubles with each send
 	recent  []*member     // the receivers of the latest packets, the latest at the end
 	allowed allowance     // limits the bytes per second
-	onRing  allowance     // limits the bytes of new broadcasts
+	few     bool          // the latest send has had no choice of receivers
+	onRing  allowance     // limits the bytes of new broadcasts while few is set
 }
 
 // allowedAt returns the time from which the limits of the bytes allow a send.
@@ -126,8 +127,10 @@ func (u *userSends) received(x *member) {
 // sent is called after a send, and schedules the next one.
 func (u *userSends) sent(ts *timers, now instant, s UserSend) {
 	u.allowed.spend(now, s.Bytes/userRate)
-	if s.OnRing > 0 {
+	if u.few {
 		u.onRing.spend(now, s.OnRing*ringParts/userRate)
+	}
+	if s.OnRing > 0 {
 		u.gap = u.period / ringGapParts
 	}
 	switch {
@@ -187,7 +190,8 @@ func (m *Machine) sendUser() {
 	} else {
 		to = u.complete(m.sampleGossip(count, true, u.isFresh), count, m.isSelected)
 	}
-	m.out.UserFew = len(to) < count
+	u.few = len(to) < count || len(to) == m.table.present-1
+	m.out.UserFew = u.few
 	for _, x := range to {
 		m.out.User = append(m.out.User, x.target())
 	}

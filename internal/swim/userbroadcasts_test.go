@@ -88,7 +88,7 @@ func TestUserBroadcastBudget(t *testing.T) {
 		members int
 		allNew  bool
 		rate    int
-	}{{2, false, rate}, {30, false, rate}, {30, true, rate / ringParts}} {
+	}{{2, false, rate}, {30, false, rate}, {30, true, rate}, {3, true, rate / ringParts}} {
 		m, _ := newLargeCluster(t, test.members)
 		m.timers.clear(&m.probing.timer) // nobody answers
 		m.UserBroadcasts(m.now)
