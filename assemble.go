@@ -111,8 +111,8 @@ func (m *Memberlist) engineDrops(log *logging.Limiter) func(queue, reason string
 	return func(queue, reason string) {
 		m.metrics.Drop(queue, reason)
 		if queue == engine.MessageQueue {
-			log.Warn("messages dropped", "messages for the application are dropped, because too many wait for NotifyMsg, "+
-				"an event delegate or the first Join: raise Config.HandoffQueueDepth", slog.Int("limit", m.conf.HandoffQueueDepth))
+			log.Warn("messages dropped", "messages for the application are dropped, because too many wait",
+				slog.Int("HandoffQueueDepth", m.conf.HandoffQueueDepth))
 		}
 	}
 }

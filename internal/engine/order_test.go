@@ -3,6 +3,7 @@ package engine_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -268,12 +269,13 @@ func (c joinCase) run(t *testing.T, env *Env) {
 }
 
 // While a node joins, at most HandoffQueueDepth messages wait. Further messages
-// are dropped. After Shutdown, the waiting messages are not delivered.
+// are dropped, counted and logged. After Shutdown, the waiting messages are not delivered.
 func TestHeldMessagesAreBounded(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		unblock := make(chan struct{})
 		app := &App{Merge: func([]*Node) error { <-unblock; return nil }}
-		m, peer := env.Create("m", NoTimers, app.Install, func(c *Config) { c.HandoffQueueDepth = 10 }), env.Create("peer", NoTimers)
+		log := &LogRecorder{Level: slog.LevelWarn}
+		m, peer := env.Create("m", NoTimers, app.Install, log.Install, func(c *Config) { c.HandoffQueueDepth = 10 }), env.Create("peer", NoTimers)
 		defer close(unblock)
 		go m.Join([]string{peer.LocalNode().Address()})
 		s := env.FakeNode("s")
@@ -288,6 +290,10 @@ func TestHeldMessagesAreBounded(t *testing.T) {
 		synctest.Wait()
 		if got := strings.Count(app.RecordedCalls(), "NotifyMsg"); got != 10 {
 			t.Errorf("%d messages were held, want HandoffQueueDepth", got)
+		}
+		warnings := log.Matching("messages for the application are dropped, because too many wait")
+		if dropped := m.Stats().Dropped["messages: queue full"]; dropped != 90 || len(warnings) != 1 {
+			t.Errorf("%d dropped messages are counted, and %d warnings logged; want 90 and 1", dropped, len(warnings))
 		}
 		go m.Join([]string{peer.LocalNode().Address()})
 		synctest.Wait()

@@ -12,6 +12,7 @@ import (
 
 	. "github.com/memberlist/memberlist"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -81,7 +82,7 @@ func (w *writer) leave(t *testing.T, timeout, within time.Duration, warns bool) 
 // withWriters runs f with a cluster of the members w0, w1 and so on.
 func withWriters(t *testing.T, n int, tweak func(*Config), f func(*testing.T, *memberlisttest.Network, []*writer)) {
 	synctest.Test(t, func(t *testing.T) {
-		network, all := memberlisttest.NewNetwork(t), make([]*writer, n)
+		network, all := testbed.Network(t), make([]*writer, n)
 		for i := range all {
 			w, conf := new(writer), DefaultLANConfig()
 			w.queue.RetransmitMult, w.queue.NumNodes = 4, func() int { return n }

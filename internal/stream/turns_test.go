@@ -15,6 +15,7 @@ import (
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -64,7 +65,7 @@ type joinScene struct {
 
 func playJoin(t *testing.T, seeds, size int, tweak func(*Config), play func(*joinScene)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &joinScene{t: t, network: memberlisttest.NewNetwork(t)}
+		s := &joinScene{t: t, network: testbed.Network(t)}
 		for i := range seeds {
 			seed, store := s.create(fmt.Sprint("s", i), tweak)
 			s.seeds, s.stores, s.addrs = append(s.seeds, seed), append(s.stores, store), append(s.addrs, seed.LocalNode().Address())
