@@ -14,6 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -154,6 +155,32 @@ func TestStartWaitsForSlowSource(t *testing.T) {
 			took, members := time.Since(begun), n.Memberlist().NumMembers()
 			if err != nil || members != test.members || test.took > 0 && (took < test.took || took > test.took+s) {
 				t.Errorf("%s: %v after %v, with %d members", name, err, took, members)
+			}
+		})
+	}
+}
+
+// A seed that sends the state of its Delegate shows that there is a cluster, even
+// if that takes longer than BootstrapTimeout.
+func TestStartDoesNotBootstrapWhileStateArrives(t *testing.T) {
+	t.Parallel()
+	for size, fits := range map[int]bool{100_000: true, 400_000: false} { // 8 and 32 s
+		run(t, 0, func(t *testing.T, c *testCluster) {
+			create := func(name string, state []byte) *Node {
+				return c.newWith(name, func(conf *memberlist.Config) {
+					conf.Delegate = &nodetest.App{State: func(bool) []byte { return state }}
+					conf.EnableCompression, conf.TCPTimeout = false, 10*time.Second
+				})
+			}
+			if err := create("n0", make([]byte, size)).Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			c.net.SetLine("a", memberlisttest.Line{Down: 100 * memberlisttest.Kbit})
+			n := create("a", nil)
+			n.opts.Seeds, n.opts.BootstrapTimeout = slowSeeds(5*time.Second, c.net.Addr("n0")), 0
+			err := n.Start(t.Context())
+			if fits && (err != nil || n.Memberlist().NumMembers() != 2) || !fits && !strings.Contains(fmt.Sprint(err), "only in part") {
+				t.Errorf("state of %d bytes: Start returns %v", size, err)
 			}
 		})
 	}
