@@ -174,3 +174,54 @@ func TestCopyOnSlowLineDoesNotRun(t *testing.T) {
 		}
 	})
 }
+
+// The first copy runs, and the outage lasts until the member has forgotten it. The
+// member then answers a reminder as if the request had been lost.
+func TestForgottenRequestIsNotSentAgain(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, n *network) {
+		const outage = maxRetryWindow + maxTransit + 2*RequestTTL
+		n.a.historyOf(n.hasSlots()).lasting = 0 // as if there were many other requests
+		var runs atomic.Int32
+		n.a.Handle("count", 1, sleeper(0, &runs))
+		begun := time.Now()
+		n.carry = func(_ link.Message, _ bool, deliver func()) error {
+			if runs.Load() > 0 && time.Since(begun) < outage {
+				return errors.New("lost")
+			}
+			deliver()
+			return nil
+		}
+		go func() {
+			for number := uint64(0); time.Since(begun) < outage; number++ {
+				time.Sleep(5 * time.Second)
+				n.sendEcho(messageID{"c", number}, n.hasSlots()) // makes records expire
+			}
+		}()
+		_, err := n.call(outage+time.Minute, "count", nil)
+		if err == nil || runs.Load() != 1 {
+			t.Errorf("Call returned %v, and the handler ran %d times", err, runs.Load())
+		}
+	})
+}
+
+// The request is lost, and the network duplicates the answer to the reminder.
+func TestMissingRequestIsSentOnceForEachReminder(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, n *network) {
+		n.queueing = 100 * time.Millisecond
+		var copies atomic.Int32
+		n.carry = func(m link.Message, _ bool, deliver func()) error {
+			if m.To == "b" && copies.Load() == 1 {
+				time.AfterFunc(time.Millisecond, deliver)
+			}
+			if isRequest := m.To == "a" && len(m.Data) > maxPacket; !isRequest || copies.Add(1) > 1 {
+				deliver()
+			}
+			return nil
+		}
+		_, err := n.call(10*time.Second, "echo", make([]byte, 2*maxPacket))
+		time.Sleep(time.Second)
+		if err != nil || n.hasSlots() && copies.Load() != 2 {
+			t.Errorf("Call returned %v, and sent %d copies, want 2", err, copies.Load())
+		}
+	})
+}
