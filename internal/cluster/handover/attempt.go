@@ -85,7 +85,7 @@ func (t *Tracker) tickAttempt(now time.Duration, a *attempt, asked *questions, m
 		a.to, a.until = asked.add(p, g.space.local.Describe()), now+a.timeout
 	case g.hasVoters(): // the voter may return
 	case g.isDelivery() || !moreMembers:
-		g.excused = g.changes
+		g.waived = g.latest
 	}
 }
 
@@ -122,7 +122,7 @@ func (t *Tracker) NoteEqual(now time.Duration, sp *Space, name string) {
 	for a := range sp.attempts {
 		counts := a.receiver == anyMember || a.receiver == name
 		if counts && (!p.Starting || a.to.To == name) {
-			t.confirmAttempt(now, a, a.goal.changes)
+			t.confirmAttempt(now, a, a.goal.latest)
 		}
 	}
 }
@@ -176,14 +176,14 @@ func (t *Tracker) ReceiveDigest(c *repair.Comparer, sp *Space, from format.Route
 	t.answeredAt[from.To] = c.Now
 	switch g := a.goal; {
 	case theirs == format.Absent && g.isDelivery(): // it needs nothing
-		t.confirmAttempt(c.Now, a, g.changes)
+		t.confirmAttempt(c.Now, a, g.latest)
 	case theirs == format.Absent: // it lists no spaces, has restarted, or has another name with the same hash
 		g.without = append(g.without, from.To)
 		t.endAttempt(a, c.Now)
 	case theirs == format.Outdated || sp.local.State == format.Outdated || sp.local.HasDrafts():
 		t.endAttempt(a, c.Now+Pause)
 	default:
-		a.changes, a.to.Token = g.changes, t.newToken()
+		a.changes, a.to.Token = g.latest, t.newToken()
 		result = c.Buckets(sp.local, a.to)
 	}
 	return result, true

@@ -42,19 +42,28 @@ func (sp *Space) trimLog() {
 	sp.log.trim(confirmed)
 }
 
-// goal is that enough other members have each change of a space. They need not
-// be the same members for all changes.
+// goal tracks the replication of a space: it is reached when enough other members
+// have each change. They need not be the same members for all changes.
 type goal struct {
 	space  *Space
 	quorum *quorum // who counts; nil for a delivery
 
-	// Changes are numbered as in Space.log. In a delivery, each call of Deliver
-	// counts as one change.
-	changes     uint64 // the latest change
-	wanted      uint64 // the latest one for which a ticket was issued
-	confirmed   uint64 // enough members have had all up to this one
-	excused     uint64 // the latest one for which there were not enough members
-	compareUpTo uint64 // attempts take the place of pushes until this one is confirmed
+	// These are sequence numbers of changes, as in Space.log. In a delivery, each
+	// call of Deliver counts as one change. Invariants:
+	//
+	//   - Each is at most latest.
+	//   - latest, requested and confirmed never decrease.
+	//   - A ticket for change n is over when max(confirmed, waived) >= n. It has
+	//     succeeded only if confirmed >= n.
+	latest    uint64 // the newest change
+	requested uint64 // the newest change for which a ticket was issued
+	confirmed uint64 // enough members have had all changes up to this one
+	// waived is the newest change for which there were not enough members. A new
+	// ticket or member resets it to 0, so that they are sought again.
+	waived uint64
+	// While confirmed < compareUpTo, pushing the log is not enough, and attempts
+	// compare the whole space with a member's replica.
+	compareUpTo uint64
 
 	tickets  int    // number of those that wait for it, and are not released
 	progress uint64 // number of steps that it has made
@@ -96,7 +105,7 @@ func (g *goal) accepts(p *peers.Peer) bool {
 }
 
 // isReached reports whether nobody need wait for the changes up to some one.
-func (g *goal) isReached(changes uint64) bool { return max(g.confirmed, g.excused) >= changes }
+func (g *goal) isReached(changes uint64) bool { return max(g.confirmed, g.waived) >= changes }
 
 func (g *goal) isComparing() bool { return g.confirmed < g.compareUpTo }
 

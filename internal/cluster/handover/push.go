@@ -101,7 +101,7 @@ func (g *goal) pushed() uint64 {
 
 // nextPush returns when a further push is due, or entries.Never.
 func (g *goal) nextPush() time.Duration {
-	if g.pushed() >= g.wanted {
+	if g.pushed() >= g.requested {
 		return entries.Never
 	}
 	if len(g.pushes) == 0 {
@@ -136,10 +136,10 @@ func (t *Tracker) tickPushes(msgs []format.Message, now time.Duration, g *goal) 
 	}
 	list, ok := g.space.changedAfter(now, g.pushed())
 	if !ok {
-		g.compareUpTo = g.changes
+		g.compareUpTo = g.latest
 		return msgs
 	}
-	p := &push{goal: g, token: t.newToken(), changes: g.changes, entries: list, began: now}
+	p := &push{goal: g, token: t.newToken(), changes: g.latest, entries: list, began: now}
 	g.pushes, t.pushes[p.token] = append(g.pushes, p), p
 	return t.sendPush(msgs, now, p)
 }

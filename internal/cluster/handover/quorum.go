@@ -60,8 +60,8 @@ func (q *quorum) track(sp *Space) {
 // unconfirmed changes to the lists of their quorums.
 func (sp *Space) list() {
 	for _, g := range sp.own {
-		g.changes = sp.log.latest
-		if !g.isListed && g.confirmed < g.changes {
+		g.latest = sp.log.latest
+		if !g.isListed && g.confirmed < g.latest {
 			g.isListed = true
 			g.quorum.unconfirmed = append(g.quorum.unconfirmed, g)
 		}
@@ -77,7 +77,7 @@ func (t *Tracker) unconfirmed(now time.Duration, q *quorum) []*goal {
 		for _, sp := range t.spaces {
 			for _, g := range sp.own {
 				if g.tickets == 0 { // a ticket that is over must not wait again
-					g.excused = 0
+					g.waived = 0
 				}
 			}
 			sp.list()
@@ -93,11 +93,11 @@ func (t *Tracker) unconfirmed(now time.Duration, q *quorum) []*goal {
 // needsHandover reports whether a new ticket must stand for a goal.
 func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
 	switch {
-	case g.confirmed >= g.changes:
+	case g.confirmed >= g.latest:
 		return false
 	case g.hasVoters():
-		return g.excused < g.changes && g.needsVoters()
-	case g.excused < g.changes || t.IsVisitor:
+		return g.waived < g.latest && g.needsVoters()
+	case g.waived < g.latest || t.IsVisitor:
 		return true
 	}
 	id := g.space.local.ID
@@ -105,7 +105,7 @@ func (t *Tracker) needsHandover(now time.Duration, g *goal) bool {
 }
 
 // needsVoters returns false if so many voters have said that they close, or do not
-// open the map of a goal, that the rest is no majority. Absence alone excuses no
+// open the map of a goal, that the rest is no majority. Absence alone exempts no
 // voter, so a partition never weakens the rule.
 func (g *goal) needsVoters() bool {
 	remaining := 0

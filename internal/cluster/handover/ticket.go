@@ -10,7 +10,7 @@ import (
 // A Ticket stands for changes that another member shall have.
 type Ticket struct {
 	marks []mark
-	done  int // number of marks at the beginning that are confirmed or excused
+	done  int // number of marks at the beginning that are confirmed or waived
 }
 
 // mark is the latest change of a goal that a ticket stands for.
@@ -63,8 +63,8 @@ func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ti
 			i, sp.deliveries = len(sp.deliveries), append(sp.deliveries, newGoal(sp, nil, receiver))
 		}
 		g := sp.deliveries[i]
-		g.changes++
-		g.compareUpTo = g.changes
+		g.latest++
+		g.compareUpTo = g.latest
 		t.pursue(now, ticket, g)
 	}
 	return ticket
@@ -72,8 +72,8 @@ func (t *Tracker) Deliver(now time.Duration, receiver string, maps []*Space) *Ti
 
 // pursue adds a goal to a ticket, and sets the timer for it.
 func (t *Tracker) pursue(now time.Duration, ticket *Ticket, g *goal) {
-	ticket.marks = append(ticket.marks, mark{g, g.changes})
-	g.wanted, g.excused = g.changes, 0
+	ticket.marks = append(ticket.marks, mark{g, g.latest})
+	g.requested, g.waived = g.latest, 0
 	g.tickets++
 	if !g.isActive {
 		g.isActive = true

@@ -114,13 +114,13 @@ func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
 	asked := questions{token: t.newToken()}
 	for _, g := range t.active {
 		if g.hasVoters() && !g.needsVoters() {
-			g.excused = g.changes
+			g.waived = g.latest
 		}
-		if g.isReached(g.wanted) {
+		if g.isReached(g.requested) {
 			continue
 		}
 		if s.MayBeOutdated {
-			g.compareUpTo = g.changes
+			g.compareUpTo = g.latest
 		}
 		msgs = t.tickPushes(msgs, now, g)
 		for _, a := range g.attempts {
@@ -139,11 +139,11 @@ func (t *Tracker) Tick(now time.Duration, s Situation) (msgs []format.Message) {
 func (t *Tracker) removeNeedless() {
 	t.checkAt = entries.Never
 	t.active = slices.DeleteFunc(t.active, func(g *goal) bool {
-		if g.tickets > 0 && !g.isReached(g.wanted) {
+		if g.tickets > 0 && !g.isReached(g.requested) {
 			t.checkAt = min(t.checkAt, g.next())
 			return false
 		}
-		t.removePushes(g, g.changes)
+		t.removePushes(g, g.latest)
 		for _, a := range g.attempts {
 			delete(t.sending, a.to.Token)
 			a.comparison = comparison{}
