@@ -7,24 +7,39 @@ import (
 	"github.com/memberlist/memberlist/internal/hashing"
 )
 
-// A shard that crashes its process would end one member after the other. So all
-// participants count, for each shard, the owners that have failed in a row. The
-// first failover is immediate. Until the shard has had the time to prove
-// harmless, each next owner announces in its Asks that it tries to start it. If
-// that one fails soon afterwards, the count rises, and the shard waits. Reports
+// Crash backoff. A poison shard crashes the process that runs it, and so would
+// crash one member after the other. All participants therefore count, for each
+// shard, the owners that have failed in a row. The first failover is immediate.
+// The shard is then unproven until it has run for crashWindow, and each next
+// owner announces a try in its Asks before it starts the shard. If that owner
+// fails within crashWindow, the count rises, and the shard backs off. Reports
 // carry the counts to members that have restarted.
 //
 // Far more often, the shards are not to blame: a bad release crashes in a loop,
-// or a rollout kills one member after the other. Neither uses up the members
-// that work. So:
+// or a rollout kills one member after the other. Neither reduces the number of
+// healthy members. So:
 //
-//	A shard first waits when it has cost the cluster an established member, and
-//	the owner before has not been replaced.
+//	A shard first backs off when an established member has failed with it, and
+//	the previous owner has not been replaced.
 //
-// Its victims restart, so from then on a new process counts as well, unless it
-// has a new name and takes the shard from a living owner. If the latest victim
-// fails again although the shard waits, the suspicion was wrong, and the wait
-// ends.
+// The failed members restart, so from then on a new process counts as well,
+// unless it has a new name and takes the shard from a living owner. If the latest
+// failed owner fails again during the backoff, the shard was not to blame, and
+// the backoff ends.
+//
+// This is a heuristic, with these limits:
+//
+//   - A poison shard crashes two members before it backs off, and possibly also
+//     members that are not established. Shards that started with it back off too.
+//   - All members of a small cluster can crash if there are several poison shards,
+//     if a restart takes longer than the backoff, or if it coincides with a crash.
+//     If all are down at the same time, the counts are lost.
+//   - If each failed member restarts before the next one crashes, a poison shard
+//     looks like a bad release, and never backs off. With a quorum, the other
+//     shards of these members then hardly run.
+//   - Killing two established members within crashWindow looks like a poison
+//     shard, unless another member starts in between. So do several bad pods in a
+//     cluster with fewer than two healthy members.
 //
 // The times are no multiples of the probe interval: they depend on how fast a
 // process restarts.
@@ -38,13 +53,13 @@ const (
 	minCrashWait = 4 * time.Second
 	maxCrashWait = 5 * time.Minute
 
-	// probation is the uptime after which each process is established. Most bad
-	// releases fail earlier.
-	probation = time.Minute
-	// minElders is the number of much older members beside which a process is
-	// not established before that. If a shard is to blame after all, it ends
-	// one of them and then waits, so the other one survives.
-	minElders = 2
+	// establishedUptime is the uptime after which each process is established.
+	// Most bad releases fail earlier.
+	establishedUptime = time.Minute
+	// A younger process is established, too, unless minOlder members are much
+	// older. A poison shard then crashes one of those and backs off, so the other
+	// one survives.
+	minOlder = 2
 
 	maxCrashCount = 16 // the waits have long stopped growing then
 	maxCrashes    = 32 // limits the length of a report
@@ -91,31 +106,39 @@ type try struct {
 // crashes are the recent failures that a member knows of.
 type crashes struct {
 	failover time.Duration // how long voters hold up the shards of a failed member
-	list     []Crash       // no shard is in two; at most one has the Count 1
-	seen     Set           // shards that another member has said to run, since the latest failure
-	tries    []try         // within the last crashWindow
-	victims  []string      // names of the latest maxCrashes members that have failed
 
-	isUnreplaced bool // no process has begun to take shards since the latest failure
+	// list has the counts, the latest last. Invariants:
+	//
+	//   - It has at most maxCrashes elements, and each has a shard.
+	//   - No shard is in two elements.
+	//   - Each Count is from 1 to maxCrashCount, and at most one is 1.
+	list []Crash
+	// tries are the announcements of the last crashWindow. Each has a shard, and
+	// no shard is in two tries of one process.
+	tries []try
+
+	seen           Set      // shards that another member has said to run, since the latest failure
+	recentlyFailed []string // names of the latest maxCrashes members that have failed
+	isUnreplaced   bool     // no process has begun to take shards since the latest failure
 
 	// What this member's latest round has found.
-	isSenior bool // fewer than minElders
-	vacant   Set  // its bids that ran nowhere
+	isAmongOldest bool // fewer than minOlder members are much older
+	vacant        Set  // its bids that ran nowhere
 }
 
 // expire forgets the tries and counts that no failure can concern any more.
 func (c *crashes) expire(now time.Duration) {
 	c.tries = slices.DeleteFunc(c.tries, func(t try) bool { return now-t.at > crashWindow })
-	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return now > c.trialEnd(e)+crashWindow })
+	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return now > c.provenAt(e)+crashWindow })
 }
 
-// trialEnd returns when the shards of a crash have run for a crashWindow.
-func (c *crashes) trialEnd(e Crash) time.Duration { return e.waitsEnd() + c.failover + crashWindow }
+// provenAt returns when the shards of a crash have run for a crashWindow.
+func (c *crashes) provenAt(e Crash) time.Duration { return e.waitsEnd() + c.failover + crashWindow }
 
-// onTrial returns the shards that have not had the time to prove harmless.
-func (c *crashes) onTrial(now time.Duration) (shards Set) {
+// unproven returns the shards that have not had the time to prove harmless.
+func (c *crashes) unproven(now time.Duration) (shards Set) {
 	for _, e := range c.list {
-		if now < c.trialEnd(e) {
+		if now < c.provenAt(e) {
 			shards = shards.Union(e.Shards)
 		}
 	}
@@ -136,12 +159,14 @@ func (c *crashes) noteTry(latest try) {
 	c.tries = append(slices.DeleteFunc(c.tries, func(t try) bool { return t.shards.Empty() }), latest)
 }
 
-// noteWorker records that a process has begun to take shards. A restarted victim
-// does not know that it is one, so this counts as its try of the suspects.
+// noteWorker records that a process has begun to take shards. A restarted member
+// does not know that it has failed, so this counts as its try of the shards whose
+// backoff is over.
 func (c *crashes) noteWorker(now time.Duration, p process) {
 	c.isUnreplaced = false
-	if slices.Contains(c.victims, p.name) {
-		c.noteTry(try{p, c.counted(2).intersect(c.onTrial(now)).minus(c.waiting(now)), now})
+	if slices.Contains(c.recentlyFailed, p.name) {
+		due := c.counted(2).intersect(c.unproven(now)).minus(c.waiting(now))
+		c.noteTry(try{by: p, shards: due, at: now})
 	}
 }
 
@@ -149,24 +174,24 @@ func (c *crashes) noteWorker(now time.Duration, p process) {
 // assigned. Of the shards that it has just tried, those with the highest count
 // are to blame.
 func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
-	c.victims = append(c.victims[max(0, len(c.victims)+1-maxCrashes):], failed.name)
+	c.recentlyFailed = append(c.recentlyFailed[max(0, len(c.recentlyFailed)+1-maxCrashes):], failed.name)
 	var blamed Crash
 	for _, e := range c.list {
-		suspects, delay := c.triedBy(failed, e.Shards.intersect(assigned), now, crashWindow)
-		if suspects.Empty() || e.Count < blamed.Count || e.Count == 1 && !c.isUnreplaced {
+		tried, delay := c.triedBy(failed, e.Shards.intersect(assigned), now, crashWindow)
+		if tried.Empty() || e.Count < blamed.Count || e.Count == 1 && !c.isUnreplaced {
 			continue
 		}
 		// Shards that have run much longer than last time are harmless, if
 		// others can explain the failure.
-		if young, _ := c.triedBy(failed, suspects, now, 2*e.Delay); !young.Empty() {
-			suspects, delay = young, e.Delay
+		if young, _ := c.triedBy(failed, tried, now, 2*e.Delay); !young.Empty() {
+			tried, delay = young, e.Delay
 		}
 		if e.Count == blamed.Count {
-			suspects = suspects.Union(blamed.Shards)
+			tried = tried.Union(blamed.Shards)
 		}
-		blamed = Crash{suspects, e.Count, now, failed.name, failed.id, delay}
+		blamed = Crash{Shards: tried, Count: e.Count, At: now, Member: failed.name, Process: failed.id, Delay: delay}
 	}
-	c.excuse(failed.name, blamed.Count)
+	c.forgetBlameOf(failed.name, blamed.Count)
 	kept := c.waiting(now) // the shards that keep their counts
 	if blamed.Shards.Empty() {
 		kept = c.counted(2)
@@ -177,10 +202,10 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 	c.add(blamed)
 }
 
-// excuse forgets the counts that a member has caused, if it has now failed after
-// trying only shards with a much lower count. A count that is lower by 1 does
-// not suffice: two shards that both crash their process take turns.
-func (c *crashes) excuse(member string, triedCount int) {
+// forgetBlameOf forgets the counts that a member has caused, if it has now
+// failed after trying only shards with a much lower count. A count that is lower
+// by 1 does not suffice: two poison shards take turns.
+func (c *crashes) forgetBlameOf(member string, triedCount int) {
 	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return e.Member == member && e.Count > triedCount+1 })
 }
 
@@ -195,9 +220,9 @@ func (c *crashes) triedBy(p process, shards Set, now, within time.Duration) (tri
 	return tried, age
 }
 
-// acquit forgets the failures of processes that are listed again. They were only
-// cut off or paused.
-func (c *crashes) acquit(listed view) {
+// forgetFalsePositives forgets the failures of processes that are listed again.
+// They were only cut off or paused.
+func (c *crashes) forgetFalsePositives(listed view) {
 	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return e.Count > 1 && listed.hasProcess(e.Process) })
 }
 
@@ -276,9 +301,9 @@ func (c *crashes) next(now time.Duration, shards Set) time.Duration {
 	return at
 }
 
-// isElder reports whether a report's sender takes shards, and has been up for
+// isMuchOlder reports whether a report's sender takes shards, and has been up for
 // more than twice as long as this process.
-func (m *Machine) isElder(report *Message) bool {
+func (m *Machine) isMuchOlder(report *Message) bool {
 	return m.members.find(report.From).works() && report.Span > 2*m.uptime()
 }
 
@@ -286,13 +311,13 @@ func (m *Machine) isElder(report *Message) bool {
 // release than the other members.
 func (m *Machine) isEstablished() bool {
 	others := len(m.participants) - 1
-	return m.uptime() >= probation || others < minElders || m.crashes.isSenior
+	return m.uptime() >= establishedUptime || others < minOlder || m.crashes.isAmongOldest
 }
 
 // tries returns those of some shards whose start this member must announce,
 // because its failure would count against them.
 func (m *Machine) tries(shards Set) Set {
-	shards = shards.intersect(m.crashes.onTrial(m.now))
+	shards = shards.intersect(m.crashes.unproven(m.now))
 	if m.isEstablished() {
 		return shards
 	}

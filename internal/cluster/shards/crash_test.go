@@ -101,7 +101,7 @@ func TestPoisonShardLeavesMembers(t *testing.T) {
 	}
 }
 
-// The first victim must be back within minCrashWait.
+// The first failed owner must be back within minCrashWait.
 func TestPoisonShardLeavesOneOfThree(t *testing.T) {
 	for supervisor, pause := range map[string]func(restarts int) time.Duration{
 		"systemd": func(int) time.Duration { return 3 * time.Second },
@@ -115,7 +115,7 @@ func TestPoisonShardLeavesOneOfThree(t *testing.T) {
 		t.Run(supervisor, func(t *testing.T) {
 			for seed := range seeds() {
 				w := newStatefulWorld(seed, 16, 3, 0)
-				w.sleep(probation)
+				w.sleep(establishedUptime)
 				delay := []time.Duration{ms, 300 * ms, 2 * time.Second, 5 * time.Second}[seed%4]
 				crashes := w.poisonWith(w.rand.IntN(16), delay, pause)
 				for range 3000 {
@@ -128,7 +128,7 @@ func TestPoisonShardLeavesOneOfThree(t *testing.T) {
 	}
 }
 
-// Two members that are killed in a row look like the victims of a shard.
+// Two members that are killed in a row look like the owners of a poison shard.
 func TestLastMemberRunsSuspectShardsInTheEnd(t *testing.T) {
 	w := newStatefulWorld(1, 32, 3, 0)
 	w.crash(w.byName["n0"], 0)
@@ -240,7 +240,7 @@ func TestWrongSuspicionEnds(t *testing.T) {
 	eachDeployment(t, func(w *world, newNames bool) error {
 		w.start("x", 0)
 		w.start("y", 0)
-		w.sleep(probation)
+		w.sleep(establishedUptime)
 		for _, name := range []string{"x", "y"} {
 			w.crash(w.byName[name], 0)
 			w.sleep(time.Second)
@@ -313,4 +313,30 @@ func TestOtherFailoversAreImmediate(t *testing.T) {
 			}
 		}
 	}
+}
+
+// checkInvariants checks what the fields of crashes state. The world calls it in
+// all histories.
+func (c *crashes) checkInvariants() error {
+	var counted Set
+	firstFailures := 0
+	for _, e := range c.list {
+		if e.Count == 1 {
+			firstFailures++
+		}
+		if e.Shards.Empty() || e.Shards.Overlaps(counted) || e.Count < 1 || e.Count > maxCrashCount || firstFailures > 1 {
+			return fmt.Errorf("the count %+v breaks an invariant of %+v", e, c.list)
+		}
+		counted = counted.Union(e.Shards)
+	}
+	if len(c.list) > maxCrashes || len(c.recentlyFailed) > maxCrashes {
+		return fmt.Errorf("%d counts and %d failed members are kept", len(c.list), len(c.recentlyFailed))
+	}
+	for i, t := range c.tries {
+		repeats := func(earlier try) bool { return earlier.by == t.by && earlier.shards.Overlaps(t.shards) }
+		if t.shards.Empty() || slices.ContainsFunc(c.tries[:i], repeats) {
+			return fmt.Errorf("the try %+v breaks an invariant of %+v", t, c.tries)
+		}
+	}
+	return nil
 }

@@ -197,7 +197,7 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	for _, p := range gone {
 		m.remove(p)
 	}
-	m.crashes.acquit(m.members)
+	m.crashes.forgetFalsePositives(m.members)
 	for _, p := range m.members.without(before) {
 		if p.Name != m.opts.Self {
 			m.transfers.add(p)

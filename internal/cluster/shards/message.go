@@ -51,7 +51,7 @@ type Message struct {
 
 // Extension has the fields that need protocol.ShardExtension.
 type Extension struct {
-	Tries    Set     // in an Ask: the shards on trial that the sender is about to start
+	Tries    Set     // in an Ask: the unproven shards that the sender is about to start
 	LostUpTo uint64  // in an Ask, unless 0: Shards end as lost, and only if their epoch is not higher
 	Ended    Set     // in a Report: the Shards whose function has returned
 	Crashes  []Crash // in a Report

@@ -105,7 +105,7 @@ func (m *Machine) receiveAsk(msg *Message) {
 		r.digest = msg.MapsDigest
 	}
 	if msg.Count == m.opts.Count {
-		m.crashes.noteTry(try{process{msg.From, msg.Process}, msg.Tries, m.now})
+		m.crashes.noteTry(try{by: process{msg.From, msg.Process}, shards: msg.Tries, at: m.now})
 		m.handOver(msg)
 	} else { // it needs all shards to end, and asks for none
 		m.transfer(msg.From, m.owed(msg.From))

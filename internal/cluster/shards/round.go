@@ -20,7 +20,7 @@ type round struct {
 	runs    map[string]Set  // the part of that which has not ended
 	refused Set             // shards that another member has reported to bid for
 	vouched []string        // voters that have vouched for the view, each once
-	elders  int             // members that have reported a much longer uptime
+	older   int             // members that have reported a much longer uptime
 }
 
 // newRound returns a round for the bids that are not granted.
@@ -106,7 +106,7 @@ func (m *Machine) pursueBids() {
 	if m.round == nil {
 		m.round = m.newRound()
 	}
-	if m.round.shards.Overlaps(m.crashes.onTrial(m.now)) && m.settled && !m.lease.hasVoters() { // they are probably vacant
+	if m.round.shards.Overlaps(m.crashes.unproven(m.now)) && m.settled && !m.lease.hasVoters() { // they are probably vacant
 		m.beginFetch()
 	}
 	for name := range m.late {
@@ -158,7 +158,7 @@ func (m *Machine) concludeRound() {
 		return
 	}
 	m.round = nil
-	m.crashes.isSenior, m.crashes.vacant = r.elders < minElders, r.vacant()
+	m.crashes.isAmongOldest, m.crashes.vacant = r.older < minOlder, r.vacant()
 	granted = granted.minus(m.unannounced(r, granted)).minus(m.introduceRivals(r))
 	if granted.Empty() {
 		return
@@ -229,8 +229,8 @@ func (m *Machine) receiveReport(msg *Message) {
 		m.settle()
 	}
 	if m.round != nil && msg.Ref == m.round.ref {
-		if m.round.missing[msg.From] && m.isElder(msg) {
-			m.round.elders++
+		if m.round.missing[msg.From] && m.isMuchOlder(msg) {
+			m.round.older++
 		}
 		m.round.add(msg, m.opts.Count, m.lease.counts(msg))
 	}

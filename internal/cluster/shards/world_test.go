@@ -298,6 +298,9 @@ func (w *world) input(m *member, f func(Time) *Output) {
 		return
 	}
 	out := f(w.time(m))
+	if err := m.machine.crashes.checkInvariants(); err != nil {
+		panic(fmt.Sprintf("%s at %v: %v", m.Name, w.now, err))
+	}
 	if w.trace != nil {
 		w.traceOutput(m, out)
 	}
