@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/logging"
 )
 
 // refusalMemory is how long a refused message or query is a problem. A single
@@ -100,12 +102,13 @@ func (n *Node) adviseOnFull(u replica.Usage, o replica.Obstacles) string {
 // someNames lists as many members as fit into the text of a problem.
 func someNames(names []string) string {
 	const maxLength = 60 // of a name, and of the list before its last name
-	list := fmt.Sprintf("%.*q", maxLength, names[0])
+	quote := func(name string) string { return logging.Truncate(strconv.Quote(name), maxLength) }
+	list := quote(names[0])
 	for i, name := range names[1:] {
 		if len(list) > maxLength {
 			return fmt.Sprintf("%s and %d more", list, len(names)-1-i)
 		}
-		list += fmt.Sprintf(", %.*q", maxLength, name)
+		list += ", " + quote(name)
 	}
 	return list
 }
