@@ -19,9 +19,14 @@ const (
 
 // Store is the part of an entries.Store that a Tracker reads.
 type Store interface {
+	// Used returns the memory that counts against MaxBytes.
 	Used() int
+	// TombstoneBytes returns the part of Used that the tombstones of maps take.
 	TombstoneBytes() int
+	// Evictable returns how many bytes a horizon up to limit can free.
 	Evictable(limit time.Duration) int
+	// HorizonFor returns the earliest horizon up to limit that frees so many
+	// bytes, or as many as possible. ok is false if it would free none.
 	HorizonFor(bytes int, limit time.Duration) (horizon time.Duration, ok bool)
 }
 
