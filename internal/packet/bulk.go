@@ -356,8 +356,5 @@ const successors = 2
 // In simulations with 20 members, none of 50,000 deliveries was missing. When a
 // tenth of the members did not forward, 1 delivery in 2,000 was missing.
 func fanOut(n int) int {
-	if n == 0 {
-		return 0
-	}
 	return min(n, successors+int(math.Ceil(math.Log(float64(n+1)))))
 }

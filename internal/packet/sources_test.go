@@ -2,6 +2,7 @@ package packet
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/logging"
 	"github.com/memberlist/memberlist/internal/swim"
 	"github.com/memberlist/memberlist/internal/wire"
 )
@@ -271,4 +273,105 @@ func TestApplicationIsNotAskedForAFullPacket(t *testing.T) {
 		synctest.Wait()
 		app.wantCalls(t, 0)
 	})
+}
+
+// queueApp is a script whose results come from a queue. The first is new.
+type queueApp struct {
+	script
+	senders       Senders
+	transmissions int
+}
+
+func (q *queueApp) GetBroadcasts(overhead, limit int) [][]byte {
+	sender, msgs := q.senders.Caller(), q.script.GetBroadcasts(overhead, limit)
+	call := QueueCall{RetransmitMult: 4, NumNodes: 2, Transmissions: q.transmissions, Returned: len(msgs)}
+	if q.calls == 1 {
+		call.NewBytes = 1
+	}
+	sender.Report(&call)
+	return msgs
+}
+
+// withMembers returns a node with gossip rounds and the members at these peers.
+// Their join is not broadcast.
+func withMembers(t *testing.T, numbers ...int) *udpNode {
+	n := newUDPNode(t, func(s *nodeSettings) { s.GossipInterval = 200 * time.Millisecond })
+	for _, i := range numbers {
+		n.alive(wire.Alive{Incarnation: 1, Node: fmt.Sprint("m", i), Addr: peer(i).Addr.Addr().AsSlice(), Vsn: defaultVsn})
+	}
+	n.engine.DropBroadcasts()
+	return n
+}
+
+func TestNewBroadcastsGoToTheSuccessor(t *testing.T) {
+	for name, c := range map[string]struct {
+		members       []int
+		transmissions int
+		want          []string
+	}{
+		"it replaces the last target": {[]int{9}, 4, []string{"9:a", "1:a"}},
+		"not the only transmission":   {[]int{9}, 1, []string{"1:a", "2:a"}},
+		"there is no successor":       {nil, 4, []string{"1:a", "2:a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := withMembers(t, c.members...)
+				n.StartApp(&queueApp{script: script{results: []string{"a", "a"}}, transmissions: c.transmissions})
+				n.SendUserBroadcasts(&swim.Output{User: targets(1, 2)})
+				n.wantSent(t, c.want...)
+			})
+		})
+	}
+}
+
+func TestOnlyAnApplicationThatNotifiesIsLeftAlone(t *testing.T) {
+	for _, notifies := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			n, app := withMembers(t, 1), &script{results: []string{"a", "b", "c"}}
+			n.StartApp(app)
+			n.engine.PollUser(swim.PollInRounds)
+			if notifies {
+				n.PollBroadcasts()
+			}
+			time.Sleep(2 * time.Second)
+			n.wantSent(t, "1:a", "1:b", "1:c")
+			app.mu.Lock()
+			defer app.mu.Unlock()
+			if polled := app.calls > 4; polled == notifies {
+				t.Errorf("%d calls in ten gossip rounds; the application notifies: %v", app.calls, notifies)
+			}
+		})
+	}
+}
+
+func TestQueueMistakesAreLoggedOnce(t *testing.T) {
+	const few, long = "too few times", "does not fit"
+	for name, c := range map[string]struct {
+		call  QueueCall
+		large bool
+		want  string
+	}{
+		"no RetransmitMult":       {QueueCall{NumNodes: 7}, false, few},
+		"no NumNodes":             {QueueCall{RetransmitMult: 4}, false, few},
+		"no NumNodes, but enough": {QueueCall{RetransmitMult: 2, Transmissions: 2}, false, ""},
+		"low settings":            {QueueCall{RetransmitMult: 4, NumNodes: 1, Transmissions: 1}, false, ""},
+		"too long":                {QueueCall{Transmissions: 9, LongestUnsent: 2000}, false, long},
+		"too long for this call":  {QueueCall{Transmissions: 9, LongestUnsent: 1000}, false, ""},
+		"a large broadcast":       {QueueCall{Transmissions: 9, LongestUnsent: 2000}, true, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			n := withMembers(t, 1, 2, 3, 4, 5, 6)
+			n.Log = logging.NewLimiter(slog.New(slog.NewTextHandler(&log, nil)))
+			if c.large {
+				n.Large = new(largeSink)
+			}
+			checker := queueChecker{endpoint: n.Endpoint}
+			checker.check(&c.call)
+			checker.check(&c.call)
+			if got := log.String(); !strings.Contains(got, c.want) || strings.Count(got, "\n") != min(1, len(c.want)) {
+				t.Errorf("%s: the log is %q, want %q", name, got, c.want)
+			}
+		})
+	}
 }
