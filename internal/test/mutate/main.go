@@ -84,25 +84,35 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	if len(mutants) == 0 {
 		return fmt.Errorf("no condition matches %q", o.match)
 	}
+	err = testAll(ctx, o, targets, dir, mutants)
+	if err == nil || ctx.Err() != nil { // after an interrupt, the score is a lower bound
+		report(out, mutants, len(all), o.seed)
+	}
+	return err
+}
+
+// testAll runs the tests of each mutant's own package, and then those of others.
+func testAll(ctx context.Context, o options, targets []goPackage, dir string, mutants []*mutant) error {
+	workers := max(1, o.workers)
 	for _, p := range targets {
 		own := filter(mutants, func(m *mutant) bool { return m.owner == p.ImportPath })
-		if err := testPackage(ctx, p, dir, max(1, o.workers), own); err != nil {
+		if err := testPackage(ctx, p, dir, workers, own); err != nil {
 			return err
 		}
 	}
-	if !o.own {
-		users, err := findUsers(ctx, o.module, o.tests, targets)
-		if err != nil {
+	if o.own {
+		return nil
+	}
+	users, err := findUsers(ctx, o.module, o.tests, targets)
+	if err != nil {
+		return err
+	}
+	for _, p := range users {
+		foreign := filter(mutants, func(m *mutant) bool { return m.owner != p.ImportPath && p.uses(m.owner) })
+		if err := testPackage(ctx, p, dir, workers, foreign); err != nil {
 			return err
 		}
-		for _, p := range users {
-			foreign := filter(mutants, func(m *mutant) bool { return m.owner != p.ImportPath && p.uses(m.owner) })
-			if err := testPackage(ctx, p, dir, max(1, o.workers), foreign); err != nil {
-				return err
-			}
-		}
 	}
-	report(out, mutants, len(all), o.seed)
 	return nil
 }
 

@@ -158,7 +158,7 @@ func (s suite) bisect(ctx context.Context, t *test, group []*mutant) error {
 	}
 	if len(group) == 1 {
 		passed, err = s.passes(ctx, t.name, group, timeout) // a failure by chance does not count
-		group[0].caught = !passed
+		group[0].caught = !passed && err == nil
 		return err
 	}
 	if err := s.bisect(ctx, t, group[:len(group)/2]); err != nil {
