@@ -88,6 +88,7 @@
 // with old data, deleted keys may return, too. Nothing is removed if a member lists
 // one of the names as alive or suspect, or if that one answers this program.
 // Members that do not answer or run release 0.5.0 learn of the removal by gossip.
+// If all run that release, they may go on pinging a member that failed long ago.
 //
 // # Encryption keys
 //

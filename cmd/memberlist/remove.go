@@ -32,7 +32,8 @@ func removeMembers(ctx context.Context, r *request) error {
 	}
 	removed := []string{}
 	for i, name := range names {
-		if errs[i] = r.removeMember(ctx, node, name); errs[i] == nil {
+		errs[i] = r.removeMember(ctx, node, name)
+		if errs[i] == nil {
 			removed = append(removed, name)
 		}
 	}

@@ -3,6 +3,8 @@ package shards
 import "time"
 
 // Side is the size of the group in which a member was before a partition ended.
+// The side with more participants keeps its shards, and then the one with more
+// members. In a tie, the older owner stays.
 type Side struct {
 	Participants int
 	Members      int // with the observers
