@@ -26,11 +26,11 @@ type Delegate interface {
 
 	// NotifyMsg handles a user message: a message or broadcast of the
 	// application. The slice belongs to the application. A message does not
-	// contain its sender, and a broadcast may arrive several times.
+	// contain its sender, and a broadcast usually arrives several times.
 	//
 	// Messages from packets are delivered in order by one goroutine. While
 	// NotifyMsg is blocked, about Config.HandoffQueueDepth messages can wait.
-	// Further messages are dropped and counted.
+	// Further messages are dropped, counted and logged, duplicates first.
 	//
 	// Messages from streams are delivered concurrently. If too many of them
 	// wait, their senders block, and calls of MergeRemoteState may be skipped.
@@ -39,10 +39,10 @@ type Delegate interface {
 	// until NotifyMsg has handled all earlier messages. So when NotifyLeave is
 	// called, the earlier messages of that member have usually been handled.
 	//
-	// During a Join, messages from packets wait until MergeRemoteState has
-	// returned, for at most 1 s. So the application has the state of the other
-	// node before it receives these messages, and can ignore messages that the
-	// state already includes.
+	// While a node that has no other members joins, messages from packets wait
+	// until MergeRemoteState has returned, for at most 1 s. So a newcomer has
+	// the state before its first messages. A member of a cluster keeps
+	// receiving during Join.
 	NotifyMsg([]byte)
 
 	// GetBroadcasts returns user messages to send to random members.
@@ -61,16 +61,19 @@ type Delegate interface {
 	//   - within a few milliseconds after NotifyMsg has returned, because it
 	//     may have queued a broadcast;
 	//   - every Config.GossipInterval, unless the application has called
-	//     PollBroadcasts;
+	//     PollBroadcasts, or all broadcasts so far came from a
+	//     TransmitLimitedQueue. So the first message of a second source beside
+	//     a queue may wait for a Config.ProbeInterval;
 	//   - sometimes when a ping or an ack is sent, to fill the packet;
-	//   - by Leave, until it returns nothing.
+	//   - by Leave, until it returns nothing, and with a limit of 0.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one
 	// of the two nodes is joining. LocalState is called for the push/pull of a
-	// join, every Config.PushPullInterval, and several times when a failed
-	// member has returned. If it blocks for longer than Config.TCPTimeout, the
-	// push/pull fails. The slice must not be modified afterwards.
+	// join, every Config.PushPullInterval, several times when a failed member
+	// has returned, and by Leave if broadcasts remain. If it blocks for longer
+	// than Config.TCPTimeout, the push/pull fails. The slice must not be
+	// modified afterwards.
 	LocalState(join bool) []byte
 
 	// MergeRemoteState handles the state of another node. It is not called for

@@ -23,14 +23,17 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // is.
 //
 // Without Options.Dir, a node that has lost its network holds the only copy. So
-// Sync returns ErrNotConfirmed if no member with the map or topic is left, and one
-// has become unreachable within the past 5 minutes. Members do not count if they
-// have left, were closing or were removed, or if their process is known to have
-// exited. That takes the end of the watch streams (see
+// Sync returns ErrNotConfirmed if no member with the map or topic is left, and
+// one has become unreachable within the past 5 minutes. Members do not count if
+// they have left, were closing or were removed, or if their process is known to
+// have exited. That takes the end of the watch streams (see
 // Config.DisableFastCrashDetection) and a refused connection. A firewall that
-// rejects traffic, or a proxy that closes connections, does not suffice. The
-// same holds with Options.Dir if the node has called Run for shards with a quorum,
-// and reaches no majority of their voters: the shards start elsewhere.
+// rejects traffic, or a proxy that closes connections, does not suffice.
+//
+// With Options.Dir, Sync returns nil on a node that is cut off, although only
+// its own disk has the changes. It returns ErrNotConfirmed only if the node has
+// called Run for shards with a quorum, and reaches no majority of their voters:
+// the shards start elsewhere.
 //
 // A visitor confirms no changes. Without Options.Dir, its own Sync returns
 // ErrNotConfirmed if no member has the map open.
