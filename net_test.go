@@ -16,6 +16,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/packet"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	. "github.com/memberlist/memberlist/internal/test/nodetest"
@@ -48,7 +49,7 @@ var packetFormats = map[string]struct {
 // different ports. So useVersion1 wraps the transport in a hostTransport.
 func useVersion1(c *Config) {
 	c.ProtocolVersion = 1
-	c.Transport = hostTransport{c.Transport.(NodeAwareTransport), c.BindPort}
+	c.Transport = hostTransport{c.Transport.(NodeAwareTransport), emulation.SeedOf(c.Transport), c.BindPort}
 }
 
 // hostTransport advertises an IP address of its own and the given port. The
@@ -56,6 +57,7 @@ func useVersion1(c *Config) {
 // 127.0.0.1:2.
 type hostTransport struct {
 	NodeAwareTransport
+	emulation.Seed
 	port int
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/emulation"
 )
 
 // setup is a configuration, and a network that it is meant for.
@@ -24,9 +25,11 @@ type setup struct {
 var setups = []setup{
 	{"plain", func(*memberlist.Config) {}},
 	{"small-packets", func(conf *memberlist.Config) {
-		conf.Transport, conf.UDPBufferSize = narrowTransport{conf.Transport, 512}, 512
+		conf.Transport, conf.UDPBufferSize = narrowTransport{conf.Transport, emulation.SeedOf(conf.Transport), 512}, 512
 	}},
-	{"no-udp", func(conf *memberlist.Config) { conf.Transport = narrowTransport{conf.Transport, 0} }},
+	{"no-udp", func(conf *memberlist.Config) {
+		conf.Transport = narrowTransport{conf.Transport, emulation.SeedOf(conf.Transport), 0}
+	}},
 	{"large-broadcasts", func(conf *memberlist.Config) { conf.LargeBroadcastSize = 1 << 20 }},
 }
 
@@ -45,6 +48,7 @@ func setupOf(t *testing.T, seed uint64) setup {
 // narrowTransport loses the packets that have more than limit bytes.
 type narrowTransport struct {
 	memberlist.Transport
+	emulation.Seed
 	limit int
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -375,6 +376,7 @@ func TestClustersMerge(t *testing.T) {
 // dialCounter counts the connections that a node opens.
 type dialCounter struct {
 	memberlist.Transport
+	emulation.Seed
 	dials atomic.Int32
 }
 
@@ -391,7 +393,7 @@ func TestHealthyNodeIsQuiet(t *testing.T) {
 		source.set(nil, c.Addr("a"), c.Addr("b"))
 		c.start("b", source.get)
 		conf := c.config("a")
-		counter := &dialCounter{Transport: conf.Transport}
+		counter := &dialCounter{Transport: conf.Transport, Seed: emulation.SeedOf(conf.Transport)}
 		conf.Transport, conf.PushPullInterval = counter, 0 // without push/pull, which opens connections regularly
 		a := c.Create(conf)
 		var calls atomic.Int32
@@ -476,6 +478,7 @@ func TestFirstHostRestarts(t *testing.T) {
 // elsewhere.
 type balanced struct {
 	memberlist.Transport
+	emulation.Seed
 	addr    string
 	forward func() string
 }
@@ -494,7 +497,7 @@ func TestSeedIsLoadBalancer(t *testing.T) {
 		begun, balancer := time.Now(), c.Addr("balancer")
 		for name, partner := range map[string]string{"a": "b", "b": "a", "c": "d", "d": "c"} {
 			conf := c.config(name)
-			conf.Transport = balanced{conf.Transport, balancer, func() string {
+			conf.Transport = balanced{conf.Transport, emulation.SeedOf(conf.Transport), balancer, func() string {
 				if time.Since(begun) < 10*time.Second {
 					return c.Addr(partner)
 				}

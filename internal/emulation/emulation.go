@@ -13,7 +13,7 @@ type Transport interface{ host() *Host }
 // seed.
 type Host struct {
 	awaitResume *Gate // a pointer, so that transports stay comparable
-	seed        *uint64
+	ownSeed     Seed
 }
 
 // Gate blocks while a node is paused, at most until stop is closed.

@@ -19,9 +19,28 @@ const (
 	Cluster
 )
 
+// Seed is the seed of a node's choices; the zero value is none. A transport that
+// wraps another one and hides its Host keeps the seed by embedding its SeedOf.
+type Seed struct {
+	number uint64
+	isSet  bool
+}
+
+func (s Seed) seed() Seed { return s }
+
+func (h *Host) seed() Seed { return h.ownSeed }
+
+// SeedOf returns the Seed of any transport.
+func SeedOf(transport any) Seed {
+	if t, ok := transport.(interface{ seed() Seed }); ok {
+		return t.seed()
+	}
+	return Seed{}
+}
+
 // SetSeed makes the node of a transport draw its choices from a seed. Call it
 // before the node is created.
-func SetSeed(t Transport, seed uint64) { t.host().seed = &seed }
+func SetSeed(t Transport, seed uint64) { t.host().ownSeed = Seed{seed, true} }
 
 // RandOf returns the source of the random choices of a part, such as whom to
 // probe and how long to wait. It is safe for concurrent use. Unless the transport
@@ -29,8 +48,8 @@ func SetSeed(t Transport, seed uint64) { t.host().seed = &seed }
 //
 // Seeds repeat, so identities, nonces and keys must not come from this source.
 func RandOf(transport any, part Part) *rand.Rand {
-	if t, ok := transport.(Transport); ok && t.host().seed != nil {
-		return NewRand(*t.host().seed, uint64(part))
+	if seed := SeedOf(transport); seed.isSet {
+		return NewRand(seed.number, uint64(part))
 	}
 	return Unseeded()
 }

@@ -12,25 +12,32 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // tcpProxy describes what a proxy does with a connection that it cannot forward.
 type tcpProxy struct {
-	lazy       bool                 // it waits for the first byte before it gives up
-	delay      func() time.Duration // until it closes the connection
-	handshake  bool                 // the dial includes a handshake, as with TLS, which fails then
-	tcpTimeout time.Duration        // of the nodes; 0: the default
+	lazy       bool                           // it waits for the first byte before it gives up
+	delay      func(*rand.Rand) time.Duration // until it closes the connection
+	handshake  bool                           // the dial includes a handshake, as with TLS, which fails then
+	tcpTimeout time.Duration                  // of the nodes; 0: the default
 }
 
-func after(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
+func after(d time.Duration) func(*rand.Rand) time.Duration {
+	return func(*rand.Rand) time.Duration { return d }
+}
+
+func afterRandomTime(r *rand.Rand) time.Duration {
+	return time.Duration(r.Int64N(int64(time.Second)) * r.Int64N(3))
+}
 
 var tcpProxies = map[string]tcpProxy{
 	"closes at once":            {delay: after(0)},
 	"closes slowly":             {delay: after(2 * time.Second)},
 	"closes very late":          {delay: after(10 * time.Second)},
-	"closes at random":          {delay: func() time.Duration { return rand.N(time.Second) * rand.N[time.Duration](3) }},
+	"closes at random":          {delay: afterRandomTime},
 	"closes before the timeout": {delay: after(700 * time.Millisecond), tcpTimeout: time.Second},
 	"waits for data":            {lazy: true, delay: after(100 * time.Millisecond)},
 	"ends a handshake":          {handshake: true},
@@ -40,6 +47,7 @@ var tcpProxies = map[string]tcpProxy{
 type proxied struct {
 	*memberlisttest.Transport
 	tcpProxy
+	random *rand.Rand
 }
 
 func (p proxied) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
@@ -59,7 +67,7 @@ func (p proxied) DialAddressTimeout(to memberlist.Address, _ time.Duration) (net
 		if p.lazy {
 			_, _ = far.Read(make([]byte, 1))
 		}
-		_ = far.SetDeadline(time.Now().Add(p.delay()))
+		_ = far.SetDeadline(time.Now().Add(p.delay(p.random)))
 		_, _ = io.Copy(io.Discard, far)
 	}()
 	return near, nil
@@ -70,7 +78,7 @@ func behind(proxy tcpProxy) func(*memberlist.Config) {
 	return func(c *memberlist.Config) {
 		lan(c)
 		c.TCPTimeout = cmp.Or(proxy.tcpTimeout, c.TCPTimeout)
-		c.Transport = proxied{c.Transport.(*memberlisttest.Transport), proxy}
+		c.Transport = proxied{c.Transport.(*memberlisttest.Transport), proxy, emulation.RandOf(c.Transport, 0)}
 	}
 }
 

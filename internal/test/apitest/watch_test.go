@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/emulation"
 	"github.com/memberlist/memberlist/internal/test/nodetest"
 	"github.com/memberlist/memberlist/internal/test/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -262,6 +263,7 @@ func TestSeedThatRestartsAfterACrashIsFound(t *testing.T) {
 // watchableTransport hides the type of a transport, and allows watches as told.
 type watchableTransport struct {
 	memberlist.Transport
+	emulation.Seed
 	allows bool
 }
 
@@ -274,7 +276,9 @@ func TestWithoutWatches(t *testing.T) {
 		"DisableTcpPings":           func(c *memberlist.Config) { c.DisableTcpPings = true },
 		"DisableTcpPingsForNode":    func(c *memberlist.Config) { c.DisableTcpPingsForNode = func(string) bool { return true } },
 		"custom transport":          nodetest.TrustedTransport,
-		"transport that declines":   func(c *memberlist.Config) { c.Transport = watchableTransport{c.Transport, false} },
+		"transport that declines": func(c *memberlist.Config) {
+			c.Transport = watchableTransport{c.Transport, emulation.SeedOf(c.Transport), false}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withWatchedCluster(t, 3, func(c *watchedCluster) {
@@ -294,7 +298,9 @@ func TestCrashOnlyBeginsASuspicionWithoutASecondPath(t *testing.T) {
 		c.crash("n1")
 		c.wantNoFailureFor(2 * time.Second)
 		c.WantComplete(crashTime)
-	}, func(c *memberlist.Config) { c.Transport = watchableTransport{c.Transport, true} })
+	}, func(c *memberlist.Config) {
+		c.Transport = watchableTransport{c.Transport, emulation.SeedOf(c.Transport), true}
+	})
 }
 
 // The nodes look further along the ring for members that can be watched.

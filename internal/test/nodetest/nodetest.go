@@ -728,7 +728,10 @@ func NoTimers(c *memberlist.Config) {
 // TrustedTransport makes the transport an ordinary custom one, whose source
 // addresses a node trusts: it hides emulation.Host.
 func TrustedTransport(c *memberlist.Config) {
-	c.Transport = struct{ memberlist.NodeAwareTransport }{c.Transport.(memberlist.NodeAwareTransport)}
+	c.Transport = struct {
+		memberlist.NodeAwareTransport
+		emulation.Seed
+	}{c.Transport.(memberlist.NodeAwareTransport), emulation.SeedOf(c.Transport)}
 }
 
 // Dropped returns how many messages, packets or streams were dropped, according
