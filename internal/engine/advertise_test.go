@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -58,6 +59,7 @@ func newMonitoredNode(h *fakeHost, advertised string, members ...string) *monito
 	e := New(Options{
 		Params: swim.Params{Name: "a", FirstSeq: 1},
 		Apply:  func(*swim.Output) {}, Drop: func(string, string) {},
+		Rand: rand.New(rand.NewPCG(1, 2)),
 	})
 	e.Step(func(c *swim.Machine, now time.Time) {
 		self := netip.AddrPortFrom(netip.MustParseAddr(advertised), 7946)
