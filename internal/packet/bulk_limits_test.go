@@ -213,3 +213,38 @@ func TestReceiptCountsForItsMessageAndZone(t *testing.T) {
 		t.Error("another receipt counts")
 	}
 }
+
+// This node gets the first copy for its zone from member 2.
+func TestReceiptNeedsASecondHolder(t *testing.T) {
+	for _, c := range []struct {
+		name, neighbor, sender string
+		refuses, want          bool
+	}{
+		{"another member accepts it", "a", "2", false, true},
+		{"no other member accepts it", "a", "2", true, false},
+		{"there is no other member", "b", "2", true, true},
+		{"the sender is unknown", "a", "9", false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b, log := newLoggedBroadcaster(func(to string) error {
+				if c.refuses && to == "1" {
+					return errors.New("refused")
+				}
+				return nil
+			})
+			useZones(b, "a", c.neighbor, "b")
+			b.Receive(pack(id{}.from(c.sender).with(entering), []byte("x")))
+			synctest.Wait()
+			if got := slices.Contains(log.routes, receipt); got != c.want {
+				t.Errorf("%s: a receipt is sent: %v", c.name, got)
+			}
+		})
+	}
+}
+
+func TestLargeBroadcastPassesThroughWithoutTheOption(t *testing.T) {
+	msg := largeMessage(1, "x")
+	if body, deliver := (*Broadcaster)(nil).Receive(msg); !deliver || !slices.Equal(body, msg) {
+		t.Errorf("%q is delivered: %v", body, deliver)
+	}
+}

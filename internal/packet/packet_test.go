@@ -39,7 +39,7 @@ func newTestEndpoint(t *testing.T, o Options) *Endpoint {
 	o.Size = 1400
 	e := New(o)
 	e.Connect(engine.New(engine.Options{}))
-	e.sendQueue.isMember = nil // send to all peers
+	e.sendQueue.isMember = func(swim.Peer) bool { return true }
 	t.Cleanup(func() { o.Tasks.Close(); o.Calls.Close() })
 	return e
 }

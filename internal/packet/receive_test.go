@@ -188,9 +188,11 @@ func TestFullAliveQueueDelaysNoUserMessage(t *testing.T) {
 		n.listen(app)
 		n.StartAdmission()
 		n.receiveFromBeta(t, aliveMessage("beta"))
+		n.receiveFromBeta(t, userText("first"))
+		app.want(t, "first")
 		n.receiveFromBeta(t, aliveMessage("gamma"))
-		n.receiveFromBeta(t, aliveMessage("delta"), userText("hello"))
-		app.want(t, "hello")
+		n.receiveFromBeta(t, aliveMessage("delta"), userText("second"))
+		app.want(t, "first", "second")
 		close(release)
 		synctest.Wait()
 		if !n.knows("gamma") || n.knows("delta") {
@@ -238,19 +240,23 @@ func TestWhichAcksCarryThePayload(t *testing.T) {
 	for name, c := range map[string]struct {
 		ping  wire.Ping
 		calls int
+		acks  int
 	}{
-		"a probe":                 {wire.Ping{SeqNo: 1, Node: "alpha"}, 1},
-		"a ping without a name":   {wire.Ping{SeqNo: 1}, 1},
-		"the ping of a watcher":   {wire.Ping{SeqNo: 1, Node: "alpha", Watch: true}, 0},
-		"a ping for another node": {wire.Ping{SeqNo: 1, Node: "gamma"}, 0},
+		"a probe":                 {wire.Ping{SeqNo: 1, Node: "alpha"}, 1, 1},
+		"a ping without a name":   {wire.Ping{SeqNo: 1}, 1, 1},
+		"the ping of a watcher":   {wire.Ping{SeqNo: 1, Node: "alpha", Watch: true}, 0, 1},
+		"a ping for another node": {wire.Ping{SeqNo: 1, Node: "gamma"}, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newUDPNode(t, func(s *nodeSettings) { s.TrustPlaintext, s.Compress = true, false })
 			calls := 0
 			n.StartAckPayloads(func() []byte { calls++; return []byte(payload) })
 			n.receiveFromBeta(t, aliveMessage("beta"), encoded(&c.ping))
-			carried := 0
-			for _, d := range n.take() {
+			carried, sent := 0, n.take()
+			if len(sent) != c.acks {
+				t.Errorf("%s: %d acks, want %d", name, len(sent), c.acks)
+			}
+			for _, d := range sent {
 				carried += bytes.Count(d.buf, []byte(payload))
 			}
 			if calls != c.calls || carried != c.calls || !n.knows("beta") {

@@ -193,3 +193,25 @@ func TestOnlyTheFirstMessageOfAStreamHasTheLabel(t *testing.T) {
 		}
 	}
 }
+
+func TestFullSendQueueDropsFromTheLongestQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		released := make(chan struct{})
+		defer close(released)
+		q := newTestEndpoint(t, Options{Writer: writeFunc(func([]byte, swim.Peer) error { <-released; return nil })}).sendQueue
+		const others = 8
+		for i := range 2 * others {
+			q.put([]byte("ping"), peer(i%others))
+		}
+		large := make([]byte, maxQueuedBytes/8)
+		for range 200 {
+			q.put(large, peer(others))
+		}
+		synctest.Wait()
+		for i := range others {
+			if len(q.destinations[peer(i)].waiting) != 1 {
+				t.Errorf("a ping to peer %d is dropped", i)
+			}
+		}
+	})
+}

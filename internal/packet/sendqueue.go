@@ -37,8 +37,7 @@ type sendQueue struct {
 	tasks   *task.Group
 	log     *logging.Limiter
 	metrics *telemetry.Recorder
-	// isMember reports whether a peer is a living member. nil means that all
-	// are.
+	// isMember reports whether a peer is a living member.
 	isMember func(swim.Peer) bool
 
 	mu           sync.Mutex                 // no other lock is taken while it is held
@@ -56,7 +55,7 @@ type destination struct {
 
 // put queues a packet. It never blocks.
 func (q *sendQueue) put(packet []byte, to swim.Peer) {
-	if q.isMember != nil && q.onlyForMember(to) && !q.isMember(to) {
+	if q.onlyForMember(to) && !q.isMember(to) {
 		q.metrics.Drop("packet", "send queue full")
 		return
 	}

@@ -31,7 +31,8 @@ var long = strings.Repeat("L", 1000)
 func (s *script) GetBroadcasts(int, int) (msgs [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.calls++; s.calls <= len(s.results) {
+	s.calls++
+	if s.calls <= len(s.results) {
 		for word := range strings.FieldsSeq(s.results[s.calls-1]) {
 			msgs = append(msgs, []byte(word))
 		}
@@ -371,6 +372,31 @@ func TestQueueMistakesAreLoggedOnce(t *testing.T) {
 			checker.check(&c.call)
 			if got := log.String(); !strings.Contains(got, c.want) || strings.Count(got, "\n") != min(1, len(c.want)) {
 				t.Errorf("%s: the log is %q, want %q", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestWhenGossipRoundsStopAsking(t *testing.T) {
+	for name, c := range map[string]struct {
+		queue, otherSource, shared, drained bool
+		idle                                bool
+	}{
+		"an empty queue":           {queue: true, drained: true, idle: true},
+		"a queue with messages":    {queue: true},
+		"no queue":                 {drained: true},
+		"a queue and other source": {queue: true, otherSource: true, drained: true},
+		"a queue and shared data":  {queue: true, shared: true, drained: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			u := &userBroadcasts{Endpoint: withMembers(t).Endpoint, sender: new(Sender)}
+			u.sender.hasQueue.Store(c.queue)
+			u.otherSource.Store(c.otherSource)
+			if c.shared {
+				u.Shared = endless{}
+			}
+			if u.adjustPolling(c.drained); u.idle != c.idle {
+				t.Errorf("%s: they stop: %v", name, u.idle)
 			}
 		})
 	}

@@ -36,7 +36,8 @@ func (s *scenario) doOthers(w *command) bool {
 	case "pinged-by", "goodbye-from":
 		from := addrOf(numberOf(w.word(1)))
 		ping := pingFrom(w.word(1), from)
-		if ping.Node = "a"; w.has("goodbye-from") {
+		ping.Node = "a"
+		if w.has("goodbye-from") {
 			ping.Watch, ping.SeqNo = true, wire.GoodbyeSeq
 		}
 		m.Ping(m.now, Arrival{Peer: Peer{Addr: from}}, &ping, nil)

@@ -113,7 +113,8 @@ func (s suite) record(ctx context.Context, tests []*test) error {
 			continue
 		}
 		t.elapsed = time.Since(start)
-		if t.state, err = os.ReadFile(s.state); err != nil {
+		t.state, err = os.ReadFile(s.state)
+		if err != nil {
 			return err
 		}
 	}
