@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"runtime"
 	"strconv"
@@ -123,7 +124,7 @@ type fuzzNode struct {
 
 // newFuzzNode starts a node. answer is the reply on each stream that the node
 // opens.
-func newFuzzNode(t *testing.T, variant byte, answer []byte) *fuzzNode {
+func newFuzzNode(t *testing.T, variant byte, answer []byte, changes ...func(*Config)) *fuzzNode {
 	t.Helper()
 	conf := DefaultLANConfig()
 	conf.Name = "alpha"
@@ -152,6 +153,9 @@ func newFuzzNode(t *testing.T, variant byte, answer []byte) *fuzzNode {
 	}
 	if variant&fuzzVersion1 != 0 {
 		conf.ProtocolVersion = 1
+	}
+	for _, change := range changes {
+		change(conf)
 	}
 	m, err := Create(conf)
 	if err != nil {
@@ -367,6 +371,61 @@ func decompressedSize(m *fuzzNode, stream []byte) (size int) {
 		_, _, _ = s.Next(wire.StreamFrame{Keys: keysOf(m.conf.Keyring), Label: cmp.Or(label, m.conf.Label)})
 	}
 	return size
+}
+
+// The fuzz targets give each input to a new node without timers. Here one node
+// gets all recorded inputs and damaged copies of them, while it probes and
+// gossips to the members that they have added.
+func TestNodeOutlastsDamagedInputs(t *testing.T) {
+	const maxMembers = 5
+	running := func(c *Config) {
+		lan := DefaultLANConfig()
+		c.ProbeInterval, c.GossipInterval, c.PushPullInterval = lan.ProbeInterval, lan.GossipInterval, lan.PushPullInterval
+		c.MaxMembers = maxMembers
+	}
+	var all []vector
+	for _, file := range vectorFiles {
+		all = append(all, loadVectors(t, file)...)
+	}
+	for name, variant := range map[string]byte{"plain text": fuzzAllDelegates, "key or plain text": fuzzKey | fuzzLenient} {
+		t.Run(name, func(t *testing.T) {
+			r := longtest.Rand(t)
+			synctest.Test(t, func(t *testing.T) {
+				m := newFuzzNode(t, variant, nil, running)
+				defer m.Shutdown()
+				mostMembers := 0
+				for _, v := range all {
+					m.receiveDamaged(&v, r)
+					time.Sleep(100 * time.Millisecond)
+					wantWorkingNode(t, m)
+					mostMembers = max(mostMembers, m.NumMembers())
+				}
+				if mostMembers != maxMembers {
+					t.Errorf("there were up to %d members, want MaxMembers, %d", mostMembers, maxMembers)
+				}
+			})
+		})
+	}
+}
+
+// receiveDamaged delivers a recorded packet or stream, and then copies of it in
+// which one random bit is wrong.
+func (m *fuzzNode) receiveDamaged(v *vector, r *rand.Rand) {
+	recorded, complete := v.Bytes()
+	if !complete || len(recorded) == 0 || len(recorded) > 64<<10 {
+		return
+	}
+	for i := range longtest.Pick(3, 30) {
+		b := bytes.Clone(recorded)
+		if i > 0 {
+			b[r.IntN(len(b))] ^= 1 << r.IntN(8)
+		}
+		if v.Kind == "stream" {
+			m.transport.streams <- &fuzzConn{in: bytes.NewReader(b)}
+		} else {
+			m.receive(b, vectorPeer)
+		}
+	}
 }
 
 // A packet with the maximum number of messages must not make a node allocate
