@@ -31,3 +31,80 @@ func (r *rival) reject(now instant) { r.rejected, r.at = true, now }
 func (r *rival) justRejected(now instant) bool {
 	return r != nil && r.rejected && now < r.at.after(takeoverPause)
 }
+
+// askHolder asks the member whose name another process claims, unless it has just
+// answered.
+func (m *Machine) askHolder(x *member, c *claim) {
+	switch r := m.record(x); {
+	case r.rival.deciding():
+		r.rival.claim = c.kept()
+	case r.rival.justRejected(m.clock.now):
+		m.emitFor(x, Event{Kind: Conflict, Other: c.identity()})
+	case m.asks.count(pingHolder) < maxTakeovers:
+		r.rival = &rival{claim: c.kept()}
+		m.asks.check(pingHolder, x, x.Identity, nil, m.params.ProbeTimeout/5) // a short wait: indirect pings follow
+	}
+}
+
+// askRival asks the process that claims the name of a silent member.
+func (m *Machine) askRival(x *member) {
+	if r := m.records.find(x.Name); r != nil && r.rival != nil {
+		m.asks.check(pingRival, x, &r.rival.claim.Identity, nil, m.params.ProbeTimeout)
+	}
+}
+
+// askOwnRival pings the process that claims the name of this node. After a
+// restart at another address, the members still list the process that has
+// ended. That is no conflict, and must not be reported as one: Serf shuts down
+// if the members know its name at another address.
+func (m *Machine) askOwnRival(c *claim) {
+	id := c.identity()
+	m.emit(Event{Kind: NameClaimed, Other: id})
+	for _, a := range m.asks.bySeq {
+		if a.why == pingOwnRival && a.identity.Addr == id.Addr {
+			return
+		}
+	}
+	if m.asks.count(pingOwnRival) < maxOwnRivals {
+		m.asks.check(pingOwnRival, nil, id, nil, m.params.ProbeTimeout)
+	}
+}
+
+// keepName lets a member keep its name, and reports the conflict unless the claim
+// of the other process is outdated.
+func (m *Machine) keepName(x *member) {
+	r := m.records.find(x.Name)
+	if r == nil || r.rival == nil {
+		return
+	}
+	r.rival.reject(m.clock.now)
+	if r.rival.claim.Addr != r.former {
+		m.emitFor(x, Event{Kind: Conflict, Other: &r.rival.claim.Identity})
+	}
+}
+
+// transferName gives the name of a silent member to the process that has answered
+// instead, if the name is still free. If the member is alive or suspect in our
+// table, it is declared dead first. So the user gets a leave event before the
+// join event.
+func (m *Machine) transferName(a *ask) {
+	x, r := a.target, m.records.find(a.identity.Name)
+	if r == nil || r.rival == nil || m.table.find(x.Name) != x || r.rival.claim.Addr != a.identity.Addr {
+		m.endNameDispute(x) // so that the latest claim can be checked
+		return
+	}
+	c := r.rival.claim
+	if x.state.present() {
+		sus := x.suspicion
+		m.change(x, Dead)
+		m.emitFor(x, Event{Kind: Departed, From: m.self.Name, SuspectFor: sus.age(m.clock.now)})
+	}
+	m.markAlive(x, c)
+}
+
+// endNameDispute ends the dispute about the name of a member.
+func (m *Machine) endNameDispute(x *member) {
+	if r := m.records.find(x.Name); r != nil {
+		r.rival = nil
+	}
+}
