@@ -166,11 +166,6 @@ func (m *Machine) confirm(x *member, s *wire.Suspect) {
 	m.emitFor(x, Event{Kind: Confirmed, From: from, Confirmations: sus.confirmations(), Ended: sus.ended})
 }
 
-// scheduleDeath sets the time at which a suspect is asked again or declared dead.
-func (m *Machine) scheduleDeath(x *member) {
-	m.timers.set(&x.suspicion.timer, x, x.suspicion.due(m.clock.now, m.self.Name))
-}
-
 // receiveDead handles a claim that a member has failed or left.
 func (m *Machine) receiveDead(d *wire.Dead) {
 	x := m.table.find(d.Node)

@@ -79,29 +79,29 @@
 //
 // # Files
 //
-//   - Values: clock, timers, ratelimit, params, rule, versions, member, event,
-//     output, claim, suspicion.
-//   - What is known: table (the members), place (their zones and distances),
-//     record (what outlives their rows), link (our own network connection).
+// The three loops are in probe, gossip and pushpull. Each further rule has a
+// file with its state, its decisions and the steps that carry them out:
+//
+//   - Failures: suspicion (its timeout and its end), verification, watch, crash,
+//     host, orphans, reply.
+//   - Broadcasts: userbroadcasts, successor, zoneloss.
+//   - Returns: restart, reconnect, returntest, holddown, takeover.
+//   - Push/pulls: exchange (the requests of one), rows, antientropy, inquiry.
+//   - This node: link (its network connection), leave, move, comeback.
+//
+// The rules share the other files:
+//
+//   - The machine: machine (inputs), getters, changes (what follows from a
+//     claim), results (which rule gets a timer or the result of an ask).
+//   - All pings of this node: ask.
 //   - What the senders of messages share: node. Its methods are also in
 //     precedence (which claim wins), separation (who belongs to the cluster),
 //     contradiction (telling a member its state), compatible, selection, zones
 //     and distance.
-//   - All pings of this node: ask.
-//   - The machine: machine (inputs), getters, probe, rows, exchange (the requests
-//     of a push/pull), changes (what follows from a claim), results (what follows
-//     from a timer or an ask), link_steps (while nothing is received), zoneloss,
-//     orphans (members whose watchers have failed, too).
-//
-// All other files come in pairs. The first one decides: it has plain values that
-// get facts as arguments, and know neither the machine nor each other. The one
-// with the suffix _steps carries out the decisions:
-//
-//   - Failures: verification, watch, crash, host, reply.
-//   - Broadcasts: dissemination, userbroadcasts.
-//   - Returns: restart, reconnect, returntest, holddown, takeover.
-//   - Push/pulls: pushpull, antientropy, inquiry.
-//   - This node: leave, move, comeback.
+//   - What is known: table (the members), place (their zones and distances),
+//     record (what outlives their rows).
+//   - Values: clock, timers, ratelimit, params, rule, versions, member, event,
+//     output, claim.
 //
 // # References
 //

@@ -18,6 +18,8 @@ import (
 // few milliseconds later, to a few more members than in a gossip round. These
 // members forward them, too, so nearly all members receive a broadcast within
 // one GossipInterval. Forwards count toward the limit of transmissions.
+//
+// The rounds begin in gossipDue, and the forwards in forwardNew.
 const (
 	// GossipInterval/forwardGapParts is the minimum time between two forwards
 	// of a node: 50 of 200 ms. In a busy cluster it saves packets. A longer
@@ -170,7 +172,7 @@ func (d *dissemination) scheduleRounds(ts *timers, now instant, pending bool) {
 	if at <= now {
 		at = now.after(t.period - time.Duration(now-at)%t.period)
 	}
-	ts.set(&t.timer, t, at)
+	ts.set(&t.timer, d, at)
 }
 
 // announce broadcasts an alive message with the identity of a member.
@@ -297,6 +299,14 @@ func (m *Machine) forwardNew() {
 		}
 	}
 	d.forward.allowed.spend(m.clock.now, size)
+}
+
+// gossipDue is the gossip loop. It runs once per GossipInterval while something
+// is queued: see scheduleRounds.
+func (m *Machine) gossipDue() {
+	d := &m.dissemination
+	m.timers.set(&d.rounds.timer, d, m.clock.now.after(d.rounds.period))
+	m.gossip()
 }
 
 // gossip sends a round to a few members. There are several rounds at once if the

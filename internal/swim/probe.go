@@ -9,6 +9,19 @@ import (
 // Probes. This node pings one member in each ProbeInterval, and suspects it if it
 // does not answer by any path (SWIM, section 3.1).
 
+// probing is the timer of the probe loop.
+type probing struct{ ticker }
+
+// probeDue is the probe loop. It runs once per ProbeInterval.
+func (m *Machine) probeDue() {
+	p := &m.probing
+	m.timers.set(&p.timer, p, m.clock.now.after(p.period))
+	m.probe()
+	if m.userSends.polling == PollAtProbes {
+		m.sendUser()
+	}
+}
+
 // probe begins the probe of the next member, unless the previous one is still
 // running. Its time limit grows with the health score (Lifeguard, section IV-A).
 func (m *Machine) probe() {

@@ -9,8 +9,12 @@ import (
 // due is called when a timer is due. It lists the owners of all timers.
 func (m *Machine) due(owner any) {
 	switch t := owner.(type) {
-	case *ticker:
-		m.tick(t)
+	case *probing:
+		m.probeDue()
+	case *dissemination:
+		m.gossipDue()
+	case *pushPulls:
+		m.pushPullsDue()
 	case *ask:
 		m.askDue(t)
 	case *member:
@@ -45,41 +49,6 @@ func (m *Machine) due(owner any) {
 		m.continueSeries()
 	default:
 		panic(fmt.Sprintf("swim: no action for a timer of %T", owner))
-	}
-}
-
-// tick runs a periodic action, and schedules the next run a full interval from
-// now. If it is called late, missed runs are not made up for.
-func (m *Machine) tick(t *ticker) {
-	interval := t.period
-	if t == &m.pushPulls.ticker {
-		interval = m.pushPulls.interval(m.Len())
-	}
-	m.timers.set(&t.timer, t, m.clock.now.after(interval))
-	switch t {
-	case &m.probing:
-		m.probe()
-		if m.userSends.polling == PollAtProbes {
-			m.sendUser()
-		}
-	case &m.dissemination.rounds:
-		m.gossip()
-	case &m.pushPulls.ticker:
-		m.beginPushPulls()
-	}
-}
-
-// suspicionDue asks a suspect for the last time, or declares it dead. A node that
-// is isolated for long does neither, see loseContact.
-func (m *Machine) suspicionDue(x *member) {
-	switch {
-	case m.mayMissRefutations():
-		m.timers.set(&x.suspicion.timer, x, m.clock.now.after(m.params.unit()))
-	case x.suspicion.expired(m.clock.now, m.self.Name):
-		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name})
-	default:
-		m.askBeforeDeath(x, m.self.Name)
-		m.scheduleDeath(x)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/wire"
 )
 
 // suspicion states why and since when a member is suspected. If the member does
@@ -81,6 +83,25 @@ func (s *suspicion) age(now instant) time.Duration {
 		return 0
 	}
 	return time.Duration(now - s.began)
+}
+
+// scheduleDeath sets the time at which a suspect is asked again or declared dead.
+func (m *Machine) scheduleDeath(x *member) {
+	m.timers.set(&x.suspicion.timer, x, x.suspicion.due(m.clock.now, m.self.Name))
+}
+
+// suspicionDue asks a suspect for the last time, or declares it dead. A node that
+// is isolated for long does neither, see loseContact.
+func (m *Machine) suspicionDue(x *member) {
+	switch {
+	case m.mayMissRefutations():
+		m.timers.set(&x.suspicion.timer, x, m.clock.now.after(m.params.unit()))
+	case x.suspicion.expired(m.clock.now, m.self.Name):
+		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: m.self.Name})
+	default:
+		m.askBeforeDeath(x, m.self.Name)
+		m.scheduleDeath(x)
+	}
 }
 
 // fallbackUnit replaces the probe interval if probing is disabled. Such a node

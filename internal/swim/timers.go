@@ -88,7 +88,8 @@ func (h *timerHeap) Pop() any {
 	return t
 }
 
-// ticker is the timer of a periodic action.
+// ticker is the timer of a periodic action. Each run schedules the next one a
+// full interval later, so runs that were missed are not made up for.
 type ticker struct {
 	timer
 	period time.Duration // 0: disabled
