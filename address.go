@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"net/netip"
 
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/sockets"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/sockets"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // parseAdvertiseAddr returns the address in Config.AdvertiseAddr. It returns the

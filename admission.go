@@ -7,11 +7,11 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/telemetry"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/task"
+	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
 
 // admission decides which nodes may be members. It checks CIDRsAllowed and

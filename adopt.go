@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // delegates are the delegates that a node uses. They are in an atomic.Pointer,

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 // The exported constants repeat the values of package diagnose, so that the

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/wire"
-	"github.com/memberlist/memberlist/internal/zone"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/core/zone"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // The protocol versions that this package supports.

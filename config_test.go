@@ -23,9 +23,9 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/swim"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 func TestDefaults(t *testing.T) {

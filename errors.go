@@ -8,12 +8,12 @@ import (
 	"os"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // Errors for errors.Is. They may be wrapped.

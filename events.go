@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // notifier calls the delegates for events.

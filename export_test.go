@@ -1,7 +1,7 @@
 package memberlist
 
 import (
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // What the tests of this folder need besides the API and package nodetest.

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // attachLayer connects the node to its Delegate, if that is a layer.

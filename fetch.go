@@ -7,9 +7,9 @@ import (
 	"net"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // FetchMembers returns the members that the node at addr knows, including dead

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 // HistoryKind is the kind of a HistoryEntry.

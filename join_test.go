@@ -16,11 +16,11 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/swim"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/test/testbed"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 func TestJoinWithoutAddresses(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"unicode/utf16"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // utf16Text encodes text as PowerShell does for "echo key > file".

@@ -9,7 +9,7 @@ import (
 	"io"
 	"net"
 
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // LabelMaxSize is the largest number of bytes that a label may have. Its length

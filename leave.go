@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Leave is LeaveContext with a timeout. 0 and negative values mean no timeout.

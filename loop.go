@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // receivePackets handles the packets from the transport's channel and the

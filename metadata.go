@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/engine"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/text"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // metadata has the sources of the metadata of this node.

@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/emulation"
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/core/memnet"
 )
 
 // MockNetwork is a network in memory for tests. Packets arrive immediately and

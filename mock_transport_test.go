@@ -14,7 +14,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/core/memnet"
 	"go.uber.org/goleak"
 )
 

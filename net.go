@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // maxUserMessage is the maximum length of a user message on a stream, in bytes.

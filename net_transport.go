@@ -15,14 +15,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/errno"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/sockets"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/telemetry"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/core/sockets"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/address"
+	"github.com/memberlist/memberlist/internal/util/errno"
+	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/telemetry"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 const (

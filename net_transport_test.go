@@ -17,10 +17,10 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/errno"
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/util/errno"
 	"go.uber.org/goleak"
 )
 

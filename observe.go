@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // MemberStatus is a row of [Memberlist.MemberTable]: what this node has observed

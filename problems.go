@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // Problem is something that keeps a node from being a member, or from doing its

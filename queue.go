@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/memberlist/memberlist/internal/gossip"
-	"github.com/memberlist/memberlist/internal/packet"
+	"github.com/memberlist/memberlist/internal/core/gossip"
+	"github.com/memberlist/memberlist/internal/core/packet"
 )
 
 // TransmitLimitedQueue is a queue of broadcasts. Broadcasts that were sent

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // filler is a broadcast of that many bytes.

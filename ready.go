@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/core/join"
 )
 
 // WaitReady waits until the node is ready, and then returns nil. The node stays

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // waitReady returns the result of WaitReady with a timeout.

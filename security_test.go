@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // One key of each valid length. Each is a repeated letter.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // Node describes a member at one moment. It does not change: a member that

@@ -16,10 +16,10 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 func TestNodeAddress(t *testing.T) {

@@ -3,8 +3,8 @@ package memberlist
 import (
 	"time"
 
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/telemetry"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
 
 // Stats are counters and gauges of a node. The counters are 0 when the node is

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/emulation"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // Packet is a received packet.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // DialTimeout of a custom transport may return a nil *tls.Conn with an error.

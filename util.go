@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // withTimeout returns a context with a timeout. 0 and negative values mean no

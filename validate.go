@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/packet"
-	"github.com/memberlist/memberlist/internal/sockets"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/text"
-	"github.com/memberlist/memberlist/internal/zone"
+	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/core/sockets"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/zone"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 var errNoConfig = errors.New("no configuration is given: start from DefaultLANConfig")

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 func TestShellReadsAdvisedCommand(t *testing.T) {

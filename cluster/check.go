@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/owners"
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 const (

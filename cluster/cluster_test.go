@@ -14,7 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // LastTags returns the tags that a member had when this node saw it fail. They are

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
 )
 
 // newOnDisk creates a node that stores its data in an in-memory file system.

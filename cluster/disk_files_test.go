@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
 )
 
 // Changes in quick succession cost one write, which a power failure may tear.

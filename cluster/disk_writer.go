@@ -11,8 +11,8 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/journal"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 const (

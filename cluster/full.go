@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // refusalMemory is how long a refused message or query is a problem. A single

@@ -13,7 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/emulation"
+	"github.com/memberlist/memberlist/internal/core/emulation"
 )
 
 // setup is a configuration, and a network that it is meant for.

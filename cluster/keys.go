@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // KeyChange is a change of the encryption keys of a member.

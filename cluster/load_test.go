@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

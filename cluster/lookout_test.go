@@ -12,7 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/core/join"
 )
 
 // Four members start within a second. Their source lists each of them 4.7 s

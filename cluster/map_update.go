@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Update sets a value that depends on the previous one. f receives the current

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/journal"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -20,13 +20,13 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/emulation"
-	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/telemetry"
-	"github.com/memberlist/memberlist/internal/zone"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/core/zone"
+	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/task"
+	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
 
 // Node is a member of a cluster that shares data with the others. All methods

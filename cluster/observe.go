@@ -4,7 +4,7 @@ package cluster
 
 import (
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 // NodeOf returns the Node that has created a Memberlist, or nil if the Memberlist

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 // Start refuses numbers without a unit. It accepts 0, which means the default.

@@ -12,7 +12,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/runner"
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
 // owners returns the owners of 1,000 keys according to a node. It checks that

@@ -10,7 +10,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Quorum reports whether more than half of a list of members, the voters, are

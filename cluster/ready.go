@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 // CheckReady returns nil if this node should get requests, and otherwise why it

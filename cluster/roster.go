@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/address"
 	"github.com/memberlist/memberlist/internal/cluster/owners"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/runner"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // roster lists the living members that use this package, with their profiles.

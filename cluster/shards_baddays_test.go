@@ -15,7 +15,7 @@ import (
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // deposit counts for its key with Put and Sync. Before that, it deposits for the

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // These histories use real nodes. Package internal/cluster/shards plays many more

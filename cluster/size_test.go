@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 var measureSize = flag.Bool("size", false, "run TestCostOfMembers, which takes a minute")

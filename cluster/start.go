@@ -12,8 +12,8 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // recheckInterval is how often Start checks conditions that depend on the time.

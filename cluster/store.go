@@ -20,7 +20,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
-	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/core/gossip"
 )
 
 // watcher is notified of changed keys. It is called with Node.mu held.

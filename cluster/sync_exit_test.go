@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

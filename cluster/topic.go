@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // Topic delivers messages to all subscribers on all members, each at most once.

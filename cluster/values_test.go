@@ -12,7 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/entries"
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 // A value with a lifetime must be there until it ends, and then disappear on

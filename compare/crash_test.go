@@ -13,8 +13,8 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/ours"
 	"github.com/memberlist/memberlist/compare/adapter/reference"
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/memnet"
-	"github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/core/memnet"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // withMixedCluster calls f with three nodes of the reference and two of this

@@ -16,7 +16,7 @@ import (
 	reference "github.com/hashicorp/memberlist"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
 var fetchKey = []byte("0123456789abcdef")

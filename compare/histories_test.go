@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/history"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 var (

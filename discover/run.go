@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/core/join"
 )
 
 // Run keeps a node joined to the nodes at the addresses that source returns. It

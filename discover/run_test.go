@@ -18,8 +18,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/emulation"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Source returns the addresses of possible members in the form that

@@ -15,7 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/memberlist/memberlist/internal/join"
+	"github.com/memberlist/memberlist/internal/core/join"
 )
 
 func TestFile(t *testing.T) {

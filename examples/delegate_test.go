@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
 // delegateReplicates runs three processes of examples/delegate. One is killed,

@@ -24,8 +24,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
 // programDir is the directory with the compiled programs.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
 // instance is a process of examples/service, as a load balancer sees it.

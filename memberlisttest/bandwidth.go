@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Units of bandwidth, in bits per second.

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/testbed"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 // A ping names the address for its ack. Over UDP without a key, a node does not

@@ -13,7 +13,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

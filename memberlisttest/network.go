@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/memnet"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/core/memnet"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Network is an in-memory network. It connects only the nodes attached to it.

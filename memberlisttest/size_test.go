@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 // TestTenTimesTheSize checks that with ten times the input, the allocated memory

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // shownEntries is the maximum number of history entries on the page. Each

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/address"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // maxOpening is the maximum number of packet connections that this node opens

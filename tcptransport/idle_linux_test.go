@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/cputime"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // BenchmarkIdleCluster measures the CPU time of a cluster of 50 nodes in which

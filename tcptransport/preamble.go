@@ -8,7 +8,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/memberlist/memberlist/internal/errno"
+	"github.com/memberlist/memberlist/internal/util/errno"
 )
 
 // The client starts each connection with a preamble: "MLT1", and the kind of

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 // certificateAlerts are the alerts with which the other side refuses a

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // With TLS, a stream resumes the session of the packet connection between two

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/errno"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/util/errno"
 )
 
 // connected returns two transports with TLS. Transport a has opened the packet

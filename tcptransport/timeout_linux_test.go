@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/test/netnstest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // TestCutConnection checks that a connection is closed soon after the network

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/certs"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/certs"
+	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // reloadInterval is the shortest interval at which the certificate files are

@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/errno"
-	"github.com/memberlist/memberlist/internal/logging"
-	"github.com/memberlist/memberlist/internal/sockets"
+	"github.com/memberlist/memberlist/internal/core/sockets"
+	"github.com/memberlist/memberlist/internal/util/address"
+	"github.com/memberlist/memberlist/internal/util/errno"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	history "github.com/memberlist/memberlist/internal/test/churn"
-	"github.com/memberlist/memberlist/internal/test/sim"
+	history "github.com/memberlist/memberlist/internal/testutil/churn"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // agreementEvents are the rows of the table that agreementTable returns.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // These limits prevent very slow simulations.

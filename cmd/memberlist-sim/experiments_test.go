@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/test/cputime"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 )
 
 // TestExperiments runs the commands in testdata/experiments.txt and checks that

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // variant is a variant of the protocol: SWIM with some components of Lifeguard.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 )
 
 var updateGolden = flag.Bool("update", false, "update the golden files")

@@ -9,7 +9,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // plan holds the parsed command line.

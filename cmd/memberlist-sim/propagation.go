@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // propagation records when each node learns of one event. The event is, for

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // ruleNames are the names of the rules for the flag -without, in the order of

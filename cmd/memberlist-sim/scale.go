@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // The command scale measures a large cluster. Its start takes most of the time,

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // scenario is a sequence of events in a cluster, such as crashes or updates,

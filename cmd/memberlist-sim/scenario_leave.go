@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // leaveTimeout is the maximum time between the leave message of a node and the

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // maxUpdates limits how often a member increments its incarnation number before

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/sim"
+	"github.com/memberlist/memberlist/internal/testutil/sim"
 )
 
 // recordRatio limits the memory of the scenario "events". The scenario records

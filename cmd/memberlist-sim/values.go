@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // The parsers of flags. Their errors say what is expected; package flag adds the

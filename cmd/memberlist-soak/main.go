@@ -35,7 +35,7 @@ import (
 	"os/signal"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // options are the parameters of the test. Most of them are command-line flags.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 	"github.com/memberlist/memberlist/tcptransport"
 )
 

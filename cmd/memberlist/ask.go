@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // reply is a member's response to a query. value is zero after an error.

@@ -12,8 +12,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/task"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // The values of cluster.SpaceInfo.Kind that have keys.

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // entry is the JSON form of an entry. A JSON string cannot hold invalid UTF-8, so

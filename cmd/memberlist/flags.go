@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // The groups of flags. A command has some of them, and -json.

@@ -16,7 +16,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // maxBytes lets the visitor hold a whole map, whatever limit the members have.

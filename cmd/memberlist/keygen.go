@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // newKeySize selects AES-256.

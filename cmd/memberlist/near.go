@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/vivaldi"
+	"github.com/memberlist/memberlist/internal/core/vivaldi"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // sortByDistance sets the distances of members from the one in the flag -near,

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/certs"
+	"github.com/memberlist/memberlist/internal/util/certs"
 )
 
 // maxPage is the maximum number of bytes that are read from a status page.

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/address"
-	"github.com/memberlist/memberlist/internal/vivaldi"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/vivaldi"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // pingsPerWait is the number of pings that are sent while no ack arrives, so

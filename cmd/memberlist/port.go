@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/errno"
-	"github.com/memberlist/memberlist/internal/join"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/errno"
 	"github.com/memberlist/memberlist/tcptransport"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/cluster/admin"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/task"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // removeMembers removes members that are gone for good. The arguments are an

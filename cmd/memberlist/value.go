@@ -13,7 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/cluster/admin"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // maxInput ends the reading of an endless pipe. Maps refuse far smaller values.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/task"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // view is what a node knows, from its port or from its status page.

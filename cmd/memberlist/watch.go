@@ -7,7 +7,7 @@ import (
 	"os/signal"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/text"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // watchPeriod is how long watch waits before it asks the node again. It is the

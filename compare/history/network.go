@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/core/memnet"
 )
 
 // network is an in-memory network with the defect and the outages of a history.

@@ -17,7 +17,7 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/reference"
 	"github.com/memberlist/memberlist/compare/harness"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/core/memnet"
 )
 
 const (

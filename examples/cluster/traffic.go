@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

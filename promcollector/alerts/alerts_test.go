@@ -15,7 +15,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/test/promtest"
+	"github.com/memberlist/memberlist/internal/testutil/promtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/test/promtest"
+	"github.com/memberlist/memberlist/internal/testutil/promtest"
 )
 
 // panel is a panel in the "Dashboard JSON model" of Grafana.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/emulation"
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/core/memnet"
 )
 
 // NewInMemory starts a node on an in-memory network. attach attaches it to the

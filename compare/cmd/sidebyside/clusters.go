@@ -9,7 +9,7 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/ours"
 	"github.com/memberlist/memberlist/compare/adapter/reference"
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // clusterBenchmarks returns the benchmarks with nodes on real sockets. All

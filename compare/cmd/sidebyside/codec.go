@@ -2,7 +2,7 @@ package main
 
 import (
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // message is a message in two forms: one for package wire, which is our codec,

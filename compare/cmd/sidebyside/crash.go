@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // crashBenchmarks returns the benchmarks in which processes get SIGKILL.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // requireNamespaces skips a test that cannot create a LAN.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
 // joinAtOnceName is the name of the measured time if all nodes of a cluster

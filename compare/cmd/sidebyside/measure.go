@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
 // benchmark measures one or more quantities of a library. Lower values are

@@ -10,7 +10,7 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/ours"
 	"github.com/memberlist/memberlist/compare/adapter/reference"
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // aesKey is the key for AES-256 in the benchmarks with encryption.

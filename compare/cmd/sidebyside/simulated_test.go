@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // These tests check that the simulated codec of hashicorp/memberlist allocates

@@ -12,7 +12,7 @@ import (
 	"github.com/memberlist/memberlist/compare/adapter/ours"
 	"github.com/memberlist/memberlist/compare/adapter/reference"
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/memnet"
+	"github.com/memberlist/memberlist/internal/core/memnet"
 )
 
 // udpHeaders is the size of the headers of IPv4 and UDP, in bytes.

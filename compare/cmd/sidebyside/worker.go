@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/compare/harness"
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
 // workerArg is the command-line argument that makes this program run a Worker.

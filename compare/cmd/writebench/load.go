@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
 // load is callers that write random keys, each one write after the other.

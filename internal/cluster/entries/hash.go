@@ -4,7 +4,7 @@ import (
 	"hash/crc32"
 	"unsafe"
 
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // FNV32 returns the 32-bit FNV-1a hash of s.

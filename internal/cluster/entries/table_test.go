@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // TestTable compares a table that grows and shrinks with a Go map. Every three

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/disktest"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // seed selects what the power failures leave.

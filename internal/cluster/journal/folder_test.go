@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/journal"
-	"github.com/memberlist/memberlist/internal/test/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
 )
 
 const (

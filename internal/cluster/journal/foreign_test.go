@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist/internal/cluster/journal"
-	"github.com/memberlist/memberlist/internal/test/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
 )
 
 // withHugeFile is a file system on which one file has 8 GiB: a beginning, and

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist/internal/cluster/journal"
-	"github.com/memberlist/memberlist/internal/test/disktest"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/disktest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // sample is a file with a base and three appended writes of three keys each.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/field"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 var errInvalidBundle = errors.New("invalid bundle")

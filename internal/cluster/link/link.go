@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/extension"
-	"github.com/memberlist/memberlist/internal/swim"
-	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // Options are the settings of a Link.

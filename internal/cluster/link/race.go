@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/swim"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 const (

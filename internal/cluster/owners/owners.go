@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // Member is a member that can own keys.

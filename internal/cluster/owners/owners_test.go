@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // releasedOwners selects all owners as version 0.1.0 does.

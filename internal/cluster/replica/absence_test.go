@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/format"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // In these tests, deletions are forgotten after testTTL.

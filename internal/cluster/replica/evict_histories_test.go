@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 var numHistories = flag.Int("histories", 0, "number of histories in TestFullHistories; 0 means the default")

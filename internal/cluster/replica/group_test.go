@@ -11,7 +11,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/core/gossip"
 )
 
 // group is a cluster of members with the names m0, m1 and so on. Each has one

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
-	"github.com/memberlist/memberlist/internal/hashing"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // TestLatestChangeWins changes keys while members are stopped, restarted and

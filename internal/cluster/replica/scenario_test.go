@@ -13,7 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/peers"
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/repair"
 	"github.com/memberlist/memberlist/internal/cluster/spread"
-	"github.com/memberlist/memberlist/internal/gossip"
+	"github.com/memberlist/memberlist/internal/core/gossip"
 )
 
 // spread sends a change of this member to the others.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/link"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // Link is the part of link.Link that reaches other members by their names.

@@ -7,7 +7,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/field"
 	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
 // The kinds of messages. They follow wire.SharedDataPrefix, like the kinds of

@@ -14,7 +14,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
-	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 const (

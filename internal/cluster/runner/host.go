@@ -6,8 +6,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // Options are the settings of a Group.

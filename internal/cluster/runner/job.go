@@ -13,7 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/rpc"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 const (

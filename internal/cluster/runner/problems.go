@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/logging"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/diagnose"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
 func TestOnlyLastingObstaclesAreProblems(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/diagnose"
-	"github.com/memberlist/memberlist/internal/task"
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // runAlone returns Shards whose only shard runs on n, and a function that pauses

@@ -7,8 +7,8 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
-	"github.com/memberlist/memberlist/internal/task"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // This file connects a shards.Machine to the members, the link and the clock.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/owners"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // phase is a part of the life of a process.

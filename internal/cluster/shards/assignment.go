@@ -3,7 +3,7 @@ package shards
 import (
 	"slices"
 
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // Index returns the shard of a key.

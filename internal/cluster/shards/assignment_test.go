@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // Members of different versions must agree on the shard of a key and on its

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // Crash backoff. A poison shard crashes the process that runs it, and so would

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 var deeper = flag.Int("deeper", 0, "number of actions that TestRuleExhaustively adds to each depth")

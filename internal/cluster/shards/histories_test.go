@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 var histories = flag.Int("histories", 0, "number of random histories in each test")

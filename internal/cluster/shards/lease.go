@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // With voters, a member starts and runs shards only while it has a lease: more

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 )
 
 var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/owners"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
-	"github.com/memberlist/memberlist/internal/hashing"
+	"github.com/memberlist/memberlist/internal/util/hashing"
 )
 
 // Member is a process that has opened the shards.

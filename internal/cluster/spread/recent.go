@@ -1,6 +1,6 @@
 package spread
 
-import "github.com/memberlist/memberlist/internal/recent"
+import "github.com/memberlist/memberlist/internal/util/recent"
 
 // recentSize is the maximum number of hashes in a Recent. Copies of a
 // broadcast arrive within a second, in which gossip carries far fewer entries.

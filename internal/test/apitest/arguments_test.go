@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // Names and addresses in arguments of methods have the same effect with spaces

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // gossiper is a Delegate with a TransmitLimitedQueue, as in the guide. Its

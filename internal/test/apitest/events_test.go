@@ -22,9 +22,9 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // publicMethods has a function for each exported method of Memberlist. It calls

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // lastWords is a UniqueBroadcast.

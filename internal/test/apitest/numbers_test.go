@@ -13,7 +13,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // A node starts with any number in any field, or Create names the field.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/emulation"
-	"github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

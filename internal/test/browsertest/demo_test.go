@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
-	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
 // startDemo runs examples/cluster with four nodes, and returns the URL of its page.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/go-metrics"
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/logging"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // refusedByReference reports whether hashicorp/memberlist has rejected at least

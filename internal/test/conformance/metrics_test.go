@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // The rounds of a node with a Delegate run on another goroutine. They must have a

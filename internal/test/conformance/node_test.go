@@ -5,10 +5,10 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/gossip"
-	"github.com/memberlist/memberlist/internal/swim"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
-	"github.com/memberlist/memberlist/internal/wire"
+	"github.com/memberlist/memberlist/internal/core/gossip"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"go.uber.org/goleak"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/swim"
-	. "github.com/memberlist/memberlist/internal/test/nodetest"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
 // A struct that embeds a Config inherits its methods. If Config had a String or

@@ -13,8 +13,8 @@ import (
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

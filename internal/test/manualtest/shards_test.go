@@ -16,9 +16,9 @@ import (
 
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/testbed"
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 

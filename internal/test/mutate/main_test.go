@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 func TestSurvivors(t *testing.T) {

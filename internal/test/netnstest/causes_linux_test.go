@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/promtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/promtest"
 )
 
 // site is a cluster of the nodes a and b, and the host of a third node c.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // host is a process in its own network namespace, which runs one node. The test

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/stream"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // Parts of shell scripts for the host c.

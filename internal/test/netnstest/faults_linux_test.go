@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 var faultDuration = flag.Duration("fault", 2500*time.Millisecond, "duration of each network fault")

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
-	"github.com/memberlist/memberlist/internal/test/proctest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
 // InsideSite is Inside for tests that use NewLAN. It builds the programs that

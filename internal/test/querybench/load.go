@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/cputime"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
 
 // load is a number of callers, each of which begins its next call as soon as it

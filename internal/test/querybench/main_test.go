@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 )
 
 // TestBothSidesAreDelayed checks that no call is faster than the round trip,

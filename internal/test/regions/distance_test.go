@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/test/longtest"
 	"github.com/memberlist/memberlist/internal/test/regions"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // docs/measurements.md has the figure that this test logs. Package vivaldi checks the

@@ -12,7 +12,7 @@ import (
 	"github.com/memberlist/memberlist"
 	current "github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // TestCommand uses the current command on members of each release that has Sync.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 const module = "github.com/memberlist/memberlist"

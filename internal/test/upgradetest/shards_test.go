@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/test/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // TestShardsUpgradeAndBack replaces three workers and a gateway one by one by

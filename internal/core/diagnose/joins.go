@@ -1,0 +1,62 @@
+package diagnose
+
+// This file records the addresses that the local node could not join.
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/util/address"
+)
+
+// failedJoin is the latest attempt to join an address.
+type failedJoin struct {
+	time time.Time
+	code Code
+	err  string
+}
+
+// RecordJoin records whether an address could be joined. After a success, an
+// earlier failure does not matter any more. The code of a failure is JoinFailed,
+// unless err has another one: see WithCode.
+func (l *History) RecordJoin(addr string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	addr = truncateName(addr)
+	if err == nil {
+		l.failedJoins.remove(addr)
+	} else {
+		*l.failedJoins.use(addr) = failedJoin{time.Now(), CodeOf(err, JoinFailed), errorText(err)}
+	}
+}
+
+// latestFailedJoins returns the failed joins by address, and whether the local
+// node has ever known another member.
+func (l *History) latestFailedJoins() (all map[string]failedJoin, met bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all = make(map[string]failedJoin)
+	for addr, f := range l.failedJoins.all {
+		all[addr] = *f
+	}
+	return all, l.met
+}
+
+// joinProblems returns the failed joins. For a node that has never met another
+// one, they are the reason, however old they are. For other nodes they are
+// normal: seeds restart, and lists of addresses grow old.
+func (l *History) joinProblems(isMember func(netip.AddrPort) bool) (all []Problem) {
+	failed, met := l.latestFailedJoins()
+	for text, f := range failed {
+		addr, _ := address.Parse(text)
+		if met && time.Since(f.time) >= recently || isMember(addr) {
+			continue
+		}
+		p := newProblem(f.code, f.time, "This node could not join %s: %s.", text, f.err)
+		if !met && p.Severity == Info {
+			p.Severity = Warning
+		}
+		all = append(all, p)
+	}
+	return all
+}

@@ -1,0 +1,44 @@
+package engine_test
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+)
+
+func TestViewAnswersForThePresent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := engine.New(engine.Options{
+			Rand:   longtest.Rand(t),
+			Params: swim.Params{Name: "a", ProbeInterval: time.Second, GossipToTheDeadTime: time.Second, ReconcileTimeout: time.Hour},
+			Apply:  func(*swim.Output) {}, Drop: func(string, string) {},
+		})
+		numFailed := func() (n int) {
+			e.View(func(m *swim.Machine) {
+				for range m.Failed {
+					n++
+				}
+			})
+			return n
+		}
+		e.Step(func(m *swim.Machine, now time.Time) {
+			m.Start(now, swim.Identity{Addr: netip.MustParseAddrPort("10.0.0.1:7946")})
+			m.Alive(now, &wire.Alive{Incarnation: 1, Node: "b", Addr: []byte{10, 0, 0, 2}, Port: 7946, Vsn: []byte{1, 5, 2, 0, 0, 0}})
+		})
+		for end := time.Now().Add(time.Minute); numFailed() == 0; e.Tick() { // b answers no probe
+			if now := <-e.Timer(); now.After(end) {
+				t.Fatal("b has not failed")
+			}
+		}
+		time.Sleep(time.Hour)
+		if numFailed() != 0 {
+			t.Error("b is remembered after ReconcileTimeout, because there was no step since")
+		}
+	})
+}

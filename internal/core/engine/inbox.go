@@ -1,0 +1,466 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+)
+
+const (
+	// maxInboxBytes is the maximum size of all queued messages: 1,024 datagrams
+	// of maximum length. An empty queue accepts a message of any size.
+	maxInboxBytes = 64 << 20
+	// maxEvents is the number of queued events above which outdated events are
+	// removed. The start of a cluster of 10,000 members causes fewer events.
+	maxEvents = 16 << 10
+	// maxMinor is the maximum number of queued conflicts and ping results.
+	// Without a limit, peers could cause any number of them.
+	maxMinor = 128
+	// maxMessageWait is the longest time that events wait for user messages. An
+	// application that is blocked in NotifyMsg then hardly delays them.
+	maxMessageWait = 100 * time.Millisecond
+	// maxJoinDelay is the longest time that a message waits for a Join: see
+	// Inbox.DelayMessages. A join usually takes milliseconds, but one that
+	// hangs must not stop all messages.
+	maxJoinDelay = time.Second
+)
+
+// MessageQueue is the name of the queue of user messages in Options.Drop.
+const MessageQueue = "messages"
+
+// Inbox is the queue of everything that the application is told: membership
+// events and the user messages in packets. They are delivered in the order in
+// which they were received.
+//
+// NotifyMsg and the callbacks for events may block. A blocked callback delays
+// everything behind it. A blocked NotifyMsg delays the messages behind it, but
+// events for maxMessageWait at most: then all events that are queued at this
+// time no longer wait for messages.
+//
+// User messages in streams are not queued here, but later events wait for them,
+// too: see Reserve.
+type Inbox struct {
+	depth int // maximum number of queued messages
+	drop  func(queue, reason string)
+
+	// Each channel holds a token if the goroutine must check the queue again.
+	wakeEvents, wakeMessages chan struct{}
+
+	mu     sync.Mutex // no other lock is taken while it is held
+	latest Place      // of the latest event or message
+
+	events     []Event
+	delivering Place // of the event that is being delivered; 0 if there is none
+	conflicts  bool  // conflicts are queued
+	pings      bool  // ping results are queued
+	minor      int   // number of queued conflicts and ping results
+	coalesceAt int   // outdated events are removed when there are more events than this and maxEvents
+
+	overflow *overflow   // nil unless messages has been full since it was last empty
+	messages []*messages // from packets, not delivered yet, by place
+	count    int         // number of these messages
+	bytes    int         // size of these messages and of those that the application is handling
+	awaited  []Place     // of the messages for which later events wait, in order
+
+	delays         int  // number of calls of DelayMessages that are in effect for any node
+	newcomerDelays int  // the same for those that are only for a newcomer
+	isMember       bool // the node is no newcomer
+}
+
+// A Place is the position of an event, of the user messages of one packet, or of
+// one message from a stream, in the order in which they were received. The first
+// one is 1.
+type Place uint64
+
+// Event is an event that the application is notified of: Joined, Updated,
+// Returned, Departed, Conflict or Pinged.
+type Event struct {
+	swim.Event
+	place   Place
+	flushed chan struct{} // not nil: this is no event, but a request of Flush to close the channel
+}
+
+// isChange reports whether the event is a change of the membership, not a
+// conflict, a ping result or a request of Flush.
+func (e *Event) isChange() bool {
+	return e.flushed == nil && e.Kind != swim.Conflict && e.Kind != swim.Pinged
+}
+
+// messages are the user messages of one packet.
+type messages struct {
+	place        Place
+	bodies       [][]byte
+	delayedUntil time.Time // if a Join was in progress: when the messages no longer wait for it
+}
+
+func newInbox(depth int, drop func(queue, reason string)) *Inbox {
+	return &Inbox{
+		depth: depth, drop: drop,
+		wakeEvents: make(chan struct{}, 1), wakeMessages: make(chan struct{}, 1),
+	}
+}
+
+// Wake puts a token into a channel, unless it already contains one.
+func Wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// next returns the place for a new event or message. The lock must be held.
+func (b *Inbox) next() Place {
+	b.latest++
+	return b.latest
+}
+
+// Enable starts to queue conflicts, ping results or both. Until then they are
+// discarded.
+func (b *Inbox) Enable(conflicts, pings bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.conflicts, b.pings = b.conflicts || conflicts, b.pings || pings
+}
+
+// add queues events. If there are then too many, it removes outdated ones and
+// returns their number. If the events come from a packet with user messages,
+// before is the place of these messages, and the events are delivered before
+// them. Otherwise it is 0.
+func (b *Inbox) add(events []swim.Event, before Place) (removed int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range events {
+		switch {
+		case !b.accepts(&events[i]):
+		case before == 0:
+			b.events = append(b.events, Event{Event: events[i], place: b.next()})
+		default:
+			b.insert(Event{Event: events[i], place: before})
+		}
+	}
+	Wake(b.wakeEvents)
+	queued := len(b.events)
+	if queued <= max(maxEvents, b.coalesceAt) {
+		return 0
+	}
+	b.events = coalesce(b.events)
+	b.coalesceAt = 2 * len(b.events)
+	return queued - len(b.events)
+}
+
+// insert queues an event before those with a later place, but after all
+// others about the same member.
+func (b *Inbox) insert(e Event) {
+	at := len(b.events)
+	for ; at > 0 && b.events[at-1].place > e.place; at-- {
+		if id := b.events[at-1].Member.Identity; id != nil && id.Name == e.Member.Name {
+			break
+		}
+	}
+	b.events = slices.Insert(b.events, at, e)
+}
+
+// accepts reports whether an event must be queued. If it is a conflict or a
+// ping result, accepts counts it.
+func (b *Inbox) accepts(e *swim.Event) bool {
+	switch e.Kind {
+	case swim.Joined, swim.Updated, swim.Returned, swim.Departed:
+		return true
+	case swim.Conflict, swim.Pinged:
+		wanted := b.conflicts && e.Kind == swim.Conflict || b.pings && e.Kind == swim.Pinged
+		if wanted && b.minor < maxMinor {
+			b.minor++
+			return true
+		}
+	}
+	return false
+}
+
+// Len returns the number of events that wait for delivery.
+func (b *Inbox) Len() (n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.events {
+		if b.events[i].flushed == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// Flush waits until all events queued so far are delivered. It returns early if
+// ctx is done or closing is closed.
+func (b *Inbox) Flush(ctx context.Context, closing <-chan struct{}) {
+	select {
+	case <-b.flushed():
+	case <-ctx.Done():
+	case <-closing:
+	}
+}
+
+// flushed returns a channel that is closed when all events queued so far are
+// delivered.
+func (b *Inbox) flushed() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n := len(b.events)
+	if n > 0 && b.events[n-1].flushed != nil {
+		return b.events[n-1].flushed
+	}
+	done := make(chan struct{})
+	if n == 0 && b.delivering == 0 {
+		close(done)
+		return done
+	}
+	b.events = append(b.events, Event{place: b.next(), flushed: done})
+	return done
+}
+
+// Reserve returns the next place in the queue for user messages that have just
+// been received. Later events wait for them until Finish is called. If the place
+// is passed to Put, the Inbox calls Finish itself.
+func (b *Inbox) Reserve() Place {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p := b.next()
+	b.awaited = append(b.awaited, p)
+	return p
+}
+
+// Finish records that the application has handled messages.
+func (b *Inbox) Finish(p Place) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.finish(p)
+}
+
+// finish is Finish with the lock held.
+func (b *Inbox) finish(p Place) {
+	switch i, found := slices.BinarySearch(b.awaited, p); {
+	case !found: // after ignoreMessages
+	case i == 0 && len(b.awaited) > 1: // Delete would move a long queue for each message
+		b.awaited = b.awaited[1:]
+	default:
+		b.awaited = slices.Delete(b.awaited, i, i+1)
+	}
+	if len(b.events) > 0 {
+		Wake(b.wakeEvents)
+	}
+}
+
+// Put queues copies of a packet's messages for delivery, the last one first. Of
+// equally long messages, the sender's TransmitLimitedQueue returns the newest
+// first. So the application usually receives messages in the order in which the
+// sender has queued them. hashicorp/memberlist also delivers the last one
+// first. If there is no space, Put drops messages. It never blocks.
+func (b *Inbox) Put(p Place, bodies [][]byte) {
+	for range b.put(p, bodies) {
+		b.drop(MessageQueue, "queue full")
+	}
+}
+
+// put is Put, but returns how many messages it has dropped.
+func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
+	m := &messages{place: p}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, body := range slices.Backward(bodies) {
+		if b.admits(body) {
+			b.count++
+			b.bytes += len(body)
+			m.bodies = append(m.bodies, bytes.Clone(body))
+		}
+	}
+	dropped = len(bodies) - len(m.bodies)
+	if len(m.bodies) == 0 {
+		b.finish(p)
+		return dropped
+	}
+	if b.isDelaying() {
+		m.delayedUntil = time.Now().Add(maxJoinDelay)
+		b.finish(p) // events do not wait for it
+	}
+	// Packets received later may already be queued, because this one has waited
+	// for the Alive delegate.
+	at, _ := slices.BinarySearchFunc(b.messages, m, func(x, y *messages) int { return cmp.Compare(x.place, y.place) })
+	b.messages = slices.Insert(b.messages, at, m)
+	Wake(b.wakeMessages)
+	return dropped
+}
+
+// admits reports whether a message may be queued. The lock must be held.
+func (b *Inbox) admits(body []byte) bool {
+	if b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes) {
+		return b.overflow == nil || b.overflow.take(body)
+	}
+	if b.overflow == nil {
+		b.overflow = newOverflow(b.messages)
+	}
+	return false
+}
+
+// DelayMessages is called by a Join. It delays the messages in packets that are
+// received from now on. The Join calls release after MergeRemoteState has
+// returned. The application can then ignore messages that the merged state
+// already includes. A message is delayed for maxJoinDelay at most. Events do
+// not wait for delayed messages, because the Join waits for events.
+//
+// If onlyForNewcomer is set, messages are delayed only while IsNewcomer is true.
+func (b *Inbox) DelayMessages(onlyForNewcomer bool) (release func()) {
+	delays := &b.delays
+	if onlyForNewcomer {
+		delays = &b.newcomerDelays
+	}
+	change := func(n int) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		*delays += n
+		Wake(b.wakeMessages)
+	}
+	change(1)
+	return func() { change(-1) }
+}
+
+// IsNewcomer reports whether the node has merged no state of another member since
+// it has started, left, or lost all other members.
+func (b *Inbox) IsNewcomer() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.isMember
+}
+
+// SetNewcomer sets the result of IsNewcomer.
+func (b *Inbox) SetNewcomer(isNewcomer bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.isMember = !isNewcomer
+	Wake(b.wakeMessages)
+}
+
+// isDelaying reports whether a Join delays messages. The lock must be held.
+func (b *Inbox) isDelaying() bool { return b.delays > 0 || b.newcomerDelays > 0 && !b.isMember }
+
+// DeliverEvents calls deliver for each event until closing is closed.
+func (b *Inbox) DeliverEvents(closing <-chan struct{}, deliver func(*Event)) {
+	var timeout <-chan time.Time // when the next event no longer waits for messages
+	for {
+		e, mustWait := b.nextEvent()
+		if e != nil {
+			timeout = nil
+			if e.flushed != nil {
+				close(e.flushed)
+			} else {
+				deliver(e)
+			}
+			continue
+		}
+		if !mustWait {
+			timeout = nil
+		} else if timeout == nil {
+			timeout = time.After(maxMessageWait)
+		}
+		select {
+		case <-b.wakeEvents:
+		case <-timeout:
+			b.ignoreMessages()
+		case <-closing:
+			return
+		}
+	}
+}
+
+// nextEvent removes the next event from the queue and returns it. The previous
+// one has been delivered. It returns nil if there is none, or if the next event
+// must wait for user messages.
+func (b *Inbox) nextEvent() (e *Event, mustWait bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.delivering != 0 {
+		b.delivering = 0
+		Wake(b.wakeMessages)
+	}
+	if len(b.events) == 0 {
+		b.events, b.coalesceAt = nil, 0
+		return nil, false
+	}
+	first := b.events[0]
+	if first.isChange() && len(b.awaited) > 0 && b.awaited[0] < first.place {
+		return nil, true
+	}
+	b.events[0] = Event{}
+	b.events = b.events[1:]
+	b.delivering = first.place
+	if first.flushed == nil && !first.isChange() {
+		b.minor--
+	}
+	return &first, false
+}
+
+// ignoreMessages makes events no longer wait for the messages received so far.
+func (b *Inbox) ignoreMessages() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.awaited = nil
+}
+
+// DeliverMessages calls notify for each user message until closing is closed.
+func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
+	for {
+		m, wait := b.nextMessages()
+		if m != nil {
+			for _, body := range m.bodies {
+				notify(body)
+				b.release(len(body))
+			}
+			b.Finish(m.place)
+			continue
+		}
+		var timeout <-chan time.Time
+		if wait > 0 {
+			timeout = time.After(wait)
+		}
+		select {
+		case <-b.wakeMessages:
+		case <-timeout:
+		case <-closing:
+			return
+		}
+	}
+}
+
+// nextMessages removes the next messages from the queue and returns them. It
+// returns nil if there are none, or if they must wait for an event or a Join.
+// wait is the longest time that they must wait for a Join.
+func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.messages) == 0 {
+		b.overflow = nil
+		return nil, 0
+	}
+	m = b.messages[0]
+	if b.delivering != 0 && b.delivering <= m.place || len(b.events) > 0 && b.events[0].place <= m.place {
+		return nil, 0
+	}
+	if b.isDelaying() && !m.delayedUntil.IsZero() {
+		if wait := time.Until(m.delayedUntil); wait > 0 {
+			return nil, wait
+		}
+	}
+	b.messages[0] = nil
+	b.messages = b.messages[1:]
+	b.count -= len(m.bodies)
+	return m, 0
+}
+
+// release releases the space of a message that the application has handled.
+func (b *Inbox) release(size int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.bytes -= size
+}

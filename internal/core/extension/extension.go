@@ -1,0 +1,61 @@
+// Package extension is the interface between the core, package memberlist, and
+// the layer above it, package cluster. Beyond the exported API, it is the only
+// way in which one reaches the other at run time.
+package extension
+
+import (
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/gossip"
+	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/util/telemetry"
+)
+
+// Layer is a Config.Delegate that extends a node. Only a Layer receives the
+// messages that begin with wire.SharedDataPrefix. Unlike other delegates, it
+// keeps what NotifyMsg receives, so that memory must not be reused.
+type Layer interface {
+	// Attach is called before the node starts. The result supplies the layer's
+	// broadcasts, and may be nil.
+	Attach(Node) gossip.Supplier
+	// Gone says more about a departure than NotifyLeave, which may come before or
+	// after it. For Removed, it reports whether the layer was waiting for the
+	// member, which may have failed before this node started.
+	Gone(member string, why Departure) bool
+	// ReportedProblems returns problems that the node shows with its own.
+	ReportedProblems() []diagnose.Problem
+	// ExplainStatus returns sentences about the status of a member, or "".
+	ExplainStatus(member string) string
+}
+
+// Departure says why a member is gone.
+type Departure uint8
+
+// The departures.
+const (
+	Exited  Departure = iota // it has failed, and its process was seen to end
+	Left                     // it had failed, and turns out to have left, or some node has removed it
+	Removed                  // the application has called ForceRemove on this node
+)
+
+// Node is what the core offers to a Layer.
+type Node struct {
+	Core    Core
+	Joiner  *join.Joiner
+	Metrics *telemetry.Recorder
+	Wake    func() // makes the node ask for the layer's broadcasts soon
+}
+
+// None is the Layer of a node that has none.
+type None struct{}
+
+// Attach implements Layer.
+func (None) Attach(Node) gossip.Supplier { return nil }
+
+// Gone implements Layer.
+func (None) Gone(string, Departure) bool { return false }
+
+// ReportedProblems implements Layer.
+func (None) ReportedProblems() []diagnose.Problem { return nil }
+
+// ExplainStatus implements Layer.
+func (None) ExplainStatus(string) string { return "" }

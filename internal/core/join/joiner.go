@@ -1,0 +1,195 @@
+package join
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/util/task"
+)
+
+// Node is the node that joins.
+type Node interface {
+	// PushPull joins the node at one address. refused is true if the error
+	// shows that a node runs there.
+	PushPull(ctx context.Context, mode Mode, with Peer) (refused bool, err error)
+	// Addresses returns the addresses of this node and of the living members.
+	Addresses() map[netip.AddrPort]bool
+	// Status returns the current state of the node. It must not call the
+	// Joiner.
+	Status() Status
+	// Record records whether an address could be resolved or joined.
+	Record(mode Mode, addr string, err error)
+}
+
+// Status is the state of a Node.
+type Status struct {
+	Stopped bool      // it has shut down
+	Left    bool      // it has left, or was not admitted
+	Since   time.Time // when it has started, left or joined again
+
+	Living     int       // number of living members, including this node
+	HadMembers bool      // it knows of other members, which may have failed or left
+	HalfLost   bool      // half of its cluster has failed, and may have been replaced while this node was cut off
+	Received   time.Time // when it has last received a message; its start if it has none
+}
+
+func (s *Status) isMember() bool { return !s.Stopped && !s.Left }
+
+// Options are the settings of a Joiner.
+type Options struct {
+	Node     Node
+	Resolver *Resolver
+	Tasks    *task.Group // closed when the node shuts down
+	Log      *slog.Logger
+	Rand     *rand.Rand                 // for pauses and the order of addresses; safe for concurrent use
+	Slow     func(message, addr string) // logs an address for which Join has been waiting for slowJoin
+	// Finish waits until the application knows the members that an attempt has
+	// added, and returns the failures as the application sees them.
+	Finish func(context.Context, []Failure) error
+	// UsesAddress asks a member whether its pings and acks go to the address that
+	// this node advertises. It may use that of an earlier process instead, or the
+	// source of a packet. Neither side merges anything.
+	UsesAddress func(context.Context, Peer) (bool, error)
+
+	Labeled       bool          // the node has a label, so no node of another cluster accepts it
+	LostTimeout   time.Duration // for how long a lost seed of Join is retried; 0: Join remembers no seeds
+	JoinTimeout   time.Duration // how long the push/pull with a seed may take
+	ProbeInterval time.Duration // the unit of the times of shards; positive
+}
+
+// Joiner makes the joins of one node, and has the verdict about its readiness.
+// It is safe for concurrent use.
+type Joiner struct {
+	Options
+	forwarders atomic.Pointer[forwarders]
+	wake       chan struct{} // holds a token if the loop must make a step
+
+	mu          sync.Mutex // guards the fields below; Node.Status is called while it is held
+	status      Status     // at the latest review
+	readiness   readiness
+	changed     chan struct{} // closed and replaced when the verdict has changed, as the method Verdict says
+	sources     []*source
+	remembered  *source // the one of that kind in sources
+	strangers   strangers
+	shardsStart time.Time // when the shards of this node start without a running cluster
+	lookout     bool      // this node must find a restarted seed before its shards start
+}
+
+// NewJoiner returns a Joiner without seeds. Call Run when the node has started.
+func NewJoiner(o Options) *Joiner {
+	j := &Joiner{
+		Options: o, wake: make(chan struct{}, 1), changed: make(chan struct{}),
+		readiness: newReadiness(time.Now()), strangers: make(strangers),
+		remembered: newSource(context.Background(), remembered, o.Rand),
+	}
+	j.sources = []*source{j.remembered, newSource(context.Background(), refusing, o.Rand)}
+	j.forgetForwarders()
+	return j
+}
+
+// Verdict returns the verdict, and a channel that is closed when its State or
+// Search.Done has changed. A call has no effect on later verdicts.
+func (j *Joiner) Verdict() (v Verdict, changed <-chan struct{}) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if now, due := time.Now(), j.readiness.recheck; !due.IsZero() && !now.Before(due) {
+		j.review(now) // as the loop is about to do
+	}
+	return j.readiness.verdict, j.changed
+}
+
+// MembersChanged is called when members have joined or departed, which may
+// include this node.
+func (j *Joiner) MembersChanged() { j.change(func() {}) }
+
+// Departed records that the member at addr has failed or left. A call of
+// MembersChanged follows.
+func (j *Joiner) Departed(addr netip.AddrPort, left bool) {
+	j.forgetForwarders() // one of them may have led to this member
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	now := time.Now()
+	delete(j.strangers, addr)
+	for _, s := range j.sources {
+		isSeed := s.seeds.markLost(loss{at: now, addr: addr, left: left})
+		mayBeSeed := s.kind == polled && sumUp(s.seeds.list, now).forwarding
+		if isSeed || mayBeSeed {
+			s.resetPause()
+		}
+	}
+}
+
+// Reached records that a member has pinged this node.
+func (j *Joiner) Reached() { j.set(&j.readiness.reached, true) }
+
+// Interrupted records that the state of a seed has arrived only in part. So there
+// is a cluster, and this node is not its first one while the seed runs.
+func (j *Joiner) Interrupted(seed netip.AddrPort, err error) {
+	j.change(func() { j.readiness.refusals.addInterruption(seed, err, time.Now()) })
+}
+
+// ShardsWait records that the shards of this node start after d, even if it has
+// not found a cluster in which they run.
+func (j *Joiner) ShardsWait(d time.Duration) {
+	j.change(func() { j.shardsStart = time.Now().Add(d) })
+}
+
+// SetLookout sets whether this node is one of the few members that must find a
+// restarted seed before its shards start.
+func (j *Joiner) SetLookout(lookout bool) { j.set(&j.lookout, lookout) }
+
+// set sets a field that the lock guards. Most calls change nothing, and do not
+// wake the loop.
+func (j *Joiner) set(field *bool, value bool) {
+	j.mu.Lock()
+	differs := *field != value
+	j.mu.Unlock()
+	if differs {
+		j.change(func() { *field = value })
+	}
+}
+
+// change calls f with the lock, and draws the conclusions.
+func (j *Joiner) change(f func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	f()
+	j.review(time.Now())
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+// review brings the verdict up to date. The lock must be held.
+func (j *Joiner) review(now time.Time) {
+	status := j.Node.Status()
+	if status.HalfLost && !j.status.HalfLost {
+		clear(j.strangers) // another cluster at a seed may now be the successor of this one
+	}
+	j.status = status
+	before := j.readiness.verdict
+	j.readiness.review(&j.status, searchOf(j.sources), now)
+	if after := j.readiness.verdict; after.State != before.State || after.Search.Done != before.Search.Done {
+		close(j.changed)
+		j.changed = make(chan struct{})
+	}
+}
+
+// Handle is embedded in a node. It lets package discover reach its Joiner
+// without an exported name.
+type Handle struct{ joiner *Joiner }
+
+// NewHandle returns the Handle of a node.
+func NewHandle(j *Joiner) Handle { return Handle{j} }
+
+func (h *Handle) handledJoiner() *Joiner { return h.joiner }
+
+// Of returns the Joiner of a node that embeds a Handle. It is nil for the zero
+// value of a node.
+func Of(node interface{ handledJoiner() *Joiner }) *Joiner { return node.handledJoiner() }

@@ -1,0 +1,191 @@
+package stream
+
+// This file hands the application's state over to a member, if this node leaves
+// before gossip has spread its broadcasts.
+//
+// A handover is a push/pull whose request has wire.FeatureMembersOnly, and the
+// application's state all the same. Any node merges that. One that knows
+// handovers answers only after MergeRemoteState, and refuses if it is leaving
+// itself. Others show that they have left by their own row in the response.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+const (
+	// maxHeirs is the number of members that may be asked to take the state. If
+	// three quarters of a cluster stop at once, one of them stays in 99 of 100
+	// cases.
+	maxHeirs = 16
+	// heirPatience is the part of the time limit for which a handover may make no
+	// progress before another member is tried, too.
+	heirPatience = 5
+)
+
+var (
+	errNoState = errors.New("Delegate.LocalState returns nothing")
+	errNoHeir  = errors.New("no member answers")
+	errLeaving = errors.New("this node is leaving, too")
+	errNoApp   = errors.New("this node has no Delegate")
+)
+
+// inheritance is what a node knows about the handovers to it. Leave sets leaving
+// and then reads unshared, and a handover does the opposite, so one of them
+// notices the other.
+type inheritance struct {
+	leaving  atomic.Bool  // a call of Leave is in progress
+	unshared atomic.Int64 // number of handovers since this node has last sent its state to a member
+}
+
+// BeginLeave makes the node refuse handovers until end is called. isHeir reports
+// whether it may be the only one with the state of a member that has left.
+func (s *Server) BeginLeave() (isHeir bool, end func()) {
+	s.inheritance.leaving.Store(true)
+	return s.inheritance.unshared.Load() > 0, func() { s.inheritance.leaving.Store(false) }
+}
+
+// HandOver sends the application's state to one member that stays. It merges
+// nothing, because the application may be waiting for Leave. ctx must have a
+// deadline.
+func (s *Server) HandOver(ctx context.Context) error {
+	const join, features = false, 0
+	user, err := s.userState(ctx, join, features)
+	switch {
+	case err != nil:
+		return fmt.Errorf("Delegate.LocalState: %w", err)
+	case len(user) == 0:
+		return errNoState
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return s.offerInTurn(ctx, user, s.findHeirs(ctx))
+}
+
+// findHeirs pings some members by stream, and returns those that answer, the
+// quickest first. So no time is spent on one that has failed or hangs. The channel
+// is closed after the last one.
+func (s *Server) findHeirs(ctx context.Context) <-chan swim.Peer {
+	members := slices.DeleteFunc(s.Engine.Peers(), func(p swim.Peer) bool { return p.Name == s.Name })
+	s.Rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	members = members[:min(len(members), maxHeirs)]
+	heirs := make(chan swim.Peer, len(members))
+	var pinging atomic.Int64
+	done := func() {
+		if pinging.Add(-1) == 0 {
+			close(heirs)
+		}
+	}
+	pinging.Add(int64(len(members)) + 1)
+	defer done()
+	for _, p := range members {
+		s.Tasks.Go(func() {
+			defer done()
+			if !s.mayPing(p.Name) || s.PingUnrecorded(ctx, swim.StreamPing{Peer: p, Seq: rand.Uint32()}) == nil {
+				heirs <- p
+			}
+		})
+	}
+	return heirs
+}
+
+// offerInTurn offers the state to one heir after another until one takes it. The
+// next offer begins when the previous one has failed or stalls.
+func (s *Server) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim.Peer) error {
+	deadline, _ := ctx.Deadline()
+	patience := time.NewTicker(max(time.Until(deadline)/heirPatience, time.Millisecond))
+	defer patience.Stop()
+	var moved atomic.Int64
+	results, open, seen := make(chan error, maxHeirs), 0, int64(0)
+	next, err := heirs, errNoHeir // next is nil while an offer makes progress
+	for heirs != nil || open > 0 {
+		select {
+		case heir, ok := <-next:
+			if next = nil; !ok {
+				heirs = nil
+				continue
+			}
+			open++
+			s.Tasks.Go(func() { results <- s.offer(ctx, heir, user, &meter{total: &moved}) })
+		case err = <-results:
+			if err == nil {
+				return nil
+			}
+			open, next = open-1, heirs
+		case <-patience.C:
+			if moved.Load() == seen {
+				next = heirs
+			}
+			seen = moved.Load()
+		case <-ctx.Done():
+			if open > 0 {
+				return fmt.Errorf("%d bytes: %w", len(user), ctx.Err())
+			}
+			return err
+		case <-s.Tasks.Closed():
+			return ErrClosed
+		}
+	}
+	return err
+}
+
+// offer does a handover with one member.
+func (s *Server) offer(ctx context.Context, heir swim.Peer, user []byte, m *meter) error {
+	o := &outbound{transfer: noTransfer{}, meter: m, user: user, hasUser: true}
+	theirs, err := s.exchange(ctx, swim.PushPull{Peer: heir, MembersOnly: true}, o)
+	if err != nil {
+		return fmt.Errorf("member %q: %w", heir.Name, err)
+	}
+	defer s.pool.putState(theirs)
+	if !slices.ContainsFunc(theirs.Rows, func(r wire.Row) bool { return r.Name == heir.Name && r.State <= int(swim.Suspect) }) {
+		return fmt.Errorf("member %q has left", heir.Name)
+	}
+	return nil
+}
+
+// isHandover reports whether a request is a handover.
+func isHandover(theirs *wire.State) bool {
+	return theirs.Features&wire.FeatureMembersOnly != 0 && len(theirs.User) > 0
+}
+
+// inherit passes the state of a handover to the application, and waits for that.
+// If it returns nil, this node passes the state on before it leaves.
+func (s *Server) inherit(ctx context.Context, user []byte) error {
+	switch {
+	case s.App() == nil:
+		return errNoApp
+	case s.inheritance.leaving.Load(), s.hasLeft():
+		return errLeaving
+	}
+	size := len(user) + goroutineCost
+	if !s.Backlog.Take(size, false) {
+		return ErrBacklog
+	}
+	merged := make(chan struct{})
+	s.Tasks.Go(func() {
+		const join = false
+		defer close(merged)
+		defer s.Backlog.Release(size)
+		s.mergeUser(context.Background(), user, join, noTransfer{})
+		s.inheritance.unshared.Add(1)
+	})
+	select {
+	case <-merged:
+	case <-ctx.Done():
+		return ErrBacklog
+	case <-s.Tasks.Closed():
+		return ErrClosed
+	}
+	if s.inheritance.leaving.Load() || s.hasLeft() {
+		return errLeaving
+	}
+	return nil
+}

@@ -1,0 +1,251 @@
+package stream_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	. "github.com/memberlist/memberlist"
+	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// word is a UniqueBroadcast.
+type word []byte
+
+func (w word) Message() []byte            { return w }
+func (w word) Invalidates(Broadcast) bool { return false }
+func (w word) Finished()                  {}
+func (w word) UniqueBroadcast()           {}
+
+// writer is a member whose state is the longest one that it has seen.
+type writer struct {
+	*Memberlist
+	app   *App
+	queue TransmitLimitedQueue
+	asked atomic.Int64 // number of calls of LocalState
+
+	mu    sync.Mutex
+	state []byte
+	log   bytes.Buffer
+}
+
+func (w *writer) Write(record []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.log.Write(record)
+}
+
+func (w *writer) merge(state []byte, _ bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(state) > len(w.state) {
+		w.state = state
+	}
+}
+
+func (w *writer) localState() []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.state
+}
+
+// burst writes a state, and queues more broadcasts than Leave can send.
+func (w *writer) burst() {
+	w.merge(RandomBytes(100_000), false)
+	for range 3000 {
+		w.queue.QueueBroadcast(make(word, 1000))
+	}
+}
+
+// leave checks the time that Leave takes, and whether it warns of lost writes.
+func (w *writer) leave(t *testing.T, timeout, within time.Duration, warns bool) {
+	t.Helper()
+	begun := time.Now()
+	if err := w.Leave(timeout); err != nil || time.Since(begun) > within {
+		t.Errorf("Leave returns %v after %v, want nil within %v", err, time.Since(begun), within)
+	}
+	w.Shutdown()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if strings.Contains(w.log.String(), "may be lost") != warns {
+		t.Errorf("want a warning: %v, but the log is:\n%s", warns, &w.log)
+	}
+}
+
+// withWriters runs f with a cluster of the members w0, w1 and so on.
+func withWriters(t *testing.T, n int, tweak func(*Config), f func(*testing.T, *memberlisttest.Network, []*writer)) {
+	synctest.Test(t, func(t *testing.T) {
+		network, all := testbed.Network(t), make([]*writer, n)
+		for i := range all {
+			w, conf := new(writer), DefaultLANConfig()
+			w.queue.RetransmitMult, w.queue.NumNodes = 4, func() int { return n }
+			w.app = &App{Broadcasts: w.queue.GetBroadcasts, MergeState: w.merge}
+			w.app.State = func(bool) []byte { w.asked.Add(1); return w.localState() }
+			conf.Name, conf.LogOutput, conf.Delegate = fmt.Sprint("w", i), w, w.app
+			conf.Transport, conf.EnableCompression = network.Transport(conf.Name), false
+			if tweak != nil {
+				tweak(conf)
+			}
+			var err error
+			if w.Memberlist, err = Create(conf); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = w.Shutdown() })
+			all[i] = w
+			w.Join([]string{network.Addr("w0")})
+		}
+		time.Sleep(20 * time.Second)
+		f(t, network, all)
+	})
+}
+
+func wantHeir(t *testing.T, stayers ...*writer) {
+	t.Helper()
+	for _, w := range stayers {
+		if len(w.localState()) > 0 {
+			return
+		}
+	}
+	t.Error("no member that stays has the state")
+}
+
+func noPushPulls(c *Config) { c.PushPullInterval = 0 }
+
+func TestLeaveHandsStateOver(t *testing.T) {
+	// w0 leaves, w1 and w2 are nearer than w3, and only w3 can take the state.
+	for name, spoil := range map[string]func(*testing.T, *memberlisttest.Network, *writer){
+		"has crashed": func(_ *testing.T, _ *memberlisttest.Network, w *writer) { w.Shutdown() },
+		"is paused":   func(_ *testing.T, n *memberlisttest.Network, w *writer) { n.Pause(w.LocalNode().Name) },
+		"blocks in MergeRemoteState": func(t *testing.T, _ *memberlisttest.Network, w *writer) {
+			w.app.Set(func() { w.app.MergeState = func([]byte, bool) { <-t.Context().Done() } })
+		},
+		"is leaving": func(t *testing.T, _ *memberlisttest.Network, w *writer) {
+			w.app.Set(func() { w.app.State = func(bool) []byte { <-t.Context().Done(); return nil } })
+			w.queue.QueueBroadcast(make(word, 2000))
+			go w.Leave(0)
+		},
+	} {
+		t.Run("a nearer member "+name, func(t *testing.T) {
+			withWriters(t, 4, noPushPulls, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+				network.Link("w0", "w3").Set(memberlisttest.Conditions{Latency: 10 * time.Millisecond})
+				spoil(t, network, all[1])
+				spoil(t, network, all[2])
+				all[0].burst()
+				all[0].leave(t, 5*time.Second, 5*time.Second, false)
+				wantHeir(t, all[3])
+			})
+		})
+	}
+	for name, c := range map[string]struct {
+		tweak           func(*Config)
+		size, count     int
+		timeout, within time.Duration
+	}{
+		"no timeout":          {noPushPulls, 1000, 3000, 0, 1100 * time.Millisecond},
+		"short timeout":       {noPushPulls, 1000, 3000, 100 * time.Millisecond, 60 * time.Millisecond},
+		"too long to be sent": {noPushPulls, 2000, 1, 0, 100 * time.Millisecond},
+		"no gossip":           {func(c *Config) { c.PushPullInterval, c.GossipInterval = 0, 0 }, 1000, 100, time.Minute, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWriters(t, 3, c.tweak, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+				all[0].merge([]byte("state"), false)
+				for range c.count {
+					all[0].queue.QueueBroadcast(make(word, c.size))
+				}
+				all[0].leave(t, c.timeout, c.within, false)
+				wantHeir(t, all[1:]...)
+			})
+		})
+	}
+}
+
+func TestLeaveHandsOverIfLargeBroadcastsRemain(t *testing.T) {
+	allowLarge := func(c *Config) { c.PushPullInterval, c.LargeBroadcastSize = 0, 1<<20 }
+	withWriters(t, 3, allowLarge, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+		network.SetLine("w0", memberlisttest.Line{Up: 20 * memberlisttest.Mbit})
+		all[0].merge([]byte("state"), false)
+		for i := range 8 {
+			all[0].queue.QueueBroadcast(word(RandomBytes(600_000 + i))) // more than a socket buffer holds
+		}
+		all[0].leave(t, 5*time.Second, 5*time.Second, false)
+		wantHeir(t, all[1:]...)
+	})
+}
+
+// In a rolling restart, the member that has the state may be the next to leave.
+func TestHeirHandsOverToo(t *testing.T) {
+	withWriters(t, 4, noPushPulls, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+		all[0].burst()
+		for _, w := range all[:3] {
+			w.leave(t, 5*time.Second, 1100*time.Millisecond, false)
+		}
+		wantHeir(t, all[3])
+	})
+}
+
+func TestLeaveWithoutHandover(t *testing.T) {
+	t.Run("gossip has sent all", func(t *testing.T) {
+		withWriters(t, 3, noPushPulls, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+			asked := all[0].asked.Load()
+			all[0].queue.QueueBroadcast(word("last"))
+			all[0].leave(t, 5*time.Second, 400*time.Millisecond, false)
+			if all[0].asked.Load() != asked {
+				t.Error("Leave has called LocalState")
+			}
+		})
+	})
+	t.Run("the heir has passed the state on", func(t *testing.T) {
+		withWriters(t, 3, func(c *Config) { c.PushPullInterval = 30 * time.Second }, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+			all[0].burst()
+			all[0].leave(t, 5*time.Second, 1100*time.Millisecond, false)
+			time.Sleep(2 * time.Minute)
+			for _, w := range all[1:] {
+				isHeir, end := Streams(w.Memberlist).BeginLeave()
+				end()
+				if isHeir {
+					t.Error("after its push/pulls, a member would still hand the state over")
+				}
+			}
+		})
+	})
+}
+
+func TestLeaveWarnsOfLostWrites(t *testing.T) {
+	const half = 2500 * time.Millisecond
+	blockState := func(t *testing.T, _ *memberlisttest.Network, w *writer) {
+		w.app.Set(func() { w.app.State = func(bool) []byte { time.Sleep(20 * time.Second); return nil } })
+	}
+	for name, c := range map[string]struct {
+		spoil           func(*testing.T, *memberlisttest.Network, *writer)
+		timeout, within time.Duration
+	}{
+		"LocalState blocks":             {blockState, 2 * half, half},
+		"LocalState blocks, no timeout": {blockState, 0, 11 * time.Second},
+		"GetBroadcasts blocks": {func(t *testing.T, _ *memberlisttest.Network, w *writer) {
+			w.app.Set(func() { w.app.Broadcasts = func(int, int) [][]byte { time.Sleep(3 * time.Second); return nil } })
+		}, 0, time.Second},
+		"no state": {func(_ *testing.T, _ *memberlisttest.Network, w *writer) {
+			w.app.Set(func() { w.app.State = nil })
+		}, 2 * half, 1100 * time.Millisecond},
+		"the line is too slow": {func(_ *testing.T, n *memberlisttest.Network, w *writer) {
+			w.merge(RandomBytes(8<<20), false)
+			n.SetLine("w0", memberlisttest.Line{Up: 10 * memberlisttest.Mbit})
+		}, 2 * half, 2 * half},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWriters(t, 3, noPushPulls, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+				c.spoil(t, network, all[0])
+				all[0].burst()
+				all[0].leave(t, c.timeout, c.within, true)
+				time.Sleep(20 * time.Second) // the calls of the Delegate return
+			})
+		})
+	}
+}

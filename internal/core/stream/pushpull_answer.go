@@ -1,0 +1,136 @@
+package stream
+
+// This file answers the push/pulls that other nodes begin.
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
+	"github.com/memberlist/memberlist/internal/util/logging"
+)
+
+// errReconnectRefused ends a push/pull that has not failed. A process that has
+// restarted refuses a reconnect, because it remembers nobody. Only the sender
+// finds out whether the two belong together, and logs it if they do not.
+var errReconnectRefused = errors.New("the reconnect is refused")
+
+// answerPushPull answers a push/pull of another node.
+func (c *conn) answerPushPull() error {
+	s := c.server
+	if !s.PushPullSlots.Enter(c.progress) {
+		c.answerBusyToPushPull()
+		return ErrBusy
+	}
+	const isJoin = false // of this node
+	t := s.beginTransfer(isJoin)
+	t.Arrive()
+	theirs, err := c.mergePushPull()
+	s.PushPullSlots.Leave(c.progress) // the application may be slow
+	if err == nil && len(theirs.User) > 0 {
+		return c.detachState(theirs, t)
+	}
+	t.End(err == nil && theirs.Features&wire.FeatureMembersOnly == 0)
+	if errors.Is(err, errReconnectRefused) || errors.Is(err, errLeaving) {
+		return nil
+	}
+	return err
+}
+
+// detachState keeps the application's state for delivery after the stream.
+func (c *conn) detachState(theirs *wire.State, t Transfer) error {
+	s := c.server
+	size := len(theirs.User) + goroutineCost
+	if !s.Backlog.Take(size, false) {
+		t.End(false)
+		return ErrBacklog // the next push/pull brings a newer state
+	}
+	defer s.Backlog.Release(size) // detach reserves the memory again
+	c.detach(delivery{data: theirs.User, isState: true, join: theirs.Join, transfer: t})
+	return nil
+}
+
+// mergePushPull reads the state of the other node, answers with this node's
+// state and merges the members. It ends at the deadline of the stream.
+func (c *conn) mergePushPull() (*wire.State, error) {
+	ctx, cancel := context.WithDeadline(context.Background(), c.deadline)
+	defer cancel()
+	theirs, err := c.answerState(ctx)
+	if err == nil {
+		const joining = false
+		_, err = c.server.mergeMembers(ctx, theirs, joining)
+		c.server.pool.putState(theirs)
+	}
+	return theirs, err
+}
+
+// answerState reads the state of the other node and answers with this node's
+// state. It returns the state that it has read.
+func (c *conn) answerState(ctx context.Context) (*wire.State, error) {
+	s := c.server
+	theirs, err := c.readState()
+	if err != nil {
+		return nil, err
+	}
+	c.compression = wire.CompressionFor(theirs.Features)
+	s.Address.Connected(c.conn, false) // false: this node's state is encoded below
+	c.progress.Complete()
+	from := netip.AddrPortFrom(address.Of(c.conn.RemoteAddr()).Addr(), 0) // it does not listen at this port
+	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
+	if err == nil && isHandover(theirs) {
+		err = s.inherit(ctx, theirs.User)
+		theirs.User = nil
+	}
+	if err != nil {
+		c.sendError(err)
+		if errors.Is(err, swim.ErrOtherCluster) && theirs.Features&wire.FeatureReconnect != 0 {
+			err = errReconnectRefused
+		}
+		return nil, err
+	}
+	s.logRestart(theirs)
+	features := ownFeatures | theirs.Features&wire.FeatureMembersOnly
+	if theirs.Features == 0 { // the other node ignores features, like hashicorp/memberlist
+		features = 0
+	}
+	ours, err := s.State(ctx, theirs.Join, features)
+	if err == nil {
+		err = s.approve(ctx, theirs, theirs.Join)
+	}
+	if err != nil {
+		c.sendError(err)
+		return nil, err
+	}
+	defer s.pool.putBytes(ours.Members)
+	s.Metrics.SizeLocal(ours.size())
+	c.setWriteDeadline(time.Now().Add(s.Timeout)) // reading the state may have taken long
+	c.answered = true
+	const first = false // the other node has sent the first message
+	return theirs, s.writeParts(c.conn, c.label, ours.Members, ours.User, first, c.compression)
+}
+
+// maxJoining is the time for which a member may still join through further
+// nodes, after it has joined through the first one. A Join with several
+// addresses usually ends within it, and must not be logged as a restart.
+const maxJoining = 5 * time.Second
+
+// logRestart logs that a member has restarted before its failure was detected. A
+// new process knows only itself when it joins, and begins with a low
+// incarnation. At another address, it may be another node with the same name.
+func (s *Server) logRestart(theirs *wire.State) {
+	if !theirs.Join || len(theirs.Rows) != 1 {
+		return
+	}
+	var known swim.Member
+	row := &theirs.Rows[0]
+	s.Engine.View(func(m *swim.Machine) { known, _ = m.Lookup(row.Name) })
+	isMember := known.Identity != nil && known.State <= swim.Suspect && !known.Local && time.Since(known.Since) > maxJoining
+	if isMember && known.Incarnation >= row.Incarnation && known.Addr == address.FromBytes(row.Addr, row.Port) {
+		s.Limiter.Event(slog.LevelInfo, "member restarted", slog.String("member", logging.Name(known.Name)), slog.String("address", known.Addr.String()))
+	}
+}

@@ -1,0 +1,108 @@
+package stream
+
+// This file runs the push/pulls that the swim.Machine requests.
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
+)
+
+// RunPushPull starts a push/pull that the swim.Machine has requested, unless
+// another one with the same purpose is still in progress. It does not block.
+func (s *Server) RunPushPull(x swim.PushPull) {
+	release, ok := s.takeSlotFor(x.Purpose)
+	if !ok {
+		s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, 0, ErrBusy) })
+		return
+	}
+	started := s.Tasks.Go(func() {
+		defer release()
+		s.pushPull(x, release)
+	})
+	if !started {
+		release()
+	}
+}
+
+// takeSlotFor takes the slot for push/pulls with the given purpose, until
+// release is called. Each purpose has one slot, so only one such push/pull runs
+// at a time. It returns false if the slot is taken.
+func (s *Server) takeSlotFor(p swim.Purpose) (release func(), ok bool) {
+	slot := s.requested[p]
+	select {
+	case slot <- struct{}{}:
+		return sync.OnceFunc(func() { <-slot }), true
+	default:
+		return nil, false
+	}
+}
+
+// InProgress reports whether a push/pull with the given purpose is in progress.
+func (s *Server) InProgress(p swim.Purpose) bool { return len(s.requested[p]) > 0 }
+
+// maxBusyWait is how long a requested push/pull waits for a busy member. It is
+// short, because a later push/pull can choose another member.
+const maxBusyWait = time.Second
+
+// pushPull does a push/pull that the swim.Machine has requested. It calls
+// release before it passes data to the application, which may block.
+func (s *Server) pushPull(x swim.PushPull, release func()) {
+	var r result
+	err := s.repeatWhileBusy(context.Background(), maxBusyWait, func() (err error) {
+		r, err = s.tryPushPull(x)
+		return err
+	})
+	release()
+	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, r.joined, err) })
+	if err == nil {
+		err = s.mergeUserOrDrop(r, x.Purpose.Joins())
+	}
+	s.logPushPull(x, r, err)
+}
+
+// tryPushPull does a push/pull and merges the members. The caller must pass
+// result.user to the application.
+func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
+	defer cancel()
+	o := &outbound{transfer: noTransfer{}}
+	if !x.MembersOnly {
+		const isJoin = false // no user waits for it
+		o.transfer = s.beginTransfer(isJoin)
+	}
+	inherited := s.inheritance.unshared.Load()
+	r, err := s.pushPullMembers(ctx, x, o)
+	if err == nil && !x.MembersOnly {
+		s.inheritance.unshared.CompareAndSwap(inherited, 0)
+	}
+	if len(r.user) == 0 {
+		o.transfer.End(err == nil)
+	}
+	return r, err
+}
+
+// logPushPull logs the result of a push/pull that the swim.Machine has
+// requested.
+func (s *Server) logPushPull(x swim.PushPull, r result, err error) {
+	switch {
+	case x.Purpose == swim.Inquiry && err != nil: // the ping may have come from anybody
+		s.Log.Debug("no push/pull with an unknown node that has sent a ping", "address", x.Addr.String(), logging.Error(err))
+	case errors.Is(err, swim.ErrOtherCluster):
+		if s.otherClusters.add(x.Peer) {
+			s.Log.Warn("the address of a former member belongs to another cluster now: call Join to merge the clusters, or set a Label to separate them",
+				"member", x.Name, "address", x.Addr.String())
+		}
+	case err != nil && x.Purpose.Joins():
+		s.Log.Info("a failed member answers again, but the push/pull with it failed", "member", x.Name, logging.Error(err))
+	case err != nil:
+		s.Log.Warn("push/pull failed", "member", x.Name, logging.Error(err))
+	case x.Purpose.Joins():
+		s.Metrics.Reconnect()
+		s.Log.Info("reconnected to a failed member", "member", x.Name, "address", x.Addr.String(), "members", r.joined)
+	}
+}

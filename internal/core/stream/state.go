@@ -1,0 +1,177 @@
+package stream
+
+// The state of a node is what it sends in a push/pull: its member table, and the
+// state of its application. This file encodes that of this node, and merges those
+// of others.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+const (
+	// maxUserState is the maximum size of the application's state.
+	maxUserState = wire.MaxStreamBytes
+	// MergeSize is the number of members that are merged in one step. Packets
+	// and probes have to wait during a step, so it must be short. A state may
+	// have a million members.
+	MergeSize = 1000
+	// stateSlack is how much the state may grow between two push/pulls without
+	// another allocation. That is some dozens of new members.
+	stateSlack = 4 << 10
+)
+
+// LocalState is the state of this node for a push/pull. User is sent after
+// Members.
+type LocalState struct {
+	Members []byte // the encoded members, followed by the application's state if that is short
+	User    []byte // the application's state if it is long; not a copy
+}
+
+// size returns the number of bytes before compression and encryption.
+func (s *LocalState) size() int { return len(s.Members) + len(s.User) }
+
+// minSeparate is the size in bytes from which the application's state is not
+// copied. For shorter ones, a second write costs more than the copy.
+const minSeparate = 64 << 10
+
+// State returns this node's state for a push/pull. The state announces the
+// given features.
+func (s *Server) State(ctx context.Context, join bool, features wire.Features) (LocalState, error) {
+	user, err := s.userState(ctx, join, features)
+	if err != nil {
+		return LocalState{}, err
+	}
+	return s.encodeState(user, join, features), nil
+}
+
+// userState returns the application's state, unless the features leave it out.
+func (s *Server) userState(ctx context.Context, join bool, features wire.Features) ([]byte, error) {
+	app := s.App()
+	if app == nil || features&wire.FeatureMembersOnly != 0 {
+		return nil, nil
+	}
+	var user []byte
+	if err := s.Queries.Call(ctx, func() { user = app.LocalState(join) }); err != nil {
+		return nil, CallError(err)
+	}
+	if len(user) > maxUserState {
+		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
+	}
+	return user, nil
+}
+
+// encodeState returns the members of this node, followed by user.
+func (s *Server) encodeState(user []byte, join bool, features wire.Features) LocalState {
+	members := s.pool.getBytes(int(s.stateSize.Load()) + stateSlack)
+	head := wire.PushPullHeader{UserStateLen: len(user), Join: join, Features: features}
+	s.Engine.View(func(m *swim.Machine) {
+		head.Nodes = m.NumRows()
+		members = m.AppendRows(head.Append(members))
+	})
+	if len(user) < minSeparate {
+		members, user = append(members, user...), nil
+	}
+	s.stateSize.Store(int64(len(members)))
+	return LocalState{Members: members, User: user}
+}
+
+// readState reads the state of the other node.
+func (c *conn) readState() (*wire.State, error) {
+	state, err := c.in.PushPull()
+	if err == nil {
+		c.server.Metrics.SizeRemote(c.received)
+	}
+	return state, err
+}
+
+// approve calls the Merge delegate if join is set, and returns its error.
+func (s *Server) approve(ctx context.Context, theirs *wire.State, join bool) error {
+	merge := s.Merge()
+	if merge == nil || !join {
+		return nil
+	}
+	var refused error
+	if err := s.Queries.Call(ctx, func() { refused = merge(theirs.Rows) }); err != nil {
+		return CallError(err)
+	}
+	return refused
+}
+
+// mergeMembers merges the members of another node's state and returns how many
+// were not present before. If it returns an error, it has merged none. joining
+// is set if the state is the response to a join or a reconnect of this node: see
+// swim.Machine.MergeJoinReply.
+func (s *Server) mergeMembers(ctx context.Context, theirs *wire.State, joining bool) (joined int, err error) {
+	rows := theirs.Rows
+	if s.Admission.Enabled() {
+		if rows, err = s.admit(ctx, rows); err != nil {
+			return 0, err
+		}
+	}
+	for chunk := range slices.Chunk(rows, MergeSize) {
+		s.Engine.Step(func(m *swim.Machine, now time.Time) {
+			if joining {
+				joined += m.MergeJoinReply(now, chunk)
+			} else {
+				joined += m.Merge(now, chunk)
+			}
+		})
+	}
+	return joined, nil
+}
+
+// admit removes the alive members that Options.Admission refuses.
+func (s *Server) admit(ctx context.Context, rows []wire.Row) ([]wire.Row, error) {
+	admitted := rows[:0]
+	for _, row := range rows {
+		if row.State == int(swim.Alive) {
+			alive := wire.Alive{
+				Incarnation: row.Incarnation, Node: row.Name, Addr: row.Addr,
+				Port: row.Port, Meta: row.Meta, Vsn: row.Vsn,
+			}
+			ok, err := s.Admission.Admit(ctx, &alive)
+			if err != nil {
+				return nil, err
+			}
+			if !ok {
+				continue
+			}
+		}
+		admitted = append(admitted, row)
+	}
+	return admitted, nil
+}
+
+// mergeUserOrDrop is mergeUser for a push/pull for which no user waits. If the
+// backlog is full, the state is dropped: the next push/pull brings a newer one.
+func (s *Server) mergeUserOrDrop(r result, join bool) error {
+	if len(r.user) == 0 {
+		return nil
+	}
+	size := len(r.user) + goroutineCost
+	if !s.Backlog.Take(size, false) {
+		r.transfer.End(false)
+		s.Metrics.Drop(classify(ErrBacklog))
+		return ErrBacklog
+	}
+	defer s.Backlog.Release(size)
+	s.mergeUser(context.Background(), r.user, join, r.transfer)
+	return nil
+}
+
+// mergeUser passes the application state of another node to the application. It
+// first waits until the membership events are delivered, because the
+// application must know a member before it receives the state of that member.
+func (s *Server) mergeUser(ctx context.Context, state []byte, join bool, t Transfer) {
+	defer t.End(true)
+	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
+	if app := s.App(); app != nil && len(state) > 0 {
+		s.Calls.Do(func() { app.MergeRemoteState(state, join) })
+	}
+}

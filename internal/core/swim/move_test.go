@@ -1,0 +1,146 @@
+package swim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+// messagesTo returns the types of the messages that are sent directly to a
+// member, and of all broadcasts.
+func messagesTo(out *Output, to string) (direct, broadcast []wire.Type) {
+	for _, p := range out.Packets {
+		if p.To.Name == to {
+			direct = append(direct, wire.Type(p.Body[0]))
+		}
+	}
+	for _, q := range out.Queued {
+		broadcast = append(broadcast, wire.Type(q.Body[0]))
+	}
+	return direct, broadcast
+}
+
+// This node changes its address. It must send a leave message first, and within
+// a second an alive message with the new address. A leave message is a dead
+// message from the member itself.
+func TestMove(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+	m.addMembers("b")
+	m.Move(m.now, addrOf(9))
+	leave := []wire.Type{wire.TypeDead}
+	out := m.takeOutput()
+	if direct, broadcast := messagesTo(out, "b"); !slices.Equal(direct, leave) || !slices.Equal(broadcast, leave) {
+		t.Errorf("sent %v, broadcast %v, want a leave message first", direct, broadcast)
+	}
+	if events := eventsOf(out, Updated); len(events) != 1 || events[0].Member.Addr != addrOf(9) {
+		t.Errorf("events %+v, want an update of ourselves", out.Events)
+	}
+	alive := []wire.Type{wire.TypeAlive}
+	if direct, broadcast := messagesTo(m.tickAfter(time.Second), "b"); !slices.Equal(direct, alive) || !slices.Equal(broadcast, alive) {
+		t.Errorf("sent %v, broadcast %v, want an alive message next", direct, broadcast)
+	}
+	m.Move(m.now, addrOf(9))
+	if out := m.takeOutput(); len(out.Packets)+len(out.Events) != 0 {
+		t.Errorf("a move to the same address caused %+v, want nothing", out)
+	}
+}
+
+// A node without other members sends no leave message.
+func TestMoveAlone(t *testing.T) {
+	m := newTestMachine(t)
+	m.Move(m.now, addrOf(9))
+	if _, broadcast := messagesTo(m.takeOutput(), "b"); !slices.Equal(broadcast, []wire.Type{wire.TypeAlive}) {
+		t.Errorf("broadcast %v, want an alive message", broadcast)
+	}
+	if n := len(m.Rows(nil)); n != 1 {
+		t.Errorf("%d rows, want our own", n)
+	}
+}
+
+// This node, a, changes its address. The machine "other" is another member, z,
+// which knows a at the old address. It must accept the new address from the
+// broadcasts of a and from a push/pull, without a conflict.
+func TestMoveIsAccepted(t *testing.T) {
+	for _, byPushPull := range []bool{false} {
+		m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+		m.addMembers("b")
+		m.Update(m.now, []byte("meta"), nil)
+		m.takeOutput()
+		other := &testMachine{TB: t, Machine: New(m.params, rand.New(rand.NewPCG(1, 2))), now: m.now}
+		other.Start(other.now, Identity{Name: "z", Addr: addrOf(26), Versions: ourVersions})
+		other.Alive(other.now, aliveOf("a", 1, 1))
+		other.takeOutput()
+		m.Move(m.now, addrOf(9))
+		for _, row := range m.Rows(nil) {
+			if row.Name == "a" && string(row.Meta) != "meta" {
+				t.Errorf("a row about ourselves has the metadata %q, want meta", row.Meta)
+			}
+		}
+		if byPushPull {
+			other.Merge(other.now, m.Rows(nil))
+		} else {
+			// The leave message, and then the alive message.
+			for _, out := range []*Output{m.takeOutputCopy(), m.tickAfter(time.Second)} {
+				for _, q := range out.Queued {
+					other.handle(q.Body)
+				}
+			}
+		}
+		x, _ := other.Lookup("a")
+		out := other.takeOutput()
+		if x.Addr != addrOf(9) || x.State != Alive || len(eventsOf(out, Conflict)) != 0 {
+			t.Errorf("by push/pull: %v: a is %v at %v, events %+v; want it alive at the new address, without a conflict", byPushPull, x.State, x.Addr, out.Events)
+		}
+	}
+}
+
+// This node, a, has changed its address. Then an alive message about it arrives
+// with the former address. This node refutes the message only if the
+// incarnation in it is not lower than that of this node.
+func TestOutdatedClaimAboutUs(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b")
+	m.Move(m.now, addrOf(9))
+	m.takeOutput()
+	m.Alive(m.now, aliveOf("a", 1, 1))
+	if out := m.takeOutput(); len(out.Events)+len(out.Queued) != 0 {
+		t.Errorf("an old message with our former address caused %+v, want nothing", out)
+	}
+	m.Alive(m.now, aliveOf("a", 1, 8))
+	if out := m.takeOutput(); len(eventsOf(out, Refuted)) != 1 {
+		t.Errorf("a newer message with our former address caused %+v, want a refutation", out.Events)
+	}
+}
+
+// PingedBy must return the address of a member that has pinged this node since
+// its latest change of address.
+func TestPingedBy(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c")
+	m.receivePing("x", 7)
+	if m.PingedBy().IsValid() {
+		t.Error("a ping of a process that is not a member counts")
+	}
+	m.receivePing("b", 2)
+	if got := m.PingedBy(); got != addrOf(2).Addr() {
+		t.Errorf("pinged by %v, want %v", got, addrOf(2).Addr())
+	}
+	m.Move(m.now, addrOf(9))
+	if m.PingedBy().IsValid() {
+		t.Error("a ping to the former address counts")
+	}
+}
+
+// handle passes an encoded alive or dead message to the machine.
+func (m *testMachine) handle(body []byte) {
+	var a wire.Alive
+	var d wire.Dead
+	if wire.Type(body[0]) == wire.TypeAlive && a.Decode(body[1:]) == nil {
+		m.Alive(m.now, &a)
+	} else if wire.Type(body[0]) == wire.TypeDead && d.Decode(body[1:]) == nil {
+		m.Dead(m.now, &d)
+	}
+}
