@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/harness"
+)
+
+// inVirtualCluster calls f with a running cluster of this library.
+func inVirtualCluster(t *testing.T, r storeRow, f func(*virtualCluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := new(virtualCluster)
+		defer c.stop()
+		if err := c.start(harness.Ours, r); err != nil {
+			t.Fatal(err)
+		}
+		f(c)
+	})
+}
+
+func TestSpreadCountsMisses(t *testing.T) {
+	inVirtualCluster(t, storeRow{members: 3}, func(c *virtualCluster) {
+		if d := c.spread(lowRate, 20); d.share() != 100 || d.percentile(50) <= 0 || d.percentile(99) > time.Second {
+			t.Errorf("delays on a perfect network: %v", d)
+		}
+		if got, want := c.taken.Load(), int64(20*3*retransmitLimit(3)); got != want {
+			t.Errorf("%d transmissions, but highestRate expects %d", got, want)
+		}
+		c.network.Partition([][]string{{nameOf(0)}})
+		if d := c.spread(lowRate, 5); d.share() != 0 || d.percentile(50) != missed {
+			t.Errorf("delays while a member is cut off: %v", d)
+		}
+	})
+}
+
+// Each of three members of the reference sends 12 packets per second: 5 gossip
+// rounds to two members, a ping and an ack. A packet holds 9 writes, and each
+// is sent 4 times. That is enough for 27 writes per second.
+func TestReferenceSustainsItsPackets(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the reference has data races, and the race detector runs with -short")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := new(virtualCluster)
+		defer c.stop()
+		if err := c.start(harness.Reference, storeRow{members: 3}); err != nil {
+			t.Fatal(err)
+		}
+		for rate, want := range map[float64]bool{22: true, 32: false} {
+			if carried, got := sustains(c, rate); got != want {
+				t.Errorf("sustains %v writes per second: %v; it carries %.1f", rate, got, carried)
+			}
+		}
+	})
+}
+
+func TestUpdatePage(t *testing.T) {
+	const head, layout = "| n | b |\n|--:|--:|\n", "| 3 | other table |\n\n%s%s\ntext\n"
+	page := filepath.Join(t.TempDir(), "page.md")
+	if err := os.WriteFile(page, fmt.Appendf(nil, layout, head, "| 3 | old |\n| 30 | kept |\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for _, start := range []string{"| 3 |", "| 99 |"} {
+		if err := updatePage(page, head, start, start+" new |\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, _ := os.ReadFile(page); string(got) != fmt.Sprintf(layout, head, "| 3 | new |\n| 30 | kept |\n| 99 | new |\n") {
+		t.Errorf("the page is now:\n%s", got)
+	}
+	if updatePage(page, "| unknown |\n", "| 3 |", "") == nil {
+		t.Error("no error for a page without the table")
+	}
+}

@@ -1,0 +1,184 @@
+package main
+
+import (
+	"errors"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/adapter/ours"
+	"github.com/memberlist/memberlist/dev/compare/adapter/reference"
+	"github.com/memberlist/memberlist/dev/compare/harness"
+	"github.com/memberlist/memberlist/internal/core/memnet"
+)
+
+// udpHeaders is the size of the headers of IPv4 and UDP, in bytes.
+const udpHeaders = 28
+
+// virtualCluster runs the store on an in-memory network. To save CPU time, its
+// members share one table of writes, and decode nothing.
+type virtualCluster struct {
+	network memnet.Network
+	nodes   []harness.Node
+	random  *rand.Rand
+	written int // number of writes so far
+
+	// Totals of all members since reset.
+	bytes, packets atomic.Int64 // received
+	taken          atomic.Int64 // messages that the nodes have taken from the queues
+
+	mu     sync.Mutex
+	writes map[string]*spreading // since reset, by message
+}
+
+// spreading is a write on its way to the members.
+type spreading struct {
+	key   string
+	msg   []byte
+	began time.Time
+	has   []bool        // by member
+	count int           // of the members that have it
+	delay time.Duration // until all had it, or missed
+}
+
+// start starts the members, and waits until the gossip about that has ended.
+func (c *virtualCluster) start(library harness.Kind, r storeRow) error {
+	c.random = rand.New(rand.NewPCG(1, 2))
+	link := memnet.Conditions{Latency: 200 * time.Microsecond, Jitter: 300 * time.Microsecond}
+	c.network.SetAll(link)
+	for range r.members {
+		if err := c.add(library, r.members); err != nil {
+			return err
+		}
+		time.Sleep(time.Duration(c.random.Int64N(int64(time.Second) / int64(r.members)))) // the timers of members are not in step
+	}
+	for range 2 { // the first member then knows all, and tells each
+		for _, n := range c.nodes[1:] {
+			if err := joinWithRetry(n, c.nodes[0].Addr()); err != nil {
+				return err
+			}
+		}
+	}
+	time.Sleep(10 * time.Second)
+	if !converged(c.nodes) {
+		return errors.New("the members do not know each other")
+	}
+	link.Loss = float64(r.loss) / 100
+	c.network.SetAll(link)
+	return nil
+}
+
+// add starts the next member of a cluster of the given size.
+func (c *virtualCluster) add(library harness.Kind, size int) error {
+	member := len(c.nodes)
+	addr := &net.UDPAddr{IP: addrOf(member + 1), Port: 7946}
+	s := defaultSettings()
+	s.Name, s.Bind, s.Port = nameOf(member), addr.IP.String(), addr.Port
+	s.Hook = &harness.Hook{
+		ClusterSize: size,
+		Message:     func(msg []byte) { c.receive(member, msg) },
+		Taken:       func(count int) { c.taken.Add(int64(count)) },
+	}
+	create := reference.NewInMemory
+	if library == harness.Ours {
+		create = ours.NewInMemory
+	}
+	n, err := create(s, func(receive harness.Receive) *memnet.Node {
+		return c.network.Attach(s.Name, addr, func(b []byte, from net.Addr, at time.Time) bool {
+			c.packets.Add(1)
+			c.bytes.Add(int64(udpHeaders + len(b)))
+			return receive(b, from, at)
+		})
+	})
+	if err == nil {
+		c.nodes = append(c.nodes, n)
+	}
+	return err
+}
+
+// stop shuts the members down, and waits for their goroutines.
+func (c *virtualCluster) stop() {
+	for _, n := range c.nodes {
+		_ = n.Shutdown()
+	}
+	c.network.Close()
+	time.Sleep(time.Minute)
+}
+
+// reset forgets all writes, lets the members rest, and sets the totals to zero.
+func (c *virtualCluster) reset() {
+	c.mu.Lock()
+	c.writes = make(map[string]*spreading)
+	c.mu.Unlock()
+	for _, n := range c.nodes {
+		n.Queue().Reset()
+	}
+	time.Sleep(2 * time.Second)
+	c.bytes.Store(0)
+	c.packets.Store(0)
+	c.taken.Store(0)
+}
+
+// write makes count writes at random members. Each has a random time within its
+// share of a second, so that they are not in step with a timer.
+func (c *virtualCluster) write(rate float64, count int) {
+	began := time.Now()
+	for i := range count {
+		at := time.Duration((float64(i) + c.random.Float64()) / rate * float64(time.Second))
+		time.Sleep(time.Until(began.Add(at)))
+		member := c.random.IntN(len(c.nodes))
+		e := newEntry(c.written, nameOf(member))
+		c.written++
+		w := &spreading{key: e.Key, msg: e.encode(), began: time.Now(), has: make([]bool, len(c.nodes)), delay: missed}
+		c.mu.Lock()
+		c.writes[string(w.msg)] = w
+		c.mu.Unlock()
+		c.receive(member, w.msg)
+	}
+}
+
+// receive queues a message at a member if it is news there.
+func (c *virtualCluster) receive(member int, msg []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w := c.writes[string(msg)]
+	if w == nil || w.has[member] {
+		return
+	}
+	w.has[member] = true
+	w.count++
+	if w.count == len(c.nodes) {
+		w.delay = time.Since(w.began)
+	}
+	c.nodes[member].Queue().Add(w.key, w.msg)
+}
+
+// queued returns the total length of the queues.
+func (c *virtualCluster) queued() (sum int) {
+	for _, n := range c.nodes {
+		sum += n.Queued()
+	}
+	return sum
+}
+
+// spread resets the cluster, makes count writes, and returns their delays when
+// gossip has ended.
+func (c *virtualCluster) spread(rate float64, count int) (all delays) {
+	c.reset()
+	c.write(rate, count)
+	for end, busy := time.Now().Add(clusterTimeout), true; busy && time.Now().Before(end); {
+		busy = c.queued() > 0
+		time.Sleep(50 * time.Millisecond)
+		busy = busy || c.queued() > 0 // a packet was on its way
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, w := range c.writes {
+		all = append(all, w.delay)
+	}
+	slices.Sort(all)
+	return all
+}

@@ -1,0 +1,234 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net/rpc"
+	"os"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/harness"
+	"github.com/memberlist/memberlist/internal/testutil/cputime"
+)
+
+// workerArg is the command-line argument that makes this program run a Worker.
+const workerArg = "worker"
+
+// runWorker creates a Worker. It receives method calls from standard input, and
+// writes the results to standard output, until the input ends.
+func runWorker() error {
+	server := rpc.NewServer()
+	if err := server.Register(&Worker{messages: harness.NewCounter(), states: harness.NewCounter(), entries: make(map[string]entry)}); err != nil {
+		return err
+	}
+	server.ServeConn(struct {
+		io.ReadCloser
+		io.Writer
+	}{os.Stdin, os.Stdout})
+	return nil
+}
+
+// Worker is a node that runs in its own process. The benchmark runs in another
+// process, and calls the exported methods with net/rpc.
+type Worker struct {
+	node       harness.Node
+	messages   *harness.Counter // counts received messages, including broadcasts
+	states     *harness.Counter // counts application states received from other nodes
+	broadcasts bool             // all messages are entries of the store
+	lastSent   []byte           // the last message sent by Send
+
+	mu       sync.Mutex
+	entries  map[string]entry     // the store
+	departed map[string]time.Time // when each member has failed or left
+}
+
+// Setup is the configuration of a Worker's node. All other settings have their
+// defaults.
+type Setup struct {
+	Library     harness.Kind
+	Name        string
+	Key         []byte
+	Compress    bool
+	StateSize   int     // size of the application state in bytes
+	ClusterSize int     // number of nodes in the cluster; 0 disables broadcasts
+	Loss        float64 // probability that a datagram is lost
+	Departures  bool    // record them, for WaitForDepartures
+
+	HostTimeout time.Duration
+	Bind        string // IP address; "" for loopback
+	lan         *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
+}
+
+// Nothing is the argument or the result of methods that have none. net/rpc
+// requires both.
+type Nothing struct{}
+
+// Start starts the node and returns its address.
+func (w *Worker) Start(s Setup, addr *string) error {
+	w.states.Expect(1)
+	nodes, _, err := startNodes(s.Library, 1, func(c *harness.Settings) {
+		c.Name, c.Key, c.Compress = s.Name, s.Key, s.Compress
+		c.HostTimeout, c.Bind = s.HostTimeout, cmp.Or(s.Bind, c.Bind)
+		c.Hook = &harness.Hook{
+			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
+		}
+		if s.Loss > 0 {
+			c.Links = &harness.Links{Loss: s.Loss}
+		}
+		if s.Departures {
+			w.departed, c.Hook.Departed = make(map[string]time.Time), w.noteDeparture
+		}
+	})
+	if err != nil {
+		return err
+	}
+	w.node, w.broadcasts, *addr = nodes[0], s.ClusterSize > 0, nodes[0].Addr()
+	return nil
+}
+
+// sampleText returns n bytes of JSON, because many programs send JSON.
+// Compression reduces it to about a third.
+func sampleText(n int) []byte {
+	r := rand.New(rand.NewPCG(1, 2))
+	var b bytes.Buffer
+	b.Grow(n + 100) // avoid unused memory, which would count as memory of the node
+	for b.Len() < n {
+		fmt.Fprintf(&b, `{"id":%d,"name":"service-%d","healthy":%t},`, r.Uint32(), r.IntN(100), r.IntN(10) > 0)
+	}
+	return b.Bytes()[:n:n]
+}
+
+// Join joins the cluster of another node.
+func (w *Worker) Join(addr string, _ *Nothing) error { return joinWithRetry(w.node, addr) }
+
+// Members returns the number of members that the node knows.
+func (w *Worker) Members(_ Nothing, n *int) error {
+	*n = w.node.NumMembers()
+	return nil
+}
+
+func (w *Worker) noteDeparture(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.departed[name] = time.Now()
+}
+
+// Departures returns the names of the members that have ever failed or left.
+func (w *Worker) Departures(_ Nothing, names *[]string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	*names = slices.Collect(maps.Keys(w.departed))
+	return nil
+}
+
+// WaitForDepartures waits until the given members have failed or left, and returns
+// when the last one did. It fails if another member has departed.
+func (w *Worker) WaitForDepartures(names []string, last *time.Time) error {
+	for limit := time.Now().Add(clusterTimeout); time.Now().Before(limit); time.Sleep(20 * time.Millisecond) {
+		w.mu.Lock()
+		departed := maps.Clone(w.departed)
+		w.mu.Unlock()
+		for name := range departed {
+			if !slices.Contains(names, name) {
+				return fmt.Errorf("the running member %s was declared dead", name)
+			}
+		}
+		if len(departed) == len(names) {
+			*last = slices.MaxFunc(slices.Collect(maps.Values(departed)), time.Time.Compare)
+			return nil
+		}
+	}
+	return fmt.Errorf("%v are still members after %v", names, clusterTimeout)
+}
+
+// Usage is the CPU time and the memory that a process has used.
+type Usage struct {
+	CPU        time.Duration
+	PeakMemory int // since the last call of ResetPeakMemory, in bytes
+}
+
+// ResetPeakMemory returns unused memory to the system, and starts a new
+// measurement of Usage.PeakMemory.
+func (w *Worker) ResetPeakMemory(Nothing, *Nothing) error {
+	debug.FreeOSMemory()
+	return resetPeakMemory()
+}
+
+// Usage returns the CPU time and the memory that the process has used so far.
+func (w *Worker) Usage(_ Nothing, u *Usage) (err error) {
+	u.CPU = cputime.Used()
+	u.PeakMemory, err = peakMemory()
+	return err
+}
+
+// Messages describes messages to another node.
+type Messages struct {
+	To    string // name of the node
+	Count int
+	Size  int // of each message, in bytes
+}
+
+// Send sends messages with SendReliable, one after another. They all have the
+// same content.
+func (w *Worker) Send(m Messages, _ *Nothing) error {
+	if len(w.lastSent) != m.Size { // otherwise the message of the last call is sent again
+		w.lastSent = sampleText(m.Size)
+	}
+	for range m.Count {
+		if err := w.node.Send(harness.SendReliable, m.To, w.lastSent); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ExpectMessages sets the number of messages that WaitForMessages waits for.
+func (w *Worker) ExpectMessages(n int, _ *Nothing) error {
+	w.messages.Expect(n)
+	return nil
+}
+
+// WaitForMessages waits until the node has received the expected messages.
+func (w *Worker) WaitForMessages(Nothing, *Nothing) error { return w.messages.Wait(clusterTimeout) }
+
+// WaitForState waits until the node has received the application state of
+// another node for the first time.
+func (w *Worker) WaitForState(Nothing, *Nothing) error { return w.states.Wait(clusterTimeout) }
+
+// Write writes the key with a number to the store.
+func (w *Worker) Write(number int, _ *Nothing) error {
+	w.receive(newEntry(number, w.node.Name()).encode())
+	return nil
+}
+
+// receive handles a message. If it is an entry, receive does what NotifyMsg of
+// examples/delegate does.
+func (w *Worker) receive(msg []byte) {
+	w.messages.Count()
+	var e entry
+	if !w.broadcasts || json.Unmarshal(msg, &e) != nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if e.Time > w.entries[e.Key].Time {
+		w.entries[e.Key] = e
+		w.node.Queue().Add(e.Key, bytes.Clone(msg)) // the reference may reuse msg
+	}
+}
+
+// Keys returns the number of keys in the store.
+func (w *Worker) Keys(_ Nothing, n *int) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	*n = len(w.entries)
+	return nil
+}

@@ -1,0 +1,98 @@
+package compare
+
+import (
+	"fmt"
+	"log"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/adapter/ours"
+	"github.com/memberlist/memberlist/dev/compare/adapter/reference"
+	"github.com/memberlist/memberlist/dev/compare/harness"
+	"github.com/memberlist/memberlist/internal/core/memnet"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+)
+
+// withMixedCluster calls f with three nodes of the reference and two of this
+// library, after five idle minutes. port is that of the last node, n4. logged
+// returns what the reference has logged since the joins. The reference logs each
+// stream that it accepts, so an empty log also shows that it is not watched.
+func withMixedCluster(t *testing.T, hostTimeout time.Duration, f func(t *testing.T, network *memnet.Network, nodes []harness.Node, port *memnet.Node, logged func() string)) {
+	if raceDetector {
+		t.Skip("the reference has data races")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var network memnet.Network
+		var logged nodetest.SafeBuffer
+		var nodes []harness.Node
+		var lastPort *memnet.Node
+		for i := range 5 {
+			addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), 7946)
+			s := harness.Settings{Name: fmt.Sprint("n", i), Bind: addr.Addr().String(), Port: 7946, Protocol: 2, PacketSize: 1400, Timers: harness.LANTimers()}
+			s.PushPullInterval, s.HostTimeout = 0, hostTimeout
+			create := ours.NewInMemory
+			if i < 3 {
+				create, s.Logger = reference.NewInMemory, log.New(&logged, s.Name+" ", 0)
+			}
+			n, err := create(s, func(receive harness.Receive) *memnet.Node {
+				lastPort = network.Attach(s.Name, net.UDPAddrFromAddrPort(addr), receive)
+				return lastPort
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer time.Sleep(time.Minute) // until the timers of the reference have ended
+			defer n.Shutdown()
+			for _, other := range nodes {
+				if _, err := n.Join(other.Addr()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			nodes = append(nodes, n)
+		}
+		synctest.Wait()
+		afterJoins := len(logged.String())
+		time.Sleep(5 * time.Minute)
+		f(t, &network, nodes, lastPort, func() string { return logged.String()[afterJoins:] })
+	})
+}
+
+func wantFourMembersAfter(t *testing.T, d time.Duration, nodes []harness.Node) {
+	time.Sleep(d)
+	for _, n := range nodes[:4] {
+		if got := n.NumMembers(); got != 4 {
+			t.Errorf("%s lists %d members %v after the failure", n.Name(), got, d)
+		}
+	}
+}
+
+func TestReferenceLearnsOfACrashAndLogsNothing(t *testing.T) {
+	withMixedCluster(t, 0, func(t *testing.T, _ *memnet.Network, nodes []harness.Node, port *memnet.Node, logged func() string) {
+		port.Shutdown()
+		port.CloseStreams()
+		wantFourMembersAfter(t, 100*time.Millisecond, nodes)
+		if lines := logged(); lines != "" {
+			t.Errorf("the reference has logged:\n%s", lines)
+		}
+	})
+}
+
+// The reference is a witness and a helper of the check, and gets the goodbye of
+// a Shutdown. It logs only its own probes of the lost member.
+func TestReferenceLearnsOfASilentHostAndLogsNothingNew(t *testing.T) {
+	withMixedCluster(t, time.Second, func(t *testing.T, network *memnet.Network, nodes []harness.Node, _ *memnet.Node, logged func() string) {
+		network.Partition([][]string{{"n4"}})
+		wantFourMembersAfter(t, 1310*time.Millisecond, nodes)
+		nodes[3].Shutdown()
+		time.Sleep(100 * time.Millisecond)
+		for line := range strings.Lines(logged()) {
+			if !strings.Contains(line, "n4") && !strings.Contains(line, "10.0.0.5") {
+				t.Errorf("the reference has logged: %s", line)
+			}
+		}
+	})
+}

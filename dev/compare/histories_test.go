@@ -1,0 +1,111 @@
+package compare
+
+import (
+	"flag"
+	"fmt"
+	"path"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/history"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+)
+
+var (
+	histories    = flag.Int("histories", 200, "number of histories that the tests play")
+	firstHistory = flag.Uint64("first", 1, "seed of the first history")
+	control      = flag.Bool("control", false, "compare the reference with itself, to see what happens by chance")
+	once         = flag.Bool("once", false, "only count the worse histories, and do not repeat them")
+	logOf        = flag.String("log", "", `print the logs of a run of each history with "ours" or the "reference"`)
+	logRun       = flag.Uint64("log-run", 0, "the run whose logs -log prints")
+)
+
+// TestHistories checks that no random history is worse with this library than
+// with the reference. Each subtest is named after its seed.
+//
+// A history begins with two to nine members, and has up to five incidents,
+// which may overlap: kills, leaves, failed hosts, restarts, rollouts,
+// partitions and pauses. For each pair of processes, the test adds up how long
+// one misses the other while nothing separates them, or lists it after its end.
+// A history is worse if for some pair that takes over 20 s longer than in the
+// slowest of three runs of the reference. Without a label, splits that
+// docs/protocol.md demands do not count.
+func TestHistories(t *testing.T) { testHistories(t, 0) }
+
+func TestHistoriesWithHostTimeout(t *testing.T) { testHistories(t, time.Second) }
+
+// testHistories plays the histories that the flags select.
+func testHistories(t *testing.T, hostTimeout time.Duration) {
+	if raceDetector {
+		t.Skip("the reference has data races")
+	}
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
+	numWorse, numWorseLists := 0, 0
+	for _, seed := range historySeeds(t) {
+		h := history.Random(seed)
+		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
+			if *logOf != "" {
+				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", HostTimeout: hostTimeout, Run: *logRun, Log: t.Output()}))
+			} else if worse := worseThanReference(t, h, hostTimeout, 0); len(worse) > 0 {
+				numWorse++
+				if worse.AboutLists() {
+					numWorseLists++
+				}
+				if *control || *once {
+					t.Skipf("worse than the reference:\n%v", worse)
+				}
+				repeat(t, h, hostTimeout, worse)
+			}
+		})
+	}
+	t.Logf("of %d histories, %d were worse in their first run, %d of them in their member lists", *histories, numWorse, numWorseLists)
+	if *histories >= 1000 && numWorse > *histories/100 { // in a smaller sample, this happens by chance
+		t.Error("that is more than 1 %")
+	}
+}
+
+// historySeeds returns the seeds that the flags select. Those that have found a
+// fault come before the default ones.
+func historySeeds(t *testing.T) (seeds []uint64) {
+	if *firstHistory == 1 {
+		seeds = longtest.Found(t)
+	}
+	for i := range uint64(*histories) {
+		seeds = append(seeds, *firstHistory+i)
+	}
+	return seeds
+}
+
+// worseThanReference plays a history with this library, and returns the errors
+// that are worse than in each of three runs of the reference. The reference takes
+// most of the time, so it runs only while there are such errors.
+func worseThanReference(t *testing.T, h *history.History, hostTimeout time.Duration, run uint64) history.Errors {
+	worse := h.Play(t, history.Options{Reference: *control, HostTimeout: hostTimeout, Run: run}).WorseThan(nil)
+	noneWorse := func(reference history.Errors) bool { return len(worse.WorseThan(reference)) == 0 }
+	for i := 0; i < 3 && len(worse) > 0; i++ {
+		worse = worse.WorseThan(h.Play(t, history.Options{Reference: true, Run: run, Enough: noneWorse}))
+	}
+	return worse
+}
+
+// repeat fails if a history that was worse once is worse in most runs.
+//
+// It is played until its worse runs are behind, or ahead by failingLead. As in
+// the gambler's ruin, a history that is worse in two fifths of its runs fails in one
+// of 10,000 tests, and one that is worse in nine tenths in 89 %.
+func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse history.Errors) {
+	const failingLead = 20
+	lead, runs := 1, 1
+	for ; lead >= 0 && lead < failingLead; runs++ {
+		if again := worseThanReference(t, h, hostTimeout, uint64(runs)); len(again) > 0 {
+			lead, worse = lead+1, again
+		} else {
+			lead--
+		}
+	}
+	t.Logf("worse than the reference in %d of %d runs:\n%v", (runs+lead)/2, runs, worse)
+	if lead == failingLead {
+		t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours -log-run %d", h, path.Dir(t.Name()), h.Seed, runs-1)
+	}
+}
