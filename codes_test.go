@@ -28,7 +28,7 @@ func codesIn(t *testing.T, file, prefix string) map[string]string {
 }
 
 func TestEachCodeHasAConstant(t *testing.T) {
-	want, got := codesIn(t, "internal/diagnose/code.go", ""), codesIn(t, "codes.go", "Code")
+	want, got := codesIn(t, "internal/core/diagnose/code.go", ""), codesIn(t, "codes.go", "Code")
 	for name, value := range want {
 		if got[name] != value {
 			t.Errorf("codes.go lacks: Code%s Code = %q", name, value)

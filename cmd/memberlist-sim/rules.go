@@ -9,7 +9,7 @@ import (
 )
 
 // ruleNames are the names of the rules for the flag -without, in the order of
-// the constants in internal/swim.
+// the constants in internal/core/swim.
 var ruleNames = []string{
 	"buddy", "corroboration", "verification", "forward", "join-exchanges", "hold-down", "damping", "reconcile",
 	"contradiction", "tombstones", "leave-notices", "sweep", "takeover",

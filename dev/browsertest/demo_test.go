@@ -12,7 +12,7 @@ import (
 
 // startDemo runs examples/cluster with four nodes, and returns the URL of its page.
 func startDemo(t *testing.T) string {
-	program := filepath.Join(proctest.Build(t, "../../..", "./examples/cluster"), "cluster")
+	program := filepath.Join(proctest.Build(t, "../..", "./examples/cluster"), "cluster")
 	demo := proctest.Start(t, "demo", exec.Command(program, "-n", "4", "-for", "10m", "-http", "127.0.0.1:0"))
 	return demo.Expect(`(http://[0-9.:]+[0-9]).*\n`)[1]
 }

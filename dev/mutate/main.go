@@ -1,11 +1,11 @@
 // Command mutate measures how many small faults the short tests catch. It
 // disables the conditions of the packages swim, packet and gossip, and lists
-// the survivors: those whose loss fails no test. Run it in the root of the
-// module:
+// the survivors: those whose loss fails no test. Run it from the root of the
+// repository:
 //
-//	go run ./internal/test/mutate                  # a fresh sample of 100
-//	go run ./internal/test/mutate -n 0 -own        # all, against their own package
-//	go run ./internal/test/mutate -match 'ask.go'  # those of one file
+//	go run -C dev ./mutate                  # a fresh sample of 100
+//	go run -C dev ./mutate -n 0 -own        # all, against their own package
+//	go run -C dev ./mutate -match 'ask.go'  # those of one file
 //
 // A condition is the head of an if statement, a case of a switch statement
 // without a tag, or an operand of && or ||. A disabled operand of && is always
@@ -46,7 +46,7 @@ type options struct {
 
 func main() {
 	log.SetFlags(0)
-	o := options{module: ".", match: regexp.MustCompile("")}
+	o := options{module: "..", match: regexp.MustCompile("")}
 	packages := flag.String("packages", "swim,packet,gossip", "`names` of the packages whose conditions are disabled")
 	tests := flag.String("tests", "./...", "`patterns` of the packages whose tests run after the condition's own")
 	flag.TextVar(o.match, "match", o.match, "disable only conditions whose file:line matches this `regexp`")

@@ -2,10 +2,10 @@
 // loopback and on slow links, and prints tables. docs/measurements.md has some
 // rows. It takes about seven minutes, and fails if a call does.
 //
-//	go run ./internal/test/querybench -update docs/measurements.md
-//	go run ./internal/test/querybench -rows '^20 ms, 64, (2|100) kB$'
-//	go run ./internal/test/querybench -rows minute
-//	go run ./internal/test/querybench -rows Mbit
+//	go run -C dev ./querybench -update ../docs/measurements.md
+//	go run -C dev ./querybench -rows '^20 ms, 64, (2|100) kB$'
+//	go run -C dev ./querybench -rows minute
+//	go run -C dev ./querybench -rows Mbit
 //
 // A row is named by its first cells. Callers and handlers share one process, so
 // the CPU time is that of both.

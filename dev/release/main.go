@@ -1,7 +1,7 @@
 // Command release checks that the latest commit can be released, and prints the
 // tags to set:
 //
-//	go run ./internal/release 0.6.0
+//	go run -C dev ./release 0.6.0
 //
 // It tags a temporary clone, and installs the library, the command memberlist,
 // dropin and promcollector from it as users will: once from a git URL, and once
@@ -22,7 +22,7 @@ import (
 	"strings"
 )
 
-const usage = "usage: go run ./internal/release VERSION\nVERSION is that of the release, such as 0.3.0."
+const usage = "usage: go run -C dev ./release VERSION\nVERSION is that of the release, such as 0.3.0."
 
 func main() {
 	if len(os.Args) != 2 || strings.HasPrefix(os.Args[1], "-") {

@@ -16,8 +16,8 @@ func TestMonotonicClock(t *testing.T) {
 		"Round", "Truncate", "UTC", "Local", "In", "AddDate", "Unix", "UnixMilli", "UnixMicro", "UnixNano",
 		"Date", "Parse", "ParseInLocation", "MarshalBinary", "UnmarshalBinary",
 	}
-	packages := []string{".", "internal/packet", "internal/stream", "internal/engine", "internal/sockets", "internal/swim", "internal/gossip", "internal/wire", "internal/memnet"}
-	exceptions := []string{"internal/stream/server.go Unix"} // for a deadline in the past
+	packages := []string{".", "internal/core/packet", "internal/core/stream", "internal/core/engine", "internal/core/sockets", "internal/core/swim", "internal/core/gossip", "internal/core/wire", "internal/core/memnet"}
+	exceptions := []string{"internal/core/stream/server.go Unix"} // for a deadline in the past
 	for _, f := range sources(t) {
 		if f.test || !slices.Contains(packages, f.dir) {
 			continue

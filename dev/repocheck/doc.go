@@ -2,7 +2,6 @@
 // import which, which packages must not use the clock, and whether the exported
 // API is complete and documented.
 //
-// It is a module of its own, so that go test ./... in the top folder need not
-// compile the packages that analyze Go code. The go command does not notice
-// changes outside of a module, so run it with -count=1.
+// The go command does not notice changes outside of the module dev, so run it
+// with -count=1.
 package repocheck

@@ -181,7 +181,7 @@ var (
 // route, and each name of a metric.
 func sourceLines(files []*sourceFile) (lines []string) {
 	for _, f := range files {
-		if f.test || strings.HasPrefix(f.dir, "internal/") && f.dir != "internal/telemetry" {
+		if f.test || strings.HasPrefix(f.dir, "internal/") && f.dir != "internal/util/telemetry" {
 			continue
 		}
 		program := f.tree.Name.Name == "main"

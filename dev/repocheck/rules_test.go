@@ -11,7 +11,7 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/swim", "internal/gossip", "internal/vivaldi", "internal/zone", "internal/hashing", "internal/recent", "internal/wire", "internal/cluster/entries", "internal/cluster/field", "internal/cluster/format", "internal/cluster/spread", "internal/cluster/repair", "internal/cluster/peers", "internal/cluster/handover", "internal/cluster/eviction", "internal/cluster/replica", "internal/cluster/owners", "internal/cluster/shards"}
+var pure = []string{"internal/core/swim", "internal/core/gossip", "internal/core/vivaldi", "internal/core/zone", "internal/util/hashing", "internal/util/recent", "internal/core/wire", "internal/cluster/entries", "internal/cluster/field", "internal/cluster/format", "internal/cluster/spread", "internal/cluster/repair", "internal/cluster/peers", "internal/cluster/handover", "internal/cluster/eviction", "internal/cluster/replica", "internal/cluster/owners", "internal/cluster/shards"}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
@@ -71,36 +71,38 @@ func TestPureClockAndRandom(t *testing.T) {
 // internal. A package without an entry may not import any of them. Packages
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
-	"engine":           {"address", "logging", "sockets", "swim", "task", "wire"},
-	"packet":           {"engine", "gossip", "hashing", "logging", "recent", "swim", "task", "telemetry", "wire"},
-	"stream":           {"address", "diagnose", "engine", "errno", "logging", "swim", "task", "telemetry", "wire"},
-	"extension":        {"diagnose", "gossip", "join", "swim", "telemetry", "wire"},
-	"inspect":          {"engine", "join", "packet", "stream", "telemetry"},
-	"diagnose":         {"address", "logging", "swim", "telemetry", "wire"},
-	"swim":             {"address", "gossip", "hashing", "vivaldi", "wire", "zone"},
-	"sockets":          {"address", "errno", "logging", "telemetry"},
-	"cluster/link":     {"cluster/field", "extension", "swim", "task", "wire"},
-	"cluster/rpc":      {"logging", "cluster/field", "cluster/link", "wire"},
-	"cluster/format":   {"cluster/entries", "cluster/field", "wire"},
-	"cluster/spread":   {"recent", "cluster/entries", "cluster/format"},
+	"core/engine":      {"util/address", "util/logging", "core/sockets", "core/swim", "util/task", "core/wire"},
+	"core/packet":      {"core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "core/wire"},
+	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
+	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
+	"core/inspect":     {"core/engine", "core/join", "core/packet", "core/stream", "util/telemetry"},
+	"core/diagnose":    {"util/address", "util/logging", "core/swim", "util/telemetry", "core/wire"},
+	"core/swim":        {"util/address", "core/gossip", "util/hashing", "core/vivaldi", "core/wire", "core/zone"},
+	"core/sockets":     {"util/address", "util/errno", "util/logging", "util/telemetry"},
+	"cluster/link":     {"cluster/field", "core/extension", "core/swim", "util/task", "core/wire"},
+	"cluster/rpc":      {"util/logging", "cluster/field", "cluster/link", "core/wire"},
+	"cluster/format":   {"cluster/entries", "cluster/field", "core/wire"},
+	"cluster/spread":   {"util/recent", "cluster/entries", "cluster/format"},
 	"cluster/repair":   {"cluster/entries", "cluster/format"},
 	"cluster/peers":    {"cluster/format"},
 	"cluster/handover": {"cluster/entries", "cluster/format", "cluster/peers", "cluster/repair"},
 	"cluster/eviction": {"cluster/entries", "cluster/format"},
-	"cluster/replica":  {"gossip", "hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
-	"cluster/shards":   {"hashing", "cluster/field", "cluster/owners"},
-	"cluster/runner":   {"diagnose", "logging", "cluster/field", "cluster/owners", "cluster/rpc", "cluster/shards", "task", "wire"},
-	"join":             {"address", "task", "text"},
-	"zone":             {"hashing"},
-	"cluster/entries":  {"hashing"},
-	"cluster/owners":   {"hashing"},
-	"certs":            {"text"},
-	"memnet":           {"hashing", "text"},
+	"cluster/replica":  {"core/gossip", "util/hashing", "cluster/entries", "cluster/eviction", "cluster/format", "cluster/handover", "cluster/peers", "cluster/repair", "cluster/spread"},
+	"cluster/shards":   {"util/hashing", "cluster/field", "cluster/owners"},
+	"cluster/runner":   {"core/diagnose", "util/logging", "cluster/field", "cluster/owners", "cluster/rpc", "cluster/shards", "util/task", "core/wire"},
+	"core/join":        {"util/address", "util/task", "util/text"},
+	"core/zone":        {"util/hashing"},
+	"cluster/entries":  {"util/hashing"},
+	"cluster/owners":   {"util/hashing"},
+	"util/certs":       {"util/text"},
+	"core/memnet":      {"util/hashing", "util/text"},
 }
 
 // isTestTool reports whether a folder below internal has a package that only
 // tests and commands may import. Such a package may import the root package.
-func isTestTool(dir string) bool { return strings.HasPrefix(dir, "test/") }
+func isTestTool(dir string) bool {
+	return strings.HasPrefix(dir, "test/") || strings.HasPrefix(dir, "testutil/")
+}
 
 // isClusterLayer reports whether a folder has a part of package cluster.
 func isClusterLayer(dir string) bool { return strings.HasPrefix(dir, "internal/cluster/") }
@@ -134,7 +136,7 @@ func TestImports(t *testing.T) {
 				t.Errorf("%s imports %s, which is for tests", f.path, to)
 			case isClusterLayer("internal/"+to) && isCore(f.dir):
 				t.Errorf("%s imports %s: the core does not know package cluster", f.path, to)
-			case to == "memnet" && isCore(f.dir) && f.path != "mock_transport.go":
+			case to == "core/memnet" && isCore(f.dir) && f.path != "mock_transport.go":
 				t.Errorf("%s imports the in-memory network, which is for the transports of tests", f.path)
 			case to == "cluster/protocol": // only constants, for the whole layer
 			case fromInternal && !fromTool && !slices.Contains(allowedImports[from], to):
@@ -149,7 +151,7 @@ func TestImports(t *testing.T) {
 // has entered without passing that package.
 func TestAddressesHaveOneForm(t *testing.T) {
 	for _, f := range sources(t) {
-		if f.test || f.dir == "internal/address" {
+		if f.test || f.dir == "internal/util/address" {
 			continue
 		}
 		ast.Inspect(f.tree, func(n ast.Node) bool {
@@ -185,13 +187,13 @@ func TestDependencies(t *testing.T) {
 		files  []string // files, and folders with a slash at the end
 		reason string
 	}{
-		"github.com/hashicorp/go-metrics":          {[]string{"internal/telemetry/", "internal/test/nodetest/", "config.go", "net_transport.go", "armonmetrics/"}, "few places depend on it, so that it can be replaced"},
+		"github.com/hashicorp/go-metrics":          {[]string{"internal/util/telemetry/", "internal/testutil/nodetest/", "config.go", "net_transport.go", "armonmetrics/"}, "few places depend on it, so that it can be replaced"},
 		"github.com/armon/go-metrics":              {[]string{"armonmetrics/"}, "only the bridge needs it"},
-		"github.com/hashicorp/go-msgpack/v2/codec": {[]string{"internal/wire/"}, "package wire encodes messages"},
-		"github.com/miekg/dns":                     {[]string{"internal/join/resolvconf.go"}, "only one file depends on it, so that it can be replaced"},
-		"github.com/klauspost/compress/s2":         {[]string{"internal/wire/"}, "package wire encodes messages"},
-		"github.com/google/btree":                  {[]string{"internal/gossip/"}, "package gossip orders broadcasts"},
-		"github.com/hashicorp/memberlist":          {nil, "this is an independent implementation; only the nested module compare may use it"},
+		"github.com/hashicorp/go-msgpack/v2/codec": {[]string{"internal/core/wire/"}, "package wire encodes messages"},
+		"github.com/miekg/dns":                     {[]string{"internal/core/join/resolvconf.go"}, "only one file depends on it, so that it can be replaced"},
+		"github.com/klauspost/compress/s2":         {[]string{"internal/core/wire/"}, "package wire encodes messages"},
+		"github.com/google/btree":                  {[]string{"internal/core/gossip/"}, "package gossip orders broadcasts"},
+		"github.com/hashicorp/memberlist":          {nil, "this is an independent implementation; only dev/compare may use it"},
 	}
 	for _, f := range sources(t) {
 		for path := range f.imports() {

@@ -11,7 +11,7 @@ import (
 // emulation.RandOf, so that the seed of a test repeats it.
 func TestNodesDrawFromTheirSeed(t *testing.T) {
 	exceptions := []string{
-		"internal/sockets/bind.go", // real ports
+		"internal/core/sockets/bind.go", // real ports
 	}
 	// Choices have a range. The numbers without one are identities, which must
 	// differ after a restart even if the seed is the same.

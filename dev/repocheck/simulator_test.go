@@ -13,7 +13,7 @@ func TestSimulatorIsDeterministic(t *testing.T) {
 		"time.Millisecond": true, "time.Second": true, "time.Minute": true, "time.Hour": true,
 		"rand.Rand": true, "rand.New": true, "rand.NewPCG": true,
 	}
-	for _, f := range sourcesIn(t, "internal/test/sim") {
+	for _, f := range sourcesIn(t, "internal/testutil/sim") {
 		for path := range f.imports() {
 			switch path {
 			case "sync", "sync/atomic", "os", "runtime", "net", "maps":

@@ -15,7 +15,7 @@ import (
 )
 
 // root is the folder of the module that is checked.
-const root = "../../.."
+const root = "../.."
 
 const modulePath = "github.com/memberlist/memberlist"
 

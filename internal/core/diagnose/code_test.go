@@ -12,7 +12,7 @@ import (
 // severity if it is a problem.
 func TestCodesAreDocumented(t *testing.T) {
 	source, err := os.ReadFile("code.go")
-	manual, err2 := os.ReadFile("../../docs/troubleshooting.md")
+	manual, err2 := os.ReadFile("../../../docs/troubleshooting.md")
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}

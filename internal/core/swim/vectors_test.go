@@ -75,7 +75,7 @@ type reaction struct {
 }
 
 func TestReferenceVectors(t *testing.T) {
-	all, err := vectors.Read("../../testdata/vectors/reactions.json")
+	all, err := vectors.Read("../../../testdata/vectors/reactions.json")
 	if err != nil {
 		t.Fatal(err)
 	}

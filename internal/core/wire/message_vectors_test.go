@@ -20,7 +20,7 @@ type vector struct{ vectors.Vector }
 // loadVectors returns the vectors in a file of testdata/vectors.
 func loadVectors(t testing.TB, file string) (all []vector) {
 	t.Helper()
-	list, err := vectors.Read("../../testdata/vectors/" + file + ".json")
+	list, err := vectors.Read("../../../testdata/vectors/" + file + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -622,7 +622,7 @@ func TestStreamsOfOlderReleases(t *testing.T) {
 }
 
 // otherTests has the vectors that eachVector does not select for any test, with
-// the names of their tests. Most of these tests are in internal/wire.
+// the names of their tests. Most of these tests are in internal/core/wire.
 var otherTests = map[string]string{
 	"msgpack_decode/alive_truncated_everywhere":     "TestMessagePrefixIsShort",
 	"compound/compound_piggyback_257_parts_wraps":   "TestOverflowedCompounds",

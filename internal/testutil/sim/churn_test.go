@@ -13,7 +13,7 @@ import (
 // TestChurn checks that after random histories each member lists exactly the
 // living members that it can reach. See ChurnRun. To run 20,000 histories:
 //
-//	go test ./internal/test/sim -run TestChurn -seeds 20000 -timeout 2h
+//	go test ./internal/testutil/sim -run TestChurn -seeds 20000 -timeout 2h
 func TestChurn(t *testing.T) {
 	if *onlySeed != 0 {
 		out, err := ChurnRun(*onlySeed)

@@ -26,7 +26,7 @@
 // A violation contains the seed, the invariant, and the last steps of the nodes
 // concerned. The run is repeated with
 //
-//	go test ./internal/test/sim -run 'RandomRuns$' -seed N
+//	go test ./internal/testutil/sim -run 'RandomRuns$' -seed N
 //
 // To run other seeds, set -first and -seeds. TestSwarm does the same for shared
 // data, with the invariants in check_shared.go. To test the checks,

@@ -64,7 +64,7 @@
 // the cluster and each loss. It needs several minutes of CPU time, most of them
 // for the largest cluster.
 //
-//	go run ./cmd/sidebyside store -update ../docs/measurements.md
+//	go run ./cmd/sidebyside store -update ../../docs/measurements.md
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
 //
 // Members write new keys with values of 32 bytes, in the example's encoding, and
