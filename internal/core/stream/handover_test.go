@@ -94,7 +94,8 @@ func withWriters(t *testing.T, n int, tweak func(*Config), f func(*testing.T, *m
 				tweak(conf)
 			}
 			var err error
-			if w.Memberlist, err = Create(conf); err != nil {
+			w.Memberlist, err = Create(conf)
+			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = w.Shutdown() })

@@ -312,7 +312,8 @@ func (s *Server) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (c 
 // requestedState returns this node's state for a request.
 func (s *Server) requestedState(ctx context.Context, o *outbound, join bool, features wire.Features) (_ LocalState, err error) {
 	if !o.hasUser {
-		if o.user, err = s.userState(ctx, join, features); err != nil {
+		o.user, err = s.userState(ctx, join, features)
+		if err != nil {
 			return LocalState{}, err
 		}
 		o.hasUser = true
