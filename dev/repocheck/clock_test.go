@@ -17,7 +17,8 @@ func TestMonotonicClock(t *testing.T) {
 		"Date", "Parse", "ParseInLocation", "MarshalBinary", "UnmarshalBinary",
 	}
 	packages := []string{".", "internal/core/packet", "internal/core/stream", "internal/core/engine", "internal/core/sockets", "internal/core/swim", "internal/core/gossip", "internal/core/wire", "internal/core/memnet"}
-	exceptions := []string{"internal/core/stream/server.go Unix"} // for a deadline in the past
+	const callsUnix = "internal/core/stream/server.go" // for a deadline in the past
+	wantPaths(t, append(packages, callsUnix)...)
 	for _, f := range sources(t) {
 		if f.test || !slices.Contains(packages, f.dir) {
 			continue
@@ -32,7 +33,7 @@ func TestMonotonicClock(t *testing.T) {
 				return true
 			}
 			sel, ok := call.Fun.(*ast.SelectorExpr)
-			if !ok || !slices.Contains(notMonotonic, sel.Sel.Name) || slices.Contains(exceptions, f.path+" "+sel.Sel.Name) {
+			if !ok || !slices.Contains(notMonotonic, sel.Sel.Name) || f.path == callsUnix && sel.Sel.Name == "Unix" {
 				return true
 			}
 			if pkg, ok := sel.X.(*ast.Ident); ok && pkg.Name != timeName && f.imported(pkg.Name) {

@@ -11,10 +11,30 @@ import (
 
 // pure are the packages whose behavior must depend only on their inputs.
 // Otherwise, the simulator could not repeat a run exactly.
-var pure = []string{"internal/core/swim", "internal/core/gossip", "internal/core/vivaldi", "internal/core/zone", "internal/util/hashing", "internal/util/recent", "internal/core/wire", "internal/cluster/entries", "internal/cluster/field", "internal/cluster/format", "internal/cluster/spread", "internal/cluster/repair", "internal/cluster/peers", "internal/cluster/handover", "internal/cluster/eviction", "internal/cluster/replica", "internal/cluster/owners", "internal/cluster/shards"}
+var pure = []string{
+	"internal/cluster/entries",
+	"internal/cluster/eviction",
+	"internal/cluster/field",
+	"internal/cluster/format",
+	"internal/cluster/handover",
+	"internal/cluster/owners",
+	"internal/cluster/peers",
+	"internal/cluster/repair",
+	"internal/cluster/replica",
+	"internal/cluster/shards",
+	"internal/cluster/spread",
+	"internal/core/gossip",
+	"internal/core/swim",
+	"internal/core/vivaldi",
+	"internal/core/wire",
+	"internal/core/zone",
+	"internal/util/hashing",
+	"internal/util/recent",
+}
 
 // TestPureImports checks that the packages in pure import no banned packages.
 func TestPureImports(t *testing.T) {
+	wantPaths(t, pure...)
 	banned := map[string]string{
 		"net":         "it does no I/O; use net/netip for addresses",
 		"sync":        "its caller has the lock",
@@ -42,6 +62,7 @@ func TestPureImports(t *testing.T) {
 // TestPureClockAndRandom checks that the packages in pure do not read the clock
 // and do not use the global random source.
 func TestPureClockAndRandom(t *testing.T) {
+	wantPaths(t, pure...)
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 	allowedRand := []string{"Rand", "New", "PCG", "NewPCG", "ChaCha8", "NewChaCha8", "Source"} // they do not use the global source
 	for _, f := range sources(t) {
@@ -71,7 +92,7 @@ func TestPureClockAndRandom(t *testing.T) {
 // internal. A package without an entry may not import any of them. Packages
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
-	"core/engine":      {"util/address", "util/logging", "core/sockets", "core/swim", "util/task", "core/wire"},
+	"core/engine":      {"util/address", "util/logging", "util/recent", "core/sockets", "core/swim", "util/task", "core/wire"},
 	"core/packet":      {"core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
@@ -118,6 +139,13 @@ func isCore(dir string) bool {
 
 // TestImports checks the rules for imports between the packages of this module.
 func TestImports(t *testing.T) {
+	wantPaths(t, "internal/test/", "internal/testutil/", "internal/cluster/", "discover", "tcptransport")
+	wantPaths(t, "armonmetrics", "internal/core/memnet", "mock_transport.go", "internal/cluster/protocol")
+	for from, allowed := range allowedImports {
+		for _, dir := range append(allowed, from) {
+			wantPaths(t, "internal/"+dir)
+		}
+	}
 	for _, f := range sources(t) {
 		if f.test || f.tree.Name.Name == "main" {
 			continue
@@ -150,8 +178,10 @@ func TestImports(t *testing.T) {
 // the two forms of an IPv4 address. A conversion elsewhere hides an address that
 // has entered without passing that package.
 func TestAddressesHaveOneForm(t *testing.T) {
+	const converter = "internal/util/address"
+	wantPaths(t, converter)
 	for _, f := range sources(t) {
-		if f.test || f.dir == "internal/util/address" {
+		if f.test || f.dir == converter {
 			continue
 		}
 		ast.Inspect(f.tree, func(n ast.Node) bool {
@@ -195,15 +225,16 @@ func TestDependencies(t *testing.T) {
 		"github.com/google/btree":                  {[]string{"internal/core/gossip/"}, "package gossip orders broadcasts"},
 		"github.com/hashicorp/memberlist":          {nil, "this is an independent implementation; only dev/compare may use it"},
 	}
+	for _, rule := range allowed {
+		wantPaths(t, rule.files...)
+	}
 	for _, f := range sources(t) {
 		for path := range f.imports() {
 			rule, listed := allowed[path]
 			if !listed || f.test && path != "github.com/hashicorp/memberlist" {
 				continue
 			}
-			if !slices.ContainsFunc(rule.files, func(file string) bool {
-				return f.path == file || strings.HasSuffix(file, "/") && strings.HasPrefix(f.path, file)
-			}) {
+			if !slices.ContainsFunc(rule.files, f.matches) {
 				t.Errorf("%s imports %q: %s", f.path, path, rule.reason)
 			}
 		}

@@ -13,6 +13,7 @@ func TestNodesDrawFromTheirSeed(t *testing.T) {
 	exceptions := []string{
 		"internal/core/sockets/bind.go", // real ports
 	}
+	wantPaths(t, append(exceptions, "cluster")...)
 	// Choices have a range. The numbers without one are identities, which must
 	// differ after a restart even if the seed is the same.
 	choices := []string{"N", "IntN", "Int32N", "Int64N", "UintN", "Uint32N", "Uint64N", "Float32", "Float64", "ExpFloat64", "NormFloat64", "Perm", "Shuffle"}
@@ -33,6 +34,7 @@ func TestNodesDrawFromTheirSeed(t *testing.T) {
 // TestNetworksHaveFixedSeeds checks that no test gets the fresh seed that is the
 // default of memberlisttest.NewNetwork.
 func TestNetworksHaveFixedSeeds(t *testing.T) {
+	wantPaths(t, "examples/", "memberlisttest")
 	for _, f := range sources(t) {
 		isForUsers := strings.HasPrefix(f.dir, "examples/") || strings.HasSuffix(f.path, "example_test.go")
 		if !f.test || isForUsers || f.dir == "memberlisttest" {

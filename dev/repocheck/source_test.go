@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -64,6 +65,24 @@ func sources(t *testing.T) []*sourceFile {
 		t.Fatalf("found only %d files", len(files))
 	}
 	return files
+}
+
+// wantPaths checks that the paths that a rule names exist. Otherwise the rule
+// would pass after a move, without looking at anything. A path is a Go file, the
+// folder of a package, or a folder with a slash at the end, which stands for all
+// packages in and below it.
+func wantPaths(t *testing.T, paths ...string) {
+	t.Helper()
+	for _, path := range paths {
+		if !slices.ContainsFunc(sources(t), func(f *sourceFile) bool { return !f.test && f.matches(path) }) {
+			t.Errorf("the rule names %s, which matches no package or file", path)
+		}
+	}
+}
+
+// matches reports whether a path, as in wantPaths, stands for the file.
+func (f *sourceFile) matches(path string) bool {
+	return f.path == path || f.dir == path || strings.HasSuffix(path, "/") && strings.HasPrefix(f.path, path)
 }
 
 // sourcesIn returns the files of one folder without its tests.
