@@ -86,11 +86,6 @@ const (
 	Private
 )
 
-// String returns the scope in lower case.
-func (s Scope) String() string {
-	return [...]string{"unreachable", "loopback", "link-local", "public", "private"}[s]
-}
-
 // sharedNetworks contains networks that RFC 6890 reserves for special purposes,
 // but netip does not treat as private: shared address space (carrier-grade NAT,
 // overlay networks), protocol assignments, documentation (some test networks use

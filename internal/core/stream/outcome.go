@@ -58,9 +58,6 @@ func (e *acceptedError) outcome() swim.Outcome {
 	return swim.Failed
 }
 
-// IsConnectionRefused reports whether the host of a node has refused a connection.
-func IsConnectionRefused(err error) bool { return OutcomeOf(err) == swim.Refused }
-
 // isClosed reports whether the other side has closed or reset a connection.
 func isClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||

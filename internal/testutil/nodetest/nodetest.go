@@ -672,35 +672,6 @@ func (s *FakeNode) Request(to *memberlist.Memberlist, data []byte) []byte {
 	}
 }
 
-// State decodes the push/pull in a reply that is not encrypted.
-func (env *Env) State(answer []byte) *wire.State {
-	env.T.Helper()
-	r := wire.NewStreamReader(strings.NewReader(string(answer)), nil)
-	kind, _, err := r.Next(wire.StreamFrame{})
-	if err != nil || kind != wire.TypePushPull {
-		env.T.Fatalf("the reply is %v, %v, want a push/pull", kind, err)
-	}
-	state, err := r.PushPull()
-	if err != nil {
-		env.T.Fatal(err)
-	}
-	return state
-}
-
-// ErrorReply decodes the error in a reply that is not encrypted. It returns ""
-// if there is none.
-func (env *Env) ErrorReply(answer []byte) string {
-	env.T.Helper()
-	var reply wire.ErrorReply
-	if len(answer) == 0 || wire.Type(answer[0]) != wire.TypeError {
-		return ""
-	}
-	if _, err := reply.DecodeNext(answer[1:]); err != nil {
-		env.T.Fatal(err)
-	}
-	return reply.Error
-}
-
 // DefaultVsn is the Vsn field of a node with the default configuration. The
 // first three bytes are the minimum, maximum and current version of the
 // protocol. The last three are those of the delegate protocol.
