@@ -26,8 +26,10 @@ const (
 	// other canceled ones, so that the next owner gets one message for many.
 	collectReturns = time.Millisecond
 	// maxRequestWait is how long the context of a shard waits for handlers that
-	// ignore the end of their context, counted from the end of the admission.
-	// By then, the requests of other members have timed out.
+	// ignore the end of their context, counted from the end of the admission. By
+	// then, the requests of other members have timed out. The context is
+	// canceled anyway after these 30 seconds, or in Close, so the callback may
+	// save its state before such a handler changes it.
 	maxRequestWait = rpc.RequestTTL
 	// returnTimeout is the time after which a function that ignores the end of
 	// its context is a problem. It is twice the default of

@@ -78,7 +78,13 @@ const (
 
 // fetchFrom waits until this member has all entries of another one, or that is
 // gone. It gives up if the transfer makes no progress for LeaveTimeout, and in
-// any case after rpc.RequestTTL.
+// any case after rpc.RequestTTL. So a transfer after a failure takes at most 30
+// seconds.
+//
+// A member that is not needed, such as an observer, is skipped if its first
+// answer does not come soon. If it is unresponsive, it delays a failover by 0.6
+// seconds with DefaultLANConfig. The shards then start without its writes, and
+// no problem is reported.
 func (f *fetcher) fetchFrom(ctx context.Context, member string, isNeeded bool) fetchResult {
 	ctx, cancel := context.WithTimeout(ctx, rpc.RequestTTL)
 	defer cancel()

@@ -12,6 +12,8 @@ import "slices"
 
 // pauseIntervals is the number of probe intervals without an input after which
 // the process counts as paused. Other members need longer to declare it dead.
+// The process may not notice that its host was suspended, because its clock can
+// stop as well, or that another participant came and went during the pause.
 const pauseIntervals = 3
 
 // doubt collects the reports of the observers after a pause.

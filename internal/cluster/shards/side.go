@@ -4,7 +4,8 @@ import "time"
 
 // Side is the size of the group in which a member was before a partition ended.
 // The side with more participants keeps its shards, and then the one with more
-// members. In a tie, the older owner stays.
+// members. In a tie, the older owner stays. If the winner has the lower epoch,
+// its shard stops gracefully, and restarts with what its callback has stored.
 type Side struct {
 	Participants int
 	Members      int // with the observers

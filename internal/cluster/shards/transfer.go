@@ -23,6 +23,7 @@ import (
 
 // endingTTL is how long a member holds a shard that has ended. It is three
 // intervals of the regular comparisons, which have spread the changes by then.
+// So a shard that has no owner for longer gets its state by anti-entropy.
 const endingTTL = 30 * time.Second
 
 // Transfer tells the caller to send a member all entries that it lacks, and

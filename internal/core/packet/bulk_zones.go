@@ -4,9 +4,10 @@ package packet
 // zone, and the members forward it inside of their zones. The last bytes of the
 // identifier tell them so. Earlier versions see only an identifier.
 //
-// The receiver of such a copy may fail, or be too busy to forward it. So it sends
-// a receipt when another member of its zone has accepted the message. Without a
-// receipt, the zone gets a second copy.
+// The receiver of such a copy may fail, or be too busy to forward it. So it
+// sends a receipt when another member of its zone has accepted the message.
+// Without a receipt, the zone gets a second copy. The zone misses the message
+// if the second receiver or the first sender fails too.
 
 import (
 	"context"
@@ -34,9 +35,9 @@ var (
 	receipt = route{0xf1, 'r', 'c', 'p'}
 )
 
-// maxZones limits the copies that the first sender sends. With more zones, a
-// message is forwarded without regard to them. The largest regions of cloud
-// providers have far fewer.
+// maxZones limits the copies that the first sender sends. With more zones, or
+// fewer than two members per zone on average, a message is forwarded without
+// regard to them. The largest regions of cloud providers have far fewer.
 const maxZones = 32
 
 func (i id) route() route { return route(i[len(i)-len(route{}):]) }

@@ -24,6 +24,10 @@ import "time"
 //
 // The attempts are counted, not timed. A watcher that stalls makes the rest of
 // them afterwards, so its own absence is no silence of the member.
+//
+// Probes must detect a host that is lost while its process stalls, or within
+// 0.6 s after a restart. The same holds for a member without UDP or behind a
+// proxy, and for half of the hosts at once, except in a cluster of two.
 const (
 	// hostPings is the number of pings to a watched member in each timeout. On
 	// average, half a pause between them passes before a failure shows.

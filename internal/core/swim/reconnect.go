@@ -17,8 +17,14 @@ import (
 // But most failed members never return, and pings to them fill logs: that of
 // the transport, or that of the node that gets the address. So only the side of
 // a partition that has lost at least half of the members keeps the full pace.
-// There is always such a side. Members whose crash was seen are on neither side.
-// All other pings become rarer as the failure grows older, see search.pause.
+// There is always such a side. Members whose crash was seen are on neither
+// side. All other pings become rarer as the failure grows older, see
+// search.pause.
+//
+// So a partition that begins like a crash heals late, by about a thirtieth of
+// its duration. And if half of the members crash unseen, that counts as a
+// partition: their addresses are pinged at the full pace for as long as they
+// are remembered.
 const (
 	// At the full pace, a node pings one failed member after another. The time
 	// between two such pings is a multiple of a base interval, which is
