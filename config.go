@@ -20,15 +20,13 @@ import (
 const (
 	ProtocolVersionMin uint8 = 1
 
-	// ProtocolVersion2Compatible is the version that the default configurations
-	// use. Every node that supports protocol version 2 understands it.
+	// ProtocolVersion2Compatible is the version of the default configurations.
 	ProtocolVersion2Compatible = 2
 
 	ProtocolVersionMax = 5
 )
 
-// MetaMaxSize is the maximum size of the metadata of a node in bytes. It is the
-// limit of hashicorp/memberlist.
+// MetaMaxSize is the maximum size of the metadata of a node in bytes.
 const MetaMaxSize = 512
 
 // Config is the configuration of a node. Start with [DefaultLANConfig]. Most
@@ -40,9 +38,8 @@ const MetaMaxSize = 512
 // record the port that it has chosen, the Keyring for SecretKey, and the Name
 // without spaces around it.
 //
-// A positive duration below 1 ms is a mistake: ProbeInterval = 1 is a
-// nanosecond. Create logs it and uses the default, or returns an error for a
-// setting that hashicorp/memberlist does not have.
+// A positive duration below 1 ms, such as ProbeInterval = 1, is a mistake.
+// Create logs it and uses the default, or returns an error.
 type Config struct {
 	// Name identifies this node. It must be unique in the cluster, and should
 	// stay the same after a restart. The default is the host name.
@@ -53,14 +50,13 @@ type Config struct {
 	Transport Transport
 
 	// Label keeps clusters apart: traffic with another label is dropped. Set it
-	// wherever an address can go from one cluster to another. It takes space in
-	// every packet, up to LabelMaxSize bytes.
+	// wherever an address can go from one cluster to another. The maximum is
+	// LabelMaxSize bytes.
 	Label string
 
 	// SkipInboundLabelCheck accepts packets and streams with any label. Use it
 	// while you introduce a label into a running cluster, or if the transport
-	// checks labels. With encryption, it does not help to introduce a label:
-	// nodes with a label cannot decrypt messages without one.
+	// checks labels. With encryption, it does not help to introduce a label.
 	SkipInboundLabelCheck bool
 
 	// BindAddr is the IP address or host name to listen on; "0.0.0.0" means all
@@ -94,15 +90,13 @@ type Config struct {
 	// has not answered. Raise it if single paths often fail.
 	IndirectChecks int
 
-	// RetransmitMult scales how often a node sends a broadcast: RetransmitMult
-	// * ceil(log10(N+1)) times among N members. Raise it if many packets are
-	// lost.
+	// RetransmitMult scales how often a node sends a broadcast: see
+	// TransmitLimitedQueue. Raise it if many packets are lost.
 	RetransmitMult int
 
 	// SuspicionMult scales the time that a suspect has to refute before it is
-	// declared dead: SuspicionMult * max(1, log10(N)) * ProbeInterval among N
-	// members. Raise it to tolerate longer stalls, at the price of slower
-	// detection. With 0, a suspect is declared dead at once.
+	// declared dead: see docs/tuning.md. Raise it to tolerate longer stalls, at
+	// the price of slower detection. With 0, a suspect is declared dead at once.
 	SuspicionMult int
 
 	// SuspicionMaxTimeoutMult limits how many times longer a suspicion can last
@@ -113,15 +107,13 @@ type Config struct {
 	// SuspicionFloor shortens a suspicion to this time if three other members
 	// confirm it. 0 disables it.
 	//
-	// Deprecated: use HostTimeout, which detects a lost host sooner, and
-	// tolerates a process that only stalls.
+	// Deprecated: use HostTimeout.
 	SuspicionFloor time.Duration
 
-	// PushPullInterval is the time between two push/pulls, in which this node
-	// and a random member exchange their member tables and Delegate.LocalState.
-	// It grows with the cluster above 32 members. Lower it to repair lost
-	// gossip sooner, and raise it for a large state. 0 disables the periodic
-	// ones, and those that follow a join or many changes.
+	// PushPullInterval is the time between two push/pulls with a random member.
+	// It grows with the cluster above 32 members. Lower it to repair lost gossip
+	// sooner, and raise it for a large state. 0 disables the periodic ones, and
+	// those that follow a join or many changes.
 	PushPullInterval time.Duration
 
 	// PushPullNodes is the number of push/pulls in each PushPullInterval, one
@@ -133,9 +125,8 @@ type Config struct {
 	// failure detection.
 	//
 	// ProbeTimeout is how long a member may take to answer before others are
-	// asked to ping it. Keep it above the 99th percentile of the round trip,
-	// and below ProbeInterval. A distant member gets 1.5 times its measured
-	// round trip instead, up to four probe intervals more.
+	// asked to ping it. Keep it above the 99th percentile of the round trip, and
+	// below ProbeInterval. Distant members automatically get more time.
 	ProbeInterval time.Duration
 	ProbeTimeout  time.Duration
 
@@ -152,8 +143,7 @@ type Config struct {
 	AwarenessMaxMultiplier int
 
 	// GossipInterval is the time between two gossip rounds, each to GossipNodes
-	// members. New messages do not wait for a round. If either is 0, messages
-	// are only sent together with probes.
+	// members. If either is 0, messages are only sent together with probes.
 	//
 	// GossipToTheDeadTime is how long dead members stay in the member table and
 	// receive gossip, so that they can refute their death.
@@ -181,9 +171,9 @@ type Config struct {
 	// bytes; ParseKeyring reads keys in hexadecimal and base64. Create makes it
 	// the primary key of Keyring.
 	//
-	// Packages fmt and log/slog print only its length. But fmt prints the key
-	// if a struct has a Config (not a *Config) in an unexported field, and may
-	// do so with other verbs than %v. So do encoders such as encoding/json.
+	// Packages fmt and log/slog print only its length. But fmt prints the key if
+	// a struct has a Config (not a *Config) in an unexported field, and may do
+	// so with other verbs than %v. So do encoders such as encoding/json.
 	SecretKey SecretKey
 
 	// Keyring holds the encryption keys. Use it instead of SecretKey to rotate
@@ -244,17 +234,16 @@ type Config struct {
 	// network. Larger packets are accepted. 0 means 1400.
 	UDPBufferSize int
 
-	// DeadNodeReclaimTime is how long a member must have been dead before a
-	// node at another address gets its name without a check. Few programs need
-	// it: with 0, the name moves within seconds if the new address answers and
-	// the old one does not. That check needs a ProbeInterval.
+	// DeadNodeReclaimTime is how long a member must have been dead before a node
+	// at another address gets its name without a check. Few programs need it:
+	// with 0 and a ProbeInterval, the name moves within seconds if only the new
+	// address answers.
 	DeadNodeReclaimTime time.Duration
 
 	// ReconcileTimeout is how long this node tries to reconnect to a failed
-	// member, and to the addresses of its successful Joins. So it is the
-	// longest partition that heals by itself. Members that have left are not
-	// contacted. 0 disables reconnects, except in the ten probe intervals after
-	// a failure.
+	// member, and to the addresses of its successful Joins. So it is the longest
+	// partition that heals by itself. 0 disables reconnects, except in the ten
+	// probe intervals after a failure.
 	ReconcileTimeout time.Duration
 
 	// RequireNodeNames requires a node name in each address that is passed to a
@@ -270,9 +259,8 @@ type Config struct {
 	// MetricLabels are added to every metric that the node passes to go-metrics.
 	MetricLabels []metrics.Label
 
-	// QueueCheckInterval is the time between two measurements of the gauges:
-	// the lengths of the queues and the number of members in each state. 0
-	// disables them.
+	// QueueCheckInterval is the time between two measurements of the gauges for
+	// go-metrics. 0 disables them.
 	QueueCheckInterval time.Duration
 
 	// MsgpackUseNewTimeFormat has no effect: no message contains a time.
@@ -286,9 +274,8 @@ type Config struct {
 	// not called. UpdateMeta changes it later.
 	Meta []byte
 
-	// ReportSuspects makes Members, NotifyJoin and NotifyUpdate report
-	// suspected members with StateSuspect. Otherwise they have StateAlive,
-	// because existing programs ignore members in other states.
+	// ReportSuspects makes Members, NotifyJoin and NotifyUpdate report suspected
+	// members with StateSuspect. Otherwise they have StateAlive.
 	ReportSuspects bool
 
 	// ProbeByStream sends pings over TCP, for networks that block UDP.
@@ -303,9 +290,8 @@ type Config struct {
 
 	// MaxStreamsPerSource limits the number of concurrent streams from one IP
 	// address, except for push/pulls. Use it if untrusted hosts can connect.
-	// Behind a gateway or address translation, many nodes share one address. A
-	// low limit slows long queries of package cluster, which use up to 64 streams
-	// in each direction. 0 means no limit.
+	// Behind NAT, many nodes share one address. Package cluster uses up to 64
+	// streams for long queries. 0 means no limit.
 	MaxStreamsPerSource int
 
 	// LargeBroadcastSize enables broadcasts that do not fit into a packet (see
@@ -322,28 +308,25 @@ type Config struct {
 
 	// ReclaimUnreachable has no effect.
 	//
-	// Deprecated: DeadNodeReclaimTime describes how a restarted node with a new
-	// address gets its name back.
+	// Deprecated: see DeadNodeReclaimTime.
 	ReclaimUnreachable bool
 
 	// DisableFastCrashDetection leaves crashes to probes, which take some
-	// seconds. By default, nodes keep idle streams to each other, and on Linux
-	// detect a crash in about a tenth of a second. Set it if a quick restart
-	// must not show as a failure, or if the restart of a proxy causes false
-	// positives.
+	// seconds. Set it if a quick restart must not show as a failure, or if the
+	// restart of a proxy causes false positives.
 	//
 	// DisableTcpPings, ProbeByStream, a ProbeInterval of 0, and a custom
 	// Transport that is no WatchableTransport have the same effect.
 	DisableFastCrashDetection bool
 
 	// HostTimeout is the time after which a member is declared dead if its host
-	// is unreachable. A process that only stalls still gets the full suspicion
-	// time, unless its listen backlog is full. Set it to twice the longest
-	// network outage or VM freeze to tolerate: see docs/tuning.md. The minimum
-	// is 100 ms. 0, the default, leaves lost hosts to probes.
+	// is unreachable. Set it to twice the longest network outage or VM freeze to
+	// tolerate: see docs/tuning.md. The minimum is 100 ms. 0, the default,
+	// leaves lost hosts to probes.
 	//
 	// It needs fast crash detection, and has no effect with your own Transport.
-	// docs/guarantees.md lists the failures that it does not cover.
+	// A process that only stalls is tolerated, unless its listen backlog is
+	// full. docs/guarantees.md lists the failures that it does not cover.
 	HostTimeout time.Duration
 }
 
@@ -460,11 +443,9 @@ func DefaultLocalConfig() *Config {
 	return c
 }
 
-// BuildVsnArray returns the versions that this node announces. The first three
-// are the minimum, maximum and current version of the protocol of this package.
-// The last three are those of the application's protocol: see Config.Delegate. A
-// node understands the version that it speaks, even if the configured range does
-// not include it.
+// BuildVsnArray returns the minimum, maximum and current protocol version of
+// this node, followed by the same three of the application's protocol. The
+// application's range always includes its current version.
 func (c *Config) BuildVsnArray() []uint8 {
 	spoken := c.DelegateProtocolVersion
 	return []uint8{
@@ -473,8 +454,8 @@ func (c *Config) BuildVsnArray() []uint8 {
 	}
 }
 
-// EncryptionEnabled reports whether Keyring has a key. Create adds SecretKey to
-// Keyring. Before that, EncryptionEnabled ignores SecretKey.
+// EncryptionEnabled reports whether Keyring has a key. It ignores SecretKey
+// until Create has added that to Keyring.
 func (c *Config) EncryptionEnabled() bool {
 	return c.Keyring != nil && len(c.Keyring.GetKeys()) > 0
 }

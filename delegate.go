@@ -28,21 +28,16 @@ type Delegate interface {
 	// application. The slice belongs to the application. A message does not
 	// contain its sender, and a broadcast usually arrives several times.
 	//
-	// Messages from packets are delivered in order by one goroutine. While
-	// NotifyMsg is blocked, about Config.HandoffQueueDepth messages can wait.
-	// Further messages are dropped, counted and logged, duplicates first.
+	// Messages from packets are delivered in order by one goroutine. If more
+	// than about Config.HandoffQueueDepth of them wait, further ones are
+	// dropped.
 	//
 	// Messages from streams are delivered concurrently. If too many of them
 	// wait, their senders block, and calls of MergeRemoteState may be skipped.
 	//
-	// Before the node delivers a membership event, it waits for up to 100 ms
-	// until NotifyMsg has handled all earlier messages. So when NotifyLeave is
-	// called, the earlier messages of that member have usually been handled.
-	//
-	// While a node that has no other members joins, messages from packets wait
-	// until MergeRemoteState has returned, for at most 1 s. So a newcomer has
-	// the state before its first messages. A member of a cluster keeps
-	// receiving during Join.
+	// A membership event waits for up to 100 ms until the earlier messages have
+	// been handled. While a node without other members joins, messages from
+	// packets wait for up to 1 s until MergeRemoteState has returned.
 	NotifyMsg([]byte)
 
 	// GetBroadcasts returns user messages to send to random members.
@@ -53,27 +48,18 @@ type Delegate interface {
 	// GetBroadcasts is also called with that overhead and twice that limit, to
 	// get one large message.
 	//
-	// Calls of GetBroadcasts do not overlap. It is called:
-	//
-	//   - within a few milliseconds after a broadcast was added to a
-	//     TransmitLimitedQueue that GetBroadcasts uses, or after
-	//     PollBroadcasts, and then repeatedly until it returns nothing;
-	//   - within a few milliseconds after NotifyMsg has returned, because it
-	//     may have queued a broadcast;
-	//   - every Config.GossipInterval, unless the application has called
-	//     PollBroadcasts, or all broadcasts so far came from a
-	//     TransmitLimitedQueue. So the first message of a second source beside
-	//     a queue may wait for a Config.ProbeInterval;
-	//   - sometimes when a ping or an ack is sent, to fill the packet;
-	//   - by Leave, until it returns nothing, and with a limit of 0.
+	// Calls of GetBroadcasts do not overlap. It is called within a few
+	// milliseconds after a TransmitLimitedQueue that it uses got a broadcast,
+	// and after PollBroadcasts or NotifyMsg. Otherwise the first message may
+	// wait for a Config.GossipInterval, or for a Config.ProbeInterval if all
+	// earlier ones came from such a queue. Leave also calls it, sometimes with a
+	// limit of 0.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one
-	// of the two nodes is joining. LocalState is called for the push/pull of a
-	// join, every Config.PushPullInterval, several times when a failed member
-	// has returned, and by Leave if broadcasts remain. If it blocks for longer
-	// than Config.TCPTimeout, the push/pull fails. The slice must not be
-	// modified afterwards.
+	// of the two nodes is joining. It is called for push/pulls, and by Leave if
+	// broadcasts remain. If it blocks for longer than Config.TCPTimeout, the
+	// push/pull fails. The slice must not be modified afterwards.
 	LocalState(join bool) []byte
 
 	// MergeRemoteState handles the state of another node. It is not called for
@@ -107,8 +93,7 @@ type EventDelegate interface {
 	//
 	// It is also called for this node when another member has declared it dead
 	// and it has refuted that: once for each death, never for a suspicion. The
-	// others may have taken over its work meanwhile, so this is the time to
-	// announce a virtual IP again, for example.
+	// others may have taken over its work meanwhile.
 	NotifyUpdate(*Node)
 }
 
@@ -129,9 +114,9 @@ type AliveDelegate interface {
 // ConflictDelegate receives name conflicts.
 type ConflictDelegate interface {
 	// NotifyConflict is called when another node uses the name of an existing
-	// member. The existing member still answers, and keeps its name. A node
-	// that has restarted at another address causes no conflict. If the name is
-	// that of this node, existing is this node, and other has answered a ping.
+	// member. The existing member still answers, and keeps its name. A node that
+	// has restarted at another address causes no conflict. If the name is that
+	// of this node, existing is this node, and other has answered a ping.
 	//
 	// NotifyConflict may be called repeatedly for the same nodes. It is called
 	// in order with the methods of EventDelegate. The Nodes may be kept, but not

@@ -30,9 +30,8 @@ var (
 	// label.
 	ErrRefused = errRefused
 
-	// ErrMessageTooLarge is returned for a message that is too large for a
-	// packet. SendReliable returns it for messages of more than 20 MiB, and
-	// TryQueueBroadcast for those longer than MaxMessageSize.
+	// ErrMessageTooLarge is returned for a message above the size limit of the
+	// method that sends or queues it.
 	ErrMessageTooLarge = errTooLarge
 
 	// ErrMetaTooLarge is returned if the metadata exceeds MetaMaxSize, or if
@@ -55,13 +54,11 @@ var (
 	errNameRequired = errors.New("a node name is required (" + wordsNameRequired + ")")
 )
 
-// JoinError is the error for one address passed to Join. If Join reaches no
-// address, it returns all these errors, joined as by errors.Join.
+// JoinError is the error for one address passed to Join.
 type JoinError struct {
 	// Addr is the resolved address, or the argument of Join if it could not be
-	// resolved. If the context ends during Join, one more JoinError contains
-	// the error of the context. Its Addr is the number of arguments of Join,
-	// such as "3 addresses".
+	// resolved. If the context is done during Join, one more JoinError contains
+	// its error, with an Addr such as "3 addresses".
 	Addr string
 	Err  error
 }
@@ -126,8 +123,7 @@ func (e *VetoError) Error() string {
 // Unwrap returns the error of the delegate.
 func (e *VetoError) Unwrap() error { return e.Err }
 
-// NoPingResponseError is returned by Ping if no ack arrives in time. It is a
-// timeout, so errors.Is(err, os.ErrDeadlineExceeded) is true.
+// NoPingResponseError is returned by Ping if no ack arrives in time.
 type NoPingResponseError struct {
 	node string
 }

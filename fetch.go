@@ -13,9 +13,8 @@ import (
 )
 
 // FetchMembers returns the members that the node at addr knows, including dead
-// ones. The caller does not join the cluster, and does not become known to its
-// members. FetchMembers also works with nodes of hashicorp/memberlist. addr is
-// [name/]host[:port], as for Join.
+// ones. The caller does not join the cluster. The node may run
+// hashicorp/memberlist. addr has the same form as for Join.
 //
 // FetchMembers uses the keys, the label, TCPTimeout and the Transport of conf.
 // Without a Transport it opens a TCP connection. It never listens on a port. A
@@ -50,9 +49,7 @@ func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, erro
 }
 
 // MembersOf returns the members that another member knows, including dead ones.
-// Together with Members it shows whether the two agree. MembersOf uses the keys,
-// the label and the Transport of this node. Its errors are those of
-// FetchMembers.
+// It is FetchMembers with the keys, the label and the Transport of this node.
 func (m *Memberlist) MembersOf(ctx context.Context, member *Node) ([]*Node, error) {
 	if member == nil {
 		return nil, errNoNode

@@ -76,7 +76,7 @@ func historyEntry(e *diagnose.Entry, missed int) HistoryEntry {
 
 // History returns the events of a member, oldest first, or those of all members
 // if the name is empty. The node stores the latest 4,096 events, including
-// those of members that have been removed from the member table.
+// those of former members.
 func (m *Memberlist) History(member string) []HistoryEntry {
 	entries := m.notifier.history.Of(member)
 	if len(entries) == 0 {

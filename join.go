@@ -32,33 +32,24 @@ func (m *Memberlist) Join(existing []string) (int, error) {
 // itself counts, too. When JoinContext returns, NotifyJoin has been called for
 // every new member.
 //
-// An address is [name/]host[:port]. The name ends at the last slash. The default
-// port is Config.BindPort. Host names are resolved as described at
-// Config.DNSConfigPath, and all addresses of a name are tried. Spaces and empty
-// strings are ignored. Commas, semicolons and newlines separate several addresses
-// in one string, but "x,y/10.0.0.7" is the node "x,y" unless x has a port.
+// An address is [name/]host[:port]. The name ends at the last slash. The
+// default port is Config.BindPort. All addresses of a host name are tried.
+// Spaces and empty strings are ignored. Commas, semicolons and newlines
+// separate several addresses in one string, but "x,y/10.0.0.7" is the node
+// "x,y" unless x has a port.
 //
-// About ten addresses are tried at once. One that hangs takes up to twice
-// Config.TCPTimeout, without delaying the others. If the states of the seeds
-// would not arrive within Config.TCPTimeout together, they are loaded one by one.
-//
-// After a success, the addresses are the seeds of the node. It tries them again
-// when members have failed: see Config.ReconcileTimeout.
+// Several addresses are tried at once. One that hangs takes up to twice
+// Config.TCPTimeout, without delaying the others. After a success, the
+// addresses are the node's seeds: see Config.ReconcileTimeout.
 //
 // After Leave, JoinContext makes the node a member again as soon as an address
 // accepts the connection. So programs that join repeatedly in the background
-// must stop that before Leave. In the first 10 s after Leave, joining the
-// address of a failed member does not make the node a member again. The reason
-// is that Serf continues to join failed members for some seconds after Leave.
+// must stop that before Leave. In the first 10 s after Leave, the address of a
+// failed member does not count.
 //
-// Even without addresses, JoinContext announces metadata that was assigned to
-// LocalNode().Meta, and starts to use delegates that were set in the Config
-// after Create.
-//
-// Errors: ErrShutdown, or the errors of all addresses, joined as by errors.Join.
-// The text contains the first ten. Each of these is a *JoinError. It wraps a
-// *RemoteError, *VersionError, *VetoError, *AddressError, ErrNameRequired, a
-// network error or the error of ctx.
+// Errors: ErrShutdown, or a *JoinError for each address, joined as by
+// errors.Join. It wraps a *RemoteError, *VersionError, *VetoError,
+// *AddressError, ErrNameRequired, a network error or the error of ctx.
 func (m *Memberlist) JoinContext(ctx context.Context, existing []string) (int, error) {
 	existing = join.SplitList(existing)
 	if !m.created() && len(existing) == 0 { // m is nil or the zero value
@@ -94,16 +85,14 @@ func (m *Memberlist) JoinContext(ctx context.Context, existing []string) (int, e
 	}
 }
 
-// JoinMissing joins the nodes at those addresses that belong to no living
-// member, about three at a time. Addresses have the same form as for
-// JoinContext. If all belong to members, JoinMissing only resolves host names
-// and opens no connection. It is meant to be called repeatedly; discover.Run
-// knows when. An address that no member advertises, such as that of a load
-// balancer, is joined again every hour.
+// JoinMissing is JoinContext for those addresses that belong to no living
+// member. It is meant to be called repeatedly, as discover.Run does. An address
+// that no member advertises, such as that of a load balancer, is joined again
+// every hour.
 //
-// JoinMissing returns the number of addresses at which no node could be joined,
-// and their errors, joined as by errors.Join. Each of these is a *JoinError. A
-// host name that cannot be resolved counts as one address.
+// It returns the number of addresses at which no node could be joined, and a
+// *JoinError for each, joined as by errors.Join. A host name that cannot be
+// resolved counts as one address.
 //
 // Unlike JoinContext, it never makes this node a member again after Leave: it
 // returns ErrLeft, even if addrs is empty. Other errors are ErrShutdown and the

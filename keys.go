@@ -28,12 +28,10 @@ import (
 //   - A passphrase: one line of 16, 24 or 32 bytes, without its line end.
 //
 // 32 hexadecimal digits are a key of 16 bytes. Any other 32 letters and digits
-// are a key of 24 bytes in base64, not a passphrase. An encoded key with a
-// missing or wrong character is no passphrase either, nor is a placeholder such
-// as "{{ gossip_key }}" or "${KEY}".
+// are a key of 24 bytes in base64. A damaged key or a placeholder such as
+// "${KEY}" is an error, not a passphrase.
 //
-// The maximum is 1,000 keys, because a node tries all of them for a message that
-// it cannot decrypt. An error names the line with the problem. It never contains a key.
+// The maximum is 1,000 keys. An error never contains a key.
 func ParseKeyring(content []byte) (*Keyring, error) {
 	keys, err := parseKeys(content)
 	if err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
-// LabelMaxSize is the largest number of bytes that a label may have. Its length
-// is sent in one byte.
+// LabelMaxSize is the maximum length of a label in bytes.
 const LabelMaxSize = 255
 
 var errNoConn = errors.New("no connection")
@@ -55,12 +54,10 @@ func RemoveLabelHeaderFromPacket(buf []byte) (newBuf []byte, label string, err e
 	return newBuf, string(header), err
 }
 
-// RemoveLabelHeaderFromStream reads the label header of a connection and
-// returns the label. The returned connection continues after the header. If
-// there is no header, or no data, the label is empty and the returned
-// connection contains all bytes. If it returns an error, the returned
-// connection is conn, which the caller must close. It blocks until the first
-// byte arrives or the read deadline expires.
+// RemoveLabelHeaderFromStream returns a connection that continues after the
+// label header of conn, and the label, which is empty if there is no header or
+// no data. After an error, it returns conn, which the caller must close. It
+// blocks until the first byte arrives or the read deadline expires.
 func RemoveLabelHeaderFromStream(conn net.Conn) (net.Conn, string, error) {
 	if conn == nil {
 		return nil, "", errNoConn

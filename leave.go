@@ -20,20 +20,14 @@ func (m *Memberlist) Leave(timeout time.Duration) error {
 }
 
 // LeaveContext notifies the cluster that this node leaves, so that it is not
-// declared dead. Without other members it does not wait. It has three steps, of
-// which the first two take at most half the time until the deadline of ctx:
+// declared dead. Without other members it does not wait.
 //
-//   - It sends the broadcasts that the Delegate still has, and lets a
-//     GossipInterval pass after the last one, so that they arrive first. This
-//     takes up to five intervals, and no time without recent broadcasts.
-//   - If broadcasts remain, it hands the result of Delegate.LocalState over to a
-//     member, for up to Config.TCPTimeout. So does a node that has just received
-//     such a handover. If that fails and data may be lost, it logs a warning, but
-//     returns no error. Do not hold a lock that the Delegate needs.
-//   - It sends the leave message, and waits until some members have
-//     acknowledged it and one has applied it. If they do not, it returns nil
-//     after ten tries. With Config.ProbeByStream or a Config.GossipInterval of
-//     0, it only waits until the message has been sent to enough members.
+// It first sends the queued broadcasts. If some remain, it hands the result of
+// Delegate.LocalState over to a member, so do not hold a lock that the Delegate
+// needs. These steps take at most half the time until the deadline of ctx, and
+// at most five gossip intervals plus Config.TCPTimeout. If data may be lost, it
+// logs a warning, but returns no error. It then waits until some members have
+// confirmed the leave, and returns nil after ten tries if they do not.
 //
 // NotifyLeave for this node is called before LeaveContext returns. The node
 // continues to answer other nodes until Shutdown, which should follow. Further
@@ -72,8 +66,11 @@ const (
 	queueCheckTime = 25 * time.Millisecond
 )
 
-// saveLastWrites does the first two steps of LeaveContext. isHeir is true if the
-// state must be handed over even without broadcasts.
+// saveLastWrites sends the broadcasts that the Delegate still has, and lets a
+// GossipInterval pass after the last one, so that they arrive before the leave
+// message. That takes no time without recent broadcasts. If some remain, it
+// hands the state over. isHeir is true if this node has just received such a
+// handover, and must pass it on even without broadcasts.
 func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
 	begun, interval := time.Now(), m.conf.GossipInterval
 	gossipTime := maxLastIntervals * min(max(interval, 0), time.Hour) // prevents an overflow

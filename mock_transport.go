@@ -48,9 +48,8 @@ func (a *MockAddress) Network() string { return "mock" }
 // DialTimeout accept.
 func (a *MockAddress) String() string { return a.addr }
 
-// MockTransport is the Transport of a node in a MockNetwork. It also implements
-// NodeAwareTransport and IngestionAwareTransport. MockNetwork.NewTransport
-// creates it. It is safe for concurrent use.
+// MockTransport is the Transport of a node in a MockNetwork. It is safe for
+// concurrent use.
 type MockTransport struct {
 	//lint:ignore U1000 its method marks the type
 	emulatedHost

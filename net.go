@@ -26,9 +26,8 @@ var errNoNode = errors.New("no node or address")
 //
 // Errors: ErrShutdown, ErrNameRequired, those of the transport, and
 // ErrMessageTooLarge if the packet would exceed 65,507 bytes. With a custom
-// transport, the limit is Config.UDPBufferSize if that is larger. Networks lose
-// large packets more often. On Linux, packets to a host that does not answer
-// ARP may be refused, so that they do not delay others.
+// transport, the limit is Config.UDPBufferSize if that is larger. On Linux,
+// packets to a host that does not answer ARP may be refused.
 func (m *Memberlist) SendBestEffort(to *Node, msg []byte) error {
 	if to == nil {
 		return errNoNode

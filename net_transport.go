@@ -72,9 +72,8 @@ var (
 )
 
 // NewNetTransport listens on all addresses of the configuration and starts to
-// receive. If it fails, no socket remains open. The caller must call Shutdown.
-// If the transport is passed to Create in a Config, Memberlist.Shutdown does
-// that.
+// receive. If it fails, no socket remains open. The caller must call Shutdown,
+// unless it passes the transport to Create.
 func NewNetTransport(config *NetTransportConfig) (*NetTransport, error) {
 	if config == nil {
 		return nil, errors.New("listen: no configuration")

@@ -12,16 +12,15 @@ import (
 	"github.com/memberlist/memberlist/internal/util/address"
 )
 
-// MemberStatus is a row of [Memberlist.MemberTable]: what this node has observed
-// of a member. It is unrelated to Status of package cluster, with which a member
-// itself announces whether it takes work.
+// MemberStatus is a row of [Memberlist.MemberTable]: what this node has
+// observed of a member. It is unrelated to Status of package cluster.
 type MemberStatus struct {
 	Node  *Node     // Node.State may have any value, not only StateAlive
 	Since time.Time // when this node learned of Node.State
 
 	// RTT is the round-trip time of the latest direct ping of this node to the
-	// member. The node begins to record round-trip times at the first call of
-	// MemberTable. So RTT is 0 until the member has answered a later ping.
+	// member. It is 0 until the member has answered a ping after the first call
+	// of MemberTable.
 	RTT time.Duration
 
 	// Zone and Distance are the results of Memberlist.Zone and of

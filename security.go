@@ -218,8 +218,7 @@ func indexOfKey(ring []*wire.Key, key []byte) int {
 }
 
 // SecretKey is an encryption key. Packages fmt and log/slog print only its
-// length, so that a printed Config does not reveal it. A SecretKey and a []byte
-// can be assigned to each other.
+// length. A SecretKey and a []byte can be assigned to each other.
 type SecretKey []byte
 
 // Format prints the length of the key for all verbs.

@@ -48,11 +48,9 @@ func (n *Node) FullAddress() Address {
 // String returns the name.
 func (n *Node) String() string { return n.Name }
 
-// NodeStateType is the state of a member. Members, NotifyJoin and NotifyUpdate
-// show a suspected member as alive unless Config.ReportSuspects is set.
-// NotifyLeave shows whether a member died or left. NotifyMerge and FetchMembers
-// show the states that the other node has sent. The values are those of the
-// wire format.
+// NodeStateType is the state of a member. A suspect shows as alive unless
+// Config.ReportSuspects is set, except in NotifyMerge and FetchMembers, which
+// show what the other node has sent. The values are those of the wire format.
 type NodeStateType int
 
 // The states of a member.

@@ -45,14 +45,13 @@ type Histogram struct {
 	Sum     time.Duration // sum of all durations
 }
 
-// Bound returns the upper bound of a bucket. The last bucket has no upper
-// bound: for it, and for larger numbers, Bound returns twice its lower bound.
-// Bound(-1) is 0, the lower bound of the first bucket.
+// Bound returns the upper bound of a bucket. For the last bucket, and for
+// larger numbers, it returns twice the last lower bound. Bound(-1) is 0.
 func (h *Histogram) Bound(bucket int) time.Duration { return telemetry.BucketBound(bucket) }
 
-// Quantile estimates the q-quantile of the durations. For example,
-// Quantile(0.5) is the median. A q above 1 is a percentage: Quantile(95) is
-// Quantile(0.95). The result is 0 if there are no durations.
+// Quantile estimates the q-quantile of the durations. A q above 1 is a
+// percentage: Quantile(95) is Quantile(0.95). The result is 0 if there are no
+// durations.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	if q > 1 {
 		q = min(q/100, 1)
@@ -71,8 +70,7 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	return 0
 }
 
-// Stats returns the current statistics. They do not require a metrics sink.
-// Stats locks the member table while it counts the members.
+// Stats returns the current statistics. It needs no metrics sink.
 func (m *Memberlist) Stats() Stats {
 	t := m.metrics.Totals()
 	s := Stats{

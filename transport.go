@@ -21,8 +21,8 @@ type Packet struct {
 	// unless the message contains another address.
 	From net.Addr
 
-	// Timestamp is the time at which the packet arrived. It should be taken as
-	// early as possible, because round-trip times are computed from it.
+	// Timestamp is the time at which the packet arrived. Take it early:
+	// round-trip times are computed from it.
 	Timestamp time.Time
 }
 
@@ -208,11 +208,11 @@ func (n *Node) peer() swim.Peer {
 
 // WatchableTransport is a Transport on which members may keep idle streams to
 // each other, to notice a crash sooner: see Config.DisableFastCrashDetection.
-// The Transport of package tcptransport is one. With other custom transports
-// there are no such streams, because a transport may limit or share them.
+// The Transport of package tcptransport is one. Other custom transports get no
+// such streams.
 //
-// The packets of a custom transport may take the same path as its streams. So
-// the signs of a crash only begin a suspicion, which the member can refute.
+// With a custom transport, the signs of a crash only begin a suspicion, because
+// its packets may take the same path as its streams.
 type WatchableTransport interface {
 	Transport
 

@@ -39,8 +39,7 @@ func LogAddress(addr net.Addr) string {
 	return LogStringAddress(addr.String())
 }
 
-// LogConn returns the remote address of a connection in the format of log
-// lines; see LogAddress.
+// LogConn is LogAddress for the remote address of a connection.
 func LogConn(conn net.Conn) string {
 	if conn == nil {
 		return LogStringAddress("")
@@ -48,8 +47,7 @@ func LogConn(conn net.Conn) string {
 	return LogAddress(conn.RemoteAddr())
 }
 
-// LogStringAddress returns an address in the format of log lines; see
-// LogAddress. For "", it returns "from=<unknown address>".
+// LogStringAddress is LogAddress for a string, with "" in place of nil.
 func LogStringAddress(addr string) string {
 	if addr == "" {
 		addr = "<unknown address>"

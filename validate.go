@@ -31,12 +31,12 @@ func Validate(c *Config) error {
 }
 
 // Validate returns only the problems for which Create returns an error, and nil
-// if c is nil. Types that embed a *Config also have this method, and some
-// frameworks call it automatically. So it must not complain about a Config that
-// works.
+// if c is nil.
 //
 // Deprecated: use the function Validate, which returns all problems.
 func (c *Config) Validate() error {
+	// Types that embed a *Config also have this method, and some frameworks
+	// call it automatically. So it must not complain about a Config that works.
 	if c == nil {
 		return nil
 	}

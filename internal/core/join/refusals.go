@@ -21,7 +21,9 @@ const (
 var ErrRefused = errors.New("the seeds have refused this node")
 
 // refusals are the latest refusals of a node that is not ready, by address. A
-// state that has arrived only in part is kept and checked like a refusal.
+// state that has arrived only in part is kept and checked like a refusal. Both
+// end when the address is joined, or after refusalKept if no seed leads to that
+// node any more.
 type refusals map[netip.AddrPort]*refusal
 
 // refusal is the latest refusal at an address.

@@ -11,6 +11,9 @@ import "slices"
 // has applied it. A member sends the echo with its ack (see node.accusation),
 // as a piggybacked broadcast, or as a row in a push/pull.
 //
+// With ProbeByStream or without gossip, the caller of Leave only waits until
+// the message has been sent to enough members.
+//
 // Members that leave, restart at once and meet each other first can see each
 // other join, leave and join again within a few round trips.
 const (
