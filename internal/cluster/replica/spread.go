@@ -2,6 +2,10 @@ package replica
 
 // This file chooses the way of a change: gossip if it is small, and the tree if
 // it is large or one of many. Package spread has both.
+//
+// A sender bypasses a member of the tree that is slow or unresponsive, but not
+// one that answers pings while its streams hang. If a member fails before it
+// forwards a change, anti-entropy delivers that some seconds later.
 
 import (
 	"slices"

@@ -98,9 +98,11 @@ func (n *node) appendCoordinate(b []byte) []byte {
 	return n.self.place.coordinate.Append(b)
 }
 
-// extraWait returns how much longer than ProbeTimeout this node waits for an ack
-// of a member, so that it waits for 1.5 round trips: the half is a margin for
-// jitter. x may be nil.
+// extraWait returns how much longer than ProbeTimeout this node waits for an
+// ack of a member, so that it waits for 1.5 round trips: the half is a margin
+// for jitter. x may be nil. Before the first answer, only the member's zone can
+// extend the wait. So the first probe causes a suspicion if a round trip takes
+// longer than ProbeInterval.
 func (n *node) extraWait(x *member) time.Duration {
 	if x == nil || x.place == nil {
 		return 0
