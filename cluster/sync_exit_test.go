@@ -99,15 +99,19 @@ func TestRejectedNodeConfirmsNothing(t *testing.T) {
 // The members are still listed when Close gives up.
 func TestCloseBehindNewFirewall(t *testing.T) {
 	t.Parallel()
-	runWith(t, 2, Options{LeaveTimeout: time.Second}, func(t *testing.T, c *testCluster) {
-		job, reject := c.startWalled(false)
-		time.Sleep(3 * time.Second)
-		reject()
-		c.put(OpenMap[price](job, "prices"), "tea", 250)
-		if err := job.Close(); !errors.Is(err, ErrNotConfirmed) {
-			t.Errorf("Close returns %v", err)
-		}
-	})
+	for name, noWatches := range map[string]bool{"watches": false, "no watches": true} {
+		t.Run(name, func(t *testing.T) {
+			runWith(t, 2, Options{LeaveTimeout: time.Second}, func(t *testing.T, c *testCluster) {
+				job, reject := c.startWalled(noWatches)
+				time.Sleep(3 * time.Second)
+				reject()
+				c.put(OpenMap[price](job, "prices"), "tea", 250)
+				if err := job.Close(); !errors.Is(err, ErrNotConfirmed) {
+					t.Errorf("Close returns %v", err)
+				}
+			})
+		})
+	}
 }
 
 func TestLastSurvivorConfirms(t *testing.T) {

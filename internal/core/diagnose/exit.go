@@ -46,9 +46,12 @@ func (l *History) mayLackVerdict(member string, watches swim.WatchEvidence) bool
 		return true
 	}
 	c := l.contactOf(member)
+	if c.since.IsZero() { // only a sign of its failure records whether it has answered
+		return false
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	networkWorks := !c.since.IsZero() && l.answeredAt.After(c.since)
+	networkWorks := l.answeredAt.After(c.since)
 	noTimeToWatch := watches == swim.NeverWatched && !c.answered
 	return (networkWorks || noTimeToWatch) && l.mayBeUnwatched(member)
 }
