@@ -6,10 +6,12 @@ package swim
 // next one. If each member passes on what is new to it, and no packet is lost,
 // the ring reaches all members. The other transmissions go to random members,
 // which makes a broadcast fast, and bridges the gaps in the ring: losses,
-// undetected failures, and members of other implementations.
+// undetected failures, members of other implementations, and members to which a
+// push/pull has brought the news first.
 //
 // The ring passes through the zones one after another, so it leaves each zone
-// once. It includes only the members of a Selection.
+// once. It includes only Selection.Members: a preferred member is usually in
+// another zone, and would take the ring out of this one.
 
 // Successor returns the member that gets the first transmission of each user
 // broadcast. There is none if this node is alone, or does not forward.
@@ -33,7 +35,7 @@ func (n *node) successor() *member {
 func (n *node) findSuccessor() *member {
 	var first, next *member // the least of all members, and of those after this node
 	for _, x := range n.table.order {
-		if x == n.self || !isAlive(x) || !n.isSelected(x) {
+		if x == n.self || !isAlive(x) || n.selection.enabled && !x.selected {
 			continue
 		}
 		if first == nil || precedes(x, first) {

@@ -60,7 +60,7 @@ func TestSuccessorIsAliveAndSelected(t *testing.T) {
 		t.Fatalf("the successor is %v after %v was suspected", second, first)
 	}
 	third := slices.DeleteFunc([]string{"b", "c", "d"}, func(name string) bool { return name == first.Name || name == second.Name })
-	m.Select(m.now, Selection{Members: third})
+	m.Select(m.now, Selection{Members: third, Preferred: second.Name})
 	if to, _ := m.Successor(); to.Name != third[0] {
 		t.Errorf("the successor is %q, although only %q is selected", to.Name, third)
 	}
