@@ -132,7 +132,7 @@ func (u *userBroadcasts) isSendingLarge() bool {
 // whether it has sent them before.
 func (u *userBroadcasts) remainder(interval time.Duration) Remainder {
 	inQueues := u.askQueues()
-	returnsMore := !u.drained && time.Since(u.lastAt) < interval
+	returnsMore := !u.onlyQueues() && !u.drained && time.Since(u.lastAt) < interval
 	if returnsMore && inQueues == NoneRemain || len(u.unsent) > 0 || u.prefetched.Waiting() || u.isSendingLarge() {
 		return UnsentRemain
 	}
