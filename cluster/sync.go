@@ -28,7 +28,8 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // they have left, were closing or were removed, or if their process is known to
 // have exited. That takes the end of the watch streams (see
 // Config.DisableFastCrashDetection) and a refused connection. A firewall that
-// rejects traffic, or a proxy that closes connections, does not suffice.
+// rejects traffic, or a proxy that closes connections, does not suffice, except
+// within a minute of a join or crash: see docs/guarantees.md.
 //
 // With Options.Dir, Sync returns nil on a node that is cut off, although only
 // its own disk has the changes. It returns ErrNotConfirmed only if the node has
