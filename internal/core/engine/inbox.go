@@ -296,7 +296,7 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 // admits reports whether a message may be queued. The lock must be held.
 func (b *Inbox) admits(body []byte) bool {
 	if b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes) {
-		return b.overflow == nil || b.overflow.take(body)
+		return b.overflow == nil || b.overflow.take(body) || b.count < b.depth/2
 	}
 	if b.overflow == nil {
 		b.overflow = newOverflow(b.messages)

@@ -13,8 +13,9 @@ const maxRemembered = 16 << 10
 
 // overflow decides which messages an Inbox drops while NotifyMsg cannot keep up.
 // Each broadcast arrives several times, and random drops would lose all copies
-// of some. So once the Inbox has been full, it takes no copy of a message that it
-// has taken before, until it is empty again.
+// of some. So once the Inbox has been full, and until it is empty again, half of
+// it is reserved for messages that it has not taken before. The other half takes
+// any, because an application may repeat a message on purpose.
 type overflow struct {
 	seed  maphash.Seed
 	taken recent.Map[uint64, struct{}]

@@ -23,10 +23,12 @@ func TestFullInboxDropsDuplicatesUntilEmpty(t *testing.T) {
 	put("a", "a", "b", "c")
 	got := take(2)
 	put("a", "b", "c", "c", "d")
-	got = append(got, take(4)...)
+	got = append(got, take(3)...)
+	put("b", "b") // there is room for one repetition
+	got = append(got, take(2)...)
 	put("a", "a")
 	got = append(got, take(2)...)
-	if want := []string{"a", "a", "b", "c", "d", "a", "a"}; !slices.Equal(got, want) {
+	if want := []string{"a", "a", "b", "c", "d", "b", "a", "a"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
