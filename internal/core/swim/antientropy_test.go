@@ -270,3 +270,48 @@ func TestRoundEndsWhenIdle(t *testing.T) {
 		}
 	}
 }
+
+// seriesAfterJoin returns the members with which a series has its push/pulls.
+// Each of them brings so many new members.
+func (m *testMachine) seriesAfterJoin(learned int) (with []string) {
+	m.MergeJoinReply(m.now, nil)
+	for m.antiEntropy.isSet() {
+		m.run(time.Second, func(out *Output) {
+			for _, p := range out.PushPulls {
+				if p.Purpose == AntiEntropy {
+					with = append(with, p.Name)
+					m.PushPullDone(m.now, p, learned, nil)
+				}
+			}
+		})
+	}
+	return with
+}
+
+func TestOnlyFirstPushPullIsWithThePreferredMember(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
+	m.addMembers("b", "c")
+	m.Select(m.now, Selection{Members: []string{"c"}, Preferred: "b"})
+	if with := m.seriesAfterJoin(0); len(with) != 2 || with[0] != "b" || with[1] != "c" {
+		t.Errorf("push/pulls with %v, want b and c", with)
+	}
+}
+
+// Two thirds of the members are in other zones.
+func TestSeriesLeavesTheZoneWhileItLearns(t *testing.T) {
+	for learned, wantMost := range []bool{false, true} {
+		m := newZonedMachine(t, 59)
+		m.timers.clear(&m.probing.timer)
+		all, elsewhere := 0, 0
+		for all < 50 {
+			for _, name := range m.seriesAfterJoin(learned)[1:] {
+				if all++; m.Zone(name) != "0" {
+					elsewhere++
+				}
+			}
+		}
+		if (2*elsewhere > all) != wantMost {
+			t.Errorf("%d new members in each: %d of %d push/pulls leave the zone", learned, elsewhere, all)
+		}
+	}
+}

@@ -79,11 +79,8 @@ type ask struct {
 	user        chan<- Answer // pingForUser: where the answer goes
 }
 
-// isOutdated reports whether the target has announced itself, or has moved, since
-// the ask began.
-func (a *ask) isOutdated() bool {
-	return a.target.incarnation != a.incarnation || a.target.Addr != a.identity.Addr
-}
+// isOutdated reports whether the target has announced itself since the ask began.
+func (a *ask) isOutdated() bool { return a.target.incarnation != a.incarnation }
 
 // asks are all asks of this node that are not answered yet.
 type asks struct {
@@ -194,7 +191,7 @@ func (as *asks) proceed(a *ask) bool {
 	case a.phase == indirect && a.why.asksNonMember():
 		a.phase = awaitingAck
 		as.timers.set(&a.timer, a, max(as.clock.now, a.began.after(as.params.intervals(lateAck))))
-	case a.phase == indirect && !a.streamed && !as.corroborated(a):
+	case a.phase == indirect && !as.corroborated(a):
 		// Helpers that run hashicorp/memberlist send a nack only after
 		// ProbeTimeout.
 		a.phase = awaitingNack

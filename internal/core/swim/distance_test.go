@@ -72,6 +72,20 @@ func TestTimeoutOfZoneAppliesToNewMembers(t *testing.T) {
 	}
 }
 
+// The first ack from a zone was late for another reason than its distance.
+func TestTimeoutOfZoneShrinksAgain(t *testing.T) {
+	const near, far = time.Millisecond, 600 * time.Millisecond
+	m := newZonedMachine(t, 0)
+	for i, name := range []string{"b", "c", "d"} {
+		m.Alive(m.now, inZone(aliveOf(name, i+2, 1), "other"))
+	}
+	m.answerProbe(far, fromTarget)
+	m.answerProbe(near, fromTarget)
+	if !m.answerProbe(far, fromTarget) {
+		t.Errorf("no other path is tried within %v", far)
+	}
+}
+
 // The coordinate is the first thing that an ack to an unknown node goes without.
 func TestCoordinateDoesNotAmplify(t *testing.T) {
 	m := newZonedMachine(t, 1)

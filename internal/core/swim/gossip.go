@@ -178,7 +178,7 @@ func (d *dissemination) scheduleRounds(ts *timers, now instant, pending bool) {
 // announce broadcasts an alive message with the identity of a member.
 // During congestion it leaves out the joins of unknown members.
 func (m *Machine) announce(x *member, done chan struct{}) {
-	if m.dissemination.congested(&m.params) && x != m.self && !x.state.present() && m.records.find(x.Name) == nil {
+	if m.dissemination.congested(&m.params) && !x.state.present() && m.records.find(x.Name) == nil {
 		return
 	}
 	m.broadcast(x, bytes.Clone(m.appendAlive(newBody(), x)), done)

@@ -110,3 +110,28 @@ func TestGossipRoundsGrowWithQueue(t *testing.T) {
 		}
 	}
 }
+
+// A busy process handles messages before it runs a timer that is due.
+func TestLateRoundIsNotSkipped(t *testing.T) {
+	m := newQuietMachine(t, withoutExtensions)
+	m.Alive(m.now, aliveOf("b", 2, 2))
+	m.takeOutput()
+	m.advance(m.params.GossipInterval)
+	m.endSilence()
+	m.takeOutput()
+	if m.Tick(m.now); len(m.takeOutput().Gossip) == 0 {
+		t.Error("no gossip after GossipInterval")
+	}
+}
+
+// Without push/pulls, nothing else would spread them.
+func TestCongestionLeavesOutNoJoinWithoutPushPulls(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.PushPullInterval = 0 })
+	const joins = congestionSize + 10
+	for i := range joins {
+		m.Alive(m.now, aliveOf(fmt.Sprint("m", i), i+2, 1))
+	}
+	if got := m.Queued(); got != joins {
+		t.Errorf("%d of %d joins are queued", got, joins)
+	}
+}

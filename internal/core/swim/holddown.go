@@ -79,11 +79,8 @@ func (h *holdDown) listedAlive() {
 	}
 }
 
-// lasts reports whether the refutation of a death must wait. It must also wait
-// when a new silence has begun.
-func (h *holdDown) lasts(now instant, silent bool) bool {
-	return h.until > 0 && (now < h.until || silent)
-}
+// lasts reports whether the refutation of a death must wait.
+func (h *holdDown) lasts(now instant) bool { return now < h.until }
 
 // coversSuspicions reports whether a suspicion is treated like a death. It is if
 // the latest silence was longer than the shortest suspicion: other members may
@@ -104,7 +101,7 @@ func (h *holdDown) postpone(accused uint32, accuser string) (first bool) {
 func (m *Machine) holdsDown(accused uint32, accuser string, suspected bool) bool {
 	h := &m.holdDown
 	shortest, _, _ := m.params.suspicionBounds(len(m.table.order))
-	if !h.lasts(m.clock.now, m.silent()) || suspected && !h.coversSuspicions(shortest) {
+	if !h.lasts(m.clock.now) || suspected && !h.coversSuspicions(shortest) {
 		return false
 	}
 	if h.postpone(accused, m.nameOf(accuser)) {
@@ -119,7 +116,7 @@ func (m *Machine) holdDownDue() {
 	switch h := &m.holdDown; {
 	case m.HasLeft() || m.self.incarnation > h.accused:
 		h.pending = false
-	case h.lasts(m.clock.now, m.silent()):
+	case h.lasts(m.clock.now), m.silent(): // the end of a new silence extends the hold-down
 		m.timers.set(&h.timer, h, m.clock.now.after(m.params.unit()))
 	default:
 		h.pending = false

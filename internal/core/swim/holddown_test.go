@@ -232,7 +232,7 @@ func TestHoldDownDuration(t *testing.T) {
 		}
 		end := c.silence * second
 		repeat, over := h.silenceEnds(0, end, time.Second/2, time.Second), end+c.want*second
-		if !repeat || h.lasts(over-1, false) != c.tested || h.lasts(over, false) {
+		if !repeat || h.lasts(over-1) != c.tested || h.lasts(over) {
 			t.Errorf("%+v: the hold-down lasts until %v, repeat is %v", c, time.Duration(h.until), repeat)
 		}
 	}

@@ -131,6 +131,13 @@ func TestWhomTheLastSurvivorSpares(t *testing.T) {
 		r.wait(aloneTime + time.Second)
 		r.wantDead(r.names[:3]...)
 	})
+	t.Run("a watched member whose host is unreachable", func(t *testing.T) {
+		r := newTestRing(t, 3, 0)
+		r.crash(r.names...)
+		r.set(conduct{dial: Unreachable}, r.names[0])
+		r.wait(aloneTime + time.Second)
+		r.wantDead(r.names[1])
+	})
 	t.Run("all if a message arrives during the last pings", func(t *testing.T) {
 		r := newTestRing(t, 5, 0)
 		r.crash(r.names...)

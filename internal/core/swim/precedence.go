@@ -55,7 +55,7 @@ func (n *node) judgeMove(known *member, c *claim) verdict {
 		return skip
 	case n.hadAddress(known, c) && known == n.self:
 		return wrong
-	case known != n.self && (known.state == Left || known.state == Dead && patience > 0 && age > patience):
+	case known.state == Left, known.state == Dead && patience > 0 && age > patience:
 		return accept
 	case !n.params.enabled(Takeover):
 		return dispute
@@ -66,9 +66,8 @@ func (n *node) judgeMove(known *member, c *claim) verdict {
 }
 
 // hadAddress reports whether a member had the address in the claim before it
-// moved. It must have answered at its new address, which may be forged.
+// moved.
 func (n *node) hadAddress(known *member, c *claim) bool {
 	r := n.records.find(known.Name)
-	return r != nil && r.formerTill > n.clock.now && c.Addr == r.former &&
-		(known.answered || known == n.self || known.state == Left)
+	return r != nil && r.formerTill > n.clock.now && c.Addr == r.former
 }

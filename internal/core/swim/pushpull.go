@@ -49,7 +49,7 @@ const pullsPerInterval = 8
 
 // mayPull reports whether one of these may begin now, and records it if so.
 func (p *pushPulls) mayPull(now instant, rows int) bool {
-	if !p.enabled() || now < p.pull {
+	if now < p.pull {
 		return false
 	}
 	p.pull = now.after(p.interval(rows) / pullsPerInterval)

@@ -123,7 +123,7 @@ func (s *search) suspend(now instant, d time.Duration, random *rand.Rand) {
 
 // noteOutcome records the outcome of the latest stream ping.
 func (s *search) noteOutcome(how Outcome, now instant) {
-	if how != OtherNode || s.outcome != OtherNode {
+	if s.outcome != OtherNode {
 		s.otherSince = now
 	}
 	s.streamed, s.outcome, s.outcomeAt = true, how, now

@@ -88,6 +88,19 @@ func TestPaceOfReconnects(t *testing.T) {
 			m.Alive(m.now, aliveOf("e", 5, 1))
 			m.fail("c")
 		}, NoAnswer, 1650, 1950},
+		{"a member joins while half are suspected", func(m *testMachine) {
+			m.countMessages(time.Minute, NoAnswer)
+			m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "b", From: "d"})
+			m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: "c", From: "d"})
+			m.Alive(m.now, aliveOf("e", 5, 1))
+		}, NoAnswer, 1650, 1950},
+		{"one has left, one has crashed, and one host is lost", func(m *testMachine) {
+			m.addMembers("e")
+			m.ForceRemove(m.now, "e")
+			m.countMessages(time.Minute, NoAnswer)
+			m.crash("b")
+			m.fail("c")
+		}, NoAnswer, 0, 25},
 		{"one host is lost, and replaced at once", func(m *testMachine) {
 			m.countMessages(time.Minute, NoAnswer)
 			m.Alive(m.now, aliveOf("e", 5, 1))
@@ -191,5 +204,47 @@ func TestJoinProvesMember(t *testing.T) {
 	m.countPings(20 * time.Minute)
 	if got := m.countPings(time.Minute)["b"]; got < 25 {
 		t.Errorf("%d pings in a minute, want one in 2 s", got)
+	}
+}
+
+// Half of a pair fails. Only if it may still run, it is pinged at the full pace.
+func TestWhichSuspectsMayBeCutOff(t *testing.T) {
+	for history, cutOff := range map[string]bool{
+		"know b; dials b=refused":                           true, // a firewall may refuse
+		"know b; dials b=refused; suspect b 1 from x ended": false,
+		"know b; suspect b 1 from x ended":                  true, // a proxy may end streams
+		"alive b 1; answering b; after 2s; answering":       true,
+		"alive b 1": false, // it may be forged
+	} {
+		m := newMachineAfter(t, "start reconcile no-gossip; "+history+"; after 20s")
+		m.timers.clear(&m.probing.timer)
+		m.countMessages(10*time.Minute, Refused)
+		if got := m.countMessages(time.Minute, Refused); (got >= 30) != cutOff {
+			t.Errorf("after %q: %d messages in the eleventh minute", history, got)
+		}
+	}
+}
+
+// A member with a key that this node lacks looks like a node of another cluster.
+func TestNewKeyRestartsTheSearch(t *testing.T) {
+	keys := []*wire.Key{new(wire.Key)}
+	m := newSearchingMachine(t, func(p *Params) { p.Keys = func() []*wire.Key { return keys } })
+	m.fail("b", "c")
+	m.countMessages(time.Hour, OtherNode)
+	before := m.countMessages(fullPaceTime, OtherNode)
+	keys = append(keys, new(wire.Key))
+	if after := m.countMessages(fullPaceTime, NoAnswer); before > 1 || after < 10 {
+		t.Errorf("%d messages before the new key, and %d in the same time after it", before, after)
+	}
+}
+
+// A caller may ask at any time, also before the next search is due.
+func TestFailedOmitsExpiredMembers(t *testing.T) {
+	m := newSearchingMachine(t)
+	m.fail("b")
+	m.countMessages(time.Minute, NoAnswer)
+	m.SetClock(m.now.Add(m.params.ReconcileTimeout))
+	for x := range m.Machine.Failed {
+		t.Errorf("%s is listed after ReconcileTimeout", x.Name)
 	}
 }

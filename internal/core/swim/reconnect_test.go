@@ -73,6 +73,9 @@ func TestReconnectInterval(t *testing.T) {
 			t.Errorf("%d members: %v, want %d s", members, got, want)
 		}
 	}
+	if got := reconnectInterval(100*time.Millisecond, 1); got != 200*time.Millisecond {
+		t.Errorf("%v with probes every 100 ms, want two probe intervals", got)
+	}
 }
 
 // Member b has failed directly after it was announced, so it may be forged. It
@@ -177,7 +180,7 @@ func TestNoReconnect(t *testing.T) {
 			}
 		},
 		"its address belongs to a living member": func(m *testMachine) { m.Alive(m.now, aliveOf("c", 2, 1)) },
-		"has been dead for too long":             func(m *testMachine) { m.run(25*time.Hour, nil) }, // ReconcileTimeout is 24 h
+		"has been dead for too long":             func(m *testMachine) { m.tickAfter(m.params.ReconcileTimeout) },
 		"this node has left":                     func(m *testMachine) { m.Leave(m.now, nil, nil) },
 	} {
 		m := newReconnectingMachine(t, "b")

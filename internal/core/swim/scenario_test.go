@@ -182,6 +182,10 @@ func (s *scenario) start(w *command) {
 		if w.has("no-helpers") {
 			p.IndirectChecks = 0
 		}
+		if d, err := time.ParseDuration(w.set["probe-timeout"]); err == nil {
+			p.ProbeTimeout = d
+		}
+		p.Zone = w.set["zone"]
 		p.DisableStreamPings = w.has("no-stream-pings")
 		p.Without |= rulesByName[w.set["without"]]
 		p.HostTimeout, _ = time.ParseDuration(w.set["host-timeout"])
@@ -296,6 +300,8 @@ func (s *scenario) doCall(w *command) bool {
 		s.members()
 	case "status":
 		s.status()
+	case "evidence":
+		fmt.Fprintln(&s.output, [...]string{NeverWatched: "never watched", StreamsEnded: "ended", StreamIntact: "intact"}[m.WatchEvidence()])
 	default:
 		return false
 	}
@@ -347,8 +353,11 @@ func (s *scenario) doPacket(w *command) bool {
 	switch w.word(0) {
 	case "ping": // ping 7 source=… [name=…] [stated=… by=…] [trusted]
 		m.Ping(m.now, from, &wire.Ping{SeqNo: w.number(1), Node: w.set["name"], SourceAddr: stated, SourcePort: port, SourceNode: w.set["by"]}, nil)
-	case "ping-for": // ping-for c 7 source=… [stated=… by=…] [nack] [trusted]: a request for an indirect ping of c
+	case "ping-for": // ping-for c 7 source=… [addr=…] [stated=… by=…] [nack] [trusted]: a request for an indirect ping of c
 		target := addrOf(numberOf(w.word(1)))
+		if addr, ok := w.set["addr"]; ok {
+			target = netip.MustParseAddrPort(addr)
+		}
 		m.IndirectPing(m.now, from, &wire.IndirectPing{
 			SeqNo: w.number(2), Node: w.word(1), Target: target.Addr().AsSlice(), Port: target.Port(), Nack: w.has("nack"),
 			SourceAddr: stated, SourcePort: port, SourceNode: w.set["by"],

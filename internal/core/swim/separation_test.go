@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -51,6 +52,7 @@ func TestOnlyARecentFailureIsRecognized(t *testing.T) {
 	}{
 		{"dead b 1 from c; after 9s", "b x", true},
 		{"dead b 1 from c; after 10s", "b x", false},
+		{"dead b 1 from c; after 10s", "b c x", true},
 		{"dead b 1 from c", "b+ x", false},
 		{"dead b 1 from c", "b' x", false},
 		{"dead b 1 from c; remove b", "b x", false},
@@ -85,6 +87,27 @@ func TestViaNamesAnEstablishedMember(t *testing.T) {
 		if got := parseVia(alive.Via); got != c.want {
 			t.Errorf("%s: Via is %v, want %v", c.name, got, c.want)
 		}
+	}
+}
+
+// The table has a random order, which must not decide.
+func TestViaDoesNotDependOnTheOrder(t *testing.T) {
+	for _, names := range []string{"bcde", "cdeb", "debc", "ebcd"} {
+		m := newMachineAfter(t, fmt.Sprintf(
+			"start no-probes; row alive %c 1; dead %[1]c 1 from x; after 1s; know %c; after 1s; know %c %c",
+			names[0], names[1], names[2], names[3]))
+		if got, want := parseVia(m.appendVia(nil, m.self)), addrOf(numberOf(names[1:])); got != want {
+			t.Errorf("members %s: Via is %v, want the oldest living one, %v", names, got, want)
+		}
+	}
+}
+
+// The other node may have got the address of a member of this cluster.
+func TestInquiryNeedsThisNodeInTheTable(t *testing.T) {
+	m := newMachineAfter(t, "know b c")
+	x := m.Begin(PushPull{Purpose: Inquiry})
+	if again, err := m.Response(&x, tableOf("x b c")); again || err == nil {
+		t.Errorf("another request follows: %v; the error is %v", again, err)
 	}
 }
 
