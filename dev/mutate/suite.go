@@ -180,6 +180,7 @@ func (s suite) passes(ctx context.Context, name string, mutants []*mutant, timeo
 	cmd := exec.CommandContext(ctx, s.binary, "-test.run", "^"+name+"$", "-test.failfast", "-test.timeout", timeout.String())
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), stateEnv+"="+s.state)
+	cmd.Env = append(cmd.Env, "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ns") // rapid would minimize each failure, and save it in testdata
 	err := cmd.Run()
 	if failure := new(exec.ExitError); errors.As(err, &failure) {
 		return false, ctx.Err()
