@@ -53,6 +53,24 @@ func TestNetworksHaveFixedSeeds(t *testing.T) {
 	}
 }
 
+// TestRapidHasFixedSeed checks that no package gets the fresh seed that is the
+// default of rapid.
+func TestRapidHasFixedSeed(t *testing.T) {
+	seeded := make(map[string]bool) // by folder
+	for _, f := range sources(t) {
+		for n := range ast.Preorder(f.tree) {
+			if sel, ok := n.(*ast.SelectorExpr); ok && sel.Sel.Name == "SeedRapid" {
+				seeded[f.dir] = true
+			}
+		}
+	}
+	for _, f := range sources(t) {
+		if f.imports()["pgregory.net/rapid"] != "" && !seeded[f.dir] {
+			t.Errorf("%s uses rapid with a fresh seed: call longtest.SeedRapid in TestMain", f.path)
+		}
+	}
+}
+
 // selectsFrom reports whether sel is a name in the package that is imported as pkg.
 func selectsFrom(sel *ast.SelectorExpr, pkg string) bool {
 	x, ok := sel.X.(*ast.Ident)

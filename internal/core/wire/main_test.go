@@ -12,6 +12,7 @@ import (
 // or 100 in long tests. With the race detector 10 are enough, because this
 // package has no concurrent code.
 func TestMain(m *testing.M) {
+	longtest.SeedRapid()
 	flag.Parse()
 	checks := longtest.Pick("25", "100")
 	if longtest.Race() {

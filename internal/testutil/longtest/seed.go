@@ -2,6 +2,7 @@ package longtest
 
 import (
 	"crypto/sha256"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -76,15 +77,28 @@ func seeds(t testing.TB, n int) []uint64 {
 		return []uint64{seed}
 	}
 	var list []uint64
-	explore := os.Getenv(ExploreEnv)
-	if explore == "" {
+	if os.Getenv(ExploreEnv) == "" {
 		list = Found(t)
 	}
-	source := rand.NewChaCha8(sha256.Sum256([]byte(explore + " " + t.Name())))
+	source := sourceFor(t.Name())
 	for range n {
 		list = append(list, source.Uint64())
 	}
 	return list
+}
+
+// sourceFor returns numbers that depend only on name and on ExploreEnv.
+func sourceFor(name string) rand.Source {
+	return rand.NewChaCha8(sha256.Sum256([]byte(os.Getenv(ExploreEnv) + " " + name)))
+}
+
+// SeedRapid gives pgregory.net/rapid a seed that depends only on ExploreEnv. Its
+// default is a fresh one. Call it in TestMain, before flag.Parse, so that the
+// flag -rapid.seed still repeats a failure.
+func SeedRapid() {
+	if err := flag.Set("rapid.seed", fmt.Sprint(sourceFor("rapid").Uint64())); err != nil {
+		panic(err)
+	}
 }
 
 // Rand returns random numbers from Seed. It is safe for concurrent use.

@@ -1,0 +1,12 @@
+package gossip
+
+import (
+	"testing"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+)
+
+func TestMain(m *testing.M) {
+	longtest.SeedRapid()
+	m.Run()
+}
