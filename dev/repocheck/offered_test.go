@@ -80,7 +80,7 @@ func compiledPackages(t *testing.T) (public []string, imports types.Importer) {
 	t.Helper()
 	for _, f := range sources(t) {
 		path := strings.TrimSuffix(modulePath+"/"+f.dir, "/.")
-		if !f.test && f.tree.Name.Name != "main" && !strings.HasPrefix(f.dir, "internal/") && !slices.Contains(public, path) {
+		if !f.test && f.tree.Name.Name != "main" && !strings.HasPrefix(f.dir, "internal/") && !strings.HasPrefix(f.dir, "dev/") && !slices.Contains(public, path) {
 			public = append(public, path)
 		}
 	}
@@ -181,7 +181,7 @@ var (
 // route, and each name of a metric.
 func sourceLines(files []*sourceFile) (lines []string) {
 	for _, f := range files {
-		if f.test || strings.HasPrefix(f.dir, "internal/") && f.dir != "internal/util/telemetry" {
+		if f.test || strings.HasPrefix(f.dir, "dev/") || strings.HasPrefix(f.dir, "internal/") && f.dir != "internal/util/telemetry" {
 			continue
 		}
 		program := f.tree.Name.Name == "main"

@@ -326,6 +326,7 @@ func receiver(d *ast.FuncDecl) *ast.Ident {
 }
 
 func TestNoInit(t *testing.T) {
+	wantPaths(t, "dev/mutate", "dev/querybench", "dev/release")
 	for _, f := range sources(t) {
 		for _, d := range f.tree.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {

@@ -20,7 +20,7 @@ const root = "../.."
 
 const modulePath = "github.com/memberlist/memberlist"
 
-// sourceFile is a Go file of that module. Nested modules are not checked.
+// sourceFile is a Go file of that module, or of a tool in dev.
 type sourceFile struct {
 	path string // relative to the root, with slashes
 	dir  string // "." is the root package
@@ -119,10 +119,16 @@ var parseSources = sync.OnceValues(func() (files []*sourceFile, err error) {
 })
 
 // excluded reports whether a folder is excluded from all checks. These are
-// hidden folders, test data and nested modules.
+// hidden folders, test data, the comparisons with the reference, and nested
+// modules other than dev.
 func excluded(path, name string) bool {
-	if strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_") || name == "testdata" {
+	switch {
+	case strings.HasPrefix(name, "."), strings.HasPrefix(name, "_"), name == "testdata":
 		return true
+	case path == filepath.Join(root, "dev", "compare"):
+		return true
+	case path == filepath.Join(root, "dev"):
+		return false
 	}
 	_, err := os.Stat(filepath.Join(path, "go.mod"))
 	return err == nil
