@@ -13,7 +13,7 @@ import (
 // waitMembers waits until each node has n members in its member list.
 func waitMembers(t testing.TB, nodes []*memberlist.Memberlist, n int) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
 		complete := true
 		for _, m := range nodes {
 			complete = complete && m.NumMembers() == n

@@ -34,16 +34,14 @@ func TestMaxConns(t *testing.T) {
 	defer peer.Close()
 	others, peerOfOthers := dial() // saves file descriptors: all other entries have the same connection
 	defer peerOfOthers.Close()
+	now := time.Now()
 	for i := range maxConns + 1 {
-		conn := others
+		conn, lastUsed := others, now
 		if i == 1 {
-			conn = oldest
+			conn, lastUsed = oldest, now.Add(-time.Second)
 		}
 		c := newPacketConn(conn, l.Addr().(*net.TCPAddr).AddrPort(), strconv.Itoa(i))
-		c.lastUsed.Store(time.Now().Add(time.Duration(i) * time.Millisecond).UnixNano())
-		if i == 1 {
-			c.lastUsed.Store(time.Now().Add(-time.Second).UnixNano())
-		}
+		c.lastUsed.Store(lastUsed.UnixNano())
 		if !tr.addConn(c) {
 			t.Fatal("the connection was refused")
 		}

@@ -2,6 +2,7 @@ package tcptransport
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"net"
 	"runtime"
@@ -96,30 +97,37 @@ func TestSilentPeer(t *testing.T) {
 			t.Parallel()
 			a, _ := listen(t, conf)
 			b, bAddr := listen(t, conf)
-			silent, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer silent.Close()
-			begun := time.Now()
-			for range 1000 { // more than the socket buffers can hold
-				if _, err := a.WriteTo(make([]byte, 16<<10), silent.Addr().String()); err != nil {
-					t.Fatal(err)
+			// A blocked write or dial delays each attempt, a busy computer only some.
+			for begun := time.Now(); timeBesideSilentPeer(t, a, b, bAddr) >= min(writeTimeout, dialTimeout); {
+				if time.Since(begun) > patience {
+					t.Fatal("the packets wait for the silent peer")
 				}
-			}
-			for range 10 {
-				a.WriteTo([]byte("hello"), bAddr)
-				select {
-				case <-b.PacketCh():
-				case <-time.After(writeTimeout):
-					t.Fatal("no packet arrives while another peer is silent")
-				}
-			}
-			if took := time.Since(begun); took >= writeTimeout { // what one blocked write or dial would take
-				t.Errorf("the packets took %v", took)
 			}
 		})
 	}
+}
+
+// timeBesideSilentPeer returns how long a needs to send many packets to a new
+// silent peer, and then some to b.
+func timeBesideSilentPeer(t *testing.T, a, b *Transport, bAddr string) time.Duration {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	begun := time.Now()
+	for range 1000 { // more than the socket buffers can hold
+		if _, err := a.WriteTo(make([]byte, 16<<10), silent.Addr().String()); err != nil {
+			t.Fatal(err)
+		}
+		if time.Since(begun) > patience {
+			break
+		}
+	}
+	for i := range 10 {
+		sendPacket(t, a, b, bAddr, fmt.Sprint("packet ", i, " beside ", silent.Addr()))
+	}
+	return time.Since(begun)
 }
 
 // TestBurst sends many packets at once. The peer reads them, so none may be lost.

@@ -89,7 +89,7 @@ func (t *Transport) openStream(ctx context.Context, to memberlist.Address) (net.
 // requestStream requests a stream from the member that has opened the packet
 // connection c. It returns nil if the member does not open the stream in time.
 func (t *Transport) requestStream(ctx context.Context, c *packetConn, to memberlist.Address) net.Conn {
-	timeout := requestTimeout
+	timeout := t.requestTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		// If the request fails, openStream needs the other half of the time.
 		timeout = min(timeout, time.Until(deadline)/2)

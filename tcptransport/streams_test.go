@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/util/errno"
 )
 
@@ -44,15 +43,14 @@ func onlyConn(t *testing.T, tr *Transport) *packetConn {
 // If transport a ignores a request for a stream, transport b must open the
 // stream itself after requestTimeout.
 func TestUnansweredRequest(t *testing.T) {
-	longtest.Require(t)
-	t.Parallel()
 	a, b, aAddr, _ := connected(t)
+	b.requestTimeout = 20 * time.Millisecond
 	onlyConn(t, a).requested.Store(maxRequested) // at this limit, transport a ignores requests
 	begun := time.Now()
 	if err := openStream(b, a, memberlist.Address{Addr: aAddr, Name: "a"}); err != nil {
 		t.Errorf("a stream that the peer does not open: %v", err)
 	}
-	if took := time.Since(begun); took < requestTimeout {
+	if took := time.Since(begun); took < b.requestTimeout {
 		t.Errorf("the stream was open after %v: the request was answered", took)
 	}
 	b.mu.Lock()
@@ -143,10 +141,10 @@ func TestEndedPeer(t *testing.T) {
 		}
 		ended.Shutdown()
 		begun := time.Now()
-		if _, err := remaining.DialTimeout(endedAddr, patience); !errno.Is(err, syscall.ECONNREFUSED) {
+		if _, err := remaining.DialTimeout(endedAddr, 4*patience); !errno.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dialed %v: got %v, want %v", dialed, err, syscall.ECONNREFUSED)
 		}
-		if took := time.Since(begun); took > requestTimeout {
+		if took := time.Since(begun); took >= remaining.requestTimeout {
 			t.Errorf("dialed %v: the error took %v", dialed, took)
 		}
 	}

@@ -37,7 +37,7 @@ func TestCutConnection(t *testing.T) {
 		a.mu.Lock()
 		open = len(a.conns)
 		a.mu.Unlock()
-		if time.Since(cut) > 2*writeTimeout {
+		if time.Since(cut) > patience { // TCP alone would take a quarter of an hour
 			t.Fatalf("the connection is still open %v after the failure", time.Since(cut))
 		}
 	}

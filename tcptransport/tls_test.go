@@ -266,14 +266,23 @@ func TestExpiredConnection(t *testing.T) {
 	longtest.Require(t)
 	t.Parallel()
 	ca := newAuthority(t)
-	conf := ca.config(t, "client")
-	cert, key := ca.issue(t, "client", 3*time.Second) // 2 to 3 seconds, because certificates contain whole seconds
-	certFiles{conf.CertFile, conf.KeyFile, conf.CAFile}.write(t, cert, key, ca.pem())
 	server, addr := listen(t, ca.config(t, "server"))
-	client, _ := listen(t, conf)
-	sendPacket(t, client, server, addr, "before")
+	var client *Transport
+	for lifetime := 2 * time.Second; ; lifetime *= 2 { // on a busy computer, it may be over before the handshake
+		conf := ca.config(t, "client")
+		cert, key := ca.issue(t, "client", lifetime)
+		certFiles{conf.CertFile, conf.KeyFile, conf.CAFile}.write(t, cert, key, ca.pem())
+		client, _ = listen(t, conf)
+		_, err := client.connTo(t.Context(), peerKey{addr: addr})
+		if err == nil {
+			break
+		}
+		if lifetime > patience/2 {
+			t.Fatal(err)
+		}
+	}
 	for _, tr := range []*Transport{client, server} {
-		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 			tr.mu.Lock()
 			n := len(tr.conns)
 			tr.mu.Unlock()

@@ -92,6 +92,8 @@ type Transport struct {
 	packets     chan *memberlist.Packet
 	streams     chan net.Conn
 
+	requestTimeout time.Duration // the constant, except in tests
+
 	onRejected atomic.Pointer[func(from net.Addr, err error)] // called for each connection that this node rejects
 
 	ctx    context.Context // done when Shutdown begins
@@ -155,6 +157,8 @@ func New(conf Config) (*Transport, error) {
 		conns:       make(map[*packetConn]struct{}),
 		byAddr:      make(map[string]*packetConn),
 		advertised:  listener.Addr().String(),
+
+		requestTimeout: requestTimeout,
 	}
 	if creds != nil {
 		creds.onChange = t.verifyConns

@@ -47,6 +47,7 @@ func listen(t testing.TB, conf Config) (*Transport, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tr.Shutdown() })
+	tr.requestTimeout = patience
 	ip, port, err := tr.FinalAdvertiseAddr("", 0)
 	if err != nil || port != tr.Port() {
 		t.Fatalf("FinalAdvertiseAddr: port %d, %v", port, err)

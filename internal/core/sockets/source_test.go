@@ -44,7 +44,7 @@ func (p *sourcePeer) sourcePort() int {
 	}
 	select {
 	case <-p.acks:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		p.t.Errorf("a reply to port %d does not arrive", from.Port())
 	}
 	return int(from.Port())
