@@ -23,6 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	longtest.SeedSamples()
 	longtest.WaitTogether()
 	goleak.VerifyTestMain(m)
 }

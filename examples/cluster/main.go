@@ -105,7 +105,7 @@ func run(size int, limit time.Duration, script, addr string) error {
 	if live || !isTerminal(os.Stdin) {
 		go readLines(typed)
 	}
-	s := newApp(newScreen(os.Stdout, live), typed, steps, limit)
+	s := newApp(newNetwork(), newScreen(os.Stdout, live), typed, steps, limit)
 	defer s.cluster.close()
 	url := ""
 	if addr != "" {
@@ -140,9 +140,9 @@ type app struct {
 }
 
 // newApp returns an app whose cluster has no nodes yet.
-func newApp(screen *screen, typed <-chan string, script []step, limit time.Duration) *app {
+func newApp(net *network, screen *screen, typed <-chan string, script []step, limit time.Duration) *app {
 	s := &app{
-		cluster: cluster{net: newNetwork()}, web: newWeb(), typed: typed, screen: screen,
+		cluster: cluster{net: net}, web: newWeb(), typed: typed, screen: screen,
 		script: script, begun: time.Now(), limit: limit,
 	}
 	s.watch = watch{took: make(map[string]float64), disagreeSince: s.begun}

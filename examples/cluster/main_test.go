@@ -7,7 +7,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
+
+func seededNetwork(t *testing.T) *network {
+	return newNetwork(memberlisttest.WithSeed(longtest.Seed(t)))
+}
 
 // runScript runs a cluster until the script has executed the command quit, or
 // for the time limit. It returns what the program prints, and the error for
@@ -25,7 +32,7 @@ func runScript(t *testing.T, size int, limit time.Duration, script string, typed
 		for i, line := range typed {
 			time.AfterFunc(time.Duration(10+i)*time.Second, func() { input <- line })
 		}
-		s := newApp(newScreen(printed, false), input, steps, limit)
+		s := newApp(seededNetwork(t), newScreen(printed, false), input, steps, limit)
 		defer s.cluster.close()
 		if err := s.run(ctx, size); err != nil {
 			t.Fatal(err)
@@ -118,7 +125,7 @@ func TestShardsMove(t *testing.T) {
 // the partition ends.
 func TestColorIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{net: newNetwork()}
+		c := &cluster{net: seededNetwork(t)}
 		defer c.close()
 		for _, step := range []struct{ command, want string }{
 			{"add", ""}, {"add", ","}, {"write 1 blue", "blue,blue"}, {"partition 2", "blue,blue"},

@@ -17,8 +17,8 @@ type network struct {
 }
 
 // newNetwork returns a network with the latency of a local network.
-func newNetwork() *network {
-	n := &network{Network: memberlisttest.NewNetwork(nil)}
+func newNetwork(options ...memberlisttest.Option) *network {
+	n := &network{Network: memberlisttest.NewNetwork(nil, options...)}
 	n.SetAll(memberlisttest.Conditions{Latency: 100 * time.Microsecond, Jitter: 200 * time.Microsecond})
 	return n
 }

@@ -10,7 +10,7 @@ import (
 // serve runs a cluster of two nodes, and a server with its page.
 func serve(t *testing.T) *httptest.Server {
 	t.Helper()
-	s := newApp(newScreen(new(strings.Builder), false), nil, nil, 0)
+	s := newApp(newNetwork(), newScreen(new(strings.Builder), false), nil, nil, 0)
 	server := httptest.NewServer(s.web.handler())
 	done := make(chan error)
 	go func() { done <- s.run(t.Context(), 2) }()

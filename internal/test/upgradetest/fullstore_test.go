@@ -2,6 +2,7 @@ package upgradetest
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,6 +28,7 @@ func TestFullStoresUpgradeAndBack(t *testing.T) {
 			check(t, os.CopyFS(dir, os.DirFS(current)))
 			test := exec.Command("go", "test", "-trimpath", "-vet=off", "-count=1", "./programs/fullstore")
 			test.Dir = dir
+			test.Env = append(os.Environ(), fmt.Sprint(longtest.SeedEnv, "=", longtest.Seed(t)))
 			if out, err := test.CombinedOutput(); err != nil {
 				t.Errorf("%v\n%s", err, out)
 			}

@@ -92,6 +92,19 @@ func sourceFor(name string) rand.Source {
 	return rand.NewChaCha8(sha256.Sum256([]byte(os.Getenv(ExploreEnv) + " " + name)))
 }
 
+// SeedSamples sets SeedEnv, unless it is set, to a seed that depends only on
+// ExploreEnv. Call it in TestMain if tests are samples for users, and so call
+// memberlisttest.NewNetwork without a seed. All tests of the package then have
+// this one seed.
+func SeedSamples() {
+	if os.Getenv(SeedEnv) != "" {
+		return
+	}
+	if err := os.Setenv(SeedEnv, fmt.Sprint(sourceFor("samples").Uint64())); err != nil {
+		panic(err)
+	}
+}
+
 // SeedRapid gives pgregory.net/rapid a seed that depends only on ExploreEnv. Its
 // default is a fresh one. Call it in TestMain, before flag.Parse, so that the
 // flag -rapid.seed still repeats a failure.
