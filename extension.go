@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/extension"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
@@ -108,14 +109,20 @@ func (c core) Ping(ctx context.Context, to swim.Peer, patience time.Duration) bo
 
 // HasExited implements extension.Facts.
 func (c core) HasExited(ctx context.Context, name string) bool {
-	row, known := c.m.lookup(name)
+	return c.m.exitOf(ctx, name) == diagnose.Exited
+}
+
+// exitOf returns what is known about the process of a member. It may open a
+// connection to the member.
+func (m *Memberlist) exitOf(ctx context.Context, name string) diagnose.Exit {
+	row, known := m.lookup(name)
 	if !known {
-		return false
+		return diagnose.MayRun
 	}
 	var watches swim.WatchEvidence
-	c.m.engine.View(func(machine *swim.Machine) { watches = machine.WatchEvidence() })
-	dial := func() { c.m.streamPingNow(ctx, swim.Peer{Name: name, Addr: row.Addr}) }
-	return c.m.notifier.history.HasExited(name, watches, dial)
+	m.engine.View(func(machine *swim.Machine) { watches = machine.WatchEvidence(name) })
+	dial := func() { m.streamPingNow(ctx, swim.Peer{Name: name, Addr: row.Addr}) }
+	return m.notifier.history.ExitOf(name, watches, dial)
 }
 
 // reportExit tells the layer if a member has departed because its process has
@@ -130,9 +137,13 @@ func (m *Memberlist) reportExit(e *swim.Event) {
 		return
 	}
 	m.loops.Go(func() {
-		hasExited := core{m}.HasExited(context.Background(), name)
-		if row, known := m.lookup(name); hasExited && known && row.State == swim.Dead {
+		exit := m.exitOf(context.Background(), name)
+		switch row, known := m.lookup(name); {
+		case !known || row.State != swim.Dead:
+		case exit == diagnose.Exited:
 			m.layer.Gone(name, extension.Exited)
+		case exit == diagnose.ProbablyExited:
+			m.layer.Gone(name, extension.ProbablyExited)
 		}
 	})
 }

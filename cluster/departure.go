@@ -69,6 +69,8 @@ func (d *delegate) Gone(name string, why extension.Departure) (wasAwaited bool) 
 		switch why {
 		case extension.Exited:
 			store.Exited(t, name)
+		case extension.ProbablyExited:
+			store.ProbablyExited(t, name)
 		case extension.Left:
 			store.Dismiss(t, name)
 		case extension.Removed:

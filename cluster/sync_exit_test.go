@@ -41,7 +41,7 @@ func (c *testCluster) startWalled(noWatches bool) (job *Node, reject func()) {
 	openMaps(c.nodes)
 	return job, func() {
 		wall.rejects.Store(true)
-		c.net.Partition([]string{"job"})
+		c.net.Partition([]string{"job", "companion"})
 	}
 }
 
@@ -69,10 +69,11 @@ func TestRejectedNodeConfirmsNothing(t *testing.T) {
 		before    func(c *testCluster)
 		noWatches bool
 	}{
-		"pair":          {others: 1, age: 3 * time.Second},
-		"just joined":   {others: 4, age: 500 * time.Millisecond},
-		"watches renew": {others: 2, age: swim.WatchLifetime - time.Second},
-		"no watches":    {others: 2, age: 5 * time.Second, noWatches: true},
+		"pair":                    {others: 1, age: 3 * time.Second},
+		"just joined":             {others: 4, age: 500 * time.Millisecond},
+		"watches renew":           {others: 2, age: swim.WatchLifetime - time.Second},
+		"no watches":              {others: 2, age: 5 * time.Second, noWatches: true},
+		"no watches, just joined": {others: 2, age: 10 * time.Millisecond, noWatches: true},
 		"after a crash": {others: 2, age: 3 * time.Second, before: func(c *testCluster) {
 			c.crash("n1")
 			time.Sleep(200 * time.Millisecond)
@@ -89,6 +90,30 @@ func TestRejectedNodeConfirmsNothing(t *testing.T) {
 				if test.before != nil {
 					test.before(c)
 				}
+				reject()
+				c.wantFromSyncAndClose(job, ErrNotConfirmed)
+			})
+		})
+	}
+}
+
+// A member without the map is on the same side of the firewall, and answers.
+func TestRejectedNodeWithCompanion(t *testing.T) {
+	t.Parallel()
+	for name, before := range map[string]func(*testCluster){
+		"before any watch": func(*testCluster) { time.Sleep(10 * time.Millisecond) },
+		"after a join":     func(*testCluster) { time.Sleep(3 * time.Second) },
+		"after a crash": func(c *testCluster) {
+			time.Sleep(65 * time.Second) // no member is new
+			c.crash("n1")
+			time.Sleep(time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 2, func(t *testing.T, c *testCluster) {
+				job, reject := c.startWalled(false)
+				c.start("companion")
+				before(c)
 				reject()
 				c.wantFromSyncAndClose(job, ErrNotConfirmed)
 			})
@@ -137,4 +162,35 @@ func TestLastSurvivorConfirms(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Users' tests kill members at once, even before they are watched.
+func TestLastSurvivorOfNewCluster(t *testing.T) {
+	t.Parallel()
+	for _, age := range []time.Duration{10 * time.Millisecond, 500 * time.Millisecond} {
+		run(t, 3, func(t *testing.T, c *testCluster) {
+			openMaps(c.nodes)
+			time.Sleep(age)
+			c.crash("n0")
+			c.kill("n1")
+			c.wantFromSyncAndClose(c.nodes[0], nil)
+		})
+	}
+}
+
+// The watch of a member without the map goes on, and the others are still listed
+// when Close gives up.
+func TestCloseOfLastReplica(t *testing.T) {
+	t.Parallel()
+	runWith(t, 3, Options{LeaveTimeout: time.Second}, func(t *testing.T, c *testCluster) {
+		prices := openMaps(c.nodes)[2]
+		c.start("companion")
+		time.Sleep(3 * time.Second)
+		_ = c.nodes[0].Memberlist().Shutdown()
+		_ = c.nodes[1].Memberlist().Shutdown()
+		c.put(prices, "tea", 250)
+		if err := c.nodes[2].Close(); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -38,18 +38,24 @@ func (m *Member) LastProfile(name string) string {
 // Exited records that the failure detector has seen a member's process end. It
 // may be called just before Left.
 func (m *Member) Exited(t Time, name string) {
-	m.begin(t)
 	switch p, d := m.roster.Alive[name], m.departure(name); {
 	case p.Shares():
 		p.HasExited = true
-		if !mayStore(&p.Announcement) {
-			p.Pending = p.Pending.And(peers.Exited)
-		}
 	case p == nil && d != nil:
 		d.Unreachable = false
-		if !mayStore(&d.Announcement) {
-			m.learnFate(name, peers.Exited)
-		}
+	}
+	m.ProbablyExited(t, name)
+}
+
+// ProbablyExited is like Exited, but only lets eviction go on. The member still
+// counts as an unreachable holder of its spaces.
+func (m *Member) ProbablyExited(t Time, name string) {
+	m.begin(t)
+	switch p, d := m.roster.Alive[name], m.departure(name); {
+	case p.Shares() && !mayStore(&p.Announcement):
+		p.Pending = p.Pending.And(peers.Exited)
+	case p == nil && d != nil && !mayStore(&d.Announcement):
+		m.learnFate(name, peers.Exited)
 	}
 }
 

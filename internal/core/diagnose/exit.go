@@ -1,11 +1,12 @@
 package diagnose
 
-// This file decides whether the process of a member has exited. Eviction, Sync
-// and Close rely on that, so a guess is not enough. It takes the verdict of a
-// watcher, or a refused connection together with a reason why there is no
-// verdict: a firewall refuses connections, too, and it may be this node's own.
-// A connection that is accepted and then closed proves nothing, because this
-// node's own proxy does that when it has no network.
+// This file decides whether the process of a member has exited. Without the
+// verdict of a watcher, that takes a refused connection. But a firewall refuses
+// connections, too, and it may be this node's own. What it leaves alone is an
+// idle stream, so the proof is the end of a watch stream.
+//
+// A connection that is accepted and then closed shows nothing: this node's own
+// proxy does that when it has no network, and may end its streams as well.
 
 import (
 	"time"
@@ -13,20 +14,37 @@ import (
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
-// HasExited reports whether the process of a member is known to have exited. dial
-// sends a stream ping to the member, and records the result. It is called only
-// if a refusal would be proof.
-func (l *History) HasExited(member string, watches swim.WatchEvidence, dial func()) bool {
+// Exit says how certain it is that the process of a member has exited.
+type Exit uint8
+
+// The degrees of certainty.
+const (
+	MayRun Exit = iota
+	// ProbablyExited means that its host refuses connections, and that it may have
+	// had no watcher. That is enough for eviction, or each such crash would stop
+	// the writes to a full store.
+	ProbablyExited
+	// Exited is what Sync and Close rely on.
+	Exited
+)
+
+// ExitOf returns what is known about the process of a member. dial sends a stream
+// ping to the member, and records the result. It is called only if a refusal
+// would mean something.
+func (l *History) ExitOf(member string, watches swim.WatchEvidence, dial func()) Exit {
 	member = truncateName(member)
 	if l.contactOf(member).crashed {
-		return true
+		return Exited
 	}
-	if !l.mayLackVerdict(member, watches) {
-		return false
+	exit := l.meaningOfRefusal(member, watches)
+	if exit == MayRun {
+		return MayRun
 	}
 	dial()
-	c := l.contactOf(member)
-	return c.stream == Refused && !c.runs()
+	if c := l.contactOf(member); c.stream != Refused || c.runs() {
+		return MayRun
+	}
+	return exit
 }
 
 // contactOf returns a copy of the contact with a member, or the zero value.
@@ -39,26 +57,28 @@ func (l *History) contactOf(member string) contact {
 	return contact{}
 }
 
-// mayLackVerdict reports whether this node is not cut off, and the member may
-// have exited without a watcher's verdict.
-func (l *History) mayLackVerdict(member string, watches swim.WatchEvidence) bool {
-	if watches == swim.StreamsEnded { // this node is the last survivor
-		return true
-	}
+// meaningOfRefusal returns what it shows if the host of a member refuses a
+// connection.
+func (l *History) meaningOfRefusal(member string, watches swim.WatchEvidence) Exit {
 	c := l.contactOf(member)
-	if c.since.IsZero() { // only a sign of its failure records whether it has answered
-		return false
-	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	networkWorks := l.answeredAt.After(c.since)
-	noTimeToWatch := watches == swim.NeverWatched && !c.answered
-	return (networkWorks || noTimeToWatch) && l.mayBeUnwatched(member)
+	networkWorks := !c.since.IsZero() && l.answeredAt.After(c.since)
+	switch {
+	case watches == swim.StreamsEnded || c.ended:
+		return Exited
+	case watches == swim.NotWatchedYet:
+		// The only guess. For a tenth of a second after the first join, a
+		// firewall looks like a crash, and users' tests crash members that soon.
+		return Exited
+	case networkWorks && l.mayBeUnwatched(member):
+		return ProbablyExited
+	}
+	return MayRun
 }
 
 // mayBeUnwatched reports whether a member that has just failed was too new to be
-// watched, or whether watch streams have ended: then it has said goodbye, or its
-// watchers are gone. The lock must be held.
+// watched, or may have lost its watchers. The lock must be held.
 func (l *History) mayBeUnwatched(member string) bool {
 	const detectionTime = time.Minute // when most of 100 members exit at once
 	for n := l.entries.count; n > l.entries.oldest(); n-- {

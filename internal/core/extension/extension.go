@@ -32,9 +32,10 @@ type Departure uint8
 
 // The departures.
 const (
-	Exited  Departure = iota // it has failed, and its process was seen to end
-	Left                     // it had failed, and turns out to have left, or some node has removed it
-	Removed                  // the application has called ForceRemove on this node
+	Exited         Departure = iota // it has failed, and its process was seen to end
+	ProbablyExited                  // it has failed, and its host refuses connections, but nobody has seen the end
+	Left                            // it had failed, and turns out to have left, or some node has removed it
+	Removed                         // the application has called ForceRemove on this node
 )
 
 // Node is what the core offers to a Layer.

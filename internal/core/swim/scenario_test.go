@@ -301,7 +301,7 @@ func (s *scenario) doCall(w *command) bool {
 	case "status":
 		s.status()
 	case "evidence":
-		fmt.Fprintln(&s.output, [...]string{NeverWatched: "never watched", StreamsEnded: "ended", StreamIntact: "intact"}[m.WatchEvidence()])
+		fmt.Fprintln(&s.output, [...]string{NotWatchedYet: "not watched yet", StreamsEnded: "ended", Inconclusive: "inconclusive"}[m.WatchEvidence(w.word(1))])
 	default:
 		return false
 	}

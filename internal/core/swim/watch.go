@@ -121,24 +121,32 @@ func (n *neighbor) decline(now instant, unit time.Duration) {
 	n.retry(now, unit)
 }
 
-// WatchEvidence is what the watch streams of a node show while no member answers
-// it. A process that exits ends its streams. A firewall leaves them open, because
-// nothing is sent on them.
+// WatchEvidence is what the watch streams of a node show about a member that does
+// not answer. A process that exits ends its streams. A firewall leaves them open,
+// because nothing is sent on them.
 type WatchEvidence uint8
 
 // The kinds of evidence.
 const (
-	NeverWatched WatchEvidence = iota // no stream has opened yet
-	StreamsEnded                      // the watched members have ended all streams
-	StreamIntact                      // a stream is open, or was when its member failed
+	NotWatchedYet WatchEvidence = iota // no member has answered since the first offer, or there was none
+	StreamsEnded                       // its stream has ended, or all streams have
+	Inconclusive                       // a stream is open, or was when its member failed; or there are no watches
 )
 
 // watches are the neighbors of this node.
 type watches struct {
-	timer                   // for the next offer, or the next replacement of a stream
-	neighbors []*neighbor   // at most numNeighbors, the nearest first
-	outdated  bool          // another member may be among the nearest ones
-	latest    WatchEvidence // of the latest stream that has ended, or whose member has failed
+	timer                    // for the next offer, or the next replacement of a stream
+	neighbors  []*neighbor   // at most numNeighbors, the nearest first
+	outdated   bool          // another member may be among the nearest ones
+	latest     WatchEvidence // of the latest stream that has ended, or whose member has failed
+	hasOffered bool          // this node has made an offer
+}
+
+// noteAnswer records that a member has answered any ask.
+func (w *watches) noteAnswer() {
+	if w.hasOffered && w.latest == NotWatchedYet {
+		w.latest = Inconclusive
+	}
 }
 
 // ringDistance returns how far along the ring one name is behind another one.
@@ -227,10 +235,13 @@ func (w *watches) remove(n *neighbor) {
 // Watchable reports whether this node agrees to be watched.
 func (n *node) Watchable() bool { return n.params.Watches != NoWatches && !n.HasLeft() }
 
-// WatchEvidence returns what the watch streams show now.
-func (m *Machine) WatchEvidence() WatchEvidence {
-	if m.watches.find(func(n *neighbor) bool { return n.intact }) != nil {
-		return StreamIntact
+// WatchEvidence returns what the watch streams show about a member.
+func (m *Machine) WatchEvidence(name string) WatchEvidence {
+	switch {
+	case m.watches.find(func(n *neighbor) bool { return n.ended && n.member.Name == name }) != nil:
+		return StreamsEnded
+	case m.params.Watches == NoWatches, m.watches.find(func(n *neighbor) bool { return n.intact }) != nil:
+		return Inconclusive
 	}
 	return m.watches.latest
 }
@@ -283,7 +294,7 @@ func (m *Machine) neighborChanged(x *member) {
 	}
 	if n := w.of(x); n != nil && !isPresent(x) {
 		if n.intact && x.state == Dead {
-			w.latest = StreamIntact
+			w.latest = Inconclusive
 		}
 		m.release(n)
 		w.remove(n)
@@ -391,6 +402,7 @@ func (m *Machine) offerWatch(n *neighbor) {
 	a := m.asks.add(pingWithOffer, n.member, n.member.Identity, 0)
 	a.phase = direct
 	n.state, n.seq = offered, a.seq
+	m.watches.hasOffered = true
 	m.asks.pingNeighbor(a)
 	m.timers.set(&a.timer, a, m.clock.now.after(m.params.ProbeTimeout).after(a.extra))
 }
