@@ -18,13 +18,19 @@ import (
 )
 
 // removeMembers removes members that are gone for good. The arguments are an
-// address and their names. If one of them is alive, none is removed.
+// address and their names.
 func removeMembers(ctx context.Context, r *request) error {
 	node, err := r.visit(ctx)
 	if err != nil {
 		return err
 	}
-	names := slices.Compact(slices.Sorted(slices.Values(r.args[1:])))
+	return r.removeAll(ctx, node, r.args[1:])
+}
+
+// removeAll removes members and prints their names. If one of them is alive, none
+// is removed.
+func (r *request) removeAll(ctx context.Context, node *cluster.Node, names []string) error {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	errs := make([]error, len(names))
 	task.ForEach(names, callsAtOnce, func(i int, name string) { errs[i] = r.checkNotAlive(ctx, node, name) })
 	if err := errors.Join(errs...); err != nil {
