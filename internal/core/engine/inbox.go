@@ -270,13 +270,16 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
+		if b.overflow == nil && b.count >= b.depth && !b.contains(body) {
+			dropped += b.beginOverflow()
+		}
 		if b.admits(body) {
 			b.count++
 			b.bytes += len(body)
 			m.bodies = append(m.bodies, bytes.Clone(body))
 		}
 	}
-	dropped = len(bodies) - len(m.bodies)
+	dropped += len(bodies) - len(m.bodies)
 	if len(m.bodies) == 0 {
 		b.finish(p)
 		return dropped
@@ -291,17 +294,6 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.messages = slices.Insert(b.messages, at, m)
 	Wake(b.wakeMessages)
 	return dropped
-}
-
-// admits reports whether a message may be queued. The lock must be held.
-func (b *Inbox) admits(body []byte) bool {
-	if b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes) {
-		return b.overflow == nil || b.overflow.take(body) || b.count < b.depth/2
-	}
-	if b.overflow == nil {
-		b.overflow = newOverflow(b.messages)
-	}
-	return false
 }
 
 // DelayMessages is called by a Join. It delays the messages in packets that are

@@ -15,20 +15,26 @@ func TestFullInboxDropsDuplicatesUntilEmpty(t *testing.T) {
 	take := func(n int) (bodies []string) {
 		for range n {
 			if m, _ := b.nextMessages(); m != nil {
-				bodies = append(bodies, string(m.bodies[0]))
+				for _, body := range m.bodies {
+					bodies = append(bodies, string(body))
+					b.release(len(body))
+				}
 			}
 		}
 		return bodies
 	}
-	put("a", "a", "b", "c")
-	got := take(2)
-	put("a", "b", "c", "c", "d")
+	put("a", "a", "b", "c", "d") // c takes the place of the second a
+	got := take(3)
+	put("a", "b", "c", "d", "d", "e")
 	got = append(got, take(3)...)
 	put("b", "b") // there is room for one repetition
 	got = append(got, take(2)...)
-	put("a", "a")
-	got = append(got, take(2)...)
-	if want := []string{"a", "a", "b", "c", "d", "b", "a", "a"}; !slices.Equal(got, want) {
+	put("a", "a", "a", "a") // no new message needs the room
+	got = append(got, take(3)...)
+	if want := []string{"a", "b", "c", "d", "e", "b", "a", "a", "a"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+	if b.count != 0 || b.bytes != 0 {
+		t.Errorf("the empty inbox counts %d messages and %d bytes", b.count, b.bytes)
 	}
 }
