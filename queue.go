@@ -102,27 +102,29 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	call := packet.QueueCall{Overhead: overhead, Limit: limit, RetransmitMult: q.RetransmitMult}
 	call.Transmissions, call.NumNodes = q.limit()
 	var buf [8]Broadcast // avoids an allocation
-	msgs, removed := q.take(&call, node.SeparatesNew(&call), buf[:0])
+	msgs, removed := q.take(&call, node.Preference(&call), buf[:0])
 	finishAll(removed)
 	node.Report(&call)
 	return msgs
 }
 
 // take returns the messages for a call of GetBroadcasts, and records its result.
-// If separateNew is true, new messages come without retransmissions. take appends
-// the broadcasts that have left the queue to removed.
-func (q *TransmitLimitedQueue) take(call *packet.QueueCall, separateNew bool, removed []Broadcast) (msgs [][]byte, _ []Broadcast) {
+// It appends the broadcasts that have left the queue to removed.
+func (q *TransmitLimitedQueue) take(call *packet.QueueCall, prefer packet.Preference, removed []Broadcast) (msgs [][]byte, _ []Broadcast) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	room, fresh := gossip.ListRoom(call.Overhead, call.Limit), q.queue.Load().Fresh
-	if separateNew {
+	if prefer&packet.PreferNew != 0 {
 		msgs, removed = q.queue.TakeFresh(nil, removed, &room, 1, call.Transmissions)
+	}
+	if len(msgs) == 0 && prefer&packet.PreferLatest != 0 {
+		msgs, removed = q.queue.TakeAgain(nil, removed, &room, call.Transmissions)
 	}
 	if len(msgs) == 0 {
 		msgs, removed = q.queue.Take(nil, removed, &room, call.Transmissions)
 	}
 	call.Returned, call.NewBytes = len(msgs), fresh-q.queue.Load().Fresh
-	call.LongestUnsent = q.queue.LongestFresh()
+	call.LongestUnsent, call.AtRisk = q.queue.LongestFresh(), q.queue.FewestSent() <= 1
 	return msgs, removed
 }
 

@@ -49,7 +49,7 @@ const MaxPriority = 7
 // highest priority, then the longest, then the newest.
 //
 // A message is finished when it leaves the queue: because it was sent often
-// enough ([Queue.Take], [Queue.TakeFresh]), replaced ([Queue.Add]) or removed
+// enough ([Queue.Take] and its variants), replaced ([Queue.Add]) or removed
 // ([Queue.Remove], [Queue.Prune], [Queue.Reset]). These methods append the
 // owners of the finished messages to a slice passed by the caller. So the
 // caller can notify the owners after releasing its lock. The zero value is an
@@ -67,6 +67,7 @@ type Queue[T any] struct {
 	shortest int
 	load     Load
 	picked   []uint32 // positions of the messages for the current packet
+	lastSent int      // the fewest transmissions among the messages of the latest packet, including that one
 }
 
 // Load is the total size of the messages in a queue, including the overhead in
@@ -142,12 +143,16 @@ type item[T any] struct {
 
 // NeedsPacket reports whether a packet should be sent for any of the messages.
 // The others are only piggybacked on packets that are sent anyway.
-func (q *Queue[T]) NeedsPacket(transmitLimit int) bool {
+func (q *Queue[T]) NeedsPacket(transmitLimit int) bool { return q.FewestSent() < transmitLimit }
+
+// FewestSent returns the fewest transmissions of a message, or math.MaxInt if
+// there is none.
+func (q *Queue[T]) FewestSent() int {
 	if q.Len() == 0 {
-		return false
+		return math.MaxInt
 	}
-	first, _ := q.order.Min() // it has the fewest transmissions
-	return first.sent() < transmitLimit
+	first, _ := q.order.Min()
+	return first.sent()
 }
 
 // LongestFresh returns the length of the longest message of the highest priority
@@ -234,30 +239,43 @@ func (q *Queue[T]) put(m Message[T]) (at uint32) {
 // Piggybacks left are removed, and their owners are appended to finished. The
 // returned messages must not be modified.
 func (q *Queue[T]) Take(dst [][]byte, finished []T, room *Room, transmitLimit int) ([][]byte, []T) {
-	return q.take(dst, finished, room, 1, transmitLimit, false)
+	return q.take(dst, finished, room, 1, transmitLimit, sentRange{0, math.MaxInt})
+}
+
+// TakeAgain is like Take but begins with the messages of the latest packet: it
+// skips those that have been sent less often. They wait until these have reached
+// some more receivers.
+func (q *Queue[T]) TakeAgain(dst [][]byte, finished []T, room *Room, transmitLimit int) ([][]byte, []T) {
+	return q.take(dst, finished, room, 1, transmitLimit, sentRange{q.lastSent, math.MaxInt})
 }
 
 // TakeFresh is like Take but takes only messages that have never been sent.
 // receivers is the number of members to which the caller sends them. Each
 // receiver counts as one transmission.
 func (q *Queue[T]) TakeFresh(dst [][]byte, finished []T, room *Room, receivers, transmitLimit int) ([][]byte, []T) {
-	return q.take(dst, finished, room, receivers, transmitLimit, true)
+	return q.take(dst, finished, room, receivers, transmitLimit, sentRange{0, 0})
 }
 
-// take implements Take and TakeFresh.
+// sentRange selects the messages that have been sent from min to max times.
+type sentRange struct{ min, max int }
+
+// take implements Take and its variants.
 //
 // While all queued messages fit into one packet, no further packets are sent
 // for a message after Message.Eager transmissions. To achieve this, take raises
 // the number of transmissions in the message's key to transmitLimit, so that
 // NeedsPacket ignores the message. item.skipped is the difference.
-func (q *Queue[T]) take(dst [][]byte, finished []T, room *Room, receivers, transmitLimit int, fresh bool) ([][]byte, []T) {
-	if q.Len() == 0 || fresh && q.load.Fresh == 0 {
+func (q *Queue[T]) take(dst [][]byte, finished []T, room *Room, receivers, transmitLimit int, only sentRange) ([][]byte, []T) {
+	if q.Len() == 0 {
 		return dst, finished
 	}
 	allFit := q.load.Bytes <= room.capacity // all queued messages fit into one packet
 	// Messages are moved only after the search. Otherwise the search could
 	// find a message again at its new position.
-	q.pick(room, fresh)
+	q.pick(room, only)
+	if len(q.picked) > 0 {
+		q.lastSent = q.item(q.picked[0]).key.sent() + receivers
+	}
 	for _, at := range q.picked {
 		it := q.item(at)
 		dst = append(dst, it.Body)
@@ -284,17 +302,17 @@ func (q *Queue[T]) take(dst [][]byte, finished []T, room *Room, receivers, trans
 	return dst, finished
 }
 
-// pick searches for messages that fit into room, and stores their positions in
-// q.picked. If fresh is true, it considers only messages that were never sent.
-func (q *Queue[T]) pick(room *Room, fresh bool) {
+// pick searches for the selected messages that fit into room, and stores their
+// positions in q.picked.
+func (q *Queue[T]) pick(room *Room, only sentRange) {
 	// The search begins at the lowest possible key. The highest id belongs
 	// to the newest message, which comes first.
-	start := slot{key: makeKey(0, MaxPriority, math.MaxInt, math.MaxUint64)}
+	start := slot{key: makeKey(only.min, MaxPriority, math.MaxInt, math.MaxUint64)}
 	for restart := true; restart; {
 		restart = false
 		q.order.AscendGreaterOrEqual(start, func(s slot) bool {
 			longest := room.Longest()
-			if longest < q.shortest || fresh && s.sent() > 0 {
+			if longest < q.shortest || s.sent() > only.max {
 				return false
 			}
 			if s.size() > longest {

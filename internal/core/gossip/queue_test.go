@@ -559,6 +559,22 @@ func TestTakeFresh(t *testing.T) {
 	}
 }
 
+func TestTakeAgainSkipsMessagesThatWait(t *testing.T) {
+	const size, transmitLimit = 10, 3
+	var q Queue[string]
+	q.Add(Message[string]{Body: repeatByte('a', size)}, nil)
+	q.Add(Message[string]{Body: repeatByte('b', size)}, nil)
+	var got []byte
+	for _, take := range []func([][]byte, []string, *Room, int) ([][]byte, []string){q.Take, q.TakeAgain, q.TakeAgain, q.TakeAgain, q.Take} {
+		room := ListRoom(0, size)
+		msgs, _ := take(nil, nil, &room, transmitLimit)
+		got = append(got, append(slices.Concat(msgs...), '-')[0])
+	}
+	if want := "bbb-a"; string(got) != want {
+		t.Errorf("the packets have %s, want %s", got, want)
+	}
+}
+
 func TestWhatIsQueued(t *testing.T) {
 	var q Queue[int]
 	check := func(step string, longestFresh int, needsPacket bool) {

@@ -19,7 +19,7 @@ type Remainder int32
 // The remainders. The first three are in the order of their urgency.
 const (
 	NoneRemain   Remainder = iota
-	SentRemain             // each has been sent, but not often enough
+	SentRemain             // each has been sent more than once, but not often enough
 	UnsentRemain           // no member may have got some of them
 	NotKnown               // GetBroadcasts has not returned
 )
@@ -92,6 +92,7 @@ func (u *userBroadcasts) requestLastSend(ctx context.Context, interval time.Dura
 func (u *userBroadcasts) lastSend(r lastSendRequest) {
 	progress := userProgress{finished: true}
 	if r.interval > 0 {
+		u.leaving = true
 		progress = u.sendNow()
 	}
 	progress.remainder = u.remainder(r.interval)
@@ -152,8 +153,8 @@ func (u *userBroadcasts) askQueues() Remainder {
 }
 
 // noteRemainder records the report of a queue that is not empty.
-func (q *queueChecker) noteRemainder(hasUnsent bool) {
-	if hasUnsent {
+func (q *queueChecker) noteRemainder(atRisk bool) {
+	if atRisk {
 		q.remainder.Store(int32(UnsentRemain))
 	} else {
 		q.remainder.CompareAndSwap(int32(NoneRemain), int32(SentRemain))

@@ -58,6 +58,7 @@ func queueOf(msg string, transmissions int) App {
 			call.NewBytes, call.LongestUnsent = len(msgs)*len(msg), (1-len(msgs))*len(msg)
 		}
 		sent += len(msgs)
+		call.AtRisk = sent <= 1 && sent < transmissions
 		sender.Report(&call)
 		return msgs
 	})

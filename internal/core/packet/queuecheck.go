@@ -38,7 +38,7 @@ type queueChecker struct {
 }
 
 func (q *queueChecker) check(c *QueueCall) {
-	q.noteRemainder(c.LongestUnsent > 0)
+	q.noteRemainder(c.AtRisk)
 	if (c.RetransmitMult <= 0 || c.NumNodes <= 0) && !q.warnedFew.Load() {
 		q.checkTransmissions(c)
 	}

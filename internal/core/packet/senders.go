@@ -30,17 +30,31 @@ type Sender struct {
 	checker     queueChecker
 
 	// The current call of GetBroadcasts:
-	calling   atomic.Bool
-	separates atomic.Bool  // see SeparatesNew
-	returned  atomic.Int64 // number of messages that queues have returned
-	forRing   atomic.Int64 // size of those that are new, and should go to the successor
+	calling    atomic.Bool
+	preference atomic.Uint32 // a Preference
+	returned   atomic.Int64  // number of messages that queues have returned
+	forRing    atomic.Int64  // size of those that are new, and should go to the successor
 }
 
-// SeparatesNew reports whether a queue with new messages should return no others
-// in this call. The successor would get them a second time, instead of a member
-// that lacks them.
-func (s *Sender) SeparatesNew(call *QueueCall) bool {
-	return s != nil && s.separates.Load() && call.usesRing()
+// A Preference tells a queue which messages to return. If it has none of these,
+// it returns those that were sent least often.
+type Preference uint32
+
+// The preferences, in the order in which a queue tries them.
+const (
+	// PreferNew asks for new messages without any others. The successor would
+	// get those a second time, instead of a member that lacks them.
+	PreferNew Preference = 1 << iota
+	// PreferLatest asks for the messages of the previous packet again.
+	PreferLatest
+)
+
+// Preference returns what the node asks of a queue in this call.
+func (s *Sender) Preference(call *QueueCall) Preference {
+	if s == nil || !call.usesRing() {
+		return 0
+	}
+	return Preference(s.preference.Load())
 }
 
 // Report tells the node what a queue has returned, and lets it warn of mistakes
@@ -60,11 +74,12 @@ func (s *Sender) Report(call *QueueCall) {
 type QueueCall struct {
 	Overhead, Limit int // the arguments
 	RetransmitMult  int
-	NumNodes        int // the result of that function; 0 if it is nil
-	Transmissions   int // of each broadcast, as it follows from these two
-	Returned        int // number of messages
-	NewBytes        int // size of those that were never returned before
-	LongestUnsent   int // length of the longest message that the queue has never returned
+	NumNodes        int  // the result of that function; 0 if it is nil
+	Transmissions   int  // of each broadcast, as it follows from these two
+	Returned        int  // number of messages
+	NewBytes        int  // size of those that were never returned before
+	LongestUnsent   int  // length of the longest message that the queue has never returned
+	AtRisk          bool // a message has gone to one member at most, which may have failed
 }
 
 // usesRing reports whether the successor gets the first transmission. If that

@@ -40,6 +40,7 @@ type userBroadcasts struct {
 
 	requested   bool      // engine.ScheduleUserSend was called, so a send or a round follows soon
 	idle        bool      // gossip rounds do not call GetBroadcasts until the next notification
+	leaving     bool      // lastSend was called, and the application has had messages ever since
 	sharedFirst bool      // Endpoint.Shared had the first choice of room in the latest packet
 	lastAt      time.Time // when GetBroadcasts last returned a message
 
@@ -121,11 +122,11 @@ func (u *userBroadcasts) send(r userSend) {
 		<-u.sender.newMessages
 		u.adjustPolling(false)
 	}
-	u.sender.separates.Store(!r.few)
-	defer u.sender.separates.Store(false)
+	defer u.sender.preference.Store(0)
 	var sentToAll [][]byte
 	left := slices.DeleteFunc(slices.Clone(r.targets), func(to swim.Target) bool { return u.isSlow(to.Peer) })
 	for first := true; len(left) > 0; first = false {
+		u.sender.preference.Store(uint32(u.preference(first, r.few)))
 		to := u.sendNext(left[0])
 		if u.drained {
 			break
@@ -139,6 +140,24 @@ func (u *userBroadcasts) send(r userSend) {
 	u.Metrics.Gossip(time.Since(begun)) // sends take the place of gossip rounds
 	u.result.More = !u.finish(r.targets[0]) && u.announces()
 	u.engine.UserBroadcastsSent(u.result)
+}
+
+// preference returns which messages a packet of a send should have.
+//
+// All packets of a send have the same messages, even if further new ones wait.
+// So each message reaches several different members at once, and a burst neither
+// floods the successor nor depends on it. Among few members, the successor gets
+// retransmissions too, because there is nobody else to get them.
+//
+// A node that leaves has no time for that: each message is sent once first.
+func (u *userBroadcasts) preference(first, few bool) (p Preference) {
+	if first && !few || u.leaving {
+		p |= PreferNew
+	}
+	if !first {
+		p |= PreferLatest
+	}
+	return p
 }
 
 // sendNext sends one packet of user messages, and returns its receiver: the given
@@ -175,6 +194,7 @@ func (u *userBroadcasts) reset() {
 // whether the application has no more messages.
 func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 	drained = u.sendLargeBroadcasts(to) && u.drained
+	u.leaving = u.leaving && !drained
 	u.adjustPolling(drained)
 	return drained
 }

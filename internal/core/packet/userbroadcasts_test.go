@@ -111,22 +111,26 @@ func TestSuccessorAmongTheTargetsGetsOnePacket(t *testing.T) {
 	})
 }
 
-func TestWhenAQueueSeparatesNewBroadcasts(t *testing.T) {
+func TestWhatASendAsksOfAQueue(t *testing.T) {
 	for name, c := range map[string]struct {
 		few           bool
 		transmissions int
-		want          bool
-	}{"usually": {false, 4, true}, "few members": {true, 4, false}, "one transmission": {false, 1, false}} {
+		want          [2]Preference
+	}{
+		"usually":          {false, 4, [2]Preference{PreferNew, PreferLatest}},
+		"few members":      {true, 4, [2]Preference{0, PreferLatest}},
+		"one transmission": {false, 1, [2]Preference{}},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			var queue Senders
-			n, call, got := withMembers(t, 1), &QueueCall{Transmissions: c.transmissions}, make(chan bool, 1)
+			n, call, asked := withMembers(t, 1, 2), &QueueCall{Transmissions: c.transmissions}, make(chan Preference, 2)
 			n.StartApp(appFunc(func(int, int) [][]byte {
-				got <- queue.Caller().SeparatesNew(call)
-				return nil
+				asked <- queue.Caller().Preference(call)
+				return [][]byte{[]byte("a")}
 			}))
-			n.SendUserBroadcasts(&swim.Output{User: targets(1), UserFew: c.few})
-			if <-got != c.want {
-				t.Errorf("%s: SeparatesNew is %v", name, !c.want)
+			n.SendUserBroadcasts(&swim.Output{User: targets(1, 2), UserFew: c.few})
+			if got := [2]Preference{<-asked, <-asked}; got != c.want {
+				t.Errorf("%s: the preferences are %v, want %v", name, got, c.want)
 			}
 		})
 	}
@@ -135,8 +139,8 @@ func TestWhenAQueueSeparatesNewBroadcasts(t *testing.T) {
 func TestApplicationMayEmptyItsQueueItself(t *testing.T) {
 	var queue Senders
 	call := &QueueCall{Transmissions: 4, Returned: 1}
-	if queue.Caller().Report(call); queue.Caller().SeparatesNew(call) {
-		t.Error("new broadcasts are separated for a caller that is no node")
+	if queue.Caller().Report(call); queue.Caller().Preference(call) != 0 {
+		t.Error("a caller that is no node has a preference")
 	}
 }
 

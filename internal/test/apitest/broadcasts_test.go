@@ -2,6 +2,7 @@ package apitest
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -18,6 +19,7 @@ import (
 // broadcasts begin with their number.
 type gossiper struct {
 	App
+	node     *Memberlist
 	queue    TransmitLimitedQueue
 	forwards bool          // it queues each new broadcast again
 	handling time.Duration // that NotifyMsg takes
@@ -73,7 +75,7 @@ func (g *gossiper) received() (broadcasts, mostCopies int) {
 
 // startGossipers starts a cluster of n gossipers that forward. change may be nil.
 func startGossipers(env *Env, n int, change func(i int, g *gossiper, c *Config)) (all []*gossiper) {
-	env.Cluster(n, func(c *Config) {
+	nodes := env.Cluster(n, func(c *Config) {
 		g := &gossiper{forwards: true, copies: make(map[uint32]int)}
 		g.queue.NumNodes, g.queue.RetransmitMult = func() int { return n }, c.RetransmitMult
 		c.Delegate, c.EnableCompression = g, false
@@ -82,6 +84,9 @@ func startGossipers(env *Env, n int, change func(i int, g *gossiper, c *Config))
 		}
 		all = append(all, g)
 	})
+	for i, node := range nodes {
+		all[i].node = node
+	}
 	time.Sleep(5 * time.Second)
 	return all
 }
@@ -101,6 +106,13 @@ func wantReceived(t *testing.T, all []*gossiper, want int) {
 		if got, _ := g.received(); got != want {
 			t.Errorf("member %d has %d of %d broadcasts", i, got, want)
 		}
+	}
+}
+
+// burst makes count writes of a packet each.
+func (g *gossiper) burst(count int) {
+	for number := range count {
+		g.write(number, 800)
 	}
 }
 
@@ -166,6 +178,67 @@ func TestSmallClusterSharesRetransmissions(t *testing.T) {
 	})
 }
 
+// Many programs for small clusters do not forward. The length of the burst is a
+// multiple of the number of receivers, so that taking turns would give the same
+// packets to the same member again.
+func TestBurstReachesSmallClusterDirectly(t *testing.T) {
+	const count = 24
+	for members := 3; members <= 5; members++ {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			all := startGossipers(env, members, func(_ int, g *gossiper, _ *Config) { g.forwards = false })
+			all[0].burst(count)
+			time.Sleep(time.Second)
+			wantReceived(t, all, count)
+		})
+	}
+}
+
+// Any one member may be the successor, and may have failed.
+func TestBurstDoesNotWaitForTheSuccessor(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		all := startGossipers(env, 7, func(_ int, g *gossiper, _ *Config) { g.forwards = false })
+		all[0].burst(200)
+		time.Sleep(100 * time.Millisecond)
+		for i, g := range all {
+			if got, _ := g.received(); got < 5 {
+				t.Errorf("member %d has only %d broadcasts after 100 ms", i, got)
+			}
+		}
+	})
+}
+
+// All packets of a burst would fill the successor's send queue.
+func TestBurstReachesEachMemberOverASlowTransport(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const count = 100
+		all := startGossipers(env, 9, func(_ int, _ *gossiper, c *Config) {
+			Intercept(&Interceptor{Write: func([]byte, Address) error { time.Sleep(3 * time.Millisecond); return nil }})(c)
+		})
+		all[0].burst(count)
+		time.Sleep(3 * time.Second)
+		wantReceived(t, all, count)
+	})
+}
+
+// There is no state to hand over. Sending each broadcast to four members would
+// take longer than Leave has.
+func TestLeaveSendsEachBroadcastOnceFirst(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const count = 200
+		var log LogRecorder
+		all := startGossipers(env, 6, func(_ int, _ *gossiper, c *Config) { log.Install(c) })
+		all[0].burst(count)
+		if err := errors.Join(all[0].node.Leave(time.Second), all[0].node.Shutdown()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		wantReceived(t, all, count)
+		if len(log.Matching("this node leaves with unsent broadcasts, and could not hand its state over: writes may be lost")) != 1 {
+			t.Error("there is no warning, although some broadcasts went to only one member, which might have failed")
+		}
+	})
+}
+
 func TestSingleTransmissionsGoToAllMembers(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		all := startGossipers(env, 5, func(_ int, g *gossiper, _ *Config) { g.forwards, g.queue.RetransmitMult = false, 1 })
@@ -186,12 +259,14 @@ func TestSmallClusterSustainsItsRate(t *testing.T) {
 			if left := all[0].queue.NumQueued(); left > count/10 {
 				t.Errorf("%+v: %d of %d writes are still queued", test, left, count)
 			}
+			time.Sleep(time.Second)
+			wantReceived(t, all, count)
 		})
 	}
 }
 
 // The copies of a burst overflow the queue of a slow NotifyMsg. A few new ones
-// arrive just when it is full.
+// may arrive just when it is full.
 func TestBurstReachesSlowMembers(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		const count = 1200
