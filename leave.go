@@ -44,7 +44,7 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 	defer func() { <-m.leaving }()
 	isHeir, end := m.streams.BeginLeave()
 	defer end()
-	if ctx.Err() == nil && !m.hasLeft() && m.NumMembers() > 1 {
+	if ctx.Err() == nil && m.leavesOthersBehind() {
 		m.saveLastWrites(ctx, isHeir)
 	}
 	acked := make(chan struct{})
@@ -167,6 +167,13 @@ func (m *Memberlist) admitted(ctx context.Context, self *swim.Identity) bool {
 		m.log.Warn("this node is not a member", "error", err)
 	}
 	return err == nil
+}
+
+// leavesOthersBehind reports whether this node is a member, and others may lack
+// its writes. Failed ones count, because it may be this node that is cut off.
+func (m *Memberlist) leavesOthersBehind() (does bool) {
+	m.engine.View(func(c *swim.Machine) { does = !c.HasLeft() && c.NumAlive()+c.NumFailed() > 1 })
+	return does
 }
 
 // hasLeft reports whether this node has left, or its Alive delegate has refused

@@ -8,8 +8,8 @@ import (
 
 // A push/pull carries at most 20 MiB. With a larger map no member can join, and
 // a rolling restart loses everything. A member knows only the writes that have
-// reached it, so there are two limits, whose sum fits. Both sides of a partition
-// may fill the map, which fits too; three sides may exceed it.
+// reached it, so there are two limits, whose sum fits. In a partition each side
+// may fill the map, so together they may exceed it.
 const (
 	maxSize   = 8 << 20  // bytes in this replica
 	maxUnsent = 10 << 20 // bytes that all members together have accepted, and not yet sent

@@ -218,6 +218,24 @@ func TestLeaveWithoutHandover(t *testing.T) {
 	})
 }
 
+func TestLeaveOfALoneNode(t *testing.T) {
+	t.Run("it is cut off", func(t *testing.T) {
+		withWriters(t, 2, nil, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+			network.Partition([]string{"w0"}, []string{"w1"})
+			time.Sleep(time.Minute)
+			all[0].burst()
+			all[0].leave(t, 5*time.Second, 0, true)
+		})
+	})
+	t.Run("the others have left", func(t *testing.T) {
+		withWriters(t, 2, nil, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+			all[1].leave(t, 5*time.Second, time.Second, false)
+			all[0].burst()
+			all[0].leave(t, 5*time.Second, 0, false)
+		})
+	})
+}
+
 func TestLeaveWarnsOfLostWrites(t *testing.T) {
 	const half = 2500 * time.Millisecond
 	blockState := func(t *testing.T, _ *memberlisttest.Network, w *writer) {
