@@ -15,10 +15,10 @@ import (
 // ceil(log10(n+1)) times in a cluster of n nodes, and at least once.
 //
 // The transmissions of one node reach only some members of a large cluster:
-// with a RetransmitMult of 4, only 12 % of a cluster of 100. In a burst, they
-// miss members of a small cluster too. So each member must queue a broadcast
-// again when it receives it for the first time: docs/delegates.md has the code.
-// It then reaches all members, with the exceptions in docs/guarantees.md.
+// with a RetransmitMult of 4, only 12 % of a cluster of 100. So each member must
+// queue a broadcast again when it receives it for the first time:
+// docs/delegates.md has the code. It then reaches all members, with the
+// exceptions in docs/guarantees.md.
 //
 // Call GetBroadcasts on the goroutine of Delegate.GetBroadcasts, so that the
 // queue finds its node. Otherwise the node logs none of the warnings below, new

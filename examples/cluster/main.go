@@ -11,7 +11,8 @@
 //
 // The last script shows three failures. The nodes have a Config.HostTimeout of
 // 1 s. So they know of a crash at once, and of a pulled cable after a second,
-// while they spare a stalled process for five seconds.
+// while they tolerate a stalled process for five seconds. The unplugged node
+// itself needs half a minute to declare all others dead.
 //
 // The page in the browser draws the nodes with their packets, their shards and a
 // shared color. It has buttons for the commands, and links to the status pages
