@@ -35,8 +35,9 @@
 // leaves, too.
 //
 // A visitor never counts as a replica. Each call for a map downloads all of it
-// into memory, whatever Options.MaxBytes the members have. That limit still
-// applies to writes: put fails if no member has room for the value.
+// into memory, whatever Options.MaxBytes the members have. Members accept its
+// writes up to twice that limit, like those of any other member. So put can fill a
+// store further while the members' own writes fail with ErrFull.
 //
 // # Flags
 //
@@ -69,9 +70,11 @@
 // that are empty, not printable, or begin or end with a space are quoted Go
 // strings. With -json, an entry has key, value, writer and, if it expires,
 // ttl_seconds. For bytes that are not UTF-8 it also has key_base64 or value_base64.
-// This copies any value:
 //
-//	memberlist get -raw 10.0.0.7 MAP A | memberlist put -value-file - 10.0.0.7 MAP B
+// This copies any value. Do not use a pipe: if get fails, put reads an empty value
+// and stores it.
+//
+//	memberlist get -raw 10.0.0.7 MAP A > value && memberlist put -value-file value 10.0.0.7 MAP B
 //
 // The command put asks the members to decode the value with their program's type,
 // and refuses it if one cannot: False is no bool. Above 700 KiB, it only checks
