@@ -52,7 +52,7 @@ func keys(ctx context.Context, r *request) error {
 // validateKeys returns what is wrong with the arguments of the command keys.
 func (r *request) validateKeys() error {
 	if r.keyFile == "" {
-		return errors.New("the flag -key-file with the current key of the cluster is missing")
+		return errors.New("the flag -key-file with the current key of the cluster is missing or empty")
 	}
 	args := r.args[1:]
 	if len(args) == 0 {

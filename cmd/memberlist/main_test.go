@@ -307,6 +307,8 @@ func TestHints(t *testing.T) {
 		want string
 	}{
 		{[]string{"members", "-label", "test", addr}, "-key-file"},
+		{[]string{"remove", "-label", "test", "-key-file", "", addr, "b"}, "-key-file is missing or empty"},
+		{append([]string{"members", "-label", "", addr}, flags[2:]...), "-label is missing or empty"},
 		{[]string{"members", "-label", "test", "-key-file", other, addr}, "another key"},
 		{append([]string{"members", addr}, flags[2:]...), "-label"},
 		{append([]string{"members", httpAddr}, flags...), "is an HTTP server"},
@@ -412,7 +414,7 @@ func TestWrongArguments(t *testing.T) {
 		"members -name [ a":       "syntax error in pattern",
 		"ping http://a/members/":  "the address of a node, not the URL",
 
-		"keys a":                     "-key-file with the current key",
+		"keys a":                     "-key-file with the current key of the cluster is missing or empty",
 		"keys -key-file k a new":     `unknown change "new"`,
 		"keys -key-file k a list f":  "list needs no file",
 		"keys -key-file k a use":     "use needs a file",

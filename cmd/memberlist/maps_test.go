@@ -97,7 +97,7 @@ func TestMapCommands(t *testing.T) {
 func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
 	s := startShop(t)
 	out := s.run(t, "put", "-force", "prices", "tea", "cheap")
-	if _, _, err := s.prices.Lookup("tea"); !errors.Is(err, cluster.ErrUndecodable) || !strings.Contains(out, "the map holds JSON") {
+	if _, _, err := s.prices.Lookup("tea"); !errors.Is(err, cluster.ErrUndecodable) || !strings.Contains(out, "the value is not JSON") {
 		t.Errorf("after put: %v; the command says %q", err, out)
 	}
 	out = s.run(t, "delete", "prices", "tea")
@@ -110,7 +110,7 @@ func TestMemberHasWriteWhenCommandReturns(t *testing.T) {
 func TestPutAsksForTheType(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ name, value, refusal string }{
-		"no JSON":           {"flags", "False", "the value is not JSON"},
+		"no JSON":           {"flags", "False", `member "a" reads "flags" as bool, and the value is not JSON`},
 		"JSON of a string":  {"flags", `"yes"`, "as bool, and cannot decode"},
 		"first key":         {"empty", "one", "the value is not JSON"},
 		"long and no JSON":  {"flags", strings.Repeat("x", admin.MaxData+1), "the value is not JSON"},

@@ -97,7 +97,7 @@ func keyFileHint(err error) string {
 	var invalid *wire.Error
 	switch {
 	case errors.Is(err, wire.ErrNoKeys):
-		return "The cluster is encrypted: add -key-file FILE."
+		return "The cluster is encrypted, and -key-file is missing or empty: add -key-file FILE."
 	case errors.Is(err, wire.ErrNotSealed):
 		return "The cluster is not encrypted: omit -key-file."
 	case errors.As(err, &invalid) && invalid.Layer == wire.LayerSeal:
@@ -126,7 +126,7 @@ func (r *request) flagHint(ctx context.Context, addr string, failed error) strin
 	case !secure && (r.conf.Transport == nil || r.tls.given()) && r.usesTCPTransport(ctx):
 		return "The node uses package tcptransport without TLS: pass -tcp, and no flags for TLS."
 	case r.conf.Label == "":
-		return "The node closes the connection, as it does for another label: add -label LABEL."
+		return "The node closes the connection, as it does for another label, and -label is missing or empty: add -label LABEL."
 	}
 	return "The node closes the connection, as it does for another label: is -label right?"
 }

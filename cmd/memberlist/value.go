@@ -80,9 +80,9 @@ func (r *request) checkValue(ctx context.Context, node *cluster.Node, name, valu
 		switch {
 		case v.Error == "":
 		case v.IsJSON && !isJSON(value):
-			c.err = fmt.Errorf("the map holds JSON, and the value is not JSON: %q reads %q as %s", reply.member, name, v.Type)
+			c.err = fmt.Errorf("member %q reads %q as %s, and the value is not JSON", reply.member, name, v.Type)
 		case fits:
-			c.err = fmt.Errorf("%q reads %q as %s, and cannot decode the value: %s", reply.member, name, v.Type, v.Error)
+			c.err = fmt.Errorf("member %q reads %q as %s, and cannot decode the value: %s", reply.member, name, v.Type, v.Error)
 		}
 	}
 	return c
