@@ -61,7 +61,8 @@
 //	-force            put: store a value that members cannot decode
 //
 // A node reports a call with a wrong label or key as a problem, like any other
-// such sender.
+// such sender. With tcptransport, a wrong label also causes wrong_transport, because
+// the program then tries other protocols to find the cause.
 //
 // # Values and quoting
 //

@@ -15,17 +15,20 @@ import (
 	"io"
 	"log/slog"
 	"math/big"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/status"
 	"github.com/memberlist/memberlist/tcptransport"
@@ -452,18 +455,74 @@ func TestLabelForEncryptedClusterWithoutOne(t *testing.T) {
 }
 
 // The search for the cause of an error must not give the node another problem.
-func TestWrongKeyIsNoWrongLabel(t *testing.T) {
+func TestDiagnosisCausesNoOtherProblem(t *testing.T) {
 	t.Parallel()
-	for _, flags := range [][]string{nil, {"-key-file", keyFile(t, "the other key 16")}} {
-		node := startNode(t, "a")
-		args := append([]string{"members", "-label", "test", node.LocalNode().Address()}, flags...)
-		if err := run(t.Context(), args, io.Discard, io.Discard); keyFileHint(err) == "" {
-			t.Errorf("%q: got %v, want an error about the key", args, err)
-		}
-		for _, p := range node.Problems() {
-			if p.Code == string(memberlist.CodeWrongLabel) {
-				t.Errorf("%q: the node reports: %s", args, p.Text)
+	right, wrong := keyFile(t, string(secretKey)), keyFile(t, "the other key 16")
+	refusals := []memberlist.Code{
+		memberlist.CodeWrongLabel, memberlist.CodeWrongKey, memberlist.CodeSenderHasNoKey, memberlist.CodeNodeHasNoKey, memberlist.CodeBadMessage,
+	}
+	unchanged := func(*memberlist.Config) {}
+	noKey := func(c *memberlist.Config) { c.SecretKey = nil }
+	noLabel := func(c *memberlist.Config) { c.Label = "" }
+	plaintext := func(c *memberlist.Config) { c.GossipVerifyIncoming, c.GossipVerifyOutgoing = false, false }
+	for name, test := range map[string]struct {
+		tweak         func(*memberlist.Config)
+		keyFile, hint string
+		cause         memberlist.Code
+	}{
+		"command has no key":    {unchanged, "", "add -key-file", memberlist.CodeSenderHasNoKey},
+		"wrong key":             {unchanged, wrong, "another key", memberlist.CodeWrongKey},
+		"node has no key":       {noKey, right, "omit -key-file", memberlist.CodeNodeHasNoKey},
+		"node does not use key": {plaintext, right, "omit -key-file", ""},
+		"node has no label":     {noLabel, right, "omit -label", memberlist.CodeWrongLabel},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := startNode(t, "a", test.tweak)
+			for _, command := range []string{"members", "maps"} {
+				args := []string{command, "-label", "test", "-key-file", test.keyFile, node.LocalNode().Address()}
+				if err := run(t.Context(), args, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), test.hint) {
+					t.Errorf("%s: got %v, want %q", command, err, test.hint)
+				}
 			}
+			for _, p := range node.Problems() {
+				if code := memberlist.Code(p.Code); code != test.cause && slices.Contains(refusals, code) {
+					t.Errorf("the node reports %s: %s", code, p.Text)
+				}
+			}
+		})
+	}
+}
+
+// A paused node reads its connections when it resumes, and would report HTTP or
+// TLS as a wrong label. A listener that does not accept stands for it.
+func TestPausedNodeGetsOnlyItsOwnProtocol(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	addr := listener.Addr().String()
+	err = run(t.Context(), []string{"members", "-label", "test", "-timeout", "1s", addr}, io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), "paused") {
+		t.Errorf("got %v", err)
+	}
+	last, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer last.Close()
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if conn.RemoteAddr().String() == last.LocalAddr().String() {
+			return
+		}
+		if sent, _ := io.ReadAll(conn); len(sent) > 0 && wire.Type(sent[0]) != wire.TypeLabel {
+			t.Errorf("the node gets %.20q", sent)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package main
 
 // This file asks a node at its own port, and finds out why one does not answer.
+// A node reports HTTP or TLS at its port as a problem, such as a wrong label. So
+// these protocols are tried last.
 
 import (
 	"context"
@@ -64,6 +66,9 @@ func httpServerError(addr string) error {
 	return fmt.Errorf("%s %w. If it serves a status page, pass the URL of the page: http://%[1]s/…", addr, errHTTP)
 }
 
+// silenceHint explains a timeout on an established connection.
+const silenceHint = "Its host accepts connections, but the process does not answer: it is paused or overloaded, or it is no node."
+
 // fetch returns the members that the node knows. If that fails, the error says
 // why, and which flag to change.
 func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
@@ -77,7 +82,7 @@ func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
 		return nodes, err
 	case isUnreachable(err):
 		return nil, withHint(err, dialHint(err))
-	case errors.Is(err, wire.ErrNotSealed) && r.speaksHTTP(ctx, addr):
+	case errors.Is(err, wire.ErrNotSealed) && !r.answers(ctx, r.conf.Transport, r.conf.Label) && r.speaksHTTP(ctx, addr):
 		return nil, httpServerError(addr)
 	case keyFileHint(err) != "":
 		return nil, withHint(err, keyFileHint(err))
@@ -85,7 +90,12 @@ func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
 	if failed := r.connect(ctx, addr); failed != nil {
 		return nil, withHint(err, dialHint(failed))
 	}
-	if r.speaksHTTP(ctx, addr) {
+	switch {
+	case isTimeout(err) && r.isPaused(ctx, addr):
+		return nil, withHint(err, silenceHint)
+	case !isTimeout(err) && r.conf.Label != "" && r.answers(ctx, r.conf.Transport, ""):
+		return nil, withHint(err, "The cluster has no label: omit -label.")
+	case r.speaksHTTP(ctx, addr):
 		return nil, httpServerError(addr)
 	}
 	return nil, withHint(err, r.flagHint(ctx, addr, err))
@@ -99,7 +109,7 @@ func keyFileHint(err error) string {
 	case errors.Is(err, wire.ErrNoKeys):
 		return "The cluster is encrypted, and -key-file is missing or empty: add -key-file FILE."
 	case errors.Is(err, wire.ErrNotSealed):
-		return "The cluster is not encrypted: omit -key-file."
+		return "The node has no key, or GossipVerifyOutgoing is off: omit -key-file."
 	case errors.As(err, &invalid) && invalid.Layer == wire.LayerSeal:
 		return "The cluster uses another key than those in the file of -key-file."
 	}
@@ -118,9 +128,7 @@ func (r *request) flagHint(ctx context.Context, addr string, failed error) strin
 	case secure && isAlert(failed):
 		return "The node refuses the certificate of -tls-cert."
 	case isTimeout(failed):
-		return "Its host accepts connections, but the process does not answer: it is paused or overloaded, or it is no node."
-	case r.conf.Label != "" && r.answers(ctx, r.conf.Transport, ""):
-		return "The cluster has no label: omit -label."
+		return silenceHint
 	case !secure && r.conf.Transport != nil && r.answers(ctx, nil, r.conf.Label):
 		return "The node does not use package tcptransport: omit -tcp and the flags for TLS."
 	case !secure && (r.conf.Transport == nil || r.tls.given()) && r.usesTCPTransport(ctx):
@@ -147,14 +155,32 @@ func (r *request) connect(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// answers reports whether the node answers with another transport or label.
+// isPaused reports whether the other side ignores the end of a connection. A
+// running server closes its side, too, and a node takes it for a port check.
+func (r *request) isPaused(ctx context.Context, addr string) bool {
+	ctx, cancel := r.diagnosisContext(ctx)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
+	_ = conn.(*net.TCPConn).CloseWrite() // Read meets the same error
+	_, err = conn.Read(make([]byte, 1))
+	return isTimeout(err)
+}
+
+// answers reports whether a node answers with this transport and label, even if
+// it refuses the key. It decodes plaintext, which may also be from another server.
 func (r *request) answers(ctx context.Context, transport memberlist.Transport, label string) bool {
 	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
 	conf := *r.conf
 	conf.Transport, conf.Label = transport, label
+	conf.GossipVerifyIncoming = false
 	_, err := memberlist.FetchMembers(ctx, &conf, r.args[0])
-	return err == nil || keyFileHint(err) != ""
+	return err == nil || keyFileHint(err) != "" || errors.As(err, new(*memberlist.RemoteError))
 }
 
 // usesTCPTransport reports whether the node uses tcptransport without TLS.
@@ -168,8 +194,7 @@ func (r *request) usesTCPTransport(ctx context.Context) bool {
 }
 
 // speaksHTTP reports whether there is an HTTP server at an address. It uses no
-// proxy, which would answer itself (RFC 9110, section 15.6.3). A node reports the
-// request as a problem, so it is sent only if the answer may have been HTTP.
+// proxy, which would answer itself (RFC 9110, section 15.6.3).
 func (r *request) speaksHTTP(ctx context.Context, addr string) bool {
 	ctx, cancel := r.diagnosisContext(ctx)
 	defer cancel()
