@@ -71,6 +71,7 @@
 // that are empty, not printable, or begin or end with a space are quoted Go
 // strings. With -json, an entry has key, value, writer and, if it expires,
 // ttl_seconds. For bytes that are not UTF-8 it also has key_base64 or value_base64.
+// On a terminal, the table of put shows only the size of a value above 1 KiB.
 //
 // This copies any value. Do not use a pipe: if get fails, put reads an empty value
 // and stores it.

@@ -15,6 +15,10 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 )
 
+// maxEcho is the length of the longest value that put prints to a terminal. With
+// escapes, it can fill a screen.
+const maxEcho = 1 << 10
+
 // listMaps lists the maps, or the keys of one. The arguments are the address of
 // a member, and optionally a map and a prefix.
 func listMaps(ctx context.Context, r *request) error {
@@ -75,6 +79,9 @@ func putKey(ctx context.Context, r *request) error {
 	})
 	if err != nil {
 		return err
+	}
+	if r.isTerminal && !r.json && len(written.Value) > maxEcho {
+		written.Value = fmt.Sprintf("(%d bytes)", len(written.Value))
 	}
 	return r.printEntry(written)
 }

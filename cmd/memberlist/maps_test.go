@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 	"testing/synctest"
 	"time"
 
@@ -189,6 +191,34 @@ func TestBinaryValueIsUnchanged(t *testing.T) {
 	err = run(t.Context(), []string{"get", "-raw", "-label", t.Name(), "-timeout", "30s", s.addr, "blobs", "k"}, &raw, &raw)
 	if err != nil || raw.String() != value {
 		t.Errorf("get -raw prints %q, and returns %v", raw.String(), err)
+	}
+}
+
+// recorder has the mode of a file, but keeps what is written.
+type recorder struct {
+	fs.File
+	strings.Builder
+}
+
+func TestPutShortensValueOnlyOnTerminal(t *testing.T) {
+	s := startShop(t)
+	files := fstest.MapFS{"terminal": {Mode: fs.ModeDevice | fs.ModeCharDevice}, "pipe": {Mode: fs.ModeNamedPipe}}
+	long := strings.Repeat("x", 2000)
+	for _, test := range []struct{ output, flag, value, want string }{
+		{"terminal", "-json=false", long, " (2000 bytes)\n"},
+		{"terminal", "-json=false", "short", " short\n"},
+		{"terminal", "-json", long, long},
+		{"pipe", "-json=false", long, long},
+	} {
+		file, err := files.Open(test.output)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out := &recorder{File: file}
+		err = run(t.Context(), []string{"put", test.flag, "-label", t.Name(), "-timeout", "30s", s.addr, "blobs", "k", test.value}, out, io.Discard)
+		if err != nil || !strings.Contains(out.String(), test.want) {
+			t.Errorf("%s, %s: got %.100q, %v; want %.20q", test.output, test.flag, out, err, test.want)
+		}
 	}
 }
 

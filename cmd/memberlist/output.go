@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"unicode"
 	"unicode/utf16"
@@ -45,6 +46,16 @@ func printLines(w io.Writer, lines string) error {
 		}
 	}
 	return nil
+}
+
+// isTerminal reports whether w is a character device, and so no pipe or file.
+func isTerminal(w io.Writer) bool {
+	file, ok := w.(fs.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&fs.ModeCharDevice != 0
 }
 
 // withHint adds a line to an error that says what to do.
