@@ -25,8 +25,9 @@ const maxBytes = math.MaxInt / 4
 
 // joinCluster starts a visitor that is named after the command.
 func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
-	members, err := r.fetch(ctx)                                  // its errors name the cause
-	if r.command == "keys" && errors.Is(err, wire.ErrNotSealed) { // it cannot omit -key-file, as the hint says
+	members, err := r.fetch(ctx) // its errors name the cause
+	if r.command == "keys" && errors.Is(err, wire.ErrNotSealed) {
+		// The hint of fetch is to omit -key-file, which this command needs.
 		return nil, errors.New("the node does not encrypt its messages: it has no key, or GossipVerifyOutgoing is off")
 	}
 	if err != nil {
