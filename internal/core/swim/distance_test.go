@@ -137,3 +137,14 @@ func TestOwnDistancesAreMeasured(t *testing.T) {
 		}
 	}
 }
+
+// A member with several addresses may reply from another one. Its coordinate
+// shows that no helper has relayed the ack.
+func TestAckFromAnotherAddressIsMeasured(t *testing.T) {
+	m := newZonedMachine(t, 1)
+	ping, _ := m.awaitPing()
+	m.AckAt(m.now, m.now, addrOf(99), &wire.Ack{SeqNo: ping.SeqNo, Coordinate: vivaldi.Initial().Append(nil)})
+	if _, ok := m.Distance("a", "m0"); !ok {
+		t.Error("the distance is unknown")
+	}
+}

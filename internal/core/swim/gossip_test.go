@@ -135,3 +135,22 @@ func TestCongestionLeavesOutNoJoinWithoutPushPulls(t *testing.T) {
 		t.Errorf("%d of %d joins are queued", got, joins)
 	}
 }
+
+// Only piggybacks mostly stay in the zone: gossip has chosen its receivers so.
+func TestGossipToAnotherZoneCarriesBroadcasts(t *testing.T) {
+	m := newZonedMachine(t, 59)
+	m.Alive(m.now, inZone(aliveOf("m0", 2, 2), "0"))
+	m.gossipTo(m.table.find("m1"))
+	if out := m.takeOutput(); len(out.Gossip) != 1 || len(out.Gossip[0].Broadcasts) != 1 {
+		t.Errorf("the gossip is %+v, want one packet with the update", out.Gossip)
+	}
+}
+
+func TestNodeWithoutMembersSleeps(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.PushPullInterval = 0, 0 })
+	m.PollUser(PollInRounds)
+	m.run(time.Second, func(*Output) {})
+	if at, ok := m.Deadline(); ok {
+		t.Errorf("a timer is due in %v", at.Sub(m.now))
+	}
+}

@@ -188,3 +188,19 @@ func TestStallsDoNotSlowTheNextCheck(t *testing.T) {
 	r.wait(knownWithin)
 	r.wantDead(r.names[0])
 }
+
+// The other watcher of the member may fail at the same time.
+func TestSecondWatcherJudgesASilentHost(t *testing.T) {
+	r := newTestRing(t, 5, time.Second)
+	r.set(vanished, r.names[1])
+	r.wait(knownWithin)
+	r.wantDead(r.names[1])
+}
+
+func TestPingBeforeTheSilenceSparesNoHost(t *testing.T) {
+	r := newTestRing(t, 5, time.Second)
+	r.receivePing(r.names[0], numberOf(r.names[0]))
+	r.set(vanished, r.names[0])
+	r.wait(knownWithin)
+	r.wantDead(r.names[0])
+}

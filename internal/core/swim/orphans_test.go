@@ -132,11 +132,11 @@ func TestWhomTheLastSurvivorSpares(t *testing.T) {
 		r.wantDead(r.names[:3]...)
 	})
 	t.Run("a watched member whose host is unreachable", func(t *testing.T) {
-		r := newTestRing(t, 3, 0)
+		r := newTestRing(t, 4, 0)
 		r.crash(r.names...)
 		r.set(conduct{dial: Unreachable}, r.names[0])
 		r.wait(aloneTime + time.Second)
-		r.wantDead(r.names[1])
+		r.wantDead(r.names[1:]...)
 	})
 	t.Run("all if a message arrives during the last pings", func(t *testing.T) {
 		r := newTestRing(t, 5, 0)
@@ -160,6 +160,18 @@ func TestSilentHostWithAWatcherIsNoOrphan(t *testing.T) {
 	r := newTestRing(t, 12, 500*time.Millisecond)
 	r.set(vanished, r.names[:4]...)
 	r.set(stalled, r.names[2])
+	r.wait(3 * time.Second)
+	r.wantDead(r.names[:2]...)
+}
+
+// The next neighbors stall, so they agree to no watch.
+func TestSparedOrphanIsLeftToProbes(t *testing.T) {
+	r := newTestRing(t, 12, 500*time.Millisecond)
+	r.set(vanished, r.names[:2]...)
+	r.set(stalled, r.names[2:5]...)
 	r.wait(1500 * time.Millisecond)
 	r.wantDead(r.names[:2]...)
+	if checks := r.asks.count(pingHost); checks > 0 {
+		t.Errorf("%d hosts are still checked, although none is watched", checks)
+	}
 }

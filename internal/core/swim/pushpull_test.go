@@ -104,3 +104,12 @@ func TestPushPullWithLivingMembers(t *testing.T) {
 		t.Errorf("%d push/pulls in an hour, want at least 50", pushPulls)
 	}
 }
+
+// Old versions of the protocol state no name in a ping.
+func TestNamelessStreamPingCausesNoInquiry(t *testing.T) {
+	m := newTestMachine(t)
+	m.StreamPinged(m.now, Peer{Addr: addrOf(2)})
+	if got := m.takeOutput().PushPulls; len(got) > 0 {
+		t.Errorf("push/pulls: %+v", got)
+	}
+}

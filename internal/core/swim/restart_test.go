@@ -1,6 +1,8 @@
 package swim
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
@@ -77,5 +79,17 @@ func TestForgedMemberIsNotExpectedBack(t *testing.T) {
 	m.fail("b")
 	if pings := m.countRestartPings("b"); pings > 0 {
 		t.Errorf("%d pings", pings)
+	}
+}
+
+// After the failure of a rack, the watchers of most of its members are gone, too.
+func TestRestartIsExpectedBehindFailedMembers(t *testing.T) {
+	m := newTestMachine(t, func(p *Params) { p.GossipInterval, p.PushPullInterval, p.ReconcileTimeout = 0, 0, 0 })
+	names := []string{"b", "c", "d", "e", "f"}
+	m.addMembers(names...)
+	slices.SortFunc(names, func(x, y string) int { return cmp.Compare(ringDistance("a", x), ringDistance("a", y)) })
+	m.fail(names...)
+	if pings := m.countPings(time.Second); len(pings) != len(names) {
+		t.Errorf("pings: %v, want some to each of %v", pings, names)
 	}
 }

@@ -1,7 +1,6 @@
 package swim
 
 import (
-	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -52,7 +51,7 @@ func TestOnlyARecentFailureIsRecognized(t *testing.T) {
 	}{
 		{"dead b 1 from c; after 9s", "b x", true},
 		{"dead b 1 from c; after 10s", "b x", false},
-		{"dead b 1 from c; after 10s", "b c x", true},
+		{"dead b 1 from c; after 10s", "x b c", true},
 		{"dead b 1 from c", "b+ x", false},
 		{"dead b 1 from c", "b' x", false},
 		{"dead b 1 from c; remove b", "b x", false},
@@ -92,12 +91,11 @@ func TestViaNamesAnEstablishedMember(t *testing.T) {
 
 // The table has a random order, which must not decide.
 func TestViaDoesNotDependOnTheOrder(t *testing.T) {
-	for _, names := range []string{"bcde", "cdeb", "debc", "ebcd"} {
-		m := newMachineAfter(t, fmt.Sprintf(
-			"start no-probes; row alive %c 1; dead %[1]c 1 from x; after 1s; know %c; after 1s; know %c %c",
-			names[0], names[1], names[2], names[3]))
-		if got, want := parseVia(m.appendVia(nil, m.self)), addrOf(numberOf(names[1:])); got != want {
-			t.Errorf("members %s: Via is %v, want the oldest living one, %v", names, got, want)
+	m := newMachineAfter(t, "start no-probes; row alive b 1; dead b 1 from x; after 1s; know c; after 1s; know d e")
+	for range 20 {
+		m.rand.Shuffle(m.Len(), m.table.swap)
+		if got := parseVia(m.appendVia(nil, m.self)); got != addrOf(3) {
+			t.Fatalf("Via is %v, want the oldest living member, c", got)
 		}
 	}
 }

@@ -99,3 +99,11 @@ func TestMemberThatWasAliveForLongIsNotForged(t *testing.T) {
 		}
 	}
 }
+
+func TestLongSuspicionProvesNoMember(t *testing.T) {
+	m := newMachineAfter(t, "start no-probes; know c d e; alive b 1; suspect b 1 from c; after 20s")
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "c"})
+	if events := eventsOf(m.takeOutput(), Departed); len(events) != 1 || events[0].Answered {
+		t.Errorf("the events are %+v, want the death of a member that has never answered", events)
+	}
+}
