@@ -64,6 +64,10 @@ func TestSuccessorIsAliveAndSelected(t *testing.T) {
 	if to, _ := m.Successor(); to.Name != third[0] {
 		t.Errorf("the successor is %q, although only %q is selected", to.Name, third)
 	}
+	m.fail(third[0])
+	if to, ok := m.Successor(); ok {
+		t.Errorf("the successor is %q, although no selected member is alive", to.Name)
+	}
 }
 
 func TestNoSuccessorWithoutGossip(t *testing.T) {

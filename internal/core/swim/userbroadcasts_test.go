@@ -81,6 +81,49 @@ func TestUserSendsTakeTurns(t *testing.T) {
 	}
 }
 
+// Recent receivers complete a send in a small cluster, but only while they may
+// get gossip.
+func TestUserSendsSkipFormerReceivers(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d", "e")
+	send := func() (names []string) {
+		m.SendUserNow(m.now)
+		to := slices.Clone(m.takeOutput().User)
+		m.UserBroadcastsSent(m.now, UserSend{To: to})
+		for _, x := range to {
+			names = append(names, x.Name)
+		}
+		return slices.Sorted(slices.Values(names))
+	}
+	send()
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "b", From: "b"})
+	m.Select(m.now, Selection{Members: []string{"b", "c", "d"}})
+	if got, want := send(), []string{"c", "d"}; !slices.Equal(got, want) {
+		t.Errorf("the receivers are %q, want %q", got, want)
+	}
+}
+
+func TestFewMembersLeaveNoChoiceOfReceivers(t *testing.T) {
+	for members, want := range map[int]bool{3: true, 5: true, 6: false} {
+		m, _ := newLargeCluster(t, members)
+		m.SendUserNow(m.now)
+		if got := m.takeOutput().UserFew; got != want {
+			t.Errorf("UserFew is %v among %d members", got, members)
+		}
+	}
+}
+
+func TestNewUserBroadcastDoesNotWaitForRetransmissions(t *testing.T) {
+	m, _ := newLargeCluster(t, 30)
+	m.UserBroadcasts(m.now)
+	to, _ := m.nextUserSend()
+	m.UserBroadcastsSent(m.now, UserSend{To: to, OnRing: 100, More: true})
+	m.UserBroadcasts(m.now)
+	if _, after := m.nextUserSend(); after != 25*time.Millisecond {
+		t.Errorf("the new broadcast is sent after %v, want 25 ms", after)
+	}
+}
+
 // The application always has broadcasts. Even a pair uses the whole allowance.
 func TestUserBroadcastBudget(t *testing.T) {
 	const seconds, packetSize, rate = 10, 1400, userRate * extraBytesPerSecond
