@@ -52,8 +52,10 @@ type Node struct {
 	stop     context.CancelFunc
 	tasks    *task.Group // the goroutines for which Close waits
 
-	lifecycle sync.Mutex // held by Start while it creates the Memberlist, and by Close
-	closed    bool       // guarded by lifecycle
+	// lifecycle is a lock that Start holds while it creates the Memberlist, and
+	// Close. A wait for a sync.Mutex would stop the clock of a synctest bubble.
+	lifecycle chan struct{}
+	closed    bool // guarded by lifecycle
 
 	timerChanged chan struct{} // holds a token when runTimers must set its timer again
 	recheckStart chan struct{} // holds a token when waitForData must check again
@@ -111,6 +113,7 @@ func New(conf *memberlist.Config, opts Options) *Node {
 		rand:         emulation.RandOf(conf.Transport, emulation.Cluster),
 		log:          logging.NewLimiter(logging.New(logging.Options{Slog: conf.Slog, Logger: conf.Logger, Output: conf.LogOutput})),
 		tasks:        task.NewGroup(),
+		lifecycle:    make(chan struct{}, 1),
 		timerChanged: make(chan struct{}, 1),
 		recheckStart: make(chan struct{}, 1),
 		unsaved:      make(chan struct{}, 1),
@@ -208,8 +211,8 @@ func (n *Node) finishStart(ctx context.Context) {
 
 // create creates the Memberlist, unless the node was started or closed before.
 func (n *Node) create(ctx context.Context) (*memberlist.Memberlist, error) {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
+	n.lifecycle <- struct{}{}
+	defer func() { <-n.lifecycle }()
 	switch {
 	case n.closed:
 		return nil, memberlist.ErrShutdown
@@ -269,8 +272,8 @@ func (n *Node) Memberlist() *memberlist.Memberlist { return n.list.Load() }
 func (n *Node) Close() error {
 	stillRunning := n.serving.close()
 	n.close()
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
+	n.lifecycle <- struct{}{}
+	defer func() { <-n.lifecycle }()
 	if n.closed {
 		return nil
 	}

@@ -307,6 +307,20 @@ func TestStartWithMemberThatSendsNothing(t *testing.T) {
 }
 
 // TestMinMembersWithoutSeeds starts two members that the application joins.
+// The second Close waits while the first one does, as that of a failing Start may.
+func TestConcurrentCloseInVirtualTime(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		n := c.nodes[1]
+		c.net.Partition([]string{"n1"})
+		go n.Close()
+		time.Sleep(time.Millisecond)
+		if err := n.Close(); err != nil || !isClosed(n.Memberlist().Done()) {
+			t.Errorf("the second Close returns %v, or before the first one", err)
+		}
+	})
+}
+
 func TestMinMembersWithoutSeeds(t *testing.T) {
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
