@@ -8,6 +8,7 @@ package entries
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -51,6 +52,24 @@ func (h *cohorts) before(limit time.Duration) int {
 	return bytes
 }
 
+// after returns the cohorts that end after a time.
+func (h *cohorts) after(limit time.Duration) []cohort {
+	return h.list[sort.Search(len(h.list), func(i int) bool { return h.list[i].end > limit }):]
+}
+
+// peak returns the most memory that cohorts within any positive span have.
+func peak(list []cohort, span time.Duration) (most int) {
+	bytes, first := 0, 0
+	for _, c := range list {
+		bytes += c.bytes
+		for ; c.end-list[first].end >= span; first++ {
+			bytes -= list[first].bytes
+		}
+		most = max(most, bytes)
+	}
+	return most
+}
+
 // evictionStep is the memory that one call of Advance evicts. That takes about a
 // millisecond, during which the node serves no other call.
 const evictionStep = 64 << 10
@@ -81,6 +100,18 @@ func (s *Store) TombstoneBytes() int { return s.memory.tombstones.bytes }
 
 // Evictable returns how many bytes a horizon up to limit can free.
 func (s *Store) Evictable(limit time.Duration) int { return s.memory.tombstones.before(limit) }
+
+// DeleteRate returns the bytes of tombstones per second, from the first one after
+// a time until now. It leaves out the busiest span, which must be positive.
+func (s *Store) DeleteRate(after, span time.Duration) float64 {
+	h := &s.memory.tombstones
+	list := h.after(after)
+	steady := h.bytes - h.before(after) - peak(list, span)
+	if steady == 0 {
+		return 0
+	}
+	return float64(steady) / max(s.now-list[0].end-span, 1<<cohortBits).Seconds()
+}
 
 // HorizonFor returns the earliest horizon up to limit that frees so many bytes,
 // or as many as possible. ok is false if it would free none.

@@ -8,6 +8,9 @@ import "time"
 // move of a pod and its volume to another host.
 const ordinaryAbsence = 5 * time.Minute
 
+// bulkTime is how long a bulk delete may take.
+const bulkTime = time.Minute
+
 // Evictable returns the memory of the tombstones that may be evicted.
 func (t *Tracker) Evictable(now time.Duration) int { return t.Store.Evictable(t.limit(now)) }
 
@@ -42,7 +45,7 @@ func (t *Tracker) Forecast(now time.Duration) (left time.Duration, ok bool) {
 		if !h.isAbsence() {
 			continue
 		}
-		absence, untilFull := now-h.Since, t.untilFull(h, now)
+		absence, untilFull := now-h.Since, t.untilFull(h)
 		if absence+untilFull < t.TombstoneTTL && absence >= min(ordinaryAbsence, untilFull) {
 			left, ok = min(left, untilFull), true
 		}
@@ -50,13 +53,14 @@ func (t *Tracker) Forecast(now time.Duration) (left time.Duration, ok bool) {
 	return left, ok
 }
 
-// untilFull returns when a hold fills the store, but at most TombstoneTTL.
-func (t *Tracker) untilFull(h Hold, now time.Duration) time.Duration {
+// untilFull returns when a hold fills the store, but at most TombstoneTTL. A
+// single bulk delete takes room, but says nothing about the rate.
+func (t *Tracker) untilFull(h Hold) time.Duration {
 	keptSince := t.limitOf(h.Since)
-	kept := t.Store.TombstoneBytes() - t.Store.Evictable(keptSince)
-	if kept == 0 {
+	rate := t.Store.DeleteRate(keptSince, bulkTime)
+	if rate == 0 {
 		return t.TombstoneTTL
 	}
-	room := max(0, t.MaxBytes-t.live()-kept)
-	return time.Duration(min(float64(now-keptSince)*float64(room)/float64(kept), float64(t.TombstoneTTL)))
+	room := max(0, t.MaxBytes-t.Store.Used()+t.Store.Evictable(keptSince))
+	return time.Duration(min(float64(room)/rate, t.TombstoneTTL.Seconds()) * float64(time.Second))
 }

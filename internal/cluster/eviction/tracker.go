@@ -25,6 +25,9 @@ type Store interface {
 	TombstoneBytes() int
 	// Evictable returns how many bytes a horizon up to limit can free.
 	Evictable(limit time.Duration) int
+	// DeleteRate returns the bytes of tombstones per second, from the first one
+	// after a time until now, without the busiest span.
+	DeleteRate(after, span time.Duration) float64
 	// HorizonFor returns the earliest horizon up to limit that frees so many
 	// bytes, or as many as possible. ok is false if it would free none.
 	HorizonFor(bytes int, limit time.Duration) (horizon time.Duration, ok bool)

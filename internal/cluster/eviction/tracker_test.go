@@ -33,6 +33,8 @@ func (s *steadyStore) Evictable(limit time.Duration) int {
 	return int(max(0, min(limit, s.now)-s.oldest) / s.every)
 }
 
+func (s *steadyStore) DeleteRate(_, _ time.Duration) float64 { return 1 / s.every.Seconds() }
+
 func (s *steadyStore) HorizonFor(bytes int, limit time.Duration) (time.Duration, bool) {
 	return min(s.oldest+time.Duration(bytes)*s.every, limit), s.Evictable(limit) > 0
 }

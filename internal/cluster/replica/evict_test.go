@@ -245,6 +245,63 @@ func TestOutageWithinTheSizingRuleFailsNoWrite(t *testing.T) {
 	}
 }
 
+// Each side evicts what all had before the partition, and then refuses writes.
+func TestBothSidesEvict(t *testing.T) {
+	g := newFullGroup(t, 2)
+	g.put(0, "left", "v")
+	g.put(0, "right", "v")
+	g.run(time.Minute)
+	g.partition(0, 1)
+	for i, key := range []string{"left", "right"} {
+		g.delete(i, key)
+		g.put(i, "new "+key, "v")
+		before := g.members[i].eviction.followed
+		if err := g.churn(i, fillTime); !errors.Is(err, ErrFull) || g.members[i].eviction.followed == before {
+			t.Fatalf("m%d has not evicted until its store was full: %v", i, err)
+		}
+	}
+	g.partition()
+	g.run(5 * time.Minute)
+	g.must(g.churn(0, fillTime))
+	for key, want := range map[string]string{"old": "v", "left": "", "right": "", "new left": "v", "new right": "v"} {
+		g.want(key, want)
+	}
+}
+
+// The deletes begin only with the absence.
+func TestForecastOfSteadyDeletes(t *testing.T) {
+	g := newGroup(t, 2, Map, withMaxBytes(churnBytes))
+	g.stop(1)
+	g.must(g.churn(0, 6*time.Minute))
+	left, _ := g.members[0].Forecast()
+	begun := g.now
+	for g.churn(0, churnPause) == nil {
+	}
+	if took := g.now - begun; (left - took).Abs() > took/10 {
+		t.Errorf("the store is full after %v, and the forecast was %v", took, left)
+	}
+}
+
+// A tenth of the store is deleted at once while a member is absent.
+func TestForecastOfBulkDeletes(t *testing.T) {
+	g := newGroup(t, 2, Map, withMaxBytes(churnBytes))
+	g.stop(1)
+	for round, want := range []bool{false, true} {
+		for i := range 15 {
+			key := fmt.Sprint(round, " ", i)
+			g.put(0, key, "v")
+			g.delete(0, key)
+			g.run(time.Second)
+		}
+		for range 10 {
+			g.run(time.Minute)
+			if left, ok := g.members[0].Forecast(); ok != want {
+				t.Fatalf("after %d bulk deletes, the forecast is %v, %v", round+1, left, ok)
+			}
+		}
+	}
+}
+
 func TestEarlierReleasePreventsEviction(t *testing.T) {
 	g := newFullGroup(t, 2)
 	g.protocol = protocol.Release040
