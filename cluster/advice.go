@@ -14,7 +14,7 @@ import (
 
 // maxCommand is the length of a command that fits into the text of a problem. A
 // truncated one would have an open quote, or another name.
-const maxCommand = 420
+const maxCommand = 1200
 
 // adviseRemoval returns the end of a sentence that tells how to remove members.
 // addr is this node's address. The command comes last, and no period follows it.

@@ -6,7 +6,7 @@ var (
 	// ErrFull is returned when a value does not fit into Options.MaxBytes. The
 	// node also logs a warning with the limit and the name of the map, and has the
 	// problem memberlist.CodeStoreFull.
-	ErrFull = errors.New("cluster: no room for more data within Options.MaxBytes (64 MiB unless set)")
+	ErrFull = errors.New("cluster: no room for more data within Options.MaxBytes (see the log for the limit, and the problem store_full)")
 	// ErrTopicLimit is returned when a topic has no room for a message until
 	// earlier ones have expired: see Topic.Publish. Try again later. errors.Is also
 	// reports it as ErrFull.

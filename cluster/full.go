@@ -87,6 +87,7 @@ func (n *Node) adviseOnFull(u replica.Usage, o replica.Obstacles) string {
 			addr = self.Address()
 		}
 		return fmt.Sprintf("%s They are kept for absent members that may return with old data: %s. "+
+			"That includes a process that has ended, if it had a data directory, or did not answer before its end. "+
 			"Bring each back, or delete its data directory, if it has one, and %s", cause, someNames(o.Absent), adviseRemoval(&n.conf, addr, o.Absent))
 	case len(o.Older) > 0:
 		return fmt.Sprintf("%s None is evicted while members run a release before 0.5.0: %s. Upgrade them.", cause, someNames(o.Older))
@@ -123,7 +124,8 @@ func (n *Node) reportRefusal(name string, err error) {
 	case errors.Is(err, replica.ErrFull):
 		n.updateStore(func(store *replica.Member, _ replica.Time) { n.fullness.refusedAt = store.Usage().Needed() })
 		// Programs compare ErrFull with ==, so only the log can have the details.
-		n.log.Warn("full", "no room for more shared data", slog.String("name", name), slog.Int("MaxBytes", n.opts.MaxBytes))
+		n.log.Warn("full", "no room for more shared data: the problem store_full has the cause and the remedy",
+			slog.String("name", name), slog.Int("MaxBytes", n.opts.MaxBytes))
 	}
 }
 

@@ -215,6 +215,25 @@ func TestWarningPrecedesFullStore(t *testing.T) {
 	})
 }
 
+// The names are as long as those of pods get.
+func TestAdviceNamesAllAbsentMembers(t *testing.T) {
+	t.Parallel()
+	runJobQueue(t, 1, func(t *testing.T, q *jobQueue) {
+		q.start("a")
+		command := ": memberlist remove " + q.net.Addr("a")
+		for i := range 15 {
+			name := fmt.Sprintf("db-%060d", i)
+			q.start(name)
+			q.close(name)
+			q.must(q.churn("a", 5*time.Second))
+			command += " " + name
+		}
+		if err := q.churn("a", time.Hour); !errors.Is(err, cluster.ErrFull) || !strings.HasSuffix(err.Error(), command) {
+			t.Errorf("got %v, want ErrFull and the advice%s", err, command)
+		}
+	})
+}
+
 // In each round, a member crashes, a job joins, and all members are replaced.
 func TestChurn(t *testing.T) {
 	longtest.Require(t)

@@ -36,8 +36,8 @@ const (
 	// maxReported is the number of problems on a Board. Nobody reads more.
 	maxReported = 64
 	// maxText is the length in bytes to which the text of a reported problem is
-	// truncated. It may contain an error of the application.
-	maxText = 1024
+	// truncated. It may contain an error of the application, or a command line.
+	maxText = 2048
 )
 
 // Board has the problems that parts of a node report themselves, because they

@@ -246,14 +246,19 @@ func TestProblemsAreLoggedOnce(t *testing.T) {
 		)
 		logger, done := logging.New(logging.Options{Logger: log.New(&out, "", 0)}), make(chan struct{})
 		go LogProblems(logger, b.Problems, done)
+		b.Warn(DiskFull, "", "It fills.")
+		time.Sleep(time.Minute)
 		b.Set(DiskFull, "", "It is full.")
 		b.Set(BadMessage, "", "This is normal.")
+		time.Sleep(time.Minute)
+		b.Warn(DiskFull, "", "It has room.")
 		time.Sleep(time.Minute)
 		b.Clear(DiskFull, "")
 		time.Sleep(time.Minute)
 		close(done)
 		synctest.Wait()
-		want := `[WARN] memberlist: problem code=disk_full severity=critical text="It is full."` + "\n" +
+		want := `[WARN] memberlist: problem code=disk_full severity=warning text="It fills."` + "\n" +
+			`[WARN] memberlist: problem code=disk_full severity=critical text="It is full."` + "\n" +
 			"[INFO] memberlist: problem ended code=disk_full\n"
 		if out.String() != want {
 			t.Errorf("got %s", out.String())

@@ -12,12 +12,13 @@ import (
 // little.
 const logPeriod = 5 * time.Second
 
-// LogProblems logs when the first problem with a code begins and when the last
-// one ends, until done is closed. Problems of severity Info are left out.
+// LogProblems logs when the first problem with a code begins, when one becomes
+// critical, and when the last one ends, until done is closed. Problems of severity
+// Info are left out.
 func LogProblems(log *slog.Logger, problems func() []Problem, done <-chan struct{}) {
 	ticker := time.NewTicker(logPeriod)
 	defer ticker.Stop()
-	for logged := []Code(nil); ; {
+	for logged := []Problem(nil); ; {
 		select {
 		case <-ticker.C:
 			logged = logChanges(log, logged, problems())
@@ -27,22 +28,30 @@ func LogProblems(log *slog.Logger, problems func() []Problem, done <-chan struct
 	}
 }
 
-// logChanges logs the difference between the earlier codes and the problems, and
-// returns the codes of these.
-func logChanges(log *slog.Logger, before []Code, problems []Problem) (now []Code) {
+// logChanges logs the difference between its previous result and the problems,
+// which are sorted by severity. It returns the first problem with each code.
+func logChanges(log *slog.Logger, before, problems []Problem) (now []Problem) {
 	for _, p := range problems {
-		if p.Severity == Info || slices.Contains(now, p.Code) {
+		if p.Severity == Info || severityIn(now, p.Code) != "" {
 			continue
 		}
-		now = append(now, p.Code)
-		if !slices.Contains(before, p.Code) {
+		now = append(now, p)
+		if was := severityIn(before, p.Code); was != p.Severity && was != Critical {
 			log.Warn("problem", "code", string(p.Code), "severity", string(p.Severity), "text", p.Text)
 		}
 	}
-	for _, code := range before {
-		if !slices.Contains(now, code) {
-			log.Info("problem ended", "code", string(code))
+	for _, p := range before {
+		if severityIn(now, p.Code) == "" {
+			log.Info("problem ended", "code", string(p.Code))
 		}
 	}
 	return now
+}
+
+// severityIn returns the severity of the first problem with a code, or "".
+func severityIn(problems []Problem, code Code) Severity {
+	if i := slices.IndexFunc(problems, func(p Problem) bool { return p.Code == code }); i >= 0 {
+		return problems[i].Severity
+	}
+	return ""
 }
