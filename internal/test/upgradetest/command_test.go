@@ -21,16 +21,16 @@ func TestCommand(t *testing.T) {
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
 	command := build(t, "../../..", "./cmd/memberlist")
-	t.Run("current", func(t *testing.T) { useCommand(t, command, build(t, ".", "./testdata/unconfirmed")) })
+	t.Run("current", func(t *testing.T) { useCommand(t, command, build(t, ".", "./testdata/unconfirmed"), false) })
 	for _, release := range releases[1:] {
 		t.Run(release.version, func(t *testing.T) {
-			useCommand(t, command, build(t, checkOut(t, release.commit), "./programs/unconfirmed"))
+			useCommand(t, command, build(t, checkOut(t, release.commit), "./programs/unconfirmed"), true)
 		})
 	}
 }
 
 // useCommand runs the test with the paths of two programs.
-func useCommand(t *testing.T, command, program string) {
+func useCommand(t *testing.T, command, program string, isRelease bool) {
 	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
 	m := c.start(program, "members")
 	label := fmt.Sprint("unconfirmed-", os.Getpid())
@@ -38,6 +38,7 @@ func useCommand(t *testing.T, command, program string) {
 		flags := []string{name, "-label", label, "-timeout", patience.String(), m.address}
 		return exec.Command(command, append(flags, args...)...)
 	}
+	scaleDown(t, m.address, label)
 	for _, step := range []struct {
 		args, want string
 		fails      bool
@@ -45,11 +46,19 @@ func useCommand(t *testing.T, command, program string) {
 		{"put values key repaired", "repaired", false},
 		{"delete values other", "had no key", false},
 		{"put valeus key lost", `found no map "valeus"`, true},
+		{"remove small", `"small" is alive`, true},
+		{"remove gone", "removed gone", false},
 	} {
 		args := strings.Fields(step.args)
 		out, err := newCommand(args[0], args[1:]...).CombinedOutput()
 		if (err != nil) != step.fails || !strings.Contains(string(out), step.want) {
 			t.Errorf("%s: %s, %v", step.args, out, err)
+		}
+	}
+	// A release has no handler for remove, and must have learned of it by gossip.
+	if isRelease {
+		if out, _ := newCommand("remove", "gone").CombinedOutput(); !strings.Contains(string(out), "removed already") {
+			t.Errorf("the members still wait for the removed one: %s", out)
 		}
 	}
 
@@ -59,14 +68,26 @@ func useCommand(t *testing.T, command, program string) {
 	}
 }
 
+// scaleDown lets the member "gone" join with a data directory, and leave.
+func scaleDown(t *testing.T, seed, label string) {
+	check(t, join(t, "gone", seed, label, current.Options{Dir: t.TempDir()}).Close())
+}
+
 // visit joins and opens the map as the command does, but stays until the test ends.
 func visit(t *testing.T, seed, label string) {
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort = "visitor", "127.0.0.1", 0, 0
-	conf.Label, conf.LogOutput = label, io.Discard
-	node := current.New(conf, current.Options{Seeds: discover.Static(seed), BootstrapTimeout: patience, MinMembers: 2, Visitor: true})
-	t.Cleanup(func() { node.Close() })
-	check(t, node.Start(t.Context()))
+	node := join(t, "visitor", seed, label, current.Options{Visitor: true})
 	_, err := current.OpenMap[string](node, "values").Wait(t.Context())
 	check(t, err)
+}
+
+// join starts a member of the current version in this process.
+func join(t *testing.T, name, seed, label string, opts current.Options) *current.Node {
+	conf := memberlist.DefaultLANConfig()
+	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort = name, "127.0.0.1", 0, 0
+	conf.Label, conf.LogOutput = label, io.Discard
+	opts.Seeds, opts.BootstrapTimeout, opts.MinMembers = discover.Static(seed), patience, 2
+	node := current.New(conf, opts)
+	t.Cleanup(func() { node.Close() })
+	check(t, node.Start(t.Context()))
+	return node
 }
