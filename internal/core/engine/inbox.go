@@ -95,6 +95,7 @@ func (e *Event) isChange() bool {
 type messages struct {
 	place        Place
 	bodies       [][]byte
+	duplicates   []int     // during an overflow: the positions of the bodies that the Inbox had taken before
 	delayedUntil time.Time // if a Join was in progress: when the messages no longer wait for it
 }
 
@@ -270,10 +271,11 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
-		if b.overflow == nil && b.count >= b.depth && !b.contains(body) {
-			dropped += b.beginOverflow()
-		}
-		if b.admits(body) {
+		dropped += b.makeRoom(body)
+		if b.hasRoom(body) {
+			if b.overflow != nil {
+				b.overflow.take(m, len(m.bodies), body)
+			}
 			b.count++
 			b.bytes += len(body)
 			m.bodies = append(m.bodies, bytes.Clone(body))
@@ -294,6 +296,11 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.messages = slices.Insert(b.messages, at, m)
 	Wake(b.wakeMessages)
 	return dropped
+}
+
+// hasRoom reports whether a message fits into the queue. The lock must be held.
+func (b *Inbox) hasRoom(body []byte) bool {
+	return b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes)
 }
 
 // DelayMessages is called by a Join. It delays the messages in packets that are
@@ -447,6 +454,9 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.messages[0] = nil
 	b.messages = b.messages[1:]
 	b.count -= len(m.bodies)
+	if b.overflow != nil {
+		b.overflow.duplicates -= len(m.duplicates)
+	}
 	return m, 0
 }
 

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"hash/maphash"
 	"slices"
 
@@ -13,48 +12,72 @@ import (
 // broadcasts.
 const maxRemembered = 16 << 10
 
-// overflow decides which messages an Inbox drops while NotifyMsg cannot keep up.
-// Each broadcast arrives several times, and random drops would lose all copies
-// of some. So a full Inbox drops its duplicates to make room for a new message.
-// Until it is empty again, half of it is then reserved for messages that it has
-// not taken before. The other half takes any, because an application may repeat a
-// message on purpose.
+// overflow is the state of an Inbox while NotifyMsg cannot keep up. Each broadcast
+// arrives several times, and random drops would lose all copies of some. So a new
+// message takes the place of a queued duplicate. Duplicates are dropped only then,
+// because an application may repeat a message on purpose.
 type overflow struct {
-	seed  maphash.Seed
-	taken recent.Map[uint64, struct{}]
+	seed       maphash.Seed
+	taken      recent.Map[uint64, struct{}]
+	duplicates int // number of queued messages that were taken before
 }
 
-// beginOverflow removes the duplicates from the queue, and returns their number.
-// The lock must be held.
-func (b *Inbox) beginOverflow() (dropped int) {
-	b.overflow = &overflow{seed: maphash.MakeSeed()}
-	for _, m := range b.messages {
-		m.bodies = slices.DeleteFunc(m.bodies, func(body []byte) bool {
-			if b.overflow.take(body) {
-				return false
-			}
-			dropped++
-			b.bytes -= len(body)
-			return true
-		})
+// newOverflow begins an overflow of an Inbox with these messages.
+func newOverflow(queued []*messages) *overflow {
+	o := &overflow{seed: maphash.MakeSeed()}
+	for _, m := range queued {
+		for i, body := range m.bodies {
+			o.take(m, i, body)
+		}
 	}
-	b.count -= dropped
+	return o
+}
+
+// take records that body is queued at position i of m.
+func (o *overflow) take(m *messages, i int, body []byte) {
+	if !o.taken.Add(maphash.Bytes(o.seed, body), struct{}{}, maxRemembered) {
+		m.duplicates = append(m.duplicates, i)
+		o.duplicates++
+	}
+}
+
+// isNew reports whether a message has not been taken yet.
+func (o *overflow) isNew(body []byte) bool {
+	_, taken := o.taken.Get(maphash.Bytes(o.seed, body))
+	return !taken
+}
+
+// makeRoom drops the latest duplicates if a new message needs their room, and
+// returns their number. The lock must be held.
+func (b *Inbox) makeRoom(body []byte) (dropped int) {
+	if b.hasRoom(body) {
+		return 0
+	}
+	if b.overflow == nil {
+		b.overflow = newOverflow(b.messages)
+	}
+	if b.overflow.duplicates == 0 || !b.overflow.isNew(body) {
+		return 0
+	}
+	for _, m := range slices.Backward(b.messages) {
+		for len(m.duplicates) > 0 {
+			b.bytes -= m.dropDuplicate()
+			b.count--
+			b.overflow.duplicates--
+			dropped++
+			if b.hasRoom(body) {
+				return dropped
+			}
+		}
+	}
 	return dropped
 }
 
-// contains reports whether an equal message is queued. The lock must be held.
-func (b *Inbox) contains(body []byte) bool {
-	isEqual := func(other []byte) bool { return bytes.Equal(other, body) }
-	return slices.ContainsFunc(b.messages, func(m *messages) bool { return slices.ContainsFunc(m.bodies, isEqual) })
-}
-
-// admits reports whether a message may be queued. The lock must be held.
-func (b *Inbox) admits(body []byte) bool {
-	hasRoom := b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes)
-	return hasRoom && (b.overflow == nil || b.overflow.take(body) || b.count < b.depth/2)
-}
-
-// take records a message, and reports whether it is new.
-func (o *overflow) take(body []byte) bool {
-	return o.taken.Add(maphash.Bytes(o.seed, body), struct{}{}, maxRemembered)
+// dropDuplicate removes the last duplicate, and returns its size.
+func (m *messages) dropDuplicate() (size int) {
+	last := len(m.duplicates) - 1
+	at := m.duplicates[last]
+	size = len(m.bodies[at])
+	m.bodies, m.duplicates = slices.Delete(m.bodies, at, at+1), m.duplicates[:last]
+	return size
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFullInboxDropsDuplicatesUntilEmpty(t *testing.T) {
+func TestNewMessageTakesThePlaceOfADuplicate(t *testing.T) {
 	b := newInbox(3, func(string, string) {})
 	put := func(bodies ...string) {
 		for _, body := range bodies {
@@ -23,15 +23,13 @@ func TestFullInboxDropsDuplicatesUntilEmpty(t *testing.T) {
 		}
 		return bodies
 	}
-	put("a", "a", "b", "c", "d") // c takes the place of the second a
-	got := take(3)
-	put("a", "b", "c", "d", "d", "e")
-	got = append(got, take(3)...)
-	put("b", "b") // there is room for one repetition
-	got = append(got, take(2)...)
-	put("a", "a", "a", "a") // no new message needs the room
-	got = append(got, take(3)...)
-	if want := []string{"a", "b", "c", "d", "e", "b", "a", "a", "a"}; !slices.Equal(got, want) {
+	put("a", "a", "a", "a", "b") // b takes the place of only one a
+	got := take(1)
+	put("b", "c", "c", "d", "e") // c and d take the places of b and a, and nothing is left for e
+	got = append(got, take(6)...)
+	put("e", "e", "e")
+	got = append(got, take(4)...)
+	if want := []string{"a", "b", "c", "d", "e", "e", "e"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if b.count != 0 || b.bytes != 0 {
