@@ -20,7 +20,7 @@ func (m *Memberlist) Leave(timeout time.Duration) error {
 }
 
 // LeaveContext notifies the cluster that this node leaves, so that it is not
-// declared dead. Without other members it does not wait.
+// declared dead. If all others have left, it does not wait.
 //
 // It first sends the queued broadcasts. If some remain, it hands the result of
 // Delegate.LocalState over to a member, so do not hold a lock that the Delegate
@@ -44,7 +44,8 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 	defer func() { <-m.leaving }()
 	isHeir, end := m.streams.BeginLeave()
 	defer end()
-	if ctx.Err() == nil && m.leavesOthersBehind() {
+	hasOthers := m.leavesOthersBehind()
+	if hasOthers && ctx.Err() == nil {
 		m.saveLastWrites(ctx, isHeir)
 	}
 	acked := make(chan struct{})
@@ -53,6 +54,9 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 	})
 	if err != nil {
 		return fmt.Errorf("leave: %w", ifTimeout(err, wordsLeaveTimeout))
+	}
+	if hasOthers {
+		m.warnIfUnanswered()
 	}
 	return nil
 }
@@ -86,7 +90,7 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
 	}
 	remainder := send(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
 	var err error
-	if isHeir || remainder == packet.SentRemain || remainder == packet.UnsentRemain {
+	if isHeir || remainder == packet.SentRemain || remainder == packet.AtRiskRemain {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(limit-checkTime))
 		defer cancel()
 		err = m.streams.HandOver(ctx)
@@ -106,12 +110,22 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
 func (m *Memberlist) warnOfLoss(remainder packet.Remainder, isHeir bool, err error) {
 	switch {
 	case m.isShutdown(): // Leave returns an error
-	case err != nil && remainder == packet.UnsentRemain:
+	case err != nil && remainder == packet.AtRiskRemain:
 		m.log.Warn("this node leaves with unsent broadcasts, and could not hand its state over: writes may be lost", logging.Error(err))
 	case err != nil && isHeir:
 		m.log.Warn("this node leaves with the state of a member that has left, and could not hand it over: writes may be lost", logging.Error(err))
 	case remainder == packet.NotKnown:
 		m.log.Warn("this node leaves while Delegate.GetBroadcasts blocks: unsent broadcasts may be lost")
+	}
+}
+
+// warnIfUnanswered logs a warning if no member has confirmed the leave. The last
+// broadcasts have then reached nobody either.
+func (m *Memberlist) warnIfUnanswered() {
+	unanswered := false
+	m.engine.View(func(c *swim.Machine) { unanswered = c.LeaveUnanswered() })
+	if unanswered && m.packets.HasSentBroadcasts() {
+		m.log.Warn("this node leaves, but no member answers: its last writes may be lost")
 	}
 }
 

@@ -88,9 +88,10 @@ func (q *TransmitLimitedQueue) TryQueueBroadcast(b Broadcast) error {
 
 // GetBroadcasts returns the messages to send next in a packet with limit bytes
 // left. Each message needs overhead additional bytes. Messages that were sent
-// least often come first, and among them the longest that fit. It returns nil
-// if none fits. Each returned message counts as sent. The messages must not be
-// modified.
+// least often come first, and among them the longest that fit. But a node may
+// get those of its previous packet again, for a further member. GetBroadcasts
+// returns nil if none fits. Each returned message counts as sent. The messages
+// must not be modified.
 func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil

@@ -12,7 +12,7 @@ import (
 // may fill the map, so together they may exceed it.
 const (
 	maxSize   = 8 << 20  // bytes in this replica
-	maxUnsent = 10 << 20 // bytes that all members together have accepted, and not yet sent
+	maxUnsent = 10 << 20 // bytes that all members together have accepted, and still queue
 )
 
 var (

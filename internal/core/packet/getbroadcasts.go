@@ -64,6 +64,9 @@ func (u *userBroadcasts) getFromApp(room *gossip.Room) (fit [][]byte) {
 	all := u.getBroadcasts(userOverhead, limit)
 	u.drained = len(all) == 0 && room.Longest() >= u.maxUserMessage(withChecksum)
 	u.count(all, limit)
+	if n := int(u.sender.waiting.Load()); n > 0 && n <= u.maxUserMessage(withChecksum) {
+		u.result.Full = true // the messages of another queue may have taken its room
+	}
 	if u.sendOnRing(all) {
 		return nil
 	}
@@ -86,11 +89,13 @@ func (u *userBroadcasts) getBroadcasts(overhead, limit int) (msgs [][]byte) {
 	s, unexpected := u.sender, u.expectsNone()
 	s.returned.Store(0)
 	s.forRing.Store(0)
+	s.waiting.Store(0)
 	s.calling.Store(true)
 	defer s.calling.Store(false)
 	u.Calls.Do(func() { msgs = u.app.GetBroadcasts(overhead, limit) })
 	if len(msgs) > 0 {
 		u.lastAt = time.Now()
+		u.hasSent.Store(true)
 		if unexpected || int64(len(msgs)) > s.returned.Load() {
 			u.otherSource.Store(true)
 		}

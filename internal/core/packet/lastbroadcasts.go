@@ -8,9 +8,14 @@ import (
 // This file sends the broadcasts that the application has queued when the node
 // is about to leave, and finds out which remain.
 
-// lastSendsPerInterval is the pace of the last sends. It is that of new
-// broadcasts at any other time.
-const lastSendsPerInterval = 8
+const (
+	// lastSendsPerInterval is the pace of the last sends. It is that of new
+	// broadcasts at any other time.
+	lastSendsPerInterval = 8
+	// The last sends hurry after 1/calmParts of their time. Until then, they
+	// spread a small burst as evenly as at any other time.
+	calmParts = 5
+)
 
 // Remainder says which broadcasts the application still has. Those of package
 // cluster do not count: it hands over its data itself.
@@ -20,7 +25,7 @@ type Remainder int32
 const (
 	NoneRemain   Remainder = iota
 	SentRemain             // each has been sent more than once, but not often enough
-	UnsentRemain           // no member may have got some of them
+	AtRiskRemain           // some have gone to one member at most, which may have failed
 	NotKnown               // GetBroadcasts has not returned
 )
 
@@ -43,14 +48,18 @@ type lastSendRequest struct {
 // packets first. Serf would then report an orderly leave as a failure.
 //
 // SendLastBroadcasts returns at once if there are no recent broadcasts, and at
-// the latest when ctx is done. Some applications always have broadcasts.
+// the latest at the deadline of ctx. Some applications always have broadcasts.
 func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) Remainder {
 	u := e.queues.Load().app
 	if u == nil || currentSender() == u.sender { // GetBroadcasts cannot wait for itself
 		return NoneRemain
 	}
+	deadline, _ := ctx.Deadline()
+	hurryAt := time.Now().Add(time.Until(deadline) / calmParts)
+	defer u.hurries.Store(false)
 	remainder := NotKnown
 	for ctx.Err() == nil {
+		u.hurries.Store(!time.Now().Before(hurryAt))
 		progress, ok := u.requestLastSend(ctx, interval)
 		if !ok {
 			break
@@ -67,6 +76,12 @@ func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duratio
 		}
 	}
 	return remainder
+}
+
+// HasSentBroadcasts reports whether the application has ever had a broadcast.
+func (e *Endpoint) HasSentBroadcasts() bool {
+	u := e.queues.Load().app
+	return u != nil && u.hasSent.Load()
 }
 
 // requestLastSend makes run call lastSend, and waits for the result. ok is
@@ -92,7 +107,6 @@ func (u *userBroadcasts) requestLastSend(ctx context.Context, interval time.Dura
 func (u *userBroadcasts) lastSend(r lastSendRequest) {
 	progress := userProgress{finished: true}
 	if r.interval > 0 {
-		u.leaving = true
 		progress = u.sendNow()
 	}
 	progress.remainder = u.remainder(r.interval)
@@ -135,7 +149,7 @@ func (u *userBroadcasts) remainder(interval time.Duration) Remainder {
 	inQueues := u.askQueues()
 	returnsMore := !u.onlyQueues() && !u.drained && time.Since(u.lastAt) < interval
 	if returnsMore && inQueues == NoneRemain || len(u.unsent) > 0 || u.prefetched.Waiting() || u.isSendingLarge() {
-		return UnsentRemain
+		return AtRiskRemain
 	}
 	return inQueues
 }
@@ -155,7 +169,7 @@ func (u *userBroadcasts) askQueues() Remainder {
 // noteRemainder records the report of a queue that is not empty.
 func (q *queueChecker) noteRemainder(atRisk bool) {
 	if atRisk {
-		q.remainder.Store(int32(UnsentRemain))
+		q.remainder.Store(int32(AtRiskRemain))
 	} else {
 		q.remainder.CompareAndSwap(int32(NoneRemain), int32(SentRemain))
 	}

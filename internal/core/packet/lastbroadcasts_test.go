@@ -83,14 +83,14 @@ func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 		"no broadcasts and no members":  {app: silentApp{}, alone: true},
 		"no large broadcasts":           {app: silentApp{}, large: &largeSink{busyAt: 1}},
 		"one broadcast":                 {app: &script{results: []string{"a"}}, takes: lastInterval},
-		"always broadcasts":             {app: endless{msg: "a"}, want: UnsentRemain, takes: lastTimeout},
-		"a large broadcast in progress": {app: silentApp{}, large: new(slowSink), want: UnsentRemain, takes: lastTimeout},
+		"always broadcasts":             {app: endless{msg: "a"}, want: AtRiskRemain, takes: lastTimeout},
+		"a large broadcast in progress": {app: silentApp{}, large: new(slowSink), want: AtRiskRemain, takes: lastTimeout},
 		"an empty queue":                {app: queueOf("msg", 0)},
 		"a queue that gets empty":       {app: queueOf("msg", 1), takes: lastInterval},
 		"a queue with retransmissions":  {app: queueOf("msg", often), want: SentRemain, takes: lastTimeout},
-		"a queue and no members":        {app: queueOf("msg", 4), alone: true, want: UnsentRemain},
-		"a queue and no gossip":         {app: queueOf("msg", 4), noGossip: true, want: UnsentRemain},
-		"a message that fits no packet": {app: both(queueOf(long+long, 4), queueOf("msg", often)), want: UnsentRemain, takes: lastTimeout},
+		"a queue and no members":        {app: queueOf("msg", 4), alone: true, want: AtRiskRemain},
+		"a queue and no gossip":         {app: queueOf("msg", 4), noGossip: true, want: AtRiskRemain},
+		"a message that fits no packet": {app: both(queueOf(long+long, 4), queueOf("msg", often)), want: AtRiskRemain, takes: lastTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -156,7 +156,7 @@ func TestLastSendsIncludePrefetchedBroadcasts(t *testing.T) {
 		sent    []string
 	}{
 		{[]int{1}, NoneRemain, lastInterval, []string{"2:", "1:a"}},
-		{nil, UnsentRemain, 0, []string{"2:"}},
+		{nil, AtRiskRemain, 0, []string{"2:"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := withMembers(t, c.members...)

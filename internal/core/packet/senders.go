@@ -34,6 +34,7 @@ type Sender struct {
 	preference atomic.Uint32 // a Preference
 	returned   atomic.Int64  // number of messages that queues have returned
 	forRing    atomic.Int64  // size of those that are new, and should go to the successor
+	waiting    atomic.Int64  // length of a new message that has found no room; 0 if there is none
 }
 
 // A Preference tells a queue which messages to return. If it has none of these,
@@ -64,6 +65,9 @@ func (s *Sender) Report(call *QueueCall) {
 		return
 	}
 	s.returned.Add(int64(call.Returned))
+	if call.LongestUnsent > 0 {
+		s.waiting.Store(int64(call.LongestUnsent))
+	}
 	if call.usesRing() {
 		s.forRing.Add(int64(call.NewBytes))
 	}

@@ -33,6 +33,8 @@ type userBroadcasts struct {
 	app         App
 	appNotifies atomic.Bool          // the application has called PollBroadcasts
 	otherSource atomic.Bool          // GetBroadcasts has returned a message that no queue announced
+	hasSent     atomic.Bool          // GetBroadcasts has returned a message
+	hurries     atomic.Bool          // the node leaves, and its time runs short
 	sender      *Sender              // for the queues that GetBroadcasts uses
 	sends       chan userSend        // requests to send new messages
 	rounds      chan []swim.Packet   // each value has the packets of a gossip round
@@ -40,7 +42,6 @@ type userBroadcasts struct {
 
 	requested   bool      // engine.ScheduleUserSend was called, so a send or a round follows soon
 	idle        bool      // gossip rounds do not call GetBroadcasts until the next notification
-	leaving     bool      // lastSend was called, and the application has had messages ever since
 	sharedFirst bool      // Endpoint.Shared had the first choice of room in the latest packet
 	lastAt      time.Time // when GetBroadcasts last returned a message
 
@@ -122,7 +123,6 @@ func (u *userBroadcasts) send(r userSend) {
 		<-u.sender.newMessages
 		u.adjustPolling(false)
 	}
-	defer u.sender.preference.Store(0)
 	var sentToAll [][]byte
 	left := slices.DeleteFunc(slices.Clone(r.targets), func(to swim.Target) bool { return u.isSlow(to.Peer) })
 	for first := true; len(left) > 0; first = false {
@@ -137,21 +137,24 @@ func (u *userBroadcasts) send(r userSend) {
 		}
 	}
 	u.leaveOut(sentToAll, r.spare, r.targets[0])
+	u.sender.preference.Store(0)
 	u.Metrics.Gossip(time.Since(begun)) // sends take the place of gossip rounds
 	u.result.More = !u.finish(r.targets[0]) && u.announces()
+	u.result.OtherSource = u.otherSource.Load()
 	u.engine.UserBroadcastsSent(u.result)
 }
 
 // preference returns which messages a packet of a send should have.
 //
-// All packets of a send have the same messages, even if further new ones wait.
+// The first packet's messages are repeated in the others, even if new ones wait.
 // So each message reaches several different members at once, and a burst neither
 // floods the successor nor depends on it. Among few members, the successor gets
 // retransmissions too, because there is nobody else to get them.
 //
-// A node that leaves has no time for that: each message is sent once first.
+// A node that hurries to leave has no time for that, and first sends each message
+// once. A successor that has failed undetected then gets most of them.
 func (u *userBroadcasts) preference(first, few bool) (p Preference) {
-	if first && !few || u.leaving {
+	if first && !few || u.hurries.Load() {
 		p |= PreferNew
 	}
 	if !first {
@@ -194,7 +197,6 @@ func (u *userBroadcasts) reset() {
 // whether the application has no more messages.
 func (u *userBroadcasts) finish(to swim.Target) (drained bool) {
 	drained = u.sendLargeBroadcasts(to) && u.drained
-	u.leaving = u.leaving && !drained
 	u.adjustPolling(drained)
 	return drained
 }

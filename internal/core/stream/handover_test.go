@@ -227,6 +227,17 @@ func TestLeaveOfALoneNode(t *testing.T) {
 			all[0].leave(t, 5*time.Second, 0, true)
 		})
 	})
+	t.Run("it has not noticed that yet", func(t *testing.T) {
+		for _, writes := range []bool{true, false} {
+			withWriters(t, 3, nil, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+				network.Partition([]string{"w0"}, []string{"w1", "w2"})
+				if writes {
+					all[0].queue.QueueBroadcast(word("last"))
+				}
+				all[0].leave(t, 5*time.Second, time.Second, writes)
+			})
+		}
+	})
 	t.Run("the others have left", func(t *testing.T) {
 		withWriters(t, 2, nil, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
 			all[1].leave(t, 5*time.Second, time.Second, false)

@@ -33,12 +33,13 @@ const (
 // leaving are the notices of this node since it has left.
 type leaving struct {
 	timer
-	notice   []byte
-	attempts int
-	by       []*member     // the members that have sent an ack
-	echoed   bool          // a member lists this node as left
-	acked    chan struct{} // closed after enough acks; may be nil
-	sent     chan struct{} // closed if acks are missing after the last attempt; may be nil
+	notice     []byte
+	attempts   int
+	by         []*member     // the members that have sent an ack
+	echoed     bool          // a member lists this node as left
+	acked      chan struct{} // closed after enough acks; may be nil
+	sent       chan struct{} // closed if acks are missing after the last attempt; may be nil
+	unanswered bool          // the notices have ended without any ack, although there are members
 }
 
 // noteAck records the ack of a member.
@@ -105,10 +106,16 @@ func (m *Machine) leaveEchoed() {
 func (m *Machine) finishLeave() bool {
 	done, over := m.leaving.over(m.table.present)
 	if over {
+		unanswered := m.table.present > 0 && len(m.leaving.by) == 0
 		m.endLeave(done)
+		m.leaving.unanswered = unanswered
 	}
 	return over
 }
+
+// LeaveUnanswered reports whether this node has given up its leave notices, and
+// no member has answered any.
+func (m *Machine) LeaveUnanswered() bool { return m.leaving.unanswered }
 
 // endLeave ends the notices. done is the channel for which the caller of Leave
 // waits, or nil.

@@ -62,6 +62,10 @@ type UserSend struct {
 	OnRing int      // how many of these bytes were new broadcasts for the successor
 	Full   bool     // a packet had no room for a further broadcast
 	More   bool     // broadcasts may still be queued: new ones, or retransmissions
+
+	// The application has a source beside its queues. Its messages may find no
+	// room while retransmissions are queued, so these should not wait.
+	OtherSource bool
 }
 
 // userSends schedules the sending of user broadcasts.
@@ -130,7 +134,7 @@ func (u *userSends) sent(ts *timers, now instant, s UserSend) {
 	if u.few {
 		u.onRing.spend(now, s.OnRing*ringParts/userRate)
 	}
-	if s.OnRing > 0 {
+	if s.OnRing > 0 && !s.OtherSource {
 		u.gap = u.period / ringGapParts
 	}
 	switch {

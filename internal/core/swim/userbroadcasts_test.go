@@ -27,6 +27,7 @@ func TestTimeOfNextUserSend(t *testing.T) {
 	}{
 		"retransmissions back off":     {UserSend{More: true}, UserSend{More: true}, []time.Duration{25 * ms, 50 * ms, 100 * ms, 200 * ms, 200 * ms}},
 		"they wait after the ring":     {UserSend{More: true, OnRing: 100}, UserSend{More: true}, []time.Duration{100 * ms, 200 * ms}},
+		"unless they crowd out others": {UserSend{More: true, OnRing: 100, OtherSource: true}, UserSend{More: true}, []time.Duration{25 * ms}},
 		"full packets follow in a row": {UserSend{More: true, Full: true}, UserSend{More: true, Full: true}, []time.Duration{6250 * time.Microsecond, 6250 * time.Microsecond}},
 	} {
 		m, _ := newLargeCluster(t, 30)

@@ -220,6 +220,51 @@ func TestBurstReachesEachMemberOverASlowTransport(t *testing.T) {
 	})
 }
 
+func TestLeaveSpreadsASmallBurstEvenly(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const count = 24
+		all := startGossipers(env, 5, func(_ int, g *gossiper, _ *Config) { g.forwards = false })
+		all[0].burst(count)
+		if err := all[0].node.Leave(5 * time.Second); err != nil {
+			t.Fatal(err)
+		}
+		wantReceived(t, all, count)
+	})
+}
+
+// Steady writes always leave retransmissions in the queue.
+func TestSteadyWritesStarveNoOtherBroadcast(t *testing.T) {
+	for name, test := range map[string]struct{ size, queue, largeSize int }{
+		"a long one in a second queue": {size: 1200, queue: 1},
+		"a large one":                  {size: 5000, largeSize: 1 << 20},
+	} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			queues := []*TransmitLimitedQueue{{RetransmitMult: 4}, {RetransmitMult: 4}}
+			app := &App{Broadcasts: func(overhead, limit int) [][]byte {
+				msgs := queues[0].GetBroadcasts(overhead, limit)
+				for _, msg := range msgs {
+					limit -= overhead + len(msg)
+				}
+				return append(msgs, queues[1].GetBroadcasts(overhead, limit)...)
+			}}
+			var arrived atomic.Bool
+			receiver := &App{Msg: func(msg []byte) { arrived.CompareAndSwap(false, len(msg) == test.size) }}
+			allowLarge := func(c *Config) { c.LargeBroadcastSize = test.largeSize }
+			env.Join(env.Create("b", receiver.Install, allowLarge), env.Create("a", app.Install, allowLarge))
+			for i := range 24 {
+				queues[0].QueueBroadcast(make(numbered, 300))
+				if i == 20 {
+					queues[test.queue].QueueBroadcast(make(numbered, test.size))
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+			if !arrived.Load() {
+				t.Errorf("%s has not arrived after 200 ms", name)
+			}
+		})
+	}
+}
+
 // There is no state to hand over. Sending each broadcast to four members would
 // take longer than Leave has.
 func TestLeaveSendsEachBroadcastOnceFirst(t *testing.T) {
