@@ -250,7 +250,10 @@ func TestSteadyWritesStarveNoOtherBroadcast(t *testing.T) {
 			var arrived atomic.Bool
 			receiver := &App{Msg: func(msg []byte) { arrived.CompareAndSwap(false, len(msg) == test.size) }}
 			allowLarge := func(c *Config) { c.LargeBroadcastSize = test.largeSize }
-			env.Join(env.Create("b", receiver.Install, allowLarge), env.Create("a", app.Install, allowLarge))
+			sender := env.Create("a", app.Install, allowLarge)
+			env.Join(env.Create("b", receiver.Install, allowLarge), sender)
+			env.Join(env.Create("c", receiver.Install, allowLarge), sender)
+			time.Sleep(5 * time.Second) // until no gossip round takes place
 			for i := range 24 {
 				queues[0].QueueBroadcast(make(numbered, 300))
 				if i == 20 {
