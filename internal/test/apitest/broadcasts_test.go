@@ -234,38 +234,40 @@ func TestLeaveSpreadsASmallBurstEvenly(t *testing.T) {
 
 // Steady writes always leave retransmissions in the queue.
 func TestSteadyWritesStarveNoOtherBroadcast(t *testing.T) {
-	for name, test := range map[string]struct{ size, queue, largeSize int }{
-		"a long one in a second queue": {size: 1200, queue: 1},
-		"a large one":                  {size: 5000, largeSize: 1 << 20},
-	} {
-		InVirtualTime(t, func(t *testing.T, env *Env) {
-			queues := []*TransmitLimitedQueue{{RetransmitMult: 4}, {RetransmitMult: 4}}
-			app := &App{Broadcasts: func(overhead, limit int) [][]byte {
-				msgs := queues[0].GetBroadcasts(overhead, limit)
-				for _, msg := range msgs {
-					limit -= overhead + len(msg)
-				}
-				return append(msgs, queues[1].GetBroadcasts(overhead, limit)...)
-			}}
-			var arrived atomic.Bool
-			receiver := &App{Msg: func(msg []byte) { arrived.CompareAndSwap(false, len(msg) == test.size) }}
-			allowLarge := func(c *Config) { c.LargeBroadcastSize = test.largeSize }
-			sender := env.Create("a", app.Install, allowLarge)
-			env.Join(env.Create("b", receiver.Install, allowLarge), sender)
-			env.Join(env.Create("c", receiver.Install, allowLarge), sender)
-			time.Sleep(5 * time.Second) // until no gossip round takes place
-			for i := range 24 {
-				queues[0].QueueBroadcast(make(numbered, 300))
-				if i == 20 {
-					queues[test.queue].QueueBroadcast(make(numbered, test.size))
-				}
-				time.Sleep(50 * time.Millisecond)
+	t.Run("a long one in a second queue", func(t *testing.T) { wantSentBesideWrites(t, 1, 1200, 0) })
+	t.Run("a large one", func(t *testing.T) { wantSentBesideWrites(t, 0, 5000, 1<<20) })
+}
+
+// wantSentBesideWrites adds a broadcast to one of two queues, while the first gets
+// steady writes.
+func wantSentBesideWrites(t *testing.T, queue, size, largeBroadcastSize int) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		queues := []*TransmitLimitedQueue{{RetransmitMult: 4}, {RetransmitMult: 4}}
+		app := &App{Broadcasts: func(overhead, limit int) [][]byte {
+			msgs := queues[0].GetBroadcasts(overhead, limit)
+			for _, msg := range msgs {
+				limit -= overhead + len(msg)
 			}
-			if !arrived.Load() {
-				t.Errorf("%s has not arrived after 200 ms", name)
+			return append(msgs, queues[1].GetBroadcasts(overhead, limit)...)
+		}}
+		var arrived atomic.Bool
+		receiver := &App{Msg: func(msg []byte) { arrived.CompareAndSwap(false, len(msg) == size) }}
+		allowLarge := func(c *Config) { c.LargeBroadcastSize = largeBroadcastSize }
+		sender := env.Create("a", app.Install, allowLarge)
+		env.Join(env.Create("b", receiver.Install, allowLarge), sender)
+		env.Join(env.Create("c", receiver.Install, allowLarge), sender)
+		time.Sleep(5 * time.Second) // until no gossip round takes place
+		for i := range 24 {
+			queues[0].QueueBroadcast(make(numbered, 300))
+			if i == 20 {
+				queues[queue].QueueBroadcast(make(numbered, size))
 			}
-		})
-	}
+			time.Sleep(50 * time.Millisecond)
+		}
+		if !arrived.Load() {
+			t.Error("the broadcast has not arrived after 200 ms")
+		}
+	})
 }
 
 // There is no state to hand over. Sending each broadcast to four members would
