@@ -148,3 +148,13 @@ func TestAckFromAnotherAddressIsMeasured(t *testing.T) {
 		t.Error("the distance is unknown")
 	}
 }
+
+// An application may ping all members, including this node.
+func TestPingOfThisNodeMeasuresNothing(t *testing.T) {
+	m := newZonedMachine(t, 1)
+	m.UserPing(m.now, Peer{Name: "a", Addr: addrOf(1)}, nil)
+	m.AckAt(m.now, m.now, addrOf(1), &wire.Ack{SeqNo: m.seq})
+	if coordinate := m.appendCoordinate(nil); coordinate != nil {
+		t.Errorf("the acks have the coordinate %x, although no member has answered", coordinate)
+	}
+}
