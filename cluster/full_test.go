@@ -150,10 +150,18 @@ func TestWhoBlocksEviction(t *testing.T) {
 		"crash":             {depart: func(q *jobQueue) { q.crash("b") }},
 		"all others crash":  {depart: func(q *jobQueue) { q.start("c", "d", "e"); time.Sleep(time.Minute); q.crash("b", "c", "d", "e") }},
 		"crash after Start": {depart: func(q *jobQueue) { q.start("c"); q.crash("c") }},
-		"Shutdown":          {depart: func(q *jobQueue) { q.shutDown("b") }},
-		"partition":         {func(q *jobQueue) { q.net.Partition([]string{"b"}) }, "b"},
-		"firewall":          {func(q *jobQueue) { q.net.SetAll(memberlisttest.Conditions{NoUDP: true, Refuse: 1}) }, "b"},
-		"Close with a Dir":  {func(q *jobQueue) { q.start("db"); q.close("db") }, "db"},
+		"the same after a lost host": {depart: func(q *jobQueue) {
+			q.net.Partition([]string{"b"})
+			time.Sleep(time.Minute)
+			q.shutDown("b")
+			q.must(q.nodes["a"].Memberlist().ForceRemove("b"))
+			q.start("c")
+			q.crash("c")
+		}},
+		"Shutdown":         {depart: func(q *jobQueue) { q.shutDown("b") }},
+		"partition":        {func(q *jobQueue) { q.net.Partition([]string{"b"}) }, "b"},
+		"firewall":         {func(q *jobQueue) { q.net.SetAll(memberlisttest.Conditions{NoUDP: true, Refuse: 1}) }, "b"},
+		"Close with a Dir": {func(q *jobQueue) { q.start("db"); q.close("db") }, "db"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runJobQueue(t, 1, func(t *testing.T, q *jobQueue) {

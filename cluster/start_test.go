@@ -306,7 +306,6 @@ func TestStartWithMemberThatSendsNothing(t *testing.T) {
 	})
 }
 
-// TestMinMembersWithoutSeeds starts two members that the application joins.
 // The second Close waits while the first one does, as that of a failing Start may.
 func TestConcurrentCloseInVirtualTime(t *testing.T) {
 	t.Parallel()
@@ -321,6 +320,7 @@ func TestConcurrentCloseInVirtualTime(t *testing.T) {
 	})
 }
 
+// TestMinMembersWithoutSeeds starts two members that the application joins.
 func TestMinMembersWithoutSeeds(t *testing.T) {
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {

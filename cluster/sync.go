@@ -29,9 +29,9 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // have exited. That takes the end of the watch streams (see
 // Config.DisableFastCrashDetection) and a refused connection. A firewall that
 // rejects traffic does not suffice, unless it appears within a tenth of a second
-// of the node's first join, before any stream is open. Nor does a proxy that
-// closes connections. So a last survivor behind a sidecar, or without watch
-// streams, gets the error, too.
+// of a join, while no stream is open. Nor does a proxy that closes connections.
+// So a last survivor behind a sidecar, or without watch streams, gets the error,
+// too.
 //
 // With Options.Dir, Sync returns nil on a node that is cut off, although only
 // its own disk has the changes. It returns ErrNotConfirmed only if the node has

@@ -121,6 +121,35 @@ func TestRejectedNodeWithCompanion(t *testing.T) {
 	}
 }
 
+// The end of the companion's stream says nothing about the members beyond the
+// firewall.
+func TestRejectedNodeWhoseCompanionCloses(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		job, reject := c.startWalled(false)
+		companion := c.start("companion")
+		time.Sleep(3 * time.Second)
+		reject()
+		time.Sleep(40 * time.Second)
+		_ = companion.Close()
+		c.wantFromSyncAndClose(job, ErrNotConfirmed)
+	})
+}
+
+// The only watched member has left, and the one that stays cannot be watched.
+func TestRejectedNodeAfterItsLastWatch(t *testing.T) {
+	t.Parallel()
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		c.add(c.newWith("unwatched", func(conf *memberlist.Config) { conf.DisableFastCrashDetection = true }))
+		job, reject := c.startWalled(false)
+		time.Sleep(3 * time.Second)
+		_ = c.nodes[0].Close()
+		time.Sleep(3 * time.Second)
+		reject()
+		c.wantFromSyncAndClose(job, ErrNotConfirmed)
+	})
+}
+
 // The members are still listed when Close gives up.
 func TestCloseBehindNewFirewall(t *testing.T) {
 	t.Parallel()

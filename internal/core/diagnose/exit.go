@@ -64,6 +64,7 @@ func (l *History) meaningOfRefusal(member string, watches swim.WatchEvidence) Ex
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	networkWorks := !c.since.IsZero() && l.answeredAt.After(c.since)
+	hasNeverAnswered := !c.since.IsZero() && !c.answered // as a process that is killed while it starts
 	switch {
 	case watches == swim.StreamsEnded || c.ended:
 		return Exited
@@ -71,7 +72,7 @@ func (l *History) meaningOfRefusal(member string, watches swim.WatchEvidence) Ex
 		// The only guess. For a tenth of a second after the first join, a
 		// firewall looks like a crash, and users' tests crash members that soon.
 		return Exited
-	case networkWorks && l.mayBeUnwatched(member):
+	case (networkWorks || hasNeverAnswered) && l.mayBeUnwatched(member):
 		return ProbablyExited
 	}
 	return MayRun

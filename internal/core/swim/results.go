@@ -85,7 +85,7 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 	m.asks.end(a)
 	if x := a.target; x != nil && a.why != pingRival && a.why != pingForUser && m.table.find(x.Name) == x {
 		m.table.setAnswered(x, true)
-		m.watches.noteAnswer()
+		m.watches.noteAnswer(m.clock.now, m.params.unit())
 		if a.phase == direct {
 			m.link.note(x, m.clock.now)
 		}

@@ -129,7 +129,7 @@ type WatchEvidence uint8
 // The kinds of evidence.
 const (
 	NotWatchedYet WatchEvidence = iota // no member has answered since the first offer, or there was none
-	StreamsEnded                       // its stream has ended, or all streams have
+	StreamsEnded                       // its stream has ended; or the last one has, and nobody has answered since
 	Inconclusive                       // a stream is open, or was when its member failed; or there are no watches
 )
 
@@ -139,12 +139,16 @@ type watches struct {
 	neighbors  []*neighbor   // at most numNeighbors, the nearest first
 	outdated   bool          // another member may be among the nearest ones
 	latest     WatchEvidence // of the latest stream that has ended, or whose member has failed
+	endedAt    instant       // when a stream has last ended
 	hasOffered bool          // this node has made an offer
 }
 
-// noteAnswer records that a member has answered any ask.
-func (w *watches) noteAnswer() {
-	if w.hasOffered && w.latest == NotWatchedYet {
+// noteAnswer records that a member has answered any ask. Streams that have ended
+// before explain no later silence, unless there was no time to open new ones. unit
+// is the probe interval.
+func (w *watches) noteAnswer(now instant, unit time.Duration) {
+	justEnded := w.latest == StreamsEnded && now < w.endedAt.after(unit/offerDelayParts)
+	if w.hasOffered && !justEnded {
 		w.latest = Inconclusive
 	}
 }
@@ -237,10 +241,13 @@ func (n *node) Watchable() bool { return n.params.Watches != NoWatches && !n.Has
 
 // WatchEvidence returns what the watch streams show about a member.
 func (m *Machine) WatchEvidence(name string) WatchEvidence {
+	x := m.table.find(name)
 	switch {
 	case m.watches.find(func(n *neighbor) bool { return n.ended && n.member.Name == name }) != nil:
 		return StreamsEnded
 	case m.params.Watches == NoWatches, m.watches.find(func(n *neighbor) bool { return n.intact }) != nil:
+		return Inconclusive
+	case x == nil, x.state == Dead && x.since < m.watches.endedAt: // it has failed before that stream ended
 		return Inconclusive
 	}
 	return m.watches.latest
@@ -268,7 +275,8 @@ func (m *Machine) WatchEnded(now time.Time, seq uint32, how WatchEnd) {
 	wasOpen := n.state == watched
 	if wasOpen {
 		n.closed(m.clock.now)
-		n.intact, m.watches.latest = false, StreamsEnded
+		n.intact = false
+		m.watches.latest, m.watches.endedAt = StreamsEnded, m.clock.now
 	}
 	switch {
 	case how == WatchBroken && wasOpen:
