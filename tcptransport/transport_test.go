@@ -47,7 +47,7 @@ func listen(t testing.TB, conf Config) (*Transport, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tr.Shutdown() })
-	tr.requestTimeout = patience
+	tr.requestTimeout *= patience / requestTimeout // a missing default stays 0
 	ip, port, err := tr.FinalAdvertiseAddr("", 0)
 	if err != nil || port != tr.Port() {
 		t.Fatalf("FinalAdvertiseAddr: port %d, %v", port, err)
