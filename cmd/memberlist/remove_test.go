@@ -8,7 +8,6 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
 // addMember starts a second member of a shop, with a data directory.
@@ -24,7 +23,6 @@ func (s *shop) addMember(t *testing.T, name string) *cluster.Node {
 }
 
 func TestRemove(t *testing.T) {
-	longtest.Require(t) // waits in real time until the member has failed
 	s := startShop(t)
 	const name = "-it's b"
 	b := s.addMember(t, name)
