@@ -44,9 +44,9 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 	defer func() { <-m.leaving }()
 	isHeir, end := m.streams.BeginLeave()
 	defer end()
-	hasOthers := m.leavesOthersBehind()
-	if hasOthers && ctx.Err() == nil {
-		m.saveLastWrites(ctx, isHeir)
+	var lastSent time.Time
+	if ctx.Err() == nil && m.leavesOthersBehind() {
+		lastSent = m.saveLastWrites(ctx, isHeir)
 	}
 	acked := make(chan struct{})
 	err := m.announce(ctx, acked, func(c *swim.Machine, now time.Time, sent chan struct{}) bool {
@@ -55,9 +55,7 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("leave: %w", ifTimeout(err, wordsLeaveTimeout))
 	}
-	if hasOthers {
-		m.warnIfUnanswered()
-	}
+	m.warnIfUnansweredSince(lastSent)
 	return nil
 }
 
@@ -74,8 +72,9 @@ const (
 // GossipInterval pass after the last one, so that they arrive before the leave
 // message. That takes no time without recent broadcasts. If some remain, it
 // hands the state over. isHeir is true if this node has just received such a
-// handover, and must pass it on even without broadcasts.
-func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
+// handover, and must pass it on even without broadcasts. lastSent is the time of
+// the latest broadcast, or zero.
+func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent time.Time) {
 	begun, interval := time.Now(), m.conf.GossipInterval
 	gossipTime := maxLastIntervals * min(max(interval, 0), time.Hour) // prevents an overflow
 	limit := gossipTime + min(m.conf.TCPTimeout, time.Hour)
@@ -83,12 +82,12 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	checkTime := min(queueCheckTime, limit/8)
-	send := func(until time.Duration) packet.Remainder {
+	send := func(until time.Duration) (packet.Remainder, time.Time) {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(until))
 		defer cancel()
 		return m.packets.SendLastBroadcasts(ctx, interval)
 	}
-	remainder := send(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
+	remainder, lastSent := send(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
 	var err error
 	if isHeir || remainder == packet.SentRemain || remainder == packet.AtRiskRemain {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(limit-checkTime))
@@ -99,10 +98,11 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) {
 	if took := time.Since(begun); err != nil && took > gossipTime+checkTime { // gossip has continued meanwhile
 		until = took + checkTime
 	}
-	if latest := send(min(until, limit)); latest != packet.NotKnown {
-		remainder = latest
+	if latest, at := send(min(until, limit)); latest != packet.NotKnown {
+		remainder, lastSent = latest, at
 	}
 	m.warnOfLoss(remainder, isHeir, err)
+	return lastSent
 }
 
 // warnOfLoss logs a warning if data may be lost with this node. err is the error
@@ -119,12 +119,13 @@ func (m *Memberlist) warnOfLoss(remainder packet.Remainder, isHeir bool, err err
 	}
 }
 
-// warnIfUnanswered logs a warning if no member has confirmed the leave. The last
-// broadcasts have then reached nobody either.
-func (m *Memberlist) warnIfUnanswered() {
+// warnIfUnansweredSince logs a warning if no member has answered the leave, or
+// anything else since the last broadcast. The first alone is common when a whole
+// cluster stops.
+func (m *Memberlist) warnIfUnansweredSince(lastSent time.Time) {
 	unanswered := false
-	m.engine.View(func(c *swim.Machine) { unanswered = c.LeaveUnanswered() })
-	if unanswered && m.packets.HasSentBroadcasts() {
+	m.engine.View(func(c *swim.Machine) { unanswered = c.LeaveUnanswered() && c.LastAnswered().Before(lastSent) })
+	if unanswered {
 		m.log.Warn("this node leaves, but no member answers: its last writes may be lost")
 	}
 }

@@ -95,7 +95,6 @@ func (u *userBroadcasts) getBroadcasts(overhead, limit int) (msgs [][]byte) {
 	u.Calls.Do(func() { msgs = u.app.GetBroadcasts(overhead, limit) })
 	if len(msgs) > 0 {
 		u.lastAt = time.Now()
-		u.hasSent.Store(true)
 		if unexpected || int64(len(msgs)) > s.returned.Load() {
 			u.otherSource.Store(true)
 		}

@@ -49,22 +49,23 @@ type lastSendRequest struct {
 //
 // SendLastBroadcasts returns at once if there are no recent broadcasts, and at
 // the latest at the deadline of ctx. Some applications always have broadcasts.
-func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) Remainder {
+// lastAt is when the latest one was sent, if that is known.
+func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duration) (remainder Remainder, lastAt time.Time) {
 	u := e.queues.Load().app
 	if u == nil || currentSender() == u.sender { // GetBroadcasts cannot wait for itself
-		return NoneRemain
+		return NoneRemain, lastAt
 	}
 	deadline, _ := ctx.Deadline()
 	hurryAt := time.Now().Add(time.Until(deadline) / calmParts)
 	defer u.hurries.Store(false)
-	remainder := NotKnown
+	remainder = NotKnown
 	for ctx.Err() == nil {
 		u.hurries.Store(!time.Now().Before(hurryAt))
 		progress, ok := u.requestLastSend(ctx, interval)
 		if !ok {
 			break
 		}
-		remainder = progress.remainder
+		remainder, lastAt = progress.remainder, progress.lastAt
 		if progress.finished && time.Since(progress.lastAt) >= interval {
 			break
 		}
@@ -72,16 +73,10 @@ func (e *Endpoint) SendLastBroadcasts(ctx context.Context, interval time.Duratio
 		case <-time.After(interval / lastSendsPerInterval):
 		case <-ctx.Done():
 		case <-u.Calls.Closed():
-			return remainder
+			return remainder, lastAt
 		}
 	}
-	return remainder
-}
-
-// HasSentBroadcasts reports whether the application has ever had a broadcast.
-func (e *Endpoint) HasSentBroadcasts() bool {
-	u := e.queues.Load().app
-	return u != nil && u.hasSent.Load()
+	return remainder, lastAt
 }
 
 // requestLastSend makes run call lastSend, and waits for the result. ok is
@@ -124,7 +119,7 @@ func (u *userBroadcasts) sendNow() userProgress {
 		u.send(request)
 		u.sendUser(u.prefetched, request.targets[0]) // they would follow in the packets of the leave
 	default: // postponed, because many bytes were sent just now
-		return userProgress{}
+		return userProgress{lastAt: u.lastAt}
 	}
 	progress := userProgress{finished: u.drained && !u.prefetched.Waiting(), lastAt: u.lastAt}
 	if taken := u.prefetched.lastTaken(); taken.After(progress.lastAt) {

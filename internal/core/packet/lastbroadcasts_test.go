@@ -18,7 +18,8 @@ func (n *udpNode) sendLast(interval time.Duration) (Remainder, time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), lastTimeout)
 	defer cancel()
 	begun := time.Now()
-	return n.SendLastBroadcasts(ctx, interval), time.Since(begun)
+	remainder, _ := n.SendLastBroadcasts(ctx, interval)
+	return remainder, time.Since(begun)
 }
 
 // meetQueues does a gossip round with room for one byte. So the node learns of

@@ -33,7 +33,6 @@ type userBroadcasts struct {
 	app         App
 	appNotifies atomic.Bool          // the application has called PollBroadcasts
 	otherSource atomic.Bool          // GetBroadcasts has returned a message that no queue announced
-	hasSent     atomic.Bool          // GetBroadcasts has returned a message
 	hurries     atomic.Bool          // the node leaves, and its time runs short
 	sender      *Sender              // for the queues that GetBroadcasts uses
 	sends       chan userSend        // requests to send new messages

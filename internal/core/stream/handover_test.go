@@ -230,6 +230,8 @@ func TestLeaveOfALoneNode(t *testing.T) {
 	t.Run("it has not noticed that yet", func(t *testing.T) {
 		for _, writes := range []bool{true, false} {
 			withWriters(t, 3, nil, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+				all[0].queue.QueueBroadcast(word("arrives"))
+				time.Sleep(3 * time.Second)
 				network.Partition([]string{"w0"}, []string{"w1", "w2"})
 				if writes {
 					all[0].queue.QueueBroadcast(word("last"))
