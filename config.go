@@ -225,8 +225,13 @@ type Config struct {
 	Logger    *log.Logger
 
 	// HandoffQueueDepth is the number of messages from packets that can wait
-	// for Delegate.NotifyMsg, and again for AliveDelegate.NotifyAlive. Raise it
-	// if Stats.Dropped shows that bursts overflow it. 0 means 1024.
+	// for Delegate.NotifyMsg, in at most 64 MiB. Further ones are dropped. The
+	// node warns when three quarters are used, or when a message has waited for
+	// a minute. 0 means 65536. hashicorp/memberlist has 1024, but sends a burst
+	// much more slowly.
+	//
+	// Any other value than the default also sets the number of packets that can
+	// wait for AliveDelegate.NotifyAlive, which is otherwise 1024.
 	HandoffQueueDepth int
 
 	// UDPBufferSize is the maximum size of the packets that this node fills
@@ -352,15 +357,30 @@ const defaultPort = 7946
 
 const defaultDNSConfigPath = "/etc/resolv.conf"
 
-// If a field of a Config is 0, the node uses these values instead. They are
-// those of DefaultLANConfig in hashicorp/memberlist. A packet of 1,400 bytes
-// leaves room for the headers of IP, UDP and a tunnel in an Ethernet frame of
-// 1,500.
+// If a field of a Config is 0, the node uses these values instead.
 const (
-	defaultTCPTimeout        = 10 * time.Second
-	defaultHandoffQueueDepth = 1024
-	defaultUDPBufferSize     = 1400
+	// defaultTCPTimeout is the value of DefaultLANConfig in hashicorp/memberlist.
+	defaultTCPTimeout = 10 * time.Second
+	// defaultHandoffQueueDepth holds all copies of a burst of several thousand
+	// broadcasts, which arrive within seconds. Unused room takes no memory.
+	defaultHandoffQueueDepth = 64 << 10
+	// defaultUDPBufferSize leaves room for the headers of IP, UDP and a tunnel
+	// in an Ethernet frame of 1,500 bytes.
+	defaultUDPBufferSize = 1400
 )
+
+// defaultAliveQueueDepth is the depth in hashicorp/memberlist. Alive messages
+// are repeated, so behind a slow AliveDelegate, a deeper queue would only make
+// the member list older.
+const defaultAliveQueueDepth = 1024
+
+// aliveQueueDepth returns the number of packets that can wait for NotifyAlive.
+func (c *Config) aliveQueueDepth() int {
+	if c.HandoffQueueDepth == defaultHandoffQueueDepth {
+		return defaultAliveQueueDepth
+	}
+	return c.HandoffQueueDepth
+}
 
 // DefaultLANConfig returns a configuration for members in one local network or
 // data center. Its Name is the host name. The default configurations differ in
@@ -378,7 +398,7 @@ const (
 //
 // All of them have BindAddr 0.0.0.0, BindPort and AdvertisePort 7946,
 // SuspicionMaxTimeoutMult 6, PushPullNodes 1, ReconcileTimeout 24h,
-// AwarenessMaxMultiplier 8, UDPBufferSize 1400, HandoffQueueDepth 1024,
+// AwarenessMaxMultiplier 8, UDPBufferSize 1400, HandoffQueueDepth 65536,
 // QueueCheckInterval 30s, ProtocolVersion 2 and DNSConfigPath /etc/resolv.conf.
 // They enable compression, GossipVerifyIncoming and GossipVerifyOutgoing.
 func DefaultLANConfig() *Config {

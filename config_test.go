@@ -60,7 +60,7 @@ func TestDefaults(t *testing.T) {
 		if !c.GossipVerifyIncoming || !c.GossipVerifyOutgoing || !c.EnableCompression {
 			t.Errorf("%s: verification or compression is off", name)
 		}
-		if c.DNSConfigPath != "/etc/resolv.conf" || c.HandoffQueueDepth != 1024 || c.UDPBufferSize != 1400 || c.QueueCheckInterval != 30*s {
+		if c.DNSConfigPath != "/etc/resolv.conf" || c.HandoffQueueDepth != 65536 || c.UDPBufferSize != 1400 || c.QueueCheckInterval != 30*s {
 			t.Errorf("%s: got %q, %d, %d, %v", name, c.DNSConfigPath, c.HandoffQueueDepth, c.UDPBufferSize, c.QueueCheckInterval)
 		}
 		if c.PushPullNodes != 1 {
@@ -100,7 +100,7 @@ func TestDefaultsOfUnsetFields(t *testing.T) {
 			if string(got.Meta) != "meta" {
 				t.Error("the metadata is not copied")
 			}
-			if got.TCPTimeout != 10*time.Second || got.HandoffQueueDepth != 1024 || got.UDPBufferSize != 1400 || got.Name != "a" {
+			if got.TCPTimeout != 10*time.Second || got.HandoffQueueDepth != 65536 || got.UDPBufferSize != 1400 || got.Name != "a" {
 				t.Errorf("got %v, %d, %d", got.TCPTimeout, got.HandoffQueueDepth, got.UDPBufferSize)
 			}
 			if int(c.TCPTimeout) != unset || c.HandoffQueueDepth != unset || c.UDPBufferSize != unset {
@@ -919,5 +919,28 @@ func TestTextFields(t *testing.T) {
 		if !strings.Contains(text.String(), tc.reported) {
 			t.Errorf("%s: the log does not name the field: %s", tc.what, text.String())
 		}
+	}
+}
+
+func TestDefaultDepthIsNotForAliveMessages(t *testing.T) {
+	for depth, want := range map[int]int{0: 1024, 10: 10, 1100: 1100} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			stuck := make(chan struct{})
+			defer close(stuck)
+			app := &App{Alive: func(n *Node) error {
+				if n.Name == "s" {
+					<-stuck
+				}
+				return nil
+			}}
+			m, s := env.Create("m", NoTimers, app.Install, func(c *Config) { c.HandoffQueueDepth = depth }), env.FakeNode("s")
+			const sent = 1200
+			for i := range uint32(sent) {
+				s.Send(m, s.Alive(i+1))
+			}
+			if queued := sent - 1 - int(m.Stats().Dropped["alive: queue full"]); queued != want { // one is in NotifyAlive
+				t.Errorf("HandoffQueueDepth %d: %d packets wait, want %d", depth, queued, want)
+			}
+		})
 	}
 }

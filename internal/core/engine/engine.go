@@ -53,6 +53,10 @@ type Options struct {
 	Drop func(queue, reason string)
 	// QueueDepth is the maximum number of user messages in the Inbox.
 	QueueDepth int
+	// Behind is called for each packet with user messages while the application
+	// is so far behind that the Inbox will soon drop some, or delays them for
+	// long.
+	Behind func(Backlog)
 	// Rand is the source of the machine's random choices.
 	Rand *rand.Rand
 }
@@ -84,7 +88,7 @@ func New(o Options) *Engine {
 	if o.UserBroadcasts {
 		e.machine.PollUser(swim.PollInRounds)
 	}
-	e.Inbox = newInbox(max(1, o.QueueDepth), o.Drop)
+	e.Inbox = newInbox(max(1, o.QueueDepth), o.Drop, o.Behind)
 	e.timer.Stop()
 	return e
 }

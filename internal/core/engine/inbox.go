@@ -28,6 +28,9 @@ const (
 	// Inbox.DelayMessages. A join usually takes milliseconds, but one that
 	// hangs must not stop all messages.
 	maxJoinDelay = time.Second
+	// longWait is the age of a queued message that shows a lasting overload. A
+	// burst of 10,000 writes that take 5 ms each is handled sooner.
+	longWait = time.Minute
 )
 
 // MessageQueue is the name of the queue of user messages in Options.Drop.
@@ -45,8 +48,9 @@ const MessageQueue = "messages"
 // User messages in streams are not queued here, but later events wait for them,
 // too: see Reserve.
 type Inbox struct {
-	depth int // maximum number of queued messages
-	drop  func(queue, reason string)
+	depth  int // maximum number of queued messages
+	drop   func(queue, reason string)
+	behind func(Backlog)
 
 	// Each channel holds a token if the goroutine must check the queue again.
 	wakeEvents, wakeMessages chan struct{}
@@ -93,15 +97,28 @@ func (e *Event) isChange() bool {
 
 // messages are the user messages of one packet.
 type messages struct {
-	place        Place
-	bodies       [][]byte
-	duplicates   []int     // during an overflow: the positions of the bodies that the Inbox had taken before
-	delayedUntil time.Time // if a Join was in progress: when the messages no longer wait for it
+	place      Place
+	bodies     [][]byte
+	duplicates []int // during an overflow: the positions of the bodies that the Inbox had taken before
+	received   time.Time
+	delayed    bool // a Join was in progress, so they wait for it
 }
 
-func newInbox(depth int, drop func(queue, reason string)) *Inbox {
+// Backlog describes the user messages that wait for the application.
+type Backlog struct {
+	Messages, Bytes int
+	Oldest          time.Duration // how long the first one has waited
+}
+
+// isOverload reports whether the backlog of an Inbox with this depth is more
+// than a harmless burst: it fills three quarters of the Inbox, or is old.
+func (l Backlog) isOverload(depth int) bool {
+	return l.Messages > depth-depth/4 || l.Bytes > maxInboxBytes-maxInboxBytes/4 || l.Oldest > longWait
+}
+
+func newInbox(depth int, drop func(queue, reason string), behind func(Backlog)) *Inbox {
 	return &Inbox{
-		depth: depth, drop: drop,
+		depth: depth, drop: drop, behind: behind,
 		wakeEvents: make(chan struct{}, 1), wakeMessages: make(chan struct{}, 1),
 	}
 }
@@ -260,14 +277,28 @@ func (b *Inbox) finish(p Place) {
 // sender has queued them. hashicorp/memberlist also delivers the last one
 // first. If there is no space, Put drops messages. It never blocks.
 func (b *Inbox) Put(p Place, bodies [][]byte) {
-	for range b.put(p, bodies) {
+	dropped := b.put(p, bodies)
+	for range dropped {
 		b.drop(MessageQueue, "queue full")
 	}
+	if backlog := b.backlog(); dropped == 0 && backlog.isOverload(b.depth) {
+		b.behind(backlog)
+	}
+}
+
+// backlog returns the current Backlog.
+func (b *Inbox) backlog() Backlog {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.messages) == 0 {
+		return Backlog{}
+	}
+	return Backlog{Messages: b.count, Bytes: b.bytes, Oldest: time.Since(b.messages[0].received)}
 }
 
 // put is Put, but returns how many messages it has dropped.
 func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
-	m := &messages{place: p}
+	m := &messages{place: p, received: time.Now()}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
@@ -287,7 +318,7 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 		return dropped
 	}
 	if b.isDelaying() {
-		m.delayedUntil = time.Now().Add(maxJoinDelay)
+		m.delayed = true
 		b.finish(p) // events do not wait for it
 	}
 	// Packets received later may already be queued, because this one has waited
@@ -446,8 +477,8 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	if b.delivering != 0 && b.delivering <= m.place || len(b.events) > 0 && b.events[0].place <= m.place {
 		return nil, 0
 	}
-	if b.isDelaying() && !m.delayedUntil.IsZero() {
-		if wait := time.Until(m.delayedUntil); wait > 0 {
+	if b.isDelaying() && m.delayed {
+		if wait := maxJoinDelay - time.Since(m.received); wait > 0 {
 			return nil, wait
 		}
 	}

@@ -38,7 +38,7 @@ func format(queue []Event) string {
 // newTestInbox returns an Inbox that contains the given events, in the notation
 // of parse.
 func newTestInbox(events string) *Inbox {
-	b := newInbox(1000, func(string, string) {})
+	b := newInbox(1000, func(string, string) {}, func(Backlog) {})
 	b.Enable(true, true)
 	b.add(parse(events), 0)
 	return b
@@ -146,7 +146,7 @@ func TestConflictsAreBounded(t *testing.T) {
 func TestMessagesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dropped := 0
-		b := newInbox(1000, func(string, string) { dropped++ })
+		b := newInbox(1000, func(string, string) { dropped++ }, func(Backlog) {})
 		// deliver delivers all queued messages and returns their number.
 		deliver := func() (n int) {
 			closing := make(chan struct{})
@@ -391,4 +391,29 @@ func TestFlush(t *testing.T) {
 			t.Error("Flush does not return after the delivery")
 		}
 	})
+}
+
+// NotifyMsg is blocked, and a message arrives at each interval.
+func TestOverloadIsReportedBeforeDrops(t *testing.T) {
+	for name, test := range map[string]struct {
+		size     int
+		interval time.Duration
+		harmless int // number of messages before the first report
+	}{
+		"many":  {1, time.Millisecond, 750},
+		"large": {1 << 20, time.Millisecond, 48},
+		"old":   {1, time.Second, 61},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			dropped, reported, taken := false, false, 0
+			b := newInbox(1000, func(string, string) { dropped = true }, func(Backlog) { reported = true })
+			for ; !reported && !dropped; taken++ {
+				b.Put(b.Reserve(), [][]byte{make([]byte, test.size)})
+				time.Sleep(test.interval)
+			}
+			if dropped || taken != test.harmless+1 {
+				t.Errorf("%s: after %d messages, reported: %v, dropped: %v; want a report after %d", name, taken, reported, dropped, test.harmless+1)
+			}
+		})
+	}
 }

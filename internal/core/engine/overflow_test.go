@@ -6,7 +6,7 @@ import (
 )
 
 func TestNewMessageTakesThePlaceOfADuplicate(t *testing.T) {
-	b := newInbox(3, func(string, string) {})
+	b := newInbox(3, func(string, string) {}, func(Backlog) {})
 	put := func(bodies ...string) {
 		for _, body := range bodies {
 			b.Put(b.Reserve(), [][]byte{[]byte(body)})

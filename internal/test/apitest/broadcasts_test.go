@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -315,19 +317,49 @@ func TestSmallClusterSustainsItsRate(t *testing.T) {
 	}
 }
 
-// The copies of a burst overflow the queue of a slow NotifyMsg. A few new ones
-// may arrive just when it is full.
+const backlogWarning = "NotifyMsg is too slow for the messages that arrive"
+
+// The burst arrives within seconds, and NotifyMsg needs a minute for its copies.
 func TestBurstReachesSlowMembers(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
-		const count = 1200
-		all := startGossipers(env, 3, func(_ int, g *gossiper, _ *Config) { g.handling = 3 * time.Millisecond })
-		writeAtRate(all[:1], count, 1e6, 135)
-		time.Sleep(20 * time.Second)
-		for i, g := range all {
-			if got, _ := g.received(); got < count*97/100 {
-				t.Errorf("member %d has %d of %d broadcasts", i, got, count)
+		const count = 3000
+		log := &LogRecorder{Level: slog.LevelWarn}
+		var events EventRecorder
+		all := startGossipers(env, 5, func(i int, g *gossiper, c *Config) {
+			g.handling = 3 * time.Millisecond
+			if i == 1 {
+				log.Install(c)
+				c.Events = &events
 			}
+		})
+		writeAtRate(all[:1], count, 1e6, 135)
+		time.Sleep(5 * time.Second)
+		env.Join(env.Create("new"), all[0].node)
+		time.Sleep(time.Second)
+		if got, _ := all[1].received(); got == count || !strings.Contains(events.String(), "new") {
+			t.Errorf("after %d of %d broadcasts, want a backlog and a join that has not waited for it", got, count)
 		}
+		time.Sleep(time.Minute)
+		wantReceived(t, all, count)
+		if warnings := log.Matching(backlogWarning); len(warnings) > 0 {
+			t.Errorf("warnings for a harmless burst: %v", warnings)
+		}
+	})
+}
+
+func TestLastingOverloadWarnsBeforeDrops(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		log := &LogRecorder{Level: slog.LevelWarn}
+		all := startGossipers(env, 2, func(_ int, g *gossiper, c *Config) {
+			g.handling, g.forwards, c.HandoffQueueDepth = 100*time.Millisecond, false, 100
+			log.Install(c)
+		})
+		writeAtRate(all[:1], 200, 20, 10)
+		warned, dropped := log.Matching(backlogWarning), log.Matching("messages for the application are dropped, because too many wait")
+		if len(warned) == 0 || len(dropped) == 0 || !warned[0].Time.Before(dropped[0].Time) {
+			t.Errorf("want a warning of the backlog before the one of drops, got %v and %v", warned, dropped)
+		}
+		time.Sleep(time.Minute) // for NotifyMsg
 	})
 }
 
