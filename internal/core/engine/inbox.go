@@ -65,7 +65,6 @@ type Inbox struct {
 	minor      int   // number of queued conflicts and ping results
 	coalesceAt int   // outdated events are removed when there are more events than this and maxEvents
 
-	overflow *overflow   // nil unless messages has been full since it was last empty
 	messages []*messages // from packets, not delivered yet, by place
 	count    int         // number of these messages
 	bytes    int         // size of these messages and of those that the application is handling
@@ -97,11 +96,10 @@ func (e *Event) isChange() bool {
 
 // messages are the user messages of one packet.
 type messages struct {
-	place      Place
-	bodies     [][]byte
-	duplicates []int // during an overflow: the positions of the bodies that the Inbox had taken before
-	received   time.Time
-	delayed    bool // a Join was in progress, so they wait for it
+	place    Place
+	bodies   [][]byte
+	received time.Time
+	delayed  bool // a Join was in progress, so they wait for it
 }
 
 // Backlog describes the user messages that wait for the application.
@@ -302,17 +300,13 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
-		dropped += b.makeRoom(body)
 		if b.hasRoom(body) {
-			if b.overflow != nil {
-				b.overflow.take(m, len(m.bodies), body)
-			}
 			b.count++
 			b.bytes += len(body)
 			m.bodies = append(m.bodies, bytes.Clone(body))
 		}
 	}
-	dropped += len(bodies) - len(m.bodies)
+	dropped = len(bodies) - len(m.bodies)
 	if len(m.bodies) == 0 {
 		b.finish(p)
 		return dropped
@@ -470,7 +464,6 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.messages) == 0 {
-		b.overflow = nil
 		return nil, 0
 	}
 	m = b.messages[0]
@@ -485,9 +478,6 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.messages[0] = nil
 	b.messages = b.messages[1:]
 	b.count -= len(m.bodies)
-	if b.overflow != nil {
-		b.overflow.duplicates -= len(m.duplicates)
-	}
 	return m, 0
 }
 
