@@ -47,6 +47,21 @@ func newMonitor(conf *Config, t Transport, c *engine.Engine, log *slog.Logger) *
 	return engine.NewMonitor(host, c, log)
 }
 
+// checkLoopback returns an error if a peer is on another host, and this node both
+// listens on loopback and advertises it. With another advertised address, a proxy
+// may forward to it. Package tcptransport reports this itself.
+func (m *Memberlist) checkLoopback(peer netip.Addr) error {
+	t, ok := m.transport.(*NetTransport)
+	if !ok || !t.sockets.BindAddr().IsLoopback() || peer.IsLoopback() {
+		return nil
+	}
+	self := m.LocalNode().Addr
+	if !self.IsLoopback() || !t.sockets.IsForeign(peer) {
+		return nil
+	}
+	return fmt.Errorf("this node listens on the loopback address %v, which other hosts cannot reach: set Config.BindAddr", self)
+}
+
 // pingArrived is called when another node has pinged this one. Only a member
 // uses the advertised address: any other sender may have got another one from
 // its user.

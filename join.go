@@ -188,8 +188,23 @@ func (m *Memberlist) newJoiner(log *logging.Limiter) *join.Joiner {
 // joinNode implements join.Node.
 type joinNode struct{ m *Memberlist }
 
-// PushPull implements join.Node.
+// PushPull implements join.Node. A node on loopback can open a stream to another
+// host, so its join may succeed, as in hashicorp/memberlist. But no probe reaches
+// it afterwards.
 func (j joinNode) PushPull(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
+	refused, err = j.tryPeer(ctx, mode, with)
+	switch loopback := j.m.checkLoopback(with.Addr.Addr()); {
+	case loopback == nil:
+	case err != nil:
+		err = fmt.Errorf("%w; %w", err, loopback)
+	case mode == join.All || mode == join.Missing:
+		j.m.log.Warn("joined a node on another host", "address", with.Addr.String(), logging.Error(loopback))
+	}
+	return refused, err
+}
+
+// tryPeer does a push/pull, and reports whether a failure is a refusal.
+func (j joinNode) tryPeer(ctx context.Context, mode join.Mode, with join.Peer) (refused bool, err error) {
 	if j.m.conf.RequireNodeNames && with.Name == "" {
 		return false, ErrNameRequired
 	}
