@@ -149,7 +149,7 @@ func (c *cluster) find(cmd command) (*node, error) {
 	}
 	n := c.nodes[number-1]
 	if !possible(cmd.verb, n) {
-		return nil, fmt.Errorf("cannot %s %s: it is %s", cmd.verb, n.name, n.condition())
+		return nil, fmt.Errorf("cannot %s %s: it %s", cmd.verb, n.name, n.predicate())
 	}
 	return n, nil
 }

@@ -111,6 +111,11 @@ func TestTypedCommands(t *testing.T) {
 		`^ .* kill which node\? Type 1 or 2 or 3$`, `^ .* node2 was killed$`, `^ .* running, \d+ of 60 s left$`)
 }
 
+func TestNodeHasLeft(t *testing.T) {
+	output, _ := runScript(t, 3, time.Minute, "5s leave 3; 15s status; 16s kill 3; 17s quit")
+	wantLines(t, output, ` node3, \S+ has left; `, ` cannot kill node3: it has left$`)
+}
+
 func TestShardsMove(t *testing.T) {
 	output, err := runScript(t, 3, 5*time.Minute, "10s leave 3; 12s partition 2; 40s heal; 80s kill 1; 100s quit")
 	if err != nil {

@@ -91,6 +91,14 @@ func (n *node) condition() string {
 	return string(n.status)
 }
 
+// predicate returns the condition as the rest of a sentence about the node.
+func (n *node) predicate() string {
+	if n.status == left {
+		return "has left"
+	}
+	return "is " + n.condition()
+}
+
 // setStatus sets the status of the node. action describes the event, such as
 // "was killed". wantState is the state in which the other nodes should see this
 // node eventually.

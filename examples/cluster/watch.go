@@ -90,7 +90,7 @@ func (c *cluster) describe(tables memberTables) (lines []string) {
 				observers[state] = append(observers[state], observer.name)
 			}
 		}
-		line := fmt.Sprintf("%s, %s, is %s", subject.name, subject.address(), subject.condition())
+		line := fmt.Sprintf("%s, %s, %s", subject.name, subject.address(), subject.predicate())
 		for _, state := range slices.Sorted(maps.Keys(observers)) {
 			line += "; " + sees(observers[state], "it", state)
 		}

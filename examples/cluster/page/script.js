@@ -25,7 +25,7 @@ async function run(verb, ...args) {
 function showControls() {
   const node = cluster.nodes[selected], can = verb => node.commands.includes(verb);
   $("hint").textContent = refusal || hints.find(([verb]) => !used.has(verb))[1];
-  $("selected").textContent = `${node.name} is ${node.status}`;
+  $("selected").textContent = `${node.name} ${node.status === "left" ? "has" : "is"} ${node.status}`;
   $("status").href = `nodes/${node.name}/`;
   $("status").hidden = !node.seen;
   for (const verb of commands) $(verb).hidden = !can(verb);
