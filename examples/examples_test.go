@@ -48,6 +48,7 @@ func TestExamples(t *testing.T) {
 		"an invalid script is rejected":                                         clusterRejectsScript,
 		"a cluster executes typed commands":                                     clusterReadsCommands,
 		"three nodes see each other, and a terminated node leaves":              nodesComeAndGo,
+		"seeds are arguments, also beside a flag for them":                      seedsAreArguments,
 		"names from the network are escaped":                                    namesAreEscaped,
 		"a node joins when its peer has started":                                nodeRetriesJoin,
 		"nodes with the same key see each other, a node without it cannot join": nodesEncrypt,
@@ -108,6 +109,20 @@ func nodesComeAndGo(t *testing.T, dir programDir) {
 	b.Signal(os.Interrupt)
 	b.WantExit(0)
 	a.Expect(`^left: b `)
+}
+
+// seedsAreArguments covers the programs that also have a flag for seeds.
+func seedsAreArguments(t *testing.T, dir programDir) {
+	for program, flag := range map[string]string{"node": "-join", "discover": "-peers", "send": "-join", "state": "-join"} {
+		a := dir.start(t, "node", "-name", "a", "-bind", "127.0.0.1:0")
+		b := dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0")
+		dir.start(t, program, "-name", program, "-bind", "127.0.0.1:0", flag, a.address(), b.address())
+		a.Expect(`^joined: ` + program + ` `)
+		b.Expect(`^joined: ` + program + ` `)
+	}
+	late := dir.start(t, "delegate", "127.0.0.1:1", "-name", "a")
+	late.WantExit(1)
+	late.Expect(` the flag -name must come before the seeds$`)
 }
 
 // namesAreEscaped starts a node whose name contains an escape sequence. A

@@ -80,7 +80,7 @@ func (s *store) serveAll(w http.ResponseWriter, _ *http.Request) {
 func (s *store) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	urls := make(map[string]string)
 	for _, m := range s.list.Load().Members() {
-		urls[m.Name] = string(m.Meta)
+		urls[m.Name] = urlOf(m)
 	}
 	writeJSON(w, urls)
 }

@@ -11,12 +11,21 @@
 //	curl 127.0.0.1:8080/kv 127.0.0.1:8080/members
 //
 // The arguments are seeds: the addresses of a few members, the same for all. On
-// several hosts, add -bind 0.0.0.0. The map is eventually consistent, lives in
-// memory, and holds 8 MiB of JSON, including its tombstones, which it keeps for
-// ever. docs/delegates.md explains the code.
+// several hosts, run this on each:
+//
+//	go run ./examples/delegate 10.0.0.1 10.0.0.2
+//
+// If all seeds are loopback addresses, a member opens no port to the network.
+// Otherwise it serves gossip and HTTP on all addresses of its host, without
+// authentication. The flags -bind and -http choose other addresses.
+//
+// The map is eventually consistent, lives in memory, and holds 8 MiB of JSON,
+// including its tombstones, which it keeps for ever. docs/delegates.md explains
+// the code.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -25,6 +34,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -39,11 +49,19 @@ func main() {
 	conf := memberlist.DefaultLANConfig()
 	conf.Label = "delegate" // keeps other clusters apart
 	flag.StringVar(&conf.Name, "name", conf.Name, "unique `name` of this member")
-	flag.StringVar(&conf.BindAddr, "bind", "127.0.0.1", "IP `address` for gossip")
+	bind := flag.String("bind", "", "IP `address` for gossip (default: loopback if all seeds are, else 0.0.0.0)")
 	flag.IntVar(&conf.BindPort, "port", conf.BindPort, "UDP and TCP `port` for gossip")
-	httpAddr := flag.String("http", "127.0.0.1:8080", "`address` of the HTTP API")
+	httpAddr := flag.String("http", "", "`address` of the HTTP API (default: :8080 if gossip uses all addresses, else 127.0.0.1:8080)")
 	flag.Parse()
-	if err := run(conf, *httpAddr, flag.Args()); err != nil && !errors.Is(err, context.Canceled) {
+	seeds := flag.Args()
+	for _, seed := range seeds {
+		if strings.HasPrefix(seed, "-") { // it would count as the name of another host
+			log.Fatalf("the flag %s must come before the seeds", seed)
+		}
+	}
+	conf.BindAddr = cmp.Or(*bind, defaultBind(seeds))
+	*httpAddr = cmp.Or(*httpAddr, defaultHTTP(conf.BindAddr))
+	if err := run(conf, *httpAddr, seeds); err != nil && !errors.Is(err, context.Canceled) {
 		log.Fatal(err)
 	}
 }
@@ -57,19 +75,19 @@ func run(conf *memberlist.Config, httpAddr string, seeds []string) (err error) {
 		return err
 	}
 	defer listener.Close()
-	s, list, err := start(conf, "http://"+listener.Addr().String())
+	s, list, err := start(conf, announcedURL(listener.Addr().(*net.TCPAddr)))
 	if err != nil {
 		return err
 	}
 	// Leave sends the queued updates, so it comes after the last request.
 	defer func() { err = errors.Join(err, list.Leave(stopTimeout), list.Shutdown()) }()
 
-	log.Print("looking for members; the first one starts alone after 10 seconds")
+	log.Printf("%s looks for members; the first one starts alone after 10 seconds", list.LocalNode().Address())
 	go discover.Run(ctx, list, discover.Static(seeds...))
 	if err := list.WaitReady(ctx); err != nil { // returns with the state of a member
 		return err
 	}
-	log.Printf("%s serves %s/kv", s.name, s.url)
+	log.Printf("%s serves %s/kv", s.name, urlOf(list.LocalNode()))
 	return serve(ctx, listener, s.handler())
 }
 

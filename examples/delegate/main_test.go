@@ -1,12 +1,15 @@
 package main
 
 import (
+	"os"
 	"testing"
-
-	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
+// TestMain gives the in-memory networks the same random faults in each run, unless
+// MEMBERLIST_SEED asks for others.
 func TestMain(m *testing.M) {
-	longtest.SeedSamples()
+	if os.Getenv("MEMBERLIST_SEED") == "" {
+		os.Setenv("MEMBERLIST_SEED", "1")
+	}
 	m.Run()
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -80,7 +79,6 @@ func TestGossipReachesNearlyAll(t *testing.T) {
 }
 
 func TestConvergesAfterPartition(t *testing.T) {
-	longtest.Require(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := memberlisttest.NewNetwork(t)
 		network.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, Loss: 0.1})
@@ -150,7 +148,6 @@ func TestFullMapDoesNotGrow(t *testing.T) {
 
 // No time passes between the writes, so no member knows of the others' writes.
 func TestSimultaneousWritesFitPushPull(t *testing.T) {
-	longtest.Require(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := memberlisttest.NewNetwork(t)
 		stores := startCluster(t, network, 3)

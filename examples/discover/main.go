@@ -2,13 +2,14 @@
 // names, in DNS service records, or in a file. The other nodes may start later,
 // and addresses may change.
 //
-//	go run ./examples/discover -name a -bind 127.0.0.1:7001 -peers localhost:7001,localhost:7002,localhost:7003
-//	go run ./examples/discover -name b -bind 127.0.0.1:7002 -peers localhost:7001,localhost:7002,localhost:7003
+//	go run ./examples/discover -name a -bind 127.0.0.1:7001 localhost:7001 localhost:7002 localhost:7003
+//	go run ./examples/discover -name b -bind 127.0.0.1:7002 localhost:7001 localhost:7002 localhost:7003
 //
-// All nodes may have the same list of peers. A host name may have several
-// addresses: for example, the name of a headless service in Kubernetes has the
-// addresses of all pods. Each node prints the membership events, which it
-// receives from a channel. Ctrl-C makes it leave.
+// The arguments are seeds, and may be the same for all nodes. A host name may
+// have several addresses: for example, the name of a headless service in
+// Kubernetes has the addresses of all pods. Each node prints the membership
+// events, which it receives from a channel. Ctrl-C makes it leave. On several
+// hosts, add -bind 0.0.0.0:7001.
 package main
 
 import (
@@ -20,7 +21,6 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -32,12 +32,12 @@ import (
 func main() {
 	name := flag.String("name", "a", "the `name` of this node, unique in the cluster")
 	bind := flag.String("bind", "127.0.0.1:7001", "the `address` to listen on; port 0 takes a free one")
-	peers := flag.String("peers", "", "comma-separated `host:port` addresses of possible members")
+	peers := flag.String("peers", "", "comma-separated `addresses` of members, like the arguments")
 	srv := flag.String("srv", "", "a `name` with DNS service records, such as _gossip._tcp.shop.example")
 	file := flag.String("file", "", "a `file` with one address per line; it may change")
 	flag.Duration("every", 0, "has no effect any more: the intervals depend on the results")
 	flag.Parse()
-	sources := []discover.Source{discover.Static(strings.Split(*peers, ",")...)}
+	sources := []discover.Source{discover.Static(*peers), discover.Static(flag.Args()...)}
 	if *srv != "" {
 		sources = append(sources, discover.SRV(*srv))
 	}
@@ -65,7 +65,7 @@ func run(name, bind string, source discover.Source) error {
 	if err != nil {
 		return fmt.Errorf("-bind: port: %w", err)
 	}
-	conf.Slog = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	conf.Slog = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 
 	// The goroutine that receives events starts before Create, which sends the
 	// first event. It ends after Shutdown, because deferred calls run in

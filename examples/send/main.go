@@ -2,7 +2,7 @@
 // a stream. Run it in two terminals:
 //
 //	go run ./examples/send -name a -bind 127.0.0.1:7001
-//	go run ./examples/send -name b -bind 127.0.0.1:7002 -join 127.0.0.1:7001
+//	go run ./examples/send -name b -bind 127.0.0.1:7002 127.0.0.1:7001
 //
 // and type
 //
@@ -12,6 +12,9 @@
 //
 // The sender prints whether it used a packet or a stream, and the receiver
 // prints the message. End of input (Ctrl-D) or Ctrl-C leaves the cluster.
+//
+// The arguments are seeds: the addresses of a few members, of which one must be
+// running. On several hosts, add -bind 0.0.0.0:7001.
 //
 // Messages longer than half a packet go over a stream, as in Alertmanager. A
 // packet also carries gossip, and a packet that exceeds the network's MTU is
@@ -39,15 +42,19 @@ import (
 func main() {
 	name := flag.String("name", "a", "the `name` of this node, unique in the cluster")
 	bind := flag.String("bind", "127.0.0.1:7001", "the `address` to listen on; port 0 takes a free one")
-	join := flag.String("join", "", "the `address` of another member")
+	join := flag.String("join", "", "the `address` of a member, like an argument")
 	flag.Parse()
-	if err := run(*name, *bind, *join); err != nil {
+	seeds := flag.Args()
+	if *join != "" {
+		seeds = append(seeds, *join)
+	}
+	if err := run(*name, *bind, seeds); err != nil {
 		fmt.Fprintln(os.Stderr, "send:", err)
 		os.Exit(1)
 	}
 }
 
-func run(name, bind, join string) error {
+func run(name, bind string, seeds []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	host, port, err := net.SplitHostPort(bind)
@@ -68,8 +75,8 @@ func run(name, bind, join string) error {
 	}
 	defer list.Shutdown()
 	fmt.Printf("%s is up at %s\n", name, list.LocalNode().Address())
-	if join != "" {
-		if _, err := list.JoinContext(ctx, []string{join}); err != nil {
+	if len(seeds) > 0 {
+		if _, err := list.JoinContext(ctx, seeds); err != nil {
 			return err
 		}
 		fmt.Println("joined")

@@ -2,13 +2,22 @@
 # repository:
 #
 #   docker build -f examples/service/Dockerfile -t registry.example.com/cache:1 .
+#
+# For a copy of this folder in a module of its own, which must not replace the
+# library with a local directory, run this there:
+#
+#   go get -tool github.com/memberlist/memberlist/cmd/memberlist
+#   docker build --build-arg PACKAGE=. -t registry.example.com/cache:1 .
 FROM golang:1.27 AS build
+ARG PACKAGE=./examples/service
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 # Without cgo, the programs need no other files.
-RUN CGO_ENABLED=0 go build -trimpath -o /out/ ./examples/service ./cmd/memberlist
+ENV CGO_ENABLED=0
+RUN go build -trimpath -o /out/service $PACKAGE
+RUN go build -trimpath -o /out/ github.com/memberlist/memberlist/cmd/memberlist
 
 FROM scratch
 # For a database with HTTPS.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"go/version"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,8 +17,6 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
-	"github.com/memberlist/memberlist/internal/testutil/testbed"
-	"github.com/memberlist/memberlist/internal/testutil/textfile"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -37,7 +35,7 @@ type instances struct {
 // ready.
 func start(t *testing.T, f func(s *instances)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &instances{t: t, network: testbed.Network(t), caches: make(map[string]*cache)}
+		s := &instances{t: t, network: memberlisttest.NewNetwork(t, memberlisttest.WithSeed(1)), caches: make(map[string]*cache)}
 		names := []string{"a", "b", "c"}
 		for _, name := range names {
 			var err error
@@ -146,13 +144,10 @@ func TestDrain(t *testing.T) {
 // TestManifest checks the command-line arguments in kubernetes.yaml. They must
 // be valid, and match the ports and names in the rest of the file.
 func TestManifest(t *testing.T) {
-	text, err := textfile.Read("kubernetes.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	line := regexp.MustCompile(`(?m)^ +args: (\[.*\])$`).FindSubmatch(text)
+	text := readText(t, "kubernetes.yaml")
+	line := regexp.MustCompile(`(?m)^ +args: (\[.*\])$`).FindStringSubmatch(text)
 	var args []string
-	if line == nil || json.Unmarshal(line[1], &args) != nil {
+	if line == nil || json.Unmarshal([]byte(line[1]), &args) != nil {
 		t.Fatalf("no arguments: %s", line)
 	}
 	s := settings{conf: memberlist.DefaultLANConfig()}
@@ -178,38 +173,33 @@ func TestManifest(t *testing.T) {
 		// The level "restricted" of the Pod Security Standards requires these.
 		"runAsNonRoot: true", "seccompProfile: {type: RuntimeDefault}", "allowPrivilegeEscalation: false", "capabilities: {drop: [ALL]}",
 	} {
-		if !strings.Contains(string(text), want) {
+		if !strings.Contains(text, want) {
 			t.Errorf("the manifest does not contain %q", want)
 		}
 	}
 }
 
-// The image is built with a Go that the module accepts, and has the user of the
-// manifest.
-func TestDockerfile(t *testing.T) {
-	find := func(file, pattern string) string {
-		text, err := textfile.Read(file)
-		match := regexp.MustCompile("(?m)" + pattern).FindSubmatch(text)
-		if match == nil {
-			t.Fatalf("%s has no %s: %v", file, pattern, err)
-		}
-		return string(match[1])
+// readText returns the content of a file, with the line ends of Unix.
+func readText(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if got, want := find("Dockerfile", `^FROM golang:([\d.]+)`), find("../../go.mod", `^go (\d+\.\d+)`); version.Compare("go"+got, "go"+want) < 0 {
-		t.Errorf("the image has Go %s, and the module needs %s", got, want)
-	}
-	if got, want := find("Dockerfile", `^USER (\d+)`), find("kubernetes.yaml", `runAsUser: (\d+)`); got != want {
-		t.Errorf("the image has the user %s, and the pod %s", got, want)
+	return strings.ReplaceAll(string(text), "\r\n", "\n")
+}
+
+func TestImageHasUserOfManifest(t *testing.T) {
+	user := regexp.MustCompile(`runAsUser: (\d+)`).FindStringSubmatch(readText(t, "kubernetes.yaml"))
+	if user == nil || !strings.Contains(readText(t, "Dockerfile"), "\nUSER "+user[1]+":") {
+		t.Errorf("the image does not have the pod's user: %q", user)
 	}
 }
 
-// The manual creates key files in the folder from which the image is built.
-func TestKeysStayOutOfImageAndRepository(t *testing.T) {
-	for file, pattern := range map[string]string{"Dockerfile.dockerignore": "**/*.key", "../../.gitignore": "*.key"} {
-		text, err := textfile.Read(file)
-		if !slices.Contains(strings.Fields(string(text)), pattern) {
-			t.Errorf("%s does not exclude %s: %v", file, pattern, err)
-		}
+// The manual creates key files in the directory from which the image is built.
+func TestKeysStayOutOfImage(t *testing.T) {
+	if !slices.Contains(strings.Fields(readText(t, "Dockerfile.dockerignore")), "**/*.key") {
+		t.Error("Dockerfile.dockerignore does not exclude **/*.key")
 	}
 }
 
@@ -219,7 +209,7 @@ func TestKeyIsReplacedByUpdates(t *testing.T) {
 	const oldKey, newKey = "MDEyMzQ1Njc4OWFiY2RlZg==\n", "ZmVkY2JhOTg3NjU0MzIxMA==\n"
 	secrets := []string{oldKey, oldKey + newKey, newKey + oldKey, newKey}
 	synctest.Test(t, func(t *testing.T) {
-		network := testbed.Network(t)
+		network := memberlisttest.NewNetwork(t, memberlisttest.WithSeed(1))
 		var previous *memberlist.Memberlist
 		for step, secret := range secrets {
 			s := settings{conf: network.Config(fmt.Sprint("step-", step))}
