@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 )
@@ -98,7 +99,7 @@ func (s source) try(ctx context.Context, version string, out io.Writer) error {
 		}
 		fmt.Fprintf(out, "ok  %s from %s\n", p.name, s.name)
 	}
-	return nil
+	return s.tryExamples(ctx, version, out)
 }
 
 // installed returns the path of the command memberlist after tryCommand.
@@ -123,15 +124,46 @@ func (s source) tryCommand(ctx context.Context, version string) error {
 // tryProgram makes a new module of one of programs, and runs it. Its argument
 // is the path of the command memberlist.
 func (s source) tryProgram(ctx context.Context, name string, addModule []string, version string) error {
-	c := command{dir: filepath.Join(s.dir, name), env: s.env}
 	files, err := fs.Sub(programs, "testdata/"+name)
 	if err != nil {
 		return err
 	}
+	return s.tryModule(ctx, name, files, addModule, []string{"run", ".", s.installed()}, version)
+}
+
+// demo is the only example that is not for copying. It imports internal packages.
+const demo = "cluster"
+
+// tryExamples copies each example of the release into a new module, and runs its
+// tests there. Without tests, go test still compiles it.
+func (s source) tryExamples(ctx context.Context, version string, out io.Writer) error {
+	examples := filepath.Join(moduleCache(s.dir), modulePath+"@"+version, "examples")
+	mains, _ := fs.Glob(os.DirFS(examples), "*/main.go") // the pattern is valid
+	if len(mains) == 0 {
+		return fmt.Errorf("%s has no examples", examples)
+	}
+	for _, file := range mains {
+		name := path.Dir(file)
+		if name == demo {
+			continue
+		}
+		files, get := os.DirFS(filepath.Join(examples, name)), []string{"get", modulePath + "@" + version}
+		if err := s.tryModule(ctx, "copy-of-"+name, files, get, []string{"test", "./..."}, version); err != nil {
+			return fmt.Errorf("copy of examples/%s: %w", name, err)
+		}
+		fmt.Fprintf(out, "ok  copy of examples/%s from %s\n", name, s.name)
+	}
+	return nil
+}
+
+// tryModule makes a new module of files. addModule and trial are the arguments
+// of the go commands that add the release to it, and that try it.
+func (s source) tryModule(ctx context.Context, name string, files fs.FS, addModule, trial []string, version string) error {
+	c := command{dir: filepath.Join(s.dir, name), env: s.env}
 	if err := os.CopyFS(c.dir, files); err != nil {
 		return err
 	}
-	for _, args := range [][]string{{"mod", "init", "example.com/" + name}, addModule, {"mod", "tidy"}, {"run", ".", s.installed()}} {
+	for _, args := range [][]string{{"mod", "init", "example.com/" + name}, addModule, {"mod", "tidy"}, trial} {
 		if _, err := c.run(ctx, "go", args...); err != nil {
 			return err
 		}

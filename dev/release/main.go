@@ -6,6 +6,8 @@
 // It tags a temporary clone, and installs the library, the command memberlist,
 // dropin and promcollector from it as users will: once from a git URL, and once
 // from the module zips that a proxy would serve. Then it runs them on loopback.
+// It also copies each example but the demo into a module of its own, and runs its
+// tests there.
 //
 // It changes neither the repository nor the module cache, and publishes
 // nothing. It needs git, and downloads dependencies that are not in the module
