@@ -892,6 +892,7 @@ func TestTextFields(t *testing.T) {
 		{"AdvertiseAddr [::]", func(c *Config) { c.AdvertiseAddr = "[::]" }, "a", "", "AdvertiseAddr"},
 		{"a label with a line end", func(c *Config) { c.Label = "shop\n" }, "a", "", "Label"},
 		{"a SecretKey in hexadecimal", func(c *Config) { c.SecretKey = []byte(hex.EncodeToString(keyA)) }, "a", "", "SecretKey"},
+		{"a SecretKey that is a path", func(c *Config) { c.SecretKey = []byte("/run/secrets/key") }, "a", "", "SecretKey"},
 		{"a resolv.conf", func(c *Config) { c.DNSConfigPath = resolvConf }, "a", "", ""},
 		{"a missing resolv.conf", func(c *Config) { c.DNSConfigPath = resolvConf + "f" }, "a", "", "DNSConfigPath"},
 	} {

@@ -28,8 +28,8 @@ import (
 //   - A passphrase: one line of 16, 24 or 32 bytes, without its line end.
 //
 // 32 hexadecimal digits are a key of 16 bytes. Any other 32 letters and digits
-// are a key of 24 bytes in base64. A damaged key or a placeholder such as
-// "${KEY}" is an error, not a passphrase.
+// are a key of 24 bytes in base64. A damaged key, a placeholder such as "${KEY}"
+// or a path such as "/run/secrets/key" is an error, not a passphrase.
 //
 // The maximum is 1,000 keys. An error never contains a key.
 func ParseKeyring(content []byte) (*Keyring, error) {
@@ -48,6 +48,9 @@ func parseKeys(content []byte) ([][]byte, error) {
 	typed, err := text.Decode(content)
 	if err != nil {
 		return nil, fmt.Errorf("%w, and a raw key has 16, 24 or 32 bytes, not %d", err, len(content))
+	}
+	if err := checkNoPath(typed); err != nil {
+		return nil, err
 	}
 	keys, err := decodeKeys(typed)
 	switch {
@@ -80,12 +83,43 @@ func isTyped(content []byte) bool {
 	})
 }
 
+// keep ends the error for a text that has the length of a key, with which a
+// cluster may run.
+const keep = "if a cluster already uses this text as its key, encode it: head -c %d FILE | base64"
+
+// checkNoPath returns an error if a text says where the key is. Many paths have
+// the length of a passphrase, and some are valid base64.
+func checkNoPath(typed string) error {
+	const isPath = "line 1: the text is a path or URL: pass the key that is stored there"
+	line := strings.TrimRight(typed, "\r\n")
+	switch bare := strings.Trim(typed, " \t\r\n\"'"); {
+	case !keyPath.MatchString(bare):
+		return nil
+	case decodeKey(bare) != nil:
+		return errors.New(isPath + "; if a cluster already uses this text as its key in base64, append = to it")
+	case isKeyLen(len(line)):
+		return fmt.Errorf(isPath+"; "+keep, len(line))
+	}
+	return errors.New(isPath)
+}
+
+// keyPath matches paths as people name them. A leading slash proves nothing: one
+// in 64 random texts in base64 has it. Fewer than one in a million random
+// passphrases match, and no key with padding does.
+var keyPath = regexp.MustCompile(`^(` + strings.Join([]string{
+	// a usual directory, or a URL, and any name
+	`(/(app|data|dev|etc|home|k8s|mnt|opt|root|run|srv|tmp|usr|var|Users|Volumes)|/?(config|keys|secrets?)|[a-z]{2,}:/)/[^=\n]*`,
+	// another absolute path, of words in lower case
+	`/[a-z]{3,}([/._-]+([a-z]+\d*|\d+))+/?`,
+	// ./, ~/, $HOME/, C:\ or \\, and words that may be capitalized
+	`(\.\.?|~|\$[A-Z_]{3,}|\$\{\w+\}|%[A-Za-z]{3,}%|[A-Za-z]:|\\)[/\\]([A-Z][a-z]{2}|[a-z0-9 ._/\\-])+`,
+	// a file with a usual extension
+	`([^\s#]*[/\\])?[\w-]+\.(b64|json|key|keyring|pem|txt)`,
+}, "|") + `)$`)
+
 // passphrase returns a text as the only key. notEncoded says why the text has
 // no encoded keys, and is the error if it is no passphrase either.
 func passphrase(typed string, notEncoded error) ([][]byte, error) {
-	// A cluster may run with the text as its key, so the errors say how to
-	// keep it.
-	const keep = "if a cluster already uses this text as its key, encode it: head -c %d FILE | base64"
 	line := strings.TrimRight(typed, "\r\n")
 	for n := len(line) + 1; n <= len(typed) && !isKeyLen(len(line)); n++ {
 		if isKeyLen(n) {

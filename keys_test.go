@@ -61,7 +61,8 @@ func TestParseKeyringForms(t *testing.T) {
 
 // Text that is not encoded is a raw key if it has the right length.
 func TestParseKeyringPassphrase(t *testing.T) {
-	for _, text := range []string{"sixteen letters!", "qZ7#first.secret", "a key that has 24 bytes.", "this key has exactly 32 letters!", "$ecret {of} 2026", "größer als 100", `a "b\n" and c/d.`} {
+	for _, text := range []string{"sixteen letters!", "qZ7#first.secret", "a key that has 24 bytes.", "this key has exactly 32 letters!", "$ecret {of} 2026", "größer als 100", `a "b\n" and c/d.`,
+		"/k3J+x/Qp9zLm0aB", "/abc/Xy7Qp9zLm0a", "./x!Q7$kP#2m@Zr9", "red/green/blue/7", "super.secret.key"} {
 		for _, content := range []string{text, text + "\n", text + "\r\n", "\ufeff" + text, string(utf16Text(text + "\r\n"))} {
 			ring, err := ParseKeyring([]byte(content))
 			if err != nil || string(ring.GetPrimaryKey()) != text {
@@ -111,11 +112,57 @@ func TestParseKeyringMistakes(t *testing.T) {
 	for content, length := range map[string]int{
 		"{{ gossip_key }}": 16, "{{ .Values.gossip.key }}\n": 24, "${MY_GOSSIP_KEY}": 16, "$SHOP_GOSSIP_KEY\n": 16,
 		"%THE_GOSSIP_KEY%\r\n": 16, "<your key, here>": 16, `"$(cat key.txt)"`: 16,
+		"/run/secrets/key": 16, "/etc/shop/encryption.key\n": 24,
 		"fifteen letters\n": 16, "fifteen letters\r\n": 16, "only fourteen!\r\n": 16, "two short\nlines.": 16,
 	} {
 		_, err := ParseKeyring([]byte(content))
 		if want := fmt.Sprintf("head -c %d FILE | base64", length); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", content, err, want)
+		}
+	}
+}
+
+// A path is refused whatever its length, and also if it is valid base64.
+func TestParseKeyringPath(t *testing.T) {
+	for _, path := range []string{
+		"/run/secrets/key", "/run/secrets/gossipkey", "/var/run/secrets/shop/gossip_key", "/etc/Shop/KEY_v2", "/run/key",
+		"/vault/gossip/v2", "/gossip-key-file", "secrets/shop-key", "./gossip-key-new", "../shop/keyfile2", "~/.shop/key-file",
+		"$HOME/gossip-key", "${KEYS}/shop/key", "cluster-prod.key", "deploy/shop.json", `C:\ProgramData\Shop\keys`,
+		`%APPDATA%\gossip`, `\\files\shop\key`, "file:///shop/key", "vault://kv/shop1",
+	} {
+		for _, form := range []string{"%s", "%s\n", " %s \r\n", `"%s"`} {
+			content := fmt.Sprintf(form, path)
+			if _, err := ParseKeyring([]byte(content)); err == nil || !strings.Contains(err.Error(), "is a path") {
+				t.Errorf("%q: got %v", content, err)
+			}
+		}
+	}
+}
+
+// A cluster that runs with a path in base64 keeps its key as the error says.
+func TestParseKeyringKeepsPathInBase64(t *testing.T) {
+	for _, path := range []string{"/run/secrets/gossipkey", "/var/run/secrets/shop/gossipkey1"} {
+		if _, err := ParseKeyring([]byte(path)); err == nil || !strings.Contains(err.Error(), "append = to it") {
+			t.Errorf("%q: got %v", path, err)
+		}
+		want, _ := base64.RawStdEncoding.DecodeString(path)
+		if ring, err := ParseKeyring([]byte(path + "=")); err != nil || !bytes.Equal(ring.GetPrimaryKey(), want) {
+			t.Errorf("%q with =: got %x, %v", path, ring.GetPrimaryKey(), err)
+		}
+	}
+}
+
+// Such passphrases and keys come from "openssl rand -base64".
+func TestParseKeyringRandomTextWithSlash(t *testing.T) {
+	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+	for i := range 3000 {
+		text := []byte("/")
+		for len(text) < 16+i%3*8 {
+			text = append(text, alphabet[random.IntN(len(alphabet))])
+		}
+		if _, err := ParseKeyring(text); err != nil {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

@@ -81,6 +81,7 @@ func (c *Config) checkText() (p problems) {
 		p.addIf(c.AdvertiseAddr != "", "AdvertiseAddr %q is not an address of one host, so it is treated as empty", c.AdvertiseAddr)
 	}
 	p.addIf(isEncodedKey(c.SecretKey), "SecretKey %s", usedAsText)
+	p.addIf(isKeyLen(len(c.SecretKey)) && keyPath.Match(c.SecretKey), "SecretKey is a path or URL, which is used as it is: pass the key that is stored there")
 	p.addIf(slices.ContainsFunc(c.Keyring.GetKeys(), isEncodedKey), "Keyring has a key that %s", usedAsText)
 	if c.DNSConfigPath != "" && c.DNSConfigPath != defaultDNSConfigPath { // some systems do not have the default file
 		if _, err := os.ReadFile(c.DNSConfigPath); err != nil {
