@@ -162,6 +162,7 @@ func (m *Memberlist) ForceRemove(name string) error {
 	if awaited := m.layer.Gone(name, extension.Removed); !found && !awaited {
 		return fmt.Errorf("force remove: no other member is named %.200q", name)
 	}
+	m.eventLog.RecordRemoval(name)
 	return nil
 }
 

@@ -115,6 +115,7 @@ func (m *Memberlist) apply(out *swim.Output) {
 		answer.To <- answer
 	}
 	for _, name := range out.Removed {
+		m.eventLog.RecordRemoval(name)
 		m.layer.Gone(name, extension.Left)
 	}
 	if len(out.Events) > 0 {

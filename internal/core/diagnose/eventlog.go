@@ -27,6 +27,14 @@ func (r *Recorder) Record(events []swim.Event) {
 	}
 }
 
+// RecordRemoval records that a member is no longer expected back. A node may
+// learn that both from the application and by gossip, but records it once.
+func (r *Recorder) RecordRemoval(member string) {
+	if r.History.recordRemoval(member) {
+		r.Log.Event(slog.LevelInfo, "member removed", slog.String("member", logging.Name(member)))
+	}
+}
+
 // record logs an event and counts it in the metrics.
 func (r *Recorder) record(e *swim.Event) {
 	name := slog.String("member", logging.Name(memberName(e)))

@@ -91,6 +91,8 @@ func (x *explanation) explain() {
 	case end < 0:
 		x.say("%s is not a member.", x.Name)
 		x.failure(x.entries)
+	case x.entries[end].Removed:
+		x.removed(end)
 	case x.entries[end].Kind == Left:
 		x.say("%s left the cluster %s, at %s. It did not fail.", x.Name, x.ago(x.entries[end].Time), clock(x.entries[end].Time))
 	default:
@@ -155,6 +157,16 @@ func (x *explanation) alive(end int) {
 		x.say("%v", x.cause)
 	case suspicions >= oftenSuspected && x.now.Sub(last.Time) < recently:
 		x.say("Probable cause: it is overloaded or often paused, or many packets are lost.")
+	}
+}
+
+// removed describes a member that was removed. end is the index of that entry.
+func (x *explanation) removed(end int) {
+	at := x.entries[end].Time
+	x.say("%s was removed %s, at %s, and is not expected back.", x.Name, x.ago(at), clock(at))
+	if i := x.lastIndex(end, Died, Left); i >= 0 && x.entries[i].Kind == Died {
+		// Gossip has the same message for a removal and for a Leave.
+		x.say("It had been unreachable since %s. Then ForceRemove named it, or its own Leave became known.", clock(x.entries[i].Time))
 	}
 }
 
@@ -247,6 +259,10 @@ func (e *Entry) Detail() string {
 		}
 		if e.For > 0 {
 			return "suspected for " + span(e.For)
+		}
+	case Left:
+		if e.Removed {
+			return "removed, and not expected back"
 		}
 	case Suppressed:
 		return "must answer several pings"

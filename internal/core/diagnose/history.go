@@ -93,6 +93,7 @@ type Entry struct {
 	Crashed  bool       // Died: a watcher has seen the process end
 	Silent   bool       // Died: its host has given a watcher no sign of life for HostTimeout
 	Ended    bool       // a member has seen it close a watch stream, or say goodbye
+	Removed  bool       // Left: it was gone before, and is no longer expected back
 	Stream   StreamPing // result of the latest stream ping
 	Asked    uint8      // ProbeFailed: number of members that were asked to ping the target
 	Nacks    uint8      // ProbeFailed: number of these members that got no answer and reported that
@@ -163,6 +164,25 @@ func (l *History) Record(e *swim.Event) {
 	l.add(&entry)
 }
 
+// recordRemoval adds an entry for the removal of a member, unless that is its
+// latest entry already. It reports whether it has added one.
+func (l *History) recordRemoval(member string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	removal := Entry{Time: time.Now(), Member: truncateName(member), Kind: Left, Removed: true}
+	for n := l.entries.count; n > l.entries.oldest(); n-- {
+		if latest := l.entries.at(n - 1); latest.Member == removal.Member {
+			if latest.Removed {
+				return false
+			}
+			removal.Addr = latest.Addr
+			break
+		}
+	}
+	l.publish(&removal) // without note: a removal is no sign of life
+	return true
+}
+
 // reporter returns the member that reported an event.
 func (l *History) reporter(e *swim.Event) string {
 	switch e.Kind {
@@ -181,6 +201,11 @@ func (l *History) add(e *Entry) {
 	if e.Kind == Died || e.Kind == Left {
 		delete(l.rtts, e.Member)
 	}
+	l.publish(e)
+}
+
+// publish stores an entry, and wakes the callers of Next. The lock must be held.
+func (l *History) publish(e *Entry) {
 	l.entries.add(*e)
 	if l.changed != nil {
 		close(l.changed)
