@@ -4,9 +4,14 @@ package cluster
 
 import (
 	"context"
+	"encoding"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/admin"
@@ -58,7 +63,41 @@ func (n *Node) decodeForAdmin(_ context.Context, _ string, v admin.Value) (verdi
 	if err := decodeSafely(reflect.New(typ).Interface(), string(v.Data)); err != nil {
 		verdict.Error = fmt.Sprintf("%.300s", err)
 	}
+	if isBinary(typ) && isTextForBinary(typ, v) {
+		verdict.Error = "it is text, but the type is stored as the bytes of MarshalBinary: pass those with -value-file"
+	}
 	return verdict, nil
+}
+
+// isTextForBinary reports whether a value for a type with UnmarshalBinary was
+// meant as text. That method often accepts it: netip.Addr reads any 16 or more
+// bytes as an address. Other types, such as url.URL, do store text.
+func isTextForBinary(typ reflect.Type, v admin.Value) bool {
+	defer func() { _ = recover() }() // the type's own methods may not expect these calls
+	typed := strings.TrimSpace(string(v.Data))
+	if typed == "" || !isPrintable(typed) {
+		return false
+	}
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+	meant, read := reflect.New(typ).Interface(), reflect.New(typ).Interface()
+	parser, hasText := meant.(encoding.TextUnmarshaler)
+	switch {
+	case !hasText:
+		zero, _ := meant.(encoding.BinaryMarshaler).MarshalBinary()
+		return v.IsTyped && !isPrintable(string(zero))
+	case parser.UnmarshalText([]byte(typed)) != nil:
+		// A file may have a copied value that is printable by chance. And some
+		// types implement MarshalBinary with JSON.
+		return v.IsTyped && !(typed[0] == '{' && json.Valid(v.Data))
+	}
+	return decodeTo(read, string(v.Data)) != nil || !reflect.DeepEqual(meant, read)
+}
+
+// isPrintable reports whether s is text, in one line or several.
+func isPrintable(s string) bool {
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.IsSpace(r) })
 }
 
 // typeOfMap returns the type with which the program has opened a map, or nil.

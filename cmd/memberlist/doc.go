@@ -15,6 +15,7 @@
 //	memberlist keygen [FILE]                 creates an encryption key; never overwrites a file
 //	memberlist keys 10.0.0.7 rotate FILE     replaces the encryption key of all members by the one in FILE
 //	memberlist version                       version of this program
+//	memberlist help [COMMAND]                arguments and flags
 //
 // # Addresses and status pages
 //
@@ -32,7 +33,8 @@
 // visitor, named like memberlist-get-7KQ2M4XA, and leaves before it prints. So it
 // causes NotifyJoin and NotifyLeave in every member. The members must use package
 // cluster, and be able to reach this host. After Ctrl-C and SIGTERM the visitor
-// leaves, too.
+// leaves, too. The command members lists visitors that have left only with -state
+// or -name.
 //
 // A visitor never counts as a replica. Each call for a map downloads all of it
 // into memory, whatever Options.MaxBytes the members have. Members accept its
@@ -85,6 +87,10 @@
 // unchanged, except that JSON with a byte order mark becomes plain UTF-8 in a JSON
 // map. A write bypasses the owners of shards, so a concurrent one can overwrite it.
 //
+// A type with MarshalBinary, such as netip.Addr or time.Time, needs the bytes of that
+// method in -value-file. Members since release 0.7.0 refuse text for it, which the
+// program would read as another value.
+//
 // # Removing members
 //
 // The command remove makes all members call Memberlist.ForceRemove. They stop
@@ -99,7 +105,8 @@
 //
 // "keys ADDRESS list" prints the keys of all members. "rotate FILE [MEMBER...]" does
 // not wait for the named members, which have failed. Its steps are "install FILE",
-// "use FILE" and "remove FILE".
+// "use FILE" and "remove FILE". If a member fails, the reason goes to the standard
+// error, which never has keys.
 //
 // # Exit status
 //

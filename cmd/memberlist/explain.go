@@ -85,6 +85,9 @@ func (r *request) examineMember(ctx context.Context, member string) (string, err
 	if len(rows) == 0 {
 		return fmt.Sprintf("%s is not among the members of this node.\n", member), nil
 	}
+	if m := rows[0]; m.State == "left" {
+		return fmt.Sprintf("%s has left, or was removed. Its address was %s.\n", m.Name, m.Address), nil
+	}
 	err = r.examineAll(ctx, rows[:1])
 	m := rows[0]
 	return fmt.Sprintf("%s is %s at %s.\n", m.Name, m.stateText(), m.Address), err

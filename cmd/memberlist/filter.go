@@ -40,6 +40,12 @@ func (f filter) apply(rows []row) []row {
 	return slices.DeleteFunc(rows, func(m row) bool { return !f.matches(&m) })
 }
 
+// hides reports whether a member is the visitor of an earlier call that nobody has
+// asked for. After a script, these would outnumber the real members.
+func (f filter) hides(m row) bool {
+	return f.states == "" && f.name == "" && m.State == "left" && visitorNames.MatchString(m.Name)
+}
+
 // matches reports whether a member is selected.
 func (f filter) matches(m *row) bool {
 	states := f.list()

@@ -111,10 +111,15 @@ func givenFlags(flags *flag.FlagSet) (names []string) {
 	return names
 }
 
+// hasFlag reports whether a command has a flag.
+func hasFlag(command, flag string) bool {
+	return flag == "json" || slices.Contains(commands[command].flags, flag)
+}
+
 // checkFlags returns an error if a flag was given that a command does not have.
 func checkFlags(name string, given []string) error {
 	for _, f := range given {
-		if f == "json" || slices.Contains(commands[name].flags, f) {
+		if hasFlag(name, f) {
 			continue
 		}
 		if name == "keys" {

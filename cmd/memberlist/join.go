@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"regexp"
 	"syscall"
 
 	"github.com/memberlist/memberlist"
@@ -22,6 +23,13 @@ import (
 // maxBytes lets the visitor hold a whole map, whatever limit the members have.
 // It leaves room for the multiples that the store computes.
 const maxBytes = math.MaxInt / 4
+
+// visitorName returns a new name for the visitor of a command.
+func visitorName(command string) string { return "memberlist-" + command + "-" + rand.Text()[:8] }
+
+// visitorNames matches the results of visitorName. A node lists a member that has
+// left without its status, so only the name shows that it was a visitor.
+var visitorNames = regexp.MustCompile(`^memberlist-[a-z]+-[A-Z2-7]{8}$`)
 
 // joinCluster starts a visitor that is named after the command.
 func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
@@ -38,7 +46,7 @@ func joinCluster(ctx context.Context, r *request) (*cluster.Node, error) {
 		return nil, err
 	}
 	conf := r.conf
-	conf.Name, conf.LogOutput = "memberlist-"+r.command+"-"+rand.Text()[:8], io.Discard
+	conf.Name, conf.LogOutput = visitorName(r.command), io.Discard
 	conf.BindPort, conf.AdvertisePort, conf.AdvertiseAddr = 0, 0, localAddr(members)
 	node := cluster.New(conf, cluster.Options{
 		Seeds: discover.Static(seed), BootstrapTimeout: r.timeout, MinMembers: 2, Visitor: true, MaxBytes: maxBytes,

@@ -216,7 +216,8 @@ type memberKeys struct {
 }
 
 // printKeys prints the result of each member except this program, whose result
-// is of no interest.
+// is of no interest. The text has no reasons of errors: they go to the standard
+// error, which can be logged because it has no keys.
 func printKeys(r *request, results []cluster.KeyResult, self string) error {
 	members := []memberKeys{}
 	for _, result := range results {
@@ -239,7 +240,7 @@ func printKeys(r *request, results []cluster.KeyResult, self string) error {
 	for _, m := range members {
 		keys := strings.Join(m.Keys, " ")
 		if m.Error != "" {
-			keys = "error: " + m.Error
+			keys = "error: keys unknown"
 		}
 		fmt.Fprintf(r.out, "%s\t%s\n", text.Printable(m.Name), text.Printable(keys))
 	}

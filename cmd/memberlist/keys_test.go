@@ -50,6 +50,8 @@ func TestKeys(t *testing.T) {
 	}
 	if out, err := run("-key-file", next, seed, "use", old); err == nil || !strings.Contains(out, "a\terror: ") {
 		t.Errorf("use of a key that is not installed: %q, %v", out, err)
+	} else if _, reason, _ := strings.Cut(strings.Split(err.Error(), "\n")[0], "on a: "); reason == "" || strings.Contains(out, reason) {
+		t.Errorf("the reason must stand once, in the error: %q, %v", out, err)
 	}
 	for _, args := range [][]string{{seed}, {"-key-file", next, seed, "use"}, {"-key-file", next, seed, "explode", next}} {
 		if out, err := run(args...); err == nil {

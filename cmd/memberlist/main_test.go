@@ -434,11 +434,19 @@ func TestWrongArguments(t *testing.T) {
 	}
 }
 
-func TestHelpListsFlags(t *testing.T) {
-	for _, args := range []string{"help", "put -h", "get a --help"} {
+// The help of a command has only what applies to it.
+func TestHelp(t *testing.T) {
+	for args, want := range map[string]struct{ start, has, lacks string }{
+		"help":                   {usage, "-value-file", "unknown"},
+		"other -h":               {usage, "-state", "unknown"},
+		"put -h":                 {"usage: memberlist put [flags] ADDRESS MAP KEY VALUE\n  -", "-value-file", "-state"},
+		"help put":               {"usage: memberlist put ", "-json", "-raw"},
+		"get -label shop --help": {"usage: memberlist get ", "-label", "shop"},
+		"keygen -h":              {"usage: memberlist keygen [FILE]\n", "-json", "-label"},
+	} {
 		var stderr bytes.Buffer
 		_ = run(t.Context(), strings.Fields(args), io.Discard, &stderr)
-		if text := stderr.String(); !strings.HasPrefix(text, usage) || !strings.Contains(text, "-value-file") {
+		if text := stderr.String(); !strings.HasPrefix(text, want.start) || !strings.Contains(text, want.has) || strings.Contains(text, want.lacks) {
 			t.Errorf("%q: %s", args, text)
 		}
 	}

@@ -2,11 +2,14 @@ package main
 
 import (
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net/netip"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -117,6 +120,11 @@ func TestPutAsksForTheType(t *testing.T) {
 		"first key":         {"empty", "one", "the value is not JSON"},
 		"long and no JSON":  {"flags", strings.Repeat("x", admin.MaxData+1), "the value is not JSON"},
 		"binary type":       {"times", "12", "as time.Time, and cannot decode"},
+		"address as text":   {"addrs", "2001:db8::1234:5678", "as netip.Addr, and cannot decode the value: it is text"},
+		"damaged address":   {"addrs", "10.1", "it is text"},
+		"binary address":    {"addrs", "\x0a\x01\x02\x03", ""},
+		"no text form":      {"counts", "12345678", "it is text"},
+		"stored as text":    {"links", "https://shop.example/tea", ""},
 		"JSON":              {"flags", "false", ""},
 		"text after digits": {"names", "Ann", ""},
 		"digits as text":    {"names", "678", ""},
@@ -125,6 +133,9 @@ func TestPutAsksForTheType(t *testing.T) {
 			s := startShop(t)
 			cluster.OpenMap[bool](s.node, "flags")
 			cluster.OpenMap[time.Time](s.node, "times")
+			cluster.OpenMap[netip.Addr](s.node, "addrs")
+			cluster.OpenMap[*url.URL](s.node, "links")
+			cluster.OpenMap[counter](s.node, "counts")
 			if err := cluster.OpenMap[string](s.node, "names").Put("k", "12345"); err != nil {
 				t.Fatal(err)
 			}
@@ -139,6 +150,47 @@ func TestPutAsksForTheType(t *testing.T) {
 				t.Errorf("stored: %v; want the error %q: %s", isStored, test.refusal, out)
 			}
 		})
+	}
+}
+
+// counter has a binary form, and no text form.
+type counter uint64
+
+func (c counter) MarshalBinary() ([]byte, error) {
+	return binary.BigEndian.AppendUint64(nil, uint64(c)), nil
+}
+
+func (c *counter) UnmarshalBinary(b []byte) error {
+	*c = counter(binary.BigEndian.Uint64(b))
+	return nil
+}
+
+// A file may have the bytes that get -raw has printed, but not an address as text.
+func TestPutAddressFromFile(t *testing.T) {
+	s := startShop(t)
+	addrs := cluster.OpenMap[netip.Addr](s.node, "addrs")
+	file := filepath.Join(t.TempDir(), "value")
+	for content, want := range map[string]string{"ABCD": "65.66.67.68", "2001:db8::1234:5678\n": "invalid IP"} {
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out := s.run(t, "put", "-value-file", file, "addrs", want)
+		if got, _ := addrs.Get(want); got.String() != want {
+			t.Errorf("%q: the program reads %v; the command says %s", content, got, out)
+		}
+	}
+}
+
+func TestDepartedVisitorsAreListedOnRequest(t *testing.T) {
+	s := startShop(t)
+	s.run(t, "get", "prices", "tea")
+	for begun := time.Now(); !strings.Contains(s.run(t, "members", "-state", "left"), "memberlist-get-"); time.Sleep(10 * time.Millisecond) {
+		if time.Since(begun) > time.Minute {
+			t.Fatal("-state left does not list the visitor")
+		}
+	}
+	if out := s.run(t, "members"); strings.Contains(out, "memberlist-get-") || !strings.Contains(out, "\na ") {
+		t.Errorf("members: %s", out)
 	}
 }
 

@@ -25,6 +25,7 @@ func members(ctx context.Context, r *request) error {
 	if err != nil {
 		return err
 	}
+	v.rows = slices.DeleteFunc(v.rows, r.filter.hides)
 	if r.json {
 		err = printJSON(r.out, v.rows)
 	} else {

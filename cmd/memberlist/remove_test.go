@@ -49,4 +49,10 @@ func TestRemove(t *testing.T) {
 			t.Errorf("the member still has the state %v", row.Node.State)
 		}
 	}
+	if text := s.node.Memberlist().Explain(name); !strings.HasPrefix(text, name+" was removed") {
+		t.Errorf("the node explains: %s", text)
+	}
+	if out := s.run(t, "explain", "--", name); !strings.HasPrefix(out, name+" has left, or was removed") {
+		t.Errorf("explain: %s", out)
+	}
 }

@@ -68,7 +68,7 @@ type valueCheck struct {
 
 // checkValue asks all members, because each may open a map with another type.
 func (r *request) checkValue(ctx context.Context, node *cluster.Node, name, value string) (c valueCheck) {
-	request := admin.Value{Map: []byte(name)}
+	request := admin.Value{Map: []byte(name), IsTyped: r.valueFile == ""}
 	fits := len(value) <= admin.MaxData
 	if fits {
 		request.Data = []byte(value)

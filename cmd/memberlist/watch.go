@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/util/text"
@@ -59,10 +60,14 @@ type change struct {
 
 // printChanges prints what is new in a view. last may be nil.
 func (r *request) printChanges(ctx context.Context, last, v *view) {
-	if last == nil {
+	isFirst := last == nil
+	if isFirst {
 		last = new(view)
 	}
 	changed := r.filter.apply(changedRows(last.rows, v.rows))
+	if isFirst { // later visits are news
+		changed = slices.DeleteFunc(changed, r.filter.hides)
+	}
 	if r.page == nil {
 		var failed []row
 		for _, m := range changed {

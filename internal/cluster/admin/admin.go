@@ -26,8 +26,9 @@ type Member struct {
 
 // Value is a value that is about to be stored in a map.
 type Value struct {
-	Map  []byte
-	Data []byte
+	Map     []byte
+	Data    []byte
+	IsTyped bool // it is an argument, and not from a file
 }
 
 // MaxData is the length of the longest Value.Data that fits into a request, which
