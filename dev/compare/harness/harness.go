@@ -21,6 +21,8 @@ type Settings struct {
 	App  *App   // implements all delegates
 	Hook *Hook  // implements only some delegates, for benchmarks
 
+	Delegate Delegate // the only delegate, if there is no App and no Hook
+
 	Logger *log.Logger // nil discards the log
 
 	Key                            []byte // nil disables encryption
@@ -35,6 +37,10 @@ type Settings struct {
 	// Links, if not nil, can cut the outgoing links of the node. The node
 	// then has a custom Transport.
 	Links *Links
+
+	// Pausable lets a pause of an in-memory network also stop the timers of
+	// the node. The reference ignores it.
+	Pausable bool
 
 	Timers
 }

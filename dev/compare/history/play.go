@@ -38,7 +38,6 @@ type Options struct {
 	HostTimeout time.Duration     // of the processes of this library
 	Run         uint64            // each number gives the network and this library other random choices
 	Enough      func(Errors) bool // if not nil, ends the run early by returning true
-	Hook        *harness.Hook     // if not nil, the delegates of all nodes, unless the history has LastBroadcasts
 	Log         io.Writer         // if not nil, gets the events and the logs of all nodes
 }
 
@@ -184,7 +183,7 @@ func (r *run) settings(p *Process) harness.Settings {
 	addr := p.Host.addr()
 	s := harness.Settings{
 		Name: p.Name, Bind: addr.Addr().String(), Port: int(addr.Port()), Timers: harness.LANTimers(),
-		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400, Hook: r.Hook,
+		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400,
 	}
 	s.HostTimeout = r.HostTimeout
 	if r.history.Key {

@@ -16,6 +16,9 @@ import (
 func NewInMemory(s harness.Settings, attach func(harness.Receive) *memnet.Node) (harness.Node, error) {
 	t := &inMemoryTransport{ip: net.ParseIP(s.Bind).To4(), port: s.Port, packets: make(chan *memberlist.Packet, memnet.InboxSize)}
 	t.node = attach(t.receive)
+	if s.Pausable {
+		t.Host = emulation.Pausable(t.node.AwaitResume)
+	}
 	emulation.SetSeed(t, t.node.Seed())
 	conf := configOf(s)
 	conf.Transport = t

@@ -42,8 +42,8 @@ func New(s harness.Settings) (harness.Node, error) {
 	return n, n.start(s, conf)
 }
 
-// start creates the node. The settings contain either an App, a Hook, or no
-// delegates.
+// start creates the node. The settings contain an App, a Hook, a Delegate, or
+// none of them.
 func (n *node) start(s harness.Settings, conf *memberlist.Config) error {
 	// The queue sends each broadcast ten times, each time to a random node.
 	// That is enough to reach all nodes of a small cluster.
@@ -63,6 +63,8 @@ func (n *node) start(s harness.Settings, conf *memberlist.Config) error {
 			n.queue.RetransmitMult, n.queue.NumNodes = conf.RetransmitMult, func() int { return size }
 		}
 		hooks{s.Hook, n.queue}.configure(conf)
+	case s.Delegate != nil:
+		conf.Delegate = s.Delegate
 	}
 	list, err := memberlist.Create(conf)
 	if err != nil {

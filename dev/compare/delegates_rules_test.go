@@ -1,0 +1,94 @@
+package compare
+
+import (
+	"math"
+	"time"
+
+	w "github.com/memberlist/memberlist/dev/compare/workload"
+)
+
+// rules are the rules of TestDelegates. The first ones define "clearly worse
+// than the reference", with margins that chance does not exceed. The others are
+// promises of this library, with the exceptions of docs/guarantees.md.
+var rules = []struct {
+	name      string
+	broken    func(result) bool
+	complaint string
+}{
+	{"deliveries", result.deliversLess, "clearly fewer writes arrive than with the reference"},
+	{"latency", result.deliversLater, "writes arrive clearly later than with the reference"},
+	{"idle-traffic", result.idlesLouder, "an idle cluster has over twice the traffic of the reference"},
+	{"state-calls", result.asksMore, "LocalState is called more often than with the reference, plus one exchange for each start or stall"},
+	{"leave-time", result.leavesSlower, "Leave takes clearly longer than with the reference"},
+
+	{"reach", result.missesMember, "a broadcast has missed a member"},
+	{"backlog", result.fallsBehind, "gossip does not keep up with the writes"},
+	{"damage", func(r result) bool { return r.ours.Damaged > 0 }, "a message was sent after Finished had changed it"},
+	{"catch-up", result.staysIncomplete, "a member lacks a write 3 s after its join or stall"},
+	{"leave-limit", result.leavesLate, "Leave takes longer than its last broadcasts and a handover need"},
+	{"silent-loss", result.losesInSilence, "Leave has lost writes without a warning"},
+	{"false-warning", result.warnsFalsely, "Leave has warned of lost writes, but none was at risk"},
+	{"needless-handover", func(r result) bool { return r.ours.Needless > 0 }, "Leave has called LocalState at a member that never wrote"},
+}
+
+// deliversLess allows five percentage points, and three standard deviations of
+// a share of that many writes.
+func (r result) deliversLess() bool {
+	share := r.reference.Share()
+	deviation := math.Sqrt(share * (100 - share) / float64(max(r.reference.Writes, 1)))
+	return r.ours.Share() < share-5-3*deviation
+}
+
+// deliversLater excuses a library that takes longer because it delivers more.
+func (r result) deliversLater() bool {
+	return r.ours.Delay(50) > 2*r.reference.Delay(50)+100*time.Millisecond && r.ours.Share() < r.reference.Share()+5
+}
+
+func (r result) idlesLouder() bool {
+	return r.Situation.Name == w.Idle.Name && (r.ours.Packets > 2*r.reference.Packets || r.ours.Bytes > 2*r.reference.Bytes)
+}
+
+func (r result) asksMore() bool {
+	const exchange = 2 // one call on each side
+	limit := r.reference.StateCalls + exchange*(r.ours.Starts+r.ours.Stalls+r.ours.Handovers)
+	if r.Situation.Periodic { // their number is random
+		return r.ours.StateCalls > limit+exchange*r.Members
+	}
+	return r.ours.StateCalls > limit+exchange // even once a day may be now
+}
+
+func (r result) leavesSlower() bool {
+	return r.ours.LeaveTime > r.reference.LeaveTime+300*time.Millisecond
+}
+
+// leavesLate allows five gossip intervals, and a handover of the slowest state.
+func (r result) leavesLate() bool { return r.ours.LeaveTime > 2*time.Second }
+
+// gossipReachesAll reports whether the kind does what "Broadcasts reach every
+// member" asks of a program.
+func (r result) gossipReachesAll() bool { return !r.Kind.Has(w.NoRequeue | w.NoVisibleQueue | w.Drops) }
+
+// missesMember leaves out a backlog at Leave, which a handover brings to only
+// one member.
+func (r result) missesMember() bool {
+	handedOver := r.ours.Leaves > 0 && (r.Situation.Overload || r.Kind.Has(w.HoldsBack))
+	return r.gossipReachesAll() && !r.Situation.Lossy && !handedOver && r.ours.Missed > 0
+}
+
+// fallsBehind also applies to a queue that the node cannot see.
+func (r result) fallsBehind() bool {
+	return r.Situation.MaxDelay > 0 && r.ours.Delay(99) > r.Situation.MaxDelay
+}
+
+func (r result) staysIncomplete() bool {
+	return r.gossipReachesAll() && !r.Kind.Has(w.HoldsBack|w.LacksState|w.MergesOnJoin) && r.ours.Incomplete > 0
+}
+
+func (r result) losesInSilence() bool {
+	return !r.Kind.Has(w.Drops|w.HoldsBack|w.MergesOnJoin) && r.ours.Unwarned > 0
+}
+
+// warnsFalsely leaves out a burst, whose writes are at risk even if all arrive.
+func (r result) warnsFalsely() bool {
+	return !r.Situation.Overload && r.ours.Warnings > 0 && r.ours.Lost == 0
+}

@@ -1,0 +1,188 @@
+package compare
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/harness"
+	w "github.com/memberlist/memberlist/dev/compare/workload"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+)
+
+type (
+	kinds      = []w.Kind
+	situations = []w.Situation
+)
+
+// A block of the table has a cell for each combination.
+type block struct {
+	kinds      kinds
+	situations situations
+	members    []int
+}
+
+// Groups of kinds, by the method that they vary.
+var (
+	senders = kinds{
+		w.QueuesInTurn, w.QueuesByPriority, w.Batches, w.Stamps, w.Slice, w.HiddenQueue,
+		w.FillsWhenAsked, w.Prunes, w.AwaitsFinished, w.ReusesSlice, w.StatusAndQueue,
+	}
+	statusSenders = kinds{w.StatusAlways, w.StatusMostly}
+	receivers     = kinds{w.KeepsNews, w.Notify1ms, w.Notify5ms, w.BoundedChannel}
+	slowStates    = kinds{w.State50ms, w.State300ms}
+	oddStates     = kinds{w.NoState, w.StateOnTwo, w.JoinOnly, w.LockedInLeave}
+)
+
+// allSizes has a cluster in which each sender reaches all others, and the two
+// sides of the step from four to eight transmissions of a broadcast.
+var allSizes = []int{3, 9, 12}
+
+// fullTable runs each kind through the situations that use what it varies.
+var fullTable = []block{
+	{kinds{w.Plain}, situations{
+		w.Idle, w.Steady, w.Burst, w.Loss, w.Stall, w.Mixed, w.MixedBurst,
+		w.DeployOneSeed, w.DeployThreeSeeds, w.IdleDeploy, w.IdleLeave, w.ReaderLeave, w.BurstLeave,
+	}, allSizes},
+	{senders, situations{w.Steady}, allSizes},
+	{senders, situations{w.Idle, w.Burst, w.Loss, w.Mixed, w.IdleLeave}, []int{9}},
+	{senders, situations{w.Burst, w.Stall, w.DeployOneSeed, w.ReaderLeave, w.BurstLeave}, []int{3}},
+	{kinds{w.Plain, w.HiddenQueue}, situations{w.Busy}, []int{3, 9}},
+	{kinds{w.Plain, w.HiddenQueue}, situations{w.LongBurst}, []int{3}},
+	{statusSenders, situations{w.Idle, w.IdleLeave}, []int{3, 9}},
+	{receivers, situations{w.Steady}, allSizes},
+	{receivers, situations{w.Burst, w.MixedBurst}, []int{3, 9}},
+	{receivers, situations{w.Loss, w.Stall, w.Mixed, w.DeployOneSeed, w.BurstLeave}, []int{9}},
+	{slowStates, situations{w.DeployOneSeed, w.DeployThreeSeeds}, allSizes},
+	{slices.Concat(slowStates, oddStates), situations{w.ReaderLeave, w.BurstLeave}, []int{3, 9}},
+	{slices.Concat(slowStates, oddStates), situations{w.Stall}, []int{9}},
+	{oddStates, situations{w.DeployOneSeed, w.IdleLeave}, []int{9}},
+}
+
+// shortTable has a cell for most rules.
+var shortTable = []block{
+	{kinds{w.Plain, w.ReusesSlice}, situations{w.Steady}, []int{9}},
+	{kinds{w.Plain}, situations{w.ReaderLeave}, []int{3}},
+	{kinds{w.State50ms}, situations{w.DeployOneSeed}, []int{3}},
+	{kinds{w.Notify5ms}, situations{w.Burst}, []int{3}},
+	{kinds{w.StatusAlways, w.StatusAndQueue}, situations{w.Idle, w.IdleLeave}, []int{3}},
+	{kinds{w.StateOnTwo}, situations{w.BurstLeave}, []int{3}},
+}
+
+// An exception accepts that some cells break a rule.
+type exception struct {
+	cells  string // pattern for path.Match
+	rule   string
+	reason string // docs/migration.md has this sentence
+}
+
+const sendsBeforeLeave = "While members write, `Leave` takes about a second, because it first sends the queued broadcasts."
+
+var exceptions = []exception{
+	{"bounded-channel/*burst/*", "deliveries", "A `NotifyMsg` that drops messages when its own channel is full loses more of a burst."},
+	{"*/deploy-*/*", "leave-time", sendsBeforeLeave},
+	{"*/reader-leave/*", "leave-time", sendsBeforeLeave},
+	{"*/burst-leave/*", "leave-time", sendsBeforeLeave},
+	{"locked-in-leave/*/*", "leave-limit", "If `LocalState` blocks during `Leave`, a handover waits for up to half of the timeout."},
+}
+
+// TestDelegates runs kinds of Delegate through situations with both libraries.
+// A cell fails if it breaks one of the rules, unless an exception accepts that.
+// With -v, each cell prints a line of figures, as ours/reference.
+func TestDelegates(t *testing.T) {
+	skipWithRaceDetector(t)
+	for _, b := range longtest.Pick(shortTable, fullTable) {
+		for _, kind := range b.kinds {
+			for _, situation := range b.situations {
+				for _, members := range b.members {
+					name := fmt.Sprintf("%s/%s/%d", kind.Name, situation.Name, members)
+					t.Run(name, func(t *testing.T) { testCell(t, name, w.Cell{Kind: kind, Situation: situation, Members: members}) })
+				}
+			}
+		}
+	}
+}
+
+func testCell(t *testing.T, name string, cell w.Cell) {
+	seed := longtest.Seed(t)
+	r := result{cell, cell.Play(t, harness.Ours, seed), cell.Play(t, harness.Reference, seed)}
+	verdict := ""
+	for _, rule := range rules {
+		switch {
+		case !rule.broken(r):
+		case isAccepted(name, rule.name):
+			verdict += " accepted:" + rule.name
+		default:
+			verdict += " BROKEN:" + rule.name
+			t.Errorf("%s: %s", rule.name, rule.complaint)
+		}
+	}
+	fmt.Fprintf(t.Output(), "cell %-36s %s%s\n", name, r, verdict)
+}
+
+func isAccepted(cell, rule string) bool {
+	return slices.ContainsFunc(exceptions, func(e exception) bool {
+		matches, _ := path.Match(e.cells, cell) // a bad pattern accepts nothing
+		return matches && e.rule == rule
+	})
+}
+
+func TestMigrationGuideNamesExceptions(t *testing.T) {
+	page, err := os.ReadFile("../../docs/migration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(strings.Fields(string(page)), " ")
+	for _, e := range exceptions {
+		if !strings.Contains(text, e.reason) {
+			t.Errorf("docs/migration.md lacks the reason for %s: %q", e.cells, e.reason)
+		}
+	}
+}
+
+// result holds the figures of a cell.
+type result struct {
+	w.Cell
+	ours, reference w.Figures
+}
+
+// String returns the figures that are not zero for both libraries. Apart from
+// counts they have two digits, so that most chance is not visible.
+func (r result) String() string {
+	ours, reference := columnsOf(r.ours), columnsOf(r.reference)
+	var parts []string
+	for i, c := range ours {
+		if c.value != 0 || reference[i].value != 0 {
+			parts = append(parts, fmt.Sprintf("%s=%g/%g", c.name, c.value, reference[i].value))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+type column struct {
+	name  string
+	value float64
+}
+
+func columnsOf(f w.Figures) []column {
+	ms := func(d time.Duration) float64 { return twoDigits(d.Seconds() * 1000) }
+	return []column{
+		{"got%", float64(1000*f.Delivered/max(f.Due, 1)) / 10}, // rounds down, so that 100 means all
+		{"p50ms", ms(f.Delay(50))}, {"p99ms", ms(f.Delay(99))},
+		{"packets", twoDigits(f.Packets)}, {"bytes", twoDigits(f.Bytes)},
+		{"damaged", float64(f.Damaged)},
+		{"starts", float64(f.Starts)}, {"incomplete", float64(f.Incomplete)}, {"states", float64(f.StateCalls)},
+		{"leavems", ms(f.LeaveTime)}, {"handovers", float64(f.Handovers)},
+		{"lost", float64(f.Lost)}, {"warnings", float64(f.Warnings)},
+	}
+}
+
+func twoDigits(x float64) float64 {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(x, 'e', 1, 64), 64) // parses what it has formatted
+	return rounded
+}

@@ -1,0 +1,174 @@
+package workload
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// CatchUpTime is the time in which a member must get the writes that it
+	// lacks after a join or a stall.
+	CatchUpTime = 3 * time.Second
+	// spreadTime is ample for gossip to carry a write or a join to all.
+	spreadTime = time.Second
+)
+
+// Figures are the results of a cell with one library, summed over its runs.
+type Figures struct {
+	Writes int
+	// Due counts for each write the other members that were in the cluster
+	// from before it until the end. Delivered counts those that got it.
+	Due, Delivered int
+	// Missed counts the others, unless a push/pull has overtaken the write.
+	Missed  int
+	Damaged int // received messages that nobody has sent in this form
+
+	// Starts counts the members that joined the running cluster, and Stalls
+	// those that were paused. Incomplete counts those of both that lacked a
+	// write after CatchUpTime.
+	Starts, Stalls, Incomplete int
+
+	// Packets and Bytes are what a member has received by UDP: for each write,
+	// or without writes in each second.
+	Packets, Bytes float64
+	StateCalls     int // of LocalState, except at members that leave
+
+	Leaves    int
+	LeaveTime time.Duration // the longest
+	Handovers int           // leaves in which LocalState was called
+	Needless  int           // those of them by members that had never written
+	Warnings  int           // leaves with the warning that writes may be lost
+	// Lost counts the writes of members that have left which no other member
+	// got. Unwarned counts those of them whose writer did not warn.
+	Lost, Unwarned int
+
+	delays []time.Duration // for each write, until the last delivery; sorted
+}
+
+// Share returns the percentage of the due deliveries that took place.
+func (f Figures) Share() float64 {
+	if f.Due == 0 {
+		return 100
+	}
+	return 100 * float64(f.Delivered) / float64(f.Due)
+}
+
+// Delay returns a percentile of the time from a write to its last delivery.
+func (f Figures) Delay(percentile int) time.Duration {
+	if len(f.delays) == 0 {
+		return 0
+	}
+	return f.delays[(len(f.delays)-1)*percentile/100]
+}
+
+// addTo adds the results of the run to f.
+func (c *cluster) addTo(f *Figures) {
+	survivors := c.serving()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for number, w := range c.writes {
+		f.addWrite(number, w, survivors)
+		if c.isLost(number) {
+			f.addLoss(w)
+		}
+	}
+	slices.Sort(f.delays)
+	for _, m := range c.members {
+		if !m.back.IsZero() {
+			c.addReturn(f, m)
+		}
+		if m.leaving.Load() {
+			f.addLeave(m, slices.ContainsFunc(c.writes, func(w *write) bool { return w.writer == m }))
+		}
+	}
+	f.Damaged += int(c.damaged.Load())
+	f.StateCalls += int(c.stateCalls.Load())
+	c.addTraffic(f)
+}
+
+func (c *cluster) addTraffic(f *Figures) {
+	units := float64(len(c.writes))
+	if units == 0 {
+		units = time.Since(c.since).Seconds()
+	}
+	units *= float64(c.Members * max(c.Situation.runs, 1))
+	f.Packets += float64(c.packets.Load()) / units
+	f.Bytes += float64(c.bytes.Load()) / units
+}
+
+func (f *Figures) addWrite(number int, w *write, survivors []*member) {
+	f.Writes++
+	var delay time.Duration
+	for _, m := range survivors {
+		if m == w.writer || w.at.Before(m.ready.Add(spreadTime)) {
+			continue
+		}
+		f.Due++
+		if at := m.arrival(number).at; !at.IsZero() {
+			f.Delivered++
+			delay = max(delay, at.Sub(w.at))
+		} else if !w.overtaken {
+			f.Missed++
+		}
+	}
+	if delay > 0 {
+		f.delays = append(f.delays, delay)
+	}
+}
+
+// isLost reports whether a write has left the cluster with its writer.
+func (c *cluster) isLost(number int) bool {
+	writer := c.writes[number].writer
+	return writer.leaving.Load() && !slices.ContainsFunc(c.members, func(m *member) bool {
+		return m != writer && !m.arrival(number).at.IsZero()
+	})
+}
+
+func (f *Figures) addLoss(w *write) {
+	f.Lost++
+	if !w.writer.warned.Load() {
+		f.Unwarned++
+	}
+}
+
+func (f *Figures) addLeave(m *member, hasWritten bool) {
+	f.Leaves++
+	f.LeaveTime = max(f.LeaveTime, m.leaveTime)
+	if m.leaveStates.Load() > 0 {
+		f.Handovers++
+		if !hasWritten {
+			f.Needless++
+		}
+	}
+	if m.warned.Load() {
+		f.Warnings++
+	}
+}
+
+// addReturn adds a member that has joined or stalled.
+func (c *cluster) addReturn(f *Figures, m *member) {
+	if m.index >= c.Members {
+		f.Starts++
+	} else {
+		f.Stalls++
+	}
+	if c.lacksWrite(m) {
+		f.Incomplete++
+	}
+}
+
+// lacksWrite reports whether a member lacked a write CatchUpTime after it was
+// back. Writes that were still spreading do not count, nor later ones that a
+// push/pull has overtaken.
+func (c *cluster) lacksWrite(m *member) bool {
+	deadline := m.back.Add(CatchUpTime)
+	for number, w := range c.writes {
+		if w.at.After(deadline.Add(-spreadTime)) || w.overtaken && w.at.After(m.back) {
+			continue
+		}
+		if at := m.arrival(number).at; at.IsZero() || at.After(deadline) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,185 @@
+package workload
+
+import (
+	"bytes"
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/harness"
+)
+
+// A message begins with its type. A write continues with its number.
+const (
+	typeWrite  = 'w'
+	typeStatus = 's' // receivers ignore it
+	numberSize = 4
+)
+
+// Sizes of writes in bytes.
+const (
+	smallWrite = 100
+	largeWrite = 800 // a packet holds only one
+)
+
+func encodeWrite(number, size int) []byte {
+	msg := make([]byte, size)
+	msg[0] = typeWrite
+	binary.BigEndian.PutUint32(msg[1:], uint32(number))
+	return msg
+}
+
+// A member is a process of the program. It is the Delegate and the log of its
+// node.
+type member struct {
+	cluster  *cluster
+	index    int
+	node     harness.Node
+	newQueue func() harness.DelegateQueue
+	queue    harness.DelegateQueue
+	ended    chan struct{}
+
+	// A Kind replaces some of these.
+	publish func(msg []byte) // takes a write of this member
+	enqueue func(msg []byte) // takes any write that is to be sent
+	get     func(overhead, limit int) [][]byte
+	notify  func(msg []byte)
+	onNews  func(msg []byte) // takes a received write that is new
+	state   func() []byte
+	merge   func(state []byte, join bool)
+
+	silent      atomic.Bool // it makes no writes
+	leaving     atomic.Bool // Leave has been called
+	leaveTime   time.Duration
+	leaveStates atomic.Int64 // calls of LocalState during Leave
+	warned      atomic.Bool  // it has logged that writes may be lost
+
+	// cluster.mu guards these.
+	ready    time.Time // when its Join returned
+	back     time.Time // when it returned from a stall, or joined a running cluster
+	arrivals []arrival // by the number of the write
+}
+
+// An arrival says when a member got a write. The zero value means not yet.
+type arrival struct {
+	at     time.Time
+	merged bool // from a push/pull
+}
+
+func newMember(c *cluster, index int, newQueue func() harness.DelegateQueue) *member {
+	m := &member{cluster: c, index: index, newQueue: newQueue, queue: newQueue(), ended: make(chan struct{})}
+	m.publish = func(msg []byte) { m.enqueue(msg) }
+	m.enqueue = func(msg []byte) { m.queue.Add(msg, nil) }
+	m.onNews = func(msg []byte) { m.enqueue(msg) }
+	m.get, m.notify, m.state, m.merge = m.queue.GetBroadcasts, m.receive, m.snapshot, m.restore
+	c.Kind.change(m)
+	return m
+}
+
+func (m *member) NodeMeta(int) []byte                        { return nil }
+func (m *member) NotifyMsg(msg []byte)                       { m.notify(msg) }
+func (m *member) GetBroadcasts(overhead, limit int) [][]byte { return m.get(overhead, limit) }
+func (m *member) MergeRemoteState(state []byte, join bool)   { m.merge(state, join) }
+
+func (m *member) LocalState(bool) []byte {
+	if m.leaving.Load() {
+		m.leaveStates.Add(1)
+	} else {
+		m.cluster.stateCalls.Add(1)
+	}
+	return m.state()
+}
+
+// Write takes a line of the node's log.
+func (m *member) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("may be lost")) {
+		m.warned.Store(true)
+	}
+	return len(line), nil
+}
+
+// receive handles a message.
+func (m *member) receive(msg []byte) {
+	switch {
+	case msg[0] == typeStatus:
+	case msg[0] != typeWrite:
+		m.cluster.damaged.Add(1)
+	case m.learn(int(binary.BigEndian.Uint32(msg[1:])), false):
+		m.onNews(bytes.Clone(msg))
+	}
+}
+
+// learn records that the member has a write, and reports whether it is new.
+func (m *member) learn(number int, merged bool) bool {
+	c := m.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if known := m.arrival(number); !known.at.IsZero() {
+		if known.merged && !merged {
+			c.writes[number].overtaken = true
+		}
+		return false
+	}
+	m.arrivals = append(m.arrivals, make([]arrival, len(c.writes)-len(m.arrivals))...)
+	c.lastArrival = time.Now()
+	m.arrivals[number] = arrival{c.lastArrival, merged}
+	return true
+}
+
+// arrival needs cluster.mu.
+func (m *member) arrival(number int) arrival {
+	if number >= len(m.arrivals) {
+		return arrival{}
+	}
+	return m.arrivals[number]
+}
+
+// snapshot returns the numbers of the member's writes, after a format version.
+func (m *member) snapshot() []byte {
+	m.cluster.mu.Lock()
+	defer m.cluster.mu.Unlock()
+	state := []byte{1}
+	for number, a := range m.arrivals {
+		if !a.at.IsZero() {
+			state = binary.BigEndian.AppendUint32(state, uint32(number))
+		}
+	}
+	return state
+}
+
+// restore adds the writes of a snapshot. It does not queue them.
+func (m *member) restore(state []byte, _ bool) {
+	for i := 1; i < len(state); i += numberSize {
+		m.learn(int(binary.BigEndian.Uint32(state[i:])), true)
+	}
+}
+
+// work lets time pass, unless the process has ended.
+func (m *member) work(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-m.ended:
+	}
+}
+
+// consume calls f for each message of a channel, until the process ends.
+func (m *member) consume(messages <-chan []byte, f func([]byte)) {
+	for {
+		select {
+		case msg := <-messages:
+			f(msg)
+		case <-m.ended:
+			return
+		}
+	}
+}
+
+// end ends the process, unless it has ended.
+func (m *member) end() {
+	select {
+	case <-m.ended:
+	default:
+		close(m.ended)
+		_ = m.node.Shutdown() // never fails
+	}
+}
