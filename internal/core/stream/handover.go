@@ -74,8 +74,7 @@ func (s *Server) HandOver(ctx context.Context) error {
 // quickest first. So no time is spent on one that has failed or hangs. The channel
 // is closed after the last one.
 func (s *Server) findHeirs(ctx context.Context) <-chan swim.Peer {
-	members := slices.DeleteFunc(s.Engine.Peers(), func(p swim.Peer) bool { return p.Name == s.Name })
-	s.Rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	members := s.shuffledMembers()
 	members = members[:min(len(members), maxHeirs)]
 	heirs := make(chan swim.Peer, len(members))
 	var pinging atomic.Int64
@@ -95,6 +94,13 @@ func (s *Server) findHeirs(ctx context.Context) <-chan swim.Peer {
 		})
 	}
 	return heirs
+}
+
+// shuffledMembers returns the other members in random order.
+func (s *Server) shuffledMembers() []swim.Peer {
+	members := slices.DeleteFunc(s.Engine.Peers(), func(p swim.Peer) bool { return p.Name == s.Name })
+	s.Rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	return members
 }
 
 // offerInTurn offers the state to one heir after another until one takes it. The

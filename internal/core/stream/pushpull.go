@@ -6,6 +6,7 @@ package stream
 //	Discover      Memberlist.JoinMissing, and a node that has lost half its members
 //	Reconnect     a node that has lost a seed
 //	RunPushPull   the swim.Machine, see pushpull_requested.go
+//	pull          a newcomer after its join, see catchup.go
 //
 // All of them use pushPullMembers. It sends the requests that swim.Exchange
 // chooses, asks the Merge delegate, and merges the members. The other side is in
@@ -68,6 +69,9 @@ func (s *Server) Discover(ctx context.Context, with swim.Peer) error {
 func (s *Server) PushPull(ctx context.Context, with swim.Peer, purpose swim.Purpose) error {
 	const onlyForNewcomer, isJoin = true, true
 	defer s.Engine.Inbox.DelayMessages(onlyForNewcomer)()
+	s.catchUp.joins.Add(1)
+	defer s.catchUp.joins.Add(-1)
+	isNewcomer := s.Engine.Inbox.IsNewcomer()
 	p, o := swim.PushPull{Peer: with, Purpose: purpose}, &outbound{transfer: s.beginTransfer(isJoin)}
 	var r result
 	err := s.inTurn(ctx, p, o, func(ctx context.Context) (err error) {
@@ -87,6 +91,9 @@ func (s *Server) PushPull(ctx context.Context, with swim.Peer, purpose swim.Purp
 	s.Backlog.Take(len(r.user), true)
 	defer s.Backlog.Release(len(r.user))
 	s.mergeUser(ctx, r.user, purpose.Joins(), r.transfer)
+	if isNewcomer {
+		s.scheduleCatchUp(snapshot{from: with, size: len(r.user), took: o.took})
+	}
 	return nil
 }
 
@@ -146,7 +153,8 @@ type result struct {
 // outbound is what the requests of one push/pull have in common.
 type outbound struct {
 	transfer Transfer
-	meter    *meter // may be nil
+	meter    *meter        // may be nil
+	took     time.Duration // the latest request and its response
 
 	// The application is asked for its state only once. For a retry, it would
 	// return all that other seeds have sent meanwhile.
@@ -219,7 +227,9 @@ func (s *Server) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) 
 	known, _ := s.features.get(with, time.Now()) // 0 if the node's features are not known
 	c.compression = wire.CompressionFor(known)
 	c.transfer, c.meter = o.transfer, o.meter
+	begun := time.Now()
 	theirs, err := c.requestState(&ours)
+	o.took = time.Since(begun)
 	switch {
 	case err == nil:
 		s.features.set(with, theirs.Features&ownFeatures, time.Now())

@@ -93,6 +93,7 @@ type Options struct {
 	Keys           func() []*wire.Key
 	Timeout        time.Duration // limit for connecting, and a separate limit for the request
 	MaxPerSource   int           // maximum number of streams from one IP address; 0: no limit
+	CatchUp        bool          // pull the state again after a join: see catchup.go
 	// PingDisabled reports whether a member must not be pinged by stream.
 	PingDisabled func(name string) bool
 
@@ -150,6 +151,7 @@ type Server struct {
 	requested [swim.NumPurposes]chan struct{} // by purpose; an element if such a push/pull is in progress
 
 	line        line // of the joins that this node has begun
+	catchUp     catchUp
 	inheritance inheritance
 
 	features   features   // of other nodes

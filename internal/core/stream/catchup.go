@@ -1,0 +1,142 @@
+package stream
+
+// This file fetches the writes that were made while this node joined.
+//
+// A seed takes its snapshot before the members know the newcomer. A broadcast in
+// between is in neither, because gossip spreads it within milliseconds. So a
+// newcomer pulls the application's state once more, when the members know it.
+//
+// The pull is an ordinary push/pull without a state in the request, so any
+// version answers it. There is none if the join has brought no state, or if it
+// was slow.
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
+)
+
+const (
+	// catchUpDelay is the time in which the news of a join reaches the members,
+	// and their earlier broadcasts reach the seed, even between continents.
+	catchUpDelay = 500 * time.Millisecond
+	// maxQuickJoin is the longest exchange that is repeated. A longer one may
+	// have filled a slow link, which other joins need, too.
+	maxQuickJoin = 2 * time.Second
+	// maxCatchUpTries is the number of members that may be asked. In a rolling
+	// deploy, the seed may be the next one to leave.
+	maxCatchUpTries = 3
+)
+
+// A snapshot describes the application's state that a join has brought.
+type snapshot struct {
+	from swim.Peer     // zero if the other node has begun the join
+	size int           // in bytes
+	took time.Duration // the request and the response
+}
+
+// isQuick reports whether the exchange has left room for another one, if
+// streams have this timeout.
+func (s snapshot) isQuick(timeout time.Duration) bool { return s.took <= min(maxQuickJoin, timeout/2) }
+
+// catchUp is the pull that follows the joins of a newcomer.
+type catchUp struct {
+	joins atomic.Int64 // number of joins in progress
+
+	mu      sync.Mutex // no other lock is taken while it is held
+	largest snapshot   // smaller ones may be of other newcomers; zero unless a pull is scheduled
+}
+
+// add records a snapshot, and reports whether it is the first since take.
+func (c *catchUp) add(s snapshot) (isFirst bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isFirst = c.largest.size == 0
+	if s.size > c.largest.size {
+		c.largest = s
+	}
+	return isFirst
+}
+
+// take returns the largest snapshot, and forgets all.
+func (c *catchUp) take() (largest snapshot) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	largest, c.largest = c.largest, snapshot{}
+	return largest
+}
+
+// scheduleCatchUp is called for each join of a newcomer. Concurrent joins share
+// one pull.
+func (s *Server) scheduleCatchUp(got snapshot) {
+	if !s.CatchUp || got.size == 0 || s.App() == nil || !s.catchUp.add(got) {
+		return
+	}
+	s.Tasks.Go(func() {
+		if !s.awaitJoins() {
+			return
+		}
+		if largest := s.catchUp.take(); largest.isQuick(s.Timeout) {
+			s.pullState(largest.from)
+		}
+	})
+}
+
+// awaitJoins waits until no join has moved a byte for catchUpDelay. It waits for
+// a silent seed only as long as its join could be quick. It returns false if the
+// node shuts down.
+func (s *Server) awaitJoins() bool {
+	for waited := catchUpDelay; ; waited += catchUpDelay {
+		moved := s.line.moved.Load()
+		select {
+		case <-time.After(catchUpDelay):
+		case <-s.Tasks.Closed():
+			return false
+		}
+		if s.line.moved.Load() == moved && (s.catchUp.joins.Load() == 0 || waited >= maxQuickJoin) {
+			return true
+		}
+	}
+}
+
+// pullState merges the application's state of one member. A failure is no
+// warning, because the periodic push/pulls bring the same writes later.
+func (s *Server) pullState(seed swim.Peer) {
+	for _, member := range s.catchUpSources(seed) {
+		if s.hasLeft() {
+			return
+		}
+		r, err := s.pull(member)
+		if len(r.user) > 0 {
+			_ = s.mergeUserOrDrop(r, false) // a drop is counted
+			return
+		}
+		s.Log.Debug("a member has not sent its state after the join", "member", member.Name, logging.Error(err))
+		if IsInterrupted(err) { // the link may be full
+			return
+		}
+	}
+}
+
+// catchUpSources returns the members to ask, in order. The seed is first if it
+// is still a member: it has a state, and its link has proved quick.
+func (s *Server) catchUpSources(seed swim.Peer) []swim.Peer {
+	members := s.shuffledMembers()
+	if i := slices.IndexFunc(members, func(p swim.Peer) bool { return p.Addr == seed.Addr }); i > 0 {
+		members[0], members[i] = members[i], members[0]
+	}
+	return members[:min(len(members), maxCatchUpTries)]
+}
+
+// pull does a push/pull that sends no state of the application.
+func (s *Server) pull(from swim.Peer) (result, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
+	defer cancel()
+	o := &outbound{transfer: noTransfer{}, hasUser: true}
+	return s.pushPullMembers(ctx, swim.PushPull{Peer: from, Purpose: swim.AntiEntropy}, o)
+}
