@@ -3,12 +3,14 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"io"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +19,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/cluster/field"
 	"github.com/memberlist/memberlist/internal/cluster/link"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
 	"github.com/memberlist/memberlist/internal/core/extension"
@@ -71,6 +74,7 @@ const (
 	messagesOf030 = "testdata/messages-2410b8ef.json"
 	messagesOf040 = "testdata/messages-cd0cb392.json"
 	messagesOf050 = "testdata/messages-d1b94cd4.json"
+	messagesOf060 = "testdata/messages-0c491e49.json"
 )
 
 // sinceVersion020 calls f for each file of version 0.2.0 or later.
@@ -79,6 +83,7 @@ func sinceVersion020(t *testing.T, f func(t *testing.T, old *recordedMember, n *
 	t.Run("0.3.0", func(t *testing.T) { withRecordedMember(t, messagesOf030, f) })
 	t.Run("0.4.0", func(t *testing.T) { withRecordedMember(t, messagesOf040, f) })
 	t.Run("0.5.0", func(t *testing.T) { withRecordedMember(t, messagesOf050, f) })
+	t.Run("0.6.0", func(t *testing.T) { withRecordedMember(t, messagesOf060, f) })
 }
 
 // withRecordedMember calls f with a node "n1" that has met a recordedMember.
@@ -289,7 +294,7 @@ func TestRecordedProtocols(t *testing.T) {
 	for file, want := range map[string]protocol.Version{
 		messagesOf010: protocol.Release010, messagesOf020: protocol.Release020,
 		messagesOf030: protocol.Release030, messagesOf040: protocol.Release040,
-		messagesOf050: protocol.Release050,
+		messagesOf050: protocol.Release050, messagesOf060: protocol.Release050,
 	} {
 		withRecordedMember(t, file, func(t *testing.T, _ *recordedMember, n *Node) {
 			if got := n.view().members[0].protocol; got != want {
@@ -336,15 +341,58 @@ func TestRecordedMessagesSince020(t *testing.T) {
 }
 
 func TestRecordedAdditionsOf050(t *testing.T) {
-	withRecordedMember(t, messagesOf050, func(t *testing.T, old *recordedMember, n *Node) {
-		old.firstOfKind(old.send("push"), "receipt")
-		old.wantValue(OpenMap[string](n, "prices").Get, "coffee", "300")
+	for _, file := range []string{messagesOf050, messagesOf060} {
+		withRecordedMember(t, file, func(t *testing.T, old *recordedMember, n *Node) {
+			old.firstOfKind(old.send("push"), "receipt")
+			old.wantValue(OpenMap[string](n, "prices").Get, "coffee", "300")
 
-		old.send("note of a horizon")
-		if got := n.InspectStore().TombstoneRetention; got > 10*time.Minute {
-			t.Errorf("after the note of a horizon, tombstones are kept for %v", got)
+			old.send("note of a horizon")
+			if got := n.InspectStore().TombstoneRetention; got > 10*time.Minute {
+				t.Errorf("%s: after the note of a horizon, tombstones are kept for %v", file, got)
+			}
+		})
+	}
+}
+
+// Version 0.6.0 has added the queries of package admin. A response may gain
+// fields, but must keep those that the command of that version reads.
+func TestRecordedAdditionsOf060(t *testing.T) {
+	withRecordedMember(t, messagesOf060, func(t *testing.T, old *recordedMember, n *Node) {
+		OpenMap[int](n, "stock")
+		for _, name := range []string{"request to find a member", "request to remove a member", "request to decode a value"} {
+			answers := old.during(func() { old.sendBytes(old.requestTo(n, name)) })
+			got, want := old.result(old.firstOfKind(answers, "answer to "+name)), old.result(old.message("answer to "+name))
+			if fields, ok := got.(map[string]any); ok {
+				recorded, _ := want.(map[string]any)
+				maps.DeleteFunc(fields, func(key string, _ any) bool { return recorded[key] == nil })
+			}
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: the result is %v, want %v", name, got, want)
+			}
 		}
 	})
+}
+
+// requestTo returns a recorded request, addressed to the process of n. A node
+// refuses the requests to another one.
+func (r *recordedMember) requestTo(n *Node, name string) []byte {
+	msg := r.message(name)
+	body := field.NewReader(msg[recordedIDEnd:])
+	body.Bytes(field.NoLimit) // the query
+	body.Bytes(field.NoLimit) // the value
+	binary.LittleEndian.PutUint64(body.Rest(), n.store.Process)
+	return msg
+}
+
+// result decodes the JSON in a response, which must report success.
+func (r *recordedMember) result(response []byte) (v any) {
+	r.t.Helper()
+	body := field.NewReader(response[recordedIDEnd:])
+	if status := body.Byte(); status != 0 {
+		r.t.Fatalf("the response %q has the status %d", response, status)
+	}
+	r.check(json.Unmarshal(body.Bytes(field.NoLimit), &v))
+	return v
 }
 
 // The folders were written in a bubble, by a member "n0" with Rejoin.
@@ -363,6 +411,17 @@ func TestRecordedFolders(t *testing.T) {
 		}
 		if !slices.Contains(absent, "n2") {
 			t.Errorf("tombstones are kept for %q, but not for n2", absent)
+		}
+	})
+	t.Run("0.6.0", func(t *testing.T) {
+		// Its store was full. n2 has left with a data directory, and n3 was
+		// removed after it had failed with one.
+		info, absent := openRecordedFolder(t, "testdata/folder-0c491e49", prices)
+		if info.TombstoneBytes != 25979 || info.TombstoneRetention > 15*time.Minute {
+			t.Errorf("the tombstones or the horizon are lost: %+v", info)
+		}
+		if !slices.Contains(absent, "n2") || slices.Contains(absent, "n3") {
+			t.Errorf("tombstones are kept for %q, want n2 but not n3", absent)
 		}
 	})
 }

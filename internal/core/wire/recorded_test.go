@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/hex"
 	"encoding/json"
 	"os"
@@ -10,7 +11,8 @@ import (
 
 // recordedExtensions are the messages in testdata, which versions 0.3.0 and
 // 0.4.0 have encoded. Their fields are not in the vectors of
-// hashicorp/memberlist. Version 0.5.0 has added none.
+// hashicorp/memberlist. Versions 0.5.0 and 0.6.0 have added no field, but see
+// TestRecordedHandover.
 var recordedExtensions = map[string]message{
 	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 	"stream ping of a watch":     &Ping{SeqNo: 2, Node: "a", Watch: true},
@@ -24,9 +26,9 @@ var recordedExtensions = map[string]message{
 	"goodbye in a packet":           &Ping{SeqNo: GoodbyeSeq, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 }
 
-func TestRecordedExtensions(t *testing.T) {
-	var recorded map[string]string
-	for _, commit := range []string{"2410b8ef", "cd0cb392"} {
+// readRecorded returns the messages in testdata by name, in hexadecimal.
+func readRecorded(t *testing.T) (recorded map[string]string) {
+	for _, commit := range []string{"2410b8ef", "cd0cb392", "0c491e49"} {
 		content, err := os.ReadFile("testdata/messages-" + commit + ".json")
 		if err != nil {
 			t.Fatal(err)
@@ -35,6 +37,11 @@ func TestRecordedExtensions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return recorded
+}
+
+func TestRecordedExtensions(t *testing.T) {
+	recorded := readRecorded(t)
 	for name, want := range recordedExtensions {
 		encoded := want.Append(nil)
 		if got := hex.EncodeToString(encoded); got != recorded[name] {
@@ -44,5 +51,28 @@ func TestRecordedExtensions(t *testing.T) {
 		if !decodesAll(got, encoded[1:]) || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s is decoded as %+v, want %+v", name, got, want)
 		}
+	}
+}
+
+// Version 0.6.0 has added the handover: a push/pull request with both
+// FeatureMembersOnly and the application's state.
+func TestRecordedHandover(t *testing.T) {
+	recorded, err := hex.DecodeString(readRecorded(t)["handover"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewStreamReader(bytes.NewReader(recorded), func(int) error { return nil })
+	if typ, _, err := s.Next(StreamFrame{}); typ != TypePushPull || err != nil {
+		t.Fatalf("the type is %v, %v", typ, err)
+	}
+	got, err := s.PushPull()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got.Join || got.Features != FeatureSnappy|FeatureAck|FeatureMembersOnly || len(got.Rows) != 2 || string(got.User) != "the state of n0" {
+		t.Errorf("it is decoded as %+v", got)
+	}
+	if encoded := got.Append(nil); !bytes.Equal(encoded, recorded) {
+		t.Errorf("it is encoded as %x, want %x", encoded, recorded)
 	}
 }
