@@ -16,7 +16,7 @@ import (
 )
 
 // refusalMemory is how long a refused message or query is a problem. A single
-// burst thus ends before the alert MemberlistProblem fires.
+// burst thus does not fire the alert MemberlistProblem, but three of them do.
 const refusalMemory = time.Minute
 
 // fullness decides whether a store counts as full. Tombstones that would give

@@ -59,6 +59,14 @@ func TestQuiet(t *testing.T) {
 				j.check(err)
 			}
 		},
+		"rolling update without Leave": func(j *job) {
+			for _, name := range names {
+				j.kill(name)
+				j.run(time.Minute)
+				j.start(name)
+				j.run(promtest.Interval)
+			}
+		},
 		"quick restart without Leave": func(j *job) {
 			j.kill("c")
 			j.run(promtest.Interval)

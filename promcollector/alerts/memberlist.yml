@@ -20,9 +20,21 @@ groups:
           and memberlist_start_time_seconds == memberlist_start_time_seconds offset 2m
           unless ignoring (code, severity) memberlist_problems{code="not_member"}
 
+      # The problems of a node, whether they are warnings or critical.
+      - record: memberlist:problems:present
+        expr: group without (severity) (memberlist_problems{severity!="info"})
+
+      # This fires once a code has been present for more than 2 of the last 30
+      # minutes. "for" would start again with each new severity and each return.
+      # The alert outlasts its problem by 150 seconds, which covers a failed
+      # scrape and the 2 minutes that a following code needs. If the problem has
+      # begun more than once, the alert outlasts it by 10 minutes.
       - alert: MemberlistProblem
-        expr: memberlist_problems{severity!="info"} > 0
-        for: 2m
+        expr: >-
+          (max_over_time(memberlist_problems{severity!="info"}[150s])
+          or max_over_time(memberlist_problems{severity!="info"}[10m]) and ignoring (severity)
+          count_over_time((memberlist:problems:present unless memberlist:problems:present offset 15s)[30m:15s]) > 1)
+          and ignoring (severity) count_over_time(memberlist:problems:present[30m:15s]) > 8
         labels:
           severity: "{{ $labels.severity }}"
         annotations:
@@ -31,12 +43,19 @@ groups:
             The status page and the log of this node have the details, such as
             an error or the addresses of other nodes.
 
-      - alert: MemberlistMemberFailed
-        # Only the members that have probed a failed one know the cause.
+      # Only the members that have probed a failed one know the cause.
+      - record: memberlist:failures:by_cause
         expr: >-
           max by (namespace, job, cause) (memberlist_recent_failures{cause!="unknown"})
           or on (namespace, job) max by (namespace, job, cause) (memberlist_recent_failures)
-        for: 2m
+
+      # This names the causes that have lasted for 2 minutes. If only the failure
+      # has, because its cause has changed, it names the current ones.
+      - alert: MemberlistMemberFailed
+        expr: >-
+          memberlist:failures:by_cause and count_over_time(memberlist:failures:by_cause[135s:15s]) > 8
+          or on (namespace, job) (memberlist:failures:by_cause and on (namespace, job)
+          count_over_time((group by (namespace, job) (memberlist:failures:by_cause))[135s:15s]) > 8)
         labels:
           severity: warning
         annotations:
@@ -139,17 +158,26 @@ groups:
             Options.MaxBytes on all members. If it is gone for good, run:
             memberlist remove ADDRESS MEMBER
 
+      # Failures of members whose processes still run. A deploy causes none.
+      - record: memberlist:failures:running
+        expr: max by (namespace, job) (memberlist_recent_failures{cause=~"process_paused|overloaded|one_way|firewall"})
+
+      # A member that answers well between its failures is hardly ever suppressed.
+      # So three such failures within 30 minutes count, too.
       - alert: MemberlistMemberFlaps
-        expr: max by (namespace, job) (memberlist_suppressed_members) > 0
+        expr: >-
+          max by (namespace, job) (memberlist_suppressed_members) > 0
+          or max_over_time(memberlist:failures:running[10m])
+          and count_over_time((memberlist:failures:running unless memberlist:failures:running offset 15s)[30m:15s]) > 2
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "A member of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} fails again and again"
           description: >-
-            {{ $value }} members have failed so often that flap damping delays
-            their return. The history on the status page names them. Typical
-            causes are an overloaded host and a bad link.
+            Members keep failing although their processes run, and flap damping
+            may delay their return. The history on the status page names them.
+            Typical causes are an overloaded host and a bad link.
 
       - alert: MemberlistNodeUnhealthy
         expr: avg_over_time(memberlist_health_score[10m]) > 2

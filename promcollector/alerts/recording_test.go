@@ -146,8 +146,9 @@ func (j *job) scrape(instance string) {
 	j.Add(instance, w.Body.String())
 }
 
-// verify is promtest.Recording.Verify with the rules of this folder.
+// verify is promtest.Recording.Verify with the rules of this folder. It also
+// checks that no problem is unreported.
 func (j *job) verify(some, none []string) {
 	j.t.Helper()
-	j.Verify(j.t, rulesFile, some, none)
+	j.Verify(j.t, rulesFile, some, append(none, unreported))
 }
