@@ -6,7 +6,8 @@ package stream
 // A handover is a push/pull whose request has wire.FeatureMembersOnly, and the
 // application's state all the same. Any node merges that. One that knows
 // handovers answers only after MergeRemoteState, and refuses if it is leaving
-// itself. Others show that they have left by their own row in the response.
+// itself or keeps no state. Others show that they have left by their own row in
+// the response.
 
 import (
 	"context"
@@ -36,7 +37,16 @@ var (
 	errNoHeir  = errors.New("no member answers")
 	errLeaving = errors.New("this node is leaving, too")
 	errNoApp   = errors.New("this node has no Delegate")
+	errNotKept = errors.New("this node keeps no state")
 )
+
+// refusals are the answers of a member that is healthy, but cannot be the heir.
+var refusals = []error{errLeaving, errNoApp, errNotKept}
+
+// isRefusal reports whether err is one of refusals, of this or another node.
+func isRefusal(err error) bool {
+	return slices.ContainsFunc(refusals, func(r error) bool { return errors.Is(err, r) || isAnswer(err, r) })
+}
 
 // inheritance is what a node knows about the handovers to it. Leave sets leaving
 // and then reads unshared, and a handover does the opposite, so one of them
@@ -44,6 +54,7 @@ var (
 type inheritance struct {
 	leaving  atomic.Bool  // a call of Leave is in progress
 	unshared atomic.Int64 // number of handovers since this node has last sent its state to a member
+	hasState atomic.Bool  // the latest call of LocalState has returned something
 }
 
 // BeginLeave makes the node refuse handovers until end is called. isHeir reports
@@ -175,23 +186,38 @@ func (s *Server) inherit(ctx context.Context, user []byte) error {
 	if !s.Backlog.Take(size, false) {
 		return ErrBacklog
 	}
-	merged := make(chan struct{})
+	kept := make(chan bool, 1)
 	s.Tasks.Go(func() {
-		const join = false
-		defer close(merged)
 		defer s.Backlog.Release(size)
-		s.mergeUser(context.Background(), user, join, noTransfer{})
-		s.inheritance.unshared.Add(1)
+		kept <- s.keep(user)
 	})
 	select {
-	case <-merged:
+	case isKept := <-kept:
+		if !isKept {
+			return errNotKept
+		}
 	case <-ctx.Done():
 		return ErrBacklog
 	case <-s.Tasks.Closed():
 		return ErrClosed
 	}
-	if s.inheritance.leaving.Load() || s.hasLeft() {
+	if s.inheritance.leaving.Load() { // if it has left meanwhile, its row shows that
 		return errLeaving
 	}
 	return nil
+}
+
+// keep merges the state of a handover, and reports whether the application has
+// a state afterwards. LocalState may be slow, so it is called only if its latest
+// result was empty.
+func (s *Server) keep(user []byte) bool {
+	const join, features = false, 0
+	s.mergeUser(context.Background(), user, join, noTransfer{})
+	if !s.inheritance.hasState.Load() {
+		if state, err := s.userState(context.Background(), join, features); err == nil && len(state) == 0 {
+			return false
+		}
+	}
+	s.inheritance.unshared.Add(1)
+	return true
 }

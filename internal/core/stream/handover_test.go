@@ -2,7 +2,9 @@ package stream_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,8 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -63,6 +67,9 @@ func (w *writer) burst() {
 		w.queue.QueueBroadcast(make(word, 1000))
 	}
 }
+
+// dropState makes w a member that only passes broadcasts on.
+func (w *writer) dropState() { w.app.Set(func() { w.app.MergeState = nil }) }
 
 // leave checks the time that Leave takes, and whether it warns of lost writes.
 func (w *writer) leave(t *testing.T, timeout, within time.Duration, warns bool) {
@@ -127,6 +134,20 @@ func TestLeaveHandsStateOver(t *testing.T) {
 		"blocks in MergeRemoteState": func(t *testing.T, _ *memberlisttest.Network, w *writer) {
 			w.app.Set(func() { w.app.MergeState = func([]byte, bool) { <-t.Context().Done() } })
 		},
+		"keeps no state": func(_ *testing.T, _ *memberlisttest.Network, w *writer) { w.dropState() },
+		"has left": func(_ *testing.T, n *memberlisttest.Network, w *writer) {
+			n.Link(w.LocalNode().Name, "w0").Set(memberlisttest.Conditions{NoUDP: true})
+			n.Link("w3", "w0").Set(memberlisttest.Conditions{NoUDP: true}) // so w0 does not learn of it
+			w.Leave(0)
+		},
+		"begins to leave during MergeRemoteState": func(_ *testing.T, _ *memberlisttest.Network, w *writer) {
+			w.app.Set(func() {
+				w.app.MergeState = func(state []byte, _ bool) { w.merge(state, false); Streams(w.Memberlist).BeginLeave() }
+			})
+		},
+		"has left when MergeRemoteState returns": func(_ *testing.T, _ *memberlisttest.Network, w *writer) {
+			w.app.Set(func() { w.app.MergeState = func(state []byte, _ bool) { w.merge(state, false); w.Leave(time.Second) } })
+		},
 		"is leaving": func(t *testing.T, _ *memberlisttest.Network, w *writer) {
 			w.app.Set(func() { w.app.State = func(bool) []byte { <-t.Context().Done(); return nil } })
 			w.queue.QueueBroadcast(make(word, 2000))
@@ -177,6 +198,74 @@ func TestLeaveHandsOverIfLargeBroadcastsRemain(t *testing.T) {
 		}
 		all[0].leave(t, 5*time.Second, 5*time.Second, false)
 		wantHeir(t, all[1:]...)
+	})
+}
+
+func TestMembersWithoutStateRefuseHandover(t *testing.T) {
+	withWriters(t, 3, noPushPulls, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+		for _, w := range all[1:] {
+			w.dropState()
+			w.app.Reset()
+		}
+		all[0].burst()
+		all[0].leave(t, 5*time.Second, 1100*time.Millisecond, true)
+		for _, w := range all[1:] {
+			if offers := strings.Count(w.app.RecordedCalls(), "MergeRemoteState"); offers != 1 {
+				t.Errorf("a member was offered the state %d times", offers)
+			}
+		}
+		all[1].leave(t, 5*time.Second, 400*time.Millisecond, false) // it has inherited nothing
+	})
+}
+
+// A slow LocalState of the heir would delay each handover.
+func TestHeirWithStateIsNotAskedAgain(t *testing.T) {
+	withWriters(t, 2, noPushPulls, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+		all[1].merge([]byte("state"), false)
+		all[1].Join([]string{network.Addr("w0")})
+		asked := all[1].asked.Load()
+		all[0].burst()
+		all[0].leave(t, 5*time.Second, 1100*time.Millisecond, false)
+		if all[1].asked.Load() != asked {
+			t.Error("the heir has called LocalState")
+		}
+	})
+}
+
+// A member that does not know handovers merges the state even if it has left.
+func TestHandoverToOlderMemberThatHasLeft(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		app := &App{State: func(bool) []byte { return []byte("state") }}
+		m, older := env.Create("m", NoTimers, app.Install, func(c *Config) { c.DisableTcpPingsForNode = func(string) bool { return true } }), env.FakeNode("older")
+		older.Send(m, older.Alive(1))
+		for state, isHeir := range map[swim.State]bool{swim.Alive: true, swim.Suspect: true, swim.Dead: false, swim.Left: false} {
+			go func() {
+				conn := <-older.StreamCh()
+				defer conn.Close()
+				row := older.Row(1)
+				row.State = int(state)
+				go io.Copy(io.Discard, conn)
+				conn.Write(row.Append((&wire.PushPullHeader{Nodes: 1}).Append(nil)))
+			}()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if err := Streams(m).HandOver(ctx); (err == nil) != isHeir {
+				t.Errorf("the member says that it is %v, and HandOver returns %v", state, err)
+			}
+			cancel()
+		}
+	})
+}
+
+// The only heir is slower than the pings, which have all ended by then.
+func TestHandoverWaitsForLastOffer(t *testing.T) {
+	withWriters(t, 2, noPushPulls, func(t *testing.T, _ *memberlisttest.Network, all []*writer) {
+		heir := all[1]
+		heir.app.Set(func() {
+			heir.app.MergeState = func(state []byte, _ bool) { time.Sleep(time.Second); heir.merge(state, false) }
+		})
+		all[0].burst()
+		all[0].leave(t, 5*time.Second, 2500*time.Millisecond, false)
+		wantHeir(t, heir)
 	})
 }
 

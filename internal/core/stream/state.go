@@ -60,6 +60,7 @@ func (s *Server) userState(ctx context.Context, join bool, features wire.Feature
 	if err := s.Queries.Call(ctx, func() { user = app.LocalState(join) }); err != nil {
 		return nil, CallError(err)
 	}
+	s.inheritance.hasState.Store(len(user) > 0)
 	if len(user) > maxUserState {
 		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
 	}
