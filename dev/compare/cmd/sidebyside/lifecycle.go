@@ -32,7 +32,7 @@ func joinAtOnceBenchmark(count int) benchmark {
 		return []float64{time.Since(began).Seconds()}, nil
 	}
 	return benchmark{
-		name: fmt.Sprintf("%d nodes", count), pairs: 3, quantities: []quantity{{name: joinAtOnceName, unit: "s"}}, run: run,
+		name: fmt.Sprintf("%d nodes", count), pairs: noisyPairs, quantities: []quantity{{name: joinAtOnceName, unit: "s"}}, run: run,
 	}
 }
 

@@ -3,7 +3,7 @@
 //
 //	go run ./cmd/sidebyside -o table.md
 //
-// It takes about an hour. Use -only to run some of the benchmarks. No
+// It takes about 90 minutes. Use -only to run some of the benchmarks. No
 // other programs should run at the same time.
 //
 // The table shows the median of both libraries, the median of the ratios of all
@@ -67,9 +67,10 @@
 //	go run ./cmd/sidebyside store -update ../../docs/measurements.md
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
 //
-// Members write new keys with values of 32 bytes, in the example's encoding, and
-// queue each one again that is news to them. Push/pulls carry no entries, so
-// all that arrives has come by gossip. Other settings have their defaults.
+// Members write new keys at random moments, with values of 32 bytes, in the
+// example's encoding. They queue each one again that is news to them. Push/pulls
+// carry no entries, so all that arrives has come by gossip. Other settings have
+// their defaults.
 //
 //   - gossip: runs in virtual time, on a network with a delay of 0.2 to 0.5 ms.
 //     p50 and p99 are the time until all members have a write, at 10 writes per
@@ -79,8 +80,10 @@
 //     Bytes and packets are all datagrams that a member receives, per write,
 //     with the headers of IPv4 and UDP.
 //   - cpu: each member is a process with real sockets, because system calls are
-//     most of the cost. The result is that of one member. A row takes about a
-//     minute. With loss, the nodes have a custom transport, which drops packets.
+//     most of the cost. CPU times are those of one member. p50 and p99 are
+//     the time until all processes have a write, of 300 writes at 20 per second.
+//     A row takes about 70 s. With loss, the nodes have a custom transport, which
+//     drops packets.
 package main
 
 import (
@@ -113,7 +116,7 @@ func main() {
 		return
 	}
 	out := flag.String("o", "", "write the table to this `file` as Markdown")
-	pairs := flag.Int("pairs", 0, "`number` of measurements per library; the default is 5, 3 for most clusters and 1 for 300 nodes")
+	pairs := flag.Int("pairs", 0, "`number` of measurements per library; the default is 5, 9 where runs vary widely, and fewer for large clusters")
 	only := flag.String("only", "", "run only benchmarks whose name matches this `regexp`")
 	flag.Parse()
 	if flag.NArg() > 0 {

@@ -25,6 +25,10 @@ type benchmark struct {
 // 0.
 const defaultPairs = 5
 
+// noisyPairs is for benchmarks whose runs vary tenfold, because they wait for a
+// random timer, such as that of a reconnect or a push/pull.
+const noisyPairs = 9
+
 // quantity is a row of the table. A quantity has one target: minRatio,
 // maxVsReference, maxOurs or never.
 type quantity struct {

@@ -22,7 +22,7 @@ const (
 // take to agree again after a partition. No node calls Join again.
 func partitionBenchmark() benchmark {
 	return benchmark{
-		name: "10 nodes after a partition of 25 s", pairs: 3,
+		name: "10 nodes after a partition of 25 s", pairs: noisyPairs,
 		quantities: []quantity{{name: ": until all members agree", unit: "s"}}, run: measureRecovery,
 	}
 }

@@ -31,8 +31,9 @@ func TestWorkers(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer stop()
-			if cpu, err := cpuPerWrite(nodes, 4); err != nil || cpu <= 0 {
-				t.Errorf("a write takes %v, %v", cpu, err)
+			cost, err := measureWrites(nodes, 4)
+			if err != nil || cost.cpu <= 0 || cost.delays[0] <= 0 || cost.delays[0] == missed {
+				t.Errorf("writes cost %+v, %v", cost, err)
 			}
 			for _, p := range nodes {
 				if u, err := p.usage(); err != nil || u.CPU <= 0 || u.CPU > time.Minute || u.PeakMemory < 1<<20 || u.PeakMemory > 1<<30 {

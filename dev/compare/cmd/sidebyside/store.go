@@ -23,7 +23,7 @@ const storeArg = "store"
 // Writes per second in the whole cluster.
 const (
 	lowRate  = 10 // both libraries sustain it at each size
-	costRate = 20 // for bytes, packets and CPU time
+	costRate = 20 // for bytes, packets, and all that processes measure
 )
 
 // bothLibraries has the order in which a cell shows them.
@@ -49,7 +49,7 @@ var storeTables = map[string]storeTable{
 		"reach all at 10/s, %", "p50, ms", "p99, ms", "highest rate, writes/s", "reach all at half of it, %",
 		"bytes per write at 20/s", "packets per write at 20/s",
 	}, gossipCells},
-	"cpu": {[]string{"CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
+	"cpu": {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
 }
 
 // head returns the first two lines of the table.

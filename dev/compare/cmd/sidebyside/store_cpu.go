@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -9,7 +11,7 @@ import (
 // cpuCells measures a row of the table cpu. Both clusters are idle at the same
 // time, so that other programs disturb them alike.
 func cpuCells(_ *testing.T, r storeRow) ([]string, error) {
-	const settleTime, idleTime, writes = 10 * time.Second, 20 * time.Second, 5 * costRate
+	const settleTime, idleTime, writes = 10 * time.Second, 20 * time.Second, 15 * costRate
 	var clusters [2][]*process
 	for i, library := range bothLibraries {
 		nodes, stop, err := startCluster(r.members, Setup{Library: library, Compress: true, ClusterSize: r.members, Loss: float64(r.loss) / 100})
@@ -25,7 +27,7 @@ func cpuCells(_ *testing.T, r storeRow) ([]string, error) {
 	}
 	time.Sleep(settleTime) // until the gossip about the joins has ended
 
-	var idle, perWrite [2]time.Duration
+	var idle [2]time.Duration
 	var err error
 	idle[0], err = measureTotalCPU(clusters[0], func() (err error) {
 		idle[1], err = measureTotalCPU(clusters[1], func() error { time.Sleep(idleTime); return nil })
@@ -34,28 +36,34 @@ func cpuCells(_ *testing.T, r storeRow) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	var costs [2]writeCost
 	for i, nodes := range clusters {
-		if perWrite[i], err = cpuPerWrite(nodes, writes); err != nil {
+		if costs[i], err = measureWrites(nodes, writes); err != nil {
 			return nil, err
 		}
 	}
 	memberSeconds := float64(r.members) * idleTime.Seconds()
 	return []string{
-		ratioCell(microseconds(perWrite[0]), microseconds(perWrite[1])),
+		delayCell(costs[0].delays.percentile(50), costs[1].delays.percentile(50)),
+		delayCell(costs[0].delays.percentile(99), costs[1].delays.percentile(99)),
+		ratioCell(microseconds(costs[0].cpu), microseconds(costs[1].cpu)),
 		ratioCell(microseconds(idle[0])/memberSeconds, microseconds(idle[1])/memberSeconds),
 	}, nil
 }
 
-// cpuPerWrite makes the members write in turn at costRate, and returns the CPU
-// time per write and member. That includes the retransmissions after the last
-// write.
-func cpuPerWrite(nodes []*process, writes int) (time.Duration, error) {
+// writeCost is the result of measureWrites.
+type writeCost struct {
+	cpu    time.Duration // per write and member, with the retransmissions after the last write
+	delays delays
+}
+
+// measureWrites makes writes at costRate, at random moments and members.
+func measureWrites(nodes []*process, writes int) (cost writeCost, err error) {
 	const drainTime = 2 * time.Second
 	cpu, err := measureTotalCPU(nodes, func() error {
-		began := time.Now()
-		for i := range writes {
-			time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / costRate)))
-			if err := nodes[i%len(nodes)].callWorker("Write", i); err != nil {
+		random := rand.New(rand.NewPCG(1, 2))
+		for number := range atRandomMoments(random, costRate, writes) {
+			if err := nodes[random.IntN(len(nodes))].callWorker("Write", number); err != nil {
 				return err
 			}
 		}
@@ -63,16 +71,32 @@ func cpuPerWrite(nodes []*process, writes int) (time.Duration, error) {
 		return nil
 	})
 	if err != nil {
-		return 0, err
+		return cost, err
 	}
+	cost.cpu = cpu / time.Duration(writes*len(nodes))
+	cost.delays, err = collectDelays(nodes, writes)
+	return cost, err
+}
+
+// collectDelays asks the members when they got each write.
+func collectDelays(nodes []*process, writes int) (delays, error) {
+	all := make(delays, writes)
 	for _, p := range nodes {
-		var keys int
-		if err := p.Call("Worker.Keys", Nothing{}, &keys); err != nil {
-			return 0, err
+		var byKey map[string]time.Duration
+		if err := p.Call("Worker.Delays", Nothing{}, &byKey); err != nil {
+			return nil, err
 		}
-		if keys <= writes/2 {
-			return 0, fmt.Errorf("the member at %s has only %d of %d writes", p.addr, keys, writes)
+		if len(byKey) <= writes/2 {
+			return nil, fmt.Errorf("the member at %s has only %d of %d writes", p.addr, len(byKey), writes)
+		}
+		for number := range all {
+			delay, ok := byKey[keyOf(number)]
+			if !ok {
+				delay = missed
+			}
+			all[number] = max(all[number], delay)
 		}
 	}
-	return cpu / time.Duration(writes*len(nodes)), nil
+	slices.Sort(all)
+	return all, nil
 }

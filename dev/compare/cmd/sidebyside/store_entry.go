@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"time"
 )
@@ -24,11 +25,29 @@ func newEntry(number int, writer string) entry {
 	binary.BigEndian.PutUint64(seed[:], uint64(number))
 	random, value := rand.NewChaCha8(seed), make([]byte, 32)
 	_, _ = random.Read(value) // never fails
-	return entry{Key: fmt.Sprintf("user/%07d", number), Value: value, Time: time.Now().UnixNano(), Writer: writer}
+	return entry{Key: keyOf(number), Value: value, Time: time.Now().UnixNano(), Writer: writer}
 }
+
+func keyOf(number int) string { return fmt.Sprintf("user/%07d", number) }
 
 // encode returns e as a broadcast of about 145 bytes.
 func (e entry) encode() []byte {
 	msg, _ := json.Marshal(e) // cannot fail with these types
 	return msg
+}
+
+// atRandomMoments yields the numbers of count writes at a rate per second. Each
+// has a random time within its share of a second, so that they are not in step
+// with a timer.
+func atRandomMoments(random *rand.Rand, rate float64, count int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		began := time.Now()
+		for i := range count {
+			at := time.Duration((float64(i) + random.Float64()) / rate * float64(time.Second))
+			time.Sleep(time.Until(began.Add(at)))
+			if !yield(i) {
+				return
+			}
+		}
+	}
 }

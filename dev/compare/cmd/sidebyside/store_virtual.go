@@ -122,13 +122,9 @@ func (c *virtualCluster) reset() {
 	c.taken.Store(0)
 }
 
-// write makes count writes at random members. Each has a random time within its
-// share of a second, so that they are not in step with a timer.
+// write makes count writes at random moments and members.
 func (c *virtualCluster) write(rate float64, count int) {
-	began := time.Now()
-	for i := range count {
-		at := time.Duration((float64(i) + c.random.Float64()) / rate * float64(time.Second))
-		time.Sleep(time.Until(began.Add(at)))
+	for range atRandomMoments(c.random, rate, count) {
 		member := c.random.IntN(len(c.nodes))
 		e := newEntry(c.written, nameOf(member))
 		c.written++

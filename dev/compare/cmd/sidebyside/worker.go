@@ -26,7 +26,11 @@ const workerArg = "worker"
 // writes the results to standard output, until the input ends.
 func runWorker() error {
 	server := rpc.NewServer()
-	if err := server.Register(&Worker{messages: harness.NewCounter(), states: harness.NewCounter(), entries: make(map[string]entry)}); err != nil {
+	w := &Worker{
+		messages: harness.NewCounter(), states: harness.NewCounter(),
+		entries: make(map[string]entry), delays: make(map[string]time.Duration),
+	}
+	if err := server.Register(w); err != nil {
 		return err
 	}
 	server.ServeConn(struct {
@@ -46,8 +50,9 @@ type Worker struct {
 	lastSent   []byte           // the last message sent by Send
 
 	mu       sync.Mutex
-	entries  map[string]entry     // the store
-	departed map[string]time.Time // when each member has failed or left
+	entries  map[string]entry         // the store
+	delays   map[string]time.Duration // for each key, the time from its write until it arrived
+	departed map[string]time.Time     // when each member has failed or left
 }
 
 // Setup is the configuration of a Worker's node. All other settings have their
@@ -221,14 +226,15 @@ func (w *Worker) receive(msg []byte) {
 	defer w.mu.Unlock()
 	if e.Time > w.entries[e.Key].Time {
 		w.entries[e.Key] = e
-		w.node.Queue().Add(e.Key, bytes.Clone(msg)) // the reference may reuse msg
+		w.delays[e.Key] = time.Since(time.Unix(0, e.Time)) // all processes have the same clock
+		w.node.Queue().Add(e.Key, bytes.Clone(msg))        // the reference may reuse msg
 	}
 }
 
-// Keys returns the number of keys in the store.
-func (w *Worker) Keys(_ Nothing, n *int) error {
+// Delays returns for each key of the store how long it took to arrive.
+func (w *Worker) Delays(_ Nothing, byKey *map[string]time.Duration) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*n = len(w.entries)
+	*byKey = maps.Clone(w.delays)
 	return nil
 }
