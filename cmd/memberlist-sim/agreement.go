@@ -52,7 +52,7 @@ func runAgreement(args []string, stdout, stderr io.Writer) error {
 
 // agreementTable returns a Markdown table: what happened, and how long it took
 // until each running process listed exactly the running processes that it can
-// reach. Each cell has the median and the slowest run, in seconds.
+// reach. Each cell is an agreementCell.
 func agreementTable() (string, error) {
 	w := new(strings.Builder)
 	fmt.Fprint(w, "| event |")
@@ -67,15 +67,21 @@ func agreementTable() (string, error) {
 			if err != nil {
 				return "", err
 			}
-			fmt.Fprintf(w, " %.1f", times[len(times)/2].Seconds())
-			if size.runs > 1 {
-				fmt.Fprintf(w, ", %.1f", times[len(times)-1].Seconds())
-			}
-			fmt.Fprint(w, " |")
+			fmt.Fprintf(w, " %s |", agreementCell(times))
 		}
 		fmt.Fprintln(w)
 	}
 	return w.String(), nil
+}
+
+// agreementCell returns the median of sorted times, and the slowest if it is
+// longer.
+func agreementCell(times []time.Duration) string {
+	median, slowest := times[len(times)/2], times[len(times)-1]
+	if slowest == median {
+		return fmt.Sprintf("%.1f s", median.Seconds())
+	}
+	return fmt.Sprintf("%.1f s (slowest %.1f s)", median.Seconds(), slowest.Seconds())
 }
 
 // agreementTimes returns the sorted results of some runs.
