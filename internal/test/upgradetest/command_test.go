@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -24,13 +25,15 @@ func TestCommand(t *testing.T) {
 	t.Run("current", func(t *testing.T) { useCommand(t, command, build(t, ".", "./testdata/unconfirmed"), false) })
 	for _, release := range releases[1:] {
 		t.Run(release.version, func(t *testing.T) {
-			useCommand(t, command, build(t, checkOut(t, release.commit), "./programs/unconfirmed"), true)
+			dir := checkOut(t, release.commit)
+			_, err := os.Stat(filepath.Join(dir, "internal", "cluster", "admin")) // since 0.6.0
+			useCommand(t, command, build(t, dir, "./programs/unconfirmed"), err != nil)
 		})
 	}
 }
 
 // useCommand runs the test with the paths of two programs.
-func useCommand(t *testing.T, command, program string, isRelease bool) {
+func useCommand(t *testing.T, command, program string, lacksHandlers bool) {
 	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
 	m := c.start(program, "members")
 	label := fmt.Sprint("unconfirmed-", os.Getpid())
@@ -55,8 +58,9 @@ func useCommand(t *testing.T, command, program string, isRelease bool) {
 			t.Errorf("%s: %s, %v", step.args, out, err)
 		}
 	}
-	// A release has no handler for remove, and must have learned of it by gossip.
-	if isRelease {
+	// Members without a handler for remove must have learned of it by gossip. The
+	// others have confirmed it, and do so again while their table has the name.
+	if lacksHandlers {
 		if out, _ := newCommand("remove", "gone").CombinedOutput(); !strings.Contains(string(out), "removed already") {
 			t.Errorf("the members still wait for the removed one: %s", out)
 		}
