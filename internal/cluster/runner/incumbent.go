@@ -89,13 +89,14 @@ func (in *incumbents) release(member string, kept shards.Set) {
 
 // hasReturned reports whether a view has gained a process that may already run
 // the shards with a name. A new process is usually listed before it can. While
-// self starts, all members are new to it.
+// self starts, all members are new to it. A retired member becomes no owner, and
+// a restarted one appears as such until its new announcement arrives.
 func hasReturned(before, after *View, name, self string) bool {
 	if m := after.find(self); before == nil || m == nil || m.Starting {
 		return false
 	}
 	return slices.ContainsFunc(after.Members, func(m Member) bool {
 		old := before.find(m.Name)
-		return m.Offers[name].Runs && !m.Starting && (old == nil || old.Process != m.Process)
+		return m.Offers[name].Runs && !m.Starting && !m.Retired && (old == nil || old.Process != m.Process)
 	})
 }

@@ -88,6 +88,7 @@ func TestStartIsNoReturn(t *testing.T) {
 	want("the end of a start", "b", func(m *Member) { m.Starting = false }, false)
 	want("a failure", "b", nil, false)
 	want("a return", "b", runs, true)
+	want("a restart, with the announcement from before the leave", "e", func(m *Member) { runs(m); m.Retired = true }, false)
 	want("an observer's return", "c", offering(Offer{Count: 1, Observes: true}), false)
 	n.set("a", func(m *Member) { m.Starting = true })
 	want("the own join", "d", runs, false)
