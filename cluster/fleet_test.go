@@ -64,6 +64,7 @@ func withFleet(t *testing.T, n, count int, f func(*testing.T, *fleet), options .
 func withSeededFleet(t *testing.T, seed uint64, n, count int, f func(*testing.T, *fleet), options ...cluster.ShardOption) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		testbed.SleepToPresent()
 		network := testbed.New(t, memberlisttest.WithSeed(seed))
 		fl := &fleet{
 			t: t, net: network, count: count, options: options, workers: make(map[string]*worker),

@@ -18,6 +18,7 @@ import (
 	"github.com/memberlist/memberlist/dev/compare/harness"
 	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/core/memnet"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 const (
@@ -44,6 +45,7 @@ type Options struct {
 // Play runs the history in virtual time.
 func (h *History) Play(t *testing.T, o Options) (errors Errors) {
 	synctest.Test(t, func(t *testing.T) {
+		testbed.SleepToPresent()
 		r := &run{
 			Options: o, t: t, history: h, network: newNetwork(h, o.Run), began: time.Now(),
 			errors: Errors{}, latest: map[listing]*Process{},

@@ -97,8 +97,8 @@ func (r *Recorder) departed(e *swim.Event, name slog.Attr) {
 
 // refuted logs that this node has refuted a message about itself. e.From is the
 // node that has suspected this node or declared it dead. If e.From is empty or
-// this node itself, the message was from before a restart. That happens after
-// each restart, so it is only a debug message.
+// this node itself, the message was from before a restart. That is harmless, so
+// it is only a debug message.
 func (r *Recorder) refuted(e *swim.Event, from slog.Attr) {
 	incarnation := slog.Uint64("incarnation", uint64(e.Member.Incarnation))
 	if e.From == "" || e.From == r.Self {

@@ -24,6 +24,9 @@ func (m *Machine) receiveAlive(a *wire.Alive, via carrier) {
 		}
 		return
 	}
+	if known == m.self {
+		m.tenure.noteAlive(c.Addr == known.Addr)
+	}
 	switch m.judgeAlive(known, &c) {
 	case skip:
 		if known != m.self {
@@ -118,6 +121,8 @@ func (m *Machine) markAlive(x *member, c *claim) {
 func (m *Machine) receiveSuspect(s *wire.Suspect) {
 	x := m.table.find(s.Node)
 	switch {
+	case x == m.self && s.Incarnation < x.incarnation:
+		m.claimName(s.Incarnation)
 	case x == nil || s.Incarnation < x.incarnation:
 	case forged(s.Incarnation, x.incarnation):
 		m.ignore(x.Name, ReasonTooFar, nil)

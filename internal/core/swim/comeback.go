@@ -56,7 +56,10 @@ func (m *Machine) receiveOwnDeath(d *wire.Dead) {
 	if d.From != d.Node { // a leave is no death
 		m.comeback.hear(m.clock.now, d.Incarnation)
 	}
-	if d.Incarnation >= m.self.incarnation && !m.holdsDown(d.Incarnation, d.From, false) {
+	switch {
+	case d.Incarnation < m.self.incarnation:
+		m.claimName(d.Incarnation)
+	case !m.holdsDown(d.Incarnation, d.From, false):
 		m.refute(d.Incarnation, d.From)
 		m.sendAlive()
 	}

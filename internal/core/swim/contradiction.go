@@ -111,7 +111,8 @@ func (n *node) encodeDead(name string, incarnation uint32) []byte {
 	return n.out.keep(d.Append(n.out.arena))
 }
 
-// appendAlive appends the encoded alive message of a member.
+// appendAlive appends the encoded alive message of a member. It omits the field
+// Via if that would make the message too long for a broadcast.
 func (n *node) appendAlive(b []byte, x *member) []byte {
 	var ip [16]byte  // enough for IPv6
 	var via [18]byte // the same, and a port
@@ -126,6 +127,10 @@ func (n *node) appendAlive(b []byte, x *member) []byte {
 		Vsn:         x.Versions.Append(vsn[:0]),
 		Zone:        x.zone(),
 	}
+	if whole := a.Append(b); n.params.MaxBroadcast <= 0 || len(whole)-len(b) <= n.params.MaxBroadcast {
+		return whole
+	}
+	a.Via = nil
 	return a.Append(b)
 }
 

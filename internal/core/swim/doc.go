@@ -19,6 +19,7 @@
 // the same incarnation dead overrides suspect, and suspect overrides alive. A
 // higher incarnation overrides a lower one (SWIM, section 4.2).
 //
+// The first incarnation of a process follows from its clock (incarnation.go).
 // Incarnations do not wrap around. So claims above 2^31 + 1 are refused, and a
 // lower incarnation replaces one above 2^31 (see maxHonest).
 //
@@ -85,7 +86,7 @@
 //   - Failures: suspicion (its timeout and its end), verification, watch, crash,
 //     host, orphans, reply.
 //   - Broadcasts: userbroadcasts, successor, zoneloss.
-//   - Returns: restart, reconnect, returntest, holddown, takeover.
+//   - Returns: incarnation, restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: exchange (the requests of one), rows, antientropy, inquiry.
 //   - This node: link (its network connection), leave, move, comeback.
 //

@@ -13,9 +13,6 @@ import "slices"
 //
 // With ProbeByStream or without gossip, the caller of Leave only waits until
 // the message has been sent to enough members.
-//
-// Members that leave, restart at once and meet each other first can see each
-// other join, leave and join again within a few round trips.
 const (
 	// requiredLeaveAcks is the number of members that must acknowledge it before
 	// the caller of Leave may stop waiting. All of them gossip the message, so it

@@ -23,6 +23,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 // When Leave returns, the other members must have received the leave message,
@@ -299,6 +300,45 @@ func TestAliveMessageDoesNotFit(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The incarnations of today take four more bytes than those of virtual time.
+func TestLargestAliveMessageSpreads(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		testbed.SleepToPresent()
+		noPushPulls := func(c *Config) { c.PushPullInterval = 0 }
+		a, b := env.Create("a", noPushPulls), env.Create("b", noPushPulls)
+		var large *Memberlist
+		for size, err := 1400, ErrMetaTooLarge; err != nil; size-- {
+			conf := env.Config(strings.Repeat("n", size))
+			conf.Meta, conf.PushPullInterval = make([]byte, MetaMaxSize), 0
+			if large, err = Create(conf); err != nil && !errors.Is(err, ErrMetaTooLarge) {
+				t.Fatal(err)
+			}
+		}
+		defer large.Shutdown()
+		for _, m := range []*Memberlist{b, large} {
+			if _, err := m.Join([]string{a.LocalNode().Address()}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		meta := strings.Repeat("m", MetaMaxSize)
+		if err := large.UpdateMeta(t.Context(), []byte(meta)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if n, ok := b.Member(large.LocalNode().Name); !ok || string(n.Meta) != meta {
+			t.Error("b lacks the new metadata")
+		}
+		if err := large.Leave(time.Second); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if b.NumMembers() != 2 {
+			t.Error("b has missed the leave")
+		}
+	})
 }
 
 // NodeMeta may return at most 512 bytes.

@@ -29,6 +29,7 @@ func histories(t *testing.T, f func(t *testing.T, w *world)) {
 	_, _ = net.LookupHost("localhost") // package net then creates its channels outside of the synctest bubbles
 	longtest.ForEachSeed(t, cmp.Or(*mergingRuns, longtest.Pick(2, 150)), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
+			testbed.SleepToPresent()
 			w := &world{
 				Bed: testbed.New(t, memberlisttest.WithSeed(seed)), t: t,
 				Rand: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), running: make(map[string]*process),

@@ -7,6 +7,47 @@ import (
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
+// startWithClock gives all further processes the first incarnation of that time.
+func (s *Sim) startWithClock(at time.Time) {
+	s.hooks = &hooks{params: func(_ *Node, p *swim.Params) { p.FirstIncarnation = swim.IncarnationAt(at) }}
+}
+
+// A process that begins below its predecessor refutes the claims about that one.
+// That needs no periodic push/pull.
+func TestRestartWithWrongClock(t *testing.T) {
+	today := time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)
+	for clocks, c := range map[string]struct{ before, after time.Time }{
+		"right":            {today, today.Add(time.Minute)},
+		"was a year ahead": {today.AddDate(1, 0, 0), today},
+		"back to 1970":     {today, time.Unix(0, 0)},
+		"was in 1970":      {time.Unix(0, 0), today},
+		"stands still":     {today, today},
+	} {
+		for how, end := range map[string]func(*Node){"Leave": (*Node).Leave, "crash": (*Node).Crash} {
+			for where, restart := range map[string]func(*Sim, *Node, []byte) *Node{"same address": (*Sim).Restart, "new address": (*Sim).Move} {
+				t.Run(clocks+", "+how+", "+where, func(t *testing.T) {
+					s := New(Options{Seed: 1, Settings: settingsWithoutPushPulls(), Network: lan(), CheckInvariants: true})
+					s.startWithClock(c.before)
+					seed, p := s.Start("seed", nil), s.Start("p", nil)
+					for _, n := range []*Node{p, s.Start("u", nil), s.Start("v", nil), s.Start("w", nil)} {
+						n.Join(seed, nil)
+					}
+					must(t, s.RunUntil(10*time.Second))
+					end(p)
+					must(t, s.RunUntil(11*time.Second))
+					p.Kill()
+					s.startWithClock(c.after)
+					restart(s, p, []byte("second run")).Join(seed, nil)
+					must(t, s.RunUntil(s.Now()+2*time.Second))
+					if d := s.FirstDisagreement(); d != nil {
+						t.Error(d)
+					}
+				})
+			}
+		}
+	}
+}
+
 // TestTwoRunsWithOneIncarnation tests a conflict that random runs have found
 // (seeds 1001, 1987 and 2828). Node b restarts without its state, and announces
 // new metadata. It uses incarnation 1 again, which it has already used for the
@@ -40,6 +81,7 @@ func twoRuns(t *testing.T, without swim.Rule) (*Sim, *Node) {
 	set := LAN()
 	set.ProbeInterval, set.PushPullInterval, set.Without = time.Minute, 0, without // few probes, and no periodic push/pulls
 	s := New(Options{Seed: 1, Settings: set, Network: lan(), CheckInvariants: true})
+	s.startWithClock(time.Unix(0, 0))
 	a, c := s.Start("a", nil), s.Start("c", nil)
 	a.Partition(1) // b reaches only c
 	b := s.Start("b", []byte("first run"))

@@ -83,6 +83,7 @@ func (s *Sim) startAt(hostNum int, name string, meta []byte) *Node {
 	p := s.opt.Settings.Params
 	rng := rand.New(rand.NewPCG(s.opt.Seed, uint64(n.index)+1))
 	p.Name, p.Intern, p.FirstSeq = name, s.idents.intern, rng.Uint32()
+	p.FirstIncarnation = swim.IncarnationAt(s.time())
 	p.RetransmitMult, p.Room = s.opt.Settings.RetransmitMult, n.budget
 	if s.opt.Settings.classic(n.index) { // this node follows only the SWIM and Lifeguard papers
 		p.Without |= swim.NonPaperRules

@@ -53,6 +53,7 @@ func TestRestartedNodeIsAlive(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := New(Options{Seed: 1, Settings: settingsWithoutPushPulls(), Network: lan(), CheckInvariants: true})
+			s.startWithClock(time.Unix(0, 0))
 			x := s.Start("x", nil)
 			var others []*Node
 			startOthers := func() {

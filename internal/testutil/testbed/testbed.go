@@ -36,6 +36,13 @@ func Network(t testing.TB, options ...memberlisttest.Option) *memberlisttest.Net
 	return memberlisttest.NewNetwork(t, append([]memberlisttest.Option{memberlisttest.WithSeed(longtest.Seed(t))}, options...)...)
 }
 
+// SleepToPresent moves the clock of a bubble from 2000 to a recent year. Only
+// then do new nodes get incarnations of the size that they have in real time.
+// Call it before the first node starts.
+func SleepToPresent() {
+	time.Sleep(time.Until(time.Date(2027, time.January, 1, 0, 0, 0, 0, time.UTC)))
+}
+
 // LAN replaces the short timers of Network.Config with the default ones.
 func LAN(c *memberlist.Config) {
 	conf := memberlist.DefaultLANConfig()
