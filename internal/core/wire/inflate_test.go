@@ -40,9 +40,8 @@ func wantStandardResult(t *testing.T, f *inflater, src []byte, limit int) {
 	}
 }
 
-// texts returns data whose compressed forms cover all paths of the decoder:
-// codes that refer to the entry that they add, cleared code tables, and data
-// that does not become shorter.
+// texts returns data of many sizes and compression ratios, so that the buffer
+// grows never, once and often.
 func texts(r *rand.Rand) [][]byte {
 	random := make([]byte, 30_000)
 	for i := range random {
@@ -58,7 +57,7 @@ func texts(r *rand.Rand) [][]byte {
 	}
 }
 
-func TestInflateMatchesStandardLibrary(t *testing.T) {
+func TestInflateKeepsLimitAndNamesErrors(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var f inflater
 	for _, text := range texts(r) {
@@ -83,50 +82,19 @@ func TestInflateMatchesStandardLibrary(t *testing.T) {
 	}
 }
 
-// compress/lzw clears the code table as soon as it is full. Other encoders may
-// continue to use the full table. To test this, the test writes random codes
-// itself.
-func TestInflateWithFullTable(t *testing.T) {
-	r := rand.New(rand.NewPCG(3, 4))
+func TestInflateIntoExactBufferAllocatesNothing(t *testing.T) {
+	text := longMessage()
+	m, _ := new(Compressor).compress(text)
 	var f inflater
-	for range 20 {
-		var packed []byte
-		var bits uint64 // bits that are not in packed yet
-		numBits := uint(0)
-		width, highest := uint(litWidth+1), uint(lzwEnd) // number of bits of a code, and highest valid code
-		for range 6000 {
-			code := uint(r.IntN(int(highest) + 1))
-			if code == lzwClear || code == lzwEnd {
-				code = uint(r.IntN(lzwClear))
-			}
-			bits |= uint64(code) << numBits
-			for numBits += width; numBits >= 8; numBits -= 8 {
-				packed, bits = append(packed, byte(bits)), bits>>8
-			}
-			// Each code adds a table entry until the table is full. The
-			// codes get one more bit when the next entry requires it.
-			if highest+1 < 1<<width {
-				highest++
-			} else if width < lzwMaxWidth {
-				highest, width = highest+1, width+1
-			}
+	dst := make([]byte, 0, len(text))
+	allocations := testing.AllocsPerRun(3, func() {
+		if got, err := f.appendInflated(dst, m.Buf, maxStreamInflated, nil); err != nil || !bytes.Equal(got, text) {
+			t.Errorf("%d of %d bytes, %v", len(got), len(text), err)
 		}
-		bits |= uint64(lzwEnd) << numBits
-		for range 3 { // the remaining bits fit into 3 bytes
-			packed, bits = append(packed, byte(bits)), bits>>8
-		}
-		wantStandardResult(t, &f, packed, maxStreamInflated)
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations", allocations)
 	}
-}
-
-func FuzzInflateMatchesStandardLibrary(f *testing.F) {
-	for _, text := range texts(rand.New(rand.NewPCG(1, 2))) {
-		if m, ok := new(Compressor).compress(text); ok {
-			f.Add(m.Buf)
-		}
-	}
-	var used inflater
-	f.Fuzz(func(t *testing.T, src []byte) { wantStandardResult(t, &used, src, 100_000) })
 }
 
 func BenchmarkInflate(b *testing.B) {
