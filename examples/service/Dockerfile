@@ -6,7 +6,8 @@
 # For a copy of this folder in a module of its own, which must not replace the
 # library with a local directory, run this there:
 #
-#   go get -tool github.com/memberlist/memberlist/cmd/memberlist
+#   go mod edit -tool github.com/memberlist/memberlist/cmd/memberlist
+#   go mod tidy
 #   docker build --build-arg PACKAGE=. -t registry.example.com/cache:1 .
 FROM golang:1.27 AS build
 ARG PACKAGE=./examples/service
