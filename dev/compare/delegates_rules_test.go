@@ -51,6 +51,9 @@ func (r result) idlesLouder() bool {
 func (r result) asksMore() bool {
 	const exchange = 2 // one call on each side
 	limit := r.reference.StateCalls + exchange*(r.ours.Starts+r.ours.Stalls+r.ours.Handovers)
+	if r.Kind.Has(w.LacksState) { // each member may be asked, and find that it has none
+		limit += r.Members * r.ours.Handovers
+	}
 	if r.Situation.Periodic { // their number is random
 		return r.ours.StateCalls > limit+exchange*r.Members
 	}
