@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/bulk"
 	"github.com/memberlist/memberlist/internal/core/packet"
 	"github.com/memberlist/memberlist/internal/core/sockets"
 	"github.com/memberlist/memberlist/internal/core/swim"
@@ -180,8 +181,8 @@ func (c *Config) checkGossip() error {
 	p.addIf(c.UDPBufferSize > 0 && c.UDPBufferSize < minPacket, "UDPBufferSize %d is too small for a long alive message, use at least %d",
 		c.UDPBufferSize, minPacket)
 	p.addIfNegative("LargeBroadcastSize", int64(c.LargeBroadcastSize))
-	p.addIf(c.LargeBroadcastSize > maxUserMessage-packet.BulkHeaderSize, "LargeBroadcastSize %d exceeds the maximum of %d",
-		c.LargeBroadcastSize, maxUserMessage-packet.BulkHeaderSize)
+	p.addIf(c.LargeBroadcastSize > maxUserMessage-bulk.HeaderSize, "LargeBroadcastSize %d exceeds the maximum of %d",
+		c.LargeBroadcastSize, maxUserMessage-bulk.HeaderSize)
 	p.addIf(c.LargeBroadcastSize > 0 && c.LargeBroadcastSize <= c.UDPBufferSize,
 		"LargeBroadcastSize %d has no effect, because packets have that size", c.LargeBroadcastSize)
 	p.addIf(c.LargeBroadcastSize > 0 && c.Delegate == nil, "LargeBroadcastSize is set, but there is no Delegate")

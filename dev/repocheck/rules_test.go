@@ -93,10 +93,11 @@ func TestPureClockAndRandom(t *testing.T) {
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
 	"core/engine":      {"util/address", "util/logging", "core/sockets", "core/swim", "util/task", "core/wire"},
-	"core/packet":      {"core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "core/wire"},
+	"core/bulk":        {"util/hashing", "util/recent", "core/swim", "util/task"},
+	"core/packet":      {"core/engine", "core/gossip", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
-	"core/inspect":     {"core/engine", "core/join", "core/packet", "core/stream", "util/telemetry"},
+	"core/inspect":     {"core/bulk", "core/engine", "core/join", "core/stream", "util/telemetry"},
 	"core/diagnose":    {"util/address", "util/logging", "core/swim", "util/telemetry", "core/wire"},
 	"core/swim":        {"util/address", "core/gossip", "util/hashing", "core/vivaldi", "core/wire", "core/zone"},
 	"core/sockets":     {"util/address", "util/errno", "util/logging", "util/telemetry"},

@@ -6,9 +6,9 @@ package inspect
 import (
 	"log/slog"
 
+	"github.com/memberlist/memberlist/internal/core/bulk"
 	"github.com/memberlist/memberlist/internal/core/engine"
 	"github.com/memberlist/memberlist/internal/core/join"
-	"github.com/memberlist/memberlist/internal/core/packet"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
@@ -18,7 +18,7 @@ type Parts[C any] struct {
 	Config   *C // with defaults
 	Engine   *engine.Engine
 	Streams  *stream.Server
-	Bulk     *packet.Broadcaster // nil if large broadcasts are disabled
+	Bulk     *bulk.Broadcaster // nil if large broadcasts are disabled
 	Resolver *join.Resolver
 	Metrics  *telemetry.Recorder
 	Log      *slog.Logger

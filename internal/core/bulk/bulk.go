@@ -1,8 +1,7 @@
-package packet
-
-// This file sends broadcasts that are too long for a packet. They are sent
+// Package bulk sends broadcasts that are too long for a packet. They are sent
 // as user messages over streams. A member that receives one for the first time
 // delivers it to its application and forwards it to a few other members.
+package bulk
 
 import (
 	"bytes"
@@ -20,9 +19,9 @@ import (
 )
 
 const (
-	// BulkHeaderSize is the length of the header before the application's message.
+	// HeaderSize is the length of the header before the application's message.
 	// The header consists of mark and an identifier.
-	BulkHeaderSize = len(mark) + len(id{})
+	HeaderSize = len(mark) + len(id{})
 	// mark distinguishes large broadcasts from other user messages. It is long
 	// enough that no other message starts with it by chance.
 	mark = "\x00\xf1large\xb7"
@@ -129,7 +128,7 @@ func (b *Broadcaster) Broadcast(msg []byte) {
 	packed := pack(id, msg)
 	b.forward(id, packed, len(msg), func(t *transfer) {
 		t.spreadInZone(z)
-		t.cross(z, packed[BulkHeaderSize:], func() { b.Receive(pack(id.with(detour), packed[BulkHeaderSize:])) })
+		t.cross(z, packed[HeaderSize:], func() { b.Receive(pack(id.with(detour), packed[HeaderSize:])) })
 	})
 }
 
@@ -141,11 +140,11 @@ func pack(id id, body []byte) []byte { return slices.Concat([]byte(mark), id[:],
 // for a receipt, and for a large broadcast that was received before. If b is nil,
 // large broadcasts are disabled.
 func (b *Broadcaster) Receive(msg []byte) (body []byte, deliver bool) {
-	if b == nil || len(msg) < BulkHeaderSize || !bytes.HasPrefix(msg, []byte(mark)) {
+	if b == nil || len(msg) < HeaderSize || !bytes.HasPrefix(msg, []byte(mark)) {
 		return msg, true
 	}
 	id := id(msg[len(mark):])
-	body = msg[BulkHeaderSize:]
+	body = msg[HeaderSize:]
 	switch id.route() {
 	case entering:
 		return b.receiveEntering(id, body)

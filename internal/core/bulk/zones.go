@@ -1,4 +1,4 @@
-package packet
+package bulk
 
 // With zones, the first sender of a large broadcast sends one copy to each other
 // zone, and the members forward it inside of their zones. The last bytes of the
@@ -48,7 +48,7 @@ func (i id) with(r route) id {
 }
 
 // from returns the identifier with a hash of the name of the first sender before
-// the route. The name itself would make the header longer than BulkHeaderSize.
+// the route. The name itself would make the header longer than HeaderSize.
 func (i id) from(sender string) id {
 	const kept = 8 // bytes that identify the message
 	binary.BigEndian.PutUint32(i[kept:], uint32(position(sender, id{})))

@@ -1,4 +1,4 @@
-package packet
+package bulk
 
 import (
 	"bytes"
@@ -118,13 +118,13 @@ func TestOnlyFirstSenderGetsReceipt(t *testing.T) {
 }
 
 // A member on which large broadcasts are disabled passes each copy to its
-// application, which removes BulkHeaderSize bytes. Also, a longer header would
+// application, which removes HeaderSize bytes. Also, a longer header would
 // not leave room for a message of the maximum size.
 func TestAllCopiesHaveTheSameHeaderSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sender := newTwoZones(nil).nodes["0"]
 		sender.Send = func(_ context.Context, to swim.Peer, msg []byte) error {
-			if body := msg[BulkHeaderSize:]; string(body) != zonedText {
+			if body := msg[HeaderSize:]; string(body) != zonedText {
 				t.Errorf("member %s receives %q, want %q", to.Name, body, zonedText)
 			}
 			return nil

@@ -1,4 +1,4 @@
-package packet
+package bulk
 
 import (
 	"math/rand/v2"

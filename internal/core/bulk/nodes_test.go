@@ -1,4 +1,4 @@
-package packet_test
+package bulk_test
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/core/packet"
+	"github.com/memberlist/memberlist/internal/core/bulk"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
@@ -233,7 +233,7 @@ func TestOnlyBroadcastsAreForwarded(t *testing.T) {
 func TestLargeBroadcastsWithoutOption(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
 		_, apps := broadcasters(env, 3, 0)
-		body := "\x00\xf1large\xb7" + strings.Repeat("i", packet.BulkHeaderSize-8) + randomText(1, 5000)
+		body := "\x00\xf1large\xb7" + strings.Repeat("i", bulk.HeaderSize-8) + randomText(1, 5000)
 		apps[0].broadcast(body, nil)
 		time.Sleep(time.Second)
 		if apps[1].count(body)+apps[2].count(body) != 0 {
