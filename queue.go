@@ -1,6 +1,7 @@
 package memberlist
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sync"
@@ -169,7 +170,8 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 		return
 	}
 	defer q.senders.Notify() // they call GetBroadcasts soon
-	m := gossip.Message[Broadcast]{Body: msg, Owner: b}
+	// The application may reuse msg in Finished, before the last copy is sent.
+	m := gossip.Message[Broadcast]{Body: bytes.Clone(msg), Owner: b}
 	if named, ok := b.(NamedBroadcast); ok {
 		m.Name = named.Name()
 	}

@@ -125,6 +125,28 @@ func TestFinishedIsCalledOnce(t *testing.T) {
 	}
 }
 
+// reusing is a broadcast that overwrites its message in Finished.
+type reusing []byte
+
+func (r reusing) Message() []byte          { return r }
+func (reusing) Invalidates(Broadcast) bool { return true }
+func (r reusing) Finished()                { clear(r) }
+
+func TestFinishedMayReuseTheMessage(t *testing.T) {
+	for name, finish := range map[string]func(*TransmitLimitedQueue){
+		"last transmission": func(q *TransmitLimitedQueue) { q.GetBroadcasts(0, 100) },
+		"replacement":       func(q *TransmitLimitedQueue) { q.QueueBroadcast(reusing("other")) },
+		"Prune":             func(q *TransmitLimitedQueue) { q.Prune(0) },
+	} {
+		q := &TransmitLimitedQueue{RetransmitMult: 2}
+		q.QueueBroadcast(reusing("intact"))
+		beingSent := q.GetBroadcasts(0, 100)
+		if finish(q); string(beingSent[0]) != "intact" {
+			t.Errorf("%s: the node would send %q", name, beingSent[0])
+		}
+	}
+}
+
 func TestZeroQueue(t *testing.T) {
 	var q TransmitLimitedQueue
 	q.Prune(3)
