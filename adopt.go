@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/stream"
-	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // delegates are the delegates that a node uses. They are in an atomic.Pointer,
@@ -74,7 +73,11 @@ func (m *Memberlist) Delegate() Delegate {
 func (m *Memberlist) startDelegates() {
 	d := m.delegates.Load()
 	if d.app != nil {
-		m.packets.StartApp(d.app)
+		m.broadcasts.Start(m.broadcastOptions(), d.app.GetBroadcasts)
+		m.packets.StartMessages(func(msg []byte) {
+			m.calls.Do(func() { d.app.NotifyMsg(msg) })
+			m.broadcasts.Received()
+		})
 	}
 	if d.alive != nil {
 		m.packets.StartAdmission()
@@ -112,32 +115,28 @@ func (m *Memberlist) adoptDelegates() {
 	if owner, _ := nodeByConfig.Load(m.adoption.conf); owner != m {
 		return
 	}
-	app, others := m.setDelegates()
-	if app {
-		m.engine.PollUser(swim.PollInRounds)
-	}
-	if app || others {
+	if m.setDelegates() {
 		m.startDelegates()
 	}
 }
 
 // setDelegates sets the delegates that are in the Config and were not set
-// before. app reports whether the Delegate is one of them, and others whether
-// there are others for which startDelegates must be called.
-func (m *Memberlist) setDelegates() (app, others bool) {
+// before. It reports whether startDelegates must be called for any of them.
+func (m *Memberlist) setDelegates() (start bool) {
 	conf, d := m.adoption.conf, *m.delegates.Load()
 	events, merge := adopt(&d.events, &conf.Events), adopt(&d.merge, &conf.Merge)
 	alive, conflict, ping := adopt(&d.alive, &conf.Alive), adopt(&d.conflict, &conf.Conflict), adopt(&d.ping, &conf.Ping)
 	if ping {
 		d.ping = currentPing{conf}
 	}
-	if app = adopt(&d.app, &conf.Delegate); app {
+	app := adopt(&d.app, &conf.Delegate)
+	if app {
 		d.app = hideSharedData(d.app)
 	}
-	others = alive || conflict || ping
-	if app || others || events || merge {
+	start = app || alive || conflict || ping
+	if start || events || merge {
 		next := d // a copy, so that calls without a change allocate nothing
 		m.delegates.Store(&next)
 	}
-	return app, others
+	return start
 }

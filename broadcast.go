@@ -51,6 +51,6 @@ type UniqueBroadcast interface {
 // has no effect on a nil or zero Memberlist, or without a Delegate.
 func (m *Memberlist) PollBroadcasts() {
 	if m.created() {
-		m.packets.PollBroadcasts()
+		m.broadcasts.Polled()
 	}
 }

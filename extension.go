@@ -22,8 +22,8 @@ func (m *Memberlist) attachLayer() {
 	if layer, ok := m.conf.Delegate.(extension.Layer); ok {
 		m.layer = layer
 	}
-	m.packets.Shared = m.layer.Attach(extension.Node{
-		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.packets.NotifyBroadcasts,
+	m.shared = m.layer.Attach(extension.Node{
+		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Wake,
 	})
 }
 

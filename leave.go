@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/broadcast"
 	"github.com/memberlist/memberlist/internal/core/extension"
-	"github.com/memberlist/memberlist/internal/core/packet"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/util/logging"
 	"github.com/memberlist/memberlist/internal/util/text"
@@ -70,8 +70,8 @@ const (
 
 // saveLastWrites sends the broadcasts that the Delegate still has, and lets a
 // GossipInterval pass after the last one, so that they arrive before the leave
-// message. That takes no time without recent broadcasts. If some remain, it
-// hands the state over. isHeir is true if this node has just received such a
+// message. That takes no time without recent broadcasts. If some are at risk,
+// it hands the state over. isHeir is true if this node has just received such a
 // handover, and must pass it on even without broadcasts. lastSent is the time of
 // the latest broadcast, or zero.
 func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent time.Time) {
@@ -82,39 +82,41 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent 
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	checkTime := min(queueCheckTime, limit/8)
-	send := func(until time.Duration) (packet.Remainder, time.Time) {
+	flush := func(until time.Duration) broadcast.Progress {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(until))
 		defer cancel()
-		return m.packets.SendLastBroadcasts(ctx, interval)
+		return m.broadcasts.Flush(ctx)
 	}
-	remainder, lastSent := send(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
+	progress := flush(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
 	var err error
-	if isHeir || remainder == packet.SentRemain || remainder == packet.AtRiskRemain {
+	if isHeir || progress.Remainder == broadcast.AtRisk {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(limit-checkTime))
 		defer cancel()
 		err = m.streams.HandOver(ctx)
+	} else if progress.Done {
+		return progress.LastAt
 	}
 	until := gossipTime
 	if took := time.Since(begun); err != nil && took > gossipTime+checkTime { // gossip has continued meanwhile
 		until = took + checkTime
 	}
-	if latest, at := send(min(until, limit)); latest != packet.NotKnown {
-		remainder, lastSent = latest, at
+	if latest := flush(min(until, limit)); latest.Remainder != broadcast.NotKnown {
+		progress = latest
 	}
-	m.warnOfLoss(remainder, isHeir, err)
-	return lastSent
+	m.warnOfLoss(progress.Remainder, isHeir, err)
+	return progress.LastAt
 }
 
 // warnOfLoss logs a warning if data may be lost with this node. err is the error
 // of the handover, or nil.
-func (m *Memberlist) warnOfLoss(remainder packet.Remainder, isHeir bool, err error) {
+func (m *Memberlist) warnOfLoss(remainder broadcast.Remainder, isHeir bool, err error) {
 	switch {
 	case m.isShutdown(): // Leave returns an error
-	case err != nil && remainder == packet.AtRiskRemain:
+	case err != nil && remainder == broadcast.AtRisk:
 		m.log.Warn("this node leaves with unsent broadcasts, and could not hand its state over: writes may be lost", logging.Error(err))
 	case err != nil && isHeir:
 		m.log.Warn("this node leaves with the state of a member that has left, and could not hand it over: writes may be lost", logging.Error(err))
-	case remainder == packet.NotKnown:
+	case remainder == broadcast.NotKnown:
 		m.log.Warn("this node leaves while Delegate.GetBroadcasts blocks: unsent broadcasts may be lost")
 	}
 }

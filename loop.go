@@ -96,11 +96,8 @@ func (m *Memberlist) apply(out *swim.Output) {
 	if len(out.Gossip) > 0 {
 		m.packets.GossipRound(out.Gossip)
 	}
-	if len(out.User) > 0 {
-		m.packets.SendUserBroadcasts(out)
-	}
 	for _, repeat := range out.Repeats {
-		m.packets.Repeat(repeat)
+		m.broadcasts.Repeat(repeat)
 	}
 	for _, done := range out.Done {
 		close(done)
@@ -140,7 +137,7 @@ func (m *Memberlist) applyWatches(out *swim.Output) {
 }
 
 // afterEvents passes membership events to the parts of the node that depend on
-// them: the seeds, the streams, the sockets and the reachability.
+// them: the seeds, the broadcasts, the streams, the sockets and the reachability.
 func (m *Memberlist) afterEvents(events []swim.Event) {
 	nt, _ := m.transport.(*NetTransport)
 	if slices.ContainsFunc(events, changesMembers) {
@@ -152,8 +149,11 @@ func (m *Memberlist) afterEvents(events []swim.Event) {
 		}
 		if e := &events[i]; e.Kind == swim.ProbeDone {
 			m.probes.note(e, time.Since(m.started))
+			m.broadcasts.Probed()
 		}
 		switch e := &events[i]; {
+		case e.Kind == swim.Joined:
+			m.broadcasts.Joined()
 		case e.Kind == swim.Departed:
 			m.reportExit(e)
 			if e.Member.Local || m.NumMembers() <= 1 {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/memberlist/memberlist/internal/core/broadcast"
 	"github.com/memberlist/memberlist/internal/core/gossip"
-	"github.com/memberlist/memberlist/internal/core/packet"
 )
 
 // TransmitLimitedQueue is a queue of broadcasts. Broadcasts that were sent
@@ -57,7 +57,7 @@ type TransmitLimitedQueue struct {
 	// message has 1,394 bytes, or 1,365 with encryption.
 	MaxMessageSize int
 
-	senders packet.Senders // the nodes that send the broadcasts of this queue
+	links broadcast.Links // to the nodes that send the broadcasts of this queue
 
 	mu    sync.Mutex
 	queue gossip.Queue[Broadcast]
@@ -97,36 +97,38 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil
 	}
-	node := q.senders.Caller()
+	node := q.links.Caller()
 	if q.NumQueued() == 0 { // avoids a needless call of NumNodes
+		node.Report(broadcast.Report{})
 		return nil
 	}
-	call := packet.QueueCall{Overhead: overhead, Limit: limit, RetransmitMult: q.RetransmitMult}
-	call.Transmissions, call.NumNodes = q.limit()
+	r := broadcast.Report{Overhead: overhead, Limit: limit, RetransmitMult: q.RetransmitMult}
+	r.Transmissions, r.NumNodes = q.limit()
 	var buf [8]Broadcast // avoids an allocation
-	msgs, removed := q.take(&call, node.Preference(&call), buf[:0])
+	msgs, removed := q.take(&r, node.Preference(r.Transmissions), buf[:0])
+	node.Report(r)
 	finishAll(removed)
-	node.Report(&call)
 	return msgs
 }
 
-// take returns the messages for a call of GetBroadcasts, and records its result.
-// It appends the broadcasts that have left the queue to removed.
-func (q *TransmitLimitedQueue) take(call *packet.QueueCall, prefer packet.Preference, removed []Broadcast) (msgs [][]byte, _ []Broadcast) {
+// take returns the messages for a call of GetBroadcasts, and completes its
+// report. It appends the broadcasts that have left the queue to removed.
+func (q *TransmitLimitedQueue) take(r *broadcast.Report, prefer broadcast.Preference, removed []Broadcast) (msgs [][]byte, _ []Broadcast) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	room, fresh := gossip.ListRoom(call.Overhead, call.Limit), q.queue.Load().Fresh
-	if prefer&packet.PreferNew != 0 {
-		msgs, removed = q.queue.TakeFresh(nil, removed, &room, 1, call.Transmissions)
+	room, fresh := gossip.ListRoom(r.Overhead, r.Limit), q.queue.Load().Fresh
+	if prefer&broadcast.PreferNew != 0 {
+		msgs, removed = q.queue.TakeFresh(nil, removed, &room, 1, r.Transmissions)
 	}
-	if len(msgs) == 0 && prefer&packet.PreferLatest != 0 {
-		msgs, removed = q.queue.TakeAgain(nil, removed, &room, call.Transmissions)
+	if len(msgs) == 0 && prefer&broadcast.PreferLatest != 0 {
+		msgs, removed = q.queue.TakeAgain(nil, removed, &room, r.Transmissions)
 	}
 	if len(msgs) == 0 {
-		msgs, removed = q.queue.Take(nil, removed, &room, call.Transmissions)
+		msgs, removed = q.queue.Take(nil, removed, &room, r.Transmissions)
 	}
-	call.Returned, call.NewBytes = len(msgs), fresh-q.queue.Load().Fresh
-	call.LongestUnsent, call.AtRisk = q.queue.LongestFresh(), q.queue.FewestSent() <= 1
+	r.Returned, r.New = len(msgs), q.queue.Load().Fresh < fresh
+	r.Remaining = q.queue.ListSize(max(1, r.Overhead))
+	r.FewestSent, r.LongestUnsent = q.queue.FewestSent(), q.queue.LongestFresh()
 	return msgs, removed
 }
 
@@ -169,7 +171,7 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 		b.Finished()
 		return
 	}
-	defer q.senders.Notify() // they call GetBroadcasts soon
+	defer q.links.Notify()
 	// The application may reuse msg in Finished, before the last copy is sent.
 	m := gossip.Message[Broadcast]{Body: bytes.Clone(msg), Owner: b}
 	if named, ok := b.(NamedBroadcast); ok {

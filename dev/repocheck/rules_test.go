@@ -94,7 +94,8 @@ func TestPureClockAndRandom(t *testing.T) {
 var allowedImports = map[string][]string{
 	"core/engine":      {"util/address", "util/logging", "core/sockets", "core/swim", "util/task", "core/wire"},
 	"core/bulk":        {"util/hashing", "util/recent", "core/swim", "util/task"},
-	"core/packet":      {"core/engine", "core/gossip", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry", "core/wire"},
+	"core/broadcast":   {"core/engine", "core/gossip", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry"},
+	"core/packet":      {"core/engine", "core/gossip", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
 	"core/inspect":     {"core/bulk", "core/engine", "core/join", "core/stream", "util/telemetry"},

@@ -42,8 +42,7 @@ type Admission interface {
 
 // Options are the settings of an Engine.
 type Options struct {
-	Params         swim.Params
-	UserBroadcasts bool // there may be user broadcasts, so gossip rounds poll for them
+	Params swim.Params
 
 	// Apply carries out the Output of a call to Step, for example by sending
 	// packets. It is called without the lock of the Engine, and must not
@@ -84,9 +83,6 @@ func New(o Options) *Engine {
 		apply: o.Apply, drop: o.Drop,
 		machine: swim.New(o.Params, o.Rand),
 		timer:   time.NewTimer(time.Hour),
-	}
-	if o.UserBroadcasts {
-		e.machine.PollUser(swim.PollInRounds)
 	}
 	e.Inbox = newInbox(max(1, o.QueueDepth), o.Drop, o.Behind)
 	e.timer.Stop()
@@ -182,40 +178,21 @@ func (e *Engine) View(f func(m *swim.Machine)) {
 	f(e.machine)
 }
 
-// PollUser sets when the application is asked for broadcasts.
-func (e *Engine) PollUser(p swim.Polling) {
-	e.Step(func(m *swim.Machine, _ time.Time) { m.PollUser(p) })
+// Receivers chooses the members for a send of user broadcasts.
+func (e *Engine) Receivers(count int) (r swim.Receivers) {
+	e.Step(func(m *swim.Machine, now time.Time) { r = m.Receivers(now, count) })
+	return r
 }
 
-// ScheduleUserSend makes the machine send user broadcasts soon, and then poll
-// for them in gossip rounds. It returns false if sends between gossip rounds
-// are disabled.
-func (e *Engine) ScheduleUserSend() (ok bool) {
-	e.Step(func(m *swim.Machine, now time.Time) {
-		m.PollUser(swim.PollInRounds)
-		ok = m.UserBroadcasts(now)
-	})
-	return ok
+// Received records which members have got a packet of user broadcasts.
+func (e *Engine) Received(to []swim.Target) {
+	e.Step(func(m *swim.Machine, _ time.Time) { m.Received(to) })
 }
 
-// SendUserNow makes the machine send user broadcasts at once. It returns false
-// if there is nobody to send them to.
-func (e *Engine) SendUserNow() (ok bool) {
-	e.Step(func(m *swim.Machine, now time.Time) { ok = m.SendUserNow(now) })
-	return ok
-}
-
-// UserBroadcastsSent is called after user broadcasts were sent between gossip
-// rounds.
-func (e *Engine) UserBroadcastsSent(s swim.UserSend) {
-	e.Step(func(m *swim.Machine, now time.Time) { m.UserBroadcastsSent(now, s) })
-}
-
-// Successor returns the member that gets the first transmission of each user
-// broadcast.
-func (e *Engine) Successor() (to swim.Target, ok bool) {
-	e.View(func(m *swim.Machine) { to, ok = m.Successor() })
-	return to, ok
+// NumAlive returns the number of members that are alive or suspect.
+func (e *Engine) NumAlive() (n int) {
+	e.View(func(m *swim.Machine) { n = m.NumAlive() })
+	return n
 }
 
 // Len returns the number of rows in the member table, including dead members.

@@ -136,6 +136,13 @@ func PacketRoom(size int) Room {
 	}
 }
 
+// UserRoom is PacketRoom for user messages, which each need a type byte.
+func UserRoom(size int) Room {
+	room := PacketRoom(size)
+	room.typeByte = 1
+	return room
+}
+
 // ListRoom returns the Room of a list of at most limit bytes, as for
 // GetBroadcasts. Each message takes its length plus overhead.
 func ListRoom(overhead, limit int) Room {

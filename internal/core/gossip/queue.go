@@ -165,6 +165,9 @@ func (q *Queue[T]) LongestFresh() int {
 	return first.size()
 }
 
+// ListSize returns the size of the queued messages, with overhead bytes for each.
+func (q *Queue[T]) ListSize(overhead int) int { return q.load.Bytes + q.Len()*(overhead-partHeader) }
+
 // Load returns the total size of the queued messages.
 func (q *Queue[T]) Load() Load { return q.load }
 

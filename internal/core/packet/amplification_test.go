@@ -58,7 +58,7 @@ type udpNode struct {
 type nodeSettings struct {
 	Options
 	swim.Params
-	delegates bool // alive messages, acks and gossip rounds wait for the application
+	delegates bool // alive messages and acks wait for the application
 }
 
 // openAdmission admits each member. If it is true, alive messages wait for a call
@@ -69,12 +69,6 @@ func (a openAdmission) Enabled() bool                                  { return 
 func (openAdmission) AllowSource(netip.Addr) bool                      { return true }
 func (openAdmission) AllowAddress(*wire.Alive) bool                    { return true }
 func (openAdmission) Admit(context.Context, *wire.Alive) (bool, error) { return true, nil }
-
-// silentApp is an App without broadcasts.
-type silentApp struct{}
-
-func (silentApp) GetBroadcasts(int, int) [][]byte { return nil }
-func (silentApp) NotifyMsg([]byte)                {}
 
 // lanSettings returns the default settings for a LAN, but without probes, gossip
 // and push/pulls.
@@ -108,11 +102,11 @@ func newUDPNode(t *testing.T, change func(*nodeSettings)) *udpNode {
 	n.Endpoint = New(s.Options)
 	s.Params.Room, s.Params.MaxBroadcast = n.Room, s.Options.MaxBroadcast()
 	n.Connect(engine.New(engine.Options{
-		Params: s.Params, UserBroadcasts: s.delegates, QueueDepth: s.QueueDepth, Apply: n.apply,
+		Params: s.Params, QueueDepth: s.QueueDepth, Apply: n.apply,
 		Drop: func(string, string) {}, Rand: rand.New(rand.NewPCG(1, 2)),
 	}))
 	if s.delegates {
-		n.StartApp(silentApp{})
+		n.StartMessages(func([]byte) {})
 		n.StartAdmission()
 		n.StartAckPayloads(func() []byte { return nil })
 	}
@@ -146,9 +140,6 @@ func (n *udpNode) apply(out *swim.Output) {
 	}
 	if len(out.Gossip) > 0 {
 		n.GossipRound(out.Gossip)
-	}
-	if len(out.User) > 0 {
-		n.SendUserBroadcasts(out)
 	}
 }
 

@@ -10,13 +10,10 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/core/engine"
-	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/logging"
@@ -37,30 +34,6 @@ type Writer interface {
 	WritePacket(b []byte, to swim.Peer) error
 }
 
-// App is the application. Its methods may block; each is called on its own
-// goroutine.
-type App interface {
-	// GetBroadcasts returns user messages to send, with a total size of at most
-	// limit bytes. The size of each message is its length plus overhead.
-	GetBroadcasts(overhead, limit int) [][]byte
-	// NotifyMsg handles a received message, which belongs to the application.
-	NotifyMsg(msg []byte)
-}
-
-// LargeBroadcasts sends broadcasts that are too large for a packet.
-type LargeBroadcasts interface {
-	// Broadcast sends a message to all members. It does not block.
-	Broadcast(msg []byte)
-	// MaxLength returns the length of the longest broadcast.
-	MaxLength() int
-	// Busy reports whether too many broadcasts are being sent. No more should
-	// then be taken from the application.
-	Busy() bool
-	// Pending returns the number and total size of the broadcasts that are
-	// being sent.
-	Pending() (messages, size int)
-}
-
 // Options are the settings of an Endpoint.
 type Options struct {
 	Name        string // of the local node
@@ -71,8 +44,6 @@ type Options struct {
 	Compress    bool
 	Algorithm   wire.Algorithm // compression algorithm
 	QueueDepth  int            // maximum number of messages that wait for the application
-	Piggyback   bool           // pings and acks carry user broadcasts, too
-	HasZone     bool           // user broadcasts are kept for Endpoint.Repeat
 	Keyring     bool           // keys may be added later
 	Keys        func() []*wire.Key
 
@@ -89,15 +60,17 @@ type Options struct {
 	Metrics *telemetry.Recorder
 
 	Admission engine.Admission
-	Large     LargeBroadcasts // nil if large broadcasts are disabled
+	// Follow is called after each packet of the protocol that broadcasts may
+	// follow, such as a ping or an ack to a member. It may be nil.
+	Follow func(to swim.Target)
 	// Pinged is called for each packet with a ping for the local node, or with an
 	// indirect ping for another one. member is the name of its sender, and refers
 	// to the packet.
 	Pinged func(member string, from netip.AddrPort)
 	// Refused is called for an invalid packet or message.
 	Refused func(from netip.AddrPort, err error)
-	// Undelivered is called for each packet with user messages while there is
-	// no App.
+	// Undelivered is called for each packet with user messages before
+	// StartMessages.
 	Undelivered func()
 }
 
@@ -105,15 +78,8 @@ type Options struct {
 type Endpoint struct {
 	Options
 
-	// Shared supplies the broadcasts of package cluster, or is nil. It is set
-	// before StartApp. Unlike the App, it is asked only for packets that are
-	// sent at once, and never for large broadcasts.
-	Shared gossip.Supplier
-
 	engine      *engine.Engine // runs the protocol
-	prefetched  *prefetched    // user messages for the next protocol packet, such as a ping
 	sendQueue   *sendQueue     // if Direct is set, only for peers without an IP address
-	sent        sentBroadcasts // empty unless HasZone is set
 	hasReceived atomic.Bool    // a packet has arrived
 	buffers     sync.Pool      // of *buffer
 
@@ -123,7 +89,7 @@ type Endpoint struct {
 
 // New returns an Endpoint. Connect must be called before the Endpoint is used.
 func New(o Options) *Endpoint {
-	e := &Endpoint{Options: o, prefetched: &prefetched{requests: make(chan swim.Target, 1)}}
+	e := &Endpoint{Options: o}
 	e.queues.Store(new(queues))
 	e.sendQueue = &sendQueue{writer: o.Writer, tasks: o.Tasks, log: o.Log, metrics: o.Metrics, destinations: make(map[swim.Peer]*destination)}
 	return e
@@ -135,32 +101,21 @@ func (e *Endpoint) Connect(eng *engine.Engine) {
 	e.sendQueue.isMember = eng.IsMember
 }
 
-// queues are the queues for calls that may block. Each is nil until it is
+// queues are the queues for calls that may block. Each is zero until it is
 // started.
 type queues struct {
-	app       *userBroadcasts // calls App.GetBroadcasts
-	admission *aliveQueue     // calls Admission.Admit
-	acks      *ackQueue       // calls the function passed to StartAckPayloads
+	messages  bool        // user messages are delivered from engine.Inbox
+	admission *aliveQueue // calls Admission.Admit
+	acks      *ackQueue   // calls the function passed to StartAckPayloads
 }
 
-// StartApp starts to exchange user messages with the application.
-func (e *Endpoint) StartApp(app App) {
+// StartMessages starts to call deliver, which may block, for each user message.
+// The message belongs to deliver.
+func (e *Endpoint) StartMessages(deliver func(msg []byte)) {
 	e.updateQueues(func(q *queues) {
-		if q.app == nil {
-			u := &userBroadcasts{
-				Endpoint: e, app: app, sender: &Sender{newMessages: make(chan struct{}, 1), checker: queueChecker{endpoint: e}},
-				sends: make(chan userSend, 1), rounds: make(chan []swim.Packet), lastSends: make(chan lastSendRequest),
-			}
-			q.app = u
-			e.Tasks.Go(func() { u.sender.run(u.run) })
-			e.Tasks.Go(func() {
-				e.engine.Inbox.DeliverMessages(e.Calls.Closed(), func(msg []byte) {
-					e.Calls.Do(func() { app.NotifyMsg(msg) })
-					if !u.onlyQueues() { // a queue says itself if there is news, and most messages are duplicates
-						engine.Wake(u.sender.newMessages)
-					}
-				})
-			})
+		if !q.messages {
+			q.messages = true
+			e.Tasks.Go(func() { e.engine.Inbox.DeliverMessages(e.Calls.Closed(), deliver) })
 		}
 	})
 }
@@ -210,65 +165,4 @@ func recordWriteError(err error, m *telemetry.Recorder, log *logging.Limiter) {
 	}
 	m.Drop("packet", "write failed")
 	log.Warn("write failed", "could not send a packet", logging.Error(err))
-}
-
-// PollBroadcasts notifies the node of new user messages, so that it calls
-// GetBroadcasts soon. After the first notification, the node no longer calls
-// GetBroadcasts in each gossip round. PollBroadcasts never blocks.
-func (e *Endpoint) PollBroadcasts() {
-	if u := e.queues.Load().app; u != nil {
-		u.appNotifies.Store(true)
-		engine.Wake(u.sender.newMessages)
-	}
-}
-
-// NotifyBroadcasts is called when Shared has new messages. Unlike PollBroadcasts,
-// it does not end the calls of GetBroadcasts in gossip rounds.
-func (e *Endpoint) NotifyBroadcasts() {
-	if u := e.queues.Load().app; u != nil {
-		engine.Wake(u.sender.newMessages)
-	}
-}
-
-// MessageHandled is called when the application has handled a user message from
-// a stream. The application may have queued a broadcast, so the node calls
-// GetBroadcasts soon.
-func (e *Endpoint) MessageHandled() {
-	if u := e.queues.Load().app; u != nil {
-		engine.Wake(u.sender.newMessages)
-	}
-}
-
-// SendUserBroadcasts sends user messages to out.User. It does not wait for the
-// application.
-func (e *Endpoint) SendUserBroadcasts(out *swim.Output) {
-	u := e.queues.Load().app
-	if u == nil {
-		return
-	}
-	request := userSend{targets: slices.Clone(out.User), spare: out.UserSpare, few: out.UserFew}
-	for {
-		select {
-		case u.sends <- request:
-			return
-		default:
-		}
-		select { // remove older targets that still wait
-		case <-u.sends:
-		default:
-		}
-	}
-}
-
-// GossipRound sends the packets of a gossip round, and adds user messages to
-// them. It does not wait for the application.
-func (e *Endpoint) GossipRound(packets []swim.Packet) {
-	if u := e.queues.Load().app; u != nil && u.tryRound(packets) {
-		return // the goroutine that calls GetBroadcasts does this round
-	}
-	begun := time.Now()
-	for i := range packets {
-		e.gossip(&packets[i], nil)
-	}
-	e.Metrics.Gossip(time.Since(begun))
 }

@@ -49,7 +49,7 @@ func (r *Receiver) Receive(d *Datagram) {
 	from := swim.Arrival{Peer: d.From, Authenticated: opened.Sealed || r.TrustPlaintext}
 	queues := r.queues.Load()
 	r.decode(opened.Messages, d)
-	if len(r.batch.user) > 0 && queues.app == nil {
+	if len(r.batch.user) > 0 && !queues.messages {
 		r.Undelivered()
 		r.batch.user = r.batch.user[:0]
 	}

@@ -53,7 +53,6 @@ func dropped(e *Endpoint) map[string]uint64 {
 
 // listener is an App that records its messages.
 type listener struct {
-	silentApp
 	mu    sync.Mutex
 	texts []string
 }
@@ -61,7 +60,7 @@ type listener struct {
 // listen starts the application. Its messages wait for the earlier events.
 func (n *udpNode) listen(l *listener) {
 	n.Tasks.Go(func() { n.engine.Inbox.DeliverEvents(n.Calls.Closed(), func(*engine.Event) {}) })
-	n.StartApp(l)
+	n.StartMessages(l.NotifyMsg)
 }
 
 func (l *listener) NotifyMsg(msg []byte) {
@@ -125,7 +124,7 @@ func TestUserMessagesNeedAnApplication(t *testing.T) {
 		n.receiveFromBeta(t, aliveMessage("beta"))
 		n.receiveFromBeta(t, userText("early"))
 		n.listen(app)
-		n.StartApp(silentApp{}) // it has no effect
+		n.StartMessages(func([]byte) {}) // it has no effect
 		n.receiveFromBeta(t, userText("one"))
 		n.receiveFromBeta(t, userText("two"))
 		if app.want(t, "one", "two"); undelivered != 1 {

@@ -3,6 +3,7 @@ package packet
 import (
 	"crypto/rand"
 	"fmt"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/swim"
@@ -82,16 +83,45 @@ func (e *Endpoint) maxUserMessage(checksum bool) int { return e.Room(checksum) -
 // checksum is not included.
 func (e *Endpoint) overhead() int { return e.Size - e.Room(false) }
 
-// Send sends a packet of the protocol, such as a ping or an ack. With
-// Options.Piggyback, it adds user messages to it.
+// Send sends a packet of the protocol, such as a ping or an ack.
 func (e *Endpoint) Send(p *swim.Packet) {
-	var user gossip.Supplier
-	if e.Piggyback && !p.NoPiggyback {
-		user = e.prefetched
+	e.send(p, nil)
+	if e.Follow != nil && !p.NoPiggyback {
+		e.Follow(p.To)
 	}
-	e.send(p, user)
-	if user != nil {
-		e.prefetched.requestMore(p.To)
+}
+
+// GossipRound sends the packets of a gossip round.
+func (e *Endpoint) GossipRound(packets []swim.Packet) {
+	begun := time.Now()
+	for i := range packets {
+		if !e.IsSlow(packets[i].To.Peer) {
+			e.send(&packets[i], nil)
+		}
+	}
+	e.Metrics.Gossip(time.Since(begun))
+}
+
+// UserRoom returns the number of bytes for user messages in a packet, whoever
+// receives it.
+func (e *Endpoint) UserRoom() int { return e.Room(withChecksum) }
+
+// SendBroadcasts sends user messages in as many packets as they need. One that
+// exceeds Options.Size gets a larger packet of its own.
+func (e *Endpoint) SendBroadcasts(to swim.Target, msgs [][]byte) {
+	var short gossip.UserQueue
+	for _, msg := range msgs {
+		if len(msg) <= e.maxUserMessage(to.Checksum) {
+			short.Put(msg)
+		} else {
+			e.sendLarge(to, msg)
+		}
+	}
+	for short.Waiting() {
+		if !e.send(&swim.Packet{To: to}, &short) { // nothing fits: a key was just added, and encryption needs space
+			e.Metrics.Drop("user data", "too large")
+			return
+		}
 	}
 }
 
@@ -110,23 +140,10 @@ func (e *Endpoint) send(p *swim.Packet, user gossip.Supplier) bool {
 	return true
 }
 
-// isSlow reports whether packets to a member wait in the send queue for long.
+// IsSlow reports whether packets to a member wait in the send queue for long.
 // Broadcasts are then not sent to the member, because they would delay pings
 // and acks.
-func (e *Endpoint) isSlow(to swim.Peer) bool { return !e.Direct && e.sendQueue.isSlow(to) }
-
-// gossip sends one packet of a gossip round.
-func (e *Endpoint) gossip(p *swim.Packet, user gossip.Supplier) {
-	if !e.isSlow(p.To.Peer) {
-		e.send(p, user)
-	}
-}
-
-// sendUser sends one packet of user messages. It returns false if there was none
-// to send.
-func (e *Endpoint) sendUser(user gossip.Supplier, to swim.Target) bool {
-	return e.send(&swim.Packet{To: to}, user)
-}
+func (e *Endpoint) IsSlow(to swim.Peer) bool { return !e.Direct && e.sendQueue.isSlow(to) }
 
 // write encodes a packet and writes or queues it. It counts errors, but does
 // not return them: they have the same effect as packet loss.

@@ -124,11 +124,9 @@ func TestBroadcastsDoNotDelayPingsToASlowMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newHeldWriter()
 		e := newTestEndpoint(t, Options{Writer: w})
-		e.sent.add([]byte("repeated"), time.Now())
 		e.Send(packetTo(peer(1), "first ping"))
 		time.Sleep(2 * slowAfter)
 		e.GossipRound([]swim.Packet{*packetTo(peer(1), "gossip")})
-		e.Repeat(swim.Repeat{To: swim.Target{Peer: peer(1)}, MaxAge: time.Minute})
 		e.Send(packetTo(peer(1), "second ping"))
 		if got := w.release(); !slices.Equal(got, []string{"first ping", "second ping"}) {
 			t.Errorf("written: %q", got)
@@ -136,17 +134,29 @@ func TestBroadcastsDoNotDelayPingsToASlowMember(t *testing.T) {
 	})
 }
 
-func TestRepeatSkipsWhatDoesNotFit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newHeldWriter()
-		e := newTestEndpoint(t, Options{Writer: w})
-		e.sent.add(make([]byte, e.Size), time.Now())
-		e.sent.add([]byte("short"), time.Now())
-		e.Repeat(swim.Repeat{To: swim.Target{Peer: peer(1)}, MaxAge: time.Minute})
-		if got := w.release(); !slices.Equal(got, []string{string(userText("short"))}) {
-			t.Errorf("written: %q", got)
-		}
+func TestBroadcastsTakeAsManyPacketsAsTheyNeed(t *testing.T) {
+	var sizes []int
+	e := newTestEndpoint(t, Options{Direct: true, Writer: writeFunc(func(b []byte, _ swim.Peer) error {
+		sizes = append(sizes, len(b))
+		return nil
+	})})
+	e.SendBroadcasts(swim.Target{Peer: peer(1)}, [][]byte{make([]byte, 1000), make([]byte, 900), make([]byte, 10), make([]byte, 5000)})
+	if want := []int{5001, 2 + 1003 + 13, 901}; !slices.Equal(sizes, want) {
+		t.Errorf("the packets have %d bytes, want %d", sizes, want)
+	}
+}
+
+func TestBroadcastsFollowOnlyPacketsToMembers(t *testing.T) {
+	var followed []swim.Peer
+	e := newTestEndpoint(t, Options{
+		Direct: true, Writer: writeFunc(func([]byte, swim.Peer) error { return nil }),
+		Follow: func(to swim.Target) { followed = append(followed, to.Peer) },
 	})
+	e.Send(packetTo(peer(1), "ack"))
+	e.Send(&swim.Packet{To: swim.Target{Peer: peer(2)}, Body: []byte("ack"), NoPiggyback: true})
+	if !slices.Equal(followed, []swim.Peer{peer(1)}) {
+		t.Errorf("broadcasts follow to %v", followed)
+	}
 }
 
 func TestSendQueueDropsTheOldestPackets(t *testing.T) {

@@ -318,22 +318,6 @@ func TestOnlyLargeZonesSpareTransmissions(t *testing.T) {
 	}
 }
 
-func TestLastUserBroadcastsNeedAReceiver(t *testing.T) {
-	for history, want := range map[string]bool{"know b": true, "start": false, "know b c; leave": false} {
-		if m := newMachineAfter(t, history); m.SendUserNow(m.now) != want {
-			t.Errorf("after %q, SendUserNow returns %v", history, !want)
-		}
-	}
-	m := newMachineAfter(t, "know b")
-	m.UserBroadcastsSent(m.now, UserSend{Bytes: 10 << 20})
-	if !m.SendUserNow(m.now) || len(m.takeOutput().User) > 0 {
-		t.Error("a send above the allowance is not postponed")
-	}
-	if m := newMachineAfter(t, "start no-gossip; know b"); m.UserBroadcasts(m.now) {
-		t.Error("a send is scheduled without gossip")
-	}
-}
-
 func TestCongestionLeavesOutNoReturn(t *testing.T) {
 	m := newTestMachine(t)
 	for i := range congestionSize {
@@ -361,28 +345,6 @@ func TestForwardsKeepTheirAllowance(t *testing.T) {
 	m.run(m.params.GossipInterval, func(out *Output) { packets += len(out.Packets) + len(out.Gossip) })
 	if packets != m.params.GossipNodes {
 		t.Errorf("%d packets, want one gossip round", packets)
-	}
-}
-
-func TestUserMessagesGetATurnInALongQueue(t *testing.T) {
-	for joins, want := range map[int]int{1: 0, 100: 2} {
-		m := newMachineAfter(t, "know b c d e f g h i j k")
-		m.PollUser(PollInRounds)
-		for i := range joins {
-			m.Alive(m.now, aliveOf(fmt.Sprint(i), i+100, 1))
-		}
-		free := 0
-		for range min(2*userTurn, 4*joins) {
-			m.gossipTo(m.table.find("b"))
-		}
-		for _, p := range m.takeOutput().Gossip {
-			if len(p.Broadcasts) == 0 {
-				free++
-			}
-		}
-		if free != want {
-			t.Errorf("%d joins: %d packets are left to user messages, want %d", joins, free, want)
-		}
 	}
 }
 

@@ -34,10 +34,6 @@ const (
 	// maximum of 4, the queues grow to 700 broadcasts in a cluster of 1,000
 	// members with 150 membership events per second.
 	maxRounds = 8
-	// If more broadcasts are queued than fit into a packet, one of userTurn gossip
-	// packets is left to user messages. Otherwise they would wait as long as many
-	// members join.
-	userTurn = 4
 )
 
 // The priorities of broadcasts. Of the broadcasts that were sent equally often,
@@ -62,9 +58,8 @@ type dissemination struct {
 	queue    gossip.Queue[chan struct{}] // the owner of a broadcast is closed when it was sent often enough or was replaced
 	finished []chan struct{}             // reused
 	batch    gossip.Batch
-	packets  int // number of gossip packets
 
-	rounds  ticker // gossip rounds, while broadcasts or user messages are queued
+	rounds  ticker // gossip rounds, while broadcasts are queued
 	forward forward
 }
 
@@ -301,6 +296,15 @@ func (m *Machine) forwardNew() {
 	d.forward.allowed.spend(m.clock.now, size)
 }
 
+// forwardEarly does the scheduled forward now, unless the previous one is too
+// recent.
+func (m *Machine) forwardEarly() {
+	if f := &m.dissemination.forward; f.isSet() && f.next <= m.clock.now {
+		m.timers.clear(&f.timer)
+		m.forwardNew()
+	}
+}
+
 // gossipDue is the gossip loop. It runs once per GossipInterval while something
 // is queued: see scheduleRounds.
 func (m *Machine) gossipDue() {
@@ -327,16 +331,14 @@ func (m *Machine) gossip() {
 	}
 }
 
-// gossipTo sends a packet of broadcasts to a member. If there are none for which
-// packets are sent, the packet has space for user messages only.
+// gossipTo sends a packet of broadcasts to a member, if there are any for which
+// packets are sent.
 func (m *Machine) gossipTo(x *member) {
 	p := Packet{To: x.target()}
-	m.dissemination.packets++
-	leftToUser := m.userSends.polling == PollInRounds && m.dissemination.packets%userTurn == 0 && m.dissemination.queue.Load().Bytes > m.params.PacketSize
-	if !leftToUser && m.dissemination.queue.NeedsPacket(m.transmitLimit()) {
+	if m.needsGossip() {
 		m.fill(&p)
 	}
-	if len(p.Broadcasts) > 0 || m.userSends.needsRounds() {
+	if len(p.Broadcasts) > 0 {
 		m.out.Gossip = append(m.out.Gossip, p)
 	}
 }
@@ -346,6 +348,5 @@ func (m *Machine) transmitLimit() int { return m.dissemination.limit(&m.params, 
 
 // needsGossip reports whether something is queued for gossip rounds.
 func (m *Machine) needsGossip() bool {
-	return m.Queued() > 0 && m.dissemination.queue.NeedsPacket(m.transmitLimit()) ||
-		m.userSends.needsRounds() && m.Len() > 1 // the table includes this node
+	return m.Queued() > 0 && m.dissemination.queue.NeedsPacket(m.transmitLimit())
 }

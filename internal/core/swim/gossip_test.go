@@ -148,7 +148,6 @@ func TestGossipToAnotherZoneCarriesBroadcasts(t *testing.T) {
 
 func TestNodeWithoutMembersSleeps(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.PushPullInterval = 0, 0 })
-	m.PollUser(PollInRounds)
 	m.run(time.Second, func(*Output) {})
 	if at, ok := m.Deadline(); ok {
 		t.Errorf("a timer is due in %v", at.Sub(m.now))

@@ -110,9 +110,6 @@ type Answer struct {
 type Output struct {
 	Packets     []Packet
 	Gossip      []Packet // the packets of a gossip round
-	User        []Target // send user broadcasts; see Machine.UserBroadcasts
-	UserSpare   int      // transmissions to leave out for each user broadcast that all of User have received
-	UserFew     bool     // there are no others to choose than User, so retransmissions go to the same members
 	Repeats     []Repeat
 	PushPulls   []PushPull // start these push/pulls
 	StreamPings []StreamPing
@@ -144,7 +141,6 @@ const (
 func (o *Output) Reset() {
 	empty(&o.Packets, maxKeptEntries)
 	empty(&o.Gossip, maxKeptEntries)
-	empty(&o.User, maxKeptEntries)
 	empty(&o.Repeats, maxKeptEntries)
 	empty(&o.PushPulls, maxKeptEntries)
 	empty(&o.StreamPings, maxKeptEntries)
@@ -160,7 +156,7 @@ func (o *Output) Reset() {
 	if cap(o.arena) > maxKeptArena {
 		o.arena = nil
 	}
-	o.UserSpare, o.UserFew, o.Dropped, o.Goodbye = 0, false, 0, false
+	o.Dropped, o.Goodbye = 0, false
 }
 
 // empty removes the elements of a slice. It drops a slice with more than that

@@ -17,9 +17,6 @@ func (m *Machine) probeDue() {
 	p := &m.probing
 	m.timers.set(&p.timer, p, m.clock.now.after(p.period))
 	m.probe()
-	if m.userSends.polling == PollAtProbes {
-		m.sendUser()
-	}
 }
 
 // probe begins the probe of the next member, unless the previous one is still

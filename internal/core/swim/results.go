@@ -25,8 +25,6 @@ func (m *Machine) due(owner any) {
 		}
 	case *forward:
 		m.forwardNew()
-	case *userSends:
-		m.sendUser()
 	case *zoneLoss:
 		m.repeatUserBroadcasts()
 	case *sweep:

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
@@ -64,6 +65,13 @@ func TestPushPullTargets(t *testing.T) {
 	}
 }
 
+// queueForRounds queues a broadcast for so many packets of gossip rounds, without
+// a forward. There must be 4 to 9 members.
+func (m *testMachine) queueForRounds(packets int) {
+	m.params.RetransmitMult = packets
+	m.dissemination.queue.Add(gossip.Message[chan struct{}]{Body: []byte("news")}, nil)
+}
+
 // While no broadcasts are queued, no gossip rounds are scheduled. After such a
 // pause the rounds must continue in the same rhythm as before.
 func TestGossipTimer(t *testing.T) {
@@ -73,7 +81,7 @@ func TestGossipTimer(t *testing.T) {
 	if at, ok := m.Deadline(); ok {
 		t.Fatalf("a timer is set for %v, want none", at)
 	}
-	m.PollUser(PollInRounds) // as if broadcasts of the application were queued
+	m.queueForRounds(50 * m.params.GossipNodes)
 	m.takeOutput()
 	first, ok := m.Deadline()
 	if d := first.Sub(m.now); !ok || d <= 0 || d > 200*time.Millisecond {
@@ -99,13 +107,11 @@ func TestGossipTimer(t *testing.T) {
 	if rounds != 50 {
 		t.Errorf("%d rounds in 10 s, want 50", rounds)
 	}
-	m.PollUser(PollNever)
-	m.takeOutput()
 	if _, ok := m.Deadline(); ok {
 		t.Error("gossip is still due")
 	}
 	m.advance(1333 * time.Millisecond)
-	m.PollUser(PollInRounds)
+	m.queueForRounds(1)
 	m.Tick(m.now)
 	m.takeOutput()
 	again, _ := m.Deadline()

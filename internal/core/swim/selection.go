@@ -24,8 +24,8 @@ type selection struct {
 	preferred    string
 	nextAnswered int // index in table.order of the latest result of nextAnswered
 
-	successor *member // the result of findSuccessor, as of version
-	version   uint64  // of the table
+	successors []*member // the result of findSuccessors, as of version
+	version    uint64    // of the table
 }
 
 // choose replaces the selection. A member that joins later is not selected until

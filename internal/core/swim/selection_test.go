@@ -120,7 +120,7 @@ func TestPreferredMemberIsTakenFirst(t *testing.T) {
 	m := newTestMachine(t)
 	m.addMembers("b", "c", "d", "e", "f")
 	m.Select(m.now, Selection{Members: []string{"b", "c", "d", "e"}, Preferred: "d"})
-	m.PollUser(PollInRounds) // so that there are packets without broadcasts
+	m.queueForRounds(1000)
 	for range 50 {
 		m.gossip()
 		var names []string
@@ -259,18 +259,6 @@ func TestPushPullNodes(t *testing.T) {
 		m.PushPullDone(m.now, x, 0, nil)
 		if got := m.takeOutput().PushPulls; len(got) != 0 {
 			t.Errorf("push/pull with a dead member: %v", got)
-		}
-	})
-}
-
-// No member is selected, so user broadcasts must not be sent to any.
-func TestUserBroadcastsToSelection(t *testing.T) {
-	m, _ := newLargeCluster(t, 30)
-	m.Select(m.now, Selection{})
-	m.UserBroadcasts(m.now)
-	m.run(time.Second, func(out *Output) {
-		if len(out.User) > 0 {
-			t.Errorf("user broadcasts to %d members, none is selected", len(out.User))
 		}
 	})
 }

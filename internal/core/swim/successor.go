@@ -1,5 +1,11 @@
 package swim
 
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/core/zone"
+)
+
 // The successor. Random receivers alone leave some member out of one user
 // broadcast in thirty. So the living members form a ring, which all of them
 // compute alike, and each gives the first transmission of a broadcast to the
@@ -13,43 +19,59 @@ package swim
 // once. It includes only Selection.Members: a preferred member is usually in
 // another zone, and would take the ring out of this one.
 
-// Successor returns the member that gets the first transmission of each user
-// broadcast. There is none if this node is alone, or does not forward.
-func (n *node) Successor() (_ Target, ok bool) {
-	x := n.successor()
-	if x == nil || !n.params.enabled(Forward) {
-		return Target{}, false
-	}
-	return x.target(), true
-}
+// maxSuspectSuccessors limits the additional copies of a broadcast while many
+// members are suspected.
+const maxSuspectSuccessors = 3
 
-// successor returns the next member on the ring, or nil.
-func (n *node) successor() *member {
+// successors returns the members that get the first transmission of each user
+// broadcast: the next one that is alive, and the suspects before it. A suspect
+// may only have stalled, and finds its copies when it continues.
+func (n *node) successors() []*member {
 	s := &n.selection
 	if s.version != n.table.version {
-		s.successor, s.version = n.findSuccessor(), n.table.version
+		s.successors, s.version = n.findSuccessors(), n.table.version
 	}
-	return s.successor
+	return s.successors
 }
 
-func (n *node) findSuccessor() *member {
-	var first, next *member // the least of all members, and of those after this node
+// successor returns the next member on the ring that is alive, or nil.
+func (n *node) successor() *member {
+	if all := n.successors(); len(all) > 0 && isAlive(all[len(all)-1]) {
+		return all[len(all)-1]
+	}
+	return nil
+}
+
+func (n *node) findSuccessors() (all []*member) {
+	var next *member
 	for _, x := range n.table.order {
-		if x == n.self || !isAlive(x) || n.selection.enabled && !x.selected {
-			continue
-		}
-		if first == nil || precedes(x, first) {
-			first = x
-		}
-		if precedes(n.self, x) && (next == nil || precedes(x, next)) {
+		switch {
+		case x == n.self || n.selection.enabled && !x.selected:
+		case x.state == Suspect:
+			all = append(all, x)
+		case isAlive(x) && (next == nil || n.compareDistance(x, next) < 0):
 			next = x
 		}
 	}
+	all = slices.DeleteFunc(all, func(x *member) bool { return next != nil && n.compareDistance(x, next) > 0 })
+	slices.SortFunc(all, n.compareDistance)
+	all = all[:min(len(all), maxSuspectSuccessors)]
 	if next == nil {
-		return first
+		return all
 	}
-	return next
+	return append(all, next)
 }
 
-// precedes is the order of the ring.
-func precedes(a, b *member) bool { return a.entry().Compare(b.entry()) < 0 }
+// compareDistance orders members as they follow this node on the ring.
+func (n *node) compareDistance(a, b *member) int {
+	if (compareOnRing(a, n.self) < 0) != (compareOnRing(b, n.self) < 0) { // the ring wraps around between them
+		return compareOnRing(b, a)
+	}
+	return compareOnRing(a, b)
+}
+
+// compareOnRing is the order of the ring. A suspect keeps its place.
+func compareOnRing(a, b *member) int {
+	seat := func(x *member) zone.Placement { return zone.Placement{Zone: x.zone(), Name: x.Name, Alive: true} }
+	return seat(a).Compare(seat(b))
+}

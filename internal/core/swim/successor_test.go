@@ -27,8 +27,7 @@ func TestRingVisitsAllMembersAndLeavesEachZoneOnce(t *testing.T) {
 					m.Alive(noon, inZone(aliveOf(name(j), j+1, 1), zoneOf[name(j)]))
 				}
 			}
-			to, _ := m.Successor()
-			next[name(i)] = to.Name
+			next[name(i)] = m.successor().Name
 		}
 		visited, crossings := map[string]bool{}, 0
 		for at := name(0); !visited[at]; at = next[at] {
@@ -47,33 +46,49 @@ func TestRingVisitsAllMembersAndLeavesEachZoneOnce(t *testing.T) {
 	}
 }
 
-func TestSuccessorIsAliveAndSelected(t *testing.T) {
+// ring returns the names of the members that get a new user broadcast.
+func (m *testMachine) ring() []string { return namesOfTargets(m.Receivers(m.now, 1).Ring) }
+
+func TestRingIncludesSuspectsBeforeTheSuccessor(t *testing.T) {
 	m := newTestMachine(t)
-	if to, ok := m.Successor(); ok {
-		t.Fatalf("a lone node has the successor %v", to)
+	if to := m.ring(); len(to) > 0 {
+		t.Fatalf("a lone node has the successors %q", to)
 	}
-	m.addMembers("b", "c", "d")
-	first, _ := m.Successor()
-	m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: first.Name, From: "b"})
-	second, ok := m.Successor()
-	if !ok || second == first {
-		t.Fatalf("the successor is %v after %v was suspected", second, first)
+	m.addMembers("b", "c", "d", "e", "f", "g")
+	var suspects []string
+	for range 5 {
+		to := m.ring()
+		if want := suspects[:min(len(suspects), maxSuspectSuccessors)]; !slices.Equal(to[:len(to)-1], want) {
+			t.Fatalf("the ring is %q, want %q and one more", to, want)
+		}
+		next := to[len(to)-1]
+		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: next, From: "x"})
+		suspects = append(suspects, next)
 	}
-	third := slices.DeleteFunc([]string{"b", "c", "d"}, func(name string) bool { return name == first.Name || name == second.Name })
-	m.Select(m.now, Selection{Members: third, Preferred: second.Name})
-	if to, _ := m.Successor(); to.Name != third[0] {
-		t.Errorf("the successor is %q, although only %q is selected", to.Name, third)
-	}
-	m.fail(third[0])
-	if to, ok := m.Successor(); ok {
-		t.Errorf("the successor is %q, although no selected member is alive", to.Name)
+	m.Alive(m.now, aliveOf(suspects[0], int(suspects[0][0]-'a')+1, 2))
+	if to := m.ring(); !slices.Equal(to, suspects[:1]) {
+		t.Errorf("after %s has refuted, the ring is %q", suspects[0], to)
 	}
 }
 
-func TestNoSuccessorWithoutGossip(t *testing.T) {
+func TestSuccessorIsSelected(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d")
+	for _, name := range []string{"b", "c"} {
+		m.Select(m.now, Selection{Members: []string{name}, Preferred: "d"})
+		if to := m.ring(); !slices.Equal(to, []string{name}) {
+			t.Errorf("the ring is %q, although only %s is selected", to, name)
+		}
+	}
+	if m.fail("c"); len(m.ring()) > 0 {
+		t.Errorf("the ring is %q, although no selected member is alive", m.ring())
+	}
+}
+
+func TestNoRingWithoutGossip(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.GossipNodes = 0 })
 	m.addMembers("b")
-	if to, ok := m.Successor(); ok {
-		t.Errorf("%v would get packets of broadcasts", to)
+	if to := m.ring(); len(to) > 0 {
+		t.Errorf("%q would get packets of broadcasts", to)
 	}
 }

@@ -22,7 +22,7 @@ func TestRepetitionsAfterLossOfAZone(t *testing.T) {
 		m.Suspect(m.now, &wire.Suspect{Incarnation: 1, Node: name, From: "a"})
 	}
 	to := repeats()
-	next, _ := m.Successor()
+	next := m.successor()
 	if len(to) != zoneLossRepeats || to[0] == next.Name || to[len(to)-1] != next.Name {
 		t.Errorf("the repetitions go to %v, want random members and then %s", to, next.Name)
 	}

@@ -96,7 +96,7 @@ func (n *node) pickInZones(to []*member, r zone.Request[*member], fit func(*memb
 }
 
 // sampleUserZones returns at least k receivers of new user broadcasts, and
-// Output.UserSpare.
+// Receivers.Spare.
 //
 // A broadcast passes through two zones, so it should be fast in each. If our
 // zone is large enough, all its transmissions are made at once. Fewer broadcasts

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -130,19 +131,28 @@ func TestLeavePausesAfterRecentBroadcast(t *testing.T) {
 }
 
 func TestLeaveLimitsWaitForBroadcasts(t *testing.T) {
-	endless := func(int, int) [][]byte { return [][]byte{[]byte("more")} }
+	var busy atomic.Bool
+	backlog := func(overhead, limit int) [][]byte {
+		if !busy.Load() {
+			return nil
+		}
+		return [][]byte{make([]byte, max(0, limit-overhead))}
+	}
 	for name, c := range map[string]struct {
 		broadcasts    func(overhead, limit int) [][]byte
 		timeout, want time.Duration
 	}{
 		"none":                   {func(int, int) [][]byte { return nil }, time.Minute, 0},
-		"endless":                {endless, time.Minute, time.Second},
-		"endless, no timeout":    {endless, 0, time.Second},
-		"endless, short timeout": {endless, 300 * time.Millisecond, 150 * time.Millisecond},
+		"state in every call":    {func(int, int) [][]byte { return [][]byte{[]byte("state")} }, time.Minute, 0},
+		"backlog":                {backlog, time.Minute, time.Second},
+		"backlog, no timeout":    {backlog, 0, time.Second},
+		"backlog, short timeout": {backlog, 300 * time.Millisecond, 150 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T, env *Env) {
+				busy.Store(false)
 				leaver, _ := leaverWithListeners(env, 3, c.broadcasts)
+				busy.Store(true)
 				if took := timeOfLeave(t, leaver, c.timeout); took != c.want {
 					t.Errorf("Leave took %v, want %v", took, c.want)
 				}

@@ -110,6 +110,7 @@ func (n *Node) Resume() {
 	n.wakeup.isSet = false
 	n.catchUp()
 	n.wakeup.set()
+	n.messages.schedule()
 }
 
 // catchUp processes the stored messages, unless the node is still held or
@@ -271,9 +272,8 @@ func (n *Node) Broadcast(body []byte) {
 		n.received = make(map[string]struct{})
 	}
 	n.received[string(body)] = struct{}{}
-	n.messages.add(gossip.Message[struct{}]{Body: body})
-	n.machine.UserBroadcasts(n.sim.time())
-	n.wakeup.set()
+	n.messages.queue.Add(gossip.Message[struct{}]{Body: body}, nil)
+	n.messages.wake()
 }
 
 // Received reports whether the node has received or sent a user message with

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -75,7 +74,7 @@ func (s *Sim) Start(name string, meta []byte) *Node {
 func (s *Sim) startAt(hostNum int, name string, meta []byte) *Node {
 	n := &Node{Name: name, sim: s, index: len(s.nodes), host: hostNum}
 	n.wakeup.node, n.selector.node = n, n
-	n.messages.node = n
+	n.messages.start(n)
 	h := s.hosts[hostNum]
 	h.reused = h.reused || h.name != "" && h.name != name
 	h.node, h.refuses, h.name = n, false, name
@@ -113,11 +112,6 @@ func (s *Sim) startAt(hostNum int, name string, meta []byte) *Node {
 func (n *Node) act() {
 	s := n.sim
 	out := &s.scratch.out
-	polling := swim.PollNever
-	if n.messages.Waiting() {
-		polling = swim.PollInRounds
-	}
-	n.machine.PollUser(polling)
 	n.machine.Take(out)
 	if s.hooks != nil && s.hooks.output != nil {
 		s.hooks.output(n, out)
@@ -133,9 +127,6 @@ func (n *Node) act() {
 	}
 	for i := range out.Gossip {
 		n.send(&out.Gossip[i])
-	}
-	if len(out.User) > 0 {
-		n.sendUser(out.User)
 	}
 	if len(out.Done) > 0 { // only Leave passes channels to the machine
 		n.leaveEnded()
@@ -210,15 +201,11 @@ func (a *wakeup) run(s *Sim) {
 	n.checked.byTimer = false
 }
 
-// send sends one of the machine's packets. Unless p.NoPiggyback is set, it adds
-// as many user messages as fit.
+// send sends one of the machine's packets.
 func (n *Node) send(p *swim.Packet) {
 	g := &n.sim.scratch
 	msgs := p.AppendMessages(g.must[:0])
 	g.must = msgs
-	if !p.NoPiggyback && n.messages.Waiting() {
-		msgs = g.packer.Pack(n.budget(p.To.Checksum), msgs, &n.messages)
-	}
 	if len(msgs) == 0 {
 		return
 	}
@@ -232,23 +219,6 @@ func (n *Node) send(p *swim.Packet) {
 		n.traffic.Reconnects++
 		n.traffic.ReconnectBytes += size
 	}
-}
-
-// sendUser sends a packet of user messages to each target, until no messages
-// are queued.
-func (n *Node) sendUser(to []swim.Target) {
-	before := n.traffic.BytesOut
-	var sent swim.UserSend
-	for i := range to {
-		budget := n.budget(to[i].Checksum)
-		if msgs := n.sim.scratch.packer.Pack(budget, nil, &n.messages); len(msgs) > 0 {
-			n.put(&to[i], msgs)
-			sent.To, sent.Full = to[:i+1], sent.Full || gossip.Fills(msgs, 0, budget)
-		}
-	}
-	sent.Bytes, sent.More = n.traffic.BytesOut-before, n.messages.Waiting()
-	n.machine.UserBroadcastsSent(n.sim.time(), sent)
-	n.wakeup.set()
 }
 
 // budget returns the maximum total size of the messages in a packet. checksum
@@ -295,26 +265,4 @@ func (g *scratch) nonce() (x wire.Nonce) {
 		x[i] = byte(g.nonces >> (8 * i))
 	}
 	return x
-}
-
-// messages is the queue of user messages.
-type messages struct {
-	node  *Node
-	queue gossip.Queue[struct{}]
-}
-
-// add queues a message.
-func (m *messages) add(x gossip.Message[struct{}]) { m.queue.Add(x, nil) }
-
-// Waiting implements gossip.Supplier.
-func (m *messages) Waiting() bool { return m.queue.Len() > 0 || m.node.shared.waiting() }
-
-// Take implements gossip.Supplier.
-func (m *messages) Take(dst [][]byte, room *gossip.Room) [][]byte {
-	limit := gossip.TransmitLimit(m.node.sim.opt.Settings.RetransmitMult, m.node.machine.Len())
-	dst, _ = m.queue.Take(dst, nil, room, limit)
-	if d := m.node.shared; d.waiting() {
-		dst = d.member.Broadcasts(d.time(), dst, room)
-	}
-	return dst
 }

@@ -112,8 +112,7 @@ func (d *shared) step(f func(m *replica.Member, t replica.Time)) {
 		d.changed(c)
 	}
 	if out.Broadcast {
-		n.machine.UserBroadcasts(n.sim.time())
-		n.wakeup.set()
+		n.messages.wake()
 	}
 	for _, m := range out.Messages {
 		d.send(m)

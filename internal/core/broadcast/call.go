@@ -1,0 +1,96 @@
+package broadcast
+
+import (
+	"math"
+	"slices"
+)
+
+// overhead is the number of additional bytes of a user message in a packet: 2
+// for its length in the compound message, and 1 for its type.
+const overhead = 3
+
+// A call is the record of one call of GetBroadcasts.
+type call struct {
+	prefer  Preference // what the node asks of queues
+	msgs    [][]byte   // the result
+	reports []Report   // one for each queue that was asked
+	filled  bool       // GetBroadcasts has itself queued a broadcast
+}
+
+// A Preference tells a queue which messages to return. If it has none of these,
+// it returns those that were sent least often.
+type Preference uint8
+
+// The preferences, in the order in which a queue tries them.
+const (
+	// PreferNew asks for new messages without any others. The successor would
+	// get those a second time, instead of a member that lacks them.
+	PreferNew Preference = 1 << iota
+	// PreferLatest asks for the messages of the previous packet again.
+	PreferLatest
+)
+
+// A Report is a queue's account of a call of its GetBroadcasts. An empty queue
+// reports the zero value.
+type Report struct {
+	Overhead, Limit int // the arguments
+	RetransmitMult  int
+	NumNodes        int // the result of that function; 0 if it is nil
+	Transmissions   int // of each broadcast, as it follows from these two
+
+	Returned int  // number of messages
+	New      bool // some of them were never returned before
+
+	Remaining     int // the limit that all remaining messages would need; 0 if there are none
+	FewestSent    int // the transmissions of the one that has had fewest
+	LongestUnsent int // length of the longest one that was never returned
+}
+
+// usesRing reports whether the successor gets the first transmission. If that
+// were the only one, no other member would ever hear from this one.
+func usesRing(transmissions int) bool { return transmissions > 1 }
+
+// isNew reports whether the messages should go to the successor.
+func (c *call) isNew() bool {
+	return slices.ContainsFunc(c.reports, func(r Report) bool { return r.New && usesRing(r.Transmissions) })
+}
+
+// fromQueues returns the number of messages that queues have returned.
+func (c *call) fromQueues() (n int) {
+	for _, r := range c.reports {
+		n += r.Returned
+	}
+	return n
+}
+
+// isUnannounced reports whether there are messages of which no queue has told
+// the node beforehand.
+func (c *call) isUnannounced() bool { return c.filled || len(c.msgs) > c.fromQueues() }
+
+// queuesDemand returns what the queues need for their remaining messages. A
+// queue that has returned nothing is not worth a further send.
+func (c *call) queuesDemand() (d demand) {
+	if c.filled || c.fromQueues() == 0 {
+		return none
+	}
+	for _, r := range c.reports {
+		switch {
+		case r.LongestUnsent > 0 || r.Remaining > max(0, r.Limit):
+			return backlog
+		case r.Remaining > 0:
+			d = retransmit
+		}
+	}
+	return d
+}
+
+// fewestSent returns the fewest transmissions of a message that is still queued.
+func (c *call) fewestSent() int {
+	fewest := math.MaxInt
+	for _, r := range c.reports {
+		if r.Remaining > 0 {
+			fewest = min(fewest, r.FewestSent)
+		}
+	}
+	return fewest
+}

@@ -1,0 +1,160 @@
+package broadcast
+
+// This file sends the broadcasts that the application has when the node is about
+// to leave, and finds out whether any are at risk.
+
+import (
+	"context"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+)
+
+// The last sends hurry after 1/calmParts of their time. Until then, they spread a
+// small burst as evenly as at any other time.
+const calmParts = 5
+
+// Remainder says whether the application has broadcasts that could be lost with
+// this node. Those of package cluster do not count: it hands over its data itself.
+type Remainder int
+
+// The remainders.
+const (
+	Safe     Remainder = iota // each has gone to two members, or to the only one
+	AtRisk                    // some have not
+	NotKnown                  // GetBroadcasts has not returned
+)
+
+// Progress is the state of the broadcasts of a node that leaves.
+type Progress struct {
+	Remainder Remainder
+	Done      bool      // nothing is left to send, or nobody to send it to
+	LastAt    time.Time // when the application last had a message; zero if never
+}
+
+// lastSendRequest asks the goroutine of a Loop for a call of lastSend.
+type lastSendRequest struct {
+	hurryUntil time.Time
+	result     chan Progress
+}
+
+// Flush sends broadcasts until there are none, and lets a gossip interval pass
+// after the last one. Otherwise the leave message could overtake it, because
+// hashicorp/memberlist handles the newest packets first. Serf would then report
+// an orderly leave as a failure. What the node passes on during that pause does
+// not extend it, because the others may write all the time.
+//
+// Flush returns at once if there are no recent broadcasts, and at the latest at
+// the deadline of ctx.
+func (l *Loop) Flush(ctx context.Context) Progress {
+	if !l.isStarted() || currentPort() == l.port { // GetBroadcasts cannot wait for itself
+		return Progress{Done: true}
+	}
+	deadline, _ := ctx.Deadline()
+	hurryAt := time.Now().Add(time.Until(deadline) / calmParts)
+	progress := Progress{Remainder: NotKnown}
+	var pauseEnd time.Time // zero until all is sent
+	for {
+		request := lastSendRequest{result: make(chan Progress, 1)}
+		if !time.Now().Before(hurryAt) {
+			request.hurryUntil = deadline
+		}
+		if !l.request(ctx, request, &progress) {
+			return progress
+		}
+		if progress.Done && pauseEnd.IsZero() {
+			pauseEnd = progress.LastAt.Add(l.sender.GossipInterval)
+		}
+		if progress.Done = progress.Done && !time.Now().Before(pauseEnd); progress.Done || !l.sleep(ctx) {
+			return progress
+		}
+	}
+}
+
+// request waits for the result of a request. It returns false if ctx is done or
+// the node shuts down first.
+func (l *Loop) request(ctx context.Context, r lastSendRequest, result *Progress) bool {
+	for requests := l.lastSends; ctx.Err() == nil; {
+		select {
+		case requests <- r:
+			requests = nil
+		case *result = <-r.result:
+			return true
+		case <-ctx.Done():
+		case <-l.host.Calls.Closed():
+			return false
+		}
+	}
+	return false
+}
+
+// sleep waits for the next of the last sends. It returns false if ctx is done or
+// the node shuts down first.
+func (l *Loop) sleep(ctx context.Context) bool {
+	select {
+	case <-time.After(l.sender.GossipInterval / sendsPerInterval):
+		return true
+	case <-ctx.Done():
+	case <-l.host.Calls.Closed():
+	}
+	return false
+}
+
+// lastSend does a send whatever the demand is, and waits only for the bucket of
+// bytes. Retransmissions follow at once, unless there is a backlog.
+func (s *Sender) lastSend(hurryUntil time.Time) Progress {
+	s.hurriesUntil = hurryUntil
+	done := true
+	switch {
+	case s.GossipInterval <= 0:
+	case s.Now().Before(s.pacer.bytes.paidAt):
+		done = false
+	default:
+		s.Wake()
+		s.leaves = true
+		done = !s.Send() || s.demand <= poll && !s.app.mayHaveMore() && !s.isSendingLarge()
+		s.leaves = false
+	}
+	return Progress{Remainder: s.remainder(), Done: done, LastAt: s.app.lastAt}
+}
+
+// mayHaveMore reports whether a source that the node cannot see into has been
+// returning messages. An endless one has nothing that its peers lack.
+func (a *appSource) mayHaveMore() bool {
+	return a.kind == runsDry && !a.isDry() && a.Now().Sub(a.lastAt) < a.GossipInterval
+}
+
+// mayHaveQueued reports whether a TransmitLimitedQueue may have messages, apart
+// from the state that an endless source queues in each call.
+func (a *appSource) mayHaveQueued() bool {
+	return !a.port.queuesAreEmpty() && !(a.kind == endless && a.latest.filled)
+}
+
+// remainder calls GetBroadcasts without room for a message, so that each queue
+// reports what it has.
+func (s *Sender) remainder() Remainder {
+	if s.app.mayHaveMore() && s.app.latest.queuesDemand() == none || s.isSendingLarge() {
+		return AtRisk
+	}
+	if !s.app.mayHaveQueued() {
+		return Safe
+	}
+	to := s.receivers()
+	c := s.app.call(overhead, 0, 0)
+	if len(to.Members) > 0 {
+		s.write(c, to.Ring, to.Members[0]) // the application may ignore the limit
+	}
+	if c.fewestSent() < enough(to) {
+		return AtRisk
+	}
+	return Safe
+}
+
+// enough returns after how many transmissions a broadcast is safe. One receiver
+// may have failed, but further copies to the only member would not help.
+func enough(to swim.Receivers) int {
+	if len(to.Members) == 1 {
+		return 1
+	}
+	return 2
+}

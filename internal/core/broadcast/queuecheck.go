@@ -1,0 +1,60 @@
+package broadcast
+
+// This file warns of the mistakes with a TransmitLimitedQueue that would lose
+// broadcasts silently. The queue knows its settings, and the node knows the size
+// of the cluster and of a packet.
+
+import (
+	"log/slog"
+
+	"github.com/memberlist/memberlist/internal/core/gossip"
+)
+
+const (
+	fewTransmissionsWarning = "broadcasts are sent too few times to reach the cluster: " +
+		"set TransmitLimitedQueue.RetransmitMult, for example to 4, and let its NumNodes return Memberlist.NumMembers()"
+	oversizedWarning = "a broadcast does not fit into a packet and is never sent: shorten it, use SendReliable, " +
+		"or raise Config.LargeBroadcastSize; with TransmitLimitedQueue.MaxMessageSize, TryQueueBroadcast rejects such messages"
+)
+
+// queueChecker checks the queues of one node, and logs each warning once.
+type queueChecker struct {
+	*Options
+	warnedFew, warnedOversize bool
+}
+
+func (q *queueChecker) check(r *Report) {
+	isEmpty := r.Returned == 0 && r.Remaining == 0
+	if !isEmpty && (r.RetransmitMult <= 0 || r.NumNodes <= 0) && !q.warnedFew {
+		q.checkTransmissions(r)
+	}
+	if r.LongestUnsent > max(0, r.Limit-r.Overhead) && !q.warnedOversize {
+		q.checkSize(r)
+	}
+}
+
+// checkTransmissions warns if a missing setting makes a difference in this
+// cluster. A low setting is the application's choice.
+func (q *queueChecker) checkTransmissions(r *Report) {
+	members := q.Members.NumAlive()
+	needed := members - 1
+	if r.RetransmitMult > 0 {
+		needed = min(needed, gossip.TransmitLimit(r.RetransmitMult, members))
+	}
+	if q.warnedFew = max(1, r.Transmissions) < needed; q.warnedFew {
+		q.Log.Warn("few transmissions", fewTransmissionsWarning,
+			slog.Int("RetransmitMult", r.RetransmitMult), slog.Int("NumNodes", r.NumNodes), slog.Int("members", members))
+	}
+}
+
+func (q *queueChecker) checkSize(r *Report) {
+	limit := longestIn(q.Packets.UserRoom())
+	if q.Large != nil {
+		limit = max(limit, q.Large.MaxLength())
+	} else {
+		limit -= r.Overhead - overhead // the Delegate may add a header
+	}
+	if q.warnedOversize = r.LongestUnsent > limit; q.warnedOversize {
+		q.Log.Warn("oversized broadcast", oversizedWarning, slog.Int("bytes", r.LongestUnsent), slog.Int("limit", limit))
+	}
+}

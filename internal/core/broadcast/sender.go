@@ -1,0 +1,229 @@
+package broadcast
+
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/gossip"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
+)
+
+// maxPackets limits a send that asks a source until it is dry. It is twice the
+// transmissions of a broadcast among 1,000 members.
+const maxPackets = 32
+
+// Members knows who receives broadcasts. See the methods of swim.Machine.
+type Members interface {
+	Receivers(count int) swim.Receivers
+	Received(to []swim.Target)
+	NumAlive() int
+}
+
+// Packets sends packets of user messages. See the methods of packet.Endpoint.
+type Packets interface {
+	UserRoom() int
+	IsSlow(to swim.Peer) bool
+	SendBroadcasts(to swim.Target, msgs [][]byte)
+}
+
+// Options are the settings of a Sender, and what it needs from the node.
+type Options struct {
+	GossipInterval time.Duration
+	GossipNodes    int
+	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
+	HasZone        bool // broadcasts are kept for Loop.Repeat
+
+	Members Members
+	Packets Packets
+	Large   Large           // nil if large broadcasts are disabled
+	Shared  gossip.Supplier // the broadcasts of package cluster, or nil
+	Now     func() time.Time
+	Log     *logging.Limiter
+}
+
+// A Sender sends broadcasts when its caller says so. It is not safe for
+// concurrent use.
+type Sender struct {
+	Options
+	app    *appSource    // nil until there is a Delegate
+	shared *sharedSource // nil without Options.Shared
+	recent recentBroadcasts
+
+	pacer  pacer
+	demand demand    // of the most urgent source
+	sentAt time.Time // of the latest send, even an empty one
+	sent   volume    // of the current send
+
+	leaves       bool      // the current send is one of the last
+	hurriesUntil time.Time // see Sender.preference
+}
+
+// NewSender returns a Sender that has nothing to send yet.
+func NewSender(o Options) *Sender {
+	o.GossipInterval = min(o.GossipInterval, 24*time.Hour) // prevents an overflow
+	s := &Sender{Options: o, pacer: pacer{interval: o.GossipInterval, began: o.Now()}}
+	if o.Shared != nil {
+		s.shared = &sharedSource{Supplier: o.Shared}
+	}
+	return s
+}
+
+// useApp adds the application as a source.
+func (s *Sender) useApp(p *port, getBroadcasts func(overhead, limit int) [][]byte) {
+	s.app = &appSource{Options: &s.Options, getBroadcasts: getBroadcasts, port: p, checker: queueChecker{Options: &s.Options}}
+	s.pollLater()
+}
+
+// pollLater schedules a send within a gossip interval.
+func (s *Sender) pollLater() { s.demand, s.sentAt = poll, s.Now() }
+
+// Wake says that a source may have a new message.
+func (s *Sender) Wake() { s.demand = woken }
+
+// Due returns when Send must be called. ok is false if it need not be.
+func (s *Sender) Due() (at time.Time, ok bool) {
+	if s.demand == none || s.GossipInterval <= 0 || s.GossipNodes <= 0 {
+		return at, false
+	}
+	return s.pacer.due(s.demand, s.sentAt), true
+}
+
+// Send does one send. It returns false if nobody would receive it.
+func (s *Sender) Send() bool {
+	to := s.receivers()
+	s.sentAt, s.sent, s.demand = s.Now(), volume{}, none
+	if len(to.Members) == 0 {
+		s.demand = poll
+		return false
+	}
+	if s.shared != nil && s.shared.Waiting() {
+		s.sendFrom(s.shared, to)
+		s.demand = s.shared.demand()
+	}
+	if s.app != nil {
+		s.demand = max(s.demand, s.sendFromApp(to))
+	}
+	s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
+	return true
+}
+
+// sendFromApp sends the application's messages, and returns its demand.
+func (s *Sender) sendFromApp(to swim.Receivers) demand {
+	s.app.beginSend()
+	s.sendFrom(s.app, to)
+	for s.app.needsMoreCalls() || s.leaves && s.app.latest.queuesDemand() == retransmit {
+		if to = s.receivers(); len(to.Members) == 0 || s.sent.packets >= maxPackets {
+			break
+		}
+		s.sendFrom(s.app, to)
+	}
+	d := s.app.demand()
+	if !s.sendLarge() {
+		d = max(d, more)
+	}
+	return d
+}
+
+// follow sends one packet of the application's messages to a member.
+func (s *Sender) follow(member swim.Target) {
+	if s.Packets.IsSlow(member.Peer) {
+		return
+	}
+	if c := s.app.take(s.Packets.UserRoom(), 0); len(c.msgs) > 0 {
+		s.write(c, s.receivers().Ring, member)
+	}
+}
+
+// receivers returns the members for a send. One more than in a gossip round
+// leaves fewer to the retransmissions. An endless source keeps the pace of gossip
+// rounds. Members whose packets wait in the transport are left out.
+func (s *Sender) receivers() swim.Receivers {
+	count := s.GossipNodes + 1
+	if s.demand == poll && s.app != nil && s.app.kind == endless {
+		count = s.GossipNodes
+	}
+	to := s.Members.Receivers(count)
+	isSlow := func(t swim.Target) bool { return s.Packets.IsSlow(t.Peer) }
+	to.Members, to.Ring = slices.DeleteFunc(to.Members, isSlow), slices.DeleteFunc(to.Ring, isSlow)
+	return to
+}
+
+// sendFrom sends a packet for each member, until the source is dry. A packet of
+// new messages goes to the successor, which then takes the place of a member.
+func (s *Sender) sendFrom(src source, to swim.Receivers) {
+	var got []swim.Target
+	var common [][]byte // the messages that all of them have got
+	left := slices.Clone(to.Members)
+	for len(left) > 0 {
+		first := len(got) == 0
+		c := src.take(s.Packets.UserRoom(), s.preference(first, to.Few))
+		if len(c.msgs) > 0 {
+			receiver := s.write(c, to.Ring, left[0])
+			got, left = append(got, receiver), without(left, receiver)
+		}
+		if to.Spare > 0 {
+			common = intersect(common, c.msgs, first)
+		}
+		if src.isDry() {
+			break
+		}
+	}
+	if len(got) > 0 {
+		s.Members.Received(got)
+		s.leaveOut(src, common, to)
+	}
+}
+
+// preference returns which messages a packet of a send should have.
+//
+// The first packet's messages are repeated in the others, even if new ones wait.
+// So each message reaches several different members at once, and a burst neither
+// floods the successor nor depends on it. Among few members, the successor gets
+// retransmissions too, because there is nobody else to get them.
+//
+// A node that hurries to leave has no time for that, and first sends each message
+// once. A successor that has failed undetected then gets most of them.
+func (s *Sender) preference(first, few bool) (p Preference) {
+	if first && !few || s.sentAt.Before(s.hurriesUntil) {
+		p |= PreferNew
+	}
+	if !first {
+		p |= PreferLatest
+	}
+	return p
+}
+
+// write sends the messages of a call to the ring if they are new, and otherwise
+// to the given member. It returns the receiver, or the last one on the ring.
+func (s *Sender) write(c *call, ring []swim.Target, member swim.Target) swim.Target {
+	if !c.isNew() || len(ring) == 0 {
+		ring = []swim.Target{member}
+	}
+	msgs := s.divertLarge(c.msgs)
+	for _, to := range ring {
+		s.writeTo(to, msgs)
+	}
+	if s.HasZone && s.app != nil && c == &s.app.latest {
+		s.recent.add(msgs, s.sentAt)
+	}
+	return ring[len(ring)-1]
+}
+
+// writeTo sends messages to a member, and counts them.
+func (s *Sender) writeTo(to swim.Target, msgs [][]byte) {
+	s.Packets.SendBroadcasts(to, msgs)
+	s.sent.packets += min(1, len(msgs))
+	for _, msg := range msgs {
+		s.sent.bytes += len(msg) + overhead
+	}
+}
+
+// without removes a member from the targets, or the last one if it is not among
+// them.
+func without(targets []swim.Target, member swim.Target) []swim.Target {
+	if i := slices.Index(targets, member); i >= 0 {
+		return slices.Delete(targets, i, i+1)
+	}
+	return targets[:len(targets)-1]
+}

@@ -1,0 +1,174 @@
+package broadcast
+
+import (
+	"testing"
+	"time"
+)
+
+// emptyEvery returns nothing in every nth call.
+func emptyEvery(n int, get app) app {
+	calls := 0
+	return func(overhead, limit int) [][]byte {
+		if calls++; calls%n == 0 {
+			return nil
+		}
+		return get(overhead, limit)
+	}
+}
+
+// afterCalls returns nothing in the first calls.
+func afterCalls(calls int, get app) app {
+	return func(overhead, limit int) [][]byte {
+		if calls--; calls >= 0 {
+			return nil
+		}
+		return get(overhead, limit)
+	}
+}
+
+// hidden calls a queue on another goroutine.
+func hidden(q *testQueue) app {
+	return func(overhead, limit int) [][]byte {
+		result := make(chan [][]byte)
+		go func() { result <- q.get(overhead, limit) }()
+		return <-result
+	}
+}
+
+// fillsWhenAsked queues a message in each call.
+func fillsWhenAsked() app {
+	q := queueOf(4)
+	return func(overhead, limit int) [][]byte { return q.add("state").get(overhead, limit) }
+}
+
+// Each send causes a message from another member, as among members of one kind.
+func TestEndlessSourceKeepsThePaceOfGossipRounds(t *testing.T) {
+	for name, c := range map[string]struct {
+		app     app
+		settles time.Duration
+	}{
+		"its state":                 {always("state"), time.Second},
+		"a large state":             {always(long), 3 * time.Second},
+		"beside an empty queue":     {both(queueOf(4).get, always(long)), 3 * time.Second},
+		"beside a stuck queue":      {both(queueOf(4, long+long).get, always("state")), time.Second},
+		"empty now and then":        {emptyEvery(5, always("state")), time.Second},
+		"it fills its queue":        {fillsWhenAsked(), time.Second},
+		"a state after a dry start": {afterCalls(dryCalls, always("state")), time.Second},
+		"a large one after that":    {afterCalls(dryCalls, always(long)), 61 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newTestNode(t, 5, c.app)
+			n.run(c.settles, true)
+			if got := n.run(100*interval, true); got != 100*n.GossipNodes {
+				t.Errorf("%d packets in 100 gossip intervals", got)
+			}
+		})
+	}
+}
+
+// Such a queue has retransmissions left after the first packets of each send.
+func TestBusyHiddenQueueIsNeverEndless(t *testing.T) {
+	q := queueOf(16)
+	n := newTestNode(t, 5, hidden(q))
+	for range 5000 {
+		q.add("write")
+		n.Wake()
+		if n.run(20*ms, false); q.queue.Len() > 0 || n.app.kind != runsDry {
+			t.Fatalf("%d messages are queued, and the kind is %d", q.queue.Len(), n.app.kind)
+		}
+	}
+}
+
+func TestHiddenBacklogKeepsItsRate(t *testing.T) {
+	q := queueOf(1)
+	n := newTestNode(t, 5, hidden(q))
+	n.run(time.Hour, true)
+	for range 5000 { // takes 50 seconds
+		q.add(long)
+	}
+	if n.run(51*time.Second, true); q.queue.Len() > 0 {
+		t.Errorf("%d messages are still queued", q.queue.Len())
+	}
+}
+
+func TestEndlessSourceRecoversWhenItRunsDry(t *testing.T) {
+	get := always("state")
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte { return get(overhead, limit) })
+	n.run(time.Second, true)
+	get = script()
+	if n.run(interval, true); n.app.kind != runsDry {
+		t.Errorf("the kind is %d", n.app.kind)
+	}
+}
+
+// Each call asks another queue.
+func TestQueuesInTurnAreAllServed(t *testing.T) {
+	queues, calls := []*testQueue{queueOf(2), queueOf(2), queueOf(2)}, 0
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte {
+		calls++
+		return queues[calls%len(queues)].get(overhead, limit)
+	})
+	for range queues {
+		n.wantSend()
+	}
+	for _, q := range queues {
+		q.add("a")
+		if n.wantSend("1:a", "2:a"); n.demand != none {
+			t.Errorf("the demand is %d", n.demand)
+		}
+	}
+}
+
+// The application holds its queue back for a while, for example during its start.
+func TestQueueIsPolledUntilItIsEmpty(t *testing.T) {
+	q, open := queueOf(2), true
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte {
+		if !open {
+			return nil
+		}
+		return q.get(overhead, limit)
+	})
+	n.wantSend()
+	open = false
+	q.add("a")
+	n.wantSend()
+	open = true
+	if got := n.run(interval, false); got != 2 || n.demand != none {
+		t.Errorf("%d packets after a gossip interval, and the demand is %d", got, n.demand)
+	}
+}
+
+func TestWhenPollsStop(t *testing.T) {
+	for name, c := range map[string]struct {
+		app                app
+		notifies, noProbes bool
+		want               demand
+	}{
+		"a queue":                    {app: queueOf(2, "a").get, want: none},
+		"a queue and no probes":      {app: queueOf(2, "a").get, noProbes: true, want: poll},
+		"a queue and another source": {app: both(queueOf(2).get, script("a")), want: poll},
+		"no queue":                   {app: script("a"), want: poll},
+		"after PollBroadcasts":       {app: script("a", "b", "c"), notifies: true, noProbes: true, want: none},
+		"unless it is endless":       {app: always("state"), notifies: true, want: poll},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newTestNode(t, 5, c.app, func(o *Options) { o.PollsAtProbes = !c.noProbes })
+			if c.notifies {
+				n.app.notified()
+			}
+			if n.run(10*time.Second, false); n.demand != c.want {
+				t.Errorf("the demand is %d, want %d", n.demand, c.want)
+			}
+		})
+	}
+}
+
+func TestPollBroadcastsSendsUntilNothingIsLeft(t *testing.T) {
+	for msg, want := range map[string]demand{"a": more, long: backlog} {
+		n := newTestNode(t, 5, always(msg))
+		n.app.notified()
+		if n.Send(); len(n.take()) != 2 || n.demand != want {
+			t.Errorf("%d bytes: the demand is %d, want %d", len(msg), n.demand, want)
+		}
+	}
+}
