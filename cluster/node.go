@@ -159,6 +159,9 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 // member that gives no answer for 10 seconds. With Options.Check, it also waits for
 // the first result. The node remains a member until Close.
 //
+// Last, Start waits for about a tenth of a probe interval, until the node and the
+// other members would see each other crash. The node already serves meanwhile.
+//
 // Start first restores the data in Options.Dir. Before Start, maps are empty on
 // this node. Values that are put into them fill only keys that have no value in
 // the cluster; see Map.Wait.
@@ -199,7 +202,20 @@ func (n *Node) Start(ctx context.Context) error {
 		n.log.Event(slog.LevelInfo, "no other member found: this node starts as the first one")
 	}
 	n.finishStart(ctx)
+	n.awaitWatches(ctx)
 	return nil
+}
+
+// awaitWatches waits until a crash of this node or of the others would be seen.
+// Sync and Close take an unseen one for a partition.
+func (n *Node) awaitWatches(ctx context.Context) {
+	if n.opts.Visitor { // nobody relies on it
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(n.closing, cancel)()
+	n.host.Load().AwaitWatches(ctx)
 }
 
 // finishStart is called when Start is about to return nil.

@@ -28,8 +28,7 @@ var ErrNotConfirmed = errors.New("cluster: no other member has confirmed the lat
 // they have left, were closing or were removed, or if their process is known to
 // have exited. That takes the end of the watch streams (see
 // Config.DisableFastCrashDetection) and a refused connection. A firewall that
-// rejects traffic does not suffice, unless it appears within a tenth of a second
-// of a join, while no stream is open. Nor does a proxy that closes connections.
+// rejects traffic does not suffice. Nor does a proxy that closes connections.
 // So a last survivor behind a sidecar, or without watch streams, gets the error,
 // too.
 //

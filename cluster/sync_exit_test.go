@@ -30,15 +30,22 @@ func (w *walledTransport) DialAddressTimeout(to memberlist.Address, timeout time
 	return w.Transport.DialAddressTimeout(to, timeout)
 }
 
-// startWalled starts the node "job". reject cuts it off as a firewall with REJECT
-// does: new connections are refused, and open ones fall silent.
+// startWalled starts a node of newWalled.
 func (c *testCluster) startWalled(noWatches bool) (job *Node, reject func()) {
+	job, reject = c.newWalled(noWatches)
+	return c.add(job), reject
+}
+
+// newWalled creates the node "job", and opens the map on all nodes. reject cuts
+// it off as a firewall with REJECT does: new connections are refused, and open
+// ones fall silent.
+func (c *testCluster) newWalled(noWatches bool) (job *Node, reject func()) {
 	wall := new(walledTransport)
-	job = c.add(c.newWith("job", func(conf *memberlist.Config) {
+	job = c.newWith("job", func(conf *memberlist.Config) {
 		wall.Transport = conf.Transport.(*memberlisttest.Transport)
 		conf.Transport, conf.DisableFastCrashDetection = wall, noWatches
-	}))
-	openMaps(c.nodes)
+	})
+	openMaps(append([]*Node{job}, c.nodes...))
 	return job, func() {
 		wall.rejects.Store(true)
 		c.net.Partition([]string{"job", "companion"})
@@ -70,7 +77,8 @@ func TestRejectedNodeConfirmsNothing(t *testing.T) {
 		noWatches bool
 	}{
 		"pair":                    {others: 1, age: 3 * time.Second},
-		"just joined":             {others: 4, age: 500 * time.Millisecond},
+		"just joined":             {others: 4},
+		"pair, just joined":       {others: 1},
 		"watches renew":           {others: 2, age: swim.WatchLifetime - time.Second},
 		"no watches":              {others: 2, age: 5 * time.Second, noWatches: true},
 		"no watches, just joined": {others: 2, age: 10 * time.Millisecond, noWatches: true},
@@ -101,8 +109,8 @@ func TestRejectedNodeConfirmsNothing(t *testing.T) {
 func TestRejectedNodeWithCompanion(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]func(*testCluster){
-		"before any watch": func(*testCluster) { time.Sleep(10 * time.Millisecond) },
-		"after a join":     func(*testCluster) { time.Sleep(3 * time.Second) },
+		"just joined":  func(*testCluster) {},
+		"after a join": func(*testCluster) { time.Sleep(3 * time.Second) },
 		"after a crash": func(c *testCluster) {
 			time.Sleep(65 * time.Second) // no member is new
 			c.crash("n1")
@@ -193,10 +201,10 @@ func TestLastSurvivorConfirms(t *testing.T) {
 	}
 }
 
-// Users' tests kill members at once, even before they are watched.
+// Users' tests kill members at once.
 func TestLastSurvivorOfNewCluster(t *testing.T) {
 	t.Parallel()
-	for _, age := range []time.Duration{10 * time.Millisecond, 500 * time.Millisecond} {
+	for _, age := range []time.Duration{0, 10 * time.Millisecond, 500 * time.Millisecond} {
 		run(t, 3, func(t *testing.T, c *testCluster) {
 			openMaps(c.nodes)
 			time.Sleep(age)
@@ -205,6 +213,42 @@ func TestLastSurvivorOfNewCluster(t *testing.T) {
 			c.wantFromSyncAndClose(c.nodes[0], nil)
 		})
 	}
+}
+
+// Any member crashes as soon as the last one has started, and the others close
+// much later. The last of them must still know that it was a crash.
+func TestScaleDownAfterEarlyCrash(t *testing.T) {
+	t.Parallel()
+	const size = 6
+	for i := range size {
+		run(t, 0, func(t *testing.T, c *testCluster) {
+			for j := range size {
+				n := c.new(fmt.Sprint("n", j))
+				OpenMap[price](n, "prices")
+				c.add(n)
+			}
+			c.crash(fmt.Sprint("n", i))
+			time.Sleep(30 * time.Second)
+			for _, n := range c.nodes[1:] {
+				if err := n.Close(); err != nil {
+					t.Error(err)
+				}
+			}
+			c.wantFromSyncAndClose(c.nodes[0], nil)
+		})
+	}
+}
+
+// The firewall appears before Start has seen any watch.
+func TestNodeRejectedDuringStartConfirmsNothing(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		job, reject := c.newWalled(false)
+		time.AfterFunc(50*time.Millisecond, reject)
+		c.add(job)
+		time.Sleep(50 * time.Millisecond)
+		c.wantFromSyncAndClose(job, ErrNotConfirmed)
+	})
 }
 
 // The watch of a member without the map goes on, and the others are still listed

@@ -165,6 +165,10 @@ func (n *Network) Resume(name string) { n.net.Resume(name) }
 // after Memberlist.Shutdown, and after a Partition unless they have a
 // Config.HostTimeout.
 //
+// The members begin to watch a node a tenth of a probe interval after its join.
+// cluster.Node.Start waits for that, but Memberlist.Join does not. Only probes
+// detect an earlier crash.
+//
 // The goroutines of the node continue to run, but reach nobody: shut it down
 // afterwards. A new node can then use its name. Crash has no effect if no node
 // with this name is attached.

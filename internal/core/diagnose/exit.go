@@ -68,10 +68,6 @@ func (l *History) meaningOfRefusal(member string, watches swim.WatchEvidence) Ex
 	switch {
 	case watches == swim.StreamsEnded || c.ended:
 		return Exited
-	case watches == swim.NotWatchedYet:
-		// The only guess. For a tenth of a second after the first join, a
-		// firewall looks like a crash, and users' tests crash members that soon.
-		return Exited
 	case (networkWorks || hasNeverAnswered) && l.mayBeUnwatched(member):
 		return ProbablyExited
 	}

@@ -4,6 +4,8 @@
 package extension
 
 import (
+	"context"
+
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/join"
@@ -44,6 +46,10 @@ type Node struct {
 	Joiner  *join.Joiner
 	Metrics *telemetry.Recorder
 	Wake    func() // makes the node ask for the layer's broadcasts soon
+
+	// AwaitWatches waits briefly, until this node and the other members would
+	// see each other's processes exit.
+	AwaitWatches func(context.Context)
 }
 
 // None is the Layer of a node that has none.

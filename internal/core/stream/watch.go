@@ -30,6 +30,11 @@ const (
 	// maxWatchTime is the time after which a watcher is taken to have vanished.
 	// It would have replaced its stream by then.
 	maxWatchTime = 2 * swim.WatchLifetime
+	// maxOfferDelays limits AwaitWatches, in units of swim.Machine.OfferDelay. One
+	// passes before the offers, and the others are for gossip and round trips.
+	maxOfferDelays = 3
+	// checksPerOfferDelay makes AwaitWatches look every 5 ms in a LAN.
+	checksPerOfferDelay = 20
 )
 
 // RunWatch opens a watch stream that the swim.Machine has requested, and
@@ -75,6 +80,35 @@ func (s *Server) Unwatch(seq uint32) {
 	if conn, open := s.watched.Load(seq); open {
 		_ = conn.(net.Conn).SetReadDeadline(longAgo) // fails only if it is closed
 	}
+}
+
+// AwaitWatches waits until this node watches a member and is watched by one. It
+// returns at once if this node is alone or has no watches. It gives up after
+// maxOfferDelays, because the members may not support watches.
+func (s *Server) AwaitWatches(ctx context.Context) {
+	var delay time.Duration
+	possible := false
+	s.Engine.View(func(m *swim.Machine) { delay, possible = m.OfferDelay(), m.Watchable() && m.NumAlive() > 1 })
+	if !possible {
+		return
+	}
+	for range maxOfferDelays * checksPerOfferDelay {
+		open := s.hasWatches()
+		select { // also if they are open: the ack may still be on its way to the watcher
+		case <-time.After(delay / checksPerOfferDelay):
+		case <-ctx.Done():
+			return
+		}
+		if open {
+			return
+		}
+	}
+}
+
+// hasWatches reports whether streams are open from and to this node.
+func (s *Server) hasWatches() (open bool) {
+	s.Engine.View(func(m *swim.Machine) { open = m.IsWatching() })
+	return open && s.watchers.any()
 }
 
 // becomeIdle prepares a watch stream to wait until the deadline. TCP must send
@@ -158,6 +192,13 @@ func (ws *watchers) remove(w *watcher) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.list = slices.DeleteFunc(ws.list, func(other *watcher) bool { return other == w })
+}
+
+// any reports whether there is a watcher.
+func (ws *watchers) any() bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	return len(ws.list) > 0
 }
 
 // close makes add refuse further watchers.

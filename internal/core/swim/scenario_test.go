@@ -301,7 +301,7 @@ func (s *scenario) doCall(w *command) bool {
 	case "status":
 		s.status()
 	case "evidence":
-		fmt.Fprintln(&s.output, [...]string{NotWatchedYet: "not watched yet", StreamsEnded: "ended", Inconclusive: "inconclusive"}[m.WatchEvidence(w.word(1))])
+		fmt.Fprintln(&s.output, [...]string{StreamsEnded: "ended", Inconclusive: "inconclusive"}[m.WatchEvidence(w.word(1))])
 	default:
 		return false
 	}

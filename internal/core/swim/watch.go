@@ -128,27 +128,24 @@ type WatchEvidence uint8
 
 // The kinds of evidence.
 const (
-	NotWatchedYet WatchEvidence = iota // no member has answered since the first offer, or there was none
-	StreamsEnded                       // its stream has ended; or the last one has, and nobody has answered since
-	Inconclusive                       // a stream is open, or was when its member failed; or there are no watches
+	Inconclusive WatchEvidence = iota // a stream is open, or was when its member failed; or there was none
+	StreamsEnded                      // its stream has ended; or the last one has, and nobody has answered since
 )
 
 // watches are the neighbors of this node.
 type watches struct {
-	timer                    // for the next offer, or the next replacement of a stream
-	neighbors  []*neighbor   // at most numNeighbors, the nearest first
-	outdated   bool          // another member may be among the nearest ones
-	latest     WatchEvidence // of the latest stream that has ended, or whose member has failed
-	endedAt    instant       // when a stream has last ended
-	hasOffered bool          // this node has made an offer
+	timer                   // for the next offer, or the next replacement of a stream
+	neighbors []*neighbor   // at most numNeighbors, the nearest first
+	outdated  bool          // another member may be among the nearest ones
+	latest    WatchEvidence // of the latest stream that has ended, or whose member has failed
+	endedAt   instant       // when a stream has last ended
 }
 
 // noteAnswer records that a member has answered any ask. Streams that have ended
 // before explain no later silence, unless there was no time to open new ones. unit
 // is the probe interval.
 func (w *watches) noteAnswer(now instant, unit time.Duration) {
-	justEnded := w.latest == StreamsEnded && now < w.endedAt.after(unit/offerDelayParts)
-	if w.hasOffered && !justEnded {
+	if now >= w.endedAt.after(unit/offerDelayParts) {
 		w.latest = Inconclusive
 	}
 }
@@ -239,13 +236,22 @@ func (w *watches) remove(n *neighbor) {
 // Watchable reports whether this node agrees to be watched.
 func (n *node) Watchable() bool { return n.params.Watches != NoWatches && !n.HasLeft() }
 
+// OfferDelay returns the time from a change of the members to the offers that
+// follow from it.
+func (n *node) OfferDelay() time.Duration { return n.params.unit() / offerDelayParts }
+
+// IsWatching reports whether a watch stream of this node is open.
+func (m *Machine) IsWatching() bool {
+	return m.watches.find(func(n *neighbor) bool { return n.state == watched }) != nil
+}
+
 // WatchEvidence returns what the watch streams show about a member.
 func (m *Machine) WatchEvidence(name string) WatchEvidence {
 	x := m.table.find(name)
 	switch {
 	case m.watches.find(func(n *neighbor) bool { return n.ended && n.member.Name == name }) != nil:
 		return StreamsEnded
-	case m.params.Watches == NoWatches, m.watches.find(func(n *neighbor) bool { return n.intact }) != nil:
+	case m.watches.find(func(n *neighbor) bool { return n.intact }) != nil:
 		return Inconclusive
 	case x == nil, x.state == Dead && x.since < m.watches.endedAt: // it has failed before that stream ended
 		return Inconclusive
@@ -327,7 +333,7 @@ func (m *Machine) findNeighborsSoon() {
 	if !m.Watchable() {
 		return
 	}
-	w, soon := &m.watches, m.clock.now.after(m.params.unit()/offerDelayParts)
+	w, soon := &m.watches, m.clock.now.after(m.OfferDelay())
 	w.outdated = true
 	if !w.isSet() || soon < w.at {
 		m.timers.set(&w.timer, w, soon)
@@ -410,7 +416,6 @@ func (m *Machine) offerWatch(n *neighbor) {
 	a := m.asks.add(pingWithOffer, n.member, n.member.Identity, 0)
 	a.phase = direct
 	n.state, n.seq = offered, a.seq
-	m.watches.hasOffered = true
 	m.asks.pingNeighbor(a)
 	m.timers.set(&a.timer, a, m.clock.now.after(m.params.ProbeTimeout).after(a.extra))
 }
