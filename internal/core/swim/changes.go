@@ -121,8 +121,6 @@ func (m *Machine) markAlive(x *member, c *claim) {
 func (m *Machine) receiveSuspect(s *wire.Suspect) {
 	x := m.table.find(s.Node)
 	switch {
-	case x == m.self && s.Incarnation < x.incarnation:
-		m.claimName(s.Incarnation)
 	case x == nil || s.Incarnation < x.incarnation:
 	case forged(s.Incarnation, x.incarnation):
 		m.ignore(x.Name, ReasonTooFar, nil)

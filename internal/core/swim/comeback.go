@@ -56,10 +56,7 @@ func (m *Machine) receiveOwnDeath(d *wire.Dead) {
 	if d.From != d.Node { // a leave is no death
 		m.comeback.hear(m.clock.now, d.Incarnation)
 	}
-	switch {
-	case d.Incarnation < m.self.incarnation:
-		m.claimName(d.Incarnation)
-	case !m.holdsDown(d.Incarnation, d.From, false):
+	if d.Incarnation >= m.self.incarnation && !m.holdsDown(d.Incarnation, d.From, false) {
 		m.refute(d.Incarnation, d.From)
 		m.sendAlive()
 	}

@@ -31,17 +31,11 @@ func IncarnationAt(start time.Time) uint32 {
 
 // tenure is what this node knows about who holds its name. While another process
 // does, the members apply all claims about the name to that process, although
-// its incarnation is lower. So this node must not announce a leave, and must
-// not ignore that the holder has gone.
+// its incarnation is lower. So they would remove it if this node left.
 type tenure struct {
-	claimed bool   // a claim has had the name with another address
-	listed  bool   // a claim has had the name with the address of this node
-	unheard uint32 // suspicions and deaths of the holder from this incarnation on are news
+	claimed bool // an alive claim has had the name with another address
+	listed  bool // one has had the name with the address of this node
 }
-
-// heldByOther reports whether the members list only another process under the
-// name, as far as this node knows.
-func (t *tenure) heldByOther() bool { return t.claimed && !t.listed }
 
 // noteAlive records an alive claim about the name.
 func (t *tenure) noteAlive(atOwnAddress bool) {
@@ -49,22 +43,6 @@ func (t *tenure) noteAlive(atOwnAddress bool) {
 	t.listed = t.listed || atOwnAddress
 }
 
-// noteAbsence records that the name is suspect, dead or has left. It reports
-// whether that is news about another holder.
-func (t *tenure) noteAbsence(incarnation uint32) (news bool) {
-	if !t.heldByOther() || incarnation < t.unheard {
-		return false
-	}
-	t.unheard = next(incarnation)
-	return true
-}
-
-// claimName handles a suspicion or death of the name below our incarnation. If
-// the name may have become free, this node announces itself again, because the
-// members have rejected its earlier claims.
-func (m *Machine) claimName(incarnation uint32) {
-	if !m.HasLeft() && m.tenure.noteAbsence(incarnation) {
-		m.announce(m.self, nil)
-		m.sendAlive()
-	}
-}
+// heldByOther reports whether the members list only another process under the
+// name, as far as this node knows.
+func (t *tenure) heldByOther() bool { return t.claimed && !t.listed }
