@@ -126,7 +126,7 @@ func (q *TransmitLimitedQueue) take(r *broadcast.Report, prefer broadcast.Prefer
 	if len(msgs) == 0 {
 		msgs, removed = q.queue.Take(nil, removed, &room, r.Transmissions)
 	}
-	r.Returned, r.New = len(msgs), q.queue.Load().Fresh < fresh
+	r.Returned, r.NewBytes = len(msgs), fresh-q.queue.Load().Fresh
 	r.Remaining = q.queue.ListSize(max(1, r.Overhead))
 	r.FewestSent, r.LongestUnsent = q.queue.FewestSent(), q.queue.LongestFresh()
 	return msgs, removed

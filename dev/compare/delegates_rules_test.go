@@ -23,7 +23,7 @@ var rules = []struct {
 
 	{"reach", result.missesMember, "a broadcast has missed a member"},
 	{"backlog", result.fallsBehind, "gossip does not keep up with the writes"},
-	{"damage", func(r result) bool { return r.ours.Damaged > 0 }, "a message was sent after Finished had changed it"},
+	{"damage", result.sendsDamaged, "a message was sent after Finished had changed it"},
 	{"catch-up", result.staysIncomplete, "a member lacks a write 3 s after its join or stall"},
 	{"leave-limit", result.leavesLate, "Leave takes longer than its last broadcasts and a handover need"},
 	{"silent-loss", result.losesInSilence, "Leave has lost writes without a warning"},
@@ -77,6 +77,9 @@ func (r result) missesMember() bool {
 	handedOver := r.ours.Leaves > 0 && (r.Situation.Overload || r.Kind.Has(w.HoldsBack))
 	return r.gossipReachesAll() && !r.Situation.Lossy && !handedOver && r.ours.Missed > 0
 }
+
+// sendsDamaged leaves out mixed clusters, because the reference has this fault.
+func (r result) sendsDamaged() bool { return !r.Situation.Mixed && r.ours.Damaged > 0 }
 
 // fallsBehind also applies to a queue that the node cannot see.
 func (r result) fallsBehind() bool {

@@ -81,13 +81,9 @@ type exception struct {
 	reason string // docs/migration.md has this sentence
 }
 
-const sendsBeforeLeave = "While members write, `Leave` takes about a second, because it first sends the queued broadcasts."
-
 var exceptions = []exception{
 	{"bounded-channel/*burst/*", "deliveries", "A `NotifyMsg` that drops messages when its own channel is full loses more of a burst."},
-	{"*/deploy-*/*", "leave-time", sendsBeforeLeave},
-	{"*/reader-leave/*", "leave-time", sendsBeforeLeave},
-	{"*/burst-leave/*", "leave-time", sendsBeforeLeave},
+	{"*/burst-leave/*", "leave-time", "After a burst of writes, `Leave` takes about a second, because it first sends the queued broadcasts."},
 	{"locked-in-leave/*/*", "leave-limit", "If `LocalState` blocks during `Leave`, a handover waits for up to half of the timeout."},
 }
 

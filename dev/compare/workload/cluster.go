@@ -79,7 +79,7 @@ func (c *cluster) form() {
 func (c *cluster) start() *member {
 	index := len(c.members)
 	newNode, newQueue := ours.NewInMemory, ours.NewDelegateQueue
-	if c.library == harness.Reference || c.Situation.mixed && index%2 == 1 {
+	if c.library == harness.Reference || c.Situation.Mixed && index%2 == 1 {
 		newNode, newQueue = reference.NewInMemory, reference.NewDelegateQueue
 	}
 	m := newMember(c, index, func() harness.DelegateQueue { return newQueue(c.Members) })

@@ -12,15 +12,16 @@ type Situation struct {
 	// Lossy is true if packets are lost, or members stall or run the
 	// reference. A broadcast may then miss a member.
 	Lossy bool
+	// Mixed is true if every second member runs the reference.
+	Mixed bool
 	// Overload is true if the writes are made faster than gossip carries them.
 	Overload bool
 	// MaxDelay, if not 0, is the time in which this library must deliver 99 %
 	// of the writes. The reference is far slower there, and so no measure.
 	MaxDelay time.Duration
 
-	mixed bool // every second member runs the reference
-	runs  int  // more than one if a run has few events that matter
-	play  func(*cluster)
+	runs int // more than one if a run has few events that matter
+	play func(*cluster)
 }
 
 // The situations.
@@ -32,8 +33,8 @@ var (
 	LongBurst  = Situation{Name: "long-burst", Overload: true, MaxDelay: 40 * time.Second, play: burst(10_000)}
 	Loss       = Situation{Name: "loss", Lossy: true, play: loss}
 	Stall      = Situation{Name: "stall", Lossy: true, play: stall}
-	Mixed      = Situation{Name: "mixed", Lossy: true, mixed: true, play: Steady.play}
-	MixedBurst = Situation{Name: "mixed-burst", Lossy: true, Overload: true, mixed: true, play: Burst.play}
+	Mixed      = Situation{Name: "mixed", Lossy: true, Mixed: true, play: Steady.play}
+	MixedBurst = Situation{Name: "mixed-burst", Lossy: true, Overload: true, Mixed: true, play: Burst.play}
 
 	DeployOneSeed    = Situation{Name: "deploy-1-seed", play: busyDeploy(1)}
 	DeployThreeSeeds = Situation{Name: "deploy-3-seeds", play: busyDeploy(3)}

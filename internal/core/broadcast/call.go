@@ -2,7 +2,6 @@ package broadcast
 
 import (
 	"math"
-	"slices"
 )
 
 // overhead is the number of additional bytes of a user message in a packet: 2
@@ -38,8 +37,8 @@ type Report struct {
 	NumNodes        int // the result of that function; 0 if it is nil
 	Transmissions   int // of each broadcast, as it follows from these two
 
-	Returned int  // number of messages
-	New      bool // some of them were never returned before
+	Returned int // number of messages
+	NewBytes int // size of those that were never returned before
 
 	Remaining     int // the limit that all remaining messages would need; 0 if there are none
 	FewestSent    int // the transmissions of the one that has had fewest
@@ -50,9 +49,14 @@ type Report struct {
 // were the only one, no other member would ever hear from this one.
 func usesRing(transmissions int) bool { return transmissions > 1 }
 
-// isNew reports whether the messages should go to the successor.
-func (c *call) isNew() bool {
-	return slices.ContainsFunc(c.reports, func(r Report) bool { return r.New && usesRing(r.Transmissions) })
+// newBytes returns the size of the messages that should go to the successor.
+func (c *call) newBytes() (n int) {
+	for _, r := range c.reports {
+		if usesRing(r.Transmissions) {
+			n += r.NewBytes
+		}
+	}
+	return n
 }
 
 // fromQueues returns the number of messages that queues have returned.

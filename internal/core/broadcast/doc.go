@@ -11,7 +11,7 @@
 // it runs dry now and then, because some return their state in every call.
 //
 // When may the node send? See pacer.go. A new broadcast is sent at once, unless
-// one of two token buckets is empty: with the default settings, they allow 50
+// a token bucket is empty: with the default settings, they allow 50
 // sends and 576 KiB per second. Retransmissions that the first send has left
 // wait up to half a GossipInterval, to share the packets of the next broadcast.
 //

@@ -112,16 +112,28 @@ func (s *Sender) lastSend(hurryUntil time.Time) Progress {
 	default:
 		s.Wake()
 		s.leaves = true
-		done = !s.Send() || s.demand <= poll && !s.app.mayHaveMore() && !s.isSendingLarge()
+		done = !s.Send() || !s.hasMore()
 		s.leaves = false
 	}
 	return Progress{Remainder: s.remainder(), Done: done, LastAt: s.app.lastAt}
+}
+
+// hasMore reports whether further sends would bring the members something.
+func (s *Sender) hasMore() bool {
+	return s.shared != nil && s.shared.demand() > poll ||
+		s.app.latest.queuesDemand() != none || s.app.needsMoreCalls() || s.app.mayHaveMore() || s.isSendingLarge()
 }
 
 // mayHaveMore reports whether a source that the node cannot see into has been
 // returning messages. An endless one has nothing that its peers lack.
 func (a *appSource) mayHaveMore() bool {
 	return a.kind == runsDry && !a.isDry() && a.Now().Sub(a.lastAt) < a.GossipInterval
+}
+
+// fitsOnePacket reports whether the source has messages left, but no backlog.
+func (a *appSource) fitsOnePacket() bool {
+	queues := a.latest.queuesDemand()
+	return queues == retransmit || queues == none && a.mayHaveMore() && !a.full
 }
 
 // mayHaveQueued reports whether a TransmitLimitedQueue may have messages, apart

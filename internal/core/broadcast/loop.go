@@ -138,8 +138,8 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 	case <-only(asleep, l.polled):
 		s.app.notified()
 		s.Wake()
-	case <-only(asleep && s.app.wakesOnMessage(), l.received):
-		s.Wake()
+	case <-only(s.demand < more && s.app.wakesOnMessage(), l.received):
+		s.demand = more
 	case <-only(s.demand == none && !s.app.notifies, l.probed):
 		s.Wake()
 	case <-only(l.alone, l.joined):

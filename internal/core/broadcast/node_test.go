@@ -86,7 +86,7 @@ func (q *testQueue) get(overhead, limit int) [][]byte {
 	msgs, _ := q.queue.Take(nil, nil, &room, q.transmissions)
 	node.Report(Report{
 		Overhead: overhead, Limit: limit, RetransmitMult: 4, NumNodes: 2, Transmissions: q.transmissions,
-		Returned: len(msgs), New: q.queue.Load().Fresh < fresh,
+		Returned: len(msgs), NewBytes: fresh - q.queue.Load().Fresh,
 		Remaining: q.queue.ListSize(overhead), FewestSent: q.queue.FewestSent(), LongestUnsent: q.queue.LongestFresh(),
 	})
 	return msgs
@@ -200,11 +200,11 @@ func (n *testNode) wantSend(want ...string) {
 func (n *testNode) run(d time.Duration, echo bool) (packets int) {
 	end := n.now.Add(d)
 	for at, ok := n.Due(); ok && !at.After(end); at, ok = n.Due() {
-		n.now = later(n.now, at)
+		n.now = latest(n.now, at)
 		n.Send()
 		sent := len(n.take())
 		if packets += sent; echo && sent > 0 && n.app.wakesOnMessage() {
-			n.Wake()
+			n.demand = max(n.demand, more)
 		}
 	}
 	n.now = end

@@ -1,6 +1,9 @@
 package broadcast
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 const (
 	// sendsPerInterval is the sustained rate of sends, per GossipInterval: one
@@ -16,22 +19,34 @@ const (
 	// bytesPerSecond is the sustained rate of broadcasts. It is three times that
 	// of membership broadcasts, because an application may write all the time.
 	bytesPerSecond = 576 << 10
+	// newBytesPerSecond is the share of new broadcasts in that, with the default
+	// RetransmitMult. Among few members a send has fewer packets, and a burst
+	// would otherwise arrive two to four times as fast as in a larger cluster.
+	newBytesPerSecond = bytesPerSecond / 4
 	// burstTime is how long unused bytes are saved.
 	burstTime = time.Second / 2
 )
 
-// A pacer decides when the node may send. It has two token buckets:
+// A pacer decides when the node may send. It has three token buckets:
 //
-//	bucket  rate                               capacity
-//	sends   sendsPerInterval / GossipInterval  burstSends
-//	bytes   bytesPerSecond                     bytesPerSecond * burstTime
+//	bucket    rate                               capacity
+//	sends     sendsPerInterval / GossipInterval  burstSends
+//	bytes     bytesPerSecond                     its rate * burstTime
+//	newBytes  newBytesPerSecond                  its rate * burstTime
 //
-// A send may begin while neither is in debt, and is paid for afterwards, when
-// its size is known.
+// A send may begin while none is in debt, and is paid for afterwards, when its
+// size is known.
 type pacer struct {
-	interval     time.Duration // GossipInterval
-	began        time.Time     // polls follow it after whole intervals
-	sends, bytes bucket
+	interval time.Duration // GossipInterval
+	began    time.Time     // polls follow it after whole intervals
+
+	sends, bytes, newBytes bucket
+}
+
+// volume is the size of a send.
+type volume struct {
+	packets, bytes int
+	newBytes       int // of first transmissions, counted only among few members
 }
 
 // gap returns the time between two sends at the sustained rate.
@@ -47,28 +62,13 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 		cost = p.gap() / backlogPackets * time.Duration(sent.packets)
 	}
 	p.sends.spend(now, cost, (burstSends-1)*p.gap())
-	p.bytes.spend(now, time.Second*time.Duration(sent.bytes)/bytesPerSecond, burstTime)
+	p.newBytes.spend(now, time.Second*time.Duration(sent.newBytes)/newBytesPerSecond, burstTime)
+	p.spendBytes(now, sent.bytes)
 }
 
-// volume is the size of a send.
-type volume struct{ packets, bytes int }
-
-// A bucket is a token bucket whose tokens are units of time. The zero value is
-// full.
-type bucket struct {
-	paidAt time.Time // until then it is in debt
-}
-
-// spend takes cost from a bucket that saves up to capacity.
-func (b *bucket) spend(now time.Time, cost, capacity time.Duration) {
-	b.paidAt = later(b.paidAt, now.Add(-capacity)).Add(cost)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
+// spendBytes pays for packets that only the bucket of bytes limits.
+func (p *pacer) spendBytes(now time.Time, bytes int) {
+	p.bytes.spend(now, time.Second*time.Duration(bytes)/bytesPerSecond, burstTime)
 }
 
 // A demand says how soon a source needs the next send. The more urgent one is
@@ -77,11 +77,11 @@ type demand int
 
 const (
 	none       demand = iota // it has nothing, and wakes the node when it does
-	poll                     // only a call shows what it has
-	retransmit               // the ring has each message, so the rest matters only if packets are lost
-	more                     // it has messages that some members still lack
-	backlog                  // its messages fill several packets
-	woken                    // it may have a new message
+	poll                     // only a call shows what it has: once per interval
+	retransmit               // the ring has each message, so the rest can wait for half an interval
+	more                     // it probably has messages that members lack: after a gap
+	backlog                  // its messages fill several packets: at once
+	woken                    // it has announced a new message: at once
 )
 
 // due returns when a demand is served, if the latest send was at the given time.
@@ -97,5 +97,18 @@ func (p *pacer) due(d demand, sentAt time.Time) time.Time {
 	case more:
 		delay = p.gap()
 	}
-	return later(sentAt.Add(delay), later(p.sends.paidAt, p.bytes.paidAt))
+	return latest(sentAt.Add(delay), p.sends.paidAt, p.bytes.paidAt, p.newBytes.paidAt)
 }
+
+// A bucket is a token bucket whose tokens are units of time. The zero value is
+// full.
+type bucket struct {
+	paidAt time.Time // until then it is in debt
+}
+
+// spend takes cost from a bucket that saves up to capacity.
+func (b *bucket) spend(now time.Time, cost, capacity time.Duration) {
+	b.paidAt = latest(b.paidAt, now.Add(-capacity)).Add(cost)
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

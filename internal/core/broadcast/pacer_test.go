@@ -21,7 +21,7 @@ func paced(p *pacer, start, end time.Duration, size volume, isBacklog bool) (tim
 }
 
 func TestFourSendsPassAtOnceAfterAPause(t *testing.T) {
-	p, small := &pacer{interval: interval}, volume{4, 400}
+	p, small := &pacer{interval: interval}, volume{packets: 4, bytes: 400}
 	for _, start := range []time.Duration{0, time.Hour} {
 		got := paced(p, start, start+50*ms, small, false)
 		if want := []time.Duration{start, start, start, start, start + 20*ms, start + 40*ms}; !slices.Equal(got, want) {
@@ -47,13 +47,14 @@ func TestSustainedRates(t *testing.T) {
 		isBacklog bool
 		perSecond int // packets
 	}{
-		"new broadcasts":           {interval, volume{4, 400}, false, 200},
-		"new broadcasts in a WAN":  {500 * ms, volume{4, 400}, false, 80},
-		"half-full backlog":        {interval, volume{4, 4 * 710}, true, 650},
-		"full backlog":             {interval, volume{4, 4 * 1400}, true, bytesPerSecond / 1400},
-		"full backlog of a pair":   {interval, volume{1, 1400}, true, bytesPerSecond / 1400},
-		"full backlog in a WAN":    {500 * ms, volume{4, 4 * 1400}, true, 260},
-		"packets beyond the limit": {interval, volume{1, 64 << 10}, false, 9},
+		"new broadcasts":           {interval, volume{packets: 4, bytes: 400}, false, 200},
+		"new broadcasts in a WAN":  {500 * ms, volume{packets: 4, bytes: 400}, false, 80},
+		"half-full backlog":        {interval, volume{packets: 4, bytes: 4 * 710}, true, 650},
+		"full backlog":             {interval, volume{packets: 4, bytes: 4 * 1400}, true, bytesPerSecond / 1400},
+		"full backlog of a pair":   {interval, volume{packets: 1, bytes: 1400}, true, bytesPerSecond / 1400},
+		"full backlog in a WAN":    {500 * ms, volume{packets: 4, bytes: 4 * 1400}, true, 260},
+		"a burst among few":        {interval, volume{packets: 1, bytes: 1400, newBytes: 1400}, true, bytesPerSecond / 4 / 1400},
+		"packets beyond the limit": {interval, volume{packets: 1, bytes: 64 << 10}, false, 9},
 	} {
 		p := &pacer{interval: c.interval}
 		paced(p, 0, 10*time.Second, c.size, c.isBacklog) // uses up what the buckets have saved
@@ -65,7 +66,7 @@ func TestSustainedRates(t *testing.T) {
 }
 
 func TestBytesOfHalfASecondAreSaved(t *testing.T) {
-	sends := paced(&pacer{interval: ms}, 0, 10*ms, volume{1, bytesPerSecond / 10}, false)
+	sends := paced(&pacer{interval: ms}, 0, 10*ms, volume{packets: 1, bytes: bytesPerSecond / 10}, false)
 	if len(sends) != 6 {
 		t.Errorf("%d sends at once, want 5 from the savings and one on credit", len(sends))
 	}

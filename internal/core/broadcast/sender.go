@@ -104,7 +104,11 @@ func (s *Sender) Send() bool {
 	if s.app != nil {
 		s.demand = max(s.demand, s.sendFromApp(to))
 	}
-	s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
+	if s.leaves {
+		s.pacer.spendBytes(s.sentAt, s.sent.bytes)
+	} else {
+		s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
+	}
 	return true
 }
 
@@ -112,7 +116,7 @@ func (s *Sender) Send() bool {
 func (s *Sender) sendFromApp(to swim.Receivers) demand {
 	s.app.beginSend()
 	s.sendFrom(s.app, to)
-	for s.app.needsMoreCalls() || s.leaves && s.app.latest.queuesDemand() == retransmit {
+	for s.app.needsMoreCalls() || s.leaves && s.app.fitsOnePacket() {
 		if to = s.receivers(); len(to.Members) == 0 || s.sent.packets >= maxPackets {
 			break
 		}
@@ -162,6 +166,9 @@ func (s *Sender) sendFrom(src source, to swim.Receivers) {
 			receiver := s.write(c, to.Ring, left[0])
 			got, left = append(got, receiver), without(left, receiver)
 		}
+		if to.Few && !s.hurries() {
+			s.sent.newBytes += c.newBytes()
+		}
 		if to.Spare > 0 {
 			common = intersect(common, c.msgs, first)
 		}
@@ -185,7 +192,7 @@ func (s *Sender) sendFrom(src source, to swim.Receivers) {
 // A node that hurries to leave has no time for that, and first sends each message
 // once. A successor that has failed undetected then gets most of them.
 func (s *Sender) preference(first, few bool) (p Preference) {
-	if first && !few || s.sentAt.Before(s.hurriesUntil) {
+	if first && !few || s.hurries() {
 		p |= PreferNew
 	}
 	if !first {
@@ -194,10 +201,12 @@ func (s *Sender) preference(first, few bool) (p Preference) {
 	return p
 }
 
+func (s *Sender) hurries() bool { return s.sentAt.Before(s.hurriesUntil) }
+
 // write sends the messages of a call to the ring if they are new, and otherwise
 // to the given member. It returns the receiver, or the last one on the ring.
 func (s *Sender) write(c *call, ring []swim.Target, member swim.Target) swim.Target {
-	if !c.isNew() || len(ring) == 0 {
+	if c.newBytes() == 0 || len(ring) == 0 {
 		ring = []swim.Target{member}
 	}
 	msgs := s.divertLarge(c.msgs)

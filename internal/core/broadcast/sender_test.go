@@ -29,13 +29,13 @@ func TestOneSend(t *testing.T) {
 		"a slow member":                   {app: queueOf(4, "a").get, slow: "1", want: "2:a", demand: retransmit},
 		"more than a packet":              {app: queueOf(4, long, long).get, want: "1:L 2:L", demand: backlog},
 		"a message that fits no packet":   {app: queueOf(4, long+long).get, demand: poll},
-		"no queue, until it is dry":       {app: script("a b", "a", "", "c"), want: "1:a,b 2:a 1:c", demand: poll},
-		"but not after a full packet":     {app: script("a", long, "c"), want: "1:a 2:L", demand: poll},
+		"messages without a queue":        {app: script("a b", "", "a", "c"), want: "1:a,b 2:a", demand: more},
+		"they fill a packet":              {app: script("a", long, "c"), want: "1:a 2:L", demand: poll},
 		"a queue and another source":      {app: both(script("b"), queueOf(4, "a").get), want: "1:b,a 2:a", demand: more},
 		"the last shared data":            {app: queueOf(4).get, option: shared("a"), want: "1:a", demand: none},
 		"a backlog of shared data":        {app: script(), option: shared(long, long, long), want: "1:L 2:L", demand: backlog},
 		"shared data that do not fit":     {app: queueOf(4).get, option: shared(long + long), demand: poll},
-		"shared data and application":     {app: script("a"), option: shared(long, long), want: "1:L 2:L 1:a", demand: poll},
+		"shared data and application":     {app: script("a"), option: shared(long, long), want: "1:L 2:L 1:a", demand: more},
 		"no large broadcasts":             {app: queueOf(4).get, option: (&largeSink{busyAt: 1}).install, demand: none},
 		"large broadcasts have to wait":   {app: queueOf(4).get, option: new(largeSink).install, demand: more},
 		"a short one instead of a large":  {app: queueOf(4, "a").get, option: (&largeSink{busyAt: 1}).install, want: "1:a 2:a 1:a", demand: retransmit},
@@ -104,15 +104,17 @@ func TestSpareTransmissions(t *testing.T) {
 		results []string
 		spare   int
 		want    string
+		next    string // the next send
 	}{
-		"they are left out":                  {[]string{"a", "a", "a", "a"}, 2, "1:a 2:a"},
-		"but not more of them":               {[]string{"a", "a", "a", "a"}, 1, "1:a 2:a 1:a"},
-		"nor those that a member has missed": {[]string{"a b", "a c", "a b c"}, 3, "1:a,b 2:a,c 1:b,c"},
+		"they are left out":                  {[]string{"a", "a", "a", "a"}, 2, "1:a 2:a", ""},
+		"but not more of them":               {[]string{"a", "a", "a", "a"}, 1, "1:a 2:a", "1:a"},
+		"nor those that a member has missed": {[]string{"a b", "a c", "a b c"}, 3, "1:a,b 2:a,c 1:b,c", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t, 5, script(c.results...))
 			n.spare = c.spare
 			n.wantSend(strings.Fields(c.want)...)
+			n.wantSend(strings.Fields(c.next)...)
 		})
 	}
 }

@@ -156,13 +156,14 @@ func (a *appSource) isDry() bool {
 }
 
 // needsMoreCalls reports whether only further calls can show what the source has
-// left. A send makes them at once, or a busy source would never be seen dry.
+// left. A send then makes them at once. A busy source would otherwise get new
+// messages between any two sends, and never be seen dry.
 func (a *appSource) needsMoreCalls() bool {
 	switch {
 	case a.isDry() || a.latest.queuesDemand() != none:
 		return false
 	case a.kind == runsDry:
-		return !a.full && !a.notifies
+		return a.roomy > maxRoomy/4
 	}
 	return a.kind == queued // a queue that has not been asked has messages
 }
@@ -173,12 +174,12 @@ func (a *appSource) demand() demand {
 	switch {
 	case a.isDry() && a.port.queuesAreEmpty() && (a.notifies || a.kind == queued && a.PollsAtProbes):
 		return none
-	case a.isDry():
-		return poll
-	case a.kind == runsDry && a.notifies && a.full:
+	case a.kind != runsDry:
+		return max(queues, poll)
+	case a.full && a.notifies:
 		return backlog
-	case a.kind == runsDry && (a.notifies || queues != none):
-		return max(queues, more) // retransmissions may take the room of its other messages
+	case !a.full && a.Now().Sub(a.lastAt) < a.GossipInterval/2: // one message rarely comes alone
+		return max(queues, more)
 	}
 	return max(queues, poll)
 }
