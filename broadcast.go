@@ -38,10 +38,9 @@ type UniqueBroadcast interface {
 }
 
 // PollBroadcasts notifies the node of new broadcasts. The node then calls
-// Delegate.GetBroadcasts within a few milliseconds, and repeatedly until
-// GetBroadcasts returns nothing. If the broadcasts are in a
-// TransmitLimitedQueue, PollBroadcasts is not needed, because the queue
-// notifies the node.
+// Delegate.GetBroadcasts at once, and repeatedly until it returns nothing. If
+// the broadcasts are in a TransmitLimitedQueue, PollBroadcasts is not needed,
+// because the queue notifies the node.
 //
 // After the first call of PollBroadcasts, the node no longer calls
 // GetBroadcasts every GossipInterval. So PollBroadcasts must then be called for

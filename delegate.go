@@ -26,7 +26,8 @@ type Delegate interface {
 
 	// NotifyMsg handles a user message: a message or broadcast of the
 	// application. The slice belongs to the application. A message does not
-	// contain its sender, and a broadcast usually arrives several times.
+	// contain its sender, and a broadcast usually arrives several times. It
+	// may arrive before NotifyJoin for a sender that has just joined.
 	//
 	// Messages from packets are delivered in order by one goroutine. If more
 	// than about Config.HandoffQueueDepth of them wait, further ones are
@@ -48,18 +49,23 @@ type Delegate interface {
 	// GetBroadcasts is also called with that overhead and twice that limit, to
 	// get one large message.
 	//
-	// Calls of GetBroadcasts do not overlap. It is called within a few
-	// milliseconds after a TransmitLimitedQueue that it uses got a broadcast,
-	// and after PollBroadcasts or NotifyMsg. Otherwise the first message may
-	// wait for a Config.GossipInterval, or for a Config.ProbeInterval if all
-	// earlier ones came from such a queue. Leave also calls it, sometimes with a
-	// limit of 0.
+	// Calls of GetBroadcasts do not overlap. It is called at once when a
+	// TransmitLimitedQueue that it uses gets a broadcast, and after
+	// PollBroadcasts. Any other message waits until a message is received, or
+	// for up to a Config.GossipInterval. The first one waits for up to a
+	// Config.ProbeInterval if all earlier ones came from such a queue. Leave
+	// also calls GetBroadcasts, sometimes with a limit of 0.
+	//
+	// GetBroadcasts may return the current state in every call. If it has not
+	// run dry for 128 packets with room left, or for 300 gossip intervals, it
+	// is called only Config.GossipNodes times per interval until it does.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one
-	// of the two nodes is joining. It is called for push/pulls, and by Leave if
-	// broadcasts remain. If it blocks for longer than Config.TCPTimeout, the
-	// push/pull fails. The slice must not be modified afterwards.
+	// of the two nodes is joining. It is called for push/pulls, and for the
+	// handover of a node that leaves with unsent broadcasts: on that node, and
+	// sometimes on the receiver. If it blocks for longer than Config.TCPTimeout,
+	// the push/pull fails. The slice must not be modified afterwards.
 	LocalState(join bool) []byte
 
 	// MergeRemoteState handles the state of another node. It is not called for

@@ -23,7 +23,7 @@ import (
 //
 // Call GetBroadcasts on the goroutine of Delegate.GetBroadcasts, so that the
 // queue finds its node. Otherwise the node logs none of the warnings below, new
-// broadcasts wait for the next gossip round or for Memberlist.PollBroadcasts,
+// broadcasts wait for up to a GossipInterval or for Memberlist.PollBroadcasts,
 // and one in thirty misses a member.
 //
 // Set NumNodes and RetransmitMult before use. The node logs a warning, once, if

@@ -396,7 +396,7 @@ func TestUserBroadcastLatency(t *testing.T) {
 		slices.Sort(allTimes)
 		half, all := halfTimes[messages/2], allTimes[messages/2] // the medians
 		t.Logf("half of the nodes after %v, all after %v, %d missed", half, all, missed)
-		halfLimit, allLimit := 15*time.Millisecond, 40*time.Millisecond
+		halfLimit, allLimit := 2*time.Millisecond, 4*time.Millisecond
 		if longtest.Race() { // the race detector changes the order in which goroutines run
 			halfLimit, allLimit = 2*halfLimit, 2*allLimit
 		}
@@ -499,8 +499,7 @@ func (o *polledDelegate) countCalls() int {
 	return o.calls - before
 }
 
-// noProbes disables probes, because GetBroadcasts is also called for each ping
-// and ack.
+// noProbes disables probes, because GetBroadcasts may be called after each.
 func noProbes(c *Config) { c.ProbeInterval = 0 }
 
 // After the first call of PollBroadcasts, the node no longer calls
@@ -570,8 +569,8 @@ func TestQueueNotifiesNode(t *testing.T) {
 	})
 }
 
-// Without gossip rounds, user broadcasts travel in the packets of probes.
-func TestBroadcastsArePiggybacked(t *testing.T) {
+// Without gossip rounds, user broadcasts follow the packets of probes.
+func TestBroadcastsFollowProbes(t *testing.T) {
 	for _, interval := range []time.Duration{0, time.Hour} {
 		InVirtualTime(t, func(t *testing.T, env *Env) {
 			o := newPolledDelegate()

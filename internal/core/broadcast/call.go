@@ -10,10 +10,15 @@ const overhead = 3
 
 // A call is the record of one call of GetBroadcasts.
 type call struct {
-	prefer  Preference // what the node asks of queues
-	msgs    [][]byte   // the result
-	reports []Report   // one for each queue that was asked
-	filled  bool       // GetBroadcasts has itself queued a broadcast
+	prefer Preference // what the node asks of queues
+
+	// What happens during the call, guarded by port.mu:
+	reports []Report // one for each queue that was asked
+	filled  bool     // GetBroadcasts has itself queued a broadcast
+
+	msgs   [][]byte // the result
+	full   bool     // another message like these would not have fit
+	isKept bool     // they are kept for Loop.Repeat
 }
 
 // A Preference tells a queue which messages to return. If it has none of these,
@@ -59,22 +64,24 @@ func (c *call) newBytes() (n int) {
 	return n
 }
 
-// fromQueues returns the number of messages that queues have returned.
-func (c *call) fromQueues() (n int) {
+// announced returns the number of messages of which a queue has told the node
+// before the call.
+func (c *call) announced() (n int) {
+	if c.filled {
+		return 0
+	}
 	for _, r := range c.reports {
 		n += r.Returned
 	}
 	return n
 }
 
-// isUnannounced reports whether there are messages of which no queue has told
-// the node beforehand.
-func (c *call) isUnannounced() bool { return c.filled || len(c.msgs) > c.fromQueues() }
+func (c *call) isUnannounced() bool { return c.filled || len(c.msgs) > c.announced() }
 
 // queuesDemand returns what the queues need for their remaining messages. A
 // queue that has returned nothing is not worth a further send.
 func (c *call) queuesDemand() (d demand) {
-	if c.filled || c.fromQueues() == 0 {
+	if c.announced() == 0 {
 		return none
 	}
 	for _, r := range c.reports {

@@ -8,7 +8,8 @@
 // What does the application have? See source.go. A TransmitLimitedQueue wakes
 // the node, and reports which messages are new and what remains (link.go). Any
 // other source is polled every GossipInterval. It gets further sends only while
-// it runs dry now and then, because some return their state in every call.
+// it runs dry now and then, because some return their state in every call
+// (dryness.go).
 //
 // When may the node send? See pacer.go. A new broadcast is sent at once, unless
 // a token bucket is empty: with the default settings, they allow 50

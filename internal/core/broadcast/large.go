@@ -9,11 +9,15 @@ import "slices"
 // megabytes.
 const largePerSend = 16
 
-// Large sends large broadcasts. See the methods of bulk.Broadcaster.
+// Large sends large broadcasts, as bulk.Broadcaster does.
 type Large interface {
+	// Broadcast sends a message to all members. It does not block.
 	Broadcast(msg []byte)
+	// MaxLength returns the length of the longest broadcast.
 	MaxLength() int
+	// Busy reports whether no more should be taken from the application.
 	Busy() bool
+	// Pending returns the number and size of those that are being sent.
 	Pending() (messages, size int)
 }
 

@@ -65,7 +65,8 @@ func (l *Loop) Flush(ctx context.Context) Progress {
 		if progress.Done && pauseEnd.IsZero() {
 			pauseEnd = progress.LastAt.Add(l.sender.GossipInterval)
 		}
-		if progress.Done = progress.Done && !time.Now().Before(pauseEnd); progress.Done || !l.sleep(ctx) {
+		progress.Done = progress.Done && !time.Now().Before(pauseEnd)
+		if progress.Done || !l.sleep(ctx) {
 			return progress
 		}
 	}
@@ -120,39 +121,37 @@ func (s *Sender) lastSend(hurryUntil time.Time) Progress {
 
 // hasMore reports whether further sends would bring the members something.
 func (s *Sender) hasMore() bool {
-	return s.shared != nil && s.shared.demand() > poll ||
-		s.app.latest.queuesDemand() != none || s.app.needsMoreCalls() || s.app.mayHaveMore() || s.isSendingLarge()
+	return s.shared != nil && s.shared.demand() > poll || s.app.rest() != none || s.isSendingLarge()
 }
 
-// mayHaveMore reports whether a source that the node cannot see into has been
-// returning messages. An endless one has nothing that its peers lack.
-func (a *appSource) mayHaveMore() bool {
-	return a.kind == runsDry && !a.isDry() && a.Now().Sub(a.lastAt) < a.GossipInterval
-}
-
-// fitsOnePacket reports whether the source has messages left, but no backlog.
-func (a *appSource) fitsOnePacket() bool {
-	queues := a.latest.queuesDemand()
-	return queues == retransmit || queues == none && a.mayHaveMore() && !a.full
-}
-
-// mayHaveQueued reports whether a TransmitLimitedQueue may have messages, apart
-// from the state that an endless source queues in each call.
-func (a *appSource) mayHaveQueued() bool {
-	return !a.port.queuesAreEmpty() && !(a.kind == endless && a.latest.filled)
-}
-
-// remainder calls GetBroadcasts without room for a message, so that each queue
-// reports what it has.
-func (s *Sender) remainder() Remainder {
-	if s.app.mayHaveMore() && s.app.latest.queuesDemand() == none || s.isSendingLarge() {
-		return AtRisk
+// rest returns what the latest take has left: none, more or backlog. The state of
+// an endless source does not count.
+func (a *appSource) rest() demand {
+	c := a.latest
+	switch queues := c.queuesDemand(); {
+	case queues != none:
+		return max(queues, more)
+	case len(c.msgs) == 0 || a.isDry() || a.kind() == endless:
+		return none
+	case c.full:
+		return backlog
 	}
-	if !s.app.mayHaveQueued() {
+	return more
+}
+
+// remainder returns whether broadcasts are at risk. It calls GetBroadcasts without
+// room for a message, so that each queue reports what it has. Any other source
+// is at risk until it is dry.
+func (s *Sender) remainder() Remainder {
+	a := s.app
+	switch {
+	case s.isSendingLarge() || a.kind() == runsDry && a.rest() != none && a.latest.queuesDemand() == none:
+		return AtRisk
+	case a.port.queuesAreEmpty() || a.kind() == endless && a.latest.filled:
 		return Safe
 	}
 	to := s.receivers()
-	c := s.app.call(overhead, 0, 0)
+	c := a.call(overhead, 0, 0)
 	if len(to.Members) > 0 {
 		s.write(c, to.Ring, to.Members[0]) // the application may ignore the limit
 	}

@@ -138,7 +138,7 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 	case <-only(asleep, l.polled):
 		s.app.notified()
 		s.Wake()
-	case <-only(s.demand < more && s.app.wakesOnMessage(), l.received):
+	case <-only(s.demand < more && s.app.kind() == runsDry, l.received):
 		s.demand = more
 	case <-only(s.demand == none && !s.app.notifies, l.probed):
 		s.Wake()

@@ -203,7 +203,7 @@ func (n *testNode) run(d time.Duration, echo bool) (packets int) {
 		n.now = latest(n.now, at)
 		n.Send()
 		sent := len(n.take())
-		if packets += sent; echo && sent > 0 && n.app.wakesOnMessage() {
+		if packets += sent; echo && sent > 0 && n.app.kind() == runsDry {
 			n.demand = max(n.demand, more)
 		}
 	}

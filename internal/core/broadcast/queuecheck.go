@@ -41,7 +41,8 @@ func (q *queueChecker) checkTransmissions(r *Report) {
 	if r.RetransmitMult > 0 {
 		needed = min(needed, gossip.TransmitLimit(r.RetransmitMult, members))
 	}
-	if q.warnedFew = max(1, r.Transmissions) < needed; q.warnedFew {
+	if max(1, r.Transmissions) < needed {
+		q.warnedFew = true
 		q.Log.Warn("few transmissions", fewTransmissionsWarning,
 			slog.Int("RetransmitMult", r.RetransmitMult), slog.Int("NumNodes", r.NumNodes), slog.Int("members", members))
 	}
@@ -54,7 +55,8 @@ func (q *queueChecker) checkSize(r *Report) {
 	} else {
 		limit -= r.Overhead - overhead // the Delegate may add a header
 	}
-	if q.warnedOversize = r.LongestUnsent > limit; q.warnedOversize {
+	if r.LongestUnsent > limit {
+		q.warnedOversize = true
 		q.Log.Warn("oversized broadcast", oversizedWarning, slog.Int("bytes", r.LongestUnsent), slog.Int("limit", limit))
 	}
 }

@@ -13,17 +13,23 @@ import (
 // transmissions of a broadcast among 1,000 members.
 const maxPackets = 32
 
-// Members knows who receives broadcasts. See the methods of swim.Machine.
+// Members knows who receives broadcasts, as swim.Machine does.
 type Members interface {
+	// Receivers chooses the members for a send.
 	Receivers(count int) swim.Receivers
+	// Received records which of them have got a packet.
 	Received(to []swim.Target)
+	// NumAlive returns the number of members, including this node.
 	NumAlive() int
 }
 
-// Packets sends packets of user messages. See the methods of packet.Endpoint.
+// Packets sends packets of user messages, as packet.Endpoint does.
 type Packets interface {
+	// UserRoom returns the number of bytes for messages in a packet.
 	UserRoom() int
+	// IsSlow reports whether packets to a member wait in the transport.
 	IsSlow(to swim.Peer) bool
+	// SendBroadcasts sends messages in as many packets as they need.
 	SendBroadcasts(to swim.Target, msgs [][]byte)
 }
 
@@ -71,7 +77,10 @@ func NewSender(o Options) *Sender {
 
 // useApp adds the application as a source.
 func (s *Sender) useApp(p *port, getBroadcasts func(overhead, limit int) [][]byte) {
-	s.app = &appSource{Options: &s.Options, getBroadcasts: getBroadcasts, port: p, checker: queueChecker{Options: &s.Options}}
+	s.app = &appSource{
+		Options: &s.Options, getBroadcasts: getBroadcasts, port: p, checker: queueChecker{Options: &s.Options},
+		dryness: dryness{interval: s.GossipInterval}, latest: new(call),
+	}
 	s.pollLater()
 }
 
@@ -116,7 +125,7 @@ func (s *Sender) Send() bool {
 func (s *Sender) sendFromApp(to swim.Receivers) demand {
 	s.app.beginSend()
 	s.sendFrom(s.app, to)
-	for s.app.needsMoreCalls() || s.leaves && s.app.fitsOnePacket() {
+	for s.app.needsMoreCalls() || s.leaves && s.app.rest() == more {
 		if to = s.receivers(); len(to.Members) == 0 || s.sent.packets >= maxPackets {
 			break
 		}
@@ -144,7 +153,7 @@ func (s *Sender) follow(member swim.Target) {
 // rounds. Members whose packets wait in the transport are left out.
 func (s *Sender) receivers() swim.Receivers {
 	count := s.GossipNodes + 1
-	if s.demand == poll && s.app != nil && s.app.kind == endless {
+	if s.demand == poll && s.app != nil && s.app.kind() == endless {
 		count = s.GossipNodes
 	}
 	to := s.Members.Receivers(count)
@@ -213,7 +222,7 @@ func (s *Sender) write(c *call, ring []swim.Target, member swim.Target) swim.Tar
 	for _, to := range ring {
 		s.writeTo(to, msgs)
 	}
-	if s.HasZone && s.app != nil && c == &s.app.latest {
+	if c.isKept {
 		s.recent.add(msgs, s.sentAt)
 	}
 	return ring[len(ring)-1]

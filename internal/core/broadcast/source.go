@@ -21,31 +21,16 @@ type source interface {
 type kind int
 
 const (
+	// queued means that each message has come from a TransmitLimitedQueue, which
+	// has announced it. Such an application needs no polls.
+	queued kind = iota
 	// runsDry is a source that the node cannot see into, such as a queue of the
 	// application's own. It is polled. A received message causes a send too,
 	// because the application may pass it on. Each application begins as this.
-	runsDry kind = iota
-	// endless is such a source if it has not run dry for long. It probably
-	// returns its state in every call, so it is only polled: otherwise each send
-	// would cause the next one at its receivers.
+	runsDry
+	// endless is such a source if it has not run dry for long: see dryness. It is
+	// only polled, or each send would cause the next one at its receivers.
 	endless
-	// queued means that each message has come from a TransmitLimitedQueue, which
-	// has announced it. Such an application needs no polls.
-	queued
-)
-
-// The limits between runsDry and endless.
-const (
-	// dryCalls is how many empty results in a row show that a source is dry. It
-	// may ask several queues in turn, or skip a call now and then.
-	dryCalls = 4
-	// maxRoomy is how many packets in a row may have room left. A queue that fits
-	// into a packet is dry after the transmissions of one broadcast.
-	maxRoomy = 128
-	// maxBacklog is how many gossip intervals a backlog of full packets may last:
-	// a minute by default. It is maxFirstBacklog if the source was never dry.
-	maxBacklog      = 300
-	maxFirstBacklog = 10
 )
 
 // appSource is the application's Delegate.
@@ -54,39 +39,56 @@ type appSource struct {
 	getBroadcasts func(overhead, limit int) [][]byte
 	port          *port
 	checker       queueChecker
-	latest        call
 
-	kind        kind
-	unannounced bool      // some message has come without a queue's notice, so kind is never queued
-	notifies    bool      // the application has called PollBroadcasts
-	wasDry      bool      // it has run dry before, so each of its queues has been called
-	empty       int       // results in a row without a message
-	roomy       int       // unannounced results in a row that had room left
-	full        bool      // the latest unannounced result has filled its packet
-	dryBy       time.Time // when a source that has not run dry becomes endless
-	lastAt      time.Time // of the latest message, unless that came from an endless source
+	// These facts decide its kind. The first three never become false again.
+	hasQueue    bool // a queue has reported
+	unannounced bool // a message has come without a queue's notice
+	notifies    bool // it has called PollBroadcasts
+	dryness     dryness
+
+	latest *call     // of take
+	lastAt time.Time // of the latest message, unless that was the state of an endless source
+}
+
+func (a *appSource) kind() kind {
+	switch {
+	case a.hasQueue && !a.unannounced:
+		return queued
+	case a.dryness.endless:
+		return endless
+	}
+	return runsDry
 }
 
 // call calls GetBroadcasts, and returns the record.
 func (a *appSource) call(overhead, limit int, prefer Preference) *call {
-	c := &a.latest
-	*c = call{prefer: prefer, reports: c.reports[:0]}
+	c := &call{prefer: prefer, isKept: a.HasZone}
 	a.port.setCall(c)
-	c.msgs = a.getBroadcasts(overhead, limit)
+	msgs := a.getBroadcasts(overhead, limit)
 	a.port.setCall(nil)
+	c.msgs, c.full = msgs, gossip.Fills(msgs, overhead, limit)
 	for i := range c.reports {
 		a.checker.check(&c.reports[i])
 	}
+	a.hasQueue = a.hasQueue || len(c.reports) > 0
 	a.unannounced = a.unannounced || c.isUnannounced()
-	switch {
-	case !a.unannounced && len(c.reports) > 0:
-		a.kind = queued
-	case a.unannounced && a.kind == queued:
-		a.kind = runsDry
-		a.allowBacklog(maxFirstBacklog)
-	}
-	if len(c.msgs) > 0 && (a.kind != endless || !c.filled && c.fromQueues() > 0) {
+	if len(msgs) > 0 && a.kind() != endless || c.announced() > 0 {
 		a.lastAt = a.Now()
+	}
+	return c
+}
+
+// take implements source.
+func (a *appSource) take(room int, prefer Preference) *call {
+	c := a.call(overhead, longestIn(room)+overhead, prefer)
+	a.latest = c
+	if len(c.msgs) == 0 {
+		a.dryness.sawNothing(a.Now())
+		return c
+	}
+	a.dryness.empty = 0
+	if c.isUnannounced() {
+		a.dryness.sawMessages(a.Now(), c.full)
 	}
 	return c
 }
@@ -94,91 +96,45 @@ func (a *appSource) call(overhead, limit int, prefer Preference) *call {
 // beginSend forgets that the source was dry, if a queue has messages now.
 func (a *appSource) beginSend() {
 	if !a.port.queuesAreEmpty() {
-		a.empty = 0
+		a.dryness.empty = 0
 	}
-}
-
-// take implements source.
-func (a *appSource) take(room int, prefer Preference) *call {
-	limit := longestIn(room) + overhead
-	c := a.call(overhead, limit, prefer)
-	if a.empty++; len(c.msgs) > 0 {
-		a.empty = 0
-	}
-	switch {
-	case a.empty >= dryCalls:
-		a.ranDry()
-	case c.isUnannounced():
-		a.judge(gossip.Fills(c.msgs, overhead, limit))
-	}
-	return c
-}
-
-// ranDry is called when the source has nothing left.
-func (a *appSource) ranDry() {
-	a.wasDry, a.roomy, a.full = true, 0, false
-	a.allowBacklog(maxBacklog)
-	if a.kind == endless {
-		a.kind = runsDry
-	}
-}
-
-// judge decides between runsDry and endless after an unannounced result.
-func (a *appSource) judge(full bool) {
-	if a.dryBy.IsZero() {
-		a.allowBacklog(maxFirstBacklog)
-	}
-	if a.roomy++; full {
-		a.roomy = 0
-	}
-	a.full, a.kind = full, runsDry
-	if a.roomy >= maxRoomy || a.Now().After(a.dryBy) {
-		a.kind = endless
-	}
-}
-
-func (a *appSource) allowBacklog(intervals time.Duration) {
-	a.dryBy = a.Now().Add(intervals * a.GossipInterval)
 }
 
 // notified is called after PollBroadcasts.
 func (a *appSource) notified() {
 	a.notifies = true
-	a.allowBacklog(maxBacklog)
+	a.dryness.allowBacklog(a.Now())
 }
 
-// wakesOnMessage reports whether a received message should cause a send.
-func (a *appSource) wakesOnMessage() bool { return a.kind == runsDry }
-
-// isDry implements source.
+// isDry implements source. Queues say when they are empty, but the node knows all
+// of them only after it has asked until nothing came.
 func (a *appSource) isDry() bool {
-	return a.empty >= dryCalls || a.kind == queued && a.wasDry && a.port.queuesAreEmpty()
+	return a.dryness.isDry() || a.kind() == queued && a.dryness.wasDry && a.port.queuesAreEmpty()
 }
 
 // needsMoreCalls reports whether only further calls can show what the source has
-// left. A send then makes them at once. A busy source would otherwise get new
-// messages between any two sends, and never be seen dry.
+// left. A send then makes them at once.
 func (a *appSource) needsMoreCalls() bool {
 	switch {
 	case a.isDry() || a.latest.queuesDemand() != none:
 		return false
-	case a.kind == runsDry:
-		return a.roomy > maxRoomy/4
+	case a.kind() == runsDry: // a busy queue gets new messages between any two sends
+		return a.dryness.roomy > maxRoomy/4
 	}
-	return a.kind == queued // a queue that has not been asked has messages
+	return a.kind() == queued // a queue that was not asked has messages
 }
 
 // demand implements source.
 func (a *appSource) demand() demand {
 	queues := a.latest.queuesDemand()
 	switch {
-	case a.isDry() && a.port.queuesAreEmpty() && (a.notifies || a.kind == queued && a.PollsAtProbes):
+	case a.isDry() && a.port.queuesAreEmpty() && (a.notifies || a.kind() == queued && a.PollsAtProbes):
 		return none
-	case a.kind != runsDry:
+	case a.kind() != runsDry:
 		return max(queues, poll)
-	case a.full && a.notifies:
+	case a.latest.full && a.notifies:
 		return backlog
-	case !a.full && a.Now().Sub(a.lastAt) < a.GossipInterval/2: // one message rarely comes alone
+	case !a.latest.full && a.Now().Sub(a.lastAt) < a.GossipInterval/2: // a message rarely comes alone
 		return max(queues, more)
 	}
 	return max(queues, poll)
@@ -188,14 +144,13 @@ func (a *appSource) demand() demand {
 type sharedSource struct {
 	gossip.Supplier
 	latest call
-	full   bool // the latest result has filled its packet
 }
 
 // take implements source.
 func (s *sharedSource) take(room int, _ Preference) *call {
 	left := gossip.UserRoom(room)
-	s.latest.msgs = s.Take(nil, &left)
-	s.full = gossip.Fills(s.latest.msgs, overhead, room)
+	msgs := s.Take(nil, &left)
+	s.latest = call{msgs: msgs, full: gossip.Fills(msgs, overhead, room)}
 	return &s.latest
 }
 
@@ -209,7 +164,7 @@ func (s *sharedSource) demand() demand {
 		return none
 	case s.isDry(): // nothing fits
 		return poll
-	case s.full:
+	case s.latest.full:
 		return backlog
 	}
 	return more

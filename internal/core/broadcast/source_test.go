@@ -73,8 +73,8 @@ func TestBusyHiddenQueueIsNeverEndless(t *testing.T) {
 	for range 5000 {
 		q.add("write")
 		n.Wake()
-		if n.run(20*ms, false); q.queue.Len() > 20 || n.app.kind != runsDry {
-			t.Fatalf("%d messages are queued, and the kind is %d", q.queue.Len(), n.app.kind)
+		if n.run(20*ms, false); q.queue.Len() > 20 || n.app.kind() != runsDry {
+			t.Fatalf("%d messages are queued, and the kind is %d", q.queue.Len(), n.app.kind())
 		}
 	}
 }
@@ -96,8 +96,8 @@ func TestEndlessSourceRecoversWhenItRunsDry(t *testing.T) {
 	n := newTestNode(t, 5, func(overhead, limit int) [][]byte { return get(overhead, limit) })
 	n.run(time.Second, true)
 	get = script()
-	if n.run(interval, true); n.app.kind != runsDry {
-		t.Errorf("the kind is %d", n.app.kind)
+	if n.run(interval, true); n.app.kind() != runsDry {
+		t.Errorf("the kind is %d", n.app.kind())
 	}
 }
 

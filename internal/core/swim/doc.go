@@ -85,7 +85,7 @@
 //
 //   - Failures: suspicion (its timeout and its end), verification, watch, crash,
 //     host, orphans, reply.
-//   - Broadcasts: userbroadcasts, successor, zoneloss.
+//   - Broadcasts: receivers, successor, zoneloss.
 //   - Returns: incarnation, restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: exchange (the requests of one), rows, antientropy, inquiry.
 //   - This node: link (its network connection), leave, move, comeback.

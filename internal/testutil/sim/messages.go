@@ -52,7 +52,8 @@ func (m *messages) run(s *Sim) {
 	if !m.isSet || m.pending != s.now {
 		return
 	}
-	if m.isSet = false; !m.node.stalls.paused {
+	m.isSet = false
+	if !m.node.stalls.paused {
 		m.sender.Send()
 		m.schedule()
 	}
