@@ -309,7 +309,6 @@ func TestQuery(t *testing.T) {
 			}
 		}
 		n := c.nodes[0]
-		time.Sleep(time.Second) // until n0 knows all others
 		tooLongForPacket := strings.Repeat("x", 100_000)
 		for _, req := range []string{"hello", tooLongForPacket} {
 			if got, err := echo.Call(t.Context(), n, "n1", req); err != nil || got != "n1 to n0: "+req {
