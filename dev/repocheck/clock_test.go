@@ -17,8 +17,11 @@ func TestMonotonicClock(t *testing.T) {
 		"Date", "Parse", "ParseInLocation", "MarshalBinary", "UnmarshalBinary",
 	}
 	packages := []string{".", "internal/core/broadcast", "internal/core/bulk", "internal/core/packet", "internal/core/stream", "internal/core/engine", "internal/core/sockets", "internal/core/swim", "internal/core/gossip", "internal/core/wire", "internal/core/memnet"}
-	const callsUnix = "internal/core/stream/server.go" // for a deadline in the past
-	wantPaths(t, append(packages, callsUnix)...)
+	callUnix := []string{
+		"internal/core/stream/server.go",    // for a deadline in the past
+		"internal/core/swim/incarnation.go", // for a number that outlasts the process
+	}
+	wantPaths(t, append(packages, callUnix...)...)
 	for _, f := range sources(t) {
 		if f.test || !slices.Contains(packages, f.dir) {
 			continue
@@ -33,7 +36,7 @@ func TestMonotonicClock(t *testing.T) {
 				return true
 			}
 			sel, ok := call.Fun.(*ast.SelectorExpr)
-			if !ok || !slices.Contains(notMonotonic, sel.Sel.Name) || f.path == callsUnix && sel.Sel.Name == "Unix" {
+			if !ok || !slices.Contains(notMonotonic, sel.Sel.Name) || slices.Contains(callUnix, f.path) && sel.Sel.Name == "Unix" {
 				return true
 			}
 			if pkg, ok := sel.X.(*ast.Ident); ok && pkg.Name != timeName && f.imported(pkg.Name) {
