@@ -109,6 +109,8 @@ func checkNoPath(typed string) error {
 var keyPath = regexp.MustCompile(`^(` + strings.Join([]string{
 	// a usual directory, or a URL, and any name
 	`(/(app|data|dev|etc|home|k8s|mnt|opt|root|run|srv|tmp|usr|var|Users|Volumes)|/?(config|keys|secrets?)|[a-z]{2,}:/)/[^=\n]*`,
+	// a directory of secrets anywhere, or the store of Nix
+	`([^\s#]*/[Ss]ecrets?|/nix/store)/[^=\n]*`,
 	// another absolute path, of words in lower case
 	`/[a-z]{3,}([/._-]+([a-z]+\d*|\d+))+/?`,
 	// ./, ~/, $HOME/, C:\ or \\, and words that may be capitalized

@@ -129,6 +129,7 @@ func TestParseKeyringPath(t *testing.T) {
 		"/vault/gossip/v2", "/gossip-key-file", "secrets/shop-key", "./gossip-key-new", "../shop/keyfile2", "~/.shop/key-file",
 		"$HOME/gossip-key", "${KEYS}/shop/key", "cluster-prod.key", "deploy/shop.json", `C:\ProgramData\Shop\keys`,
 		`%APPDATA%\gossip`, `\\files\shop\key`, "file:///shop/key", "vault://kv/shop1",
+		"/vault/secrets/K", "run/secrets/keys", "/Secrets/mykey12", "/nix/store/abc123def/key",
 	} {
 		for _, form := range []string{"%s", "%s\n", " %s \r\n", `"%s"`} {
 			content := fmt.Sprintf(form, path)
