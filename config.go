@@ -228,7 +228,7 @@ type Config struct {
 	// for Delegate.NotifyMsg, in at most 64 MiB. Further ones are dropped. The
 	// node warns when three quarters are used, or when a message has waited for
 	// a minute. 0 means 65536. hashicorp/memberlist has 1024, but sends a burst
-	// much more slowly.
+	// much more slowly. Duplicates may be dropped sooner: see Delegate.NotifyMsg.
 	//
 	// Any other value than the default also sets the number of packets that can
 	// wait for AliveDelegate.NotifyAlive, which is otherwise 1024.

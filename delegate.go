@@ -31,7 +31,9 @@ type Delegate interface {
 	//
 	// Messages from packets are delivered in order by one goroutine. If more
 	// than about Config.HandoffQueueDepth of them wait, further ones are
-	// dropped.
+	// dropped. If that happens, or if 1,024 wait and the first has waited for
+	// 2 s, NotifyMsg is behind. Until it has caught up, a message that equals a
+	// waiting one is dropped, too.
 	//
 	// Messages from streams are delivered concurrently. If too many of them
 	// wait, their senders block, and calls of MergeRemoteState may be skipped.

@@ -33,8 +33,11 @@ const (
 	longWait = time.Minute
 )
 
-// MessageQueue is the name of the queue of user messages in Options.Drop.
-const MessageQueue = "messages"
+// These are arguments of Options.Drop.
+const (
+	MessageQueue = "messages"  // the queue of user messages
+	Duplicate    = "duplicate" // the reason if the queue is behind, and an equal message waits
+)
 
 // Inbox is the queue of everything that the application is told: membership
 // events and the user messages in packets. They are delivered in the order in
@@ -68,6 +71,7 @@ type Inbox struct {
 	messages []*messages // from packets, not delivered yet, by place
 	count    int         // number of these messages
 	bytes    int         // size of these messages and of those that the application is handling
+	waiting  hashes      // of messages; nil unless the Inbox is behind
 	awaited  []Place     // of the messages for which later events wait, in order
 
 	delays         int  // number of calls of DelayMessages that are in effect for any node
@@ -273,9 +277,13 @@ func (b *Inbox) finish(p Place) {
 // equally long messages, the sender's TransmitLimitedQueue returns the newest
 // first. So the application usually receives messages in the order in which the
 // sender has queued them. hashicorp/memberlist also delivers the last one
-// first. If there is no space, Put drops messages. It never blocks.
+// first. If there is no space, Put drops messages. If the Inbox is behind, it
+// also drops those that equal a waiting one: see checkBehind. It never blocks.
 func (b *Inbox) Put(p Place, bodies [][]byte) {
-	dropped := b.put(p, bodies)
+	dropped, duplicates := b.put(p, bodies)
+	for range duplicates {
+		b.drop(MessageQueue, Duplicate)
+	}
 	for range dropped {
 		b.drop(MessageQueue, "queue full")
 	}
@@ -294,22 +302,29 @@ func (b *Inbox) backlog() Backlog {
 	return Backlog{Messages: b.count, Bytes: b.bytes, Oldest: time.Since(b.messages[0].received)}
 }
 
-// put is Put, but returns how many messages it has dropped.
-func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
+// put is Put, but returns how many messages it has dropped for lack of space,
+// and how many as duplicates.
+func (b *Inbox) put(p Place, bodies [][]byte) (dropped, duplicates int) {
 	m := &messages{place: p, received: time.Now()}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, body := range slices.Backward(bodies) {
-		if b.hasRoom(body) {
+		switch {
+		case !b.hasRoom(body):
+			dropped++
+		case b.waiting.contains(body):
+			duplicates++
+		default:
+			b.waiting.add(body, 1)
 			b.count++
 			b.bytes += len(body)
 			m.bodies = append(m.bodies, bytes.Clone(body))
 		}
 	}
-	dropped = len(bodies) - len(m.bodies)
 	if len(m.bodies) == 0 {
+		b.checkBehind(dropped > 0)
 		b.finish(p)
-		return dropped
+		return dropped, duplicates
 	}
 	if b.isDelaying() {
 		m.delayed = true
@@ -320,7 +335,8 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped int) {
 	at, _ := slices.BinarySearchFunc(b.messages, m, func(x, y *messages) int { return cmp.Compare(x.place, y.place) })
 	b.messages = slices.Insert(b.messages, at, m)
 	Wake(b.wakeMessages)
-	return dropped
+	b.checkBehind(dropped > 0)
+	return dropped, duplicates
 }
 
 // hasRoom reports whether a message fits into the queue. The lock must be held.
@@ -478,6 +494,12 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.messages[0] = nil
 	b.messages = b.messages[1:]
 	b.count -= len(m.bodies)
+	for _, body := range m.bodies {
+		b.waiting.add(body, -1)
+	}
+	if len(b.messages) == 0 {
+		b.waiting = nil
+	}
 	return m, 0
 }
 

@@ -82,6 +82,7 @@ type drop struct{ queue, reason string }
 // not count that item.
 var commonDrops = []drop{
 	{"alive", "queue full"},
+	{"messages", "duplicate"},
 	{"messages", "queue full"},
 	{"packet", "send queue full"},
 	{"packet", "write failed"},
