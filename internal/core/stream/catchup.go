@@ -6,9 +6,10 @@ package stream
 // between is in neither, because gossip spreads it within milliseconds. So a
 // newcomer pulls the application's state once more, when the members know it.
 //
-// The pull is an ordinary push/pull without a state in the request, so any
-// version answers it. There is none if the join has brought no state, or if it
-// was slow.
+// The pull is a push/pull with an empty request, so any version answers it. With
+// members in the request, a seed that has just restarted would be ready without a
+// state. There is no pull if the join has brought no state, or if it was slow.
+// The other side is in catchup_answer.go.
 
 import (
 	"context"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
@@ -111,9 +113,9 @@ func (s *Server) pullState(seed swim.Peer) {
 		if s.hasLeft() {
 			return
 		}
-		r, err := s.pull(member)
-		if len(r.user) > 0 {
-			_ = s.mergeUserOrDrop(r, false) // a drop is counted
+		user, err := s.pull(member)
+		if len(user) > 0 {
+			_ = s.mergeUserOrDrop(result{user: user, transfer: noTransfer{}}, false) // a drop is counted
 			return
 		}
 		s.Log.Debug("a member has not sent its state after the join", "member", member.Name, logging.Error(err))
@@ -133,10 +135,22 @@ func (s *Server) catchUpSources(seed swim.Peer) []swim.Peer {
 	return members[:min(len(members), maxCatchUpTries)]
 }
 
-// pull does a push/pull that sends no state of the application.
-func (s *Server) pull(from swim.Peer) (result, error) {
+// pull returns the application's state of a member.
+func (s *Server) pull(from swim.Peer) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
-	o := &outbound{transfer: noTransfer{}, hasUser: true}
-	return s.pushPullMembers(ctx, swim.PushPull{Peer: from, Purpose: swim.AntiEntropy}, o)
+	x := swim.Exchange{
+		PushPull: swim.PushPull{Peer: from, Purpose: swim.AntiEntropy},
+		Request:  swim.Request{Empty: true, Features: wire.FeaturePull},
+	}
+	theirs, err := s.fetchState(ctx, &x, &outbound{transfer: noTransfer{}})
+	if err != nil {
+		return nil, err
+	}
+	defer s.pool.putState(theirs)
+	s.Engine.View(func(m *swim.Machine) { _, err = m.Response(&x, theirs) })
+	if err != nil {
+		return nil, err
+	}
+	return theirs.User, nil
 }

@@ -3,6 +3,7 @@ package stream_test
 import (
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -181,5 +182,76 @@ func TestJoinWithoutSecondPull(t *testing.T) {
 		s.join(t, s.newcomer, "m0")
 		s.newcomer.Leave(0)
 		s.want(t, false, 1)
+	})
+}
+
+// A seed that restarts just before the pull must go on waiting for a state.
+func TestPullLeavesRestartedSeedAlone(t *testing.T) {
+	withCatchUpScene(t, "restart", rarely, func(t *testing.T, s *catchUpScene) {
+		s.join(t, s.newcomer, "m0")
+		time.Sleep(499 * time.Millisecond)
+		s.members[0].Shutdown()
+		var asked atomic.Int64
+		seed := s.create(t, "m0", &App{State: func(bool) []byte { asked.Add(1); return []byte("[]") }}, 0)
+		time.Sleep(2 * time.Millisecond)
+		if asked.Load() != 1 {
+			t.Fatalf("the seed has answered %d pulls, want 1", asked.Load())
+		}
+		if seed.CheckReady() == nil {
+			t.Error("the seed is ready without a state")
+		}
+		s.want(t, true, 2) // from another member
+	})
+}
+
+// The joins alone keep the seed's LocalState busy for 83 % of the time.
+func TestPullsDoNotDelayManyJoins(t *testing.T) {
+	const joins, encoding, gap = 60, 100 * time.Millisecond, 120 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		s := &catchUpScene{Network: testbed.Network(t)}
+		lock := make(chan struct{}, 1)
+		s.create(t, "seed", &App{State: func(bool) []byte {
+			lock <- struct{}{}
+			defer func() { <-lock }()
+			defer time.Sleep(encoding)
+			return make([]byte, s.size.Load())
+		}}, 0)
+		s.size.Store(1)
+		var all sync.WaitGroup
+		for i := range joins {
+			var received atomic.Int64
+			merge := func(state []byte, _ bool) { received.Store(int64(len(state))) }
+			m := s.create(t, fmt.Sprint("m", i), &App{MergeState: merge}, rarely)
+			all.Go(func() {
+				begun := time.Now()
+				if _, err := m.Join([]string{s.Addr("seed")}); err != nil || time.Since(begun) > 3*encoding {
+					t.Errorf("join %d has taken %v: %v", i, time.Since(begun), err)
+				}
+				written := s.size.Add(1)
+				if time.Sleep(3 * time.Second); received.Load() < written {
+					t.Errorf("member %d has %d of %d writes", i, received.Load(), written)
+				}
+			})
+			time.Sleep(gap)
+		}
+		all.Wait()
+	})
+}
+
+func TestPullIgnoresAnotherCluster(t *testing.T) {
+	withCatchUpScene(t, "at the seed's address", rarely, func(t *testing.T, s *catchUpScene) {
+		s.join(t, s.newcomer, "m0")
+		time.Sleep(490 * time.Millisecond)
+		s.members[0].Shutdown()
+		conf := DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = "stranger", s.Transport("m0"), io.Discard
+		conf.Delegate = &App{State: func(bool) []byte { return []byte("foreign") }}
+		stranger, err := Create(conf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stranger.Shutdown()
+		s.join(t, s.create(t, "other", &App{}, 0), "m0")
+		s.want(t, true, 2) // from another member
 	})
 }

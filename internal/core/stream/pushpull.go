@@ -6,7 +6,6 @@ package stream
 //	Discover      Memberlist.JoinMissing, and a node that has lost half its members
 //	Reconnect     a node that has lost a seed
 //	RunPushPull   the swim.Machine, see pushpull_requested.go
-//	pull          a newcomer after its join, see catchup.go
 //
 // All of them use pushPullMembers. It sends the requests that swim.Exchange
 // chooses, asks the Merge delegate, and merges the members. The other side is in
@@ -14,6 +13,7 @@ package stream
 // with large states take turns: see turns.go.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -294,7 +294,8 @@ func (s *Server) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (c 
 	with, p := x.Peer, x.Purpose
 	if x.Request.Empty {
 		c, end, err = s.dial(ctx, with)
-		return c, end, LocalState{Members: (&wire.PushPullHeader{Features: ownFeatures | wire.FeatureMembersOnly}).Append(nil)}, err
+		head := wire.PushPullHeader{Features: ownFeatures | cmp.Or(x.Request.Features, wire.FeatureMembersOnly)}
+		return c, end, LocalState{Members: head.Append(nil)}, err
 	}
 	join, features := x.Request.Join, x.Request.Features|ownFeatures
 	left := p.Joins() && s.hasLeft()

@@ -152,6 +152,7 @@ type Server struct {
 
 	line        line // of the joins that this node has begun
 	catchUp     catchUp
+	pulls       pullBatches
 	inheritance inheritance
 
 	features   features   // of other nodes

@@ -76,6 +76,8 @@ func (m *Machine) Response(x *Exchange, theirs *wire.State) (again bool, err err
 	switch {
 	case !x.Request.Empty || x.Purpose == Preview:
 		return false, m.keepCompatible(theirs, x.Addr)
+	case x.Request.Features&wire.FeaturePull != 0:
+		return false, m.checkPulled(theirs, x.Addr)
 	case x.Purpose == Inquiry && m.listedIn(theirs.Rows), x.Purpose == Reconnect && m.recognizes(theirs.Rows):
 		x.Request = Request{Join: x.Purpose.Joins()}
 		return true, nil
@@ -85,6 +87,18 @@ func (m *Machine) Response(x *Exchange, theirs *wire.State) (again bool, err err
 		return false, ErrNewNode
 	}
 	return false, ErrOtherCluster
+}
+
+// checkPulled checks the response to a pull. The request was empty, so the other
+// node could not refuse it: it may have restarted, or belong to another cluster.
+func (m *Machine) checkPulled(theirs *wire.State, from netip.AddrPort) error {
+	switch {
+	case len(theirs.Rows) == 1:
+		return ErrNewNode
+	case !m.belongs(theirs):
+		return ErrOtherCluster
+	}
+	return m.keepCompatible(theirs, from)
 }
 
 // Receive handles the request of another node. from is its address; the port is

@@ -40,6 +40,9 @@ const (
 	// state of the application. The message lacks that state, too, unless it is
 	// the request of a node that hands its state over before it leaves.
 	FeatureMembersOnly
+	// FeaturePull in a request means that the sender only asks for the state of
+	// the application. The request has neither members nor that state.
+	FeaturePull
 )
 
 // Append appends the encoded header, including its type byte, and returns the
