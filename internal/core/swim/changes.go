@@ -24,8 +24,8 @@ func (m *Machine) receiveAlive(a *wire.Alive, via carrier) {
 		}
 		return
 	}
-	if known == m.self {
-		m.tenure.noteAlive(c.Addr == known.Addr)
+	if known == m.self && !m.HasLeft() {
+		m.noteElder(&c)
 	}
 	switch m.judgeAlive(known, &c) {
 	case skip:
@@ -39,7 +39,8 @@ func (m *Machine) receiveAlive(a *wire.Alive, via carrier) {
 	case dispute:
 		m.emitFor(known, Event{Kind: Conflict, Other: c.identity()})
 	case findRival:
-		m.askOwnRival(&c)
+		m.emit(Event{Kind: NameClaimed, Other: c.identity()})
+		m.askOwnRival(c.identity())
 	case verify:
 		m.askHolder(known, &c)
 	case wrong:
@@ -179,6 +180,9 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 			m.passOnLeave(r, d.Incarnation)
 		}
 	}
+	if x == m.self {
+		m.elder.noteDeath(d.Incarnation)
+	}
 	switch {
 	case x == m.self && !m.HasLeft() && !forged(d.Incarnation, x.incarnation):
 		m.receiveOwnDeath(d)
@@ -189,6 +193,8 @@ func (m *Machine) receiveDead(d *wire.Dead) {
 		x.incarnation = d.Incarnation // an alive claim must be newer than this
 		if x == m.self {
 			m.leaveEchoed()
+		} else if r := m.records.find(x.Name); d.From == d.Node && r != nil && r.rival.hasLeft(d.Incarnation) {
+			m.endNameDispute(x)
 		}
 	case m.mayBeOutdated(x, d):
 		m.receiveSuspect(d.Suspicion())

@@ -64,6 +64,17 @@ func (l *leaving) over(staying int) (done chan struct{}, over bool) {
 	return l.sent, l.attempts >= maxLeaveAttempts
 }
 
+// announceLeave broadcasts the leave message, and begins the notices.
+func (m *Machine) announceLeave() {
+	if !m.params.enabled(LeaveNotices) {
+		m.announceDead(m.self, m.self.Name, m.leaving.sent)
+		m.leaving = leaving{}
+		return
+	}
+	m.leaving.notice = m.announceDead(m.self, m.self.Name, nil)
+	m.sendLeaveNotices()
+}
+
 // sendLeaveNotices sends notices to as many members as a forward, unless enough
 // members know that this node has left. By the second attempt, this node knows who
 // else leaves, and asks only those who stay.

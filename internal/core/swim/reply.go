@@ -94,6 +94,12 @@ func (r *requester) mayRelay(all, untrusted int) bool {
 // ack answers a ping, and returns the node that gets the answer.
 func (m *Machine) ack(from *Arrival, p *wire.Ping, payload []byte) Peer {
 	to := m.identifyRequester(from, p.SourceAddr, p.SourcePort, p.SourceNode)
+	if p.SourceNode == m.self.Name && m.HasLeft() && to.Addr != m.self.Addr { // another process asks whether this one holds the name: see elder
+		if body := m.accusation(m.self); to.limit.fits(body) {
+			m.out.Packets = append(m.out.Packets, Packet{To: to.Target, Body: body, NoPiggyback: true})
+		}
+		return to.Peer
+	}
 	var space [vivaldi.Size]byte
 	m.sendAck(&to, wire.Ack{SeqNo: p.SeqNo, Payload: payload, Coordinate: m.appendCoordinate(space[:0]), Watch: p.Watch && m.Watchable()})
 	return to.Peer

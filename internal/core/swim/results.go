@@ -41,6 +41,8 @@ func (m *Machine) due(owner any) {
 		m.searchFailed()
 	case *leaving:
 		m.sendLeaveNotices()
+	case *elder:
+		m.elderSilent()
 	case *relocation:
 		m.arrive()
 	case *antiEntropy:
@@ -99,6 +101,9 @@ func (m *Machine) answered(a *ask, at instant, payload []byte) {
 		m.transferName(a)
 	case pingOwnRival:
 		m.emit(Event{Kind: Conflict, Other: a.identity})
+		if m.elder.has(a.identity.Addr) {
+			m.elderAnswered()
+		}
 	case pingReturning:
 		m.testAsked(a, true)
 	case pingFailed:

@@ -32,6 +32,12 @@ func (r *rival) justRejected(now instant) bool {
 	return r != nil && r.rejected && now < r.at.after(takeoverPause)
 }
 
+// hasLeft reports whether a leave message with that incarnation outdates the
+// claim. r may be nil.
+func (r *rival) hasLeft(incarnation uint32) bool {
+	return r != nil && incarnation >= r.claim.incarnation
+}
+
 // askHolder asks the member whose name another process claims, unless it has just
 // answered.
 func (m *Machine) askHolder(x *member, c *claim) {
@@ -57,16 +63,17 @@ func (m *Machine) askRival(x *member) {
 // restart at another address, the members still list the process that has
 // ended. That is no conflict, and must not be reported as one: Serf shuts down
 // if the members know its name at another address.
-func (m *Machine) askOwnRival(c *claim) {
-	id := c.identity()
-	m.emit(Event{Kind: NameClaimed, Other: id})
+func (m *Machine) askOwnRival(id *Identity) {
+	if e := &m.elder; e.has(id.Addr) && e.silentAt == 0 {
+		e.silentAt = m.clock.now.after(m.params.ProbeTimeout)
+	}
 	for _, a := range m.asks.bySeq {
 		if a.why == pingOwnRival && a.identity.Addr == id.Addr {
 			return
 		}
 	}
 	if m.asks.count(pingOwnRival) < maxOwnRivals {
-		m.asks.check(pingOwnRival, nil, id, nil, m.params.ProbeTimeout)
+		m.asks.check(pingOwnRival, nil, id, nil, m.params.ProbeTimeout/5) // a short wait: indirect pings follow
 	}
 }
 

@@ -10,10 +10,21 @@ import (
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// withNamesake starts the members a, b, c and d. Later, a process on the host
-// "second" joins b with the name a, and so with a higher incarnation than that
-// member. events are those of c since then.
-func withNamesake(t *testing.T, f func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent)) {
+// namesakeTest gets a process on the host "second" with the name a, and the
+// events of c since its start.
+type namesakeTest func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent)
+
+// withNamesake is withLoneNamesake after the second process has joined b.
+func withNamesake(t *testing.T, f namesakeTest) {
+	withLoneNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent) {
+		s.Join(second, "b")
+		f(s, second, events)
+	})
+}
+
+// withLoneNamesake starts the members a, b, c and d. The second process starts
+// later, and so has a higher incarnation than the member a.
+func withLoneNamesake(t *testing.T, f namesakeTest) {
 	synctest.Test(t, func(t *testing.T) {
 		testbed.SleepToPresent()
 		s, events := newVirtualCluster(t), make(chan memberlist.NodeEvent, 100)
@@ -27,7 +38,6 @@ func withNamesake(t *testing.T, f func(s *virtualCluster, second *memberlist.Mem
 			<-events
 		}
 		second := s.create("second", lan, func(c *memberlist.Config) { c.Name = "a" })
-		s.Join(second, "b")
 		f(s, second, events)
 	})
 }
@@ -84,11 +94,96 @@ func TestNamesakeSucceedsMember(t *testing.T) {
 				end(s)
 				time.Sleep(time.Minute) // until its next push/pull
 				s.wantHolder("second")
-				if err := second.Leave(5 * time.Second); err != nil {
+				time.Sleep(time.Minute) // until it knows that, so Leave waits for no ping
+				if err := second.Leave(200 * time.Millisecond); err != nil {
 					s.t.Error(err)
 				}
 				s.wantLeft(events)
 			})
 		})
+	}
+}
+
+// The second process also hears its name with its own address, or the member
+// hears of the second process.
+func TestNamesakeWithOtherSeedsDoesNotDisplaceMember(t *testing.T) {
+	for _, seed := range []string{"second", "e", "a"} {
+		t.Run(seed, func(t *testing.T) {
+			withLoneNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent) {
+				s.create("e", lan)
+				s.Join(second, seed)
+				s.Join(second, "b")
+				time.Sleep(5 * time.Second)
+				if err := second.Leave(5 * time.Second); err != nil {
+					s.t.Error(err)
+				}
+				time.Sleep(time.Minute)
+				for len(events) > 0 {
+					if e := <-events; e.Node.Name == "a" {
+						s.t.Errorf("c got the event %+v", e)
+					}
+				}
+				s.wantHolder("a")
+			})
+		})
+	}
+}
+
+func TestMemberLeavesBesideNamesake(t *testing.T) {
+	withLoneNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent) {
+		s.Join(second, "a")
+		time.Sleep(time.Second)
+		if err := s.Nodes["a"].Leave(5 * time.Second); err != nil {
+			s.t.Error(err)
+		}
+		synctest.Wait()
+		if len(events) == 0 || (<-events).Node.State != memberlist.StateLeft {
+			s.t.Error("c has not seen the leave")
+		}
+	})
+}
+
+func TestNamesakeLeavesWhilePredecessorStillAnswers(t *testing.T) {
+	withNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent) {
+		time.Sleep(15 * time.Second)
+		if err := s.Nodes["a"].Leave(5 * time.Second); err != nil {
+			s.t.Error(err)
+		}
+		time.Sleep(time.Minute)
+		s.wantHolder("second")
+		if err := second.Leave(5 * time.Second); err != nil {
+			s.t.Error(err)
+		}
+		s.wantLeft(events)
+	})
+}
+
+// The host of a member vanishes. The member restarts at another address, and
+// leaves before, while or after it takes its name over.
+func TestMovedMemberLeaves(t *testing.T) {
+	const ms = time.Millisecond
+	for _, downtime := range []time.Duration{0, 700 * ms, 5 * time.Second} {
+		for _, lifetime := range []time.Duration{0, 100 * ms, 500 * ms, 2 * time.Second} {
+			t.Run(downtime.String()+","+lifetime.String(), func(t *testing.T) {
+				withLoneNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, events <-chan memberlist.NodeEvent) {
+					s.Partition([]string{"a"})
+					time.Sleep(downtime)
+					s.Join(second, "b")
+					time.Sleep(lifetime)
+					if err := second.Leave(5 * time.Second); err != nil {
+						s.t.Error(err)
+					}
+					if downtime == 0 {
+						s.wantLeft(events)
+					}
+					time.Sleep(time.Minute)
+					for _, name := range []string{"b", "c", "d"} {
+						if n := s.Nodes[name].NumMembers(); n != 3 {
+							s.t.Errorf("%s lists %d members, want 3", name, n)
+						}
+					}
+				})
+			})
+		}
 	}
 }
