@@ -58,9 +58,12 @@ type Delegate interface {
 	// Config.ProbeInterval if all earlier ones came from such a queue. Leave
 	// also calls GetBroadcasts, sometimes with a limit of 0.
 	//
-	// GetBroadcasts may return the current state in every call. If it has not
-	// run dry for 128 packets with room left, or for 300 gossip intervals, it
-	// is called only Config.GossipNodes times per interval until it does.
+	// GetBroadcasts may return the current state in every call. It is then
+	// called only Config.GossipNodes times per interval, until it runs dry. The
+	// node assumes that after 128 packets with room left, or if it has not been
+	// dry for 150 gossip intervals, or in its first 25. PollBroadcasts restarts
+	// the 150 intervals. When they are over, Leave does not wait for such
+	// messages.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one

@@ -13,8 +13,9 @@ type call struct {
 	prefer Preference // what the node asks of queues
 
 	// What happens during the call, guarded by port.mu:
-	reports []Report // one for each queue that was asked
-	filled  bool     // GetBroadcasts has itself queued a broadcast
+	reports  []Report // one for each queue that was asked
+	filled   bool     // GetBroadcasts has itself queued a broadcast
+	metQueue bool     // a queue was called for the first time
 
 	msgs   [][]byte // the result
 	full   bool     // another message like these would not have fit

@@ -1,9 +1,9 @@
 // Package broadcast sends the broadcasts of the application, and those of
 // package cluster. Membership broadcasts are in package swim.
 //
-// A send is one packet for each of a few members. Each packet is filled by one
-// call of Delegate.GetBroadcasts. Three questions decide a send, and each has
-// one owner.
+// A send is one packet for each of GossipNodes + 1 members. Each packet is filled
+// by one call of Delegate.GetBroadcasts. Three questions decide a send, and each
+// has one owner.
 //
 // What does the application have? See source.go. A TransmitLimitedQueue wakes
 // the node, and reports which messages are new and what remains (link.go). Any
@@ -12,15 +12,17 @@
 // (dryness.go).
 //
 // When may the node send? See pacer.go. A new broadcast is sent at once, unless
-// a token bucket is empty: with the default settings, they allow 50
-// sends and 576 KiB per second. Retransmissions that the first send has left
-// wait up to half a GossipInterval, to share the packets of the next broadcast.
+// a token bucket is empty. By default they allow, per second, 50 sends or 650
+// packets of a backlog, 576 KiB, and among up to five members 144 KiB of new
+// messages. Retransmissions that the first send has left wait up to half a
+// GossipInterval, to share the packets of the next broadcast.
 //
-// To whom? See swim.Machine.Receivers. The first transmission goes to the
-// successor on a ring of all members, and so reaches each of them in turn. The
-// others go to random members that have had no recent packet.
+// To whom? See swim.Machine.Receivers. What a queue reports as new goes first to
+// the successor on a ring of all members, and so reaches each of them in turn.
+// All other packets go to random members that have had none recently.
 //
 // [Sender.Send] in sender.go puts the answers together, and has no goroutine, so
 // the simulator runs it too. [Loop] in loop.go calls it for a real node, and
-// leave.go sends what remains when the node leaves.
+// leave.go sends what remains when the node leaves. If gossip is disabled or
+// rare, [Loop.Follow] sends a packet after each ping and ack, without the pacer.
 package broadcast

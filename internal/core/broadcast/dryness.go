@@ -9,10 +9,11 @@ const (
 	// maxRoomy is how many packets in a row may have room left. A queue that fits
 	// into a packet is dry after the transmissions of one broadcast.
 	maxRoomy = 128
-	// maxBacklog is how many gossip intervals full packets may follow a dry call:
-	// a minute by default. A source that was never dry has maxFirstBacklog.
-	maxBacklog      = 300
-	maxFirstBacklog = 10
+	// maxBacklog is how many gossip intervals a source may take to run dry again:
+	// 30 s by default, or 17 MB of full packets. Its first time has
+	// maxFirstBacklog, because an endless source wastes that much at each start.
+	maxBacklog      = 150
+	maxFirstBacklog = 25
 )
 
 // dryness tells a queue that the node cannot see from a source that returns its
@@ -24,17 +25,19 @@ type dryness struct {
 	empty    int       // results in a row without a message
 	roomy    int       // packets with room left, since a full one or a dry call
 	deadline time.Time // for the next dry call; zero before the first result
-	endless  bool      // one of the limits is exceeded
+	overdue  bool      // the latest messages have come after the deadline
 	wasDry   bool
 }
 
 func (d *dryness) isDry() bool { return d.empty >= dryCalls }
 
+func (d *dryness) isEndless() bool { return d.overdue || d.roomy >= maxRoomy }
+
 // sawNothing records an empty result.
 func (d *dryness) sawNothing(now time.Time) {
 	d.empty++
 	if d.isDry() {
-		d.roomy, d.endless, d.wasDry = 0, false, true
+		d.roomy, d.overdue, d.wasDry = 0, false, true
 		d.allowBacklog(now)
 	}
 }
@@ -48,7 +51,7 @@ func (d *dryness) sawMessages(now time.Time, full bool) {
 	if full {
 		d.roomy = 0
 	}
-	d.endless = d.roomy >= maxRoomy || now.After(d.deadline)
+	d.overdue = now.After(d.deadline)
 }
 
 func (d *dryness) allowBacklog(now time.Time) { d.deadline = now.Add(maxBacklog * d.interval) }

@@ -54,6 +54,7 @@ func (s *Sender) divertLarge(msgs [][]byte) (others [][]byte) {
 	for _, msg := range msgs {
 		if s.isLarge(msg) {
 			s.Large.Broadcast(msg)
+			s.sent.packets++ // so that the send is not free
 		} else {
 			others = append(others, msg)
 		}

@@ -121,22 +121,34 @@ func (s *Sender) lastSend(hurryUntil time.Time) Progress {
 
 // hasMore reports whether further sends would bring the members something.
 func (s *Sender) hasMore() bool {
-	return s.shared != nil && s.shared.demand() > poll || s.app.rest() != none || s.isSendingLarge()
+	return s.shared != nil && s.shared.demand() > poll || s.app.rest() != nothing || s.isSendingLarge()
 }
 
-// rest returns what the latest take has left: none, more or backlog. The state of
-// an endless source does not count.
-func (a *appSource) rest() demand {
+// An amount is what a source has left.
+type amount int
+
+const (
+	nothing amount = iota
+	onePacket
+	severalPackets
+)
+
+// rest returns what the latest take has left. A source that has not run dry by
+// its deadline is taken to have only its state. Many roomy packets are no proof
+// of that: it may return one message of a burst in each call.
+func (a *appSource) rest() amount {
 	c := a.latest
 	switch queues := c.queuesDemand(); {
-	case queues != none:
-		return max(queues, more)
-	case len(c.msgs) == 0 || a.isDry() || a.kind() == endless:
-		return none
+	case queues == retransmit:
+		return onePacket
+	case queues == backlog:
+		return severalPackets
+	case len(c.msgs) == 0 || a.isDry() || a.dryness.overdue:
+		return nothing
 	case c.full:
-		return backlog
+		return severalPackets
 	}
-	return more
+	return onePacket
 }
 
 // remainder returns whether broadcasts are at risk. It calls GetBroadcasts without
@@ -145,15 +157,18 @@ func (a *appSource) rest() demand {
 func (s *Sender) remainder() Remainder {
 	a := s.app
 	switch {
-	case s.isSendingLarge() || a.kind() == runsDry && a.rest() != none && a.latest.queuesDemand() == none:
+	case s.isSendingLarge() || a.latest.isUnannounced() && a.rest() != nothing && a.latest.queuesDemand() == none:
 		return AtRisk
-	case a.port.queuesAreEmpty() || a.kind() == endless && a.latest.filled:
+	case a.port.queuesAreEmpty() || a.dryness.overdue && a.latest.filled:
 		return Safe
 	}
 	to := s.receivers()
 	c := a.call(overhead, 0, 0)
 	if len(to.Members) > 0 {
 		s.write(c, to.Ring, to.Members[0]) // the application may ignore the limit
+	}
+	if len(c.reports) == 0 { // or ask no queue without room
+		c = a.latest
 	}
 	if c.fewestSent() < enough(to) {
 		return AtRisk

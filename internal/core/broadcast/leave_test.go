@@ -1,10 +1,21 @@
 package broadcast
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+// needsRoom does not ask its source if no message would fit.
+func needsRoom(get app) app {
+	return func(overhead, limit int) [][]byte {
+		if limit <= overhead {
+			return nil
+		}
+		return get(overhead, limit)
+	}
+}
 
 func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 	const often = 1 << 20
@@ -21,6 +32,8 @@ func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 		"no large broadcasts":           {app: script(), others: 5, option: (&largeSink{busyAt: 1}).install},
 		"one broadcast":                 {app: script("a"), others: 5, takes: interval},
 		"a backlog":                     {app: always(long), others: 5, want: AtRisk, takes: time.Second},
+		"one message in each call":      {app: script(slices.Repeat([]string{"a"}, 5000)...), others: 5, want: AtRisk, takes: time.Second},
+		"a queue that needs room":       {app: needsRoom(queueOf(4, slices.Repeat([]string{long}, 5000)...).get), others: 5, want: AtRisk, takes: time.Second},
 		"a large broadcast in progress": {app: script(), others: 5, option: (&largeSink{pending: 1}).install, want: AtRisk, takes: time.Second},
 		"an empty queue":                {app: queueOf(4).get, others: 5},
 		"a queue that gets empty":       {app: queueOf(16, "a").get, others: 5, takes: interval},
@@ -51,7 +64,7 @@ func TestEndlessSourceDelaysNoLeave(t *testing.T) {
 	for name, get := range map[string]app{"state": always("a"), "large state": always(long), "queued state": fillsWhenAsked()} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newTestLoop(t, 5, get)
-			time.Sleep(5*time.Second + interval/2)
+			time.Sleep(6*time.Second + interval/2)
 			l.net.take()
 			if got, took := l.flush(); got.Remainder != Safe || took != 0 || len(l.net.take()) != 2 {
 				t.Errorf("%s: remainder %d after %v, or there was not one last send", name, got.Remainder, took)

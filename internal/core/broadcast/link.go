@@ -55,6 +55,7 @@ func (ls *Links) Caller() *Link {
 	if p == nil {
 		return nil
 	}
+	p.meetQueue()
 	l := &Link{port: p}
 	ls.all = append(ls.all, l)
 	return l
@@ -128,6 +129,14 @@ func (p *port) setCall(c *call) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.call = c
+}
+
+func (p *port) meetQueue() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.call != nil {
+		p.call.metQueue = true
+	}
 }
 
 func (p *port) isCalling() bool {

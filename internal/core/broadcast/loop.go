@@ -144,7 +144,7 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 		s.Wake()
 	case <-only(l.alone, l.joined):
 		l.alone = false
-		s.pollLater()
+		s.postpone(more) // the application first learns of the members
 	case to := <-l.follows:
 		s.follow(to)
 	case request := <-l.lastSends:

@@ -96,7 +96,7 @@ func TestLoneNodePollsWhenAMemberJoins(t *testing.T) {
 		if l.asksAfter(func() { time.Sleep(time.Hour) }) {
 			t.Error("a lone node has a timer")
 		}
-		l.asksAfter(func() { l.Joined(); time.Sleep(interval) })
+		l.asksAfter(func() { l.Joined(); time.Sleep(interval / sendsPerInterval) })
 		l.net.wantSent("1:a")
 	})
 }

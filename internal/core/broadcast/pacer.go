@@ -47,6 +47,10 @@ type pacer struct {
 type volume struct {
 	packets, bytes int
 	newBytes       int // of first transmissions, counted only among few members
+
+	// The next send waits for a whole gap, or it could overtake the forwards of
+	// this one. So changes of package cluster in a row mostly keep their order.
+	isOrdered bool
 }
 
 // gap returns the time between two sends at the sustained rate.
@@ -57,11 +61,14 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 	if sent.packets == 0 {
 		return
 	}
-	cost := p.gap()
+	cost, capacity := p.gap(), (burstSends-1)*p.gap()
+	if sent.isOrdered {
+		capacity = 0
+	}
 	if isBacklog {
 		cost = p.gap() / backlogPackets * time.Duration(sent.packets)
 	}
-	p.sends.spend(now, cost, (burstSends-1)*p.gap())
+	p.sends.spend(now, cost, capacity)
 	p.newBytes.spend(now, time.Second*time.Duration(sent.newBytes)/newBytesPerSecond, burstTime)
 	p.spendBytes(now, sent.bytes)
 }

@@ -30,6 +30,13 @@ func TestFourSendsPassAtOnceAfterAPause(t *testing.T) {
 	}
 }
 
+func TestOrderedSendsKeepTheirGap(t *testing.T) {
+	got := paced(&pacer{interval: interval}, 0, 50*ms, volume{packets: 4, isOrdered: true}, false)
+	if want := []time.Duration{0, 20 * ms, 40 * ms}; !slices.Equal(got, want) {
+		t.Errorf("sends at %v, want %v", got, want)
+	}
+}
+
 func TestEmptySendsAreFree(t *testing.T) {
 	p := &pacer{interval: interval}
 	for range 100 {

@@ -81,11 +81,11 @@ func (s *Sender) useApp(p *port, getBroadcasts func(overhead, limit int) [][]byt
 		Options: &s.Options, getBroadcasts: getBroadcasts, port: p, checker: queueChecker{Options: &s.Options},
 		dryness: dryness{interval: s.GossipInterval}, latest: new(call),
 	}
-	s.pollLater()
+	s.postpone(poll)
 }
 
-// pollLater schedules a send within a gossip interval.
-func (s *Sender) pollLater() { s.demand, s.sentAt = poll, s.Now() }
+// postpone schedules a send, as if there had just been one.
+func (s *Sender) postpone(d demand) { s.demand, s.sentAt = d, s.Now() }
 
 // Wake says that a source may have a new message.
 func (s *Sender) Wake() { s.demand = woken }
@@ -108,7 +108,7 @@ func (s *Sender) Send() bool {
 	}
 	if s.shared != nil && s.shared.Waiting() {
 		s.sendFrom(s.shared, to)
-		s.demand = s.shared.demand()
+		s.demand, s.sent.isOrdered = s.shared.demand(), s.sent.packets > 0
 	}
 	if s.app != nil {
 		s.demand = max(s.demand, s.sendFromApp(to))
@@ -125,7 +125,7 @@ func (s *Sender) Send() bool {
 func (s *Sender) sendFromApp(to swim.Receivers) demand {
 	s.app.beginSend()
 	s.sendFrom(s.app, to)
-	for s.app.needsMoreCalls() || s.leaves && s.app.rest() == more {
+	for s.app.needsMoreCalls() || s.leaves && s.app.rest() == onePacket {
 		if to = s.receivers(); len(to.Members) == 0 || s.sent.packets >= maxPackets {
 			break
 		}
@@ -152,11 +152,10 @@ func (s *Sender) follow(member swim.Target) {
 // leaves fewer to the retransmissions. An endless source keeps the pace of gossip
 // rounds. Members whose packets wait in the transport are left out.
 func (s *Sender) receivers() swim.Receivers {
-	count := s.GossipNodes + 1
+	to := s.Members.Receivers(s.GossipNodes + 1)
 	if s.demand == poll && s.app != nil && s.app.kind() == endless {
-		count = s.GossipNodes
+		to.Members, to.Spare = to.Members[:min(len(to.Members), s.GossipNodes)], 0
 	}
-	to := s.Members.Receivers(count)
 	isSlow := func(t swim.Target) bool { return s.Packets.IsSlow(t.Peer) }
 	to.Members, to.Ring = slices.DeleteFunc(to.Members, isSlow), slices.DeleteFunc(to.Ring, isSlow)
 	return to

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
@@ -30,7 +31,7 @@ func TestOneSend(t *testing.T) {
 		"more than a packet":              {app: queueOf(4, long, long).get, want: "1:L 2:L", demand: backlog},
 		"a message that fits no packet":   {app: queueOf(4, long+long).get, demand: poll},
 		"messages without a queue":        {app: script("a b", "", "a", "c"), want: "1:a,b 2:a", demand: more},
-		"they fill a packet":              {app: script("a", long, "c"), want: "1:a 2:L", demand: poll},
+		"they fill a packet":              {app: script("a", long, "c"), want: "1:a 2:L", demand: backlog},
 		"a queue and another source":      {app: both(script("b"), queueOf(4, "a").get), want: "1:b,a 2:a", demand: more},
 		"the last shared data":            {app: queueOf(4).get, option: shared("a"), want: "1:a", demand: none},
 		"a backlog of shared data":        {app: script(), option: shared(long, long, long), want: "1:L 2:L", demand: backlog},
@@ -126,6 +127,16 @@ func TestLargeBroadcastsOfASendAreLimited(t *testing.T) {
 		if n.wantSend(); sink.taken != want || n.demand != more {
 			t.Errorf("%d broadcasts are taken, want %d; the demand is %d", sink.taken, want, n.demand)
 		}
+	}
+}
+
+// The application ignores the limit, so each call brings a large broadcast.
+func TestLargeBroadcastsArePaced(t *testing.T) {
+	sink := &largeSink{busyAt: 1 << 20}
+	n := newTestNode(t, 1, func(int, int) [][]byte { return [][]byte{[]byte(long + long)} }, sink.install)
+	n.Wake()
+	if n.run(time.Second, false); sink.taken > 1000 {
+		t.Errorf("%d broadcasts in a second", sink.taken)
 	}
 }
 

@@ -47,14 +47,14 @@ type appSource struct {
 	dryness     dryness
 
 	latest *call     // of take
-	lastAt time.Time // of the latest message, unless that was the state of an endless source
+	lastAt time.Time // of the latest message, unless dryness.overdue says that it was only state
 }
 
 func (a *appSource) kind() kind {
 	switch {
 	case a.hasQueue && !a.unannounced:
 		return queued
-	case a.dryness.endless:
+	case a.dryness.isEndless():
 		return endless
 	}
 	return runsDry
@@ -70,9 +70,10 @@ func (a *appSource) call(overhead, limit int, prefer Preference) *call {
 	for i := range c.reports {
 		a.checker.check(&c.reports[i])
 	}
+	createsQueues := c.metQueue && len(msgs) > 0 && a.hasQueue && a.dryness.wasDry // a new one cannot wake the node
+	a.unannounced = a.unannounced || c.isUnannounced() || createsQueues
 	a.hasQueue = a.hasQueue || len(c.reports) > 0
-	a.unannounced = a.unannounced || c.isUnannounced()
-	if len(msgs) > 0 && a.kind() != endless || c.announced() > 0 {
+	if len(msgs) > 0 && !a.dryness.overdue || c.announced() > 0 {
 		a.lastAt = a.Now()
 	}
 	return c
@@ -102,7 +103,7 @@ func (a *appSource) beginSend() {
 
 // notified is called after PollBroadcasts.
 func (a *appSource) notified() {
-	a.notifies = true
+	a.notifies, a.dryness.empty = true, 0
 	a.dryness.allowBacklog(a.Now())
 }
 
@@ -132,9 +133,9 @@ func (a *appSource) demand() demand {
 		return none
 	case a.kind() != runsDry:
 		return max(queues, poll)
-	case a.latest.full && a.notifies:
+	case a.latest.full && a.latest.isUnannounced():
 		return backlog
-	case !a.latest.full && a.Now().Sub(a.lastAt) < a.GossipInterval/2: // a message rarely comes alone
+	case a.Now().Sub(a.lastAt) < a.GossipInterval/2: // a message rarely comes alone
 		return max(queues, more)
 	}
 	return max(queues, poll)

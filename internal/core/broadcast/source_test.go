@@ -1,6 +1,7 @@
 package broadcast
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -48,17 +49,18 @@ func TestEndlessSourceKeepsThePaceOfGossipRounds(t *testing.T) {
 		settles time.Duration
 	}{
 		"its state":                 {always("state"), time.Second},
-		"a large state":             {always(long), 3 * time.Second},
-		"beside an empty queue":     {both(queueOf(4).get, always(long)), 3 * time.Second},
+		"a large state":             {always(long), 6 * time.Second},
+		"beside an empty queue":     {both(queueOf(4).get, always(long)), 6 * time.Second},
 		"beside a stuck queue":      {both(queueOf(4, long+long).get, always("state")), time.Second},
 		"empty now and then":        {emptyEvery(5, always("state")), time.Second},
 		"it fills its queue":        {fillsWhenAsked(), time.Second},
 		"a state after a dry start": {afterCalls(dryCalls, always("state")), time.Second},
-		"a large one after that":    {afterCalls(dryCalls, always(long)), 61 * time.Second},
+		"a large one after that":    {afterCalls(dryCalls, always(long)), 31 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t, 5, c.app)
 			n.run(c.settles, true)
+			n.spare = 2 // as in a large zone
 			if got := n.run(100*interval, true); got != 100*n.GossipNodes {
 				t.Errorf("%d packets in 100 gossip intervals", got)
 			}
@@ -83,10 +85,10 @@ func TestHiddenBacklogKeepsItsRate(t *testing.T) {
 	q := queueOf(1)
 	n := newTestNode(t, 5, hidden(q))
 	n.run(time.Hour, true)
-	for range 5000 { // takes 50 seconds
+	for range 15_000 { // takes 26 seconds
 		q.add(long)
 	}
-	if n.run(51*time.Second, true); q.queue.Len() > 0 {
+	if n.run(27*time.Second, false); q.queue.Len() > 0 {
 		t.Errorf("%d messages are still queued", q.queue.Len())
 	}
 }
@@ -170,5 +172,33 @@ func TestPollBroadcastsSendsUntilNothingIsLeft(t *testing.T) {
 		if n.Send(); len(n.take()) != 2 || n.demand != want {
 			t.Errorf("%d bytes: the demand is %d, want %d", len(msg), n.demand, want)
 		}
+	}
+}
+
+// A new member queues what it has received during its join.
+func TestHiddenBacklogFromTheStartIsSent(t *testing.T) {
+	q := queueOf(1, slices.Repeat([]string{long}, 2500)...)
+	n := newTestNode(t, 5, hidden(q))
+	if n.run(5*time.Second, false); q.queue.Len() > 0 {
+		t.Errorf("%d messages are still queued", q.queue.Len())
+	}
+}
+
+func TestPollBroadcastsAsksEachOwnQueue(t *testing.T) {
+	n := newTestNode(t, 5, afterCalls(dryCalls+2, script("a")))
+	n.wantSend()
+	n.app.notified()
+	n.wantSend("1:a")
+}
+
+// Such a queue cannot wake the node for its first message.
+func TestApplicationThatCreatesQueuesIsPolled(t *testing.T) {
+	get := app(queueOf(1).get)
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte { return get(overhead, limit) })
+	n.wantSend()
+	get = both(get, queueOf(1, "a").get)
+	n.wantSend("1:a")
+	if n.run(time.Second, false); n.demand != poll {
+		t.Errorf("the demand is %d", n.demand)
 	}
 }

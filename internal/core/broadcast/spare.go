@@ -14,9 +14,9 @@ import (
 // that are common to all packets of the send. Any others are sent.
 func (s *Sender) leaveOut(src source, common [][]byte, to swim.Receivers) {
 	for n := to.Spare; n > 0 && len(common) > 0 && !src.isDry(); n-- {
-		c := src.take(s.Packets.UserRoom(), PreferLatest)
+		c := *src.take(s.Packets.UserRoom(), PreferLatest)
 		c.msgs = slices.DeleteFunc(slices.Clone(c.msgs), func(msg []byte) bool { return contains(common, msg) })
-		s.write(c, to.Ring, to.Members[0])
+		s.write(&c, to.Ring, to.Members[0])
 	}
 }
 
