@@ -23,7 +23,7 @@ func (m *Memberlist) attachLayer() {
 		m.layer = layer
 	}
 	m.shared = m.layer.Attach(extension.Node{
-		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Wake,
+		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared,
 		AwaitWatches: m.streams.AwaitWatches,
 	})
 }

@@ -31,7 +31,7 @@ type Loop struct {
 
 	// Each holds a token after a call of the method with its name. The goroutine
 	// listens only to those that matter, so the others wake nothing.
-	polled, received, probed, joined chan struct{}
+	shared, polled, received, probed, joined chan struct{}
 
 	follows   chan swim.Target
 	lastSends chan lastSendRequest
@@ -42,7 +42,7 @@ func NewLoop(host Host) *Loop {
 	token := func() chan struct{} { return make(chan struct{}, 1) }
 	return &Loop{
 		host: host, port: newPort(), started: make(chan struct{}),
-		polled: token(), received: token(), probed: token(), joined: token(),
+		shared: token(), polled: token(), received: token(), probed: token(), joined: token(),
 		follows: make(chan swim.Target, 1), lastSends: make(chan lastSendRequest),
 	}
 }
@@ -70,8 +70,8 @@ func (l *Loop) isStarted() bool {
 	}
 }
 
-// Wake is called when Options.Shared has new messages.
-func (l *Loop) Wake() { engine.Wake(l.port.wake) }
+// Shared is called when Options.Shared has new messages.
+func (l *Loop) Shared() { engine.Wake(l.shared) }
 
 // Polled implements Memberlist.PollBroadcasts.
 func (l *Loop) Polled() {
@@ -135,6 +135,8 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 	case <-timer:
 	case <-only(asleep, l.port.wake):
 		s.Wake()
+	case <-only(s.sharedAt.IsZero(), l.shared):
+		s.WakeShared()
 	case <-only(asleep, l.polled):
 		s.app.notified()
 		s.Wake()
@@ -168,6 +170,7 @@ func (l *Loop) send() {
 	l.host.AwaitResume(l.host.Calls.Closed())
 	begun := time.Now()
 	takeToken(l.port.wake)
+	takeToken(l.shared)
 	takeToken(l.received)
 	takeToken(l.probed)
 	if takeToken(l.polled) {

@@ -63,7 +63,7 @@ func TestWhichEventsCauseASend(t *testing.T) {
 			if received, probed := l.asksAfter(l.Received), l.asksAfter(l.Probed); received != c.received || probed != c.probed {
 				t.Errorf("%s: a send after a message: %v; after a probe: %v", name, received, probed)
 			}
-			if !l.asksAfter(l.Wake) || !l.asksAfter(l.Polled) || !l.asksAfter(func() { l.Follow(member(1)) }) {
+			if !l.asksAfter(func() { l.Shared(); time.Sleep(2 * ms) }) || !l.asksAfter(l.Polled) || !l.asksAfter(func() { l.Follow(member(1)) }) {
 				t.Errorf("%s: a notification has no effect", name)
 			}
 		})

@@ -9,9 +9,13 @@ import (
 	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
-// maxPackets limits a send that asks a source until it is dry. It is twice the
-// transmissions of a broadcast among 1,000 members.
-const maxPackets = 32
+const (
+	// maxPackets limits a send that asks a source until it is dry. It is twice
+	// the transmissions of a broadcast among 1,000 members.
+	maxPackets = 32
+	// GossipInterval/rowsPerInterval is the delay of WakeShared: 2 ms by default.
+	rowsPerInterval = 100
+)
 
 // Members knows who receives broadcasts, as swim.Machine does.
 type Members interface {
@@ -56,10 +60,11 @@ type Sender struct {
 	shared *sharedSource // nil without Options.Shared
 	recent recentBroadcasts
 
-	pacer  pacer
-	demand demand    // of the most urgent source
-	sentAt time.Time // of the latest send, even an empty one
-	sent   volume    // of the current send
+	pacer    pacer
+	demand   demand    // of the most urgent source
+	sentAt   time.Time // of the latest send, even an empty one
+	sent     volume    // of the current send
+	sharedAt time.Time // when new messages of Options.Shared are due; zero if there are none
 
 	leaves       bool      // the current send is one of the last
 	hurriesUntil time.Time // see Sender.preference
@@ -87,21 +92,35 @@ func (s *Sender) useApp(p *port, getBroadcasts func(overhead, limit int) [][]byt
 // postpone schedules a send, as if there had just been one.
 func (s *Sender) postpone(d demand) { s.demand, s.sentAt = d, s.Now() }
 
-// Wake says that a source may have a new message.
+// Wake says that the application may have a new message.
 func (s *Sender) Wake() { s.demand = woken }
+
+// WakeShared says that Options.Shared has a new message. It waits for a moment, so
+// that changes in a row share a packet, and arrive in their order.
+func (s *Sender) WakeShared() {
+	if s.sharedAt.IsZero() {
+		s.sharedAt = s.Now().Add(s.GossipInterval / rowsPerInterval)
+	}
+}
 
 // Due returns when Send must be called. ok is false if it need not be.
 func (s *Sender) Due() (at time.Time, ok bool) {
-	if s.demand == none || s.GossipInterval <= 0 || s.GossipNodes <= 0 {
+	if s.GossipInterval <= 0 || s.GossipNodes <= 0 {
 		return at, false
 	}
-	return s.pacer.due(s.demand, s.sentAt), true
+	if s.demand != none {
+		at, ok = s.pacer.due(s.demand, s.sentAt), true
+	}
+	if shared := s.pacer.due(woken, s.sharedAt); !s.sharedAt.IsZero() && (!ok || shared.Before(at)) {
+		return shared, true
+	}
+	return at, ok
 }
 
 // Send does one send. It returns false if nobody would receive it.
 func (s *Sender) Send() bool {
 	to := s.receivers()
-	s.sentAt, s.sent, s.demand = s.Now(), volume{}, none
+	s.sentAt, s.sent, s.demand, s.sharedAt = s.Now(), volume{}, none, time.Time{}
 	if len(to.Members) == 0 {
 		s.demand = poll
 		return false

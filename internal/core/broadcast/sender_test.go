@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
@@ -51,6 +52,22 @@ func TestOneSend(t *testing.T) {
 				t.Errorf("the demand is %d, want %d", n.demand, c.demand)
 			}
 		})
+	}
+}
+
+func TestSharedChangesInARowShareAPacket(t *testing.T) {
+	row := new(gossip.UserQueue)
+	n := newTestNode(t, 5, queueOf(4).get, func(o *Options) { o.Shared = row })
+	n.wantSend()
+	for _, change := range []string{"a", "b"} {
+		row.Put([]byte(change))
+		n.WakeShared()
+		if n.run(ms/2, false) > 0 {
+			t.Fatalf("%s is sent at once", change)
+		}
+	}
+	if packets := n.run(ms, false); packets != 1 {
+		t.Errorf("%d packets after 2 ms", packets)
 	}
 }
 

@@ -29,7 +29,7 @@ func (m *messages) start(n *Node) {
 
 // wake is called when there are new messages.
 func (m *messages) wake() {
-	m.sender.Wake()
+	m.sender.WakeShared()
 	m.schedule()
 }
 
