@@ -84,6 +84,9 @@ type exception struct {
 var exceptions = []exception{
 	{"bounded-channel/*burst/*", "deliveries", "A `NotifyMsg` that drops messages when its own channel is full loses more of a burst."},
 	{"*/burst-leave/*", "leave-time", "After a burst of writes, `Leave` takes about a second, because it first sends the queued broadcasts."},
+	// Among three, both libraries deliver three quarters. With the reference,
+	// the cluster shrinks to a pair earlier, in which all arrives.
+	{"slice/reader-leave/3", "deliveries", "A message that `GetBroadcasts` returns only once reaches only some members, and fewer while one of three leaves."},
 	{"locked-in-leave/*/*", "leave-limit", "If `LocalState` blocks during `Leave`, a handover waits for up to half of the timeout."},
 }
 
