@@ -158,5 +158,9 @@ func updatePage(page, head, start, line string) error {
 
 // ratioCell returns a cell with the values of both libraries and their ratio.
 func ratioCell(ours, reference float64) string {
-	return fmt.Sprintf("%s / %s (%.2f)", formatNumber(ours), formatNumber(reference), ours/reference)
+	ratio, decimals := ours/reference, 2
+	if ratio < 0.1 {
+		decimals = 3
+	}
+	return fmt.Sprintf("%s / %s (%.*f)", formatNumber(ours), formatNumber(reference), decimals, ratio)
 }
