@@ -71,10 +71,11 @@ const (
 
 // saveLastWrites sends the broadcasts that the Delegate still has, and lets a
 // GossipInterval pass after the last one, so that they arrive before the leave
-// message. That takes no time without recent broadcasts. If some are at risk,
-// it hands the state over. isHeir is true if this node has just received such a
+// message. That takes no time without recent broadcasts. If some are at risk, it
+// hands the state over. isHeir is true if this node has just received such a
 // handover, and must pass it on even without broadcasts. lastSent is the time of
-// the latest broadcast, or zero.
+// the latest broadcast. It is zero if there was none, or a member has confirmed
+// the handover.
 func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent time.Time) {
 	begun, interval := time.Now(), m.conf.GossipInterval
 	gossipTime := maxLastIntervals * min(max(interval, 0), time.Hour) // prevents an overflow
@@ -90,7 +91,8 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent 
 	}
 	progress := flush(max(min(gossipTime, limit/2), checkTime)) // the other half is for the handover
 	var err error
-	if isHeir || progress.Remainder == broadcast.AtRisk {
+	handsOver := isHeir || progress.Remainder == broadcast.AtRisk
+	if handsOver {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(limit-checkTime))
 		defer cancel()
 		err = m.streams.HandOver(ctx)
@@ -105,6 +107,9 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent 
 		progress = latest
 	}
 	m.warnOfLoss(progress.Remainder, isHeir, err)
+	if handsOver && err == nil {
+		return time.Time{}
+	}
 	return progress.LastAt
 }
 
