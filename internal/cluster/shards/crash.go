@@ -121,6 +121,10 @@ type crashes struct {
 	recentlyFailed []string // names of the latest maxCrashes members that have failed
 	isUnreplaced   bool     // no process has begun to take shards since the latest failure
 
+	// A restarted member can be listed as its old process, until its new
+	// announcement arrives. From trustedAt on, the listed processes really run.
+	trustedAt time.Duration
+
 	// What this member's latest round has found.
 	isAmongOldest bool // fewer than minOlder members are much older
 	vacant        Set  // its bids that ran nowhere
@@ -191,7 +195,7 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 		}
 		blamed = Crash{Shards: tried, Count: e.Count, At: now, Member: failed.name, Process: failed.id, Delay: delay}
 	}
-	c.forgetBlameOf(failed.name, blamed.Count)
+	c.forgetBlameOf(failed, blamed.Count)
 	kept := c.waiting(now) // the shards that keep their counts
 	if blamed.Shards.Empty() {
 		kept = c.counted(2)
@@ -202,11 +206,13 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 	c.add(blamed)
 }
 
-// forgetBlameOf forgets the counts that a member has caused, if it has now
-// failed after trying only shards with a much lower count. A count that is lower
-// by 1 does not suffice: two poison shards take turns.
-func (c *crashes) forgetBlameOf(member string, triedCount int) {
-	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return e.Member == member && e.Count > triedCount+1 })
+// forgetBlameOf forgets the counts that a member has caused, if its next process
+// has now failed after trying only shards with a much lower count. A count that is
+// lower by 1 does not suffice: two poison shards take turns.
+func (c *crashes) forgetBlameOf(failed process, triedCount int) {
+	c.list = slices.DeleteFunc(c.list, func(e Crash) bool {
+		return e.Member == failed.name && e.Process != failed.id && e.Count > triedCount+1
+	})
 }
 
 // triedBy returns those of some shards that a process has tried within a time,
@@ -222,7 +228,10 @@ func (c *crashes) triedBy(p process, shards Set, now, within time.Duration) (tri
 
 // forgetFalsePositives forgets the failures of processes that are listed again.
 // They were only cut off or paused.
-func (c *crashes) forgetFalsePositives(listed view) {
+func (c *crashes) forgetFalsePositives(now time.Duration, listed view) {
+	if now < c.trustedAt {
+		return
+	}
 	c.list = slices.DeleteFunc(c.list, func(e Crash) bool { return e.Count > 1 && listed.hasProcess(e.Process) })
 }
 

@@ -340,3 +340,24 @@ func (c *crashes) checkInvariants() error {
 	}
 	return nil
 }
+
+// A restarted member is listed as its old process until its announcement arrives.
+// That must not count as a return, nor its end as a further failure.
+func TestOldAnnouncementEndsNoBackoff(t *testing.T) {
+	old := Member{Name: "b", Process: 7, Count: 1, Willing: true}
+	self := Member{Name: "a", Process: 1, Count: 1, Willing: true}
+	for listedFor, wantBackoff := range map[time.Duration]bool{5 * ms: true, time.Second: false} {
+		m := New(Time{}, Options{
+			Name: "jobs", Self: "a", Process: 1, Count: 1, ProbeInterval: time.Second, MapsDigest: func(string) uint64 { return 0 },
+		})
+		m.SetMembers(Time{}, []Member{self})
+		var shard Set
+		shard.add(0)
+		m.crashes.add(Crash{Shards: shard, Count: 2, Member: old.Name, Process: old.Process})
+		m.SetMembers(Time{Now: 100 * ms}, []Member{self, old})
+		m.SetMembers(Time{Now: 100*ms + listedFor}, []Member{self, {Name: "b", Process: 8, Count: 1, Willing: true}})
+		if waits := m.Delayed().Has(0); waits != wantBackoff {
+			t.Errorf("the old process is listed for %v, and the shard waits: %v", listedFor, waits)
+		}
+	}
+}

@@ -197,8 +197,8 @@ func (m *Machine) SetMembers(t Time, members []Member) *Output {
 	for _, p := range gone {
 		m.remove(p)
 	}
-	m.crashes.forgetFalsePositives(m.members)
 	for _, p := range m.members.without(before) {
+		m.crashes.trustedAt = m.now + m.opts.ProbeInterval/10
 		if p.Name != m.opts.Self {
 			m.transfers.add(p)
 			m.noteGrowth(side)
@@ -357,6 +357,7 @@ func (m *Machine) begin(t Time) {
 	m.clock.observe(m.now, t.Wall)
 	m.transfers.expire(m.now)
 	m.crashes.expire(m.now)
+	m.crashes.forgetFalsePositives(m.now, m.members)
 	switch {
 	case paused:
 		m.wake()
