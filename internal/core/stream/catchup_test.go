@@ -251,7 +251,9 @@ func TestPullIgnoresAnotherCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer stranger.Shutdown()
-		s.join(t, s.create(t, "other", &App{}, 0), "m0")
+		if _, err := s.create(t, "other", &App{}, 0).Join([]string{s.Addr("m0")}); err != nil {
+			t.Fatal(err)
+		}
 		s.want(t, true, 2) // from another member
 	})
 }
