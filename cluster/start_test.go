@@ -99,8 +99,9 @@ func TestOwnAddressAsSeed(t *testing.T) {
 
 // TestSlowLookup starts a node while the name server does not answer. The node
 // must not conclude that it is the first one before the lookup has ended.
+//
+// It is not parallel, because each Create reads net.DefaultResolver.
 func TestSlowLookup(t *testing.T) {
-	t.Parallel()
 	_, _ = net.LookupHost("localhost") // package net then creates its channels outside of the synctest bubbles
 	defer func(old *net.Resolver) { net.DefaultResolver = old }(net.DefaultResolver)
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
