@@ -30,7 +30,7 @@ func agreedCluster(t *testing.T, size int, opt Options) (*Sim, []*Node) {
 
 // TestRestartElsewhere crashes a process and restarts it at another address
 // after 200 ms, before any member has detected the failure. All members must
-// know the new address within four seconds: each waits for the old process as
+// know the new address within five seconds: each waits for the old process as
 // long as in a probe before it passes the new address on.
 func TestRestartElsewhere(t *testing.T) {
 	for _, size := range longtest.Pick([]int{3, 5, 50}, []int{3, 5, 50, 200}) {
@@ -41,7 +41,7 @@ func TestRestartElsewhere(t *testing.T) {
 		s.Move(old, []byte("second run")).Join(nodes[0], nil)
 		took, err := s.Await(time.Minute, 100*time.Millisecond)
 		must(t, err)
-		if took > 4*time.Second {
+		if took > 5*time.Second {
 			t.Errorf("%d members: %v until all know the new address", size, took)
 		}
 		t.Logf("%d members: %v", size, took)

@@ -149,7 +149,8 @@ func (c *checker) checkSelf(n *Node) {
 	}
 	o.lastProcess = n
 	o.announcements[announcement{self.Incarnation, self.Addr, string(self.Meta)}] = struct{}{}
-	if self.Incarnation < observed.incarnation {
+	sparesNamesake := self.State == swim.Left && self.Incarnation == 0 // such a leave removes no older process
+	if self.Incarnation < observed.incarnation && !sparesNamesake {
 		s.violate(n, "", invGrow, "went from %d to %d", observed.incarnation, self.Incarnation)
 	}
 	observed.incarnation = self.Incarnation
