@@ -50,16 +50,20 @@ func (s snapshot) isQuick(timeout time.Duration) bool { return s.took <= min(max
 type catchUp struct {
 	joins atomic.Int64 // number of joins in progress
 
-	mu      sync.Mutex // no other lock is taken while it is held
-	largest snapshot   // smaller ones may be of other newcomers; zero unless a pull is scheduled
+	mu          sync.Mutex // no other lock is taken while it is held
+	isScheduled bool
+	largest     snapshot // smaller ones may be of other newcomers; zero unless isScheduled
 }
 
-// add records a snapshot, and reports whether it is the first since take.
-func (c *catchUp) add(s snapshot) (isFirst bool) {
+// add records the snapshot of a join, and reports whether a pull must be
+// scheduled. A member's join counts only until the pull: the first seed to answer
+// may be as new as this node.
+func (c *catchUp) add(s snapshot, isNewcomer bool) (isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	isFirst = c.largest.size == 0
-	if s.size > c.largest.size {
+	isFirst = isNewcomer && !c.isScheduled
+	c.isScheduled = c.isScheduled || isNewcomer
+	if c.isScheduled && s.size > c.largest.size {
 		c.largest = s
 	}
 	return isFirst
@@ -69,21 +73,21 @@ func (c *catchUp) add(s snapshot) (isFirst bool) {
 func (c *catchUp) take() (largest snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	largest, c.largest = c.largest, snapshot{}
+	largest, c.largest, c.isScheduled = c.largest, snapshot{}, false
 	return largest
 }
 
-// scheduleCatchUp is called for each join of a newcomer. Concurrent joins share
-// one pull.
-func (s *Server) scheduleCatchUp(got snapshot) {
-	if !s.CatchUp || got.size == 0 || s.App() == nil || !s.catchUp.add(got) {
+// scheduleCatchUp is called after each join. isNewcomer is the node's state when
+// the join began. Joins that follow each other closely share one pull.
+func (s *Server) scheduleCatchUp(got snapshot, isNewcomer bool) {
+	if !s.CatchUp || s.App() == nil || !s.catchUp.add(got, isNewcomer) {
 		return
 	}
 	s.Tasks.Go(func() {
 		if !s.awaitJoins() {
 			return
 		}
-		if largest := s.catchUp.take(); largest.isQuick(s.Timeout) {
+		if largest := s.catchUp.take(); largest.size > 0 && largest.isQuick(s.Timeout) {
 			s.pullState(largest.from)
 		}
 	})

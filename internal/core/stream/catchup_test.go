@@ -137,6 +137,15 @@ func TestNewcomerGetsWritesMadeDuringJoin(t *testing.T) {
 		s.join(t, s.newcomer, "empty", "m0")
 		s.want(t, true, 2)
 	})
+	for _, state := range []string{"", "[]"} {
+		withCatchUpScene(t, fmt.Sprintf("the first of two calls joins a new seed with %q", state), rarely, func(t *testing.T, s *catchUpScene) {
+			s.create(t, "empty", &App{State: func(bool) []byte { return []byte(state) }}, 0)
+			s.join(t, s.newcomer, "empty")
+			time.Sleep(100 * time.Millisecond)
+			s.join(t, s.newcomer, "m0")
+			s.want(t, true, 2)
+		})
+	}
 	withCatchUpScene(t, "it returns after Leave", rarely, func(t *testing.T, s *catchUpScene) {
 		s.join(t, s.newcomer, "m0")
 		s.want(t, true, 2)

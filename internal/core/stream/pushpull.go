@@ -91,9 +91,7 @@ func (s *Server) PushPull(ctx context.Context, with swim.Peer, purpose swim.Purp
 	s.Backlog.Take(len(r.user), true)
 	defer s.Backlog.Release(len(r.user))
 	s.mergeUser(ctx, r.user, purpose.Joins(), r.transfer)
-	if isNewcomer {
-		s.scheduleCatchUp(snapshot{from: with, size: len(r.user), took: o.took})
-	}
+	s.scheduleCatchUp(snapshot{from: with, size: len(r.user), took: o.took}, isNewcomer)
 	return nil
 }
 
