@@ -64,7 +64,7 @@ func TestSyncErrors(t *testing.T) {
 			t.Errorf("when the other member has failed: %v", err)
 		}
 		c.net.Heal()
-		c.eventually(time.Minute, "the members meet", func() bool { return n.Memberlist().NumMembers() == 2 })
+		c.eventually(time.Minute, "the members meet", func() bool { return len(n.Members(Filter{})) == 2 })
 		if err := syncWithin(n, time.Minute); err != nil {
 			t.Errorf("when it is back: %v", err)
 		}
