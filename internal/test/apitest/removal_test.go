@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,10 +28,9 @@ func TestRemovalIsRecorded(t *testing.T) {
 				if text := m.Explain("c"); !strings.HasPrefix(text, "c was removed") || !strings.Contains(text, "unreachable since") {
 					t.Errorf("after %v, %s explains: %s", absence, m.LocalNode().Name, text)
 				}
-				history := m.History("c")
-				before, last := history[len(history)-2], history[len(history)-1]
-				if before.Kind == memberlist.HistoryLeft || last.Kind != memberlist.HistoryLeft || !strings.Contains(last.Detail, "removed") {
-					t.Errorf("after %v, the history of %s ends with %q and %q", absence, m.LocalNode().Name, &before, &last)
+				left := slices.DeleteFunc(m.History("c"), func(e memberlist.HistoryEntry) bool { return e.Kind != memberlist.HistoryLeft })
+				if len(left) != 1 || !strings.Contains(left[0].Detail, "removed") {
+					t.Errorf("after %v, the history of %s has the departures %v", absence, m.LocalNode().Name, left)
 				}
 			}
 			if n := len(log.Matching("member removed")); n != 2 {
