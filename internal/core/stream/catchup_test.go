@@ -153,6 +153,18 @@ func TestNewcomerGetsWritesMadeDuringJoin(t *testing.T) {
 		s.join(t, s.newcomer, "m0")
 		s.want(t, true, 4)
 	})
+	withCatchUpScene(t, "it returns after a slow join as a member", rarely, func(t *testing.T, s *catchUpScene) {
+		s.join(t, s.newcomer, "m0")
+		s.want(t, true, 2)
+		s.size.Store(1000)
+		quick := s.encoding.Swap(int64(3 * time.Second))
+		s.join(t, s.newcomer, "m1")
+		s.newcomer.Leave(0)
+		s.size.Store(100)
+		s.encoding.Store(quick)
+		s.join(t, s.newcomer, "m0")
+		s.want(t, true, 5)
+	})
 }
 
 func TestJoinWithoutSecondPull(t *testing.T) {
