@@ -37,14 +37,20 @@ const (
 
 // A snapshot describes the application's state that a join has brought.
 type snapshot struct {
-	from swim.Peer     // zero if the other node has begun the join
-	size int           // in bytes
-	took time.Duration // the request and the response
+	from    swim.Peer // zero if the other node has begun the join
+	size    int       // in bytes
+	isQuick bool      // the exchange has left room for another one
 }
 
-// isQuick reports whether the exchange has left room for another one, if
-// streams have this timeout.
-func (s snapshot) isQuick(timeout time.Duration) bool { return s.took <= min(maxQuickJoin, timeout/2) }
+// isQuick reports whether an exchange that took so long may be repeated.
+func (s *Server) isQuick(took time.Duration) bool { return took <= min(maxQuickJoin, s.Timeout/2) }
+
+// replaces reports whether s says more about the cluster's state than other. A
+// smaller snapshot may be of another newcomer. But a slow seed does not displace
+// a quick one that had most of its state.
+func (s snapshot) replaces(other snapshot) bool {
+	return s.size > other.size && (s.isQuick || s.size > 2*other.size)
+}
 
 // catchUp is the pull that follows the joins of a newcomer.
 type catchUp struct {
@@ -52,7 +58,7 @@ type catchUp struct {
 
 	mu          sync.Mutex // no other lock is taken while it is held
 	isScheduled bool
-	largest     snapshot // smaller ones may be of other newcomers; zero unless isScheduled
+	best        snapshot // zero unless isScheduled
 }
 
 // add records the snapshot of a join, and reports whether a pull must be
@@ -63,18 +69,18 @@ func (c *catchUp) add(s snapshot, isNewcomer bool) (isFirst bool) {
 	defer c.mu.Unlock()
 	isFirst = isNewcomer && !c.isScheduled
 	c.isScheduled = c.isScheduled || isNewcomer
-	if c.isScheduled && s.size > c.largest.size {
-		c.largest = s
+	if c.isScheduled && s.replaces(c.best) {
+		c.best = s
 	}
 	return isFirst
 }
 
-// take returns the largest snapshot, and forgets all.
-func (c *catchUp) take() (largest snapshot) {
+// take returns the best snapshot, and forgets all.
+func (c *catchUp) take() (best snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	largest, c.largest, c.isScheduled = c.largest, snapshot{}, false
-	return largest
+	best, c.best, c.isScheduled = c.best, snapshot{}, false
+	return best
 }
 
 // scheduleCatchUp is called after each join. isNewcomer is the node's state when
@@ -87,8 +93,8 @@ func (s *Server) scheduleCatchUp(got snapshot, isNewcomer bool) {
 		if !s.awaitJoins() {
 			return
 		}
-		if largest := s.catchUp.take(); largest.size > 0 && largest.isQuick(s.Timeout) {
-			s.pullState(largest.from)
+		if best := s.catchUp.take(); best.size > 0 && best.isQuick {
+			s.pullState(best.from)
 		}
 	})
 }

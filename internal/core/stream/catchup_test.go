@@ -146,6 +146,24 @@ func TestNewcomerGetsWritesMadeDuringJoin(t *testing.T) {
 			s.want(t, true, 2)
 		})
 	}
+	withCatchUpScene(t, "the second seed has a slow link", rarely, func(t *testing.T, s *catchUpScene) {
+		s.size.Store(4 << 20)
+		s.SetLine("m1", memberlisttest.Line{Up: 10 * memberlisttest.Mbit})
+		s.join(t, s.newcomer, "m0")
+		s.join(t, s.newcomer, "m1")
+		s.want(t, true, 3)
+	})
+	withCatchUpScene(t, "another newcomer joins it", rarely, func(t *testing.T, s *catchUpScene) {
+		var asked atomic.Int64
+		other := s.create(t, "other", &App{State: func(bool) []byte { asked.Add(1); return make([]byte, 101) }}, 0)
+		s.join(t, other, "m0")
+		s.size.Store(50)
+		s.join(t, s.newcomer, "m0")
+		s.join(t, other, "new")
+		if s.want(t, true, 3); asked.Load() != 2 {
+			t.Errorf("the other newcomer was asked %d times, want only for its joins", asked.Load())
+		}
+	})
 	withCatchUpScene(t, "it returns after Leave", rarely, func(t *testing.T, s *catchUpScene) {
 		s.join(t, s.newcomer, "m0")
 		s.want(t, true, 2)

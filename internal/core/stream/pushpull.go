@@ -91,7 +91,7 @@ func (s *Server) PushPull(ctx context.Context, with swim.Peer, purpose swim.Purp
 	s.Backlog.Take(len(r.user), true)
 	defer s.Backlog.Release(len(r.user))
 	s.mergeUser(ctx, r.user, purpose.Joins(), r.transfer)
-	s.scheduleCatchUp(snapshot{from: with, size: len(r.user), took: o.took}, isNewcomer)
+	s.scheduleCatchUp(snapshot{from: with, size: len(r.user), isQuick: s.isQuick(o.took)}, isNewcomer)
 	return nil
 }
 
