@@ -195,6 +195,7 @@ func (c *crashes) noteFailure(now time.Duration, failed process, assigned Set) {
 		}
 		blamed = Crash{Shards: tried, Count: e.Count, At: now, Member: failed.name, Process: failed.id, Delay: delay}
 	}
+	c.tries = slices.DeleteFunc(c.tries, func(t try) bool { return t.by == failed }) // it may be listed once more
 	c.forgetBlameOf(failed, blamed.Count)
 	kept := c.waiting(now) // the shards that keep their counts
 	if blamed.Shards.Empty() {

@@ -361,3 +361,27 @@ func TestOldAnnouncementEndsNoBackoff(t *testing.T) {
 		}
 	}
 }
+
+func TestOldAnnouncementCountsNoFailure(t *testing.T) {
+	const count = 8
+	old := Member{Name: "b", Process: 7, Count: count, Willing: true}
+	self := Member{Name: "a", Process: 1, Count: count, Willing: true}
+	m := New(Time{}, Options{
+		Name: "jobs", Self: "a", Process: 1, Count: count, ProbeInterval: time.Second, MapsDigest: func(string) uint64 { return 0 },
+	})
+	m.SetMembers(Time{}, []Member{self, old})
+	tried := m.assignment.shardsOf(old.Name)
+	m.crashes.noteFailure(0, process{"c", 3}, tried)
+	m.crashes.noteTry(try{by: process{old.Name, old.Process}, shards: tried})
+	m.SetMembers(Time{Now: 500 * ms}, []Member{self})
+	m.SetMembers(Time{Now: 1500 * ms}, []Member{self, old})
+	m.SetMembers(Time{Now: 1505 * ms}, []Member{self, {Name: "b", Process: 8, Count: count, Willing: true}})
+	if tried.Empty() {
+		t.Fatal("b has had no shard")
+	}
+	for shard := range tried.All {
+		if got := m.CrashCount(shard); got != 2 {
+			t.Errorf("two owners of shard %d have failed, and its count is %d", shard, got)
+		}
+	}
+}
