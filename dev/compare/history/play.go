@@ -98,6 +98,7 @@ func (r *run) play(events []event) {
 	for at := sampleInterval; at < min(lastWrong+calmTime, last+aftermath); at += sampleInterval {
 		for ; len(events) > 0 && events[0].at <= at; events = events[1:] {
 			time.Sleep(events[0].at - r.now())
+			r.views() // a process may start and leave between two samples
 			r.carryOut(events[0])
 		}
 		time.Sleep(at - r.now())
@@ -211,12 +212,7 @@ func (w timedWriter) Write(line []byte) (int, error) {
 // sample checks the member lists of this library, and reports whether they are
 // right. In a run of the reference, it checks the same processes.
 func (r *run) sample() (right bool) {
-	var views []*view
-	for _, n := range r.nodes {
-		if n.runs(r.now()) {
-			views = append(views, r.viewOf(n))
-		}
-	}
+	views := r.views()
 	groups := groupsOf(views)
 	right = true
 	for _, v := range views {
@@ -229,6 +225,16 @@ func (r *run) sample() (right bool) {
 		}
 	}
 	return right
+}
+
+// views calls viewOf for each running node.
+func (r *run) views() (views []*view) {
+	for _, n := range r.nodes {
+		if n.runs(r.now()) {
+			views = append(views, r.viewOf(n))
+		}
+	}
+	return views
 }
 
 // listedBy returns the processes that n lists.

@@ -10,6 +10,9 @@ import (
 // seeds. Seed and Rand return the first, so a test with several needs
 // ForEachSeed.
 var found = map[string][]uint64{
+	"TestHistoriesWithHostTimeout": {
+		1199, // the model missed a process that left within a second of its start
+	},
 	"TestRandomClustersStaySeparate": {
 		10696364538842606278, // the trust in a failed member's name lasted too long
 	},
