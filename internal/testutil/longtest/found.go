@@ -11,7 +11,8 @@ import (
 // ForEachSeed.
 var found = map[string][]uint64{
 	"TestHistoriesWithHostTimeout": {
-		1199, // the model missed a process that left within a second of its start
+		240788436, // a node of the reference, whose members had all restarted, was left alone
+		1199,      // the model missed a process that left within a second of its start
 	},
 	"TestRandomClustersStaySeparate": {
 		10696364538842606278, // the trust in a failed member's name lasted too long
