@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -75,6 +76,10 @@ const (
 	messagesOf040 = "testdata/messages-cd0cb392.json"
 	messagesOf050 = "testdata/messages-d1b94cd4.json"
 	messagesOf060 = "testdata/messages-0c491e49.json"
+
+	// Version 0.7.0 sends the messages of 0.6.0. This file has only the query
+	// that has gained a field.
+	additionsOf070 = "testdata/messages-91306367.json"
 )
 
 // sinceVersion020 calls f for each file of version 0.2.0 or later.
@@ -90,9 +95,7 @@ func sinceVersion020(t *testing.T, f func(t *testing.T, old *recordedMember, n *
 func withRecordedMember(t *testing.T, file string, f func(t *testing.T, old *recordedMember, n *Node)) {
 	synctest.Test(t, func(t *testing.T) {
 		old, net := &recordedMember{t: t}, testbed.Network(t)
-		content, err := os.ReadFile(file)
-		old.check(err)
-		old.check(json.Unmarshal(content, &old.messages))
+		old.load(file)
 		config := func(name string) *memberlist.Config {
 			conf := memberlist.DefaultLANConfig()
 			conf.Name, conf.Transport, conf.LogOutput = name, net.Transport(name), io.Discard
@@ -100,8 +103,9 @@ func withRecordedMember(t *testing.T, file string, f func(t *testing.T, old *rec
 		}
 		conf := config("n0")
 		conf.Delegate = old
-		old.list, err = memberlist.Create(conf)
+		list, err := memberlist.Create(conf)
 		old.check(err)
+		old.list = list
 		defer old.list.Shutdown()
 
 		n := New(config("n1"), Options{})
@@ -128,6 +132,14 @@ func (r *recordedMember) check(err error) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+}
+
+// load adds the messages of a file.
+func (r *recordedMember) load(file string) {
+	r.t.Helper()
+	content, err := os.ReadFile(file)
+	r.check(err)
+	r.check(json.Unmarshal(content, &r.messages))
 }
 
 // message returns a recorded message.
@@ -354,23 +366,38 @@ func TestRecordedAdditionsOf050(t *testing.T) {
 	}
 }
 
-// Version 0.6.0 has added the queries of package admin. A response may gain
-// fields, but must keep those that the command of that version reads.
+// Version 0.6.0 has added the queries of package admin.
 func TestRecordedAdditionsOf060(t *testing.T) {
 	withRecordedMember(t, messagesOf060, func(t *testing.T, old *recordedMember, n *Node) {
 		OpenMap[int](n, "stock")
-		for _, name := range []string{"request to find a member", "request to remove a member", "request to decode a value"} {
-			answers := old.during(func() { old.sendBytes(old.requestTo(n, name)) })
-			got, want := old.result(old.firstOfKind(answers, "answer to "+name)), old.result(old.message("answer to "+name))
-			if fields, ok := got.(map[string]any); ok {
-				recorded, _ := want.(map[string]any)
-				maps.DeleteFunc(fields, func(key string, _ any) bool { return recorded[key] == nil })
-			}
-			if !reflect.DeepEqual(got, want) {
-				t.Errorf("%s: the result is %v, want %v", name, got, want)
-			}
-		}
+		old.wantResult(n, "request to find a member")
+		old.wantResult(n, "request to remove a member")
+		old.wantResult(n, "request to decode a value")
 	})
+}
+
+// Version 0.7.0 has added admin.Value.IsTyped.
+func TestRecordedAdditionsOf070(t *testing.T) {
+	withRecordedMember(t, messagesOf060, func(t *testing.T, old *recordedMember, n *Node) {
+		old.load(additionsOf070)
+		OpenMap[netip.Addr](n, "hosts")
+		old.wantResult(n, "request to decode a typed value")
+	})
+}
+
+// wantResult sends a recorded request of package admin. The response may gain
+// fields, but must keep those that the command of that version reads.
+func (r *recordedMember) wantResult(n *Node, name string) {
+	r.t.Helper()
+	answers := r.during(func() { r.sendBytes(r.requestTo(n, name)) })
+	got, want := r.result(r.firstOfKind(answers, "answer to "+name)), r.result(r.message("answer to "+name))
+	if fields, ok := got.(map[string]any); ok {
+		recorded, _ := want.(map[string]any)
+		maps.DeleteFunc(fields, func(key string, _ any) bool { return recorded[key] == nil })
+	}
+	if !reflect.DeepEqual(got, want) {
+		r.t.Errorf("%s: the result is %v, want %v", name, got, want)
+	}
 }
 
 // requestTo returns a recorded request, addressed to the process of n. A node
@@ -395,7 +422,8 @@ func (r *recordedMember) result(response []byte) (v any) {
 	return v
 }
 
-// The folders were written in a bubble, by a member "n0" with Rejoin.
+// The folders were written in a bubble, by a member "n0" with Rejoin. Version
+// 0.7.0 has none, because it writes the same files as 0.6.0.
 func TestRecordedFolders(t *testing.T) {
 	prices := map[string]string{"tea": "270", "coffee": "300", "session": "open", "large": strings.Repeat("x", 1500)}
 	t.Run("0.2.0", func(t *testing.T) { openRecordedFolder(t, "testdata/folder-cccbd06", prices) })

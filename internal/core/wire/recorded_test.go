@@ -11,8 +11,8 @@ import (
 
 // recordedExtensions are the messages in testdata, which versions 0.3.0 and
 // 0.4.0 have encoded. Their fields are not in the vectors of
-// hashicorp/memberlist. Versions 0.5.0 and 0.6.0 have added no field, but see
-// TestRecordedHandover.
+// hashicorp/memberlist. Versions 0.5.0 to 0.7.0 have added no field, but see
+// TestRecordedHandover and TestRecordedPull.
 var recordedExtensions = map[string]message{
 	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 	"stream ping of a watch":     &Ping{SeqNo: 2, Node: "a", Watch: true},
@@ -28,7 +28,7 @@ var recordedExtensions = map[string]message{
 
 // readRecorded returns the messages in testdata by name, in hexadecimal.
 func readRecorded(t *testing.T) (recorded map[string]string) {
-	for _, commit := range []string{"2410b8ef", "cd0cb392", "0c491e49"} {
+	for _, commit := range []string{"2410b8ef", "cd0cb392", "0c491e49", "91306367"} {
 		content, err := os.ReadFile("testdata/messages-" + commit + ".json")
 		if err != nil {
 			t.Fatal(err)
@@ -54,10 +54,10 @@ func TestRecordedExtensions(t *testing.T) {
 	}
 }
 
-// Version 0.6.0 has added the handover: a push/pull request with both
-// FeatureMembersOnly and the application's state.
-func TestRecordedHandover(t *testing.T) {
-	recorded, err := hex.DecodeString(readRecorded(t)["handover"])
+// recordedPushPull decodes a recorded push/pull, and checks that it is encoded
+// as it was recorded.
+func recordedPushPull(t *testing.T, name string) *State {
+	recorded, err := hex.DecodeString(readRecorded(t)[name])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,10 +69,25 @@ func TestRecordedHandover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if encoded := got.Append(nil); !bytes.Equal(encoded, recorded) {
+		t.Errorf("it is encoded as %x, want %x", encoded, recorded)
+	}
+	return got
+}
+
+// Version 0.6.0 has added the handover: a push/pull request with both
+// FeatureMembersOnly and the application's state.
+func TestRecordedHandover(t *testing.T) {
+	got := recordedPushPull(t, "handover")
 	if got.Join || got.Features != FeatureSnappy|FeatureAck|FeatureMembersOnly || len(got.Rows) != 2 || string(got.User) != "the state of n0" {
 		t.Errorf("it is decoded as %+v", got)
 	}
-	if encoded := got.Append(nil); !bytes.Equal(encoded, recorded) {
-		t.Errorf("it is encoded as %x, want %x", encoded, recorded)
+}
+
+// Version 0.7.0 has added the pull: an empty push/pull request with FeaturePull.
+func TestRecordedPull(t *testing.T) {
+	got := recordedPushPull(t, "pull")
+	if got.Join || got.Features != FeatureSnappy|FeatureAck|FeaturePull || len(got.Rows) != 0 || len(got.User) != 0 {
+		t.Errorf("it is decoded as %+v", got)
 	}
 }
