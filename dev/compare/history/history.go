@@ -79,7 +79,7 @@ const (
 type Outage struct {
 	Hosts      []Host
 	Start, End time.Duration
-	Pause      bool // the traffic is held back instead of lost; see memnet.Network.Pause
+	Pause      bool // their processes are stopped, and their traffic is held back; see memnet.Network.Pause
 }
 
 // Defect is a permanent oddity of the network of one host.

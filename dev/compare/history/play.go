@@ -147,11 +147,10 @@ func (r *run) start(p *Process) {
 		r.nodes = slices.Delete(r.nodes, i, i+1)
 	}
 	n := &node{Process: p, ended: make(chan struct{}), known: make(map[listing]*Process)}
-	create := ours.NewInMemory
+	create, settings := ours.NewInMemory, r.settings(p)
 	if r.Reference || p.Reference {
-		create = reference.NewInMemory
+		create, settings.PauseBlocksSends = reference.NewInMemory, true
 	}
-	settings := r.settings(p)
 	if r.history.LastBroadcasts {
 		settings.Hook = n.gossipHook()
 	}
@@ -186,7 +185,7 @@ func (r *run) settings(p *Process) harness.Settings {
 	addr := p.Host.addr()
 	s := harness.Settings{
 		Name: p.Name, Bind: addr.Addr().String(), Port: int(addr.Port()), Timers: harness.LANTimers(),
-		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400,
+		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400, Pausable: true,
 	}
 	s.HostTimeout = r.HostTimeout
 	if r.history.Key {

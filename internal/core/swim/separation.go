@@ -76,12 +76,10 @@ func (n *node) countKnown(rows []wire.Row, enough int) (known, unknown int) {
 }
 
 // listedIn reports whether the table of another node lists this node, at its
-// address, as alive or suspect. With a label, dead suffices: the other node may
-// run hashicorp/memberlist, which does not reconnect.
+// address, as alive or suspect.
 func (n *node) listedIn(rows []wire.Row) bool {
 	return slices.ContainsFunc(rows, func(r wire.Row) bool {
-		counts := State(r.State).present() || State(r.State) == Dead && !n.params.enabled(Separation)
-		return r.Name == n.self.Name && counts && n.knows(&r)
+		return r.Name == n.self.Name && State(r.State).present() && n.knows(&r)
 	})
 }
 

@@ -109,22 +109,6 @@ func TestInquiryNeedsThisNodeInTheTable(t *testing.T) {
 	}
 }
 
-// A node has pinged this one, and has declared it dead since then.
-func TestInquiryAtNodeThatListsThisOneAsDead(t *testing.T) {
-	for _, c := range []struct {
-		without Rule
-		state   State
-		merges  bool
-	}{{Separation, Dead, true}, {Separation, Left, false}, {0, Dead, false}} {
-		m, theirs := newMachineAfter(t, "know b c"), tableOf("x a")
-		m.params.Without, theirs.Rows[1].State = c.without, int(c.state)
-		x := m.Begin(PushPull{Purpose: Inquiry})
-		if again, err := m.Response(&x, theirs); again != c.merges {
-			t.Errorf("%+v: another request follows: %v; the error is %v", c, again, err)
-		}
-	}
-}
-
 // The application state is merged only if it surely comes from a compatible node.
 func TestStateOfUnclearSenderIsDropped(t *testing.T) {
 	for from, kept := range map[netip.AddrPort]bool{addrOf(2): true, addrOf(99): false} {

@@ -152,6 +152,40 @@ func TestReconnectAsksMergeDelegates(t *testing.T) {
 	})
 }
 
+// Member c crashes, and restarts as a member of another cluster with the same
+// label. Its former members still ping it, but the Merge delegates keep the
+// clusters apart.
+func TestRestartInRefusedCluster(t *testing.T) {
+	in := func(cluster string) func(*memberlist.Config) {
+		return func(c *memberlist.Config) { c.Label, c.Meta, c.Merge = "label", []byte(cluster), onlyMeta(cluster) }
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		for _, name := range []string{"a", "b", "c"} {
+			s.start(name, lan, in("old"))
+		}
+		s.create("x", lan, in("new"))
+		time.Sleep(5 * time.Second)
+		s.Stop("c")
+		time.Sleep(15 * time.Second)
+		s.Join(s.create("c", lan, in("new")), "x")
+		s.membersStay("a b", "a", "b")
+		s.membersStay("c x", "c", "x")
+	})
+}
+
+// onlyMeta is a Merge delegate that refuses members with other metadata.
+type onlyMeta string
+
+func (want onlyMeta) NotifyMerge(members []*memberlist.Node) error {
+	for _, m := range members {
+		if string(m.Meta) != string(want) {
+			return errors.New("a member of another cluster")
+		}
+	}
+	return nil
+}
+
 // During the partition, c and d are replaced by other nodes at the same
 // addresses. Nodes a and b must not merge with the new nodes.
 func TestReconnectChecksIdentity(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 // ForEachSeed.
 var found = map[string][]uint64{
 	"TestHistoriesWithHostTimeout": {
-		240788436, // a node of the reference, whose members had all restarted, was left alone
+		240788436, // the model let a paused node of the reference declare its members dead
 		1199,      // the model missed a process that left within a second of its start
 	},
 	"TestRandomClustersStaySeparate": {

@@ -19,6 +19,7 @@ func NewInMemory(s harness.Settings, attach func(harness.Receive) *memnet.Node) 
 	if s.Pausable {
 		t.Host = emulation.Pausable(t.node.AwaitResume)
 	}
+	t.pauseBlocksSends = s.PauseBlocksSends
 	emulation.SetSeed(t, t.node.Seed())
 	conf := configOf(s)
 	conf.Transport = t
@@ -33,6 +34,15 @@ type inMemoryTransport struct {
 	port    int
 	node    *memnet.Node
 	packets chan *memberlist.Packet
+
+	pauseBlocksSends bool
+}
+
+// beforeSend implements harness.Settings.PauseBlocksSends.
+func (t *inMemoryTransport) beforeSend() {
+	if t.pauseBlocksSends {
+		t.node.AwaitResume(nil) // Shutdown ends the pause
+	}
 }
 
 func (t *inMemoryTransport) receive(b []byte, from net.Addr, at time.Time) bool {
@@ -49,6 +59,7 @@ func (t *inMemoryTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error)
 }
 
 func (t *inMemoryTransport) WriteTo(b []byte, addr string) (time.Time, error) {
+	t.beforeSend()
 	sent, err := t.node.Write(b, addr, "")
 	if errors.Is(err, memnet.ErrUnreachable) { // UDP does not report that
 		return time.Now(), nil
@@ -57,6 +68,7 @@ func (t *inMemoryTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 }
 
 func (t *inMemoryTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	t.beforeSend()
 	return t.node.Dial(addr, "", timeout)
 }
 
