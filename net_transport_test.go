@@ -8,7 +8,7 @@ import (
 	"log"
 	"net"
 	"net/netip"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -170,9 +170,15 @@ func TestEmptyPackets(t *testing.T) {
 	if counted != empties {
 		t.Errorf("%d of %d empty packets were counted", counted, empties)
 	}
-	if lines := strings.Count(out.String(), "\n"); lines != 1 || !strings.HasPrefix(out.String(), "[WARN] memberlist: empty packet") {
-		t.Errorf("logged %q", out.String())
+	if lines := aboveDebug(out.String()); len(lines) != 1 || !strings.HasPrefix(lines[0], "[WARN] memberlist: empty packet") {
+		t.Errorf("logged %q", lines)
 	}
+}
+
+// aboveDebug returns the lines of a log without the debug messages, which
+// depend on the settings of the host.
+func aboveDebug(log string) []string {
+	return slices.DeleteFunc(slices.Collect(strings.Lines(log)), func(line string) bool { return strings.HasPrefix(line, "[DEBUG]") })
 }
 
 func TestStreamOverTCP(t *testing.T) {
@@ -262,10 +268,7 @@ func TestNetTransportForms(t *testing.T) {
 
 // BindAddr has the same forms in Create and Validate.
 func TestBindAddrForms(t *testing.T) {
-	hostname, err := os.Hostname()
-	if err != nil {
-		t.Fatal(err)
-	}
+	const hostname = "Node-1.example"
 	for addr, want := range map[string]string{
 		"127.0.0.1": "127.0.0.1", " 127.0.0.1\n": "127.0.0.1", "localhost": "127.0.0.1", "::ffff:127.0.0.1": "127.0.0.1",
 		"0.0.0.0": "any", "": "any", "::": "any", "[::]": "any", hostname: "any",
@@ -277,7 +280,7 @@ func TestBindAddrForms(t *testing.T) {
 			t.Errorf("BindAddr %q: Validate returns %v", addr, err)
 		}
 		if addr == hostname {
-			continue // may have no address
+			continue // has no address
 		}
 		m, err := Create(conf)
 		if (err == nil) != (want != "") {
@@ -452,8 +455,8 @@ func TestHealthyTransportLogsNothing(t *testing.T) {
 	if err := tr.Shutdown(); err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.TrimSpace(out.String()); got != "" {
-		t.Errorf("logged %q", got)
+	if lines := aboveDebug(out.String()); len(lines) > 0 {
+		t.Errorf("logged %q", lines)
 	}
 }
 

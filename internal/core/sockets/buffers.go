@@ -30,8 +30,8 @@ const (
 )
 
 // growReceiveBuffer sets the size of the receive buffer to size, or to the
-// largest smaller one that the system permits. In that case it logs a warning
-// with the name of the setting.
+// largest smaller one that the system permits. That is no warning, because most
+// Linux hosts permit less, and only root can change it.
 func (s *Sockets) growReceiveBuffer(u *udpSocket, size int) {
 	granted := size
 	for granted > minReceiveBuffer && u.conn.SetReadBuffer(granted) != nil {
@@ -39,7 +39,7 @@ func (s *Sockets) growReceiveBuffer(u *udpSocket, size int) {
 	}
 	granted = min(granted, actualReceiveBuffer(u.conn))
 	if granted < size {
-		s.log.Warn("the system limits the UDP receive buffer: packets can be lost when many arrive at once",
+		s.log.Debug("the system limits the UDP receive buffer: packets can be lost when many arrive at once",
 			"bytes", granted, "wanted", size, "setting", receiveBufferSetting)
 	}
 }

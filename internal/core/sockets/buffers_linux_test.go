@@ -112,17 +112,19 @@ func TestNonlocalBind(t *testing.T) {
 
 // TestLimitedReceiveBuffer requests a receive buffer that is larger than any
 // system permits, and one that every system permits. Linux returns no error in
-// either case.
+// either case. The limit of an ordinary host must cause no warning.
 func TestLimitedReceiveBuffer(t *testing.T) {
 	var log bytes.Buffer
-	s, err := Listen([]string{"127.0.0.1"}, 0, slog.New(slog.NewTextHandler(&log, nil)), telemetry.New(nil))
+	handler := slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})
+	s, err := Listen([]string{"127.0.0.1"}, 0, slog.New(handler), telemetry.New(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 	log.Reset()
 	s.growReceiveBuffer(&s.udp[0], 1<<30)
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "setting=net.core.rmem_max") {
+	got := log.String()
+	if strings.Count(got, "\n") != 1 || !strings.Contains(got, "level=DEBUG") || !strings.Contains(got, "setting=net.core.rmem_max") {
 		t.Errorf("the log for a buffer that is too large: %q", got)
 	}
 	log.Reset()
