@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,11 +61,11 @@ func SRV(name string) Source {
 
 // File returns a source that reads a text file with one address per line. A
 // comment begins with a number sign (#) and extends to the end of the line. The
-// encoding is UTF-8 or UTF-16.
+// encoding is UTF-8 or UTF-16. A file of more than 16 MiB is an error.
 func File(path string) Source {
 	path = text.Path(path)
 	return func(context.Context) ([]string, error) {
-		content, err := os.ReadFile(path)
+		content, err := text.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}

@@ -40,6 +40,17 @@ func TestFile(t *testing.T) {
 	}
 }
 
+// A wrong path may name a log or a device, which must not fill the memory.
+func TestFileHasSizeLimit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "members")
+	if err := os.WriteFile(path, bytes.Repeat([]byte("#"), 16<<20+1), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := File(path)(t.Context()); err == nil || !strings.Contains(err.Error(), "16 MiB") {
+		t.Errorf("got %v, want an error that names the limit", err)
+	}
+}
+
 // TestSRV looks up names at a local DNS server: one with records of two
 // priorities, one whose service is not available, and one without records.
 func TestSRV(t *testing.T) {

@@ -21,8 +21,8 @@ var errNotText = errors.New("it is not text in UTF-8 or UTF-16")
 // read from another file.
 func Path(name string) string { return strings.TrimRight(name, "\r\n") }
 
-// maxFile is the maximum size of a file with keys or certificates. The bundle
-// of an operating system has about 200 kB.
+// maxFile is the maximum size of a file with keys, certificates or addresses.
+// The certificate bundle of an operating system has about 200 kB.
 const maxFile = 16 << 20
 
 // ReadFile reads a file whose name a user has given. It refuses one that is
