@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"log"
+	"net"
 	"os"
 	"sync"
 	"testing"
@@ -81,6 +82,19 @@ func TestRunRetries(t *testing.T) {
 		cancel()
 		running.Wait()
 	})
+}
+
+// Another member's escape sequences are printed as text.
+func Example_escapeSequences() {
+	n := &memberlist.Node{Name: "\x1b[31mb", Addr: net.IPv4(10, 0, 0, 2), Port: 7946, Meta: []byte("\x1b[2J")}
+	events{}.NotifyJoin(n)
+	events{}.NotifyUpdate(n)
+	n.State = memberlist.StateLeft
+	events{}.NotifyLeave(n)
+	// Output:
+	// joined: "\x1b[31mb" 10.0.0.2:7946
+	// updated: "\x1b[31mb" "\x1b[2J"
+	// gone: "\x1b[31mb" left
 }
 
 // quietConfig returns a configuration without log output, and with the label of
