@@ -104,7 +104,7 @@ func (s *soak) updateMeta(ctx context.Context) {
 func (s *soak) sendReliable(ctx context.Context) {
 	from, to := s.randomNode(), s.randomNode()
 	list, receiver := from.list, to.app
-	node := &memberlist.Node{Name: to.name, Addr: net.ParseIP(to.host), Port: port}
+	node := &memberlist.Node{Name: to.name, Addr: net.ParseIP(to.host), Port: uint16(to.port)}
 	paddings := [3]int{0, s.rand.IntN(1000), s.rand.IntN(1 << 17)} // bytes after the id
 	s.runInBackground(func() {
 		for _, padding := range paddings {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -17,8 +18,9 @@ import (
 	"github.com/memberlist/memberlist/tcptransport"
 )
 
-// port is the port of all nodes. Each node has its own address.
-const port = 7946
+// The nodes have a port of this range. It lies below the ephemeral ports, so no
+// outgoing connection takes a node's port while the node is stopped.
+const firstPort, lastPort = 7946, 8045
 
 // tcpTimeout is the TCPTimeout of all nodes. It outlasts a blocked write or
 // application, and each round waits for it before it measures.
@@ -51,6 +53,7 @@ type node struct {
 	index  int
 	name   string
 	host   string
+	port   int
 	direct bool // the node sends without simulated network faults
 
 	// Both are nil while the node is stopped.
@@ -71,15 +74,30 @@ func newSoak(opts options, out io.Writer) *soak {
 	// can run at the same time.
 	pid := os.Getpid()
 	for i := range opts.nodes {
+		host := fmt.Sprintf("127.%d.%d.%d", 1+pid%250, 1+pid/250%250, i+1)
 		s.nodes = append(s.nodes, &node{
-			index: i, name: fmt.Sprintf("node-%d", i), direct: i%2 == 0,
-			host: fmt.Sprintf("127.%d.%d.%d", 1+pid%250, 1+pid/250%250, i+1),
+			index: i, name: fmt.Sprintf("node-%d", i), host: host, port: freePort(host), direct: i%2 == 0,
 		})
 	}
 	return s
 }
 
-func (n *node) addr() string { return net.JoinHostPort(n.host, fmt.Sprint(port)) }
+// freePort returns the first port on which a node can listen. Another program
+// may listen on all addresses. If no port is free, the node's start says why.
+func freePort(host string) int {
+	for port := firstPort; port <= lastPort; port++ {
+		t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
+			BindAddrs: []string{host}, BindPort: port, Logger: log.New(io.Discard, "", 0),
+		})
+		if err == nil {
+			_ = t.Shutdown() // it has not been used
+			return port
+		}
+	}
+	return firstPort
+}
+
+func (n *node) addr() string { return net.JoinHostPort(n.host, fmt.Sprint(n.port)) }
 
 // meta returns the current metadata of node i.
 func (s *soak) meta(i int) []byte { return fmt.Appendf(nil, "meta %d", s.metas[i].Load()) }
@@ -87,7 +105,7 @@ func (s *soak) meta(i int) []byte { return fmt.Appendf(nil, "meta %d", s.metas[i
 // start starts a node. It returns an error if the node cannot open its sockets.
 func (s *soak) start(n *node) error {
 	conf := memberlist.DefaultLocalConfig()
-	conf.Name, conf.BindAddr, conf.BindPort = n.name, n.host, port
+	conf.Name, conf.BindAddr, conf.BindPort = n.name, n.host, n.port
 	conf.TCPTimeout = tcpTimeout
 	conf.PushPullInterval = 3 * time.Second
 	conf.LogOutput = io.Discard
@@ -97,10 +115,10 @@ func (s *soak) start(n *node) error {
 	switch {
 	case s.opts.tcp:
 		conf.Transport, err = tcptransport.New(tcptransport.Config{
-			BindAddr: n.host, BindPort: port, Slog: slog.New(slog.DiscardHandler),
+			BindAddr: n.host, BindPort: n.port, Slog: slog.New(slog.DiscardHandler),
 		})
 	case !n.direct: // to wrap it in a faultyTransport
-		conf.Transport, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{n.host}, BindPort: port})
+		conf.Transport, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{n.host}, BindPort: n.port})
 	}
 	if err != nil {
 		return err
