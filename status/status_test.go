@@ -132,13 +132,13 @@ func TestPageAndTable(t *testing.T) {
 // TestExplain requests the explanation of node b after b has failed.
 func TestExplain(t *testing.T) {
 	withNodes(t, func(t *testing.T, nodes []*memberlist.Memberlist, h http.Handler) {
+		begun := time.Now()
 		time.Sleep(5 * time.Second)
 		nodes[1].Shutdown()
 		time.Sleep(5 * time.Second)
 		text := get(h, "/explain?member=b", "").Body.String()
-		// The history follows an empty line. In a synctest bubble, the time
-		// begins on 2000-01-01.
-		if !strings.Contains(text, "the process has ended") || !strings.Contains(text, "\n\n2000-01-01 ") {
+		// The history follows an empty line, with local times.
+		if !strings.Contains(text, "the process has ended") || !strings.Contains(text, "\n\n"+begun.Format(time.DateOnly)) {
 			t.Errorf("got %s", text)
 		}
 		if w := get(h, "/explain?member=%1b%5b2J", ""); strings.Contains(w.Body.String(), "\x1b") {

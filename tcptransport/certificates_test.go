@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"log/slog"
 	"math/big"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -153,7 +154,7 @@ func TestUnusableCertificates(t *testing.T) {
 		if tr, err := New(conf); err == nil {
 			tr.Shutdown()
 			t.Errorf("%s: no error", name)
-		} else if !strings.Contains(err.Error(), test.want) {
+		} else if !strings.Contains(filepath.ToSlash(err.Error()), test.want) {
 			t.Errorf("%s: got %v, want %q", name, err, test.want)
 		}
 	}

@@ -234,20 +234,25 @@ func TestOldPingIsNoSignOfLife(t *testing.T) {
 // suspected again, it is alive in the table, but the cause must be named.
 func TestRefutedWithoutAnswer(t *testing.T) {
 	for from, want := range map[string]string{"10.0.0.7:7946": "packets pass in one direction only", "10.0.0.9:7946": "it advertises a wrong address"} {
-		l := NewHistory("a")
-		l.Record(event(swim.Joined, "b"))
-		l.RecordPing("b", netip.MustParseAddrPort(from))
-		l.Record(event(swim.Suspected, "b"))
-		l.Record(event(swim.Recovered, "b"))
-		if got := l.Cause("b", true, Surroundings{}).Brief; got != "" {
-			t.Errorf("a cause without a ping: %s", got)
-		}
-		l.Record(event(swim.ProbeDone, "b")) // this probe began before the refutation
-		ping := func(netip.AddrPort) { l.RecordStreamPing("b", Unanswered, nil) }
-		text := l.Explain(Subject{Name: "b", Known: true, State: swim.Alive, Addr: testAddr, Since: time.Now(), Ping: ping})
-		if got := l.Cause("b", true, Surroundings{}).Brief; got != want || !strings.Contains(text, want) {
-			t.Errorf("%s: %q, %s", from, got, text)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			l := NewHistory("a")
+			l.Record(event(swim.Joined, "b"))
+			l.RecordPing("b", netip.MustParseAddrPort(from))
+			l.Record(event(swim.Suspected, "b"))
+			l.Record(event(swim.Recovered, "b"))
+			if got := l.Cause("b", true, Surroundings{}).Brief; got != "" {
+				t.Errorf("a cause without a ping: %s", got)
+			}
+			l.Record(event(swim.ProbeDone, "b")) // this probe began before the refutation
+			ping := func(netip.AddrPort) {
+				time.Sleep(time.Second) // its timeout
+				l.RecordStreamPing("b", Unanswered, nil)
+			}
+			text := l.Explain(Subject{Name: "b", Known: true, State: swim.Alive, Addr: testAddr, Since: time.Now(), Ping: ping})
+			if got := l.Cause("b", true, Surroundings{}).Brief; got != want || !strings.Contains(text, want) {
+				t.Errorf("%s: %q, %s", from, got, text)
+			}
+		})
 	}
 }
 

@@ -112,7 +112,7 @@ type selectCalls struct {
 func (c *selectCalls) SelectNodes(nodes []*NodeState) ([]*NodeState, *NodeState) {
 	var all []string
 	for _, n := range nodes {
-		all = append(all, fmt.Sprint(n.Name, " ", n.State, " ", n.Incarnation, " ", n.StateChange.Format("15:04:05")))
+		all = append(all, fmt.Sprint(n.Name, " ", n.State, " ", n.Incarnation, " ", n.StateChange.UTC().Format("15:04:05")))
 	}
 	slices.Sort(all)
 	c.mu.Lock()

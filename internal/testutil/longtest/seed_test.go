@@ -37,6 +37,9 @@ func TestFoundSeedsJoinTheFixedOnes(t *testing.T) {
 
 // A test that is renamed would silently lose its seeds.
 func TestFoundSeedsHaveTheirTest(t *testing.T) {
+	if _, err := os.Stat("../../../dev"); err != nil {
+		t.Skip("some tests are in the module dev, which a downloaded copy of this module lacks")
+	}
 	var sources strings.Builder
 	err := filepath.WalkDir("../../..", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
