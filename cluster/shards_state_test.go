@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -190,6 +191,7 @@ func TestStateArrivesWithoutStreams(t *testing.T) {
 
 // The next owner has no room for the state.
 func TestStalledStateIsAProblem(t *testing.T) {
+	longtest.Require(t)
 	t.Parallel()
 	withFleet(t, 0, 2, func(t *testing.T, f *fleet) {
 		p := &positions{padding: 100_000}

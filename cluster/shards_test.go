@@ -15,6 +15,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -109,8 +110,9 @@ func TestShardsMoveAfterKill(t *testing.T) {
 // The only seed restarts alone, and a new member joins it there.
 func TestSeedRestarts(t *testing.T) {
 	t.Parallel()
+	downtimes := []time.Duration{0, 3 * time.Second, 3 * time.Minute}
 	for _, killed := range []bool{false, true} {
-		for _, downtime := range []time.Duration{0, 3 * time.Second, 3 * time.Minute} {
+		for _, downtime := range longtest.Pick(downtimes[:2], downtimes) {
 			withFleet(t, 4, 16, func(t *testing.T, f *fleet) {
 				if n0 := f.get("n0"); killed {
 					f.kill(n0)

@@ -20,6 +20,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/cluster/format"
 	"github.com/memberlist/memberlist/internal/cluster/protocol"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -132,6 +133,9 @@ func TestSilentMemberDelaysNoChange(t *testing.T) {
 	} {
 		for how, silence := range silences {
 			t.Run(name+", "+how, func(t *testing.T) {
+				if name == "full queues" {
+					longtest.Require(t)
+				}
 				run(t, test.members, func(t *testing.T, c *testCluster) {
 					c.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
 					healthy := without(openFeeds(c.nodes), test.silent...)

@@ -96,9 +96,9 @@ var checks = []check{
 		lives: []life{always("a", serving), from("b", failing, serving)}}},
 	{12, setup{name: "one voter, join", goal: 2, voters: []string{"b"}, waits: 1,
 		lives: []life{always("a", observing), from("b", serving, draining), joins("c", serving)}}},
-	{9, setup{name: "three voters, removal", goal: 1, voters: allVoters, waits: 2, removable: "c",
+	{9, setup{name: "three voters, removal", isLong: true, goal: 1, voters: allVoters, waits: 2, removable: "c",
 		lives: []life{always("a", observing), always("b", serving), always("c", serving)}}},
-	{9, setup{name: "three voters, drain and failure", goal: 1, voters: allVoters, waits: 2,
+	{9, setup{name: "three voters, drain and failure", isLong: true, goal: 1, voters: allVoters, waits: 2,
 		lives: []life{always("a", observing), always("b", serving), from("c", serving, draining, killed)}}},
 
 	{11, setup{name: "state, drain", goal: 1, waits: 1, writes: 2,
@@ -135,6 +135,7 @@ func TestRuleExhaustively(t *testing.T) {
 
 // Each part of the rule is needed, and the search notices if it is missing.
 func TestExhaustiveCheckFindsWeakenedRules(t *testing.T) {
+	longtest.Require(t)
 	skipWithRaceDetector(t)
 	for _, tc := range []struct {
 		name, setup string

@@ -126,6 +126,7 @@ func TestPlannedChanges(t *testing.T) {
 
 // The histories must notice if one part of the rule is missing.
 func TestPlannedChangesNeedTheRule(t *testing.T) {
+	longtest.Require(t)
 	for name, tamper := range map[string]func(*member, *Message){
 		"runs":    func(_ *member, msg *Message) { msg.Shards = nil },
 		"bids":    func(_ *member, msg *Message) { msg.Bids = nil },

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
@@ -149,6 +150,9 @@ func TestLeaveLimitsWaitForBroadcasts(t *testing.T) {
 		"backlog, short timeout": {backlog, 300 * time.Millisecond, 150 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.want >= time.Second {
+				longtest.Require(t)
+			}
 			InVirtualTime(t, func(t *testing.T, env *Env) {
 				busy.Store(false)
 				leaver, _ := leaverWithListeners(env, 3, c.broadcasts)

@@ -106,6 +106,9 @@ func TestReturnBehindProxy(t *testing.T) {
 	} {
 		for kind, proxy := range tcpProxies {
 			t.Run(name+" "+kind, func(t *testing.T) {
+				if name == "partition" {
+					longtest.Require(t)
+				}
 				synctest.Test(t, func(t *testing.T) {
 					s, tweak := newVirtualCluster(t), behind(proxy)
 					s.startFour(tweak)

@@ -90,10 +90,10 @@ func (d *deploy) roll(names []string, r *rand.Rand) {
 }
 
 func TestRollingRestartRemovesNoRunningProcess(t *testing.T) {
-	for size, runs := range map[int]int{9: longtest.Pick(3, 20), 30: longtest.Pick(1, 5), 100: 1} {
+	for size, runs := range map[int]int{9: longtest.Pick(3, 20), 30: 5, 100: 1} {
 		for _, loss := range []float64{0, 0.05} {
 			t.Run(fmt.Sprint(size, " members, loss ", loss), func(t *testing.T) {
-				if size > 30 {
+				if size > 9 {
 					longtest.Require(t)
 				}
 				longtest.ForEachSeed(t, runs, func(t *testing.T, seed uint64) {
