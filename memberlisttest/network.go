@@ -166,8 +166,8 @@ func (n *Network) Resume(name string) { n.net.Resume(name) }
 // Config.HostTimeout.
 //
 // The members begin to watch a node a tenth of a probe interval after its join.
-// cluster.Node.Start waits for that, but Memberlist.Join does not. Only probes
-// detect an earlier crash.
+// cluster.Node.Start waits for that if it joins through Options.Seeds, but
+// Memberlist.Join does not. Only probes detect an earlier crash.
 //
 // The goroutines of the node continue to run, but reach nobody: shut it down
 // afterwards. A new node can then use its name. Crash has no effect if no node

@@ -25,7 +25,7 @@
 // start after 5 seconds. Commands may be shortened, such as k 2 for kill 2:
 //
 //	kill 2         end the process of node2 without notice; the others mark it dead at once
-//	unplug 2       pull the cable of node2; its host is silent, so it is dead after a second
+//	unplug 2       pull the cable of node2; its host is silent, so it is dead after the HostTimeout of 1 s
 //	pause 2        stall the process of node2; its host answers, so it is suspected first, then dead
 //	continue 2     resume node2 after pause; it refutes its death
 //	leave 2        node2 hands its shards over and leaves; the others mark it left immediately

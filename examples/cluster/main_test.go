@@ -74,7 +74,7 @@ func TestThreeFailuresTakeThreeTimes(t *testing.T) {
 	}
 	wantLines(t, output, ` marked node1 dead, 0\.[01]\d+ s after it was killed$`,
 		` marked node2 dead, ([4-9]|\d\d)\.\d+ s after it was paused$`,
-		` all 2 running nodes have marked node3 dead, (0\.[5-9]|1\.[0-4])\d+ s after it lost its cable$`, ` 4 nodes agree, after `)
+		` all 2 running nodes have marked node3 dead, (0\.[5-9]|1\.[0-4])\d+ s after it lost its cable, with a HostTimeout of 1s$`, ` 4 nodes agree, after `)
 }
 
 // Unlike the nodes of a partition, those without a cable do not reach each other.

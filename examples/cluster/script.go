@@ -34,7 +34,7 @@ const anyNumber = 1000
 // verbs contains all commands.
 var verbs = []verb{
 	{"kill", "2", "end the process of node2 without notice; the others mark it dead at once", 1},
-	{"unplug", "2", "pull the cable of node2; its host is silent, so it is dead after a second", 1},
+	{"unplug", "2", "pull the cable of node2; its host is silent, so it is dead after the HostTimeout of 1 s", 1},
 	{"pause", "2", "stall the process of node2; its host answers, so it is suspected first, then dead", 1},
 	{"continue", "2", "resume node2 after pause; it refutes its death", 1},
 	{"leave", "2", "node2 hands its shards over and leaves; the others mark it left immediately", 1},

@@ -142,7 +142,11 @@ func (w *watch) noteGone(n *node, observers int) string {
 		state = "left"
 	}
 	w.took[n.action] = took
-	return fmt.Sprintf("%s marked %s %s, %.3f s after it %s", allHave(observers), n.name, state, took, n.action)
+	line := fmt.Sprintf("%s marked %s %s, %.3f s after it %s", allHave(observers), n.name, state, took, n.action)
+	if n.action == lostCable { // by default, it takes as long as for a paused process
+		line += fmt.Sprintf(", with a HostTimeout of %v", hostTimeout)
+	}
+	return line
 }
 
 // allHave returns the subject of a sentence about n running nodes.

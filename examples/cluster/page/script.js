@@ -6,7 +6,7 @@ const commands = ["kill", "restart", "unplug", "pause", "continue", "leave"];
 const hints = [
   ["kill", "Press Kill. The others know at once, and take over the shards."],
   ["restart", "Restart the node, and it gets its share of the shards back."],
-  ["unplug", "Pull a cable. The host falls silent, and the others know in a second."],
+  ["unplug", "Pull a cable. The host falls silent, and with a HostTimeout of 1 s the others know in a second."],
   ["write", "Write a color on each side of the cut. Gossip takes it to all nodes in reach."],
   ["heal", "Heal the network. The nodes find each other, and the later color wins."],
   ["pause", "Pause a node. Its process stalls, but its host answers, so the others wait for seconds."],
