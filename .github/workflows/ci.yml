@@ -18,14 +18,37 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  plan:
+    name: list the steps
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          case $GITHUB_EVENT_NAME in
+          push | pull_request) steps=$(bash .ci/run --list) ;;
+          *) steps=explore ;;
+          esac
+          echo "steps=$(jq -cnR '[inputs]' <<<"$steps")" >>"$GITHUB_OUTPUT"
+
   linux:
-    name: .ci/run
+    name: .ci/run ${{ matrix.step }}
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.plan.outputs.steps) }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
       # .ci/run installs packages of Debian. This is the oldest Go that go.mod accepts.
       image: golang:1.26-bookworm
-      # Tests create network namespaces and TUN devices.
+      # Tests create namespaces, mounts and TUN devices.
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
@@ -34,10 +57,7 @@ jobs:
           persist-credentials: false
       - name: Let Git read a clone that belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: bash .ci/run
-      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: bash .ci/run explore
+      - run: bash .ci/run ${{ matrix.step }}
       - name: Print the inputs that fuzzing has found
         if: failure()
         run: git ls-files -z --others -- '*/testdata/fuzz/*' 'testdata/fuzz/*' | xargs -0 -r tail -v -n +1
