@@ -6,15 +6,17 @@ type Code = string
 
 // Problems of this node and its network.
 const (
-	CodeNotMember    Code = "not_member"    // it has left, was not admitted, or has shut down
-	CodeNotReady     Code = "not_ready"     // it is a member, but not ready: see [Memberlist.CheckReady]
-	CodeCutOff       Code = "cut_off"       // it receives nothing
-	CodeNotHeard     Code = "not_heard"     // it receives, but nobody answers it
-	CodeNotReached   Code = "not_reached"   // members answer, but do not reach its advertised address
-	CodeUDPBlocked   Code = "udp_blocked"   // members answer only through others, or over TCP
-	CodeNameConflict Code = "name_conflict" // two nodes have the same name
-	CodeJoinFailed   Code = "join_failed"   // an address could not be joined
-	CodeJoinRefused  Code = "join_refused"  // a seed runs, but the join was refused
+	CodeNotMember     Code = "not_member"      // it has left, was not admitted, or has shut down
+	CodeNotReady      Code = "not_ready"       // it is a member, but not ready: see [Memberlist.CheckReady]
+	CodeCutOff        Code = "cut_off"         // it receives nothing
+	CodeNotHeard      Code = "not_heard"       // it receives, but nobody answers it
+	CodeNotReached    Code = "not_reached"     // members answer, but do not reach its advertised address
+	CodeUDPBlocked    Code = "udp_blocked"     // members answer only through others, or over TCP
+	CodeNameConflict  Code = "name_conflict"   // two nodes have the same name
+	CodeJoinFailed    Code = "join_failed"     // an address could not be joined
+	CodeJoinRefused   Code = "join_refused"    // a seed runs, but the join was refused
+	CodeStartedAlone  Code = "started_alone"   // it has started a new cluster while a seed was silent
+	CodeStateTooLarge Code = "state_too_large" // the result of Delegate.LocalState fits into no push/pull
 )
 
 // Reasons why a message or a connection was refused.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/readiness"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -49,7 +50,7 @@ var (
 var (
 	errShutdown     = stream.ErrClosed
 	errLeft         = stream.ErrLeft
-	errRefused      = join.ErrRefused
+	errRefused      = readiness.ErrRefused
 	errTooLarge     = stream.ErrTooLarge
 	errNameRequired = errors.New("a node name is required (" + wordsNameRequired + ")")
 )

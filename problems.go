@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/diagnose"
-	"github.com/memberlist/memberlist/internal/core/join"
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
@@ -51,10 +50,9 @@ func (m *Memberlist) condition() *diagnose.Node {
 		Stopped: m.isShutdown(), ProbeInterval: m.conf.ProbeInterval,
 		IsMember: func(addr netip.AddrPort) bool { return alive()[addr] },
 	}
-	if verdict, _ := m.joiner.Verdict(); !verdict.Ready() {
-		n.NotReady, n.Refused = verdict.Err(), verdict.State == join.Refused
-	}
-	n.Reported = m.layer.ReportedProblems()
+	verdict, _ := m.joiner.Verdict()
+	n.NotReady, n.IsStuck, n.Founded, n.Unheard = verdict.Reason, verdict.IsStuck, verdict.Founded, verdict.Unheard
+	n.Reported = append(m.board.Problems(), m.layer.ReportedProblems()...)
 	m.engine.View(func(c *swim.Machine) {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()
 		n.Unanswered = c.Unanswered()

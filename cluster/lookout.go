@@ -29,7 +29,7 @@ type lookout struct {
 
 // start is called when the node has been started and has shards.
 func (l *lookout) start() {
-	l.node.joiner().ShardsWait(shards.SettleIntervals * l.node.probeInterval())
+	l.node.joiner().Hurry(shards.SettleIntervals * l.node.probeInterval())
 	l.once.Do(func() { l.node.tasks.Go(l.run) })
 }
 
@@ -43,11 +43,11 @@ func (l *lookout) run() {
 		select {
 		case <-ticker.C:
 		case <-l.node.closing.Done():
-			joiner.SetLookout(false)
+			joiner.WatchSeeds(false)
 			return
 		}
 		onDuty := l.isOnDuty()
-		joiner.SetLookout(onDuty)
+		joiner.WatchSeeds(onDuty)
 		if onDuty {
 			l.pingFirstMembers()
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/emulation"
 	"github.com/memberlist/memberlist/internal/core/extension"
+	"github.com/memberlist/memberlist/internal/core/readiness"
 	"github.com/memberlist/memberlist/internal/core/zone"
 	"github.com/memberlist/memberlist/internal/util/logging"
 	"github.com/memberlist/memberlist/internal/util/task"
@@ -188,6 +189,7 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.opts.Seeds != nil {
 		n.pollSeeds()
 	} else if n.opts.MinMembers <= 1 {
+		n.joiner().Inform(func(m *readiness.Machine, _ time.Time) { m.NoSeeds() })
 		n.finishStart(ctx)
 		return nil
 	}

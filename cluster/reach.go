@@ -17,6 +17,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
 const (
@@ -137,14 +138,17 @@ func (n *Node) membersToAsk() (members []join.Peer) {
 // unreachedError returns the error of Start for a node that no member reaches.
 func (n *Node) unreachedError() error {
 	return fmt.Errorf("cluster: %w at its advertised address %s: check Config.AdvertiseAddr, AdvertisePort and firewalls",
-		join.ErrUnreached, n.Memberlist().LocalNode().Address())
+		readiness.ErrUnreached, n.Memberlist().LocalNode().Address())
 }
 
 // interrupted returns the error of Start when ctx is done. It adds the probable
-// reason of the wait if that is this node's address.
+// reason of the wait if that is this node's address, or the missing state.
 func (n *Node) interrupted(ctx context.Context) error {
 	if n.numMembers.Load() > 1 && !n.foundMember() && !n.wasPinged() {
 		return fmt.Errorf("%w (%w)", n.unreachedError(), ctx.Err())
+	}
+	if verdict, _ := n.joiner().Verdict(); verdict.IsStuck || n.conf.StrictBootstrap && !verdict.Ready() {
+		return fmt.Errorf("cluster: %w (%w)", verdict.Reason, ctx.Err())
 	}
 	return ctx.Err()
 }

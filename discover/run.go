@@ -6,6 +6,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
 // Run keeps a node joined to the nodes at the addresses that source returns. It
@@ -29,8 +30,8 @@ import (
 // wrong encryption key, and has no seeds itself, is found late.
 //
 // A new node is not the first of its cluster until it has tried the first answer
-// of source, for which it waits up to 30 seconds. That wait ends if another node
-// joins this one: two new nodes can then form a cluster of their own.
+// of source, for which it waits up to 30 seconds. Without a Delegate, that wait
+// ends if another node joins this one.
 //
 // Run returns the error of ctx when ctx is done, memberlist.ErrLeft after Leave,
 // and memberlist.ErrShutdown after Shutdown. It cancels a call of source that is
@@ -57,9 +58,9 @@ func Run(ctx context.Context, list *memberlist.Memberlist, source Source) error 
 	for ctx.Err() == nil {
 		verdict, changed := joiner.Verdict()
 		switch verdict.State {
-		case join.Left:
+		case readiness.Left:
 			return memberlist.ErrLeft
-		case join.Stopped:
+		case readiness.Stopped:
 			return memberlist.ErrShutdown
 		}
 		select {

@@ -13,15 +13,17 @@ type Code string
 
 // Problems of the local node and its network.
 const (
-	NotMember    Code = "not_member"    // it has left or shut down
-	NotReady     Code = "not_ready"     // it is a member, but should get no requests
-	CutOff       Code = "cut_off"       // it receives nothing
-	NotHeard     Code = "not_heard"     // it receives, but nobody answers it
-	NotReached   Code = "not_reached"   // members answer, but do not reach the advertised address
-	UDPBlocked   Code = "udp_blocked"   // members answer only indirectly
-	NameConflict Code = "name_conflict" // two nodes have the same name
-	JoinFailed   Code = "join_failed"
-	JoinRefused  Code = "join_refused" // a seed runs, but does not accept the node
+	NotMember     Code = "not_member"    // it has left or shut down
+	NotReady      Code = "not_ready"     // it is a member, but should get no requests
+	CutOff        Code = "cut_off"       // it receives nothing
+	NotHeard      Code = "not_heard"     // it receives, but nobody answers it
+	NotReached    Code = "not_reached"   // members answer, but do not reach the advertised address
+	UDPBlocked    Code = "udp_blocked"   // members answer only indirectly
+	NameConflict  Code = "name_conflict" // two nodes have the same name
+	JoinFailed    Code = "join_failed"
+	JoinRefused   Code = "join_refused"    // a seed runs, but does not accept the node
+	StartedAlone  Code = "started_alone"   // it has founded a cluster while a seed was silent
+	StateTooLarge Code = "state_too_large" // the application's state fits into no push/pull
 )
 
 // Reasons to refuse a message or a connection.

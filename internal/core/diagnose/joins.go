@@ -60,3 +60,21 @@ func (l *History) joinProblems(isMember func(netip.AddrPort) bool) (all []Proble
 	}
 	return all
 }
+
+// foundingProblems returns the problem of a node that may have started a second
+// cluster. For one that has found members, a seed that stays silent is soon as
+// normal as for any other.
+func (n *Node) foundingProblems() []Problem {
+	var seeds []string
+	for _, addr := range n.Unheard {
+		if !n.IsMember(addr) {
+			seeds = append(seeds, addr.String())
+		}
+	}
+	if len(seeds) == 0 || n.Others > 0 && time.Since(n.Founded) >= recently {
+		return nil
+	}
+	return []Problem{newProblem(StartedAlone, n.Founded, "This node has started a new cluster without an answer from %s. "+
+		"If a cluster runs there, this node lacks its state, and a rolling deploy would lose it. "+
+		"Config.StrictBootstrap prevents that.", enumerate(seeds))}
+}

@@ -16,7 +16,7 @@ type Node struct {
 	Self          swim.Member
 	Stopped       bool  // it has shut down
 	NotReady      error // why it is not ready; nil if it is
-	Refused       bool  // NotReady is a refusal by its seeds
+	IsStuck       bool  // NotReady is not a normal part of a start
 	Health        int
 	ProbeInterval time.Duration
 
@@ -29,6 +29,9 @@ type Node struct {
 	// Unanswered is the number of probe intervals since the latest answer of a
 	// member, without those in which the process was paused or alone.
 	Unanswered int
+
+	Founded time.Time        // when it has founded its cluster
+	Unheard []netip.AddrPort // the seeds that were silent then, and have been since
 
 	// IsMember reports whether a living member has an address. It is called
 	// without a lock of History.
@@ -62,6 +65,7 @@ func (l *History) Problems(n *Node) []Problem {
 		all = append(all, p)
 	}
 	all = append(all, l.joinProblems(n.IsMember)...)
+	all = append(all, n.foundingProblems()...)
 	if n.NotReady != nil && !hasCode(all, NotMember) {
 		all = append(all, n.readinessProblem())
 	}
@@ -71,10 +75,10 @@ func (l *History) Problems(n *Node) []Problem {
 }
 
 // readinessProblem says why the local node is not ready. That is normal for a new
-// node, unless it is refused.
+// node, unless it is stuck.
 func (n *Node) readinessProblem() Problem {
 	p := newProblem(NotReady, n.Self.Since, "%s", NotReadyText(n.NotReady))
-	if n.Refused {
+	if n.IsStuck {
 		p.Severity = Warning
 	}
 	return p

@@ -1,10 +1,6 @@
-// Package join finds the members that a node joins. It answers two questions
-// for the whole node:
-//
-//   - When does the node try its seeds? One loop (loop.go) repeats attempts for
-//     all sources of seeds, and pace.go says when.
-//   - Is the node the first of its cluster, refused, or joined? verdict.go
-//     decides that. Events change the verdict, and reading it changes nothing.
+// Package join finds the members that a node joins. One loop (loop.go) repeats
+// attempts for all sources of seeds, and pace.go says when. What the attempts
+// show goes to package readiness, whose Machine the Joiner drives (verdict.go).
 //
 // An attempt resolves a list of addresses and joins the nodes there. The
 // push/pull with one address is the job of a Node.
@@ -27,5 +23,5 @@
 //	joiner                         the state of a node, and its events
 //	loop, pace                     repeated attempts
 //	source, seeds, pollLog         what is repeated, and what it has shown
-//	verdict, refusals, transfers   readiness
+//	verdict                        the inputs and outputs of package readiness
 package join

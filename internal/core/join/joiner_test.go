@@ -60,7 +60,7 @@ func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeN
 		}
 		log := slog.New(slog.DiscardHandler)
 		o := Options{
-			Node: n, Resolver: &Resolver{Port: 9, System: n.lookUp, Log: log}, Tasks: task.NewGroup(),
+			Node: n, Holders: loneHolders{}, Resolver: &Resolver{Port: 9, System: n.lookUp, Log: log}, Tasks: task.NewGroup(),
 			Log: log, Slow: func(string, string) {}, Finish: firstError, Rand: longtest.Rand(t),
 			LostTimeout: time.Hour, JoinTimeout: 10 * time.Second, ProbeInterval: time.Second,
 		}
@@ -72,6 +72,11 @@ func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeN
 		f(j, n)
 	})
 }
+
+// loneHolders are the Holders of a node without members.
+type loneHolders struct{ Holders }
+
+func (loneHolders) Members() []Peer { return nil }
 
 // firstError implements Options.Finish.
 func firstError(_ context.Context, failures []Failure) error {

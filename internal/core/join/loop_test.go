@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
 // poll adds a source with fixed addresses. It returns the number of its calls.
@@ -139,7 +141,7 @@ func TestRestartedSeedIsFoundInTime(t *testing.T) {
 				n.set(func() { n.answer, n.forwards = errNoAnswer, false })
 				time.Sleep(down)
 				n.set(func() { n.answer = nil })
-				time.Sleep(FirstAfter - 1)
+				time.Sleep(readiness.FirstAfter - 1)
 				if !n.Addresses()[seedAt] {
 					t.Errorf("%s: a seed that was down for %v is not found", name, down)
 				}
@@ -204,7 +206,7 @@ func TestStrangerIsSpared(t *testing.T) {
 func TestLookoutTriesOnlyAwaitedSeeds(t *testing.T) {
 	withJoiner(t, func(j *Joiner, n *fakeNode) {
 		calls := poll(j, "some", "some:10", "unknown")
-		j.SetLookout(true)
+		j.WatchSeeds(true)
 		n.growOld(j)
 		lookups := func(d time.Duration) (quick int) {
 			n.set(func() { n.lookups = 0 })
@@ -234,7 +236,7 @@ func TestQuickAttemptsDoNotWaitForSilentSeed(t *testing.T) {
 			}
 			return []string{"hangs", "some"}, nil
 		})
-		j.ShardsWait(5 * time.Second)
+		j.Hurry(5 * time.Second)
 		time.Sleep(5 * time.Second)
 		if !n.Addresses()[seedAt] {
 			t.Error("the late seed is not joined when the shards start")
@@ -253,7 +255,7 @@ func TestSourceIsAskedByOneGoroutine(t *testing.T) {
 			calls.Add(-1)
 			return nil, nil
 		})
-		j.ShardsWait(5 * time.Second)
+		j.Hurry(5 * time.Second)
 		time.Sleep(4500 * time.Millisecond)
 		remove()
 		if calls.Load() > 0 {

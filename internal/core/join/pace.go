@@ -8,6 +8,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 	firstPause = time.Second
 	// restartPause is the limit in the first restartTime after the member at a
 	// seed has gone. With the random part, the new process there is found
-	// within FirstAfter, so it does not take itself for the first node.
+	// within readiness.FirstAfter, so it does not take itself for the first node.
 	restartPause = 6 * time.Second
 	// restartTime is enough for a host to reboot.
 	restartTime = 5 * time.Minute
@@ -44,8 +46,8 @@ const (
 	restartPausePerMember = restartPause / 4
 
 	// verifyPause is the first pause for the sources of kind refusing. With its
-	// random part, it is at most refusalKept.
-	verifyPause = refusalKept * 2 / 3
+	// random part, it is at most readiness.RefusalKept.
+	verifyPause = readiness.RefusalKept * 2 / 3
 )
 
 // facts is all that the pace of a source depends on.
@@ -55,8 +57,8 @@ type facts struct {
 	halfLost      bool          // half of its cluster is still failed, and may have been replaced
 	refused       bool          // see Verdict.IsKeptOut
 	polls         bool          // a source of kind polled has addresses
-	shardsWait    time.Duration // until its shards start without a running cluster; 0 or less if they do not wait
-	lookout       bool          // it must find a restarted seed before the shards of that one start
+	hurry         time.Duration // the time that is left of Joiner.Hurry; 0 or less if there is none
+	watchesSeeds  bool          // see Joiner.WatchSeeds
 	probeInterval time.Duration
 
 	// Of the source:
@@ -131,15 +133,15 @@ func (f *facts) firstPause() time.Duration {
 // nothing is missing, and its forwarders are joined again.
 func (f *facts) isYoung() bool { return f.attempts < youngAttempts }
 
-// quickPause returns the time until the next quick attempt. These keep shards
-// from running twice: a new process starts all shards if it has not met its
-// cluster after a few probe intervals. So they have no random part, and do not
-// wait for earlier attempts.
+// quickPause returns the time until the next quick attempt. These are for a layer
+// that acts alone if a new process has not met its cluster after a few probe
+// intervals, as shards do. So they have no random part, and do not wait for
+// earlier attempts.
 func (f *facts) quickPause() time.Duration {
 	switch {
-	case f.kind == polled && f.shardsWait > 0: // the later an answer, the more members it has
-		return min(max(f.shardsWait/2, f.probeInterval/10), f.probeInterval)
-	case f.lookout && f.awaited:
+	case f.kind == polled && f.hurry > 0: // the later an answer, the more members it has
+		return min(max(f.hurry/2, f.probeInterval/10), f.probeInterval)
+	case f.watchesSeeds && f.awaited:
 		return f.quickTimeout()
 	}
 	return never

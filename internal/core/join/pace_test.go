@@ -48,11 +48,11 @@ func TestPauses(t *testing.T) {
 }
 
 func TestLastQuickAttemptIsJustBeforeShardsStart(t *testing.T) {
-	f := facts{kind: polled, members: 1, probeInterval: time.Second, shardsWait: 5 * time.Second}
+	f := facts{kind: polled, members: 1, probeInterval: time.Second, hurry: 5 * time.Second}
 	var times []time.Duration
-	for pause := f.quickPause(); pause < f.shardsWait; pause = f.quickPause() {
-		f.shardsWait -= pause
-		times = append(times, 5*time.Second-f.shardsWait)
+	for pause := f.quickPause(); pause < f.hurry; pause = f.quickPause() {
+		f.hurry -= pause
+		times = append(times, 5*time.Second-f.hurry)
 	}
 	if got, want := fmt.Sprint(times), "[1s 2s 3s 4s 4.5s 4.75s 4.875s 4.975s]"; got != want {
 		t.Errorf("attempts at %s, want %s", got, want)

@@ -1,11 +1,14 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
 // kind says where the seeds of a source come from.
@@ -30,6 +33,7 @@ type source struct {
 
 	// Only for the kind polled:
 	addresses func(context.Context) ([]string, error)
+	list      readiness.List
 	calling   chan struct{}  // holds a token during a call of addresses
 	running   sync.WaitGroup // its attempts
 	problems  pollLog        // used by the regular attempt
@@ -146,19 +150,11 @@ type Search struct {
 	OnlySelf bool            // Done, and they have no address except that of this node
 	Usable   bool            // they have a valid address
 	Invalid  []*AddressError // the errors of their invalid addresses
-	Err      error           // all errors
-
-	// Of the sources whose first attempt has not ended; zero if there is none:
-	answerDue  time.Time // the latest time at which one can still give its first answer
-	answeredAt time.Time // the latest first answer
+	readiness.Source
 }
 
-// busyUntil returns until when the node has not looked for members yet, however
-// old it is. It awaits the first answer of each source, and then the joins of its
-// addresses, for at most joinTime.
-func (s Search) busyUntil(joinTime time.Duration) time.Time {
-	return latest(s.answerDue, s.answeredAt.Add(joinTime))
-}
+// errNoAnswerYet is the Failure of a source before its first answer.
+var errNoAnswerYet = errors.New("it has not answered yet")
 
 // searchOf sums up the latest attempts of the polled sources.
 func searchOf(sources []*source) (sum Search) {
@@ -168,15 +164,16 @@ func searchOf(sources []*source) (sum Search) {
 		case s.kind != polled:
 		case r == nil && s.answeredAt.IsZero():
 			waiting = true
-			sum.answerDue = latest(sum.answerDue, s.addedAt.Add(sourceTimeout))
+			sum.Due, sum.Failure = latest(sum.Due, s.addedAt.Add(sourceTimeout)), errNoAnswerYet
 		case r == nil:
 			waiting = true
-			sum.answeredAt = latest(sum.answeredAt, s.answeredAt)
+			sum.AnsweredAt = latest(sum.AnsweredAt, s.answeredAt)
 		default:
 			sum.Done = true
 			sum.Usable = sum.Usable || len(r.valid) > 0
 			sum.Invalid = append(sum.Invalid, r.invalid...)
 			sum.Err = errors.Join(sum.Err, r.err())
+			sum.Failure = cmp.Or(sum.Failure, r.sourceErr)
 			alone = alone && r.alone
 		}
 	}

@@ -5,16 +5,42 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
-// stateAfter waits, and returns the state of the verdict.
-func stateAfter(j *Joiner, d time.Duration) State {
+// answerTime is how long a new node waits for the answers to its first attempt.
+const answerTime = time.Second
+
+// The summaries of verdicts that stateAfter returns. Each is a part of a reason.
+const (
+	justStarted = "just started"
+	searching   = "the first one"
+	noAnswerYet = "has not answered yet"
+	deserted    = "lost all other members"
+	unreached   = "none has reached it"
+	refused     = "have refused"
+	left        = "not a member"
+	ready       = "ready"
+)
+
+// stateAfter waits, and returns a summary of the verdict.
+func stateAfter(j *Joiner, d time.Duration) string {
 	time.Sleep(d)
 	v, _ := j.Verdict()
-	return v.State
+	if v.Ready() {
+		return ready
+	}
+	for _, summary := range []string{justStarted, searching, noAnswerYet, deserted, unreached, refused, left} {
+		if strings.Contains(v.Reason.Error(), summary) {
+			return summary
+		}
+	}
+	return v.Reason.Error()
 }
 
 // pollFailing adds a source that always returns err.
@@ -40,34 +66,42 @@ func TestWhenLoneNodeIsFirst(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		begin  func(*Joiner, *fakeNode)
-		before State
+		before string
 		after  time.Duration
 	}{
-		{"no seeds", func(*Joiner, *fakeNode) {}, Searching, FirstAfter},
-		{"silent seed", func(j *Joiner, n *fakeNode) { n.answerJoin(j, errNoAnswer, "some") }, Searching, FirstAfter},
-		{"unknown host", func(j *Joiner, n *fakeNode) { n.answerJoin(j, nil, "unknown") }, Searching, FirstInDoubt},
-		{"source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, errNoAnswer) }, Searching, FirstAfter},
-		{"lookup of the source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, &net.DNSError{}) }, Searching, FirstInDoubt},
-		{"lost members", func(j *Joiner, n *fakeNode) { n.change(j, func() { n.status.HadMembers = true }) }, Deserted, FirstInDoubt},
-		{"source hangs", func(j *Joiner, _ *fakeNode) { pollSlowly(j, time.Hour) }, Searching, lookupTimeout},
+		{"no seeds", func(*Joiner, *fakeNode) {}, searching, readiness.FirstAfter},
+		{"silent seed", func(j *Joiner, n *fakeNode) { n.answerJoin(j, errNoAnswer, "some") }, searching, readiness.FirstAfter},
+		{"unknown host", func(j *Joiner, n *fakeNode) { n.answerJoin(j, nil, "unknown") }, searching, readiness.FirstInDoubt},
+		{"DNS lists only other hosts", func(j *Joiner, n *fakeNode) {
+			n.set(func() { n.status.HasDelegate = true })
+			n.answerJoin(j, errNoAnswer, "some")
+		}, searching, readiness.FirstInDoubt},
+		{"DNS lists this node, too", func(j *Joiner, n *fakeNode) {
+			n.set(func() { n.status.HasDelegate, n.status.Self = true, seedAt })
+			n.answerJoin(j, errNoAnswer, "some", "some:10")
+		}, searching, readiness.FirstAfter},
+		{"source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, errNoAnswer) }, searching, readiness.FirstAfter},
+		{"lookup of the source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, &net.DNSError{}) }, searching, readiness.FirstInDoubt},
+		{"lost members", func(j *Joiner, n *fakeNode) { n.change(j, func() { n.status.HadMembers = true }) }, deserted, readiness.FirstInDoubt},
+		{"source hangs", func(j *Joiner, _ *fakeNode) { pollSlowly(j, time.Hour) }, noAnswerYet, lookupTimeout},
 		{"source ignores its context", func(j *Joiner, _ *fakeNode) {
 			j.Poll(context.Background(), func(context.Context) ([]string, error) {
 				<-j.Tasks.Closed()
 				return nil, errNoAnswer
 			})
-		}, Searching, sourceTimeout},
-		{"slow source without seeds", func(j *Joiner, _ *fakeNode) { pollSlowly(j, 20*time.Second) }, Searching, 20 * time.Second},
+		}, noAnswerYet, sourceTimeout},
+		{"slow source without seeds", func(j *Joiner, _ *fakeNode) { pollSlowly(j, 20*time.Second) }, noAnswerYet, 20 * time.Second},
 		{"a message", func(_ *Joiner, n *fakeNode) {
 			time.AfterFunc(5*time.Second, func() { n.set(func() { n.status.Received = time.Now() }) })
-		}, Searching, 5*time.Second + FirstAfter},
+		}, searching, 5*time.Second + readiness.FirstAfter},
 	} {
 		withJoiner(t, func(j *Joiner, n *fakeNode) {
 			test.begin(j, n)
 			before := stateAfter(j, test.after-1)
 			time.Sleep(time.Nanosecond)
 			synctest.Wait() // for a source that answers now
-			if after := stateAfter(j, 0); before != test.before || after != First {
-				t.Errorf("%s: state %d before %v, and then %d", test.name, before, test.after, after)
+			if after := stateAfter(j, 0); before != test.before || after != ready {
+				t.Errorf("%s: %q before %v, and then %q", test.name, before, test.after, after)
 			}
 		})
 	}
@@ -78,21 +112,21 @@ func TestReadyNodeStaysReadyUntilItLeaves(t *testing.T) {
 	withJoiner(t, func(j *Joiner, n *fakeNode) {
 		time.Sleep(30 * time.Second)
 		n.answerJoin(j, errRefusing, "some")
-		if got := stateAfter(j, 0); got != First {
-			t.Errorf("state %d after a refusal", got)
+		if got := stateAfter(j, 0); got != ready {
+			t.Errorf("%q after a refusal", got)
 		}
 		n.change(j, func() { n.status.Left = true })
 		j.Reached()
-		if got := stateAfter(j, 0); got != Left {
-			t.Errorf("state %d after Leave", got)
+		if got := stateAfter(j, 0); got != left {
+			t.Errorf("%q after Leave", got)
 		}
 		n.change(j, func() { n.status.Left, n.members[seedAt] = false, true })
-		if got := stateAfter(j, time.Hour); got != Unreached {
-			t.Errorf("state %d after the next Join", got)
+		if got := stateAfter(j, time.Hour); got != unreached {
+			t.Errorf("%q after the next Join", got)
 		}
 		j.Reached()
-		if got := stateAfter(j, 0); got != Joined {
-			t.Errorf("state %d after a ping", got)
+		if got := stateAfter(j, 0); got != ready {
+			t.Errorf("%q after a ping", got)
 		}
 	})
 }
@@ -104,8 +138,8 @@ func TestPingBeforeFirstAttempt(t *testing.T) {
 		j.Reached()
 		time.Sleep(answerTime / 2)
 		n.answerJoin(j, errRefusing, "some", "some:10")
-		if got := stateAfter(j, 0); got != Refused {
-			t.Errorf("state %d", got)
+		if got := stateAfter(j, 0); got != refused {
+			t.Errorf("%q", got)
 		}
 	})
 }
@@ -120,18 +154,10 @@ func TestFirstAttemptAfterSlowSource(t *testing.T) {
 			time.Sleep(sourceTime)
 			return []string{"hangs"}, nil
 		})
-		if before, after := stateAfter(j, sourceTime+answerTime-1), stateAfter(j, 1); before != Awaiting || after != Joined {
-			t.Errorf("state %d while the answers are awaited, and then %d", before, after)
+		if before, after := stateAfter(j, sourceTime+answerTime-1), stateAfter(j, 1); before != justStarted || after != ready {
+			t.Errorf("%q while the answers are awaited, and then %q", before, after)
 		}
 	})
-}
-
-func TestEachStateHasReason(t *testing.T) {
-	for state := range Joined + 1 {
-		if v := (Verdict{State: state, Refusal: errRefusing}); (v.Err() == nil) != v.Ready() {
-			t.Errorf("state %d: ready: %v, reason: %v", state, v.Ready(), v.Err())
-		}
-	}
 }
 
 // Two addresses refuse the only Join of a node.
@@ -167,12 +193,12 @@ func TestHowLongRefusalsCount(t *testing.T) {
 			time.Sleep(time.Second)
 			test.then(j, n)
 			v, _ := j.Verdict()
-			if soon := errors.Is(v.Err(), ErrRefused) && errors.Is(v.Err(), errRefusing); soon != test.soon {
-				t.Errorf("%s: at first: %v", test.name, v.Err())
+			if soon := errors.Is(v.Reason, readiness.ErrRefused) && errors.Is(v.Reason, errRefusing); soon != test.soon {
+				t.Errorf("%s: at first: %v", test.name, v.Reason)
 			}
 			for _, d := range []time.Duration{2 * time.Minute, 2 * time.Hour} {
-				if got := stateAfter(j, d); (got == Refused) != test.always {
-					t.Errorf("%s: state %d after %v", test.name, got, d)
+				if got := stateAfter(j, d); (got == refused) != test.always {
+					t.Errorf("%s: %q after %v", test.name, got, d)
 				}
 			}
 		})

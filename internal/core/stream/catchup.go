@@ -125,7 +125,7 @@ func (s *Server) pullState(seed swim.Peer) {
 		}
 		user, err := s.pull(member)
 		if len(user) > 0 {
-			_ = s.mergeUserOrDrop(result{user: user, transfer: noTransfer{}}, false) // a drop is counted
+			_ = s.mergeUserOrDrop(result{user: user}, false) // a drop is counted
 			return
 		}
 		s.Log.Debug("a member has not sent its state after the join", "member", member.Name, logging.Error(err))
@@ -153,7 +153,7 @@ func (s *Server) pull(from swim.Peer) ([]byte, error) {
 		PushPull: swim.PushPull{Peer: from, Purpose: swim.AntiEntropy},
 		Request:  swim.Request{Empty: true, Features: wire.FeaturePull},
 	}
-	theirs, err := s.fetchState(ctx, &x, &outbound{transfer: noTransfer{}})
+	theirs, err := s.fetchState(ctx, &x, new(outbound))
 	if err != nil {
 		return nil, err
 	}

@@ -20,8 +20,8 @@ type delivery struct {
 	exceeds bool // it has the element of Server.exceeding
 
 	isState  bool
-	join     bool     // of a state
-	transfer Transfer // of a state
+	join     bool      // of a state
+	transfer *transfer // of a state
 
 	app   App          // for a user message; may be nil
 	place engine.Place // of a user message in Options.Inbox

@@ -156,7 +156,7 @@ func (s *Server) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim
 
 // offer does a handover with one member.
 func (s *Server) offer(ctx context.Context, heir swim.Peer, user []byte, m *meter) error {
-	o := &outbound{transfer: noTransfer{}, meter: m, user: user, hasUser: true}
+	o := &outbound{meter: m, user: user, hasUser: true}
 	theirs, err := s.exchange(ctx, swim.PushPull{Peer: heir, MembersOnly: true}, o)
 	if err != nil {
 		return fmt.Errorf("member %q: %w", heir.Name, err)
@@ -212,7 +212,7 @@ func (s *Server) inherit(ctx context.Context, user []byte) error {
 // result was empty.
 func (s *Server) keep(user []byte) bool {
 	const join, features = false, 0
-	s.mergeUser(context.Background(), user, join, noTransfer{})
+	s.mergeUser(context.Background(), user, join, nil)
 	if !s.inheritance.hasState.Load() {
 		if state, err := s.userState(context.Background(), join, features); err == nil && len(state) == 0 {
 			return false

@@ -70,7 +70,7 @@ func (s *Server) pushPull(x swim.PushPull, release func()) {
 func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
-	o := &outbound{transfer: noTransfer{}}
+	o := new(outbound)
 	if !x.MembersOnly {
 		const isJoin = false // no user waits for it
 		o.transfer = s.beginTransfer(isJoin)
@@ -81,7 +81,7 @@ func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 		s.inheritance.unshared.CompareAndSwap(inherited, 0)
 	}
 	if len(r.user) == 0 {
-		o.transfer.End(err == nil)
+		o.transfer.end(err == nil)
 	}
 	return r, err
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -62,8 +63,11 @@ func (s *Server) userState(ctx context.Context, join bool, features wire.Feature
 	}
 	s.inheritance.hasState.Store(len(user) > 0)
 	if len(user) > maxUserState {
+		s.Problems.Set(diagnose.StateTooLarge, "", fmt.Sprintf("Delegate.LocalState returns %d bytes, but a push/pull carries at most %d. "+
+			"New members cannot get the state, so a rolling deploy would lose it.", len(user), maxUserState))
 		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
 	}
+	s.Problems.Clear(diagnose.StateTooLarge, "")
 	return user, nil
 }
 
@@ -157,7 +161,7 @@ func (s *Server) mergeUserOrDrop(r result, join bool) error {
 	}
 	size := len(r.user) + goroutineCost
 	if !s.Backlog.Take(size, false) {
-		r.transfer.End(false)
+		r.transfer.end(false)
 		s.Metrics.Drop(classify(ErrBacklog))
 		return ErrBacklog
 	}
@@ -169,8 +173,8 @@ func (s *Server) mergeUserOrDrop(r result, join bool) error {
 // mergeUser passes the application state of another node to the application. It
 // first waits until the membership events are delivered, because the
 // application must know a member before it receives the state of that member.
-func (s *Server) mergeUser(ctx context.Context, state []byte, join bool, t Transfer) {
-	defer t.End(true)
+func (s *Server) mergeUser(ctx context.Context, state []byte, join bool, t *transfer) {
+	defer t.end(true)
 	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
 	if app := s.App(); app != nil && len(state) > 0 {
 		s.Calls.Do(func() { app.MergeRemoteState(state, join) })

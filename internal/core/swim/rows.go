@@ -1,6 +1,9 @@
 package swim
 
-import "github.com/memberlist/memberlist/internal/core/wire"
+import (
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
+)
 
 // rowBytes is the length of an IPv6 address and of the versions in a row.
 const rowBytes = 16 + 6
@@ -53,6 +56,12 @@ func (m *Machine) AppendRows(b []byte) []byte {
 	return b
 }
 
+// OwnRow returns the row of this node.
+func (m *Machine) OwnRow() wire.Row {
+	row, _ := m.self.row(nil)
+	return row
+}
+
 // NumRows returns the number of rows that AppendRows appends.
 func (m *Machine) NumRows() (rows int) {
 	for _, x := range m.table.order {
@@ -73,4 +82,9 @@ func (n *node) isKnown(r *wire.Row, x *member) bool {
 	v, complete := wire.ParseVersions(r.Vsn)
 	return complete && v == x.Versions && n.params.address(r.Addr, r.Port) == x.Addr &&
 		(r.Incarnation < x.incarnation || string(r.Meta) == string(x.Meta) && (r.Zone == "" || x.zone() != ""))
+}
+
+// IsOnlySelf reports whether the rows have no member but this node.
+func (m *Machine) IsOnlySelf(rows []wire.Row) bool {
+	return len(rows) == 1 && rows[0].Name == m.self.Name && address.FromBytes(rows[0].Addr, rows[0].Port) == m.self.Addr
 }

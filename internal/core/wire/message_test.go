@@ -163,7 +163,7 @@ var codecs = []struct {
 		return &Alive{Incarnation: d.uint32("Incarnation"), Node: d.text("Node"), Addr: d.bytes("Addr"), Port: d.uint16("Port"), Meta: d.bytes("Meta"), Vsn: d.bytes("Vsn")}
 	}},
 	{"header", 1, func() message { return new(PushPullHeader) }, func(d generator) message {
-		return &PushPullHeader{Nodes: d.int("Nodes"), UserStateLen: d.int("UserStateLen"), Join: d.bool("Join"), Features: Features(d.uint32("Features"))}
+		return &PushPullHeader{Nodes: d.int("Nodes"), UserStateLen: d.int("UserStateLen"), Join: d.bool("Join"), Features: Features(d.uint32("Features")), Founded: d.uint32("Founded")}
 	}},
 	{"row", 0, func() message { return new(Row) }, func(d generator) message {
 		return &Row{

@@ -44,6 +44,7 @@ const (
 	keyEnded        = "\xa1E"
 	keyError        = "\xa5Error"
 	keyFeatures     = "\xa1F"
+	keyFounded      = "\xa1G"
 	keyFrom         = "\xa4From"
 	keyID           = "\xa2ID"
 	keyIncarnation  = "\xabIncarnation"

@@ -1,0 +1,310 @@
+package readiness
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
+)
+
+var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
+
+// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
+// some commands, a line "----", the resulting output, and an empty line. Lines
+// that begin with # are comments. The nodes are letters, and the machine is that
+// of node a. The output has the time, and what the machine asks for or changes.
+func TestScenarios(t *testing.T) {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%d scenarios, %v", len(files), err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			text, err := textfile.Read(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := play(t, string(text))
+			if *rewrite {
+				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			} else if got != string(text) {
+				t.Errorf("the output differs (go test -run Scenarios -rewrite, and read the difference):\n%s", got)
+			}
+		})
+	}
+}
+
+// play runs a scenario and returns it with the actual output.
+func play(t *testing.T, text string) string {
+	s := &scenario{T: t}
+	var steps []string
+	for step := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
+		commands, _, _ := strings.Cut(step+"\n", "----\n")
+		separator := ""
+		for line := range strings.Lines(commands) {
+			if !strings.HasPrefix(line, "#") {
+				s.do(strings.Fields(line))
+				separator = "----\n"
+			}
+		}
+		steps = append(steps, commands+separator+s.output.String())
+		s.output.Reset()
+	}
+	return strings.Join(steps, "\n")
+}
+
+// scenario is a machine that is controlled by text commands.
+type scenario struct {
+	*testing.T
+	output strings.Builder
+	process
+}
+
+// process is one run of node a.
+type process struct {
+	m          *Machine
+	begun, now time.Time
+	facts      Facts
+	members    []Peer
+	transfers  map[string]*Transfer
+	answers    map[netip.AddrPort]Answer // given at once; the other questions stay open
+	open       []Peer                    // the open questions
+	shown      string                    // the latest verdict in the output
+}
+
+// peerOf returns the peer that a letter stands for.
+func peerOf(name string) Peer {
+	return Peer{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, name[0] - 'a' + 1}), 1)}
+}
+
+func peersOf(names []string) (peers []Peer) {
+	for _, name := range names {
+		peers = append(peers, peerOf(name))
+	}
+	return peers
+}
+
+// print adds a line to the output, with letters in place of addresses.
+func (s *scenario) print(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	for name := 'a'; name <= 'z'; name++ {
+		line = strings.ReplaceAll(line, peerOf(string(name)).Addr.String(), string(name))
+	}
+	fmt.Fprintf(&s.output, "%v: %s\n", s.now.Sub(s.begun), line)
+}
+
+func (s *scenario) duration(text string) time.Duration {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		s.Fatal(err)
+	}
+	return d
+}
+
+// do runs a command, and reviews the verdict.
+func (s *scenario) do(words []string) {
+	verb, args := words[0], words[1:]
+	if !s.changeNode(verb, args) && !s.attempt(verb, args) && !s.transfer(verb, args) && !s.survey(verb, args) {
+		s.Fatalf("unknown command %q", verb)
+	}
+	s.review()
+}
+
+// changeNode runs the commands that change the time or the facts.
+func (s *scenario) changeNode(verb string, args []string) bool {
+	f := &s.facts
+	switch verb {
+	case "start": // [strict] [no-delegate]
+		now := time.Unix(1e9, 0)
+		s.process = process{
+			m: New(now, slices.Contains(args, "strict")), begun: now, now: now,
+			transfers: make(map[string]*Transfer), answers: make(map[netip.AddrPort]Answer),
+		}
+		*f = Facts{Since: now, Received: now, Self: peerOf("a").Addr, HasDelegate: !slices.Contains(args, "no-delegate")}
+		f.Members = func() []Peer { return s.members }
+	case "wait": // DURATION
+		end := s.now.Add(s.duration(args[0]))
+		for due := s.m.Deadline(); !due.IsZero() && due.Before(end); due = s.m.Deadline() {
+			s.now = due
+			s.review()
+		}
+		s.now = end
+	case "members": // NODE...: these are added
+		s.members = append(s.members, peersOf(args)...)
+		f.Others, f.Version, f.HadMembers, f.Received = len(s.members), f.Version+1, true, s.now
+	case "fails", "leaves": // NODE
+		s.members = slices.DeleteFunc(s.members, func(p Peer) bool { return p == peerOf(args[0]) })
+		f.Others, f.Version = len(s.members), f.Version+1
+		s.m.Departed(s.now, peerOf(args[0]).Addr, verb == "leaves")
+	case "pinged":
+		s.m.Reached()
+		f.Received = s.now
+	case "leave", "rejoin":
+		f.Left, f.Since = verb == "leave", s.now
+	case "shutdown":
+		f.Stopped = true
+	case "source": // pending, fails or answers
+		f.Source = map[string]Source{
+			"pending": {Due: s.now.Add(30 * time.Second), Failure: errors.New("no answer yet")},
+			"fails":   {Err: errors.New("API error"), Failure: errors.New("API error")},
+		}[args[0]]
+	default:
+		return false
+	}
+	return true
+}
+
+// attempt runs the commands of the attempts to join.
+func (s *scenario) attempt(verb string, args []string) bool {
+	isDoubtful := slices.Contains(args, "doubtful")
+	switch verb {
+	case "join", "poll": // SEED... [doubtful]: a seed that ends with ? does not resolve
+		list := map[string]List{"join": Calls, "poll": Calls + 1}[verb]
+		texts := slices.DeleteFunc(args, func(arg string) bool { return arg == "doubtful" })
+		s.m.BeginAttempt(s.now)
+		s.m.SetSeeds(s.now, list, texts)
+		for _, text := range texts {
+			if !strings.HasSuffix(text, "?") {
+				s.m.Resolved(list, text, []Peer{peerOf(text)})
+			}
+		}
+		s.m.EndLookups(s.now, isDoubtful)
+	case "tried": // [SEED...] [doubtful]: the attempt ends, and these seeds have answered
+		for _, name := range args {
+			s.m.Tried(peerOf(name).Addr, name != "doubtful")
+		}
+		s.m.EndAttempt(isDoubtful)
+	case "refuses": // SEED
+		s.m.Refused(s.now, args[0], peerOf(args[0]).Addr, errors.New("wrong key"))
+	case "accepts": // SEED
+		s.m.Accepted(peerOf(args[0]).Addr)
+	case "no-seeds":
+		s.m.NoSeeds()
+	default:
+		return false
+	}
+	return true
+}
+
+// transfer runs the commands of the push/pull with a node.
+func (s *scenario) transfer(verb string, args []string) bool {
+	if !slices.Contains([]string{"connected", "arriving", "received", "merged", "interrupted"}, verb) {
+		return false
+	}
+	name := args[0]
+	t, isOpen := s.transfers[name]
+	if !isOpen {
+		t = s.m.BeginTransfer()
+		s.transfers[name] = t
+	}
+	switch {
+	case t == nil:
+		s.print("does not wait for %s", name)
+		delete(s.transfers, name)
+	case verb == "connected":
+		s.m.Connected(t)
+	case verb == "arriving":
+		s.m.Arriving(t)
+	case verb == "received": // NODE [join] [holder]
+		s.m.Arriving(t)
+		s.m.Received(t, slices.Contains(args, "join"), slices.Contains(args, "holder"))
+	default:
+		if verb == "interrupted" {
+			s.m.Interrupted(s.now, peerOf(name).Addr, errors.New("reset"))
+		}
+		s.m.EndTransfer(t, verb == "merged")
+		delete(s.transfers, name)
+	}
+	return true
+}
+
+var holdings = []string{Silent: "silent", NoProcess: "no-process", Self: "self", Lacks: "lacks", Expects: "expects", Holds: "holds"}
+
+// survey runs the commands of questions and loads.
+func (s *scenario) survey(verb string, args []string) bool {
+	switch verb {
+	case "says": // HOLDING NODE...: their answer from now on. "founded" is "holds", for a cluster that is founded now.
+		a := Answer{Holds, s.now}
+		if args[0] != "founded" {
+			a = Answer{Holding: Holding(slices.Index(holdings, args[0]))}
+		}
+		for _, p := range peersOf(args[1:]) {
+			s.answers[p.Addr] = a
+		}
+	case "introduced": // NODE
+		s.m.Introduced(peerOf(args[0]))
+	case "loaded": // NODE [ERROR]
+		var err error
+		if len(args) > 1 {
+			err = errors.New(args[1])
+		}
+		s.m.Loaded(s.now, peerOf(args[0]), err)
+	case "asked":
+		a := s.m.Answer(s.now)
+		if s.print("answers: %s", holdings[a.Holding]); !a.Founded.IsZero() {
+			s.print("answers: founded at %v", a.Founded.Sub(s.begun))
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// review reviews the verdict, and passes the answers that are known. It shows only
+// the questions that stay open, because the others are repeated many times.
+func (s *scenario) review() {
+	out := s.m.Review(s.now, s.facts)
+	for _, p := range out.Ask {
+		if _, isKnown := s.answers[p.Addr]; !isKnown {
+			s.print("ask %v", p)
+		}
+	}
+	if s.open = append(s.open, out.Ask...); out.Load != nil {
+		s.print("load from %v", out.Load)
+	}
+	if len(out.Unheard) > 0 {
+		s.print("warn of %v", out.Unheard)
+	}
+	i := slices.IndexFunc(s.open, func(p Peer) bool { _, isKnown := s.answers[p.Addr]; return isKnown })
+	if i < 0 {
+		s.showVerdict()
+		return
+	}
+	addr := s.open[i].Addr
+	s.open = slices.Delete(s.open, i, i+1)
+	s.m.Answered(s.now, addr, s.answers[addr])
+	s.review()
+}
+
+func (s *scenario) showVerdict() {
+	v := s.m.Verdict()
+	text := []string{Joining: "joining", Loading: "loading", Ready: "ready", Left: "left", Stopped: "stopped"}[v.State]
+	for _, flag := range []struct {
+		text  string
+		isSet bool
+	}{
+		{"stuck", v.IsStuck}, {"kept out", v.IsKeptOut()}, {"has the state", v.HasState && !v.Ready()},
+		{"may be first", v.MayBeFirst && !v.HasState}, {"founded", !v.Founded.IsZero()}, {fmt.Sprint("unheard ", v.Unheard), len(v.Unheard) > 0},
+	} {
+		if flag.isSet {
+			text += ", " + flag.text
+		}
+	}
+	if v.Reason != nil {
+		text += ": " + v.Reason.Error()
+	}
+	if text != s.shown {
+		s.shown = text
+		s.print("%s", text)
+	}
+}

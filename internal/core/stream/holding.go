@@ -1,0 +1,93 @@
+package stream
+
+// This file says whether this node has the application's state, and asks others
+// that.
+//
+// Each push/pull says so in its features. A node that cannot, such as one of
+// hashicorp/memberlist, counts as a holder. A question is a push/pull without
+// members or state, so it calls no delegate on either side.
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
+)
+
+// answer returns what this node says about the state.
+func (s *Server) answer() readiness.Answer {
+	if s.App() == nil {
+		return readiness.Answer{Holding: readiness.Lacks}
+	}
+	return s.Readiness.Answer()
+}
+
+// holding returns the features that say whether this node has the state. It must
+// be called before App.LocalState, whose result may be older.
+func (s *Server) holding() wire.Features { return featuresOf(s.answer().Holding) }
+
+func featuresOf(h readiness.Holding) wire.Features {
+	switch h {
+	case readiness.Holds:
+		return 0
+	case readiness.Expects:
+		return wire.FeatureNoState | wire.FeatureExpectsState
+	}
+	return wire.FeatureNoState
+}
+
+// isHolder reports whether the sender of a state has the cluster's.
+func isHolder(theirs *wire.State) bool { return theirs.Features&wire.FeatureNoState == 0 }
+
+// isQuestion reports whether a request asks whether this node has the state.
+func isQuestion(theirs *wire.State) bool { return !isHolder(theirs) && len(theirs.Rows) == 0 }
+
+// Ask asks a node whether it has the state.
+func (s *Server) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, error) {
+	question := swim.Request{Empty: true, Features: wire.FeatureMembersOnly | wire.FeatureNoState}
+	theirs, err := s.fetchState(ctx, &swim.Exchange{PushPull: swim.PushPull{Peer: node}, Request: question}, new(outbound))
+	if err != nil {
+		return readiness.Answer{}, err
+	}
+	defer s.pool.putState(theirs)
+	var isSelf bool
+	s.Engine.View(func(m *swim.Machine) { isSelf = m.IsOnlySelf(theirs.Rows) })
+	switch {
+	case isSelf:
+		return readiness.Answer{Holding: readiness.Self}, nil
+	case node.Name != "" && !slices.ContainsFunc(theirs.Rows, func(r wire.Row) bool { return r.Name == node.Name }):
+		return readiness.Answer{}, fmt.Errorf("another node has the address of %q", node.Name)
+	case theirs.Features&wire.FeatureExpectsState != 0:
+		return readiness.Answer{Holding: readiness.Expects}, nil
+	case !isHolder(theirs):
+		return readiness.Answer{Holding: readiness.Lacks}, nil
+	case theirs.Founded != 0:
+		return readiness.Answer{Holding: readiness.Holds, Founded: time.Now().Add(-time.Duration(theirs.Founded-1) * time.Millisecond)}, nil
+	}
+	return readiness.Answer{Holding: readiness.Holds}, nil
+}
+
+// answerToQuestion returns the response to Ask.
+func (s *Server) answerToQuestion() LocalState {
+	a := s.answer()
+	x := wire.State{Features: ownFeatures | wire.FeatureMembersOnly | featuresOf(a.Holding)}
+	if !a.Founded.IsZero() {
+		x.Founded = uint32(min(time.Since(a.Founded).Milliseconds()+1, math.MaxUint32))
+	}
+	s.Engine.View(func(m *swim.Machine) { x.Rows = []wire.Row{m.OwnRow()} })
+	return LocalState{Members: x.Append(nil)}
+}
+
+// noteNewNode tells readiness of a new process that has joined this node.
+func (s *Server) noteNewNode(theirs *wire.State) {
+	if theirs.Join && !isHolder(theirs) && len(theirs.Rows) == 1 {
+		node := readiness.Peer{Addr: address.FromBytes(theirs.Rows[0].Addr, theirs.Rows[0].Port)}
+		s.Readiness.Inform(func(m *readiness.Machine, _ time.Time) { m.Introduced(node) })
+	}
+}
