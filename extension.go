@@ -24,7 +24,7 @@ func (m *Memberlist) attachLayer() {
 	}
 	m.shared = m.layer.Attach(extension.Node{
 		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared,
-		AwaitWatches: m.streams.AwaitWatches,
+		AwaitEvents: m.flushEvents, AwaitWatches: m.streams.AwaitWatches,
 	})
 }
 

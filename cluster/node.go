@@ -156,9 +156,11 @@ func (n *Node) isCreated() bool { return n != nil && n.store != nil }
 
 // Start joins the cluster through the seeds. It returns nil when the node has
 // the data of the other members, or when no other member that uses this package
-// was found within Options.BootstrapTimeout. It does not wait for the data of a
-// member that gives no answer for 10 seconds. With Options.Check, it also waits for
-// the first result. The node remains a member until Close.
+// was found within Options.BootstrapTimeout. New nodes do not count each other as
+// having the data: see Memberlist.WaitReady and Config.StrictBootstrap. Start does
+// not wait for the maps of a member that gives no answer for 10 seconds after the
+// join. With Options.Check, it also waits for the first result. The node remains a
+// member until Close.
 //
 // Last, Start waits for about a tenth of a probe interval, until the node and the
 // other members would see each other crash. The node already serves meanwhile.

@@ -31,10 +31,11 @@ type Options struct {
 
 	// BootstrapTimeout is how long Start looks for another member before it
 	// concludes that this is the first node. 0 means 10 seconds, or a minute if a
-	// DNS lookup for the seeds fails. If the only seed is the address of the node
-	// itself, Start does not wait. Even if this time is shorter, Start waits up to
-	// 30 seconds for the first answer of Seeds and tries its addresses, and the
-	// first member that is found has 2 seconds to show that it shares data.
+	// DNS lookup for the seeds fails or lists only other hosts. If the only seed is
+	// the IP address of the node itself, Start does not wait. Even if this time is
+	// shorter, Start waits up to 30 seconds for the first answer of Seeds and tries
+	// its addresses, and the first member that is found has 2 seconds to show that
+	// it shares data. With Config.StrictBootstrap, no timeout makes it the first.
 	BootstrapTimeout time.Duration
 
 	// MinMembers is the number of members, including this one, that Start must

@@ -47,6 +47,8 @@ type Node struct {
 	Metrics *telemetry.Recorder
 	Wake    func() // makes the node ask for the layer's broadcasts soon
 
+	// AwaitEvents waits until the membership events so far are delivered.
+	AwaitEvents func(context.Context)
 	// AwaitWatches waits briefly, until this node and the other members would
 	// see each other's processes exit.
 	AwaitWatches func(context.Context)

@@ -34,6 +34,16 @@ type findings struct {
 	byText map[string]finding
 }
 
+// usesDNS reports whether a host name has led to an address other than loopback.
+func (f findings) usesDNS() bool {
+	for text, x := range f.byText {
+		if hasHostName(text) && slices.ContainsFunc(x.addrs, func(addr netip.AddrPort) bool { return !addr.Addr().IsLoopback() }) {
+			return true
+		}
+	}
+	return false
+}
+
 // seed is an address that the user has given.
 type seed struct {
 	text    string           // [name/]host[:port]

@@ -147,7 +147,7 @@ func (r *pollResult) isFaulty() bool { return r.sourceErr != nil || len(r.invali
 // Search is what the latest attempts of the polled sources have shown.
 type Search struct {
 	Done     bool            // there is a polled source, and each has had an attempt
-	OnlySelf bool            // Done, and they have no address except that of this node
+	OnlySelf bool            // Done, and they have no address except that of this node, and none from DNS, whose answer may be outdated
 	Usable   bool            // they have a valid address
 	Invalid  []*AddressError // the errors of their invalid addresses
 	readiness.Source
@@ -174,7 +174,7 @@ func searchOf(sources []*source) (sum Search) {
 			sum.Invalid = append(sum.Invalid, r.invalid...)
 			sum.Err = errors.Join(sum.Err, r.err())
 			sum.Failure = cmp.Or(sum.Failure, r.sourceErr)
-			alone = alone && r.alone
+			alone = alone && r.alone && !r.found.usesDNS()
 		}
 	}
 	sum.Done = sum.Done && !waiting

@@ -223,7 +223,8 @@ func TestRefusalsAreVerifiedWithoutJoin(t *testing.T) {
 }
 
 func TestSearchSumsUpAllSources(t *testing.T) {
-	withJoiner(t, func(j *Joiner, _ *fakeNode) {
+	withJoiner(t, func(j *Joiner, n *fakeNode) {
+		n.set(func() { n.host = self.Addr() })
 		search := func() Search {
 			time.Sleep(time.Millisecond)
 			v, _ := j.Verdict()
@@ -233,6 +234,11 @@ func TestSearchSumsUpAllSources(t *testing.T) {
 		if s := search(); !s.Done || !s.OnlySelf || !s.Usable {
 			t.Errorf("only the own address: %+v", s)
 		}
+		byName := j.Poll(context.Background(), func(context.Context) ([]string, error) { return []string{"some"}, nil })
+		if s := search(); !s.Done || s.OnlySelf {
+			t.Errorf("DNS lists only the own address: %+v", s)
+		}
+		byName()
 		remove := j.Poll(context.Background(), func(ctx context.Context) ([]string, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
