@@ -60,7 +60,7 @@ func TestDefaults(t *testing.T) {
 		if !c.GossipVerifyIncoming || !c.GossipVerifyOutgoing || !c.EnableCompression {
 			t.Errorf("%s: verification or compression is off", name)
 		}
-		if c.DNSConfigPath != "/etc/resolv.conf" || c.HandoffQueueDepth != 65536 || c.UDPBufferSize != 1400 || c.QueueCheckInterval != 30*s {
+		if c.DNSConfigPath != "/etc/resolv.conf" || c.HandoffQueueDepth != 1024 || c.UDPBufferSize != 1400 || c.QueueCheckInterval != 30*s {
 			t.Errorf("%s: got %q, %d, %d, %v", name, c.DNSConfigPath, c.HandoffQueueDepth, c.UDPBufferSize, c.QueueCheckInterval)
 		}
 		if c.PushPullNodes != 1 {
@@ -100,7 +100,7 @@ func TestDefaultsOfUnsetFields(t *testing.T) {
 			if string(got.Meta) != "meta" {
 				t.Error("the metadata is not copied")
 			}
-			if got.TCPTimeout != 10*time.Second || got.HandoffQueueDepth != 65536 || got.UDPBufferSize != 1400 || got.Name != "a" {
+			if got.TCPTimeout != 10*time.Second || got.HandoffQueueDepth != 1024 || got.UDPBufferSize != 1400 || got.Name != "a" {
 				t.Errorf("got %v, %d, %d", got.TCPTimeout, got.HandoffQueueDepth, got.UDPBufferSize)
 			}
 			if int(c.TCPTimeout) != unset || c.HandoffQueueDepth != unset || c.UDPBufferSize != unset {
