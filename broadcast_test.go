@@ -16,7 +16,7 @@ import (
 // service is a part of a Delegate.
 type service struct {
 	seen  sync.Map
-	queue memberlist.TransmitLimitedQueue // with NumNodes and RetransmitMult
+	queue memberlist.TransmitLimitedQueue
 }
 
 func (s *service) GetBroadcasts(overhead, limit int) [][]byte {

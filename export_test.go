@@ -1,6 +1,8 @@
 package memberlist
 
 import (
+	"sync"
+
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
@@ -11,3 +13,6 @@ func KeysInUse(m *Memberlist) []*wire.Key        { return m.packets.Keys() }
 func MonitorsAddress(m *Memberlist) bool         { return m.address != nil }
 func NumGoroutines(m *Memberlist) int            { return m.loops.Active() }
 func NumIterations(m *Memberlist) int            { return *m.list.readers }
+
+// ResetNilQueueWarning lets a nil queue warn again.
+func ResetNilQueueWarning() { nilQueueWarning = sync.Once{} }

@@ -2,47 +2,48 @@ package memberlist
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 
 	"github.com/memberlist/memberlist/internal/core/broadcast"
 	"github.com/memberlist/memberlist/internal/core/gossip"
 )
 
-// TransmitLimitedQueue is a queue of broadcasts. Broadcasts that were sent
-// least often are sent first. Among them the longest come first, and among
-// equally long ones the newest. Each broadcast is sent RetransmitMult *
-// ceil(log10(n+1)) times in a cluster of n nodes, and at least once.
+// TransmitLimitedQueue is a queue of broadcasts. The zero value is ready for
+// use: return the result of its GetBroadcasts from Delegate.GetBroadcasts, and
+// the node sends each new broadcast at once. One queue serves one node.
 //
-// The transmissions of one node reach only some members of a large cluster:
-// with a RetransmitMult of 4, only 12 % of a cluster of 100. So each member must
-// queue a broadcast again when it receives it for the first time:
-// docs/delegates.md has the code. It then reaches all members, with the
+// Each broadcast is sent RetransmitMult * ceil(log10(n+1)) times in a cluster of
+// n nodes, and at least once. That reaches only some members of a large cluster,
+// so each member must queue a broadcast again when it receives it for the first
+// time: docs/delegates.md has the code. It then reaches all members, with the
 // exceptions in docs/guarantees.md.
 //
 // Call GetBroadcasts on the goroutine of Delegate.GetBroadcasts, so that the
-// queue finds its node. Otherwise the node logs none of the warnings below, new
-// broadcasts wait for up to a GossipInterval or for Memberlist.PollBroadcasts,
-// and one in thirty misses a member.
+// queue finds its node. Otherwise it needs NumNodes and RetransmitMult, counts as
+// a queue of the application's own, and its broadcasts can miss members.
 //
-// Set NumNodes and RetransmitMult before use. The node logs a warning, once, if
-// broadcasts cannot reach the cluster because one of them is missing. All
-// methods are safe for concurrent use, and may be called from the methods of a
-// Broadcast. The fields must not be changed while the queue is in use.
+// All methods are safe for concurrent use, and may be called from the methods of
+// a Broadcast. The fields must not be changed while the queue is in use.
 //
 // A nil *TransmitLimitedQueue is always empty, so a Delegate may use a queue
-// that is created after Join.
+// that is created after Join. It discards the broadcasts that it is given.
+//
+// The node logs a warning if the settings keep broadcasts from reaching the
+// cluster. A nil queue, and one with neither settings nor a node, warn once
+// through the default logger of log/slog.
 type TransmitLimitedQueue struct {
-	// NumNodes returns the number of nodes in the cluster, for example with
-	// Memberlist.NumMembers. It is called without a lock. nil means 1. If the
-	// queue is created before the Memberlist, keep that in an atomic.Pointer,
-	// as examples/delegate does.
+	// NumNodes returns the number of nodes in the cluster. It is called without
+	// a lock. nil means the number of members of the queue's node, or 1 without
+	// a node.
 	NumNodes func() int
 
-	// RetransmitMult determines how many times each broadcast is sent:
-	// RetransmitMult * ceil(log10(n+1)) times in a cluster of n nodes. Higher
-	// values reach more members and cause more traffic.
+	// RetransmitMult scales how many times each broadcast is sent. Higher values
+	// reach more members and cause more traffic. If NumNodes is nil, 0 means the
+	// Config.RetransmitMult of the queue's node.
 	RetransmitMult int
 
 	// MaxMessageSize is the length of the longest message that
@@ -57,7 +58,8 @@ type TransmitLimitedQueue struct {
 	// message has 1,394 bytes, or 1,365 with encryption.
 	MaxMessageSize int
 
-	links broadcast.Links // to the nodes that send the broadcasts of this queue
+	links         broadcast.Links // to the nodes that send the broadcasts of this queue
+	noNodeWarning sync.Once
 
 	mu    sync.Mutex
 	queue gossip.Queue[Broadcast]
@@ -89,10 +91,10 @@ func (q *TransmitLimitedQueue) TryQueueBroadcast(b Broadcast) error {
 
 // GetBroadcasts returns the messages to send next in a packet with limit bytes
 // left. Each message needs overhead additional bytes. Messages that were sent
-// least often come first, and among them the longest that fit. But a node may
-// get those of its previous packet again, for a further member. GetBroadcasts
-// returns nil if none fits. Each returned message counts as sent. The messages
-// must not be modified.
+// least often come first, among them the longest that fit, and among equally
+// long ones the newest. But a node may get those of its previous packet again,
+// for a further member. GetBroadcasts returns nil if none fits. Each returned
+// message counts as sent. The messages must not be modified.
 func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil
@@ -102,8 +104,9 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 		node.Report(broadcast.Report{})
 		return nil
 	}
-	r := broadcast.Report{Overhead: overhead, Limit: limit, RetransmitMult: q.RetransmitMult}
-	r.Transmissions, r.NumNodes = q.limit()
+	r := broadcast.Report{Overhead: overhead, Limit: limit}
+	r.RetransmitMult, r.NumNodes = q.settings(node)
+	r.Transmissions = gossip.TransmitLimit(r.RetransmitMult, r.NumNodes)
 	var buf [8]Broadcast // avoids an allocation
 	msgs, removed := q.take(&r, node.Preference(r.Transmissions), buf[:0])
 	node.Report(r)
@@ -168,6 +171,7 @@ func (q *TransmitLimitedQueue) Reset() {
 // add queues b and removes the broadcasts that it replaces.
 func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 	if q == nil {
+		nilQueueWarning.Do(func() { slog.Warn(nilQueueText) })
 		b.Finished()
 		return
 	}
@@ -227,15 +231,31 @@ func (q *TransmitLimitedQueue) addPlain(m gossip.Message[Broadcast]) {
 	finishAll(removed)
 }
 
-// limit returns the number of transmissions per broadcast, and the result of
-// NumNodes, or 0 without one.
-func (q *TransmitLimitedQueue) limit() (transmissions, nodes int) {
-	if q.NumNodes == nil {
-		return gossip.TransmitLimit(q.RetransmitMult, 1), 0
+// settings returns the queue's RetransmitMult and number of nodes. Without
+// NumNodes, its node supplies what is missing. hashicorp/memberlist panics then,
+// so no program that was written for it changes. node may be nil.
+func (q *TransmitLimitedQueue) settings(node *broadcast.Link) (retransmitMult, numNodes int) {
+	switch {
+	case q.NumNodes != nil:
+		return q.RetransmitMult, q.NumNodes()
+	case node != nil:
+		retransmitMult, numNodes = node.Settings()
+		return cmp.Or(q.RetransmitMult, retransmitMult), numNodes
+	case q.RetransmitMult == 0:
+		q.noNodeWarning.Do(func() { slog.Warn(noNodeText) })
 	}
-	nodes = q.NumNodes()
-	return gossip.TransmitLimit(q.RetransmitMult, nodes), nodes
+	return q.RetransmitMult, 1
 }
+
+// These warnings go to the default logger, because there is no node to log them.
+const (
+	nilQueueText = "memberlist: a broadcast is discarded, because its *TransmitLimitedQueue is nil"
+	noNodeText   = "memberlist: a TransmitLimitedQueue has found no node, and sends each broadcast only once: " +
+		"call it on the goroutine of Delegate.GetBroadcasts, or set its NumNodes and RetransmitMult"
+)
+
+// nilQueueWarning is shared by all nil queues, which have no memory of their own.
+var nilQueueWarning sync.Once
 
 // finishAll calls Finished on each broadcast. The lock must not be held.
 func finishAll(removed []Broadcast) {

@@ -162,6 +162,61 @@ func TestZeroQueue(t *testing.T) {
 	q.Prune(0)
 }
 
+// A queue takes only those settings from its node with which hashicorp/memberlist
+// would panic.
+func TestQueueTakesMissingSettingsFromItsNode(t *testing.T) {
+	const members = 10 // the logarithm is 2
+	for name, c := range map[string]struct {
+		queue *TransmitLimitedQueue
+		want  int
+	}{
+		"no settings":         {new(TransmitLimitedQueue), 6},
+		"only RetransmitMult": {&TransmitLimitedQueue{RetransmitMult: 2}, 4},
+		"only NumNodes":       {&TransmitLimitedQueue{NumNodes: clusterOf(members)}, 1},
+		"both":                {&TransmitLimitedQueue{RetransmitMult: 2, NumNodes: clusterOf(2)}, 2},
+	} {
+		InVirtualTime(t, func(t *testing.T, env *Env) {
+			var in MessageRecorder
+			others := env.Cluster(members-1, in.Install)
+			app := &App{Broadcasts: c.queue.GetBroadcasts}
+			env.Join(env.Create("sender", app.Install, func(c *Config) { c.RetransmitMult = 3 }), others[0])
+			time.Sleep(time.Second)
+			c.queue.QueueBroadcast(filler(1))
+			time.Sleep(time.Second)
+			if got := len(in.Take()); got != c.want {
+				t.Errorf("%s: %d transmissions, want %d", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestQueueWithoutNodeWarnsOnce(t *testing.T) {
+	defer log.SetOutput(log.Writer()) // the default logger of log/slog writes there
+	ResetNilQueueWarning()
+	for name, c := range map[string]struct {
+		queue *TransmitLimitedQueue
+		want  string
+	}{
+		"nil":            {nil, "is discarded"},
+		"no settings":    {new(TransmitLimitedQueue), "has found no node"},
+		"RetransmitMult": {&TransmitLimitedQueue{RetransmitMult: 1}, ""},
+		"NumNodes":       {&TransmitLimitedQueue{NumNodes: clusterOf(3)}, ""},
+	} {
+		var logged strings.Builder
+		log.SetOutput(&logged)
+		if c.queue.GetBroadcasts(0, 10); logged.Len() > 0 {
+			t.Errorf("%s: an empty queue has logged %q", name, &logged)
+		}
+		for range 2 {
+			c.queue.QueueBroadcast(filler(1))
+			c.queue.GetBroadcasts(0, 10)
+		}
+		if text := logged.String(); strings.Count(text, "WARN") != min(1, len(c.want)) || !strings.Contains(text, c.want) {
+			t.Errorf("%s: want one warning with %q, got %q", name, c.want, text)
+		}
+	}
+}
+
 func TestNilQueueIsEmpty(t *testing.T) {
 	var q *TransmitLimitedQueue
 	q.Prune(3)
@@ -603,10 +658,10 @@ func TestNodeWarnsOnceOfMistakesWithQueue(t *testing.T) {
 		want                string
 	}{
 		"no RetransmitMult":       {members: 3, numNodes: three, size: 1, want: tooFew},
-		"no NumNodes":             {members: 10, mult: 4, size: 1, want: tooFew},
+		"no NumNodes":             {members: 10, mult: 4, size: 1},
+		"no settings":             {members: 3, size: 1},
 		"NumNodes of a nil list":  {members: 3, mult: 4, numNodes: (*Memberlist)(nil).NumMembers, size: 1, want: tooFew},
-		"one transmission serves": {members: 2, size: 1},
-		"NumNodes would not help": {members: 9, mult: 4, size: 1},
+		"one transmission serves": {members: 2, numNodes: three, size: 1},
 		"low RetransmitMult":      {members: 3, mult: 1, numNodes: three, size: 1},
 		"longest that fits":       {members: 2, size: 1394},
 		"one byte more":           {members: 2, size: 1395, want: tooLong},

@@ -23,9 +23,7 @@ type notes struct {
 }
 
 func newNotes() *notes {
-	n := &notes{words: make(map[string]bool)}
-	n.queue = memberlist.TransmitLimitedQueue{RetransmitMult: 3, NumNodes: func() int { return 3 }}
-	return n
+	return &notes{words: make(map[string]bool)}
 }
 
 // Write adds a word and broadcasts it.

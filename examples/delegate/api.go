@@ -79,7 +79,7 @@ func (s *store) serveAll(w http.ResponseWriter, _ *http.Request) {
 
 func (s *store) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	urls := make(map[string]string)
-	for _, m := range s.list.Load().Members() {
+	for _, m := range s.list.Members() {
 		urls[m.Name] = urlOf(m)
 	}
 	writeJSON(w, urls)

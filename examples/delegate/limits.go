@@ -28,7 +28,7 @@ func (s *store) checkRoom(growth int) error {
 		return nil
 	case s.size+growth > maxSize:
 		return errFull
-	case s.unsent.Load()*int64(s.list.Load().NumMembers()) > maxUnsent:
+	case s.unsent.Load()*int64(s.list.NumMembers()) > maxUnsent:
 		return errBusy
 	}
 	return nil

@@ -41,7 +41,7 @@ func (e entry) encode() []byte {
 // store is one replica of the map. It implements memberlist.Delegate.
 type store struct {
 	name, url string // of this member
-	list      atomic.Pointer[memberlist.Memberlist]
+	list      *memberlist.Memberlist
 	queue     memberlist.TransmitLimitedQueue
 	unsent    atomic.Int64 // bytes of this member's writes in the queue
 
@@ -53,12 +53,10 @@ type store struct {
 // start creates a store and its node.
 func start(conf *memberlist.Config, url string) (*store, *memberlist.Memberlist, error) {
 	s := &store{name: conf.Name, url: url, entries: make(map[string]entry)}
-	s.queue.RetransmitMult = conf.RetransmitMult
-	s.queue.NumNodes = func() int { return s.list.Load().NumMembers() } // 0 for nil
-	s.queue.MaxMessageSize = conf.UDPBufferSize - 100                   // room for headers, label and encryption
+	s.queue.MaxMessageSize = conf.UDPBufferSize - 100 // room for headers, label and encryption
 	conf.Delegate = s
 	list, err := memberlist.Create(conf)
-	s.list.Store(list)
+	s.list = list
 	return s, list, err
 }
 

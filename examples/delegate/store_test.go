@@ -158,7 +158,7 @@ func TestSimultaneousWritesFitPushPull(t *testing.T) {
 			request(t, s, "PUT /kv/more", "x", http.StatusServiceUnavailable)
 		}
 		for _, seed := range []string{"n1", "n2", "n1"} {
-			if _, err := stores[0].list.Load().Join([]string{network.Addr(seed)}); err != nil {
+			if _, err := stores[0].list.Join([]string{network.Addr(seed)}); err != nil {
 				t.Fatal(err)
 			}
 		}

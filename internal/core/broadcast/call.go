@@ -38,10 +38,9 @@ const (
 // A Report is a queue's account of a call of its GetBroadcasts. An empty queue
 // reports the zero value.
 type Report struct {
-	Overhead, Limit int // the arguments
-	RetransmitMult  int
-	NumNodes        int // the result of that function; 0 if it is nil
-	Transmissions   int // of each broadcast, as it follows from these two
+	Overhead, Limit          int // the arguments
+	RetransmitMult, NumNodes int // its own settings, or those of the node
+	Transmissions            int // of each broadcast, as it follows from these two
 
 	Returned int // number of messages
 	NewBytes int // size of those that were never returned before

@@ -32,7 +32,8 @@ type Link struct {
 
 // A port is what the queues know of a node.
 type port struct {
-	wake chan struct{} // holds a token if there may be new messages
+	wake    chan struct{} // holds a token if there may be new messages
+	options *Options      // set before the first call
 
 	mu       sync.Mutex
 	call     *call // the call of GetBroadcasts that is in progress, or nil
@@ -84,6 +85,12 @@ func (l *Link) notify() bool {
 		engine.Wake(p.wake)
 	}
 	return true
+}
+
+// Settings returns the node's RetransmitMult and its number of members. l must
+// not be nil.
+func (l *Link) Settings() (retransmitMult, numNodes int) {
+	return l.port.options.RetransmitMult, l.port.options.Members.NumAlive()
 }
 
 // Preference returns what the node asks of a queue that sends each broadcast so

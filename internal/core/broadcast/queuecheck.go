@@ -12,7 +12,8 @@ import (
 
 const (
 	fewTransmissionsWarning = "broadcasts are sent too few times to reach the cluster: " +
-		"set TransmitLimitedQueue.RetransmitMult, for example to 4, and let its NumNodes return Memberlist.NumMembers()"
+		"set TransmitLimitedQueue.RetransmitMult, for example to 4, and let its NumNodes return Memberlist.NumMembers(), " +
+		"or leave both unset to use the node's settings"
 	oversizedWarning = "a broadcast does not fit into a packet and is never sent: shorten it, use SendReliable, " +
 		"or raise Config.LargeBroadcastSize; with TransmitLimitedQueue.MaxMessageSize, TryQueueBroadcast rejects such messages"
 )

@@ -41,6 +41,7 @@ type Packets interface {
 type Options struct {
 	GossipInterval time.Duration
 	GossipNodes    int
+	RetransmitMult int  // for queues without settings
 	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
 	HasZone        bool // broadcasts are kept for Loop.Repeat
 
@@ -82,6 +83,7 @@ func NewSender(o Options) *Sender {
 
 // useApp adds the application as a source.
 func (s *Sender) useApp(p *port, getBroadcasts func(overhead, limit int) [][]byte) {
+	p.options = &s.Options
 	s.app = &appSource{
 		Options: &s.Options, getBroadcasts: getBroadcasts, port: p, checker: queueChecker{Options: &s.Options},
 		dryness: dryness{interval: s.GossipInterval}, latest: new(call),

@@ -135,7 +135,7 @@ func TestEachBroadcastReachesEachMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			InVirtualTime(t, func(t *testing.T, env *Env) {
 				all := startGossipers(env, longtest.Pick(9, 40), func(i int, g *gossiper, c *Config) {
-					g.queue.NumNodes, g.queue.RetransmitMult = nil, 2
+					g.queue.NumNodes, g.queue.RetransmitMult = func() int { return 1 }, 2
 					test.configure(i, c)
 				})
 				writeAtRate(all, count, test.perSecond, test.size)
