@@ -37,14 +37,14 @@ type UniqueBroadcast interface {
 	UniqueBroadcast()
 }
 
-// PollBroadcasts notifies the node of new broadcasts. The node then calls
-// Delegate.GetBroadcasts at once, and repeatedly until it returns nothing. If
-// the broadcasts are in a TransmitLimitedQueue, PollBroadcasts is not needed,
-// because the queue notifies the node.
+// PollBroadcasts notifies the node of a new broadcast in a queue of the
+// application's own. The node then calls Delegate.GetBroadcasts at once, and
+// sends as fast as Config.BroadcastRate allows until the queue is empty. A
+// TransmitLimitedQueue notifies the node itself.
 //
-// After the first call of PollBroadcasts, the node no longer calls
-// GetBroadcasts every GossipInterval. So PollBroadcasts must then be called for
-// each new broadcast.
+// Call it once for each new broadcast: after the first call, the node no longer
+// polls GetBroadcasts every GossipInterval, and it takes a backlog far beyond the
+// announced broadcasts for a state that never ends.
 //
 // PollBroadcasts never blocks and may be called from every delegate method. It
 // has no effect on a nil or zero Memberlist, or without a Delegate.

@@ -29,41 +29,34 @@ type Delegate interface {
 	// contain its sender, and a broadcast usually arrives several times. It
 	// may arrive before NotifyJoin for a sender that has just joined.
 	//
-	// Messages from packets are delivered in order by one goroutine. If more
-	// than about Config.HandoffQueueDepth of them wait, further ones are
-	// dropped. If that happens, or if 1,024 wait and the first has waited for
-	// 2 s, NotifyMsg is behind. Until it has caught up, a message that equals a
-	// waiting one is dropped, too.
+	// Messages from packets are delivered in order by one goroutine, and wait
+	// while NotifyMsg blocks. If too many wait, further ones are dropped: see
+	// Config.HandoffQueueDepth. While NotifyMsg is far behind, a message that
+	// equals a waiting one is dropped, too.
 	//
 	// Messages from streams are delivered concurrently. If too many of them
 	// wait, their senders block, and calls of MergeRemoteState may be skipped.
 	//
-	// A membership event waits for up to 100 ms until the earlier messages have
-	// been handled. While a node without other members joins, messages from
-	// packets wait for up to 1 s until MergeRemoteState has returned.
+	// Membership events wait briefly until earlier messages have been handled.
+	// While a new node joins, messages from packets wait briefly until
+	// MergeRemoteState has returned.
 	NotifyMsg([]byte)
 
-	// GetBroadcasts returns user messages to send to random members.
+	// GetBroadcasts returns user messages to send to other members.
 	// TransmitLimitedQueue.GetBroadcasts implements it. The lengths of the
-	// messages, plus overhead for each, should not exceed limit in total.
-	// Messages beyond limit are sent in further packets. The messages must not
-	// be modified afterwards. If Config.LargeBroadcastSize is set,
-	// GetBroadcasts is also called with that overhead and twice that limit, to
-	// get one large message.
+	// messages, plus overhead for each, should not exceed limit in total;
+	// messages beyond it are sent in further packets. Both arguments vary, and
+	// limit may be 0. The messages must not be modified afterwards. Calls do not
+	// overlap.
 	//
-	// Calls of GetBroadcasts do not overlap. It is called at once when a
-	// TransmitLimitedQueue that it uses gets a broadcast, and after
-	// PollBroadcasts. Any other message waits until a message is received, or
-	// for up to a Config.GossipInterval. The first one waits for up to a
-	// Config.ProbeInterval if all earlier ones came from such a queue. Leave
-	// also calls GetBroadcasts, sometimes with a limit of 0.
+	// The node calls it at once when a TransmitLimitedQueue that it uses gets a
+	// broadcast. With a queue of your own, call Memberlist.PollBroadcasts after
+	// each addition. Otherwise the node polls for its messages, and may take a
+	// long backlog for a state.
 	//
-	// GetBroadcasts may return the current state in every call. It is then
-	// called only Config.GossipNodes times per interval, until it runs dry. The
-	// node assumes that after 128 packets with room left, or if it has not been
-	// dry for 150 gossip intervals, or in its first 25. PollBroadcasts restarts
-	// the 150 intervals. When they are over, Leave does not wait for such
-	// messages.
+	// GetBroadcasts may return the current state in every call. The node soon
+	// notices that, and then sends it only at the pace of gossip rounds. Leave
+	// does not wait for a state that it has seen for long.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one

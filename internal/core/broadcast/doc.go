@@ -7,9 +7,9 @@
 //
 // What does the application have? See source.go. A TransmitLimitedQueue wakes
 // the node, and reports which messages are new and what remains (link.go). Any
-// other source is polled every GossipInterval. It gets further sends only while
-// it runs dry now and then, because some return their state in every call
-// (dryness.go).
+// other source is polled every GossipInterval. It gets further sends only within
+// an allowance, which it earns by running dry, because some return their state
+// in every call (dryness.go, allowance.go).
 //
 // When may the node send? See pacer.go. A new broadcast is sent at once, unless
 // a token bucket is empty. By default they allow, per second, 50 sends or 650

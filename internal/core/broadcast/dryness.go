@@ -6,12 +6,10 @@ const (
 	// dryCalls is how many empty results in a row show that a source is dry. It
 	// may ask several queues in turn, or skip a call now and then.
 	dryCalls = 4
-	// maxRoomy is how many packets in a row may have room left. A queue that fits
-	// into a packet is dry after the transmissions of one broadcast.
-	maxRoomy = 128
-	// maxBacklog is how many gossip intervals a source may take to run dry again:
-	// 30 s by default, or 17 MB of full packets. Its first time has
-	// maxFirstBacklog, because an endless source wastes that much at each start.
+	// maxBacklog is the number of gossip intervals for which Leave takes the
+	// messages of an endless source for a backlog. By default, a periodic
+	// push/pull has saved its first writes by then. A source that was never dry
+	// has only maxFirstBacklog, so that a state rarely delays Leave.
 	maxBacklog      = 150
 	maxFirstBacklog = 25
 )
@@ -19,39 +17,60 @@ const (
 // dryness tells a queue that the node cannot see from a source that returns its
 // state in every call. Their single results look alike, but only a queue runs
 // dry.
+//
+// A wrong guess about the speed only delays messages, so the allowance decides
+// that soon. A wrong guess in Leave loses them, so isState waits much longer.
 type dryness struct {
 	interval time.Duration // GossipInterval
 
-	empty    int       // results in a row without a message
-	roomy    int       // packets with room left, since a full one or a dry call
-	deadline time.Time // for the next dry call; zero before the first result
-	overdue  bool      // the latest messages have come after the deadline
-	wasDry   bool
+	empty     int // results in a row without a message
+	wasDry    bool
+	allowance allowance
+	deadline  time.Time // for the next dry call; zero before the first result
+	overdue   bool      // the latest messages have come after the deadline
 }
 
 func (d *dryness) isDry() bool { return d.empty >= dryCalls }
 
-func (d *dryness) isEndless() bool { return d.overdue || d.roomy >= maxRoomy }
+// isEndless reports whether the source gets only the packets of gossip rounds.
+func (d *dryness) isEndless() bool { return d.allowance.isUsedUp() }
+
+// isState reports whether Leave may ignore the source's messages.
+func (d *dryness) isState() bool { return d.isEndless() && d.overdue }
 
 // sawNothing records an empty result.
 func (d *dryness) sawNothing(now time.Time) {
 	d.empty++
 	if d.isDry() {
-		d.roomy, d.overdue, d.wasDry = 0, false, true
+		d.wasDry = true
+		d.allowance.renew()
 		d.allowBacklog(now)
 	}
 }
 
-// sawMessages records a result with messages that no queue has announced.
-func (d *dryness) sawMessages(now time.Time, full bool) {
+// hasMessages records that the source is not dry.
+func (d *dryness) hasMessages() { d.empty = 0 }
+
+// sawUnannounced records a result with messages that no queue has announced.
+func (d *dryness) sawUnannounced(now time.Time) {
 	if d.deadline.IsZero() {
 		d.deadline = now.Add(maxFirstBacklog * d.interval)
 	}
-	d.roomy++
-	if full {
-		d.roomy = 0
-	}
+	d.allowance.spend()
 	d.overdue = now.After(d.deadline)
 }
 
-func (d *dryness) allowBacklog(now time.Time) { d.deadline = now.Add(maxBacklog * d.interval) }
+// polled records calls of PollBroadcasts, whose broadcasts need so many packets.
+// If the source is known to run dry, one call may also stand for a whole batch.
+func (d *dryness) polled(now time.Time, packets int64) {
+	if d.wasDry {
+		d.allowance.expectBatch()
+	}
+	d.allowance.extend(packets)
+	d.hasMessages()
+	d.allowBacklog(now)
+}
+
+func (d *dryness) allowBacklog(now time.Time) {
+	d.deadline, d.overdue = now.Add(maxBacklog*d.interval), false
+}

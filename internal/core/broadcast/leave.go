@@ -112,9 +112,7 @@ func (s *Sender) lastSend(hurryUntil time.Time) Progress {
 		done = false
 	default:
 		s.Wake()
-		s.leaves = true
-		done = !s.Send() || !s.hasMore()
-		s.leaves = false
+		done = !s.send(leaving) || !s.hasMore()
 	}
 	return Progress{Remainder: s.remainder(), Done: done, LastAt: s.app.lastAt}
 }
@@ -133,9 +131,7 @@ const (
 	severalPackets
 )
 
-// rest returns what the latest take has left. A source that has not run dry by
-// its deadline is taken to have only its state. Many roomy packets are no proof
-// of that: it may return one message of a burst in each call.
+// rest returns what the latest take has left, apart from a state.
 func (a *appSource) rest() amount {
 	c := a.latest
 	switch queues := c.queuesDemand(); {
@@ -143,7 +139,7 @@ func (a *appSource) rest() amount {
 		return onePacket
 	case queues == backlog:
 		return severalPackets
-	case len(c.msgs) == 0 || a.isDry() || a.dryness.overdue:
+	case len(c.msgs) == 0 || a.isDry() || a.dryness.isState():
 		return nothing
 	case c.full:
 		return severalPackets
@@ -159,7 +155,7 @@ func (s *Sender) remainder() Remainder {
 	switch {
 	case s.isSendingLarge() || a.latest.isUnannounced() && a.rest() != nothing && a.latest.queuesDemand() == none:
 		return AtRisk
-	case a.port.queuesAreEmpty() || a.dryness.overdue && a.latest.filled:
+	case a.port.queuesAreEmpty() || a.dryness.isState() && a.latest.filled:
 		return Safe
 	}
 	to := s.receivers()

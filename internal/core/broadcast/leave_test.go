@@ -73,6 +73,17 @@ func TestEndlessSourceDelaysNoLeave(t *testing.T) {
 	}
 }
 
+// The backlog is beyond the allowance, but too young to be taken for a state.
+func TestThrottledBacklogIsAtRisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newTestLoop(t, 5, afterCalls(dryCalls, always(long)))
+		time.Sleep(20 * time.Second)
+		if got, _ := l.flush(); got.Remainder != AtRisk {
+			t.Errorf("the remainder is %d", got.Remainder)
+		}
+	})
+}
+
 func TestWritesOfOthersDelayNoLeave(t *testing.T) {
 	for _, others := range []int{1, 5} {
 		synctest.Test(t, func(t *testing.T) {

@@ -2,6 +2,7 @@ package broadcast
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/engine"
@@ -32,6 +33,8 @@ type Loop struct {
 	// Each holds a token after a call of the method with its name. The goroutine
 	// listens only to those that matter, so the others wake nothing.
 	shared, polled, received, probed, joined chan struct{}
+
+	polls atomic.Int64 // calls of Polled that the sender does not know of yet
 
 	follows   chan swim.Target
 	lastSends chan lastSendRequest
@@ -76,6 +79,7 @@ func (l *Loop) Shared() { engine.Wake(l.shared) }
 // Polled implements Memberlist.PollBroadcasts.
 func (l *Loop) Polled() {
 	if l.isStarted() {
+		l.polls.Add(1)
 		engine.Wake(l.polled)
 	}
 }
@@ -138,7 +142,7 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 	case <-only(s.sharedAt.IsZero(), l.shared):
 		s.WakeShared()
 	case <-only(asleep, l.polled):
-		s.app.notified()
+		s.app.notified(l.polls.Swap(0))
 		s.Wake()
 	case <-only(s.demand < more && s.app.kind() == runsDry, l.received):
 		s.demand = more
@@ -174,7 +178,7 @@ func (l *Loop) send() {
 	takeToken(l.received)
 	takeToken(l.probed)
 	if takeToken(l.polled) {
-		l.sender.app.notified()
+		l.sender.app.notified(l.polls.Swap(0))
 	}
 	sent := l.sender.Send()
 	if sent {

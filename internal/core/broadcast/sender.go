@@ -67,7 +67,6 @@ type Sender struct {
 	sent     volume    // of the current send
 	sharedAt time.Time // when new messages of Options.Shared are due; zero if there are none
 
-	leaves       bool      // the current send is one of the last
 	hurriesUntil time.Time // see Sender.preference
 }
 
@@ -120,7 +119,12 @@ func (s *Sender) Due() (at time.Time, ok bool) {
 }
 
 // Send does one send. It returns false if nobody would receive it.
-func (s *Sender) Send() bool {
+func (s *Sender) Send() bool { return s.send(!leaving) }
+
+// leaving is the argument of send for the last sends of a node.
+const leaving = true
+
+func (s *Sender) send(leaves bool) bool {
 	to := s.receivers()
 	s.sentAt, s.sent, s.demand, s.sharedAt = s.Now(), volume{}, none, time.Time{}
 	if len(to.Members) == 0 {
@@ -132,9 +136,9 @@ func (s *Sender) Send() bool {
 		s.demand, s.sent.isOrdered = s.shared.demand(), s.sent.packets > 0
 	}
 	if s.app != nil {
-		s.demand = max(s.demand, s.sendFromApp(to))
+		s.demand = max(s.demand, s.sendFromApp(to, leaves))
 	}
-	if s.leaves {
+	if leaves {
 		s.pacer.spendBytes(s.sentAt, s.sent.bytes)
 	} else {
 		s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
@@ -143,10 +147,10 @@ func (s *Sender) Send() bool {
 }
 
 // sendFromApp sends the application's messages, and returns its demand.
-func (s *Sender) sendFromApp(to swim.Receivers) demand {
+func (s *Sender) sendFromApp(to swim.Receivers, leaves bool) demand {
 	s.app.beginSend()
 	s.sendFrom(s.app, to)
-	for s.app.needsMoreCalls() || s.leaves && s.app.rest() == onePacket {
+	for s.app.needsMoreCalls() || leaves && s.app.rest() == onePacket {
 		if to = s.receivers(); len(to.Members) == 0 || s.sent.packets >= maxPackets {
 			break
 		}

@@ -28,8 +28,8 @@ const (
 	// application's own. It is polled. A received message causes a send too,
 	// because the application may pass it on. Each application begins as this.
 	runsDry
-	// endless is such a source if it has not run dry for long: see dryness. It is
-	// only polled, or each send would cause the next one at its receivers.
+	// endless is such a source if it has used up its allowance. It is only
+	// polled, or each send would cause the next one at its receivers.
 	endless
 )
 
@@ -47,7 +47,7 @@ type appSource struct {
 	dryness     dryness
 
 	latest *call     // of take
-	lastAt time.Time // of the latest message, unless dryness.overdue says that it was only state
+	lastAt time.Time // of the latest message, unless it was only state
 }
 
 func (a *appSource) kind() kind {
@@ -73,7 +73,7 @@ func (a *appSource) call(overhead, limit int, prefer Preference) *call {
 	createsQueues := c.metQueue && len(msgs) > 0 && a.hasQueue && a.dryness.wasDry // a new one cannot wake the node
 	a.unannounced = a.unannounced || c.isUnannounced() || createsQueues
 	a.hasQueue = a.hasQueue || len(c.reports) > 0
-	if len(msgs) > 0 && !a.dryness.overdue || c.announced() > 0 {
+	if len(msgs) > 0 && !a.dryness.isState() || c.announced() > 0 {
 		a.lastAt = a.Now()
 	}
 	return c
@@ -87,9 +87,9 @@ func (a *appSource) take(room int, prefer Preference) *call {
 		a.dryness.sawNothing(a.Now())
 		return c
 	}
-	a.dryness.empty = 0
+	a.dryness.hasMessages()
 	if c.isUnannounced() {
-		a.dryness.sawMessages(a.Now(), c.full)
+		a.dryness.sawUnannounced(a.Now())
 	}
 	return c
 }
@@ -97,14 +97,17 @@ func (a *appSource) take(room int, prefer Preference) *call {
 // beginSend forgets that the source was dry, if a queue has messages now.
 func (a *appSource) beginSend() {
 	if !a.port.queuesAreEmpty() {
-		a.dryness.empty = 0
+		a.dryness.hasMessages()
 	}
 }
 
-// notified is called after PollBroadcasts.
-func (a *appSource) notified() {
-	a.notifies, a.dryness.empty = true, 0
-	a.dryness.allowBacklog(a.Now())
+// notified is called after calls of PollBroadcasts. Each announces a broadcast,
+// which may need a packet for each transmission. The application's queue may send
+// it more often than the node's setting says, hence the factor of two.
+func (a *appSource) notified(calls int64) {
+	transmissions := gossip.TransmitLimit(max(1, a.RetransmitMult), a.Members.NumAlive())
+	a.notifies = true
+	a.dryness.polled(a.Now(), calls*2*int64(min(transmissions, maxPackets)))
 }
 
 // isDry implements source. Queues say when they are empty, but the node knows all
@@ -120,16 +123,22 @@ func (a *appSource) needsMoreCalls() bool {
 	case a.isDry() || a.latest.queuesDemand() != none:
 		return false
 	case a.kind() == runsDry: // a busy queue gets new messages between any two sends
-		return a.dryness.roomy > maxRoomy/4
+		return !a.latest.full && a.dryness.allowance.used > maxPackets
 	}
 	return a.kind() == queued // a queue that was not asked has messages
 }
+
+// isDrained reports whether neither the source nor any of its queues has messages.
+func (a *appSource) isDrained() bool { return a.isDry() && a.port.queuesAreEmpty() }
+
+// wakesNode reports whether the node learns of new messages without polls.
+func (a *appSource) wakesNode() bool { return a.notifies || a.kind() == queued && a.PollsAtProbes }
 
 // demand implements source.
 func (a *appSource) demand() demand {
 	queues := a.latest.queuesDemand()
 	switch {
-	case a.isDry() && a.port.queuesAreEmpty() && (a.notifies || a.kind() == queued && a.PollsAtProbes):
+	case a.isDrained() && a.wakesNode():
 		return none
 	case a.kind() != runsDry:
 		return max(queues, poll)

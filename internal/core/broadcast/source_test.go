@@ -44,22 +44,19 @@ func fillsWhenAsked() app {
 
 // Each send causes a message from another member, as among members of one kind.
 func TestEndlessSourceKeepsThePaceOfGossipRounds(t *testing.T) {
-	for name, c := range map[string]struct {
-		app     app
-		settles time.Duration
-	}{
-		"its state":                 {always("state"), time.Second},
-		"a large state":             {always(long), 6 * time.Second},
-		"beside an empty queue":     {both(queueOf(4).get, always(long)), 6 * time.Second},
-		"beside a stuck queue":      {both(queueOf(4, long+long).get, always("state")), time.Second},
-		"empty now and then":        {emptyEvery(5, always("state")), time.Second},
-		"it fills its queue":        {fillsWhenAsked(), time.Second},
-		"a state after a dry start": {afterCalls(dryCalls, always("state")), time.Second},
-		"a large one after that":    {afterCalls(dryCalls, always(long)), 31 * time.Second},
+	for name, get := range map[string]app{
+		"its state":                 always("state"),
+		"a large state":             always(long),
+		"beside an empty queue":     both(queueOf(4).get, always(long)),
+		"beside a stuck queue":      both(queueOf(4, long+long).get, always("state")),
+		"empty now and then":        emptyEvery(5, always("state")),
+		"it fills its queue":        fillsWhenAsked(),
+		"a state after a dry start": afterCalls(dryCalls, always("state")),
+		"a large one after that":    afterCalls(dryCalls, always(long)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newTestNode(t, 5, c.app)
-			n.run(c.settles, true)
+			n := newTestNode(t, 5, get)
+			n.run(time.Second, true)
 			n.spare = 2 // as in a large zone
 			if got := n.run(100*interval, true); got != 100*n.GossipNodes {
 				t.Errorf("%d packets in 100 gossip intervals", got)
@@ -81,15 +78,76 @@ func TestBusyHiddenQueueIsNeverEndless(t *testing.T) {
 	}
 }
 
+// exercise lets a queue run dry often enough to earn the largest allowance.
+func exercise(n *testNode, q *testQueue) {
+	for range 6 {
+		q.add("write")
+		n.run(time.Second, true)
+	}
+}
+
 func TestHiddenBacklogKeepsItsRate(t *testing.T) {
 	q := queueOf(1)
 	n := newTestNode(t, 5, hidden(q))
-	n.run(time.Hour, true)
+	exercise(n, q)
 	for range 15_000 { // takes 26 seconds
 		q.add(long)
 	}
 	if n.run(27*time.Second, false); q.queue.Len() > 0 {
 		t.Errorf("%d messages are still queued", q.queue.Len())
+	}
+}
+
+// The source had earned the largest allowance, and then has a state that is empty
+// now and then.
+func TestAllowanceFallsBack(t *testing.T) {
+	q := queueOf(1)
+	get := hidden(q)
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte { return get(overhead, limit) })
+	exercise(n, q)
+	const rounds = int(time.Minute / interval)
+	for _, allowed := range []int{maxAllowance, minAllowance, minAllowance} {
+		get = always(long)
+		if got := n.run(time.Minute, true); got < allowed || got > allowed+rounds {
+			t.Errorf("%d packets in a minute, want %d and those of gossip rounds", got, allowed)
+		}
+		get = script()
+		n.run(time.Second, true)
+	}
+}
+
+func TestAnnouncedBacklogIsNotThrottled(t *testing.T) {
+	for name, c := range map[string]struct {
+		idle          time.Duration
+		writes, calls int
+	}{
+		"a call for each write":             {0, 1000, 1000},
+		"more than the largest allowance":   {time.Second, maxAllowance / 2, maxAllowance / 2},
+		"one call for all, after a dry one": {time.Second, 1000, 1},
+	} {
+		q := queueOf(4)
+		n := newTestNode(t, 5, hidden(q), func(o *Options) { o.RetransmitMult = 4 })
+		n.run(c.idle, false)
+		q.add(slices.Repeat([]string{long}, c.writes)...)
+		n.app.notified(int64(c.calls))
+		if n.run(time.Minute, false); q.queue.Len() > 0 {
+			t.Errorf("%s: %d messages are still queued", name, q.queue.Len())
+		}
+	}
+}
+
+// The application calls PollBroadcasts whenever its state has changed.
+func TestPollBroadcastsCausesNoFloodOfAState(t *testing.T) {
+	for name, get := range map[string]app{"never dry": always(long), "dry at first": afterCalls(dryCalls, always(long))} {
+		n := newTestNode(t, 5, get, func(o *Options) { o.RetransmitMult = 4 })
+		n.run(time.Second, true)
+		for range 100 {
+			n.app.notified(1)
+			n.Wake()
+			if got := n.run(5*interval, true); got > 5+8+1 { // rounds, one broadcast, and the rest of its send
+				t.Fatalf("%s: %d packets after a call", name, got)
+			}
+		}
 	}
 }
 
@@ -156,7 +214,7 @@ func TestWhenPollsStop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t, 5, c.app, func(o *Options) { o.PollsAtProbes = !c.noProbes })
 			if c.notifies {
-				n.app.notified()
+				n.app.notified(1)
 			}
 			if n.run(10*time.Second, false); n.demand != c.want {
 				t.Errorf("the demand is %d, want %d", n.demand, c.want)
@@ -168,7 +226,7 @@ func TestWhenPollsStop(t *testing.T) {
 func TestPollBroadcastsSendsUntilNothingIsLeft(t *testing.T) {
 	for msg, want := range map[string]demand{"a": more, long: backlog} {
 		n := newTestNode(t, 5, always(msg))
-		n.app.notified()
+		n.app.notified(1)
 		if n.Send(); len(n.take()) != 2 || n.demand != want {
 			t.Errorf("%d bytes: the demand is %d, want %d", len(msg), n.demand, want)
 		}
@@ -177,9 +235,13 @@ func TestPollBroadcastsSendsUntilNothingIsLeft(t *testing.T) {
 
 // A new member queues what it has received during its join.
 func TestHiddenBacklogFromTheStartIsSent(t *testing.T) {
-	q := queueOf(1, slices.Repeat([]string{long}, 2500)...)
+	const rounds = 100
+	q := queueOf(1, slices.Repeat([]string{long}, minAllowance+rounds)...)
 	n := newTestNode(t, 5, hidden(q))
-	if n.run(5*time.Second, false); q.queue.Len() > 0 {
+	if n.run(time.Second, false); q.queue.Len() > rounds {
+		t.Errorf("%d messages are still queued after a second", q.queue.Len())
+	}
+	if n.run(rounds*interval, false); q.queue.Len() > 0 {
 		t.Errorf("%d messages are still queued", q.queue.Len())
 	}
 }
@@ -187,7 +249,7 @@ func TestHiddenBacklogFromTheStartIsSent(t *testing.T) {
 func TestPollBroadcastsAsksEachOwnQueue(t *testing.T) {
 	n := newTestNode(t, 5, afterCalls(dryCalls+2, script("a")))
 	n.wantSend()
-	n.app.notified()
+	n.app.notified(1)
 	n.wantSend("1:a")
 }
 
