@@ -198,6 +198,9 @@ func (s *Sender) sendFrom(src source, to swim.Receivers) {
 		if len(c.msgs) > 0 {
 			receiver := s.write(c, to.Ring, left[0])
 			got, left = append(got, receiver), without(left, receiver)
+			if c.filled && c.newBytes() > 0 { // each call may queue its status anew, and the successor would get all
+				to.Ring = nil
+			}
 		}
 		if to.Few && !s.hurries() {
 			s.sent.newBytes += c.newBytes()

@@ -55,6 +55,18 @@ func TestOneSend(t *testing.T) {
 	}
 }
 
+// GetBroadcasts has a new message in each call.
+func TestSuccessorGetsOnlyOnePacketOfAQueuedStatus(t *testing.T) {
+	n := newTestNode(t, 5, fillsWhenAsked())
+	n.Send() // the node meets the queue
+	n.take()
+	n.ring = []swim.Target{member(9)}
+	n.Send()
+	if sent := n.take(); len(sent) != 2 || sent[0][0] != '9' || sent[1][0] != '1' {
+		t.Errorf("sent %q, want a packet for the successor and one for member 1", sent)
+	}
+}
+
 func TestSharedChangesInARowShareAPacket(t *testing.T) {
 	row := new(gossip.UserQueue)
 	n := newTestNode(t, 5, queueOf(4).get, func(o *Options) { o.Shared = row })
