@@ -205,7 +205,7 @@ func TestValidateReportsAllProblems(t *testing.T) {
 		BindAddr: "he re", BindPort: -1, AdvertiseAddr: "there", AdvertisePort: 1 << 16,
 		DelegateProtocolVersion: 1, ProbeInterval: time.Second, ProbeTimeout: 2 * time.Second,
 		ProbeByStream: true, DisableTcpPings: true, UDPBufferSize: 10, GossipInterval: 1,
-		GossipNodes: -1, IndirectChecks: -1, GossipVerifyIncoming: true, LargeBroadcastSize: 1 << 30,
+		GossipNodes: -1, IndirectChecks: -1, GossipVerifyIncoming: true, LargeBroadcastSize: 1 << 30, BroadcastRate: 80,
 	}
 	err := Validate(c)
 	if err == nil {
@@ -216,7 +216,7 @@ func TestValidateReportsAllProblems(t *testing.T) {
 		"AdvertiseAddr", "AdvertisePort", "DelegateProtocolVersion", "ProbeTimeout 2s", "ProbeByStream",
 		"UDPBufferSize", "GossipNodes", "IndirectChecks is negative", "GossipVerifyIncoming", "SuspicionMult",
 		"AwarenessMaxMultiplier", "RetransmitMult", "GossipToTheDeadTime", "PushPullInterval",
-		"LargeBroadcastSize 1073741824 exceeds", "LargeBroadcastSize is set",
+		"LargeBroadcastSize 1073741824 exceeds", "LargeBroadcastSize is set", "BroadcastRate 80 is less",
 	} {
 		if !strings.Contains(err.Error(), field) {
 			t.Errorf("the error does not mention %s", field)

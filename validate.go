@@ -180,6 +180,8 @@ func (c *Config) checkGossip() error {
 	p.addIf(c.PushPullInterval == 0, "PushPullInterval is 0, so lost gossip is not repaired")
 	p.addIf(c.UDPBufferSize > 0 && c.UDPBufferSize < minPacket, "UDPBufferSize %d is too small for a long alive message, use at least %d",
 		c.UDPBufferSize, minPacket)
+	p.addIfNegative("BroadcastRate", int64(c.BroadcastRate))
+	p.addIf(c.BroadcastRate > 0 && c.BroadcastRate < minPacket, "BroadcastRate %d is less than a packet per second: its unit is bytes", c.BroadcastRate)
 	p.addIfNegative("LargeBroadcastSize", int64(c.LargeBroadcastSize))
 	p.addIf(c.LargeBroadcastSize > maxUserMessage-bulk.HeaderSize, "LargeBroadcastSize %d exceeds the maximum of %d",
 		c.LargeBroadcastSize, maxUserMessage-bulk.HeaderSize)

@@ -118,7 +118,7 @@ func TestLastSendsKeepTheRateOfBytes(t *testing.T) {
 	n := newTestNode(t, 5, q.get)
 	n.Send()
 	q.add("a")
-	n.pacer.spend(n.now, volume{packets: 1, bytes: 2 * bytesPerSecond}, false)
+	n.pacer.spend(n.now, volume{packets: 1, bytes: 2 * defaultRate}, false)
 	if got := n.lastSend(time.Time{}); got.Done || got.Remainder != AtRisk {
 		t.Errorf("the progress is %+v", got)
 	}

@@ -11,34 +11,57 @@ const (
 	sendsPerInterval = 10
 	// burstSends is how many sends may follow each other at once, after a pause.
 	burstSends = 4
-	// backlogPackets is how many packets of a backlog count as one send. That
-	// allows 650 per second, a little more than bytesPerSecond. So the bytes of
-	// a burst are spread out, and do not overflow a receiver's socket buffer.
+	// backlogPackets is how many packets of a backlog count as one send, at
+	// defaultRate. That allows 650 per second, a little more than that rate. So the
+	// bytes of a burst are spread out, and do not overflow a receiver's socket
+	// buffer.
 	backlogPackets = 13
 
-	// bytesPerSecond is the sustained rate of broadcasts. It is three times that
-	// of membership broadcasts, because an application may write all the time.
-	bytesPerSecond = 576 << 10
-	// newBytesPerSecond is the share of new broadcasts in that, with the default
-	// RetransmitMult. Among few members a send has fewer packets, and a burst
-	// would otherwise arrive two to four times as fast as in a larger cluster.
-	newBytesPerSecond = bytesPerSecond / 4
-	// burstTime is how long unused bytes are saved.
+	// defaultRate is in bytes per second. It is three times the rate of membership
+	// broadcasts, because an application may write all the time.
+	defaultRate = 576 << 10
+	// One in newShare bytes is of a new broadcast, with the default RetransmitMult.
+	// Among few members a send has fewer packets, and a burst would otherwise
+	// arrive two to four times as fast as in a larger cluster.
+	newShare = 4
+	// burstTime is how long unused bytes are saved at defaultRate.
 	burstTime = time.Second / 2
 )
+
+// rates are the sustained rates of a node, in bytes per second.
+type rates struct{ bytes, newBytes float64 }
+
+// ratesOf returns the rates for a Config.BroadcastRate. Without one, they are at
+// least what gossip rounds would carry, with so many bytes in each interval.
+func ratesOf(broadcastRate int, roundBytes float64, interval time.Duration) rates {
+	if broadcastRate > 0 {
+		return rates{float64(broadcastRate), float64(broadcastRate) / newShare}
+	}
+	var rounds float64
+	if interval > 0 {
+		rounds = roundBytes / interval.Seconds()
+	}
+	return rates{max(defaultRate, rounds), max(defaultRate/newShare, rounds)}
+}
+
+// timeFor returns the time in which a rate per second yields an amount.
+func timeFor(amount, rate float64) time.Duration {
+	return time.Duration(min(amount/rate, maxInterval.Seconds()) * float64(time.Second))
+}
 
 // A pacer decides when the node may send. It has three token buckets:
 //
 //	bucket    rate                               capacity
 //	sends     sendsPerInterval / GossipInterval  burstSends
-//	bytes     bytesPerSecond                     its rate * burstTime
-//	newBytes  newBytesPerSecond                  its rate * burstTime
+//	bytes     rates.bytes                        its rate * savingTime
+//	newBytes  rates.newBytes                     its rate * savingTime
 //
 // A send may begin while none is in debt, and is paid for afterwards, when its
 // size is known.
 type pacer struct {
 	interval time.Duration // GossipInterval
 	began    time.Time     // polls follow it after whole intervals
+	rates    rates
 
 	sends, bytes, newBytes bucket
 }
@@ -56,6 +79,17 @@ type volume struct {
 // gap returns the time between two sends at the sustained rate.
 func (p *pacer) gap() time.Duration { return p.interval / sendsPerInterval }
 
+// backlogRate returns the packets per second of a backlog.
+func (p *pacer) backlogRate() float64 {
+	return backlogPackets / p.gap().Seconds() * p.rates.bytes / defaultRate
+}
+
+// savingTime returns how long unused bytes are saved. A low rate stands for a slow
+// link, whose queue overflows if a burst exceeds that rate for long.
+func (p *pacer) savingTime() time.Duration {
+	return time.Duration(float64(burstTime) * min(1, p.rates.bytes/defaultRate))
+}
+
 // spend pays for a send. One that found no messages is free.
 func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 	if sent.packets == 0 {
@@ -66,16 +100,16 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 		capacity = 0
 	}
 	if isBacklog {
-		cost = p.gap() / backlogPackets * time.Duration(sent.packets)
+		cost = timeFor(float64(sent.packets), p.backlogRate())
 	}
 	p.sends.spend(now, cost, capacity)
-	p.newBytes.spend(now, time.Second*time.Duration(sent.newBytes)/newBytesPerSecond, burstTime)
+	p.newBytes.spend(now, timeFor(float64(sent.newBytes), p.rates.newBytes), p.savingTime())
 	p.spendBytes(now, sent.bytes)
 }
 
 // spendBytes pays for packets that only the bucket of bytes limits.
 func (p *pacer) spendBytes(now time.Time, bytes int) {
-	p.bytes.spend(now, time.Second*time.Duration(bytes)/bytesPerSecond, burstTime)
+	p.bytes.spend(now, timeFor(float64(bytes), p.rates.bytes), p.savingTime())
 }
 
 // A demand says how soon a source needs the next send. The more urgent one is

@@ -8,6 +8,11 @@ import (
 
 var epoch = time.Unix(1e9, 0)
 
+// newPacer returns a pacer for the default GossipNodes and size of packets.
+func newPacer(interval time.Duration, broadcastRate int) *pacer {
+	return &pacer{interval: interval, rates: ratesOf(broadcastRate, 4*testRoom, interval)}
+}
+
 // paced makes sends as early as the pacer allows, from start until end. It
 // returns their times.
 func paced(p *pacer, start, end time.Duration, size volume, isBacklog bool) (times []time.Duration) {
@@ -21,7 +26,7 @@ func paced(p *pacer, start, end time.Duration, size volume, isBacklog bool) (tim
 }
 
 func TestFourSendsPassAtOnceAfterAPause(t *testing.T) {
-	p, small := &pacer{interval: interval}, volume{packets: 4, bytes: 400}
+	p, small := newPacer(interval, 0), volume{packets: 4, bytes: 400}
 	for _, start := range []time.Duration{0, time.Hour} {
 		got := paced(p, start, start+50*ms, small, false)
 		if want := []time.Duration{start, start, start, start, start + 20*ms, start + 40*ms}; !slices.Equal(got, want) {
@@ -31,14 +36,14 @@ func TestFourSendsPassAtOnceAfterAPause(t *testing.T) {
 }
 
 func TestOrderedSendsKeepTheirGap(t *testing.T) {
-	got := paced(&pacer{interval: interval}, 0, 50*ms, volume{packets: 4, isOrdered: true}, false)
+	got := paced(newPacer(interval, 0), 0, 50*ms, volume{packets: 4, isOrdered: true}, false)
 	if want := []time.Duration{0, 20 * ms, 40 * ms}; !slices.Equal(got, want) {
 		t.Errorf("sends at %v, want %v", got, want)
 	}
 }
 
 func TestEmptySendsAreFree(t *testing.T) {
-	p := &pacer{interval: interval}
+	p := newPacer(interval, 0)
 	for range 100 {
 		p.spend(epoch, volume{}, false)
 	}
@@ -57,13 +62,13 @@ func TestSustainedRates(t *testing.T) {
 		"new broadcasts":           {interval, volume{packets: 4, bytes: 400}, false, 200},
 		"new broadcasts in a WAN":  {500 * ms, volume{packets: 4, bytes: 400}, false, 80},
 		"half-full backlog":        {interval, volume{packets: 4, bytes: 4 * 710}, true, 650},
-		"full backlog":             {interval, volume{packets: 4, bytes: 4 * 1400}, true, bytesPerSecond / 1400},
-		"full backlog of a pair":   {interval, volume{packets: 1, bytes: 1400}, true, bytesPerSecond / 1400},
+		"full backlog":             {interval, volume{packets: 4, bytes: 4 * 1400}, true, defaultRate / 1400},
+		"full backlog of a pair":   {interval, volume{packets: 1, bytes: 1400}, true, defaultRate / 1400},
 		"full backlog in a WAN":    {500 * ms, volume{packets: 4, bytes: 4 * 1400}, true, 260},
-		"a burst among few":        {interval, volume{packets: 1, bytes: 1400, newBytes: 1400}, true, bytesPerSecond / 4 / 1400},
+		"a burst among few":        {interval, volume{packets: 1, bytes: 1400, newBytes: 1400}, true, defaultRate / 4 / 1400},
 		"packets beyond the limit": {interval, volume{packets: 1, bytes: 64 << 10}, false, 9},
 	} {
-		p := &pacer{interval: c.interval}
+		p := newPacer(c.interval, 0)
 		paced(p, 0, 10*time.Second, c.size, c.isBacklog) // uses up what the buckets have saved
 		got := len(paced(p, 10*time.Second, 110*time.Second, c.size, c.isBacklog)) * c.size.packets / 100
 		if got < c.perSecond-1 || got > c.perSecond+1 {
@@ -72,8 +77,40 @@ func TestSustainedRates(t *testing.T) {
 	}
 }
 
+func TestBroadcastRate(t *testing.T) {
+	const jumbo = 9000
+	for name, c := range map[string]struct {
+		interval  time.Duration
+		rate      int
+		size      volume
+		perSecond int // bytes
+	}{
+		"a slow link":                  {interval, 80 << 10, volume{packets: 4, bytes: 4 * 1400}, 80 << 10},
+		"a LAN":                        {interval, 10 << 20, volume{packets: 4, bytes: 4 * 1400}, 10 << 20},
+		"a pair in a LAN":              {interval, 10 << 20, volume{packets: 1, bytes: 1400, newBytes: 1400}, 10 << 20 / 4},
+		"quick rounds":                 {10 * ms, 0, volume{packets: 4, bytes: 4 * jumbo}, 100 * 4 * jumbo},
+		"quick rounds of new messages": {10 * ms, 0, volume{packets: 1, bytes: jumbo, newBytes: jumbo}, 100 * 4 * jumbo},
+		"less than rounds would carry": {10 * ms, 80 << 10, volume{packets: 4, bytes: 4 * jumbo}, 80 << 10},
+	} {
+		p := &pacer{interval: c.interval, rates: ratesOf(c.rate, 4*jumbo, c.interval)}
+		paced(p, 0, time.Second, c.size, true) // uses up what the buckets have saved
+		got := len(paced(p, time.Second, 21*time.Second, c.size, true)) * c.size.bytes / 20
+		if margin := c.perSecond / 50; got < c.perSecond-margin || got > c.perSecond+margin {
+			t.Errorf("%s: %d bytes per second, want %d", name, got, c.perSecond)
+		}
+	}
+}
+
+func TestExtremeSettingsCauseNoOverflow(t *testing.T) {
+	p := newPacer(maxInterval, 1)
+	p.spend(epoch, volume{packets: maxPackets, bytes: 1 << 30}, true)
+	if wait := p.due(woken, epoch).Sub(epoch); wait < time.Hour {
+		t.Errorf("the next send waits for %v", wait)
+	}
+}
+
 func TestBytesOfHalfASecondAreSaved(t *testing.T) {
-	sends := paced(&pacer{interval: ms}, 0, 10*ms, volume{packets: 1, bytes: bytesPerSecond / 10}, false)
+	sends := paced(newPacer(ms, defaultRate), 0, 10*ms, volume{packets: 1, bytes: defaultRate / 10}, false)
 	if len(sends) != 6 {
 		t.Errorf("%d sends at once, want 5 from the savings and one on credit", len(sends))
 	}

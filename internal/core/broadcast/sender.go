@@ -15,6 +15,8 @@ const (
 	maxPackets = 32
 	// GossipInterval/rowsPerInterval is the delay of WakeShared: 2 ms by default.
 	rowsPerInterval = 100
+	// maxInterval limits GossipInterval and each wait, which prevents overflows.
+	maxInterval = 24 * time.Hour
 )
 
 // Members knows who receives broadcasts, as swim.Machine does.
@@ -41,6 +43,8 @@ type Packets interface {
 type Options struct {
 	GossipInterval time.Duration
 	GossipNodes    int
+	BroadcastRate  int  // in bytes per second; 0 means the default
+	PacketSize     int  // Config.UDPBufferSize
 	RetransmitMult int  // for queues without settings
 	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
 	HasZone        bool // broadcasts are kept for Loop.Repeat
@@ -49,6 +53,7 @@ type Options struct {
 	Packets Packets
 	Large   Large           // nil if large broadcasts are disabled
 	Shared  gossip.Supplier // the broadcasts of package cluster, or nil
+	Busy    func()          // is called while broadcasts could congest a slow link; may be nil
 	Now     func() time.Time
 	Log     *logging.Limiter
 }
@@ -62,6 +67,7 @@ type Sender struct {
 	recent recentBroadcasts
 
 	pacer    pacer
+	meter    meter
 	demand   demand    // of the most urgent source
 	sentAt   time.Time // of the latest send, even an empty one
 	sent     volume    // of the current send
@@ -72,8 +78,10 @@ type Sender struct {
 
 // NewSender returns a Sender that has nothing to send yet.
 func NewSender(o Options) *Sender {
-	o.GossipInterval = min(o.GossipInterval, 24*time.Hour) // prevents an overflow
-	s := &Sender{Options: o, pacer: pacer{interval: o.GossipInterval, began: o.Now()}}
+	o.GossipInterval = min(o.GossipInterval, maxInterval)
+	roundBytes := float64(o.GossipNodes+1) * float64(o.PacketSize) // one more for the packets of probes
+	s := &Sender{Options: o}
+	s.pacer = pacer{interval: o.GossipInterval, began: o.Now(), rates: ratesOf(o.BroadcastRate, roundBytes, o.GossipInterval)}
 	if o.Shared != nil {
 		s.shared = &sharedSource{Supplier: o.Shared}
 	}
@@ -142,6 +150,9 @@ func (s *Sender) send(leaves bool) bool {
 		s.pacer.spendBytes(s.sentAt, s.sent.bytes)
 	} else {
 		s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
+	}
+	if s.meter.add(s.sentAt, s.sent.bytes) && s.Busy != nil {
+		s.Busy()
 	}
 	return true
 }

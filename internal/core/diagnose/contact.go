@@ -193,11 +193,13 @@ func (l *History) blocked() Problem {
 	if names == nil {
 		return Problem{}
 	}
-	return newProblem(UDPBlocked, first, blockedText, enumerate(names))
+	return newProblem(UDPBlocked, first, blockedText, enumerate(names), l.lossCause(blockedCause))
 }
 
-const blockedText = "This node gets no answer from %s over UDP, only through other members or over TCP. " +
-	"Probable cause: a firewall or a wrong route between them."
+const (
+	blockedText  = "This node gets no answer from %s over UDP, only through other members or over TCP. Probable cause: %s."
+	blockedCause = "a firewall or a wrong route between them"
+)
 
 // onlySends reports whether a member has refuted a suspicion, but has not
 // answered a stream ping since then. So it will be suspected again. A probe that

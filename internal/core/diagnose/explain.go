@@ -40,6 +40,7 @@ func (l *History) Explain(s Subject) string {
 	l.mu.Lock()
 	if c := l.contacts.peek(truncateName(s.Name)); c != nil {
 		x.contact, x.cause = *c, l.causeOf(c, s.Surroundings)
+		x.lossCause = l.lossCause(blockedCause)
 	}
 	l.mu.Unlock()
 	if refuted := x.contact.refutedAt; x.State == swim.Suspect && refuted.After(x.now) { // during the ping
@@ -53,12 +54,13 @@ func (l *History) Explain(s Subject) string {
 // explanation collects the sentences about a member.
 type explanation struct {
 	Subject
-	self    string // name of the local node
-	now     time.Time
-	entries []Entry // about the member
-	contact contact
-	cause   Cause    // of the current or latest failure
-	text    []string // the sentences
+	self      string // name of the local node
+	now       time.Time
+	entries   []Entry // about the member
+	contact   contact
+	lossCause string   // why it answers only indirectly
+	cause     Cause    // of the current or latest failure
+	text      []string // the sentences
 }
 
 // fails reports whether the member is suspected or has failed.
@@ -125,7 +127,7 @@ func (x *explanation) lastIndex(end int, kinds ...Kind) int {
 func (x *explanation) alive(end int) {
 	x.say("%s has been alive for %s.", x.Name, span(x.now.Sub(x.Since)))
 	if x.contact.isBlocked() {
-		x.say(blockedText, "it")
+		x.say(blockedText, "it", x.lossCause)
 	}
 	if end >= 0 && x.entries[end].Kind == Died {
 		x.say("Before that it failed, at %s.", clock(x.entries[end].Time))

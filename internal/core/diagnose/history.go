@@ -111,6 +111,7 @@ type History struct {
 	failedJoins *lru[string, failedJoin]    // by address
 	lastPing    time.Time                   // time of the latest RecordReached
 	answeredAt  time.Time                   // when any member last answered a probe
+	busyAt      time.Time                   // of the latest RecordBusy
 	met         bool                        // another node has been a member
 	rtts        map[string]time.Duration    // round-trip times by member name; nil until the first call of RTTs
 }

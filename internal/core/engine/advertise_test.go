@@ -273,8 +273,8 @@ func TestLostPacketsAreNoCause(t *testing.T) {
 	r := NewReach(logging.NewLimiter(slog.New(slog.NewTextHandler(&log, nil))))
 	for range 10 {
 		r.Pinged()
-		r.StreamOnly("a", "")
-		r.StreamOnly("b", "")
+		r.StreamOnly("a", "", false)
+		r.StreamOnly("b", "", false)
 		r.Answered("b")
 		r.Answered("a")
 	}

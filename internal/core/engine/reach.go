@@ -68,14 +68,19 @@ func (r *Reach) Answered(name string) {
 }
 
 // StreamOnly notes that a member has answered a probe only by stream. It logs
-// the cause as soon as the cause is known.
-func (r *Reach) StreamOnly(name, advertised string) {
+// the cause as soon as the cause is known. busy is true if this node sends many
+// broadcasts.
+func (r *Reach) StreamOnly(name, advertised string, busy bool) {
 	member := slog.String("member", name)
 	switch inRow, addrWrong, addrOK := r.count(name); {
 	case addrWrong:
 		r.limiter.Warn("not reached", "no member reaches the address that this node advertises: is it right?",
 			slog.String("advertised", advertised), member)
-	case addrOK && inRow >= streamOnlyInRow:
+	case !addrOK || inRow < streamOnlyInRow:
+	case busy:
+		r.limiter.Warn("stream only", "a member answers by stream but not by packet: "+
+			"do broadcasts congest the link? Then lower Config.BroadcastRate", member)
+	default:
 		r.limiter.Warn("stream only", "a member answers by stream but not by packet: is UDP blocked?", member)
 	}
 }
