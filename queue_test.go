@@ -624,23 +624,6 @@ func TestQueueNotifiesNode(t *testing.T) {
 	})
 }
 
-// Without gossip rounds, user broadcasts follow the packets of probes.
-func TestBroadcastsFollowProbes(t *testing.T) {
-	for _, interval := range []time.Duration{0, time.Hour} {
-		InVirtualTime(t, func(t *testing.T, env *Env) {
-			o := newPolledDelegate()
-			var in MessageRecorder
-			a := env.Create("a", func(c *Config) { c.Delegate, c.GossipInterval = o, interval })
-			env.Join(env.Create("b", in.Install), a)
-			o.put([]byte("new"))
-			time.Sleep(10 * time.Second)
-			if n := len(in.Take()); n != 1 {
-				t.Errorf("GossipInterval %v: %d messages arrived, want 1", interval, n)
-			}
-		})
-	}
-}
-
 // filler is a broadcast of that many bytes.
 type filler int
 

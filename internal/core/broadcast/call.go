@@ -50,6 +50,9 @@ type Report struct {
 	LongestUnsent int // length of the longest one that was never returned
 }
 
+// hasOversized reports whether a new message is too long for the call's limit.
+func (r Report) hasOversized() bool { return r.LongestUnsent > max(0, r.Limit-r.Overhead) }
+
 // usesRing reports whether the successor gets the first transmission. If that
 // were the only one, no other member would ever hear from this one.
 func usesRing(transmissions int) bool { return transmissions > 1 }

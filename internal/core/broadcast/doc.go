@@ -27,5 +27,5 @@
 // [Sender.Send] in sender.go puts the answers together, and has no goroutine, so
 // the simulator runs it too. [Loop] in loop.go calls it for a real node, and
 // leave.go sends what remains when the node leaves. If gossip is disabled or
-// rare, [Loop.Follow] sends a packet after each ping and ack, without the pacer.
+// rare, piggyback.go puts the broadcasts into pings and acks.
 package broadcast

@@ -19,7 +19,6 @@ func needsRoom(get app) app {
 
 func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 	const often = 1 << 20
-	noGossip := func(o *Options) { o.GossipInterval = 0 }
 	for name, c := range map[string]struct {
 		app    app
 		others int
@@ -49,7 +48,7 @@ func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 				}
 				l := newTestLoop(t, c.others, c.app, c.option)
 				if c.want == AtRisk {
-					l.asksAfter(func() { l.Follow(member(1)) }) // the node meets the queue
+					l.asksAfter(func() { l.Piggyback(carrier{l.net, 1}) }) // the node meets the queue
 				}
 				got, took := l.flush()
 				if got.Remainder != c.want || took != c.takes {
@@ -107,7 +106,7 @@ func TestWritesOfOthersDelayNoLeave(t *testing.T) {
 func TestOneTransmissionIsEnoughForAPair(t *testing.T) {
 	for others, want := range map[int]Remainder{1: Safe, 2: AtRisk} {
 		n := newTestNode(t, others, queueOf(4, "a").get)
-		if n.follow(member(1)); n.remainder() != want {
+		if n.piggyback(carrier{n.network, 1}); n.remainder() != want {
 			t.Errorf("%d others: the remainder is not %d", others, want)
 		}
 	}

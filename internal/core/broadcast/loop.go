@@ -11,6 +11,10 @@ import (
 	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
 
+// maxCarriers is the number of packets that can wait for broadcasts. A node sends
+// about two pings and acks per second, so more wait only if GetBroadcasts blocks.
+const maxCarriers = 8
+
 // Host is the node that runs a Loop.
 type Host struct {
 	Tasks       *task.Group // its goroutines
@@ -36,7 +40,7 @@ type Loop struct {
 
 	polls atomic.Int64 // calls of Polled that the sender does not know of yet
 
-	follows   chan swim.Target
+	carriers  chan Carrier
 	lastSends chan lastSendRequest
 }
 
@@ -46,7 +50,7 @@ func NewLoop(host Host) *Loop {
 	return &Loop{
 		host: host, port: newPort(), started: make(chan struct{}),
 		shared: token(), polled: token(), received: token(), probed: token(), joined: token(),
-		follows: make(chan swim.Target, 1), lastSends: make(chan lastSendRequest),
+		carriers: make(chan Carrier, maxCarriers), lastSends: make(chan lastSendRequest),
 	}
 }
 
@@ -94,12 +98,16 @@ func (l *Loop) Probed() { engine.Wake(l.probed) }
 // Joined is called when a member has joined. A lone node does not poll.
 func (l *Loop) Joined() { engine.Wake(l.joined) }
 
-// Follow sends a packet of broadcasts to a member that has just got a ping or an
-// ack. That is how they travel if gossip is disabled or rare.
-func (l *Loop) Follow(to swim.Target) {
+// Piggyback sends a carrier with the application's broadcasts. It does not block.
+func (l *Loop) Piggyback(c Carrier) {
+	carriers := l.carriers
+	if !l.isStarted() {
+		carriers = nil
+	}
 	select {
-	case l.follows <- to:
+	case carriers <- c:
 	default:
+		c.Send(nil)
 	}
 }
 
@@ -151,8 +159,8 @@ func (l *Loop) wait(timer <-chan time.Time) bool {
 	case <-only(l.alone, l.joined):
 		l.alone = false
 		s.postpone(more) // the application first learns of the members
-	case to := <-l.follows:
-		s.follow(to)
+	case c := <-l.carriers:
+		s.piggyback(c)
 	case request := <-l.lastSends:
 		request.result <- s.lastSend(request.hurryUntil)
 	case <-l.host.Calls.Closed():

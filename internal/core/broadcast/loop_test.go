@@ -63,7 +63,7 @@ func TestWhichEventsCauseASend(t *testing.T) {
 			if received, probed := l.asksAfter(l.Received), l.asksAfter(l.Probed); received != c.received || probed != c.probed {
 				t.Errorf("%s: a send after a message: %v; after a probe: %v", name, received, probed)
 			}
-			if !l.asksAfter(func() { l.Shared(); time.Sleep(2 * ms) }) || !l.asksAfter(l.Polled) || !l.asksAfter(func() { l.Follow(member(1)) }) {
+			if !l.asksAfter(func() { l.Shared(); time.Sleep(2 * ms) }) || !l.asksAfter(l.Polled) || !l.asksAfter(func() { l.Piggyback(carrier{l.net, 1}) }) {
 				t.Errorf("%s: a notification has no effect", name)
 			}
 		})
@@ -106,6 +106,8 @@ func TestLoopWithoutApplication(t *testing.T) {
 		l := newTestLoop(t, 1, nil)
 		l.Polled()
 		l.Repeat(swim.Repeat{})
+		l.Piggyback(carrier{l.net, 1})
+		l.net.wantSent("1:ping")
 		if p, took := l.flush(); p != (Progress{Done: true}) || took != 0 {
 			t.Errorf("Flush returns %+v after %v", p, took)
 		}

@@ -144,6 +144,18 @@ func (n *network) SendBroadcasts(to swim.Target, msgs [][]byte) {
 	}
 }
 
+// carrier is a ping to a member. In network.sent, its messages follow "ping".
+type carrier struct {
+	net    *network
+	member int
+}
+
+func (c carrier) To() swim.Target { return member(c.member) }
+func (c carrier) Room() int       { return testRoom - 500 } // too little for a long message
+func (c carrier) Send(msgs [][]byte) {
+	c.net.SendBroadcasts(c.To(), append([][]byte{[]byte("ping")}, msgs...))
+}
+
 // take returns the packets since the last call.
 func (n *network) take() (sent []string) {
 	n.mu.Lock()

@@ -29,7 +29,7 @@ func (q *queueChecker) check(r *Report) {
 	if !isEmpty && (r.RetransmitMult <= 0 || r.NumNodes <= 0) && !q.warnedFew {
 		q.checkTransmissions(r)
 	}
-	if r.LongestUnsent > max(0, r.Limit-r.Overhead) && !q.warnedOversize {
+	if r.hasOversized() && !q.warnedOversize {
 		q.checkSize(r)
 	}
 }

@@ -174,16 +174,6 @@ func (s *Sender) sendFromApp(to swim.Receivers, leaves bool) demand {
 	return d
 }
 
-// follow sends one packet of the application's messages to a member.
-func (s *Sender) follow(member swim.Target) {
-	if s.Packets.IsSlow(member.Peer) {
-		return
-	}
-	if c := s.app.take(s.Packets.UserRoom(), 0); len(c.msgs) > 0 {
-		s.write(c, s.receivers().Ring, member)
-	}
-}
-
 // receivers returns the members for a send. One more than in a gossip round
 // leaves fewer to the retransmissions. An endless source keeps the pace of gossip
 // rounds. Members whose packets wait in the transport are left out.
@@ -261,7 +251,7 @@ func (s *Sender) write(c *call, ring []swim.Target, member swim.Target) swim.Tar
 		s.writeTo(to, msgs)
 	}
 	if c.isKept {
-		s.recent.add(msgs, s.sentAt)
+		s.recent.add(msgs, s.Now())
 	}
 	return ring[len(ring)-1]
 }

@@ -97,11 +97,6 @@ func TestNothingIsDueWithoutGossip(t *testing.T) {
 		if n.Wake(); n.run(10*interval, false) > 0 {
 			t.Error("there are sends")
 		}
-		n.follow(member(3))
-		n.wantSent("3:a")
-		n.slow = "3"
-		n.follow(member(3))
-		n.wantSent()
 	}
 }
 

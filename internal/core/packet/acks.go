@@ -11,8 +11,8 @@ import (
 
 const (
 	// payloadTimeout is the time that the application has to return the payload
-	// for an ack. After it, the ack is sent without a payload, because a late
-	// ack would cause a suspicion.
+	// for an ack, or the broadcasts for a Carrier. After it, the packet is sent
+	// without them, because a late ack would cause a suspicion.
 	payloadTimeout = 10 * time.Millisecond
 	// ackReserve is the space in a packet that the payload of an ack must leave
 	// free. It is needed for label, encryption and checksum. If this node

@@ -60,9 +60,9 @@ type Options struct {
 	Metrics *telemetry.Recorder
 
 	Admission engine.Admission
-	// Follow is called after each packet of the protocol that broadcasts may
-	// follow, such as a ping or an ack to a member. It may be nil.
-	Follow func(to swim.Target)
+	// Piggyback, if not nil, gets each ping and ack that may carry user broadcasts,
+	// and sends it. It must not block.
+	Piggyback func(*Carrier)
 	// Pinged is called for each packet with a ping for the local node, or with an
 	// indirect ping for another one. member is the name of its sender, and refers
 	// to the packet.

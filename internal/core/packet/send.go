@@ -85,9 +85,10 @@ func (e *Endpoint) overhead() int { return e.Size - e.Room(false) }
 
 // Send sends a packet of the protocol, such as a ping or an ack.
 func (e *Endpoint) Send(p *swim.Packet) {
-	e.send(p, nil)
-	if e.Follow != nil && !p.NoPiggyback {
-		e.Follow(p.To)
+	if e.Piggyback != nil && mayCarry(p) {
+		e.Piggyback(e.newCarrier(p))
+	} else {
+		e.send(p, nil)
 	}
 }
 

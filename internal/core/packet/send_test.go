@@ -146,19 +146,6 @@ func TestBroadcastsTakeAsManyPacketsAsTheyNeed(t *testing.T) {
 	}
 }
 
-func TestBroadcastsFollowOnlyPacketsToMembers(t *testing.T) {
-	var followed []swim.Peer
-	e := newTestEndpoint(t, Options{
-		Direct: true, Writer: writeFunc(func([]byte, swim.Peer) error { return nil }),
-		Follow: func(to swim.Target) { followed = append(followed, to.Peer) },
-	})
-	e.Send(packetTo(peer(1), "ack"))
-	e.Send(&swim.Packet{To: swim.Target{Peer: peer(2)}, Body: []byte("ack"), NoPiggyback: true})
-	if !slices.Equal(followed, []swim.Peer{peer(1)}) {
-		t.Errorf("broadcasts follow to %v", followed)
-	}
-}
-
 func TestSendQueueDropsTheOldestPackets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newHeldWriter()

@@ -38,7 +38,7 @@ type Packet struct {
 	Body        []byte   // an encoded message; nil if there are only broadcasts
 	Extra       []byte   // a second message in the same packet, or nil
 	Broadcasts  [][]byte // broadcasts that the packet carries, too
-	NoPiggyback bool     // it carries no broadcasts, and no user messages follow it
+	NoPiggyback bool     // it carries no broadcasts, not even those of the application
 	Filled      bool     // it is a forward: Broadcasts is complete
 }
 

@@ -51,7 +51,7 @@ func TestBurstFitsASlowLink(t *testing.T) {
 // The packets of one member are lost. That looks alike with a firewall and with a
 // congested link, so the node's own traffic decides what it names first.
 func TestLostPacketsNameBroadcastRateOnlyUnderLoad(t *testing.T) {
-	for perSecond, want := range map[int]bool{2: false, 20: true} {
+	for perSecond, want := range map[int]bool{2: false, 50: true} {
 		t.Run(fmt.Sprint(perSecond, " writes per second"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := newVirtualCluster(t)

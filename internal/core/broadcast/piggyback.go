@@ -1,0 +1,65 @@
+package broadcast
+
+// This file piggybacks the application's broadcasts on pings and acks, as SWIM
+// does. That is how they travel if gossip is disabled or rare. The pacer does not
+// count them, because they cause no packets.
+
+import (
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+)
+
+// A Carrier is a ping or an ack that waits for broadcasts, as packet.Carrier does.
+type Carrier interface {
+	// To returns the receiver.
+	To() swim.Target
+	// Room is Packets.UserRoom for the rest of the packet.
+	Room() int
+	// Send sends the packet with the messages. It must be called once.
+	Send(msgs [][]byte)
+}
+
+// piggyback sends a carrier with the application's messages. One that is too long
+// for it would never be sent, so it gets a packet of its own.
+func (s *Sender) piggyback(carrier Carrier) {
+	to := carrier.To()
+	if s.Packets.IsSlow(to.Peer) {
+		carrier.Send(nil)
+		return
+	}
+	s.writeWith(carrier, s.app.take(carrier.Room(), 0))
+	if !s.app.mayHaveLonger() {
+		return
+	}
+	if c := s.app.take(s.Packets.UserRoom(), 0); len(c.msgs) > 0 {
+		s.write(c, s.receivers().Ring, to)
+	}
+}
+
+// writeWith sends the messages of a call with a carrier. The ring gets a copy of
+// new ones; there is none if gossip is disabled.
+func (s *Sender) writeWith(carrier Carrier, c *call) {
+	msgs := s.divertLarge(c.msgs)
+	carrier.Send(msgs)
+	if c.isKept {
+		s.recent.add(msgs, s.Now())
+	}
+	if c.newBytes() == 0 {
+		return
+	}
+	for _, to := range s.receivers().Ring {
+		if to.Name != carrier.To().Name {
+			s.writeTo(to, msgs)
+		}
+	}
+}
+
+// mayHaveLonger reports whether the latest take may have left a message because it
+// was too long for that room.
+func (a *appSource) mayHaveLonger() bool {
+	if len(a.latest.msgs) == 0 {
+		return a.kind() != queued || !a.port.queuesAreEmpty()
+	}
+	return slices.ContainsFunc(a.latest.reports, Report.hasOversized)
+}

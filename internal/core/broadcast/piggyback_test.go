@@ -1,0 +1,36 @@
+package broadcast
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+)
+
+func noGossip(o *Options) { o.GossipInterval = 0 }
+
+func TestOnePiggyback(t *testing.T) {
+	for name, c := range map[string]struct {
+		app  app
+		ring []swim.Target
+		slow string
+		want string
+	}{
+		"nothing":                          {app: queueOf(4).get, want: "1:ping"},
+		"a queue":                          {app: queueOf(4, "a", "b").get, want: "1:ping,b,a"},
+		"no queue":                         {app: script("a", "b"), want: "1:ping,a"},
+		"a slow member":                    {app: always("a"), slow: "1", want: "1:ping"},
+		"the successor gets a copy":        {app: queueOf(4, "a").get, ring: []swim.Target{member(9)}, want: "1:ping,a 9:a"},
+		"unless it is the receiver":        {app: queueOf(4, "a").get, ring: []swim.Target{member(1)}, want: "1:ping,a"},
+		"too long for the ping":            {app: always(long), want: "1:ping 1:L"},
+		"too long, beside a short one":     {app: queueOf(1, "a", long).get, want: "1:ping,a 1:L"},
+		"too long for a packet of its own": {app: queueOf(4, long+long).get, want: "1:ping"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newTestNode(t, 5, c.app, noGossip)
+			n.ring, n.slow = c.ring, c.slow
+			n.piggyback(carrier{n.network, 1})
+			n.wantSent(strings.Fields(c.want)...)
+		})
+	}
+}
