@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"compress/lzw"
 	"encoding/binary"
 	"errors"
@@ -85,6 +86,11 @@ type Compressor struct {
 
 	lzw *lzw.Writer
 	out boundedBuffer
+	// latest is the message that out holds, and result its compressed form. The
+	// packets of a broadcast are equal for all receivers, so they are compressed
+	// only once. It is empty after a failure or a long message.
+	latest []byte
+	result Compressed
 	// backoffs is indexed by the type of a message, modulo typeBuckets, and
 	// by bits.Len of its size.
 	backoffs [typeBuckets][bits.UintSize + 1]backoff
@@ -94,6 +100,9 @@ type Compressor struct {
 // compressed do not prevent the compression of other types. Each of the types
 // from TypePing to TypeError gets its own.
 const typeBuckets = 16
+
+// maxRemembered is the longest Compressor.latest. It holds a jumbo frame.
+const maxRemembered = 9000
 
 // backoff determines how many messages of one type and similar size are
 // skipped.
@@ -143,9 +152,15 @@ func (c *Compressor) tryCompress(msg ...[]byte) (m Compressed, shorter bool) {
 		skip.remaining--
 		return m, false
 	}
+	if len(msg) == 1 && c.result.Algo == c.Algorithm && bytes.Equal(msg[0], c.latest) {
+		return c.result, true
+	}
 	m, shorter = c.compress(msg...)
 	if shorter {
 		*skip = backoff{}
+		if len(msg) == 1 && size <= maxRemembered {
+			c.latest, c.result = append(c.latest, msg[0]...), m
+		}
 		return m, true
 	}
 	skip.length = min(2*skip.length+1, maxSkip)
@@ -155,6 +170,7 @@ func (c *Compressor) tryCompress(msg ...[]byte) (m Compressed, shorter bool) {
 
 // compress is like tryCompress but does not skip any messages.
 func (c *Compressor) compress(msg ...[]byte) (m Compressed, shorter bool) {
+	c.latest, c.result = c.latest[:0], Compressed{}
 	if cap(c.out.buf) > maxRetained {
 		c.out.buf = nil
 	}

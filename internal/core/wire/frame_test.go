@@ -596,3 +596,21 @@ func BenchmarkState(b *testing.B) {
 		})
 	}
 }
+
+// A Compressor reuses its latest result. That must not show in its output.
+func TestCompressorRemembersOnlyEqualMessages(t *testing.T) {
+	a, b := bytes.Repeat([]byte("\x08abc"), 100), bytes.Repeat([]byte("\x08abd"), 100)
+	long := bytes.Repeat(a, 100)
+	var reused Compressor
+	for i, step := range []struct {
+		msg       []byte
+		algorithm Algorithm
+	}{{a, LZW}, {a, LZW}, {b, LZW}, {b, Snappy}, {b, Snappy}, {long, Snappy}, {b, Snappy}, {a, LZW}} {
+		reused.Algorithm = step.algorithm
+		got, _ := reused.tryCompress(step.msg)
+		want, _ := (&Compressor{Algorithm: step.algorithm}).tryCompress(step.msg)
+		if got.Algo != want.Algo || !bytes.Equal(got.Buf, want.Buf) {
+			t.Errorf("message %d is compressed differently after the earlier ones", i)
+		}
+	}
+}
