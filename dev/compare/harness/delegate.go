@@ -15,6 +15,8 @@ type DelegateQueue interface {
 	// Add queues a broadcast that replaces no other. Its method Finished calls
 	// finished, which may be nil.
 	Add(msg []byte, finished func())
+	// AddNamed queues a broadcast that replaces the one with the same name.
+	AddNamed(name string, msg []byte)
 	GetBroadcasts(overhead, limit int) [][]byte
 	Prune(maxRetain int)
 }

@@ -31,6 +31,7 @@ type Settings struct {
 	Compress                       bool
 	Protocol                       uint8
 	PacketSize                     int
+	BroadcastRate                  int  // the reference has no such setting
 	NoStreamPings                  bool // Config.DisableTcpPings
 	NamesRequired                  bool // Config.RequireNodeNames
 

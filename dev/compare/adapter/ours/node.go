@@ -93,7 +93,7 @@ func configOf(s harness.Settings) *memberlist.Config {
 	c.GossipInterval, c.PushPullInterval = s.GossipInterval, s.PushPullInterval
 	c.GossipToTheDeadTime, c.TCPTimeout = s.GossipToTheDead, s.Stream
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = s.SuspicionMult, s.SuspicionMaxTimeoutMult
-	c.HostTimeout = s.HostTimeout
+	c.HostTimeout, c.BroadcastRate = s.HostTimeout, s.BroadcastRate
 	return c
 }
 

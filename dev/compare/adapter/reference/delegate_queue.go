@@ -25,6 +25,10 @@ func (q delegateQueue) Add(msg []byte, finished func()) {
 	q.QueueBroadcast(&uniqueBroadcast{msg, finished})
 }
 
+func (q delegateQueue) AddNamed(name string, msg []byte) {
+	q.QueueBroadcast(&namedBroadcast{name, msg})
+}
+
 // uniqueBroadcast implements memberlist.UniqueBroadcast.
 type uniqueBroadcast struct {
 	broadcast

@@ -60,12 +60,13 @@
 //
 // # The store of examples/delegate
 //
-// The subcommand store prints two tables of its own, with a row for each size of
+// The subcommand store prints tables of its own, with a row for each size of
 // the cluster and each loss. It needs several minutes of CPU time, most of them
 // for the largest cluster.
 //
 //	go run ./cmd/sidebyside store -update ../../docs/measurements.md
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
+//	go run ./cmd/sidebyside store -members 5 -loss 0 -tables rate
 //
 // Members write new keys at random moments, with values of 32 bytes, in the
 // example's encoding. They queue each one again that is news to them. Push/pulls
@@ -84,6 +85,12 @@
 //     the time until all processes have a write, of 300 writes at 20 per second.
 //     A row takes about 70 s. With loss, the nodes have a custom transport, which
 //     drops packets.
+//   - rate: only if -tables names it. Each member is a process, and
+//     Config.BroadcastRate is so high that CPU time is the limit. A cluster
+//     sustains a rate if it writes for 10 s, and a second later all queues are
+//     empty and all members have all writes. The reference may miss 3 % of them,
+//     because its gossip misses some at any rate. A row takes about 4 minutes,
+//     and needs an idle computer.
 package main
 
 import (

@@ -68,20 +68,33 @@ const trialTime = 4 * time.Second
 // highestRate finds the highest rate that the cluster sustains, by binary search.
 // An overload does not show it: a node may then send less than it can.
 func highestRate(c *virtualCluster) (highest float64, err error) {
-	const lowest, limit, precision = 10, 2000, 1.05
-	low, high := float64(lowest), float64(limit)
+	const lowest, limit = 10, 2000
+	err = bisect(lowest, limit, func(rate float64) bool {
+		carried, ok := sustains(c, rate)
+		if ok {
+			highest = min(rate, carried)
+		}
+		return ok
+	})
+	return highest, err
+}
+
+// bisect tries rates until the last one that has passed is the highest that does,
+// to within 5 %.
+func bisect(lowest, limit float64, passes func(rate float64) bool) error {
+	const precision = 1.05
+	low, high := lowest, limit
 	for high > precision*low {
-		rate := math.Sqrt(low * high)
-		if carried, ok := sustains(c, rate); ok {
-			low, highest = rate, min(rate, carried)
+		if rate := math.Sqrt(low * high); passes(rate) {
+			low = rate
 		} else {
 			high = rate
 		}
 	}
 	if low == lowest || high == limit {
-		return 0, fmt.Errorf("the highest rate is not between %d and %d writes per second", lowest, limit)
+		return fmt.Errorf("the highest rate is not between %g and %g writes per second", lowest, limit)
 	}
-	return highest, nil
+	return nil
 }
 
 // sustains writes at a rate, and reports whether the transmissions keep up and

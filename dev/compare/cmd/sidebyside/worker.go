@@ -67,9 +67,10 @@ type Setup struct {
 	Loss        float64 // probability that a datagram is lost
 	Departures  bool    // record them, for WaitForDepartures
 
-	HostTimeout time.Duration
-	Bind        string // IP address; "" for loopback
-	lan         *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
+	BroadcastRate int
+	HostTimeout   time.Duration
+	Bind          string // IP address; "" for loopback
+	lan           *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
 }
 
 // Nothing is the argument or the result of methods that have none. net/rpc
@@ -82,6 +83,7 @@ func (w *Worker) Start(s Setup, addr *string) error {
 	nodes, _, err := startNodes(s.Library, 1, func(c *harness.Settings) {
 		c.Name, c.Key, c.Compress = s.Name, s.Key, s.Compress
 		c.HostTimeout, c.Bind = s.HostTimeout, cmp.Or(s.Bind, c.Bind)
+		c.BroadcastRate = s.BroadcastRate
 		c.Hook = &harness.Hook{
 			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
 		}
@@ -214,14 +216,45 @@ func (w *Worker) Write(number int, _ *Nothing) error {
 	return nil
 }
 
+// Writes describes the writes with consecutive numbers.
+type Writes struct {
+	First, Count int
+	Rate         float64 // per second
+}
+
+// WriteMany makes writes at random moments.
+func (w *Worker) WriteMany(writes Writes, _ *Nothing) error {
+	random := rand.New(rand.NewPCG(1, uint64(writes.First)))
+	for i := range atRandomMoments(random, writes.Rate, writes.Count) {
+		e := newEntry(writes.First+i, w.node.Name())
+		w.merge(e, e.encode())
+	}
+	return nil
+}
+
+// StoreSize is the number of keys in the store, and of queued broadcasts.
+type StoreSize struct{ Keys, Queued int }
+
+// Size returns the size of the store.
+func (w *Worker) Size(_ Nothing, size *StoreSize) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	*size = StoreSize{len(w.entries), w.node.Queued()}
+	return nil
+}
+
 // receive handles a message. If it is an entry, receive does what NotifyMsg of
 // examples/delegate does.
 func (w *Worker) receive(msg []byte) {
 	w.messages.Count()
 	var e entry
-	if !w.broadcasts || json.Unmarshal(msg, &e) != nil {
-		return
+	if w.broadcasts && json.Unmarshal(msg, &e) == nil {
+		w.merge(e, msg)
 	}
+}
+
+// merge stores an entry and queues its message, if it is news.
+func (w *Worker) merge(e entry, msg []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if e.Time > w.entries[e.Key].Time {
