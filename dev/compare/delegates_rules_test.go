@@ -18,6 +18,7 @@ var rules = []struct {
 	{"deliveries", result.deliversLess, "clearly fewer writes arrive than with the reference"},
 	{"latency", result.deliversLater, "writes arrive clearly later than with the reference"},
 	{"idle-traffic", result.idlesLouder, "an idle cluster has over twice the traffic of the reference"},
+	{"status", result.hearsFewer, "fewer members get the status of each other than with the reference"},
 	{"state-calls", result.asksMore, "LocalState is called more often than with the reference, plus one exchange for each start or stall"},
 	{"leave-time", result.leavesSlower, "Leave takes clearly longer than with the reference"},
 
@@ -44,8 +45,14 @@ func (r result) deliversLater() bool {
 	return r.ours.Delay(50) > 2*r.reference.Delay(50)+100*time.Millisecond && r.ours.Share() < r.reference.Share()+5
 }
 
+func (r result) isIdle() bool {
+	return r.Situation.Name == w.Idle.Name || r.Situation.Name == w.LongIdle.Name
+}
+
+func (r result) hearsFewer() bool { return r.isIdle() && r.ours.Heard < r.reference.Heard }
+
 func (r result) idlesLouder() bool {
-	return r.Situation.Name == w.Idle.Name && (r.ours.Packets > 2*r.reference.Packets || r.ours.Bytes > 2*r.reference.Bytes)
+	return r.isIdle() && (r.ours.Packets > 2*r.reference.Packets || r.ours.Bytes > 2*r.reference.Bytes)
 }
 
 func (r result) asksMore() bool {
@@ -79,7 +86,7 @@ func (r result) missesMember() bool {
 }
 
 // sendsDamaged leaves out mixed clusters, because the reference has this fault.
-func (r result) sendsDamaged() bool { return !r.Situation.Mixed && r.ours.Damaged > 0 }
+func (r result) sendsDamaged() bool { return !r.Situation.Mixed() && r.ours.Damaged > 0 }
 
 // fallsBehind also applies to a queue that the node cannot see.
 func (r result) fallsBehind() bool {

@@ -2,8 +2,8 @@ package compare
 
 import (
 	"fmt"
+	"iter"
 	"os"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +34,7 @@ var (
 		w.FillsWhenAsked, w.Prunes, w.AwaitsFinished, w.ReusesSlice, w.StatusAndQueue,
 	}
 	statusSenders = kinds{w.StatusAlways, w.StatusMostly}
+	ownQueues     = kinds{w.HiddenQueue, w.OwnQueuePolls, w.OnePerCall, w.OnePerCallPolls}
 	receivers     = kinds{w.KeepsNews, w.Notify1ms, w.Notify5ms, w.BoundedChannel}
 	slowStates    = kinds{w.State50ms, w.State300ms}
 	oddStates     = kinds{w.NoState, w.StateOnTwo, w.JoinOnly, w.LockedInLeave}
@@ -55,6 +56,15 @@ var fullTable = []block{
 	{kinds{w.Plain, w.HiddenQueue}, situations{w.Busy}, []int{3, 9}},
 	{kinds{w.Plain, w.HiddenQueue}, situations{w.LongBurst}, []int{3}},
 	{statusSenders, situations{w.Idle, w.IdleLeave}, []int{3, 9}},
+	{kinds{w.StatusLarge, w.StatusLate, w.StatusBlinks, w.StatusPolls, w.StatusQueued}, situations{w.Idle}, []int{5}},
+	{kinds{w.StatusLarge, w.StatusQueued}, situations{w.IdleLeave}, []int{3}},
+	{kinds{w.StatusPauses}, situations{w.LongIdle}, []int{5}},
+	{ownQueues, situations{w.LaterBurst}, []int{3}},
+	{kinds{w.HiddenQueue, w.OnePerCallPolls}, situations{w.SmallBurst}, []int{3}},
+	{kinds{w.OwnQueuePolls}, situations{w.Burst, w.Busy, w.BurstLeave}, []int{3}},
+	{kinds{w.HotKeys, w.SlowHotKeys}, situations{w.Steady, w.OneWriter}, []int{5}},
+	{kinds{w.Plain}, situations{w.OneUpgraded}, []int{5}},
+	{kinds{w.Plain, w.Notify5ms}, situations{w.OneUpgradedBurst}, []int{3}},
 	{receivers, situations{w.Steady}, allSizes},
 	{receivers, situations{w.Burst, w.MixedBurst}, []int{3, 9}},
 	{receivers, situations{w.Loss, w.Stall, w.Mixed, w.DeployOneSeed, w.BurstLeave}, []int{9}},
@@ -71,6 +81,7 @@ var shortTable = []block{
 	{kinds{w.State50ms}, situations{w.DeployOneSeed}, []int{3}},
 	{kinds{w.Notify5ms}, situations{w.Burst}, []int{3}},
 	{kinds{w.StatusAlways, w.StatusAndQueue}, situations{w.Idle, w.IdleLeave}, []int{3}},
+	{kinds{w.StatusLate, w.StatusQueued}, situations{w.Idle}, []int{5}},
 	{kinds{w.StateOnTwo}, situations{w.BurstLeave}, []int{3}},
 }
 
@@ -88,28 +99,79 @@ var exceptions = []exception{
 	// the cluster shrinks to a pair earlier, in which all arrives.
 	{"slice/reader-leave/3", "deliveries", "A message that `GetBroadcasts` returns only once reaches only some members, and fewer while one of three leaves."},
 	{"locked-in-leave/*/*", "leave-limit", "If `LocalState` blocks during `Leave`, a handover waits for up to half of the timeout."},
+	{"hidden-queue/long-burst/*", "backlog", "In a queue of your own that does not call `PollBroadcasts`, a large first burst is only a little faster than with the reference."},
+	{"status-blinks/idle/*", "idle-traffic", "A state that `GetBroadcasts` returns in every call, but not for a moment every few seconds, causes several times the traffic."},
+	{"hot-keys-20ms/one-writer/*", "latency", "Behind a `NotifyMsg` that is overloaded for good, values grow old."},
+	{"notify-5ms/one-upgraded-burst/*", "deliveries", "A burst of an upgraded member can overrun a slow `NotifyMsg` on members that still run the reference."},
 }
 
 // TestDelegates runs kinds of Delegate through situations with both libraries.
-// A cell fails if it breaks one of the rules, unless an exception accepts that.
+// A cell fails if it breaks one of the rules, unless an exception accepts that,
+// or if it is clearly worse than with the last release.
 // With -v, each cell prints a line of figures, as ours/reference.
 func TestDelegates(t *testing.T) {
 	skipWithRaceDetector(t)
-	for _, b := range longtest.Pick(shortTable, fullTable) {
-		for _, kind := range b.kinds {
-			for _, situation := range b.situations {
-				for _, members := range b.members {
-					name := fmt.Sprintf("%s/%s/%d", kind.Name, situation.Name, members)
-					t.Run(name, func(t *testing.T) { testCell(t, name, w.Cell{Kind: kind, Situation: situation, Members: members}) })
+	release := loadRelease(t)
+	for name, cell := range cellsOf(longtest.Pick(shortTable, fullTable)) {
+		t.Run(name, func(t *testing.T) {
+			r := play(t, cell, longtest.Seed(t))
+			judge(t, name, r)
+			release.check(t, name, r.ours)
+		})
+	}
+}
+
+// TestRandomDelegates draws the sizes and times of kinds, so that a threshold
+// cannot hide between the cells of the table.
+func TestRandomDelegates(t *testing.T) {
+	skipWithRaceDetector(t)
+	longtest.Require(t)
+	cells := 4
+	if os.Getenv(longtest.ExploreEnv) != "" {
+		cells = 200
+	}
+	longtest.ForEachSeed(t, cells, func(t *testing.T, seed uint64) {
+		cell := w.RandomCell(seed)
+		judge(t, nameOf(cell), play(t, cell, seed))
+	})
+}
+
+// The migration guide advises this rate.
+func TestLowRateSparesSlowMembersOfTheReference(t *testing.T) {
+	skipWithRaceDetector(t)
+	cell := w.Cell{Kind: w.Notify5ms, Situation: w.OneUpgradedBurst, Members: 3, BroadcastRate: 64 << 10}
+	if share := cell.Play(t, harness.Ours, longtest.Seed(t)).Share(); share < 99 {
+		t.Errorf("%.1f %% of the writes have arrived", share)
+	}
+}
+
+// cellsOf yields the cells of a table with their names.
+func cellsOf(table []block) iter.Seq2[string, w.Cell] {
+	return func(yield func(string, w.Cell) bool) {
+		for _, b := range table {
+			for _, kind := range b.kinds {
+				for _, situation := range b.situations {
+					for _, members := range b.members {
+						if cell := (w.Cell{Kind: kind, Situation: situation, Members: members}); !yield(nameOf(cell), cell) {
+							return
+						}
+					}
 				}
 			}
 		}
 	}
 }
 
-func testCell(t *testing.T, name string, cell w.Cell) {
-	seed := longtest.Seed(t)
-	r := result{cell, cell.Play(t, harness.Ours, seed), cell.Play(t, harness.Reference, seed)}
+func nameOf(c w.Cell) string {
+	return fmt.Sprintf("%s/%s/%d", c.Kind.Name, c.Situation.Name, c.Members)
+}
+
+func play(t *testing.T, cell w.Cell, seed uint64) result {
+	return result{cell, cell.Play(t, harness.Ours, seed), cell.Play(t, harness.Reference, seed)}
+}
+
+// judge applies the rules to a cell, and prints its figures.
+func judge(t *testing.T, name string, r result) {
 	verdict := ""
 	for _, rule := range rules {
 		switch {
@@ -125,10 +187,7 @@ func testCell(t *testing.T, name string, cell w.Cell) {
 }
 
 func isAccepted(cell, rule string) bool {
-	return slices.ContainsFunc(exceptions, func(e exception) bool {
-		matches, _ := path.Match(e.cells, cell) // a bad pattern accepts nothing
-		return matches && e.rule == rule
-	})
+	return slices.ContainsFunc(exceptions, func(e exception) bool { return e.rule == rule && matches(e.cells, cell) })
 }
 
 func TestMigrationGuideNamesExceptions(t *testing.T) {
@@ -174,7 +233,7 @@ func columnsOf(f w.Figures) []column {
 		{"got%", float64(1000*f.Delivered/max(f.Due, 1)) / 10}, // rounds down, so that 100 means all
 		{"p50ms", ms(f.Delay(50))}, {"p99ms", ms(f.Delay(99))},
 		{"packets", twoDigits(f.Packets)}, {"bytes", twoDigits(f.Bytes)},
-		{"damaged", float64(f.Damaged)},
+		{"damaged", float64(f.Damaged)}, {"heard", float64(f.Heard)},
 		{"starts", float64(f.Starts)}, {"incomplete", float64(f.Incomplete)}, {"states", float64(f.StateCalls)},
 		{"leavems", ms(f.LeaveTime)}, {"handovers", float64(f.Handovers)},
 		{"lost", float64(f.Lost)}, {"warnings", float64(f.Warnings)},

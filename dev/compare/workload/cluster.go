@@ -79,7 +79,7 @@ func (c *cluster) form() {
 func (c *cluster) start() *member {
 	index := len(c.members)
 	newNode, newQueue := ours.NewInMemory, ours.NewDelegateQueue
-	if c.library == harness.Reference || c.Situation.Mixed && index%2 == 1 {
+	if c.library == harness.Reference || c.Situation.Mixed() && c.Situation.runsReference(index) {
 		newNode, newQueue = reference.NewInMemory, reference.NewDelegateQueue
 	}
 	m := newMember(c, index, func() harness.DelegateQueue { return newQueue(c.Members) })
@@ -108,7 +108,7 @@ func (c *cluster) settings(m *member) harness.Settings {
 	s := harness.Settings{
 		Name: fmt.Sprint("n", m.index), Bind: fmt.Sprint("10.0.0.", m.index+1), Port: 7946,
 		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400, Timers: harness.LANTimers(),
-		Delegate: m, Logger: log.New(m, "", 0), Pausable: true,
+		Delegate: m, Logger: log.New(m, "", 0), Pausable: true, BroadcastRate: c.BroadcastRate,
 	}
 	if !c.Situation.Periodic {
 		s.PushPullInterval = 24 * time.Hour
@@ -205,6 +205,9 @@ func (c *cluster) resetTotals() {
 	c.packets.Store(0)
 	c.bytes.Store(0)
 	c.stateCalls.Store(0)
+	for _, m := range c.members {
+		m.heard.Store(0)
+	}
 }
 
 // close ends all members, and waits until their goroutines have ended.

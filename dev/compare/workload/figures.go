@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"math/bits"
 	"slices"
 	"time"
 )
@@ -22,6 +23,7 @@ type Figures struct {
 	// Missed counts the others, unless a push/pull has overtaken the write.
 	Missed  int
 	Damaged int // received messages that nobody has sent in this form
+	Heard   int // pairs of a member and another one whose status it has got
 
 	// Starts counts the members that joined the running cluster, and Stalls
 	// those that were paused. Incomplete counts those of both that lacked a
@@ -74,6 +76,7 @@ func (c *cluster) addTo(f *Figures) {
 	}
 	slices.Sort(f.delays)
 	for _, m := range c.members {
+		f.Heard += bits.OnesCount64(m.heard.Load())
 		if !m.back.IsZero() {
 			c.addReturn(f, m)
 		}

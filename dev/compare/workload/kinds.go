@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,9 +49,6 @@ var (
 	AwaitsFinished   = Kind{"awaits-finished", HoldsBack, awaitsFinished}
 	ReusesSlice      = Kind{"reuses-slice", 0, reusesSlice}
 	StatusAndQueue   = Kind{"status-and-queue", 0, addsStatus}
-	// These two send no writes.
-	StatusAlways = Kind{"status-always", NoVisibleQueue | LacksState, onlyStatus(func(int64) bool { return true })}
-	StatusMostly = Kind{"status-mostly", NoVisibleQueue | LacksState, onlyStatus(func(call int64) bool { return call%20 != 0 })}
 )
 
 // These kinds vary NotifyMsg.
@@ -59,6 +57,8 @@ var (
 	Notify1ms      = Kind{"notify-1ms", 0, slowNews(time.Millisecond)}
 	Notify5ms      = Kind{"notify-5ms", 0, slowNews(5 * time.Millisecond)}
 	BoundedChannel = Kind{"bounded-channel", Drops, boundedChannel}
+	HotKeys        = NamedByKey("hot-keys", 4, 0)
+	SlowHotKeys    = NamedByKey("hot-keys-20ms", 4, 20*time.Millisecond)
 )
 
 // These kinds vary the state.
@@ -209,41 +209,6 @@ func reusesSlice(m *member) {
 	m.enqueue = func(msg []byte) { m.queue.Add(msg, func() { clear(msg) }) }
 }
 
-// status returns a status message, if it fits. Each differs from the last.
-func status(overhead, limit int) [][]byte {
-	const size = 200
-	if overhead+size > limit {
-		return nil
-	}
-	msg := make([]byte, size)
-	msg[0] = typeStatus
-	binary.BigEndian.PutUint64(msg[1:], uint64(time.Now().UnixNano()))
-	return [][]byte{msg}
-}
-
-// addsStatus returns its status in each call in which the queue leaves room.
-func addsStatus(m *member) {
-	m.get = func(overhead, limit int) [][]byte {
-		msgs := m.queue.GetBroadcasts(overhead, limit)
-		return append(msgs, status(overhead, limit-sizeOf(msgs, overhead))...)
-	}
-}
-
-// onlyStatus has no queue and no state. It returns its status in the selected
-// calls.
-func onlyStatus(selects func(call int64) bool) func(*member) {
-	return func(m *member) {
-		stateOnFirst(0)(m)
-		var calls atomic.Int64
-		m.get = func(overhead, limit int) [][]byte {
-			if !selects(calls.Add(1)) {
-				return nil
-			}
-			return status(overhead, limit)
-		}
-	}
-}
-
 // slowNews needs time for a new write, and none for a duplicate.
 func slowNews(cost time.Duration) func(*member) {
 	return func(m *member) {
@@ -252,6 +217,25 @@ func slowNews(cost time.Duration) func(*member) {
 			m.enqueue(msg)
 		}
 	}
+}
+
+// NamedByKey returns a kind whose writes go to a few keys in turn, and name their
+// broadcasts by the key. A write that arrives also stands for the earlier ones of
+// its key. NotifyMsg needs cost for a newer value.
+func NamedByKey(name string, keys int, cost time.Duration) Kind {
+	return Kind{name, 0, func(m *member) {
+		m.enqueue = func(msg []byte) {
+			number := numberOf(msg)
+			for older := number - keys; older >= 0 && m.learn(older, false); {
+				older -= keys
+			}
+			m.queue.AddNamed(strconv.Itoa(number%keys), msg)
+		}
+		m.onNews = func(msg []byte) {
+			m.enqueue(msg)
+			m.work(cost)
+		}
+	}}
 }
 
 // boundedChannel passes messages to a worker, and drops them if it is behind.

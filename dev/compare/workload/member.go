@@ -3,16 +3,18 @@ package workload
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/dev/compare/adapter/ours"
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
 // A message begins with its type. A write continues with its number.
 const (
 	typeWrite  = 'w'
-	typeStatus = 's' // receivers ignore it
+	typeStatus = 's' // it continues with the index of its sender
 	numberSize = 4
 )
 
@@ -28,6 +30,8 @@ func encodeWrite(number, size int) []byte {
 	binary.BigEndian.PutUint32(msg[1:], uint32(number))
 	return msg
 }
+
+func numberOf(write []byte) int { return int(binary.BigEndian.Uint32(write[1:])) }
 
 // A member is a process of the program. It is the Delegate and the log of its
 // node.
@@ -51,8 +55,9 @@ type member struct {
 	silent      atomic.Bool // it makes no writes
 	leaving     atomic.Bool // Leave has been called
 	leaveTime   time.Duration
-	leaveStates atomic.Int64 // calls of LocalState during Leave
-	warned      atomic.Bool  // it has logged that writes may be lost
+	leaveStates atomic.Int64  // calls of LocalState during Leave
+	warned      atomic.Bool   // it has logged that writes may be lost
+	heard       atomic.Uint64 // has a bit for each member whose status has arrived since resetTotals
 
 	// cluster.mu guards these.
 	ready    time.Time // when its Join returned
@@ -102,9 +107,10 @@ func (m *member) Write(line []byte) (int, error) {
 func (m *member) receive(msg []byte) {
 	switch {
 	case msg[0] == typeStatus:
+		m.heard.Or(1 << msg[1])
 	case msg[0] != typeWrite:
 		m.cluster.damaged.Add(1)
-	case m.learn(int(binary.BigEndian.Uint32(msg[1:])), false):
+	case m.learn(numberOf(msg), false):
 		m.onNews(bytes.Clone(msg))
 	}
 }
@@ -159,6 +165,27 @@ func (m *member) work(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-m.ended:
+	}
+}
+
+// poll calls PollBroadcasts, which the reference lacks.
+func (m *member) poll() {
+	m.cluster.mu.Lock()
+	defer m.cluster.mu.Unlock()
+	if slices.Contains(m.cluster.members, m) && m.node.Kind() == harness.Ours { // otherwise it has no node yet
+		ours.List(m.node).PollBroadcasts()
+	}
+}
+
+// repeat calls f once in each interval, until the process ends.
+func (m *member) repeat(interval time.Duration, f func()) {
+	for {
+		select {
+		case <-time.After(interval):
+			f()
+		case <-m.ended:
+			return
+		}
 	}
 }
 

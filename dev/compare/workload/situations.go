@@ -12,29 +12,43 @@ type Situation struct {
 	// Lossy is true if packets are lost, or members stall or run the
 	// reference. A broadcast may then miss a member.
 	Lossy bool
-	// Mixed is true if every second member runs the reference.
-	Mixed bool
 	// Overload is true if the writes are made faster than gossip carries them.
 	Overload bool
 	// MaxDelay, if not 0, is the time in which this library must deliver 99 %
 	// of the writes. The reference is far slower there, and so no measure.
 	MaxDelay time.Duration
 
-	runs int // more than one if a run has few events that matter
-	play func(*cluster)
+	runs          int // more than one if a run has few events that matter
+	play          func(*cluster)
+	runsReference func(index int) bool // selects the members of a mixed cluster; may be nil
 }
+
+// Mixed reports whether some members always run the reference.
+func (s Situation) Mixed() bool { return s.runsReference != nil }
+
+func everySecond(index int) bool { return index%2 == 1 }
+func allButFirst(index int) bool { return index > 0 }
 
 // The situations.
 var (
-	Idle       = Situation{Name: "idle", Periodic: true, play: idle}
+	Idle       = Situation{Name: "idle", Periodic: true, play: idle(10 * time.Second)}
+	LongIdle   = Situation{Name: "long-idle", Periodic: true, play: idle(50 * time.Second)}
 	Steady     = Situation{Name: "steady", play: steady(20, 8*time.Second)}
 	Busy       = Situation{Name: "busy", MaxDelay: time.Second, play: steady(200, 15*time.Second)}
 	Burst      = Situation{Name: "burst", Overload: true, play: burst(burstWrites)}
 	LongBurst  = Situation{Name: "long-burst", Overload: true, MaxDelay: 40 * time.Second, play: burst(10_000)}
 	Loss       = Situation{Name: "loss", Lossy: true, play: loss}
 	Stall      = Situation{Name: "stall", Lossy: true, play: stall}
-	Mixed      = Situation{Name: "mixed", Lossy: true, Mixed: true, play: Steady.play}
-	MixedBurst = Situation{Name: "mixed-burst", Lossy: true, Overload: true, Mixed: true, play: Burst.play}
+	Mixed      = Situation{Name: "mixed", Lossy: true, runsReference: everySecond, play: Steady.play}
+	MixedBurst = Situation{Name: "mixed-burst", Lossy: true, Overload: true, runsReference: everySecond, play: Burst.play}
+
+	// In these, only the first member runs this library. It makes the burst.
+	OneUpgraded      = Situation{Name: "one-upgraded", Lossy: true, runsReference: allButFirst, play: Steady.play}
+	OneUpgradedBurst = Situation{Name: "one-upgraded-burst", Lossy: true, Overload: true, runsReference: allButFirst, play: Burst.play}
+
+	SmallBurst = Situation{Name: "small-burst", Overload: true, MaxDelay: 5 * time.Second, play: burst(500)}
+	OneWriter  = Situation{Name: "one-writer", play: oneWriter}
+	LaterBurst = BurstAmidWrites("later-burst", 1000)
 
 	DeployOneSeed    = Situation{Name: "deploy-1-seed", play: busyDeploy(1)}
 	DeployThreeSeeds = Situation{Name: "deploy-3-seeds", play: busyDeploy(3)}
@@ -51,10 +65,12 @@ const (
 )
 
 // idle counts only what happens long after the formation.
-func idle(c *cluster) {
-	time.Sleep(5 * time.Second)
-	c.resetTotals()
-	time.Sleep(10 * time.Second)
+func idle(d time.Duration) func(*cluster) {
+	return func(c *cluster) {
+		time.Sleep(5 * time.Second)
+		c.resetTotals()
+		time.Sleep(d)
+	}
 }
 
 func steady(rate float64, d time.Duration) func(*cluster) {
@@ -71,6 +87,27 @@ func burst(writes int) func(*cluster) {
 		c.writeAtOnce(writes, smallWrite)
 		c.drain()
 	}
+}
+
+// BurstAmidWrites returns a situation with a burst of up to 1,000 writes, before
+// and after which the members write steadily.
+func BurstAmidWrites(name string, writes int) Situation {
+	return Situation{Name: name, Overload: true, MaxDelay: 10 * time.Second, play: func(c *cluster) {
+		stop := c.keepWriting(20)
+		time.Sleep(3 * time.Second)
+		c.writeAtOnce(writes, smallWrite)
+		time.Sleep(3 * time.Second)
+		stop()
+		c.drain()
+	}}
+}
+
+// oneWriter lets only the first member write, 100 times per second.
+func oneWriter(c *cluster) {
+	for _, m := range c.members[1:] {
+		m.silent.Store(true)
+	}
+	steady(100, 5*time.Second)(c)
 }
 
 // loss has steady writes while 5 % of the packets are lost.

@@ -20,6 +20,8 @@ type Cell struct {
 	Kind      Kind
 	Situation Situation
 	Members   int
+
+	BroadcastRate int // of the members that run this library; 0 means the default
 }
 
 // Play runs the cell with a library. The seed determines the writes, the
