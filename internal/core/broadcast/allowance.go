@@ -27,8 +27,13 @@ func (a *allowance) limit() int64 { return minAllowance<<a.doublings + a.announc
 
 func (a *allowance) isUsedUp() bool { return a.used >= a.limit() }
 
-// spend counts a packet.
-func (a *allowance) spend() {
+// spend counts a packet. One call of PollBroadcasts may stand for a whole batch, so
+// after it, packets that are packed with messages are free, up to maxAllowance. A
+// state rarely looks like that, and loses this credit when it has overrun it.
+func (a *allowance) spend(packed bool) {
+	if packed && !a.overran && 0 < a.announced && a.announced < maxAllowance {
+		a.announced++
+	}
 	a.used = min(a.used+1, a.limit())
 	a.overran = a.overran || a.isUsedUp()
 }
@@ -49,11 +54,3 @@ func (a *allowance) renew() {
 
 // extend adds the packets for announced broadcasts.
 func (a *allowance) extend(packets int64) { a.announced += packets }
-
-// expectBatch makes room for a large backlog, unless the source has overrun its
-// allowance.
-func (a *allowance) expectBatch() {
-	if !a.overran {
-		a.announced = max(a.announced, maxAllowance)
-	}
-}

@@ -52,20 +52,17 @@ func (d *dryness) sawNothing(now time.Time) {
 func (d *dryness) hasMessages() { d.empty = 0 }
 
 // sawUnannounced records a result with messages that no queue has announced.
-func (d *dryness) sawUnannounced(now time.Time) {
+// packed is true if several of them fill the packet.
+func (d *dryness) sawUnannounced(now time.Time, packed bool) {
 	if d.deadline.IsZero() {
 		d.deadline = now.Add(maxFirstBacklog * d.interval)
 	}
-	d.allowance.spend()
+	d.allowance.spend(packed)
 	d.overdue = now.After(d.deadline)
 }
 
 // polled records calls of PollBroadcasts, whose broadcasts need so many packets.
-// If the source is known to run dry, one call may also stand for a whole batch.
 func (d *dryness) polled(now time.Time, packets int64) {
-	if d.wasDry {
-		d.allowance.expectBatch()
-	}
 	d.allowance.extend(packets)
 	d.hasMessages()
 	d.allowBacklog(now)

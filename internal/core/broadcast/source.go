@@ -89,7 +89,7 @@ func (a *appSource) take(room int, prefer Preference) *call {
 	}
 	a.dryness.hasMessages()
 	if c.isUnannounced() {
-		a.dryness.sawUnannounced(a.Now())
+		a.dryness.sawUnannounced(a.Now(), c.full && len(c.msgs) > 1)
 	}
 	return c
 }

@@ -118,17 +118,15 @@ func TestAllowanceFallsBack(t *testing.T) {
 
 func TestAnnouncedBacklogIsNotThrottled(t *testing.T) {
 	for name, c := range map[string]struct {
-		idle          time.Duration
+		msg           string
 		writes, calls int
 	}{
-		"a call for each write":             {0, 1000, 1000},
-		"more than the largest allowance":   {time.Second, maxAllowance / 2, maxAllowance / 2},
-		"one call for all, after a dry one": {time.Second, 1000, 1},
+		"a call for each write":           {long, 1000, 1000},
+		"more than the largest allowance": {long, maxAllowance / 2, maxAllowance / 2},
+		"one call for a batch":            {long[:300], 4000, 1},
 	} {
-		q := queueOf(4)
+		q := queueOf(4, slices.Repeat([]string{c.msg}, c.writes)...)
 		n := newTestNode(t, 5, hidden(q), func(o *Options) { o.RetransmitMult = 4 })
-		n.run(c.idle, false)
-		q.add(slices.Repeat([]string{long}, c.writes)...)
 		n.app.notified(int64(c.calls))
 		if n.run(time.Minute, false); q.queue.Len() > 0 {
 			t.Errorf("%s: %d messages are still queued", name, q.queue.Len())
@@ -138,9 +136,18 @@ func TestAnnouncedBacklogIsNotThrottled(t *testing.T) {
 
 // The application calls PollBroadcasts whenever its state has changed.
 func TestPollBroadcastsCausesNoFloodOfAState(t *testing.T) {
-	for name, get := range map[string]app{"never dry": always(long), "dry at first": afterCalls(dryCalls, always(long))} {
-		n := newTestNode(t, 5, get, func(o *Options) { o.RetransmitMult = 4 })
-		n.run(time.Second, true)
+	for name, c := range map[string]struct {
+		app     app
+		settles time.Duration
+	}{
+		"a small state":            {always("state"), time.Second},
+		"a large state":            {always(long), time.Second},
+		"parts that fill a packet": {both(always(long[:600]), always(long[:600])), time.Minute},
+	} {
+		n := newTestNode(t, 5, afterCalls(dryCalls, c.app), func(o *Options) { o.RetransmitMult = 4 })
+		n.run(interval, true) // it is dry at first
+		n.app.notified(1)
+		n.run(c.settles, true)
 		for range 100 {
 			n.app.notified(1)
 			n.Wake()
