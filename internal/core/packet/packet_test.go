@@ -192,6 +192,26 @@ func TestSlowDestination(t *testing.T) {
 	})
 }
 
+// A slow successor gets no broadcasts, and the ring is then broken.
+func TestQuickWritesAreSlowOnlyWithALongQueue(t *testing.T) {
+	for packets, want := range map[int]bool{maxBurst: false, 2 * maxBurst: true} {
+		synctest.Test(t, func(t *testing.T) {
+			q := newTestEndpoint(t, Options{Writer: writeFunc(func([]byte, swim.Peer) error {
+				time.Sleep(slowAfter / 2)
+				return nil
+			})}).sendQueue
+			for range packets {
+				q.put([]byte("x"), peer(1))
+			}
+			time.Sleep(3 * slowAfter)
+			if got := q.isSlow(peer(1)); got != want {
+				t.Errorf("after a burst of %d packets, isSlow returns %t", packets, got)
+			}
+			time.Sleep(time.Second) // until all are written
+		})
+	}
+}
+
 // With a repeated nonce, an observer who knows the text of one message could read
 // the other.
 func TestNoncesDiffer(t *testing.T) {

@@ -23,10 +23,11 @@ const (
 	// oldest packets of the destination with the most bytes are dropped. Full
 	// queues of usual packets to several hundred destinations fit.
 	maxQueuedBytes = 64 << 20
-	// A destination is slow if its queue has not been empty for slowAfter.
-	// Shorter times are normal, because several packets are sent to a
-	// destination per gossip round.
+	// A destination becomes slow if a write takes longer than slowAfter, or if
+	// more than maxBurst packets wait for that long. Shorter queues are normal
+	// for the successor on the ring, which must not miss a broadcast.
 	slowAfter = 10 * time.Millisecond
+	maxBurst  = 16
 )
 
 // sendQueue holds the packets for a writer that may block. Each destination has
@@ -47,11 +48,15 @@ type sendQueue struct {
 
 // destination is a peer with packets that wait or are being written.
 type destination struct {
-	waiting   [][]byte
-	bytes     int           // size of these packets and of the one that is being written
-	busySince time.Time     // when the queue was last empty
-	idle      chan struct{} // closed when all packets are written
+	waiting  [][]byte
+	bytes    int           // size of these packets and of the one that is being written
+	keptUpAt time.Time     // when the queue was last empty, or short after a quick write
+	idle     chan struct{} // closed when all packets are written
 }
+
+// isSlow reports whether the destination has become slow. It stays so until its
+// queue is empty.
+func (d *destination) isSlow() bool { return time.Since(d.keptUpAt) > slowAfter }
 
 // put queues a packet. It never blocks.
 func (q *sendQueue) put(packet []byte, to swim.Peer) {
@@ -89,7 +94,7 @@ func (q *sendQueue) add(packet []byte, to swim.Peer) (isNew bool, dropped int) {
 		if len(q.destinations) >= maxDestinations {
 			return false, 1
 		}
-		d = &destination{busySince: time.Now(), idle: make(chan struct{})}
+		d = &destination{keptUpAt: time.Now(), idle: make(chan struct{})}
 	}
 	if len(d.waiting) >= maxWaiting {
 		q.dropOldest(d)
@@ -144,6 +149,9 @@ func (q *sendQueue) next(to swim.Peer, written int) (packet []byte, ok bool) {
 		close(d.idle)
 		return nil, false
 	}
+	if len(d.waiting) <= maxBurst && !d.isSlow() {
+		d.keptUpAt = time.Now()
+	}
 	packet, d.waiting = d.waiting[0], d.waiting[1:]
 	return packet, true
 }
@@ -162,13 +170,12 @@ func (q *sendQueue) drain(to swim.Peer) {
 	}
 }
 
-// isSlow reports whether the queue of a destination has not been empty for more
-// than slowAfter.
+// isSlow reports whether the writer does not keep up with a destination's packets.
 func (q *sendQueue) isSlow(to swim.Peer) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	d := q.destinations[to]
-	return d != nil && time.Since(d.busySince) > slowAfter
+	return d != nil && d.isSlow()
 }
 
 // flush waits until the queue of each current destination has been empty once.
