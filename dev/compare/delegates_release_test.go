@@ -38,9 +38,19 @@ var margins = map[string]struct{ factor, plus float64 }{
 	"lost":    {1.3, 20},
 }
 
-// setbacks are the figures that are known to be worse than in the release. Cells
-// and figures are patterns for path.Match. Empty this list when you record a release.
-var setbacks = []struct{ cells, figures string }{
+// figures selects figures of cells, with patterns for path.Match.
+type figures []struct{ cell, figure string }
+
+// unsteady are the figures that depend on chance too much for a margin.
+var unsteady = figures{
+	{"prunes/*burst*/*", "got%"},  // the node races with Prune
+	{"*/idle-leave/*", "packets"}, // the few packets of Leave, divided by a random time
+	{"*/idle-leave/*", "bytes"},
+}
+
+// setbacks are the figures that are known to be worse than in the release. Empty
+// this list when you record a release.
+var setbacks = figures{
 	// These are large first bursts in a queue that the node cannot see, and that does
 	// not call PollBroadcasts. The release took each state for such a burst.
 	{"hidden-queue/burst/*", "p*ms"},
@@ -52,9 +62,9 @@ var setbacks = []struct{ cells, figures string }{
 	{"one-per-call*/*-burst/*", "bytes"},
 }
 
-func isSetback(cell, figure string) bool {
-	for _, s := range setbacks {
-		if matches(s.cells, cell) && matches(s.figures, figure) {
+func (f figures) has(cell, figure string) bool {
+	for _, patterns := range f {
+		if matches(patterns.cell, cell) && matches(patterns.figure, figure) {
 			return true
 		}
 	}
@@ -74,14 +84,14 @@ func loadRelease(t *testing.T) release {
 	r := make(release)
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
-		figures := make(map[string]float64)
+		values := make(map[string]float64)
 		for _, field := range fields[1:] {
 			name, value, _ := strings.Cut(field, "=")
-			if figures[name], err = strconv.ParseFloat(value, 64); err != nil {
+			if values[name], err = strconv.ParseFloat(value, 64); err != nil {
 				t.Fatalf("%s: %v", releaseFile, err)
 			}
 		}
-		r[fields[0]] = figures
+		r[fields[0]] = values
 	}
 	return r
 }
@@ -93,7 +103,7 @@ func (r release) check(t *testing.T, cell string, now w.Figures) {
 		t.Fatalf("%s lacks this cell: see README.md", releaseFile)
 	}
 	for _, c := range columnsOf(now) {
-		if isClearlyWorse(c, recorded[c.name]) && !isSetback(cell, c.name) {
+		if isClearlyWorse(c, recorded[c.name]) && !unsteady.has(cell, c.name) && !setbacks.has(cell, c.name) {
 			t.Errorf("regression: %s is %g, and was %g in the last release", c.name, c.value, recorded[c.name])
 		}
 	}

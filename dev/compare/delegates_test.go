@@ -114,6 +114,7 @@ func TestDelegates(t *testing.T) {
 	release := loadRelease(t)
 	for name, cell := range cellsOf(longtest.Pick(shortTable, fullTable)) {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel() // a cell uses about one CPU
 			r := play(t, cell, longtest.Seed(t))
 			judge(t, name, r)
 			release.check(t, name, r.ours)
