@@ -32,6 +32,10 @@ type dryness struct {
 
 func (d *dryness) isDry() bool { return d.empty >= dryCalls }
 
+// hasBacklog reports whether the source has filled more packets since it was dry
+// than a single broadcast needs.
+func (d *dryness) hasBacklog() bool { return d.allowance.used > maxPackets }
+
 // isEndless reports whether the source gets only the packets of gossip rounds.
 func (d *dryness) isEndless() bool { return d.allowance.isUsedUp() }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/core/gossip"
 	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
@@ -175,7 +176,8 @@ func (n *network) wantSent(want ...string) {
 func (n *network) options(now func() time.Time, changes []func(*Options)) Options {
 	o := Options{
 		GossipInterval: interval, GossipNodes: 1, PollsAtProbes: true, Members: n, Packets: n, Now: now,
-		Log: logging.NewLimiter(slog.New(slog.NewTextHandler(&n.log, nil))),
+		Rand: longtest.Rand(n.t),
+		Log:  logging.NewLimiter(slog.New(slog.NewTextHandler(&n.log, nil))),
 	}
 	for _, change := range changes {
 		change(&o)

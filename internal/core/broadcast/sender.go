@@ -1,6 +1,7 @@
 package broadcast
 
 import (
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -54,6 +55,7 @@ type Options struct {
 	Large   Large           // nil if large broadcasts are disabled
 	Shared  gossip.Supplier // the broadcasts of package cluster, or nil
 	Busy    func()          // is called while broadcasts could congest a slow link; may be nil
+	Rand    *rand.Rand      // needed only with a Delegate
 	Now     func() time.Time
 	Log     *logging.Limiter
 }
@@ -177,10 +179,17 @@ func (s *Sender) sendFromApp(to swim.Receivers, leaves bool) demand {
 // receivers returns the members for a send. One more than in a gossip round
 // leaves fewer to the retransmissions. An endless source keeps the pace of gossip
 // rounds. Members whose packets wait in the transport are left out.
+//
+// Members come in turn. But an unseen queue may go through its backlog in turn
+// too, and all copies of a message would then go to the same member. So they are
+// shuffled for such a backlog.
 func (s *Sender) receivers() swim.Receivers {
 	to := s.Members.Receivers(s.GossipNodes + 1)
 	if s.demand == poll && s.app != nil && s.app.kind() == endless {
 		to.Members, to.Spare = to.Members[:min(len(to.Members), s.GossipNodes)], 0
+	}
+	if s.app != nil && s.app.dryness.hasBacklog() {
+		s.Rand.Shuffle(len(to.Members), func(i, j int) { to.Members[i], to.Members[j] = to.Members[j], to.Members[i] })
 	}
 	isSlow := func(t swim.Target) bool { return s.Packets.IsSlow(t.Peer) }
 	to.Members, to.Ring = slices.DeleteFunc(to.Members, isSlow), slices.DeleteFunc(to.Ring, isSlow)

@@ -123,7 +123,7 @@ func (a *appSource) needsMoreCalls() bool {
 	case a.isDry() || a.latest.queuesDemand() != none:
 		return false
 	case a.kind() == runsDry: // a busy queue gets new messages between any two sends
-		return !a.latest.full && a.dryness.allowance.used > maxPackets
+		return !a.latest.full && a.dryness.hasBacklog()
 	}
 	return a.kind() == queued // a queue that was not asked has messages
 }

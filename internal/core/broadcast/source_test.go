@@ -2,6 +2,7 @@ package broadcast
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -131,6 +132,25 @@ func TestAnnouncedBacklogIsNotThrottled(t *testing.T) {
 		if n.run(time.Minute, false); q.queue.Len() > 0 {
 			t.Errorf("%s: %d messages are still queued", name, q.queue.Len())
 		}
+	}
+}
+
+// The queue returns its messages in turn, and their number is a multiple of the
+// receivers. By chance alone, a member misses one in 16.
+func TestCopiesOfAnUnseenBacklogGoToDifferentMembers(t *testing.T) {
+	const count, transmissions = 500, 4
+	var results []string
+	for i := range count * transmissions {
+		results = append(results, strconv.Itoa(i%count))
+	}
+	n := newTestNode(t, 2, script(results...))
+	n.app.notified(count * transmissions)
+	for range count {
+		n.Send()
+	}
+	sent := n.take()
+	if slices.Sort(sent); len(slices.Compact(sent)) < 2*count*9/10 {
+		t.Error("the two members lack over a tenth of the messages")
 	}
 }
 

@@ -17,6 +17,7 @@ const (
 	LargeBroadcasts
 	SharedData
 	Cluster
+	Broadcasts
 )
 
 // Seed is the seed of a node's choices; the zero value is none. A transport that
