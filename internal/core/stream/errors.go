@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -29,7 +30,7 @@ var (
 	ErrDialsHang = errors.New("too many connection attempts of the transport exceed their timeout")
 	// ErrBusy is the answer of a node that already serves the maximum number of
 	// streams or push/pulls.
-	ErrBusy = errors.New("too busy, try another member")
+	ErrBusy error = wire.Busy
 
 	errTimeout     = os.ErrDeadlineExceeded
 	errWrongLabel  = errors.New("the label differs from ours")
@@ -53,13 +54,12 @@ type RemoteError struct {
 func (e *RemoteError) Error() string { return "remote error: " + e.Text }
 
 // IsBusy reports whether another node has answered that it is too busy.
-func IsBusy(err error) bool { return isAnswer(err, ErrBusy) }
+func IsBusy(err error) bool { return IsAnswer(err, wire.Busy) }
 
-// isAnswer reports whether err is the answer of another node with the text of
-// the given error.
-func isAnswer(err, answer error) bool {
+// IsAnswer reports whether another node has answered with one of the refusals.
+func IsAnswer(err error, refusals ...wire.Refusal) bool {
 	var remote *RemoteError
-	return errors.As(err, &remote) && remote.Text == answer.Error()
+	return errors.As(err, &remote) && slices.Contains(refusals, wire.Refusal(remote.Text))
 }
 
 // interruptedError is the error of a push/pull whose response has begun, but is

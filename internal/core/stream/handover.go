@@ -35,17 +35,11 @@ const (
 var (
 	errNoState = errors.New("Delegate.LocalState returns nothing")
 	errNoHeir  = errors.New("no member answers")
-	errLeaving = errors.New("this node is leaving, too")
-	errNoApp   = errors.New("this node has no Delegate")
-	errNotKept = errors.New("this node keeps no state")
 )
 
-// refusals are the answers of a member that is healthy, but cannot be the heir.
-var refusals = []error{errLeaving, errNoApp, errNotKept}
-
-// isRefusal reports whether err is one of refusals, of this or another node.
+// isRefusal reports whether this node is healthy, but cannot be the heir.
 func isRefusal(err error) bool {
-	return slices.ContainsFunc(refusals, func(r error) bool { return errors.Is(err, r) || isAnswer(err, r) })
+	return errors.Is(err, wire.Leaving) || errors.Is(err, wire.NoDelegate) || errors.Is(err, wire.NotKept)
 }
 
 // inheritance is what a node knows about the handovers to it. Leave sets leaving
@@ -178,9 +172,9 @@ func isHandover(theirs *wire.State) bool {
 func (s *Server) inherit(ctx context.Context, user []byte) error {
 	switch {
 	case s.App() == nil:
-		return errNoApp
+		return wire.NoDelegate
 	case s.inheritance.leaving.Load(), s.hasLeft():
-		return errLeaving
+		return wire.Leaving
 	}
 	size := len(user) + goroutineCost
 	if !s.Backlog.Take(size, false) {
@@ -194,7 +188,7 @@ func (s *Server) inherit(ctx context.Context, user []byte) error {
 	select {
 	case isKept := <-kept:
 		if !isKept {
-			return errNotKept
+			return wire.NotKept
 		}
 	case <-ctx.Done():
 		return ErrBacklog
@@ -202,7 +196,7 @@ func (s *Server) inherit(ctx context.Context, user []byte) error {
 		return ErrClosed
 	}
 	if s.inheritance.leaving.Load() { // if it has left meanwhile, its row shows that
-		return errLeaving
+		return wire.Leaving
 	}
 	return nil
 }

@@ -25,8 +25,8 @@ import (
 
 // The errors of a push/pull between nodes that do not belong together.
 var (
-	// ErrOtherCluster is sent to the other node, which recognizes it by its text.
-	ErrOtherCluster = errors.New("this node belongs to another cluster")
+	// ErrOtherCluster is sent to the other node.
+	ErrOtherCluster error = wire.OtherCluster
 	// ErrNewNode ends a reconnect that may succeed later, see minAloneTime.
 	ErrNewNode = errors.New("the node has just started, and may be about to join another cluster")
 	// errNotListed ends an inquiry. The other node may have listed this one until

@@ -854,7 +854,7 @@ func FindMember(m *memberlist.Memberlist, name string) *memberlist.Node {
 // IsBusy reports whether an error is the busy reply of another node.
 func IsBusy(err error) bool {
 	var remote *memberlist.RemoteError
-	return stream.IsBusy(err) || errors.As(err, &remote) && remote.Text == stream.ErrBusy.Error()
+	return stream.IsBusy(err) || errors.As(err, &remote) && remote.Text == string(wire.Busy)
 }
 
 // ErrorOf returns the error of a call that also returns a value.
