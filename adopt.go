@@ -6,8 +6,6 @@ package memberlist
 import (
 	"sync"
 	"time"
-
-	"github.com/memberlist/memberlist/internal/core/stream"
 )
 
 // delegates are the delegates that a node uses. They are in an atomic.Pointer,
@@ -53,7 +51,7 @@ func (p currentPing) NotifyPingComplete(other *Node, rtt time.Duration, payload 
 }
 
 // app returns the Delegate, or nil if there is none.
-func (m *Memberlist) app() stream.App { return m.delegates.Load().app }
+func (m *Memberlist) app() Delegate { return m.delegates.Load().app }
 
 // Delegate returns the Config.Delegate that this node uses, or nil.
 func (m *Memberlist) Delegate() Delegate {

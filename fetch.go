@@ -56,7 +56,7 @@ func (m *Memberlist) MembersOf(ctx context.Context, member *Node) ([]*Node, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.conf.TCPTimeout)
 	defer cancel()
-	rows, err := m.streams.Members(ctx, peerAt(member.FullAddress()))
+	rows, err := m.syncer.Members(ctx, peerAt(member.FullAddress()))
 	if m.isShutdown() { // that has probably caused err
 		return nil, ErrShutdown
 	}

@@ -43,7 +43,7 @@ func (m *Memberlist) LeaveContext(ctx context.Context) error {
 		return fmt.Errorf("leave: another call is in progress: %w", ifTimeout(ctx.Err(), wordsLeaveTimeout))
 	}
 	defer func() { <-m.leaving }()
-	isHeir, end := m.streams.BeginLeave()
+	isHeir, end := m.syncer.BeginLeave()
 	defer end()
 	var lastSent time.Time
 	if ctx.Err() == nil && m.leavesOthersBehind() {
@@ -95,7 +95,7 @@ func (m *Memberlist) saveLastWrites(ctx context.Context, isHeir bool) (lastSent 
 	if handsOver {
 		ctx, cancel := context.WithDeadline(ctx, begun.Add(limit-checkTime))
 		defer cancel()
-		err = m.streams.HandOver(ctx)
+		err = m.syncer.HandOver(ctx)
 	} else if progress.Done {
 		return progress.LastAt
 	}

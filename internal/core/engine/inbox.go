@@ -24,10 +24,10 @@ const (
 	// maxMessageWait is the longest time that events wait for user messages. An
 	// application that is blocked in NotifyMsg then hardly delays them.
 	maxMessageWait = 100 * time.Millisecond
-	// maxJoinDelay is the longest time that a message waits for a Join: see
-	// Inbox.DelayMessages. A join usually takes milliseconds, but one that
+	// maxHold is the longest time that a message waits because of
+	// Inbox.Hold. A join usually takes milliseconds, but one that
 	// hangs must not stop all messages.
-	maxJoinDelay = time.Second
+	maxHold = time.Second
 	// longWait is the age of a queued message that shows a lasting overload. A
 	// burst of 10,000 writes that take 5 ms each is handled sooner.
 	longWait = time.Minute
@@ -74,9 +74,7 @@ type Inbox struct {
 	waiting  hashes      // of messages; nil unless the Inbox is behind
 	awaited  []Place     // of the messages for which later events wait, in order
 
-	delays         int  // number of calls of DelayMessages that are in effect for any node
-	newcomerDelays int  // the same for those that are only for a newcomer
-	isMember       bool // the node is no newcomer
+	isHeld bool // see Hold
 }
 
 // A Place is the position of an event, of the user messages of one packet, or of
@@ -103,7 +101,7 @@ type messages struct {
 	place    Place
 	bodies   [][]byte
 	received time.Time
-	delayed  bool // a Join was in progress, so they wait for it
+	delayed  bool // they have arrived during a Hold
 }
 
 // Backlog describes the user messages that wait for the application.
@@ -326,7 +324,7 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped, duplicates int) {
 		b.finish(p)
 		return dropped, duplicates
 	}
-	if b.isDelaying() {
+	if b.isHeld {
 		m.delayed = true
 		b.finish(p) // events do not wait for it
 	}
@@ -344,46 +342,15 @@ func (b *Inbox) hasRoom(body []byte) bool {
 	return b.count < b.depth && (b.bytes == 0 || b.bytes+len(body) <= maxInboxBytes)
 }
 
-// DelayMessages is called by a Join. It delays the messages in packets that are
-// received from now on. The Join calls release after MergeRemoteState has
-// returned. The application can then ignore messages that the merged state
-// already includes. A message is delayed for maxJoinDelay at most. Events do
-// not wait for delayed messages, because the Join waits for events.
-//
-// If onlyForNewcomer is set, messages are delayed only while IsNewcomer is true.
-func (b *Inbox) DelayMessages(onlyForNewcomer bool) (release func()) {
-	delays := &b.delays
-	if onlyForNewcomer {
-		delays = &b.newcomerDelays
-	}
-	change := func(n int) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		*delays += n
-		Wake(b.wakeMessages)
-	}
-	change(1)
-	return func() { change(-1) }
-}
-
-// IsNewcomer reports whether the node has merged no state of another member since
-// it has started, left, or lost all other members.
-func (b *Inbox) IsNewcomer() bool {
+// Hold sets whether the messages in packets that are received from now on wait, for
+// maxHold at most. Events do not wait for them, because the caller may be waiting
+// for events.
+func (b *Inbox) Hold(on bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !b.isMember
-}
-
-// SetNewcomer sets the result of IsNewcomer.
-func (b *Inbox) SetNewcomer(isNewcomer bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.isMember = !isNewcomer
+	b.isHeld = on
 	Wake(b.wakeMessages)
 }
-
-// isDelaying reports whether a Join delays messages. The lock must be held.
-func (b *Inbox) isDelaying() bool { return b.delays > 0 || b.newcomerDelays > 0 && !b.isMember }
 
 // DeliverEvents calls deliver for each event until closing is closed.
 func (b *Inbox) DeliverEvents(closing <-chan struct{}, deliver func(*Event)) {
@@ -474,8 +441,8 @@ func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
 }
 
 // nextMessages removes the next messages from the queue and returns them. It
-// returns nil if there are none, or if they must wait for an event or a Join.
-// wait is the longest time that they must wait for a Join.
+// returns nil if there are none, or if they must wait for an event or a Hold.
+// wait is the longest time that they must wait for the latter.
 func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -486,8 +453,8 @@ func (b *Inbox) nextMessages() (m *messages, wait time.Duration) {
 	if b.delivering != 0 && b.delivering <= m.place || len(b.events) > 0 && b.events[0].place <= m.place {
 		return nil, 0
 	}
-	if b.isDelaying() && m.delayed {
-		if wait := maxJoinDelay - time.Since(m.received); wait > 0 {
+	if b.isHeld && m.delayed {
+		if wait := maxHold - time.Since(m.received); wait > 0 {
 			return nil, wait
 		}
 	}

@@ -339,32 +339,18 @@ func TestJoinDelaysMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDelivery(t, "a")
 		d.receive("a b")
-		release := d.DelayMessages(false)
+		d.Hold(true)
 		d.receive("c Ja")
 		close(d.block["a"])
 		d.want(t, "during a Join", "a b Ja")
-		release()
+		d.Hold(false)
 		d.want(t, "after it", "a b Ja c")
-		defer d.DelayMessages(false)()
+		d.Hold(true)
 		d.receive("d")
-		time.Sleep(maxJoinDelay - 1)
+		time.Sleep(maxHold - 1)
 		d.want(t, "during a long Join", "a b Ja c")
 		time.Sleep(time.Nanosecond)
-		d.want(t, "after maxJoinDelay", "a b Ja c d")
-	})
-}
-
-func TestFirstJoinDelaysMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDelivery(t)
-		defer d.DelayMessages(true)()
-		d.receive("a")
-		d.want(t, "before a Join has succeeded", "")
-		d.SetNewcomer(false)
-		d.receive("b")
-		defer d.DelayMessages(true)()
-		d.receive("c")
-		d.want(t, "after a Join has succeeded", "a b c")
+		d.want(t, "after maxHold", "a b Ja c d")
 	})
 }
 

@@ -18,6 +18,7 @@ type Parts[C any] struct {
 	Config   *C // with defaults
 	Engine   *engine.Engine
 	Streams  *stream.Server
+	Syncer   *stream.Syncer
 	Bulk     *bulk.Broadcaster // nil if large broadcasts are disabled
 	Resolver *join.Resolver
 	Metrics  *telemetry.Recorder

@@ -26,7 +26,7 @@ const (
 func (s *Server) answerBusy(nc net.Conn) {
 	started := s.Tasks.Go(func() {
 		defer s.track(nc)() // closes nc at the end
-		c := newConn(s, nc, &s.ServedBytes)
+		c := newServed(s, nc)
 		defer c.releaseMemory()
 		c.answerBusy()
 	})
@@ -38,13 +38,13 @@ func (s *Server) answerBusy(nc net.Conn) {
 // answerBusyToPushPull answers "busy" to a push/pull. It reads the rest of the
 // message until the deadline of the stream, because hashicorp/memberlist reads
 // no answer before it has sent its whole state.
-func (c *conn) answerBusyToPushPull() {
+func (c *served) answerBusyToPushPull() {
 	c.sendError(ErrBusy)
 	c.discard(c.deadline)
 }
 
 // answerBusy answers "busy" on a stream that this node is too busy to serve.
-func (c *conn) answerBusy() {
+func (c *served) answerBusy() {
 	limit := time.Now().Add(BusyTimeout)
 	c.setDeadline(limit)
 	if c.server.SkipLabelCheck && c.received == 0 && c.readLabel() != nil {
@@ -65,7 +65,7 @@ func (s *Server) BusyReads() int { return len(s.busyReads) }
 
 // discard reads and ignores the data that the other side still sends. If a
 // connection is closed with unread data, the answer can be lost.
-func (c *conn) discard(until time.Time) {
+func (c *served) discard(until time.Time) {
 	c.setReadDeadline(until)
-	_, _ = io.CopyN(io.Discard, c.conn, maxDiscard)
+	_, _ = io.CopyN(io.Discard, c.nc, maxDiscard)
 }

@@ -43,7 +43,7 @@ type snapshot struct {
 }
 
 // isQuick reports whether an exchange that took so long may be repeated.
-func (s *Server) isQuick(took time.Duration) bool { return took <= min(maxQuickJoin, s.Timeout/2) }
+func (s *Syncer) isQuick(took time.Duration) bool { return took <= min(maxQuickJoin, s.Timeout/2) }
 
 // replaces reports whether s says more about the cluster's state than other. A
 // smaller snapshot may be of another newcomer. But a slow seed does not displace
@@ -85,7 +85,7 @@ func (c *catchUp) take() (best snapshot) {
 
 // scheduleCatchUp is called after each join. isNewcomer is the node's state when
 // the join began. Joins that follow each other closely share one pull.
-func (s *Server) scheduleCatchUp(got snapshot, isNewcomer bool) {
+func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
 	if !s.CatchUp || s.App() == nil || !s.catchUp.add(got, isNewcomer) {
 		return
 	}
@@ -102,7 +102,7 @@ func (s *Server) scheduleCatchUp(got snapshot, isNewcomer bool) {
 // awaitJoins waits until no join has moved a byte for catchUpDelay. It waits for
 // a silent seed only as long as its join could be quick. It returns false if the
 // node shuts down.
-func (s *Server) awaitJoins() bool {
+func (s *Syncer) awaitJoins() bool {
 	for waited := catchUpDelay; ; waited += catchUpDelay {
 		moved := s.line.moved.Load()
 		select {
@@ -118,7 +118,7 @@ func (s *Server) awaitJoins() bool {
 
 // pullState merges the application's state of one member. A failure is no
 // warning, because the periodic push/pulls bring the same writes later.
-func (s *Server) pullState(seed swim.Peer) {
+func (s *Syncer) pullState(seed swim.Peer) {
 	for _, member := range s.catchUpSources(seed) {
 		if s.hasLeft() {
 			return
@@ -137,7 +137,7 @@ func (s *Server) pullState(seed swim.Peer) {
 
 // catchUpSources returns the members to ask, in order. The seed is first if it
 // is still a member: it has a state, and its link has proved quick.
-func (s *Server) catchUpSources(seed swim.Peer) []swim.Peer {
+func (s *Syncer) catchUpSources(seed swim.Peer) []swim.Peer {
 	members := s.shuffledMembers()
 	if i := slices.IndexFunc(members, func(p swim.Peer) bool { return p.Addr == seed.Addr }); i > 0 {
 		members[0], members[i] = members[i], members[0]
@@ -146,7 +146,7 @@ func (s *Server) catchUpSources(seed swim.Peer) []swim.Peer {
 }
 
 // pull returns the application's state of a member.
-func (s *Server) pull(from swim.Peer) ([]byte, error) {
+func (s *Syncer) pull(from swim.Peer) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
 	x := swim.Exchange{
@@ -157,7 +157,7 @@ func (s *Server) pull(from swim.Peer) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer s.pool.putState(theirs)
+	defer s.Streams.Pool.PutState(theirs)
 	s.Engine.View(func(m *swim.Machine) { _, err = m.Response(&x, theirs) })
 	if err != nil {
 		return nil, err

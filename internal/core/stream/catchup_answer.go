@@ -2,7 +2,7 @@ package stream
 
 // This file answers the pulls of newcomers: see catchup.go.
 //
-// If many nodes join through one seed, a call of App.LocalState for each pull
+// If many nodes join through one seed, a call of Delegate.LocalState for each pull
 // would double its load, and delay the joins. So pulls share calls. The newcomers
 // do not ask each other instead, because they may lack the same writes.
 
@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// pullInterval is the shortest time between two calls of App.LocalState for
+// pullInterval is the shortest time between two calls of Delegate.LocalState for
 // pulls. A pull that comes sooner waits for the next call, because the previous
 // one may lack writes that it needs.
 const pullInterval = time.Second
 
-// A pullBatch is the pulls that share one call of App.LocalState.
+// A pullBatch is the pulls that share one call of Delegate.LocalState.
 type pullBatch struct {
 	done chan struct{} // closed when user and err are set
 	user []byte
@@ -50,7 +50,7 @@ func (p *pullBatches) close() {
 }
 
 // stateForPull returns this node's state for the response to a pull.
-func (s *Server) stateForPull(ctx context.Context) (LocalState, error) {
+func (s *Syncer) stateForPull(ctx context.Context) (State, error) {
 	const join = false
 	b, isFirst, since := s.pulls.enter()
 	if isFirst {
@@ -59,11 +59,11 @@ func (s *Server) stateForPull(ctx context.Context) (LocalState, error) {
 		case <-s.Tasks.Closed():
 		}
 		s.pulls.close()
-		b.user, b.err = s.userState(ctx, join, ownFeatures)
+		b.user, b.err = s.userState(ctx, join, OwnFeatures)
 		close(b.done)
 	}
 	if <-b.done; b.err != nil { // the first pull has the earliest deadline
-		return LocalState{}, b.err
+		return State{}, b.err
 	}
-	return s.encodeState(b.user, join, ownFeatures), nil
+	return s.encodeState(b.user, join, OwnFeatures), nil
 }

@@ -19,23 +19,23 @@ func (d *deadline) move(t time.Time) bool {
 	return true
 }
 
-// setDeadline and the following methods replace those of c.conn. Only a stream
+// setDeadline and the following methods replace those of c.nc. Only a stream
 // that is aborted may use these directly.
 func (c *conn) setDeadline(t time.Time) {
 	if read, write := c.readBy.move(t), c.writeBy.move(t); read || write {
 		c.readBy.at, c.writeBy.at = t, t
-		c.conn.SetDeadline(t)
+		c.nc.SetDeadline(t)
 	}
 }
 
 func (c *conn) setReadDeadline(t time.Time) {
 	if c.readBy.move(t) {
-		c.conn.SetReadDeadline(t)
+		c.nc.SetReadDeadline(t)
 	}
 }
 
 func (c *conn) setWriteDeadline(t time.Time) {
 	if c.writeBy.move(t) {
-		c.conn.SetWriteDeadline(t)
+		c.nc.SetWriteDeadline(t)
 	}
 }

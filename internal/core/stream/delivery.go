@@ -2,7 +2,6 @@ package stream
 
 import (
 	"bytes"
-	"context"
 
 	"github.com/memberlist/memberlist/internal/core/engine"
 )
@@ -19,9 +18,7 @@ type delivery struct {
 	size    int  // bytes reserved in Server.Backlog
 	exceeds bool // it has the element of Server.exceeding
 
-	isState  bool
-	join     bool      // of a state
-	transfer *transfer // of a state
+	merge func([]byte) // for a state; nil for a user message
 
 	app   App          // for a user message; may be nil
 	place engine.Place // of a user message in Options.Inbox
@@ -36,14 +33,14 @@ func (d *delivery) exists() bool { return d.size > 0 }
 // The application gets a copy of the data in two cases:
 //   - It is short. Then the next message can reuse the buffer.
 //   - The buffer is much longer. Then the buffer can be freed.
-func (c *conn) detach(d delivery) {
+func (c *served) detach(d delivery) {
 	size, length := c.held, len(d.data)
 	short, wasteful := length <= maxCopied, size > length+length/4+AlwaysAllowed
 	c.copied = short || wasteful
 	if c.copied {
 		d.data, size = bytes.Clone(d.data), length
 	}
-	d.size, d.exceeds = size+goroutineCost, c.exceeds
+	d.size, d.exceeds = size+GoroutineCost, c.exceeds
 	c.server.Backlog.Take(d.size, true)
 	c.pending, c.exceeds = d, false
 	c.releaseMemory()
@@ -52,8 +49,8 @@ func (c *conn) detach(d delivery) {
 // deliver passes d to the application, and then releases its memory.
 func (s *Server) deliver(d delivery) {
 	defer s.release(&d)
-	if d.isState {
-		s.mergeUser(context.Background(), d.data, d.join, d.transfer)
+	if d.merge != nil {
+		d.merge(d.data)
 		return
 	}
 	defer s.Inbox.Finish(d.place)

@@ -16,9 +16,6 @@ import (
 var (
 	// ErrClosed is returned after the node has shut down.
 	ErrClosed = errors.New("memberlist is shut down")
-	// ErrLeft is returned if this node has left the cluster and a push/pull
-	// would make it a member again, although the user has not called Join.
-	ErrLeft = errors.New("this node has left the cluster")
 	// ErrTooLarge is returned for a message or state that is too large for a
 	// stream.
 	ErrTooLarge = errors.New("message too large")
@@ -32,10 +29,15 @@ var (
 	// streams or push/pulls.
 	ErrBusy error = wire.Busy
 
+	// ErrMemory is returned if the streams have reached their limit of memory.
+	ErrMemory = errors.New("all streams together hold too much data")
+	// ErrFeaturesLost ends a request that relied on features which the other node
+	// may no longer have. The Server has forgotten them, so a retry can succeed.
+	ErrFeaturesLost = errors.New("the node has not understood the request")
+
 	errTimeout     = os.ErrDeadlineExceeded
 	errWrongLabel  = errors.New("the label differs from ours")
 	errUnexpected  = errors.New("unexpected message")
-	errMemory      = errors.New("all streams together hold too much data")
 	errSourceLimit = errors.New("too many streams of one source")
 	errEvicted     = errors.New("sent nothing, or very slowly, while all streams were in use")
 )
@@ -69,6 +71,9 @@ type interruptedError struct{ err error }
 func (e *interruptedError) Error() string { return "the state arrived only in part: " + e.err.Error() }
 func (e *interruptedError) Unwrap() error { return e.err }
 
+// Interrupted returns an error that wraps err, and for which IsInterrupted is true.
+func Interrupted(err error) error { return &interruptedError{err} }
+
 // IsInterrupted reports whether a push/pull has failed while the other node was
 // sending its state.
 func IsInterrupted(err error) bool { return errors.As(err, new(*interruptedError)) }
@@ -83,7 +88,7 @@ func (e *tooLargeError) Unwrap() []error { return []error{ErrTooLarge, e.err} }
 // so that a "busy" reply must be sent to the peer. It returns false for
 // ErrBusy: the function that returns ErrBusy has already sent this reply.
 func overloaded(err error) bool {
-	for _, cause := range []error{errEvicted, errMemory, ErrBacklog, errSourceLimit} {
+	for _, cause := range []error{errEvicted, ErrMemory, ErrBacklog, errSourceLimit} {
 		if errors.Is(err, cause) {
 			return true
 		}
@@ -102,7 +107,7 @@ func classify(err error) (layer, reason string) {
 		return "stream", "application busy"
 	case errors.As(err, &invalid):
 		return invalid.Layer.String(), invalid.Reason
-	case errors.Is(err, errMemory), errors.Is(err, ErrBusy):
+	case errors.Is(err, ErrMemory), errors.Is(err, ErrBusy):
 		return "stream", "too busy"
 	case errors.Is(err, errSourceLimit):
 		return "stream", "source limit"
@@ -119,9 +124,9 @@ func classify(err error) (layer, reason string) {
 	}
 }
 
-// contextError returns the error of ctx if ctx has caused err, and err
+// ContextError returns the error of ctx if ctx has caused err, and err
 // otherwise.
-func contextError(ctx context.Context, err error) error {
+func ContextError(ctx context.Context, err error) error {
 	deadline, limited := ctx.Deadline()
 	switch {
 	case err != nil && ctx.Err() != nil:

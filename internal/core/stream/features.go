@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// ownFeatures are the protocol extensions that this node supports.
-	ownFeatures = wire.FeatureSnappy | wire.FeatureAck
+	// OwnFeatures are the protocol extensions that this node supports.
+	OwnFeatures = wire.FeatureSnappy | wire.FeatureAck
 	// featuresKept is how long the features of a node are stored. They expire,
 	// because a node can restart with another release of this library before
 	// other nodes notice that it has failed.
@@ -77,4 +77,11 @@ func (f *features) forget(peer swim.Peer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.known, addressKey(peer))
+}
+
+// IgnoresFeatures reports whether the latest response of a node has had no
+// features, like those of hashicorp/memberlist.
+func (s *Server) IgnoresFeatures(node swim.Peer) bool {
+	features, known := s.features.get(node, time.Now())
+	return known && features == 0
 }

@@ -18,7 +18,7 @@ func Fetch(ctx context.Context, nc net.Conn, label string, frame wire.Frame, key
 	stop := context.AfterFunc(ctx, func() { nc.SetDeadline(longAgo) }) // ends reads and writes
 	defer stop()
 	rows, err := fetch(nc, label, frame, keys, verify)
-	return rows, contextError(ctx, err)
+	return rows, ContextError(ctx, err)
 }
 
 // fetch is Fetch without a context.

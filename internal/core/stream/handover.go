@@ -53,7 +53,7 @@ type inheritance struct {
 
 // BeginLeave makes the node refuse handovers until end is called. isHeir reports
 // whether it may be the only one with the state of a member that has left.
-func (s *Server) BeginLeave() (isHeir bool, end func()) {
+func (s *Syncer) BeginLeave() (isHeir bool, end func()) {
 	s.inheritance.leaving.Store(true)
 	return s.inheritance.unshared.Load() > 0, func() { s.inheritance.leaving.Store(false) }
 }
@@ -61,7 +61,7 @@ func (s *Server) BeginLeave() (isHeir bool, end func()) {
 // HandOver sends the application's state to one member that stays. It merges
 // nothing, because the application may be waiting for Leave. ctx must have a
 // deadline.
-func (s *Server) HandOver(ctx context.Context) error {
+func (s *Syncer) HandOver(ctx context.Context) error {
 	const join, features = false, 0
 	user, err := s.userState(ctx, join, features)
 	switch {
@@ -78,7 +78,7 @@ func (s *Server) HandOver(ctx context.Context) error {
 // findHeirs pings some members by stream, and returns those that answer, the
 // quickest first. So no time is spent on one that has failed or hangs. The channel
 // is closed after the last one.
-func (s *Server) findHeirs(ctx context.Context) <-chan swim.Peer {
+func (s *Syncer) findHeirs(ctx context.Context) <-chan swim.Peer {
 	members := s.shuffledMembers()
 	members = members[:min(len(members), maxHeirs)]
 	heirs := make(chan swim.Peer, len(members))
@@ -93,7 +93,7 @@ func (s *Server) findHeirs(ctx context.Context) <-chan swim.Peer {
 	for _, p := range members {
 		s.Tasks.Go(func() {
 			defer done()
-			if !s.mayPing(p.Name) || s.PingUnrecorded(ctx, swim.StreamPing{Peer: p, Seq: rand.Uint32()}) == nil {
+			if !s.Streams.MayPing(p.Name) || s.Streams.PingUnrecorded(ctx, swim.StreamPing{Peer: p, Seq: rand.Uint32()}) == nil {
 				heirs <- p
 			}
 		})
@@ -102,7 +102,7 @@ func (s *Server) findHeirs(ctx context.Context) <-chan swim.Peer {
 }
 
 // shuffledMembers returns the other members in random order.
-func (s *Server) shuffledMembers() []swim.Peer {
+func (s *Syncer) shuffledMembers() []swim.Peer {
 	members := slices.DeleteFunc(s.Engine.Peers(), func(p swim.Peer) bool { return p.Name == s.Name })
 	s.Rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	return members
@@ -110,7 +110,7 @@ func (s *Server) shuffledMembers() []swim.Peer {
 
 // offerInTurn offers the state to one heir after another until one takes it. The
 // next offer begins when the previous one has failed or stalls.
-func (s *Server) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim.Peer) error {
+func (s *Syncer) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim.Peer) error {
 	deadline, _ := ctx.Deadline()
 	patience := time.NewTicker(max(time.Until(deadline)/heirPatience, time.Millisecond))
 	defer patience.Stop()
@@ -125,7 +125,7 @@ func (s *Server) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim
 				continue
 			}
 			open++
-			s.Tasks.Go(func() { results <- s.offer(ctx, heir, user, &meter{total: &moved}) })
+			s.Tasks.Go(func() { results <- s.offer(ctx, heir, user, &Meter{Total: &moved}) })
 		case err = <-results:
 			if err == nil {
 				return nil
@@ -149,13 +149,13 @@ func (s *Server) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim
 }
 
 // offer does a handover with one member.
-func (s *Server) offer(ctx context.Context, heir swim.Peer, user []byte, m *meter) error {
+func (s *Syncer) offer(ctx context.Context, heir swim.Peer, user []byte, m *Meter) error {
 	o := &outbound{meter: m, user: user, hasUser: true}
 	theirs, err := s.exchange(ctx, swim.PushPull{Peer: heir, MembersOnly: true}, o)
 	if err != nil {
 		return fmt.Errorf("member %q: %w", heir.Name, err)
 	}
-	defer s.pool.putState(theirs)
+	defer s.Streams.Pool.PutState(theirs)
 	if !slices.ContainsFunc(theirs.Rows, func(r wire.Row) bool { return r.Name == heir.Name && r.State <= int(swim.Suspect) }) {
 		return fmt.Errorf("member %q has left", heir.Name)
 	}
@@ -169,20 +169,20 @@ func isHandover(theirs *wire.State) bool {
 
 // inherit passes the state of a handover to the application, and waits for that.
 // If it returns nil, this node passes the state on before it leaves.
-func (s *Server) inherit(ctx context.Context, user []byte) error {
+func (s *Syncer) inherit(ctx context.Context, user []byte) error {
 	switch {
 	case s.App() == nil:
 		return wire.NoDelegate
 	case s.inheritance.leaving.Load(), s.hasLeft():
 		return wire.Leaving
 	}
-	size := len(user) + goroutineCost
-	if !s.Backlog.Take(size, false) {
+	size := len(user) + GoroutineCost
+	if !s.Streams.Backlog.Take(size, false) {
 		return ErrBacklog
 	}
 	kept := make(chan bool, 1)
 	s.Tasks.Go(func() {
-		defer s.Backlog.Release(size)
+		defer s.Streams.Backlog.Release(size)
 		kept <- s.keep(user)
 	})
 	select {
@@ -204,7 +204,7 @@ func (s *Server) inherit(ctx context.Context, user []byte) error {
 // keep merges the state of a handover, and reports whether the application has
 // a state afterwards. LocalState may be slow, so it is called only if its latest
 // result was empty.
-func (s *Server) keep(user []byte) bool {
+func (s *Syncer) keep(user []byte) bool {
 	const join, features = false, 0
 	s.mergeUser(context.Background(), user, join, nil)
 	if !s.inheritance.hasState.Load() {

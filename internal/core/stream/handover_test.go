@@ -142,7 +142,7 @@ func TestLeaveHandsStateOver(t *testing.T) {
 		},
 		"begins to leave during MergeRemoteState": func(_ *testing.T, _ *memberlisttest.Network, w *writer) {
 			w.app.Set(func() {
-				w.app.MergeState = func(state []byte, _ bool) { w.merge(state, false); Streams(w.Memberlist).BeginLeave() }
+				w.app.MergeState = func(state []byte, _ bool) { w.merge(state, false); Syncer(w.Memberlist).BeginLeave() }
 			})
 		},
 		"has left when MergeRemoteState returns": func(_ *testing.T, _ *memberlisttest.Network, w *writer) {
@@ -248,7 +248,7 @@ func TestHandoverToOlderMemberThatHasLeft(t *testing.T) {
 				conn.Write(row.Append((&wire.PushPullHeader{Nodes: 1}).Append(nil)))
 			}()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if err := Streams(m).HandOver(ctx); (err == nil) != isHeir {
+			if err := Syncer(m).HandOver(ctx); (err == nil) != isHeir {
 				t.Errorf("the member says that it is %v, and HandOver returns %v", state, err)
 			}
 			cancel()
@@ -297,7 +297,7 @@ func TestLeaveWithoutHandover(t *testing.T) {
 			all[0].leave(t, 5*time.Second, 1100*time.Millisecond, false)
 			time.Sleep(2 * time.Minute)
 			for _, w := range all[1:] {
-				isHeir, end := Streams(w.Memberlist).BeginLeave()
+				isHeir, end := Syncer(w.Memberlist).BeginLeave()
 				end()
 				if isHeir {
 					t.Error("after its push/pulls, a member would still hand the state over")

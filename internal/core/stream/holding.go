@@ -21,7 +21,7 @@ import (
 )
 
 // answer returns what this node says about the state.
-func (s *Server) answer() readiness.Answer {
+func (s *Syncer) answer() readiness.Answer {
 	if s.App() == nil {
 		return readiness.Answer{Holding: readiness.Lacks}
 	}
@@ -29,8 +29,11 @@ func (s *Server) answer() readiness.Answer {
 }
 
 // holding returns the features that say whether this node has the state. It must
-// be called before App.LocalState, whose result may be older.
-func (s *Server) holding() wire.Features { return featuresOf(s.answer().Holding) }
+// be called before Delegate.LocalState, whose result may be older.
+func (s *Syncer) holding() wire.Features { return featuresOf(s.answer().Holding) }
+
+// expectsState reports whether this node lacks the state, and is getting it.
+func (s *Syncer) expectsState() bool { return s.answer().Holding == readiness.Expects }
 
 func featuresOf(h readiness.Holding) wire.Features {
 	switch h {
@@ -49,13 +52,13 @@ func isHolder(theirs *wire.State) bool { return theirs.Features&wire.FeatureNoSt
 func isQuestion(theirs *wire.State) bool { return !isHolder(theirs) && len(theirs.Rows) == 0 }
 
 // Ask asks a node whether it has the state.
-func (s *Server) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, error) {
+func (s *Syncer) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, error) {
 	question := swim.Request{Empty: true, Features: wire.FeatureMembersOnly | wire.FeatureNoState}
 	theirs, err := s.fetchState(ctx, &swim.Exchange{PushPull: swim.PushPull{Peer: node}, Request: question}, new(outbound))
 	if err != nil {
 		return readiness.Answer{}, err
 	}
-	defer s.pool.putState(theirs)
+	defer s.Streams.Pool.PutState(theirs)
 	var isSelf bool
 	s.Engine.View(func(m *swim.Machine) { isSelf = m.IsOnlySelf(theirs.Rows) })
 	switch {
@@ -74,18 +77,18 @@ func (s *Server) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, err
 }
 
 // answerToQuestion returns the response to Ask.
-func (s *Server) answerToQuestion() LocalState {
+func (s *Syncer) answerToQuestion() State {
 	a := s.answer()
-	x := wire.State{Features: ownFeatures | wire.FeatureMembersOnly | featuresOf(a.Holding)}
+	x := wire.State{Features: OwnFeatures | wire.FeatureMembersOnly | featuresOf(a.Holding)}
 	if !a.Founded.IsZero() {
 		x.Founded = uint32(min(time.Since(a.Founded).Milliseconds()+1, math.MaxUint32))
 	}
 	s.Engine.View(func(m *swim.Machine) { x.Rows = []wire.Row{m.OwnRow()} })
-	return LocalState{Members: x.Append(nil)}
+	return State{Members: x.Append(nil)}
 }
 
 // noteNewNode tells readiness of a new process that has joined this node.
-func (s *Server) noteNewNode(theirs *wire.State) {
+func (s *Syncer) noteNewNode(theirs *wire.State) {
 	if theirs.Join && !isHolder(theirs) && len(theirs.Rows) == 1 {
 		node := readiness.Peer{Addr: address.FromBytes(theirs.Rows[0].Addr, theirs.Rows[0].Port)}
 		s.Readiness.Inform(func(m *readiness.Machine, _ time.Time) { m.Introduced(node) })

@@ -36,12 +36,12 @@ type idleConns struct {
 
 type idleConn struct {
 	to    swim.Peer
-	conn  *conn
+	conn  *dialed
 	since time.Time // when it became idle
 }
 
 // take returns the most recently used connection to a node, or nil.
-func (p *idleConns) take(to swim.Peer) *conn {
+func (p *idleConns) take(to swim.Peer) *dialed {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, x := range slices.Backward(p.conns) {
@@ -55,7 +55,7 @@ func (p *idleConns) take(to swim.Peer) *conn {
 
 // put keeps a connection for the next message. If there are too many
 // connections to the same node, or in total, it closes the oldest of them.
-func (p *idleConns) put(to swim.Peer, c *conn) {
+func (p *idleConns) put(to swim.Peer, c *dialed) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -23,9 +23,9 @@ func TestIdleConnections(t *testing.T) {
 		var open atomic.Int64 // number of connections that are not closed
 		s := &Server{Options: Options{Tasks: task.NewGroup()}}
 		// put opens a connection to peer n, which is idle from now on.
-		put := func(n int) *conn {
+		put := func(n int) *dialed {
 			open.Add(1)
-			c := &conn{server: s, quota: &s.DialedBytes, closeConn: func() { open.Add(-1) }}
+			c := &dialed{conn: conn{server: s, quota: &s.DialedBytes, closeConn: func() { open.Add(-1) }}}
 			idle.put(peerNumber(n), c)
 			synctest.Wait()
 			return c

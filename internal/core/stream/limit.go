@@ -23,15 +23,15 @@ const (
 	maxDialedBytes = 128 << 20
 	// MaxBacklog limits the memory of data that the application has not handled
 	// yet. When the limit is reached, no further user messages are read: see
-	// conn.awaitTurn. Those that are being read may exceed it. Three messages
+	// served.awaitTurn. Those that are being read may exceed it. Three messages
 	// of the maximum size fit.
 	MaxBacklog = 64 << 20
 	// AlwaysAllowed is the memory that each stream may use even if one of the
 	// first two limits is reached. It is enough for a ping.
 	AlwaysAllowed = 16 << 10
-	// goroutineCost is the approximate memory of a goroutine that waits for the
+	// GoroutineCost is the approximate memory of a goroutine that waits for the
 	// application.
-	goroutineCost = 8 << 10
+	GoroutineCost = 8 << 10
 )
 
 const (

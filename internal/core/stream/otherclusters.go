@@ -22,7 +22,7 @@ type otherClusters struct {
 func (l *otherClusters) add(peer swim.Peer) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	key := addressKey(peer)
+	key := swim.Peer{Addr: peer.Addr, Opaque: peer.Opaque} // without the name
 	if _, known := l.seen[key]; known || len(l.seen) >= maxOtherClusters {
 		return false
 	}

@@ -35,7 +35,7 @@ func OutcomeOf(err error) swim.Outcome {
 		return swim.Refused
 	case errors.As(err, &accepted):
 		return accepted.outcome()
-	case isTimeout(err), errors.Is(err, context.Canceled):
+	case IsTimeout(err), errors.Is(err, context.Canceled):
 		return swim.NoAnswer
 	case errno.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):
 		return swim.Unreachable
@@ -48,7 +48,7 @@ func OutcomeOf(err error) swim.Outcome {
 // outcome is OutcomeOf for a connection that was accepted.
 func (e *acceptedError) outcome() swim.Outcome {
 	switch {
-	case isTimeout(e.err), errno.Is(e.err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):
+	case IsTimeout(e.err), errno.Is(e.err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):
 		return swim.Accepted
 	case isHandshakeError(e.err), isClosed(e.err) && !e.received:
 		return swim.Closed
@@ -76,8 +76,8 @@ func isAlert(err error) bool {
 	return errors.As(err, &op) && op.Op == "remote error"
 }
 
-// isTimeout reports whether a deadline has passed.
-func isTimeout(err error) bool {
+// IsTimeout reports whether a deadline has passed.
+func IsTimeout(err error) bool {
 	var network net.Error
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, &network) && network.Timeout()
 }

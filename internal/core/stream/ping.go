@@ -17,7 +17,7 @@ import (
 // the outcome to the swim.Machine. A stream ping is a ping over a TCP
 // connection instead of UDP.
 func (s *Server) RunPing(p swim.StreamPing) {
-	if !s.mayPing(p.Name) {
+	if !s.MayPing(p.Name) {
 		return
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), p.Until)
@@ -44,9 +44,9 @@ func (s *Server) RunPing(p swim.StreamPing) {
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { m.StreamPingDone(now, p.Seq, outcome) })
 }
 
-// mayPing reports whether the application allows stream pings to a member. It is
+// MayPing reports whether the application allows stream pings to a member. It is
 // not asked any more after the node has shut down.
-func (s *Server) mayPing(name string) bool {
+func (s *Server) MayPing(name string) bool {
 	if s.PingDisabled == nil {
 		return true
 	}
@@ -113,14 +113,14 @@ func (s *Server) ping(ctx context.Context, to swim.Peer, ping wire.Ping, connect
 }
 
 // ping sends a ping as the first message of a stream, and returns its ack.
-func (c *conn) ping(ping wire.Ping) (ack wire.Ack, err error) {
+func (c *dialed) ping(ping wire.Ping) (ack wire.Ack, err error) {
 	s := c.server
 	s.Engine.View(func(m *swim.Machine) {
 		self := m.Self()
 		ping.SourceNode, ping.SourceAddr, ping.SourcePort = self.Name, self.AppendIP(nil), self.Addr.Port()
 	})
 	const first = true
-	if err := s.write(c.conn, c.label, ping.Append(nil), first, wire.AsConfigured); err != nil {
+	if err := s.write(c.nc, c.label, ping.Append(nil), first, wire.AsConfigured); err != nil {
 		return ack, err
 	}
 	kind, err := c.next()
@@ -146,7 +146,7 @@ func (c *conn) ping(ping wire.Ping) (ack wire.Ack, err error) {
 
 // answerPing acks a ping for this node. A ping for a node with another name
 // gets no answer.
-func (c *conn) answerPing() error {
+func (c *served) answerPing() error {
 	var ping wire.Ping
 	if err := c.in.Ping(&ping); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (c *conn) answerPing() error {
 	if ping.Watch {
 		return c.answerWatch(ping.SeqNo)
 	}
-	host := address.Of(c.conn.RemoteAddr()).Addr()
+	host := address.Of(c.nc.RemoteAddr()).Addr()
 	c.server.Pinged(ping.SourceNode, netip.AddrPortFrom(host, 0)) // the port belongs only to this stream
 	ack := wire.Ack{SeqNo: ping.SeqNo}
 	err := c.write(ack.Append(nil))

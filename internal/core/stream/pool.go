@@ -10,15 +10,15 @@ import (
 // for the state of a cluster of ten thousand members.
 const maxPooledRows = 16 << 10
 
-// pool keeps the memory of a push/pull for the next one. The state of a large
+// A Pool keeps the memory of a push/pull for the next one. The state of a large
 // cluster takes megabytes, and allocating them takes longer than filling them.
-type pool struct {
+type Pool struct {
 	bytes sync.Pool // of *[]byte
 	rows  sync.Pool // of *[]wire.Row
 }
 
-// getBytes returns an empty slice with a capacity of at least size bytes.
-func (p *pool) getBytes(size int) []byte {
+// GetBytes returns an empty slice with a capacity of at least size bytes.
+func (p *Pool) GetBytes(size int) []byte {
 	if b, ok := p.bytes.Get().(*[]byte); ok && cap(*b) >= size {
 		return *b
 	}
@@ -26,7 +26,7 @@ func (p *pool) getBytes(size int) []byte {
 }
 
 // putBytes stores a slice that is not used any more.
-func (p *pool) putBytes(b []byte) {
+func (p *Pool) putBytes(b []byte) {
 	if cap(b) > 0 && cap(b) <= wire.MaxPooled {
 		b = b[:0]
 		p.bytes.Put(&b)
@@ -34,19 +34,19 @@ func (p *pool) putBytes(b []byte) {
 }
 
 // GetText implements wire.Pool.
-func (p *pool) GetText() []byte { return p.getBytes(0) }
+func (p *Pool) GetText() []byte { return p.GetBytes(0) }
 
 // GetRows implements wire.Pool.
-func (p *pool) GetRows() []wire.Row {
+func (p *Pool) GetRows() []wire.Row {
 	if rows, ok := p.rows.Get().(*[]wire.Row); ok {
 		return *rows
 	}
 	return nil
 }
 
-// putState stores the memory of a push/pull state that is not used any more. It
+// PutState stores the memory of a push/pull state that is not used any more. It
 // does not store state.User, because the application may keep this slice.
-func (p *pool) putState(state *wire.State) {
+func (p *Pool) PutState(state *wire.State) {
 	if rows := state.Rows; cap(rows) > 0 && cap(rows) <= maxPooledRows {
 		clear(rows) // the pool must not keep the data of the rows
 		rows = rows[:0]

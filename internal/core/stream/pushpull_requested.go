@@ -14,7 +14,7 @@ import (
 
 // RunPushPull starts a push/pull that the swim.Machine has requested, unless
 // another one with the same purpose is still in progress. It does not block.
-func (s *Server) RunPushPull(x swim.PushPull) {
+func (s *Syncer) RunPushPull(x swim.PushPull) {
 	release, ok := s.takeSlotFor(x.Purpose)
 	if !ok {
 		s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, 0, ErrBusy) })
@@ -32,7 +32,7 @@ func (s *Server) RunPushPull(x swim.PushPull) {
 // takeSlotFor takes the slot for push/pulls with the given purpose, until
 // release is called. Each purpose has one slot, so only one such push/pull runs
 // at a time. It returns false if the slot is taken.
-func (s *Server) takeSlotFor(p swim.Purpose) (release func(), ok bool) {
+func (s *Syncer) takeSlotFor(p swim.Purpose) (release func(), ok bool) {
 	slot := s.requested[p]
 	select {
 	case slot <- struct{}{}:
@@ -43,7 +43,7 @@ func (s *Server) takeSlotFor(p swim.Purpose) (release func(), ok bool) {
 }
 
 // InProgress reports whether a push/pull with the given purpose is in progress.
-func (s *Server) InProgress(p swim.Purpose) bool { return len(s.requested[p]) > 0 }
+func (s *Syncer) InProgress(p swim.Purpose) bool { return len(s.requested[p]) > 0 }
 
 // maxBusyWait is how long a requested push/pull waits for a busy member. It is
 // short, because a later push/pull can choose another member.
@@ -51,7 +51,7 @@ const maxBusyWait = time.Second
 
 // pushPull does a push/pull that the swim.Machine has requested. It calls
 // release before it passes data to the application, which may block.
-func (s *Server) pushPull(x swim.PushPull, release func()) {
+func (s *Syncer) pushPull(x swim.PushPull, release func()) {
 	var r result
 	err := s.repeatWhileBusy(context.Background(), maxBusyWait, func() (err error) {
 		r, err = s.tryPushPull(x)
@@ -67,7 +67,7 @@ func (s *Server) pushPull(x swim.PushPull, release func()) {
 
 // tryPushPull does a push/pull and merges the members. The caller must pass
 // result.user to the application.
-func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
+func (s *Syncer) tryPushPull(x swim.PushPull) (result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 	defer cancel()
 	o := new(outbound)
@@ -88,7 +88,7 @@ func (s *Server) tryPushPull(x swim.PushPull) (result, error) {
 
 // logPushPull logs the result of a push/pull that the swim.Machine has
 // requested.
-func (s *Server) logPushPull(x swim.PushPull, r result, err error) {
+func (s *Syncer) logPushPull(x swim.PushPull, r result, err error) {
 	switch {
 	case x.Purpose == swim.Inquiry && err != nil: // the ping may have come from anybody
 		s.Log.Debug("no push/pull with an unknown node that has sent a ping", "address", x.Addr.String(), logging.Error(err))

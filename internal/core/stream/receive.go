@@ -30,7 +30,7 @@ const ackTimeout = 100 * time.Millisecond
 // receiveUser reads a user message and passes it to the application. If the
 // application does not keep up, the message is read more slowly, so that its
 // sender has to wait.
-func (c *conn) receiveUser() error {
+func (c *served) receiveUser() error {
 	s, app := c.server, c.server.App()
 	if app == nil {
 		s.Undelivered()
@@ -63,7 +63,7 @@ func (c *conn) receiveUser() error {
 // acknowledge acknowledges a user message. The stream stays open for the next
 // one. If the acknowledgement cannot be sent, the stream ends without an error,
 // because the message has been received.
-func (c *conn) acknowledge(id uint64) {
+func (c *served) acknowledge(id uint64) {
 	c.progress.Complete()
 	c.leaveSource() // before the sender can open another stream
 	c.ackedAt = time.Now()
@@ -75,7 +75,7 @@ func (c *conn) acknowledge(id uint64) {
 // run serves a stream after its first request. err is the result of the first
 // request. After each request, run passes the received message to the
 // application.
-func (c *conn) run(err error) {
+func (c *served) run(err error) {
 	for err == nil && c.kept {
 		if c.pending.exists() && !c.deliverInTime() {
 			return // another goroutine serves the stream
@@ -91,7 +91,7 @@ func (c *conn) run(err error) {
 // deliverInTime delivers c.pending. If that takes longer than maxDelivery,
 // another goroutine serves the stream from then on, and deliverInTime returns
 // false.
-func (c *conn) deliverInTime() bool {
+func (c *served) deliverInTime() bool {
 	message, previous := c.pending, c.delivered
 	c.pending, c.delivered = delivery{}, nil
 	h := c.scheduleSwitch()
@@ -114,11 +114,11 @@ func (c *conn) deliverInTime() bool {
 // Until then it can be used for any number of messages.
 type goroutineSwitch struct {
 	timer     *time.Timer
-	delivered chan struct{} // becomes conn.delivered
+	delivered chan struct{} // becomes served.delivered
 }
 
 // scheduleSwitch schedules a goroutineSwitch after maxDelivery.
-func (c *conn) scheduleSwitch() goroutineSwitch {
+func (c *served) scheduleSwitch() goroutineSwitch {
 	if h := c.spare; h.timer != nil {
 		c.spare = goroutineSwitch{}
 		h.timer.Reset(maxDelivery)
@@ -133,27 +133,13 @@ func (c *conn) scheduleSwitch() goroutineSwitch {
 	}), delivered}
 }
 
-// nextReader prepares c.in for the next message. It reuses the buffer if the
-// application has got a copy of the last message, and no part of the buffer.
-func (c *conn) nextReader() {
-	in, size := c.in, 0
-	if c.copied {
-		size = in.ReuseBuffer() // size of the buffer, or 0 if it cannot be reused
-	}
-	c.releaseMemory()
-	if size > 0 && c.reserve(size) == nil {
-		c.in = in
-	} else {
-		c.in = c.newReader()
-	}
-}
-
 // serveNext waits for the next user message and receives it. If none arrives,
 // it returns nil and leaves kept false, so that the stream ends.
-func (c *conn) serveNext() error {
+func (c *served) serveNext() error {
 	s := c.server
 	c.kept = false
-	c.nextReader()
+	c.endTurn()
+	c.nextReader(c, c.copied)
 	c.received, c.preface, c.answered = 0, 0, false
 	c.progress.begin(c.ackedAt)
 	c.deadline = time.Time{} // set when the message begins
@@ -167,7 +153,7 @@ func (c *conn) serveNext() error {
 	case kind != wire.TypeAckedUser:
 		return errUnexpected
 	}
-	c.overLimit, c.leaveSource = s.sources.enter(c.conn.RemoteAddr())
+	c.overLimit, c.leaveSource = s.sources.enter(c.nc.RemoteAddr())
 	if c.overLimit {
 		return errSourceLimit
 	}

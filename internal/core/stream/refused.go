@@ -25,7 +25,7 @@ const closeMargin = 250 * time.Millisecond
 // transport, for transports that send a handshake of their own.
 func (s *Server) Refused(ctx context.Context, by swim.Peer, err error, took time.Duration, overTCP bool) bool {
 	switch {
-	case isTimeout(err), errors.Is(err, context.Canceled):
+	case IsTimeout(err), errors.Is(err, context.Canceled):
 		return false
 	case errors.As(err, new(*RemoteError)):
 		return true
@@ -55,7 +55,7 @@ func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Dura
 		conn, err = s.connect(ctx, to)
 	}
 	if err != nil {
-		return isTimeout(err) // no evidence against the refusal
+		return IsTimeout(err) // no evidence against the refusal
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(longAgo) })()

@@ -42,7 +42,7 @@ func (s *Server) Frame(body []byte) ([]byte, error) {
 // message, and the connection is kept for the next one. A node without this
 // feature does not acknowledge messages. Once it is known as such, Send returns
 // an error only if writing fails or the node refuses the message at once (see
-// conn.awaitAnswer).
+// dialed.awaitAnswer).
 //
 // If a connection was kept and does not work any more, the message is sent
 // again on a new one. The other node recognizes a repeated message by its ID.
@@ -65,7 +65,7 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.C
 	if features&wire.FeatureAck != 0 {
 		err := s.sendOn(ctx, c, &m, true)
 		if !shouldRetry(ctx, err) || IsBusy(err) {
-			return contextError(ctx, err)
+			return ContextError(ctx, err)
 		}
 		s.features.forget(to) // the node may no longer acknowledge messages
 		if c, err = s.dialConn(ctx, to); err != nil {
@@ -74,7 +74,7 @@ func (s *Server) Send(ctx context.Context, to swim.Peer, body []byte, how wire.C
 	} else if known { // the node does not acknowledge messages
 		m.id = 0
 	}
-	return contextError(ctx, s.sendFirst(ctx, c, to, m.id, body))
+	return ContextError(ctx, s.sendFirst(ctx, c, to, m.id, body))
 }
 
 // outgoing is a user message that is being sent.
@@ -96,10 +96,10 @@ func (s *Server) sendOnIdle(ctx context.Context, m *outgoing) (isDone bool, err 
 	if c == nil {
 		return false, nil
 	}
-	c.nextReader() // releases the memory of earlier acknowledgements
+	c.nextReader(c, true) // releases the memory of earlier acknowledgements
 	const first = false
 	if err := s.sendOn(ctx, c, m, first); !shouldRetry(ctx, err) {
-		return true, contextError(ctx, err)
+		return true, ContextError(ctx, err)
 	}
 	s.idle.drop(m.to) // the other idle connections are probably closed as well
 	return false, nil
@@ -123,13 +123,13 @@ func shouldRetry(ctx context.Context, err error) bool {
 // sendOn sends a message to a node with wire.FeatureAck and waits for the
 // acknowledgement. The parameter first is true if nothing was sent on the
 // connection yet.
-func (s *Server) sendOn(ctx context.Context, c *conn, m *outgoing, first bool) error {
+func (s *Server) sendOn(ctx context.Context, c *dialed, m *outgoing, first bool) error {
 	how := m.how
 	if len(m.body) < minCompressed {
 		how = wire.Uncompressed
 	}
 	stop := c.applyTimeout(ctx, m.timeout)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeAckedUser, m.id, m.body), m.body, first, how))
+	err := wrapTooLarge(s.writeParts(c.nc, c.label, userHead(c.scratch[:], wire.TypeAckedUser, m.id, m.body), m.body, first, how))
 	if err == nil {
 		err = c.readAck(m.id)
 	}
@@ -142,7 +142,7 @@ func (s *Server) sendOn(ctx context.Context, c *conn, m *outgoing, first bool) e
 }
 
 // readAck waits until the other node has accepted a message.
-func (c *conn) readAck(id uint64) error {
+func (c *dialed) readAck(id uint64) error {
 	kind, err := c.next()
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNotAcked, err)
@@ -164,10 +164,10 @@ func (c *conn) readAck(id uint64) error {
 // sendFirst sends a message on a new connection. It is used if this node does
 // not know whether the other node has wire.FeatureAck. The answer shows this.
 // It is also used if the other node does not have this feature. Then id is 0.
-func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64, body []byte) error {
+func (s *Server) sendFirst(ctx context.Context, c *dialed, to swim.Peer, id uint64, body []byte) error {
 	const first = true
 	stop := c.applyContext(ctx)
-	err := wrapTooLarge(s.writeParts(c.conn, c.label, userHead(c.scratch[:], wire.TypeUser, id, body), body, first, wire.AsConfigured))
+	err := wrapTooLarge(s.writeParts(c.nc, c.label, userHead(c.scratch[:], wire.TypeUser, id, body), body, first, wire.AsConfigured))
 	if !errors.Is(err, ErrTooLarge) {
 		err = c.awaitAnswer(err, id)
 	}
@@ -177,7 +177,7 @@ func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64
 	stopped := stop()
 	switch {
 	case err == nil && c.acked && stopped:
-		s.features.set(to, ownFeatures, time.Now())
+		s.features.set(to, OwnFeatures, time.Now())
 		s.idle.put(to, c)
 		return nil
 	case err == nil && c.closedByPeer && id != 0: // the node has read the message, but does not acknowledge messages
@@ -191,7 +191,7 @@ func (s *Server) sendFirst(ctx context.Context, c *conn, to swim.Peer, id uint64
 // node without wire.FeatureAck sends none, but neither does a proxy whose
 // destination does not run. So checkReceiver returns an error unless a node
 // answers a ping.
-func (s *Server) checkReceiver(ctx context.Context, c *conn, to swim.Peer, id uint64) error {
+func (s *Server) checkReceiver(ctx context.Context, c *dialed, to swim.Peer, id uint64) error {
 	const anyName = "" // like the message
 	if err := s.ping(ctx, to, wire.Ping{SeqNo: uint32(id), Node: anyName}, func() {}); err != nil {
 		return fmt.Errorf("%w, and no node answers a ping: %w", errNotAcked, err)
@@ -199,7 +199,7 @@ func (s *Server) checkReceiver(ctx context.Context, c *conn, to swim.Peer, id ui
 	if c.closedByPeer || c.received > 0 {
 		return nil
 	}
-	c.nextReader()
+	c.nextReader(c, true)
 	return c.awaitAnswer(nil, id) // the answer may have arrived meanwhile
 }
 
@@ -224,7 +224,7 @@ func (s *Server) SendFramed(ctx context.Context, to swim.Peer, framed []byte) er
 		return err
 	}
 	defer end()
-	n, err := c.conn.Write(framed)
+	n, err := c.nc.Write(framed)
 	s.Metrics.TCPSent(n)
 	return c.awaitAnswer(err, 0)
 }
@@ -249,7 +249,7 @@ const (
 // answer gives no other reason. id is the ID of the message, or 0 if the other
 // side does not acknowledge messages. If id is 0 and writeErr is nil,
 // awaitAnswer waits only for a node that is near.
-func (c *conn) awaitAnswer(writeErr error, id uint64) error {
+func (c *dialed) awaitAnswer(writeErr error, id uint64) error {
 	wait := refusalWait
 	if id != 0 {
 		wait += 2 * c.connectTime

@@ -48,7 +48,7 @@ func TestDialIgnoresTimeout(t *testing.T) {
 		}
 		env.Join(z, m) // now m starts periodic push/pulls with z
 		time.Sleep(3 * Conf(m).PushPullInterval)
-		env.Eventually(Conf(m).TCPTimeout+time.Second, "the periodic push/pull ends", func() bool { return !Streams(m).InProgress(swim.Routine) })
+		env.Eventually(Conf(m).TCPTimeout+time.Second, "the periodic push/pull ends", func() bool { return !Syncer(m).InProgress(swim.Routine) })
 		for range task.MaxAbandoned {
 			go m.SendReliable(z.LocalNode(), nil)
 		}
@@ -389,7 +389,7 @@ func TestBusyMember(t *testing.T) {
 		})
 		for i, wait := range []time.Duration{150 * time.Millisecond, 5 * time.Second} {
 			release := fillSlots(&Streams(nodes[0]).PushPullSlots)
-			go Streams(nodes[1]).RunPushPull(swim.PushPull{Peer: swim.Peer{Name: "a", Addr: Self(nodes[0]).Addr}})
+			go Syncer(nodes[1]).RunPushPull(swim.PushPull{Peer: swim.Peer{Name: "a", Addr: Self(nodes[0]).Addr}})
 			time.Sleep(wait)
 			release()
 			time.Sleep(time.Second)
@@ -600,7 +600,7 @@ func TestHangingDelegateFreesSlots(t *testing.T) {
 				}
 				close(stuck)
 				synctest.Wait()
-				if n := s.Queries.Abandoned(); n != 0 {
+				if n := Syncer(m).Queries.Abandoned(); n != 0 {
 					t.Errorf("%d abandoned calls are still counted", n)
 				}
 				env.Join(z, m)
@@ -621,7 +621,7 @@ func TestHangingDelegateCallsAreBounded(t *testing.T) {
 			app.Alive = func(*Node) error { <-stuck; return nil }
 		})
 		calls := map[string]func(ctx context.Context) error{ // by the delegate method that they call
-			"LocalState": func(ctx context.Context) error { return ErrorOf(Streams(m).State(ctx, false, 0)) },
+			"LocalState": func(ctx context.Context) error { return ErrorOf(Syncer(m).State(ctx, false, 0)) },
 		}
 		for method, call := range calls {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -977,7 +977,7 @@ func referenceStream(conn net.Conn, deliver func()) {
 func TestOlderNodeTakesAddress(t *testing.T) {
 	for name, use := range map[string]func(from *Memberlist, to *Node) error{
 		"push/pull": func(from *Memberlist, to *Node) error { // like the periodic push/pulls
-			return Streams(from).PushPull(context.Background(), swim.Peer{Name: to.Name, Addr: netip.MustParseAddrPort(to.Address())}, swim.Routine)
+			return Syncer(from).PushPull(context.Background(), swim.Peer{Name: to.Name, Addr: netip.MustParseAddrPort(to.Address())}, swim.Routine)
 		},
 		"user message": func(from *Memberlist, to *Node) error { return from.SendReliable(to, make([]byte, 1000)) },
 	} {

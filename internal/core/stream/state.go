@@ -27,32 +27,22 @@ const (
 	stateSlack = 4 << 10
 )
 
-// LocalState is the state of this node for a push/pull. User is sent after
-// Members.
-type LocalState struct {
-	Members []byte // the encoded members, followed by the application's state if that is short
-	User    []byte // the application's state if it is long; not a copy
-}
-
-// size returns the number of bytes before compression and encryption.
-func (s *LocalState) size() int { return len(s.Members) + len(s.User) }
-
 // minSeparate is the size in bytes from which the application's state is not
 // copied. For shorter ones, a second write costs more than the copy.
 const minSeparate = 64 << 10
 
 // State returns this node's state for a push/pull. The state announces the
 // given features.
-func (s *Server) State(ctx context.Context, join bool, features wire.Features) (LocalState, error) {
+func (s *Syncer) State(ctx context.Context, join bool, features wire.Features) (State, error) {
 	user, err := s.userState(ctx, join, features)
 	if err != nil {
-		return LocalState{}, err
+		return State{}, err
 	}
 	return s.encodeState(user, join, features), nil
 }
 
 // userState returns the application's state, unless the features leave it out.
-func (s *Server) userState(ctx context.Context, join bool, features wire.Features) ([]byte, error) {
+func (s *Syncer) userState(ctx context.Context, join bool, features wire.Features) ([]byte, error) {
 	app := s.App()
 	if app == nil || features&wire.FeatureMembersOnly != 0 {
 		return nil, nil
@@ -72,8 +62,8 @@ func (s *Server) userState(ctx context.Context, join bool, features wire.Feature
 }
 
 // encodeState returns the members of this node, followed by user.
-func (s *Server) encodeState(user []byte, join bool, features wire.Features) LocalState {
-	members := s.pool.getBytes(int(s.stateSize.Load()) + stateSlack)
+func (s *Syncer) encodeState(user []byte, join bool, features wire.Features) State {
+	members := s.Streams.Pool.GetBytes(int(s.stateSize.Load()) + stateSlack)
 	head := wire.PushPullHeader{UserStateLen: len(user), Join: join, Features: features}
 	s.Engine.View(func(m *swim.Machine) {
 		head.Nodes = m.NumRows()
@@ -83,20 +73,11 @@ func (s *Server) encodeState(user []byte, join bool, features wire.Features) Loc
 		members, user = append(members, user...), nil
 	}
 	s.stateSize.Store(int64(len(members)))
-	return LocalState{Members: members, User: user}
-}
-
-// readState reads the state of the other node.
-func (c *conn) readState() (*wire.State, error) {
-	state, err := c.in.PushPull()
-	if err == nil {
-		c.server.Metrics.SizeRemote(c.received)
-	}
-	return state, err
+	return State{Members: members, User: user}
 }
 
 // approve calls the Merge delegate if join is set, and returns its error.
-func (s *Server) approve(ctx context.Context, theirs *wire.State, join bool) error {
+func (s *Syncer) approve(ctx context.Context, theirs *wire.State, join bool) error {
 	merge := s.Merge()
 	if merge == nil || !join {
 		return nil
@@ -112,7 +93,7 @@ func (s *Server) approve(ctx context.Context, theirs *wire.State, join bool) err
 // were not present before. If it returns an error, it has merged none. joining
 // is set if the state is the response to a join or a reconnect of this node: see
 // swim.Machine.MergeJoinReply.
-func (s *Server) mergeMembers(ctx context.Context, theirs *wire.State, joining bool) (joined int, err error) {
+func (s *Syncer) mergeMembers(ctx context.Context, theirs *wire.State, joining bool) (joined int, err error) {
 	rows := theirs.Rows
 	if s.Admission.Enabled() {
 		if rows, err = s.admit(ctx, rows); err != nil {
@@ -131,8 +112,8 @@ func (s *Server) mergeMembers(ctx context.Context, theirs *wire.State, joining b
 	return joined, nil
 }
 
-// admit removes the alive members that Options.Admission refuses.
-func (s *Server) admit(ctx context.Context, rows []wire.Row) ([]wire.Row, error) {
+// admit removes the alive members that Config.Admission refuses.
+func (s *Syncer) admit(ctx context.Context, rows []wire.Row) ([]wire.Row, error) {
 	admitted := rows[:0]
 	for _, row := range rows {
 		if row.State == int(swim.Alive) {
@@ -155,17 +136,17 @@ func (s *Server) admit(ctx context.Context, rows []wire.Row) ([]wire.Row, error)
 
 // mergeUserOrDrop is mergeUser for a push/pull for which no user waits. If the
 // backlog is full, the state is dropped: the next push/pull brings a newer one.
-func (s *Server) mergeUserOrDrop(r result, join bool) error {
+func (s *Syncer) mergeUserOrDrop(r result, join bool) error {
 	if len(r.user) == 0 {
 		return nil
 	}
-	size := len(r.user) + goroutineCost
-	if !s.Backlog.Take(size, false) {
+	size := len(r.user) + GoroutineCost
+	if !s.Streams.Backlog.Take(size, false) {
 		r.transfer.end(false)
-		s.Metrics.Drop(classify(ErrBacklog))
+		s.Streams.CountDrop(ErrBacklog)
 		return ErrBacklog
 	}
-	defer s.Backlog.Release(size)
+	defer s.Streams.Backlog.Release(size)
 	s.mergeUser(context.Background(), r.user, join, r.transfer)
 	return nil
 }
@@ -173,7 +154,7 @@ func (s *Server) mergeUserOrDrop(r result, join bool) error {
 // mergeUser passes the application state of another node to the application. It
 // first waits until the membership events are delivered, because the
 // application must know a member before it receives the state of that member.
-func (s *Server) mergeUser(ctx context.Context, state []byte, join bool, t *transfer) {
+func (s *Syncer) mergeUser(ctx context.Context, state []byte, join bool, t *transfer) {
 	defer t.end(true)
 	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
 	if app := s.App(); app != nil && len(state) > 0 {

@@ -24,7 +24,7 @@ import (
 
 const (
 	// The progress of a join is sampled samplesPerTimeout times in
-	// Options.Timeout, but at least once a second. It may yield after two samples,
+	// Config.Timeout, but at least once a second. It may yield after two samples,
 	// so the first state arrives a fifth of the timeout later than without the
 	// other seeds. Shorter samples would mistake TCP's slow start for a full line.
 	samplesPerTimeout = 10
@@ -52,7 +52,7 @@ func (s sample) bytesIn(d time.Duration, n int64) float64 {
 }
 
 // isProgress reports whether n bytes in the period are more than a trickle.
-func (s sample) isProgress(n int64) bool { return s.bytesIn(time.Second, n) >= minRate }
+func (s sample) isProgress(n int64) bool { return s.bytesIn(time.Second, n) >= MinRate }
 
 // isLate reports whether the join misses its deadline at this rate.
 func (s sample) isLate() bool { return float64(s.missing) > s.bytesIn(s.left, s.own) }
@@ -142,18 +142,18 @@ func (t *turn) enqueue() {
 
 // inTurn calls try, which does the push/pull of a join with o.meter, and calls it
 // again if other joins have crowded it out.
-func (s *Server) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try func(context.Context) error) error {
+func (s *Syncer) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try func(context.Context) error) error {
 	t := &turn{line: &s.line, begin: make(chan struct{}, 1)}
 	defer t.occupy(false)
 	for tries := 1; ; tries++ {
-		o.meter = &meter{total: &s.line.moved}
+		o.meter = &Meter{Total: &s.line.moved}
 		isLast := tries == maxJoinTries
 		isCrowdedOut, err := t.try(ctx, o.meter, s.Timeout, !isLast, try)
 		if !isCrowdedOut || isLast || ctx.Err() != nil {
 			return err
 		}
 		if waitErr := t.wait(ctx, s.Tasks.Closed()); waitErr != nil {
-			return &interruptedError{waitErr}
+			return Interrupted(waitErr)
 		}
 		if p.Purpose != swim.Join && s.hasMemberAt(p.Peer) {
 			return errSuperfluous
@@ -163,7 +163,7 @@ func (s *Server) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try f
 
 // try calls f and watches its progress. It reports whether f has failed for lack
 // of bandwidth or memory that other joins have used.
-func (t *turn) try(ctx context.Context, m *meter, timeout time.Duration, mayYield bool, f func(context.Context) error) (isCrowdedOut bool, _ error) {
+func (t *turn) try(ctx context.Context, m *Meter, timeout time.Duration, mayYield bool, f func(context.Context) error) (isCrowdedOut bool, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watched := make(chan struct{})
@@ -176,13 +176,13 @@ func (t *turn) try(ctx context.Context, m *meter, timeout time.Duration, mayYiel
 	hasYielded := ctx.Err() != nil
 	cancel()
 	<-watched
-	ranOut := (isTimeout(err) || IsInterrupted(err)) && t.latest.isCrowded() // the length was not known in time
-	return err != nil && hasYielded || ranOut || errors.Is(err, errMemory), err
+	ranOut := (IsTimeout(err) || IsInterrupted(err)) && t.latest.isCrowded() // the length was not known in time
+	return err != nil && hasYielded || ranOut || errors.Is(err, ErrMemory), err
 }
 
 // watch samples a try, and decides whether it occupies the line. It returns when
 // ctx is done, or the try must yield.
-func (t *turn) watch(ctx context.Context, m *meter, timeout time.Duration, mayYield bool) {
+func (t *turn) watch(ctx context.Context, m *Meter, timeout time.Duration, mayYield bool) {
 	period := min(max(timeout/samplesPerTimeout, time.Millisecond), time.Second)
 	ticker := time.NewTicker(period)
 	defer ticker.Stop()
@@ -196,12 +196,12 @@ func (t *turn) watch(ctx context.Context, m *meter, timeout time.Duration, mayYi
 		case <-ctx.Done():
 			return
 		}
-		r, newTotal, previous := m.read(), t.line.moved.Load(), t.latest
+		r, newTotal, previous := m.Read(), t.line.moved.Load(), t.latest
 		t.latest = sample{
-			period: period, own: r.moved - moved, total: newTotal - total,
-			size: r.moved + r.missing, missing: r.missing, left: time.Until(r.deadline), atMost: timeout,
+			period: period, own: r.Moved - moved, total: newTotal - total,
+			size: r.Moved + r.Missing, missing: r.Missing, left: time.Until(r.Deadline), atMost: timeout,
 		}
-		moved, total = r.moved, newTotal
+		moved, total = r.Moved, newTotal
 		isLate := previous.isLate() && t.latest.isLate() // the first sample covers only a part of its period
 		if isLate && mayYield && t.latest.isCrowded() {
 			return
@@ -215,7 +215,7 @@ func (t *turn) watch(ctx context.Context, m *meter, timeout time.Duration, mayYi
 }
 
 // hasMemberAt reports whether another living member has the address of a peer.
-func (s *Server) hasMemberAt(p swim.Peer) (found bool) {
+func (s *Syncer) hasMemberAt(p swim.Peer) (found bool) {
 	s.Engine.View(func(m *swim.Machine) { found = m.HasOtherAt(p.Addr) })
 	return found
 }

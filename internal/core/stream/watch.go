@@ -46,7 +46,7 @@ func (s *Server) RunWatch(w swim.Watch) {
 
 // watch opens a watch stream and waits for its end.
 func (s *Server) watch(w swim.Watch) swim.WatchEnd {
-	if !s.mayPing(w.Name) {
+	if !s.MayPing(w.Name) {
 		return swim.WatchDeclined
 	}
 	c, end, err := s.dial(context.Background(), w.Peer)
@@ -62,7 +62,7 @@ func (s *Server) watch(w swim.Watch) swim.WatchEnd {
 		return swim.WatchDeclined
 	}
 	c.becomeIdle(time.Time{})
-	s.watched.Store(w.Seq, c.conn) // first, because Unwatch may follow the next step at once
+	s.watched.Store(w.Seq, c.nc) // first, because Unwatch may follow the next step at once
 	defer s.watched.Delete(w.Seq)
 	wanted := false
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { wanted = m.WatchOpened(now, w.Seq) })
@@ -117,7 +117,7 @@ func (s *Server) hasWatches() (open bool) {
 func (c *conn) becomeIdle(deadline time.Time) {
 	c.releaseMemory()
 	c.setReadDeadline(deadline)
-	inner := c.conn
+	inner := c.nc
 	if encrypted, ok := inner.(interface{ NetConn() net.Conn }); ok {
 		inner = encrypted.NetConn()
 	}
@@ -128,8 +128,8 @@ func (c *conn) becomeIdle(deadline time.Time) {
 
 // answerWatch answers the ping that opens a watch stream. If this node agrees,
 // it keeps the stream open until either side ends it.
-func (c *conn) answerWatch(seq uint32) error {
-	s, w := c.server, newWatcher(c.conn)
+func (c *served) answerWatch(seq uint32) error {
+	s, w := c.server, newWatcher(c.nc)
 	c.becomeIdle(time.Now().Add(maxWatchTime))
 	// The watcher is added before the machine is asked. So a node that leaves
 	// at this moment either says goodbye, or does not agree.
@@ -141,7 +141,7 @@ func (c *conn) answerWatch(seq uint32) error {
 	}
 	c.releaseSlot()
 	c.leaveSource()
-	if _, err := c.conn.Read(c.scratch[:1]); !isClosed(err) {
+	if _, err := c.nc.Read(c.scratch[:1]); !isClosed(err) {
 		w.sayGoodbye()
 	}
 	return nil

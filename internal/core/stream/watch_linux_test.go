@@ -29,7 +29,7 @@ func TestIdleStreamSendsNoKeepalives(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := NewServer(Options{})
-		newConn(s, nc, &s.DialedBytes).becomeIdle(time.Time{})
+		newDialed(s, nc).becomeIdle(time.Time{})
 		on := -1
 		_ = raw.Control(func(fd uintptr) { on, err = syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE) })
 		if on != 0 {

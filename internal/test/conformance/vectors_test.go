@@ -1310,7 +1310,7 @@ func sendPushPull(t *testing.T, v *vector, captured []byte) []byte {
 	if state.Join {
 		reason = swim.Join
 	}
-	if err := Streams(r.m).PushPull(t.Context(), swim.Peer{Addr: netip.MustParseAddrPort("10.0.0.2:7946")}, reason); err != nil {
+	if err := Syncer(r.m).PushPull(t.Context(), swim.Peer{Addr: netip.MustParseAddrPort("10.0.0.2:7946")}, reason); err != nil {
 		t.Error(err)
 	}
 	synctest.Wait()

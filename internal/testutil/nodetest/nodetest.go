@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
+
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/emulation"
 	"github.com/memberlist/memberlist/internal/core/engine"
@@ -732,6 +733,9 @@ func Engine(m *memberlist.Memberlist) *engine.Engine { return Parts(m).Engine }
 
 // Streams returns the server for the streams of a node.
 func Streams(m *memberlist.Memberlist) *stream.Server { return Parts(m).Streams }
+
+// Syncer returns the part of a node that does push/pulls.
+func Syncer(m *memberlist.Memberlist) *stream.Syncer { return Parts(m).Syncer }
 
 // Metrics returns what a node uses to record metrics.
 func Metrics(m *memberlist.Memberlist) *telemetry.Recorder {

@@ -1,0 +1,140 @@
+package stream
+
+// This file opens streams to other nodes.
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/task"
+)
+
+// dialed is a stream that this node has opened.
+type dialed struct {
+	conn
+	connectTime  time.Duration
+	follower     Follower // of a push/pull
+	isCut        bool     // a read has failed after the first bytes of the response
+	ack          wire.Ack // the latest acknowledgement
+	acked        bool     // the other side has acknowledged a message
+	closedByPeer bool     // the other side has closed the stream without an answer
+}
+
+// newDialed returns the state of a new stream.
+func newDialed(s *Server, nc net.Conn) *dialed {
+	c := &dialed{conn: conn{server: s, nc: nc, label: s.Label, quota: &s.DialedBytes}}
+	c.nextReader(c, false)
+	return c
+}
+
+// Read implements io.Reader.
+func (c *dialed) Read(b []byte) (int, error) {
+	f := &c.follower
+	if f.MayOverrun != nil {
+		c.setReadDeadline(c.responseDeadline())
+	}
+	n, err := c.read(b)
+	if f.Responds != nil && n > 0 && n == c.received {
+		f.Responds()
+	}
+	if f.Meter != nil {
+		f.Meter.add(n, c.in.Missing()-n, c.deadline)
+	}
+	c.isCut = err != nil && n == 0 && c.received > 0
+	return n, err
+}
+
+// dial opens a stream. Its reads and writes fail when ctx is done, or Timeout
+// has passed. The caller must call the returned function end to close the
+// stream.
+func (s *Server) dial(ctx context.Context, to swim.Peer) (c *dialed, end func(), err error) {
+	if c, err = s.dialConn(ctx, to); err != nil {
+		return nil, nil, err
+	}
+	stop := c.applyContext(ctx)
+	return c, func() {
+		stop()
+		c.end()
+	}, nil
+}
+
+// dialConn opens a stream. The caller must close it with conn.end.
+func (s *Server) dialConn(ctx context.Context, to swim.Peer) (*dialed, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	begun := time.Now()
+	conn, err := s.connect(ctx, to)
+	if err != nil {
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			err = errTimeout // Options.Timeout has passed, not the deadline of ctx
+		}
+		return nil, err
+	}
+	s.Metrics.TCPConnect()
+	c := newDialed(s, conn)
+	c.connectTime, c.closeConn = time.Since(begun), s.track(conn)
+	return c, nil
+}
+
+// applyContext sets the deadline of a stream that this node opened: the
+// deadline of ctx, but at most Timeout from now. Until stop is called, reads
+// and writes also end when ctx is canceled. stop returns false if ctx is done: then
+// the stream must not be used any more.
+func (c *dialed) applyContext(ctx context.Context) (stop func() bool) {
+	return c.applyTimeout(ctx, c.server.Timeout)
+}
+
+// applyTimeout is applyContext with another timeout.
+func (c *dialed) applyTimeout(ctx context.Context, timeout time.Duration) (stop func() bool) {
+	c.deadline = deadlineAfter(ctx, timeout)
+	c.setDeadline(c.deadline)
+	if ctx.Done() == nil {
+		return func() bool { return true }
+	}
+	return context.AfterFunc(ctx, func() { c.nc.SetDeadline(longAgo) })
+}
+
+// endLater calls end on another goroutine, because closing may take long: see
+// Server.Close.
+func (c *dialed) endLater() {
+	if !c.server.Tasks.Go(c.end) {
+		c.end()
+	}
+}
+
+// deadlineAfter returns the time that is timeout from now, or the deadline of
+// ctx if that is earlier.
+func deadlineAfter(ctx context.Context, timeout time.Duration) time.Time {
+	limit := time.Now().Add(timeout)
+	if d, ok := ctx.Deadline(); ok && d.Before(limit) {
+		return d
+	}
+	return limit
+}
+
+// connect calls the Dialer on another goroutine, because a Dialer cannot be
+// canceled and may ignore its timeout.
+func (s *Server) connect(ctx context.Context, to swim.Peer) (net.Conn, error) {
+	deadline := deadlineAfter(ctx, s.Timeout)
+	limited, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	var conn net.Conn
+	var dialErr error
+	err := s.dials.CallOr(limited, func() { conn, dialErr = s.Dialer.Dial(to, time.Until(deadline)) }, func() {
+		if dialErr == nil && conn != nil { // if dialErr is not nil, conn may be an interface with a nil pointer
+			conn.Close()
+		}
+	})
+	switch {
+	case errors.Is(err, task.ErrBlocked):
+		return nil, ErrDialsHang
+	case err != nil:
+		return nil, CallError(err)
+	}
+	return conn, dialErr
+}

@@ -1,0 +1,223 @@
+package stream
+
+// This file has what all push/pulls that this node begins have in common.
+// pushPullMembers sends the requests that swim.Exchange chooses, asks the Merge
+// delegate, and merges the members.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+// preview requests the members that another node knows and passes them to the
+// Merge delegate. It sends no members to the other node. Without a Merge
+// delegate it does nothing.
+func (s *Syncer) preview(ctx context.Context, with swim.Peer, o *outbound) error {
+	if s.Merge() == nil {
+		return nil
+	}
+	theirs, err := s.exchange(ctx, swim.PushPull{Peer: with, Purpose: swim.Preview}, o)
+	if err != nil {
+		return err
+	}
+	if err := s.approve(ctx, theirs, true); err != nil {
+		return err // the Merge delegate may still read theirs, so it is not reused
+	}
+	s.Streams.Pool.PutState(theirs)
+	return nil
+}
+
+// Members returns the members that another node knows. It sends none to it.
+func (s *Syncer) Members(ctx context.Context, of swim.Peer) ([]wire.Row, error) {
+	theirs, err := s.fetchState(ctx, &swim.Exchange{PushPull: swim.PushPull{Peer: of}, Request: swim.Request{Empty: true}}, new(outbound))
+	if err != nil {
+		return nil, err
+	}
+	return theirs.Rows, nil
+}
+
+// result is the result of a push/pull.
+type result struct {
+	user     []byte    // the state of the application
+	transfer *transfer // of that state
+	joined   int       // number of members that were not present before
+}
+
+// outbound is what the requests of one push/pull have in common.
+type outbound struct {
+	transfer *transfer
+	meter    *Meter        // may be nil
+	took     time.Duration // the latest request and its response
+
+	// The application is asked for its state only once. For a retry, it would
+	// return all that other seeds have sent meanwhile.
+	user    []byte
+	holding wire.Features // before that call
+	hasUser bool
+}
+
+// pushPullMembers does a push/pull and merges the members. The caller handles
+// the application's state, and ends the transfer.
+func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbound) (r result, err error) {
+	if p.Purpose.Joins() && p.Purpose != swim.Join { // the user has not named the other node
+		if err := s.preview(ctx, p.Peer, o); err != nil {
+			return result{}, err
+		}
+	}
+	begun := time.Now()
+	theirs, err := s.exchange(ctx, p, o)
+	if err != nil {
+		return result{}, err
+	}
+	s.Metrics.PushPull(time.Since(begun))
+	o.transfer.receive(theirs, p.Purpose.Joins())
+	if err := s.approve(ctx, theirs, p.Purpose.Joins()); err != nil {
+		return result{}, err
+	}
+	r = result{user: theirs.User, transfer: o.transfer}
+	r.joined, err = s.mergeMembers(ctx, theirs, p.Purpose.Joins())
+	if err != nil {
+		return result{}, err
+	}
+	s.Streams.Pool.PutState(theirs)
+	return r, nil
+}
+
+// exchange sends the requests of a swim.Exchange, and returns what may be merged
+// of the last response.
+func (s *Syncer) exchange(ctx context.Context, p swim.PushPull, o *outbound) (*wire.State, error) {
+	var x swim.Exchange
+	s.Engine.View(func(m *swim.Machine) { x = m.Begin(p) })
+	for {
+		theirs, err := s.fetchState(ctx, &x, o)
+		refused := IsAnswer(err, wire.OtherCluster)
+		switch {
+		case refused && x.Refused():
+			continue
+		case refused:
+			return nil, swim.ErrOtherCluster
+		case err != nil:
+			return nil, err
+		}
+		var again bool
+		s.Engine.View(func(m *swim.Machine) { again, err = m.Response(&x, theirs) })
+		if !again {
+			return theirs, err
+		}
+		s.Streams.Pool.PutState(theirs)
+	}
+}
+
+// fetchState connects to another node, sends one request and returns the state
+// of the other node.
+func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) (*wire.State, error) {
+	call, ours, err := s.prepare(ctx, x, o)
+	if err != nil {
+		return nil, ContextError(ctx, err)
+	}
+	defer call.Close()
+	follower := Follower{Meter: o.meter, Responds: o.transfer.arrive}
+	if x.Request.Join {
+		follower.MayOverrun = s.expectsState // a slow seed does not hold up a join that another one has answered
+	}
+	o.transfer.connect()
+	begun := time.Now()
+	theirs, err := call.Exchange(ctx, ours, follower)
+	o.took = time.Since(begun)
+	if errors.Is(err, ErrFeaturesLost) {
+		return s.fetchState(ctx, x, o)
+	}
+	return theirs, err
+}
+
+// prepare encodes this node's state and then connects, so that the other side
+// does not have to wait for Delegate.LocalState. In three cases it connects first:
+//   - This node has left and joins again. It becomes a member again only if the
+//     other node accepts the connection.
+//   - This node has to determine its advertised address from the connection.
+//     The state contains this address.
+//   - This node has the cluster's state, and looks for a seed or a failed member.
+//     A process that starts there is ready with the state in this request, so that
+//     must not be older than the process.
+func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (call *Call, ours State, err error) {
+	with, p := x.Peer, x.Purpose
+	if x.Request.Empty {
+		call, err = s.Streams.Call(ctx, with)
+		head := wire.PushPullHeader{Features: OwnFeatures | cmp.Or(x.Request.Features, wire.FeatureMembersOnly)}
+		return call, State{Members: head.Append(nil)}, err
+	}
+	join, features := x.Request.Join, x.Request.Features|OwnFeatures
+	left := p.Joins() && s.hasLeft()
+	if left && p != swim.Join {
+		return nil, ours, ErrLeft
+	}
+	rejoins := left && !s.isSerfReconnect(with)
+	mayFill := join && p != swim.Join && s.holding() == 0
+	connectFirst := rejoins || mayFill || !left && s.Address.WouldChange(with)
+	if !connectFirst {
+		if ours, err = s.requestedState(ctx, o, join, features); err == nil {
+			call, err = s.Streams.Call(ctx, with)
+		}
+		if err == nil {
+			s.Address.Connected(call.Conn(), true) // true: the state is encoded already
+		}
+		return call, ours, err
+	}
+	if call, err = s.Streams.Call(ctx, with); err != nil {
+		return nil, ours, err
+	}
+	s.Address.Connected(call.Conn(), false) // false: the state is encoded below
+	if rejoins {
+		s.Rejoin(ctx)
+	}
+	if ours, err = s.requestedState(ctx, o, join, features); err != nil {
+		call.Close()
+	}
+	return call, ours, err
+}
+
+// requestedState returns this node's state for a request.
+func (s *Syncer) requestedState(ctx context.Context, o *outbound, join bool, features wire.Features) (_ State, err error) {
+	if !o.hasUser {
+		o.holding = s.holding()
+		o.user, err = s.userState(ctx, join, features)
+		if err != nil {
+			return State{}, err
+		}
+		o.hasUser = true
+	}
+	return s.encodeState(o.user, join, features|o.holding), nil
+}
+
+// hasLeft reports whether this node has left and has not rejoined.
+func (s *Syncer) hasLeft() (left bool) {
+	s.Engine.View(func(m *swim.Machine) { left = m.HasLeft() })
+	return left
+}
+
+// LeaveGrace is the time after Leave in which a Join of a failed member does
+// not make this node a member again. Serf goes on to join failed members for
+// some seconds after Leave.
+const LeaveGrace = 10 * time.Second
+
+// isSerfReconnect reports whether a Join after Leave is probably a call of
+// Serf, which joins failed members to reconnect to them. Serf continues to do
+// so for some seconds after Leave. This must not make the node a member again.
+// The result is true if the peer has the address of a failed member, and
+// LeaveGrace has not passed since Leave.
+func (s *Syncer) isSerfReconnect(with swim.Peer) (failed bool) {
+	s.Engine.View(func(m *swim.Machine) {
+		if time.Since(m.Self().Since) >= LeaveGrace { // Since is the time of Leave
+			return
+		}
+		for row := range m.All {
+			failed = failed || row.State == swim.Dead && row.Addr == with.Addr
+		}
+	})
+	return failed
+}
