@@ -10,6 +10,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/core/join"
 	"github.com/memberlist/memberlist/internal/core/readiness"
+	"github.com/memberlist/memberlist/internal/core/statesync"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -49,7 +50,7 @@ var (
 // whose names the documentation should not show.
 var (
 	errShutdown     = stream.ErrClosed
-	errLeft         = stream.ErrLeft
+	errLeft         = statesync.ErrLeft
 	errRefused      = readiness.ErrRefused
 	errTooLarge     = stream.ErrTooLarge
 	errNameRequired = errors.New("a node name is required (" + wordsNameRequired + ")")

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	. "github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/statesync"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
@@ -369,7 +369,7 @@ func TestJoinOfItselfIsLogged(t *testing.T) {
 }
 
 // Serf joins failed members in the background, and continues to do so for some
-// seconds after Leave. In the first 10 s (stream.LeaveGrace), such a Join must
+// seconds after Leave. In the first 10 s (statesync.LeaveGrace), such a Join must
 // not make the node a member again. Later it does.
 func TestReconnectAfterLeave(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
@@ -394,7 +394,7 @@ func TestReconnectAfterLeave(t *testing.T) {
 			if got := Names(c); a.LocalNode().State != want.state || got != want.members {
 				t.Errorf("a is %v, c sees %q; want %v and %q", a.LocalNode().State, got, want.state, want.members)
 			}
-			time.Sleep(stream.LeaveGrace)
+			time.Sleep(statesync.LeaveGrace)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/bulk"
 	"github.com/memberlist/memberlist/internal/core/engine"
 	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/statesync"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
@@ -18,7 +19,7 @@ type Parts[C any] struct {
 	Config   *C // with defaults
 	Engine   *engine.Engine
 	Streams  *stream.Server
-	Syncer   *stream.Syncer
+	Syncer   *statesync.Syncer
 	Bulk     *bulk.Broadcaster // nil if large broadcasts are disabled
 	Resolver *join.Resolver
 	Metrics  *telemetry.Recorder

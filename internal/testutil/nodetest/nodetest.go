@@ -26,6 +26,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/emulation"
 	"github.com/memberlist/memberlist/internal/core/engine"
 	"github.com/memberlist/memberlist/internal/core/inspect"
+	"github.com/memberlist/memberlist/internal/core/statesync"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -735,7 +736,7 @@ func Engine(m *memberlist.Memberlist) *engine.Engine { return Parts(m).Engine }
 func Streams(m *memberlist.Memberlist) *stream.Server { return Parts(m).Streams }
 
 // Syncer returns the part of a node that does push/pulls.
-func Syncer(m *memberlist.Memberlist) *stream.Syncer { return Parts(m).Syncer }
+func Syncer(m *memberlist.Memberlist) *statesync.Syncer { return Parts(m).Syncer }
 
 // Metrics returns what a node uses to record metrics.
 func Metrics(m *memberlist.Memberlist) *telemetry.Recorder {

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file runs the push/pulls that the swim.Machine requests.
 
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/util/logging"
 )
@@ -17,7 +18,7 @@ import (
 func (s *Syncer) RunPushPull(x swim.PushPull) {
 	release, ok := s.takeSlotFor(x.Purpose)
 	if !ok {
-		s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, 0, ErrBusy) })
+		s.Engine.Step(func(m *swim.Machine, now time.Time) { m.PushPullDone(now, x, 0, stream.ErrBusy) })
 		return
 	}
 	started := s.Tasks.Go(func() {

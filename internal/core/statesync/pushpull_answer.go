@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file answers the push/pulls that other nodes begin.
 
@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/address"
@@ -21,7 +22,7 @@ import (
 var errReconnectRefused = errors.New("the reconnect is refused")
 
 // AnswerPushPull implements stream.Options.AnswerPushPull.
-func (s *Syncer) AnswerPushPull(r Request) error {
+func (s *Syncer) AnswerPushPull(r stream.Request) error {
 	const isJoin = false // of this node
 	t := s.beginTransfer(isJoin)
 	t.arrive()
@@ -41,7 +42,7 @@ func (s *Syncer) AnswerPushPull(r Request) error {
 
 // mergePushPull reads the state of the other node, answers with this node's
 // state and merges the members.
-func (s *Syncer) mergePushPull(r Request, t *transfer) (*wire.State, error) {
+func (s *Syncer) mergePushPull(r stream.Request, t *transfer) (*wire.State, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), r.Deadline())
 	defer cancel()
 	begun, isNewcomer := time.Now(), s.gate.isNewcomer()
@@ -69,7 +70,7 @@ func isJoinByMember(theirs *wire.State) bool {
 
 // answerState reads the state of the other node and answers with this node's
 // state. It returns the state that it has read.
-func (s *Syncer) answerState(ctx context.Context, r Request, t *transfer) (*wire.State, error) {
+func (s *Syncer) answerState(ctx context.Context, r stream.Request, t *transfer) (*wire.State, error) {
 	theirs, err := r.Read()
 	if err != nil {
 		return nil, err
@@ -106,7 +107,7 @@ func (s *Syncer) answerState(ctx context.Context, r Request, t *transfer) (*wire
 }
 
 // responseTo returns this node's state for the response to a request.
-func (s *Syncer) responseTo(ctx context.Context, theirs *wire.State) (State, error) {
+func (s *Syncer) responseTo(ctx context.Context, theirs *wire.State) (stream.State, error) {
 	switch {
 	case theirs.Features == 0: // the other node ignores features, like hashicorp/memberlist
 		return s.State(ctx, theirs.Join, 0)
@@ -115,7 +116,7 @@ func (s *Syncer) responseTo(ctx context.Context, theirs *wire.State) (State, err
 	case theirs.Features&wire.FeaturePull != 0:
 		return s.stateForPull(ctx)
 	}
-	return s.State(ctx, theirs.Join, OwnFeatures|s.holding()|theirs.Features&wire.FeatureMembersOnly)
+	return s.State(ctx, theirs.Join, stream.OwnFeatures|s.holding()|theirs.Features&wire.FeatureMembersOnly)
 }
 
 // maxJoining is the time for which a member may still join through further

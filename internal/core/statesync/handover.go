@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file hands the application's state over to a member, if this node leaves
 // before gossip has spread its broadcasts.
@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -125,7 +126,7 @@ func (s *Syncer) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim
 				continue
 			}
 			open++
-			s.Tasks.Go(func() { results <- s.offer(ctx, heir, user, &Meter{Total: &moved}) })
+			s.Tasks.Go(func() { results <- s.offer(ctx, heir, user, &stream.Meter{Total: &moved}) })
 		case err = <-results:
 			if err == nil {
 				return nil
@@ -142,14 +143,14 @@ func (s *Syncer) offerInTurn(ctx context.Context, user []byte, heirs <-chan swim
 			}
 			return err
 		case <-s.Tasks.Closed():
-			return ErrClosed
+			return stream.ErrClosed
 		}
 	}
 	return err
 }
 
 // offer does a handover with one member.
-func (s *Syncer) offer(ctx context.Context, heir swim.Peer, user []byte, m *Meter) error {
+func (s *Syncer) offer(ctx context.Context, heir swim.Peer, user []byte, m *stream.Meter) error {
 	o := &outbound{meter: m, user: user, hasUser: true}
 	theirs, err := s.exchange(ctx, swim.PushPull{Peer: heir, MembersOnly: true}, o)
 	if err != nil {
@@ -176,9 +177,9 @@ func (s *Syncer) inherit(ctx context.Context, user []byte) error {
 	case s.inheritance.leaving.Load(), s.hasLeft():
 		return wire.Leaving
 	}
-	size := len(user) + GoroutineCost
+	size := len(user) + stream.GoroutineCost
 	if !s.Streams.Backlog.Take(size, false) {
-		return ErrBacklog
+		return stream.ErrBacklog
 	}
 	kept := make(chan bool, 1)
 	s.Tasks.Go(func() {
@@ -191,9 +192,9 @@ func (s *Syncer) inherit(ctx context.Context, user []byte) error {
 			return wire.NotKept
 		}
 	case <-ctx.Done():
-		return ErrBacklog
+		return stream.ErrBacklog
 	case <-s.Tasks.Closed():
-		return ErrClosed
+		return stream.ErrClosed
 	}
 	if s.inheritance.leaving.Load() { // if it has left meanwhile, its row shows that
 		return wire.Leaving

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file has what all push/pulls that this node begins have in common.
 // pushPullMembers sends the requests that swim.Exchange chooses, asks the Merge
@@ -10,6 +10,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -51,7 +52,7 @@ type result struct {
 // outbound is what the requests of one push/pull have in common.
 type outbound struct {
 	transfer *transfer
-	meter    *Meter        // may be nil
+	meter    *stream.Meter // may be nil
 	took     time.Duration // the latest request and its response
 
 	// The application is asked for its state only once. For a retry, it would
@@ -95,7 +96,7 @@ func (s *Syncer) exchange(ctx context.Context, p swim.PushPull, o *outbound) (*w
 	s.Engine.View(func(m *swim.Machine) { x = m.Begin(p) })
 	for {
 		theirs, err := s.fetchState(ctx, &x, o)
-		refused := IsAnswer(err, wire.OtherCluster)
+		refused := stream.IsAnswer(err, wire.OtherCluster)
 		switch {
 		case refused && x.Refused():
 			continue
@@ -118,10 +119,10 @@ func (s *Syncer) exchange(ctx context.Context, p swim.PushPull, o *outbound) (*w
 func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) (*wire.State, error) {
 	call, ours, err := s.prepare(ctx, x, o)
 	if err != nil {
-		return nil, ContextError(ctx, err)
+		return nil, stream.ContextError(ctx, err)
 	}
 	defer call.Close()
-	follower := Follower{Meter: o.meter, Responds: o.transfer.arrive}
+	follower := stream.Follower{Meter: o.meter, Responds: o.transfer.arrive}
 	if x.Request.Join {
 		follower.MayOverrun = s.expectsState // a slow seed does not hold up a join that another one has answered
 	}
@@ -129,7 +130,7 @@ func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) 
 	begun := time.Now()
 	theirs, err := call.Exchange(ctx, ours, follower)
 	o.took = time.Since(begun)
-	if errors.Is(err, ErrFeaturesLost) {
+	if errors.Is(err, stream.ErrFeaturesLost) {
 		return s.fetchState(ctx, x, o)
 	}
 	return theirs, err
@@ -144,14 +145,14 @@ func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) 
 //   - This node has the cluster's state, and looks for a seed or a failed member.
 //     A process that starts there is ready with the state in this request, so that
 //     must not be older than the process.
-func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (call *Call, ours State, err error) {
+func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (call *stream.Call, ours stream.State, err error) {
 	with, p := x.Peer, x.Purpose
 	if x.Request.Empty {
 		call, err = s.Streams.Call(ctx, with)
-		head := wire.PushPullHeader{Features: OwnFeatures | cmp.Or(x.Request.Features, wire.FeatureMembersOnly)}
-		return call, State{Members: head.Append(nil)}, err
+		head := wire.PushPullHeader{Features: stream.OwnFeatures | cmp.Or(x.Request.Features, wire.FeatureMembersOnly)}
+		return call, stream.State{Members: head.Append(nil)}, err
 	}
-	join, features := x.Request.Join, x.Request.Features|OwnFeatures
+	join, features := x.Request.Join, x.Request.Features|stream.OwnFeatures
 	left := p.Joins() && s.hasLeft()
 	if left && p != swim.Join {
 		return nil, ours, ErrLeft
@@ -182,12 +183,12 @@ func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (ca
 }
 
 // requestedState returns this node's state for a request.
-func (s *Syncer) requestedState(ctx context.Context, o *outbound, join bool, features wire.Features) (_ State, err error) {
+func (s *Syncer) requestedState(ctx context.Context, o *outbound, join bool, features wire.Features) (_ stream.State, err error) {
 	if !o.hasUser {
 		o.holding = s.holding()
 		o.user, err = s.userState(ctx, join, features)
 		if err != nil {
-			return State{}, err
+			return stream.State{}, err
 		}
 		o.hasUser = true
 	}

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file lets joins take turns if their states do not fit through the line
 // together.
@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
@@ -52,7 +53,7 @@ func (s sample) bytesIn(d time.Duration, n int64) float64 {
 }
 
 // isProgress reports whether n bytes in the period are more than a trickle.
-func (s sample) isProgress(n int64) bool { return s.bytesIn(time.Second, n) >= MinRate }
+func (s sample) isProgress(n int64) bool { return s.bytesIn(time.Second, n) >= stream.MinRate }
 
 // isLate reports whether the join misses its deadline at this rate.
 func (s sample) isLate() bool { return float64(s.missing) > s.bytesIn(s.left, s.own) }
@@ -122,7 +123,7 @@ func (t *turn) wait(ctx context.Context, closed <-chan struct{}) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-closed:
-		return ErrClosed
+		return stream.ErrClosed
 	}
 }
 
@@ -146,14 +147,14 @@ func (s *Syncer) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try f
 	t := &turn{line: &s.line, begin: make(chan struct{}, 1)}
 	defer t.occupy(false)
 	for tries := 1; ; tries++ {
-		o.meter = &Meter{Total: &s.line.moved}
+		o.meter = &stream.Meter{Total: &s.line.moved}
 		isLast := tries == maxJoinTries
 		isCrowdedOut, err := t.try(ctx, o.meter, s.Timeout, !isLast, try)
 		if !isCrowdedOut || isLast || ctx.Err() != nil {
 			return err
 		}
 		if waitErr := t.wait(ctx, s.Tasks.Closed()); waitErr != nil {
-			return Interrupted(waitErr)
+			return stream.Interrupted(waitErr)
 		}
 		if p.Purpose != swim.Join && s.hasMemberAt(p.Peer) {
 			return errSuperfluous
@@ -163,7 +164,7 @@ func (s *Syncer) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try f
 
 // try calls f and watches its progress. It reports whether f has failed for lack
 // of bandwidth or memory that other joins have used.
-func (t *turn) try(ctx context.Context, m *Meter, timeout time.Duration, mayYield bool, f func(context.Context) error) (isCrowdedOut bool, _ error) {
+func (t *turn) try(ctx context.Context, m *stream.Meter, timeout time.Duration, mayYield bool, f func(context.Context) error) (isCrowdedOut bool, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watched := make(chan struct{})
@@ -176,13 +177,13 @@ func (t *turn) try(ctx context.Context, m *Meter, timeout time.Duration, mayYiel
 	hasYielded := ctx.Err() != nil
 	cancel()
 	<-watched
-	ranOut := (IsTimeout(err) || IsInterrupted(err)) && t.latest.isCrowded() // the length was not known in time
-	return err != nil && hasYielded || ranOut || errors.Is(err, ErrMemory), err
+	ranOut := (stream.IsTimeout(err) || stream.IsInterrupted(err)) && t.latest.isCrowded() // the length was not known in time
+	return err != nil && hasYielded || ranOut || errors.Is(err, stream.ErrMemory), err
 }
 
 // watch samples a try, and decides whether it occupies the line. It returns when
 // ctx is done, or the try must yield.
-func (t *turn) watch(ctx context.Context, m *Meter, timeout time.Duration, mayYield bool) {
+func (t *turn) watch(ctx context.Context, m *stream.Meter, timeout time.Duration, mayYield bool) {
 	period := min(max(timeout/samplesPerTimeout, time.Millisecond), time.Second)
 	ticker := time.NewTicker(period)
 	defer ticker.Stop()

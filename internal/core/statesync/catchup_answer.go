@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file answers the pulls of newcomers: see catchup.go.
 //
@@ -10,6 +10,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/stream"
 )
 
 // pullInterval is the shortest time between two calls of Delegate.LocalState for
@@ -50,7 +52,7 @@ func (p *pullBatches) close() {
 }
 
 // stateForPull returns this node's state for the response to a pull.
-func (s *Syncer) stateForPull(ctx context.Context) (State, error) {
+func (s *Syncer) stateForPull(ctx context.Context) (stream.State, error) {
 	const join = false
 	b, isFirst, since := s.pulls.enter()
 	if isFirst {
@@ -59,11 +61,11 @@ func (s *Syncer) stateForPull(ctx context.Context) (State, error) {
 		case <-s.Tasks.Closed():
 		}
 		s.pulls.close()
-		b.user, b.err = s.userState(ctx, join, OwnFeatures)
+		b.user, b.err = s.userState(ctx, join, stream.OwnFeatures)
 		close(b.done)
 	}
 	if <-b.done; b.err != nil { // the first pull has the earliest deadline
-		return State{}, b.err
+		return stream.State{}, b.err
 	}
-	return s.encodeState(b.user, join, OwnFeatures), nil
+	return s.encodeState(b.user, join, stream.OwnFeatures), nil
 }

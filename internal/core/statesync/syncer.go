@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/logging"
@@ -46,7 +47,7 @@ type Config struct {
 	Timeout time.Duration // that of Streams
 	CatchUp bool          // pull the state again after a join: see catchup.go
 
-	Streams   *Server
+	Streams   *stream.Server
 	Engine    *engine.Engine
 	Readiness Readiness
 	Address   Address

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // The state of a node is what it sends in a push/pull: its member table, and the
 // state of its application. This file encodes that of this node, and merges those
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -33,10 +34,10 @@ const minSeparate = 64 << 10
 
 // State returns this node's state for a push/pull. The state announces the
 // given features.
-func (s *Syncer) State(ctx context.Context, join bool, features wire.Features) (State, error) {
+func (s *Syncer) State(ctx context.Context, join bool, features wire.Features) (stream.State, error) {
 	user, err := s.userState(ctx, join, features)
 	if err != nil {
-		return State{}, err
+		return stream.State{}, err
 	}
 	return s.encodeState(user, join, features), nil
 }
@@ -49,20 +50,20 @@ func (s *Syncer) userState(ctx context.Context, join bool, features wire.Feature
 	}
 	var user []byte
 	if err := s.Queries.Call(ctx, func() { user = app.LocalState(join) }); err != nil {
-		return nil, CallError(err)
+		return nil, stream.CallError(err)
 	}
 	s.inheritance.hasState.Store(len(user) > 0)
 	if len(user) > maxUserState {
 		s.Problems.Set(diagnose.StateTooLarge, "", fmt.Sprintf("Delegate.LocalState returns %d bytes, but a push/pull carries at most %d. "+
 			"New members cannot get the state, so a rolling deploy would lose it.", len(user), maxUserState))
-		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), ErrTooLarge, maxUserState)
+		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), stream.ErrTooLarge, maxUserState)
 	}
 	s.Problems.Clear(diagnose.StateTooLarge, "")
 	return user, nil
 }
 
 // encodeState returns the members of this node, followed by user.
-func (s *Syncer) encodeState(user []byte, join bool, features wire.Features) State {
+func (s *Syncer) encodeState(user []byte, join bool, features wire.Features) stream.State {
 	members := s.Streams.Pool.GetBytes(int(s.stateSize.Load()) + stateSlack)
 	head := wire.PushPullHeader{UserStateLen: len(user), Join: join, Features: features}
 	s.Engine.View(func(m *swim.Machine) {
@@ -73,7 +74,7 @@ func (s *Syncer) encodeState(user []byte, join bool, features wire.Features) Sta
 		members, user = append(members, user...), nil
 	}
 	s.stateSize.Store(int64(len(members)))
-	return State{Members: members, User: user}
+	return stream.State{Members: members, User: user}
 }
 
 // approve calls the Merge delegate if join is set, and returns its error.
@@ -84,7 +85,7 @@ func (s *Syncer) approve(ctx context.Context, theirs *wire.State, join bool) err
 	}
 	var refused error
 	if err := s.Queries.Call(ctx, func() { refused = merge(theirs.Rows) }); err != nil {
-		return CallError(err)
+		return stream.CallError(err)
 	}
 	return refused
 }
@@ -140,11 +141,11 @@ func (s *Syncer) mergeUserOrDrop(r result, join bool) error {
 	if len(r.user) == 0 {
 		return nil
 	}
-	size := len(r.user) + GoroutineCost
+	size := len(r.user) + stream.GoroutineCost
 	if !s.Streams.Backlog.Take(size, false) {
 		r.transfer.end(false)
-		s.Streams.CountDrop(ErrBacklog)
-		return ErrBacklog
+		s.Streams.CountDrop(stream.ErrBacklog)
+		return stream.ErrBacklog
 	}
 	defer s.Streams.Backlog.Release(size)
 	s.mergeUser(context.Background(), r.user, join, r.transfer)

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file tells the rest of the node how the application's state arrives. A
 // new node is not ready before it, and its user messages wait for it.

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file says whether this node has the application's state, and asks others
 // that.
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/readiness"
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/address"
@@ -77,14 +78,14 @@ func (s *Syncer) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, err
 }
 
 // answerToQuestion returns the response to Ask.
-func (s *Syncer) answerToQuestion() State {
+func (s *Syncer) answerToQuestion() stream.State {
 	a := s.answer()
-	x := wire.State{Features: OwnFeatures | wire.FeatureMembersOnly | featuresOf(a.Holding)}
+	x := wire.State{Features: stream.OwnFeatures | wire.FeatureMembersOnly | featuresOf(a.Holding)}
 	if !a.Founded.IsZero() {
 		x.Founded = uint32(min(time.Since(a.Founded).Milliseconds()+1, math.MaxUint32))
 	}
 	s.Engine.View(func(m *swim.Machine) { x.Rows = []wire.Row{m.OwnRow()} })
-	return State{Members: x.Append(nil)}
+	return stream.State{Members: x.Append(nil)}
 }
 
 // noteNewNode tells readiness of a new process that has joined this node.

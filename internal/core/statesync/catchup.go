@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file fetches the writes that were made while this node joined.
 //
@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/logging"
@@ -129,7 +130,7 @@ func (s *Syncer) pullState(seed swim.Peer) {
 			return
 		}
 		s.Log.Debug("a member has not sent its state after the join", "member", member.Name, logging.Error(err))
-		if IsInterrupted(err) { // the link may be full
+		if stream.IsInterrupted(err) { // the link may be full
 			return
 		}
 	}

@@ -1,4 +1,4 @@
-package stream
+package statesync
 
 // This file makes a newcomer's user messages wait for the state of its join. The
 // application can then ignore those that the state already includes.
