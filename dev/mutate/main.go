@@ -1,6 +1,7 @@
 // Command mutate measures how many small faults the short tests catch. It
 // disables the conditions of the packages swim, engine, broadcast, gossip,
-// packet and stream, and lists the survivors: those whose loss fails no test.
+// packet, stream, statesync and readiness, and lists the survivors: those whose
+// loss fails no test.
 // Run it from the root of the repository:
 //
 //	go run -C dev ./mutate                  # a fresh sample of 100
@@ -47,7 +48,7 @@ type options struct {
 func main() {
 	log.SetFlags(0)
 	o := options{module: "..", match: regexp.MustCompile("")}
-	packages := flag.String("packages", "swim,engine,broadcast,gossip,packet,stream", "`names` of the packages whose conditions are disabled")
+	packages := flag.String("packages", "swim,engine,broadcast,gossip,packet,stream,statesync,readiness", "`names` of the packages whose conditions are disabled")
 	tests := flag.String("tests", "./...", "`patterns` of the packages whose tests run after the condition's own")
 	flag.TextVar(o.match, "match", o.match, "disable only conditions whose file:line matches this `regexp`")
 	flag.IntVar(&o.size, "n", 100, "size of the sample, or 0 for all conditions")
