@@ -38,19 +38,26 @@ const (
 
 // A snapshot describes the application's state that a join has brought.
 type snapshot struct {
-	from    swim.Peer // zero if the other node has begun the join
-	size    int       // in bytes
-	isQuick bool      // the exchange has left room for another one
+	from     swim.Peer // zero if the other node has begun the join
+	hasData  bool      // it is not empty
+	isHolder bool      // it is the cluster's state, and not that of another new node
+	isQuick  bool      // the exchange has left room for another one
 }
 
 // isQuick reports whether an exchange that took so long may be repeated.
 func (s *Syncer) isQuick(took time.Duration) bool { return took <= min(maxQuickJoin, s.Timeout/2) }
 
-// replaces reports whether s says more about the cluster's state than other. A
-// smaller snapshot may be of another newcomer. But a slow seed does not displace
-// a quick one that had most of its state.
+// replaces reports whether the source of s is a better one for the pull than that
+// of other. A node that is not ready counts last, because its program may take
+// writes all the same.
 func (s snapshot) replaces(other snapshot) bool {
-	return s.size > other.size && (s.isQuick || s.size > 2*other.size)
+	switch {
+	case !s.hasData || !other.hasData:
+		return s.hasData
+	case s.isHolder != other.isHolder:
+		return s.isHolder
+	}
+	return s.isQuick && !other.isQuick
 }
 
 // catchUp is the pull that follows the joins of a newcomer.
@@ -94,7 +101,7 @@ func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
 		if !s.awaitJoins() {
 			return
 		}
-		if best := s.catchUp.take(); best.size > 0 && best.isQuick {
+		if best := s.catchUp.take(); best.hasData && best.isQuick {
 			s.pullState(best.from)
 		}
 	})

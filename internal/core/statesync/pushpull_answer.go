@@ -52,7 +52,7 @@ func (s *Syncer) mergePushPull(r stream.Request, t *transfer) (*wire.State, erro
 	}
 	defer s.Streams.Pool.PutState(theirs)
 	if isNewcomer && isJoinByMember(theirs) { // a member is joined by newcomers, which may lack the same writes
-		s.scheduleCatchUp(snapshot{size: len(theirs.User), isQuick: s.isQuick(time.Since(begun))}, isNewcomer)
+		s.scheduleCatchUp(snapshot{isHolder: isHolder(theirs), hasData: len(theirs.User) > 0, isQuick: s.isQuick(time.Since(begun))}, isNewcomer)
 	}
 	ctx, cancel = context.WithTimeout(context.Background(), s.Timeout) // the response may have had extra time
 	defer cancel()

@@ -46,6 +46,7 @@ func (s *Syncer) Members(ctx context.Context, of swim.Peer) ([]wire.Row, error) 
 type result struct {
 	user     []byte    // the state of the application
 	transfer *transfer // of that state
+	isHolder bool      // the other node has the cluster's state
 	joined   int       // number of members that were not present before
 }
 
@@ -80,7 +81,7 @@ func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbou
 	if err := s.approve(ctx, theirs, p.Purpose.Joins()); err != nil {
 		return result{}, err
 	}
-	r = result{user: theirs.User, transfer: o.transfer}
+	r = result{isHolder: isHolder(theirs), user: theirs.User, transfer: o.transfer}
 	r.joined, err = s.mergeMembers(ctx, theirs, p.Purpose.Joins())
 	if err != nil {
 		return result{}, err
