@@ -22,13 +22,12 @@ func (m *Memberlist) Leave(timeout time.Duration) error {
 // LeaveContext notifies the cluster that this node leaves, so that it is not
 // declared dead. If all others have left, it does not wait.
 //
-// It first sends the queued broadcasts. If some have not gone to two members, it
-// hands the result of Delegate.LocalState over to a member, so do not hold a lock
-// that the Delegate needs. These steps take at most half the time until the
-// deadline of ctx, and at most five gossip intervals plus Config.TCPTimeout. If
-// data may be lost, it logs a warning, but returns no error. It then waits until
-// some members have confirmed the leave, and returns nil after ten tries if they
-// do not.
+// It first sends the queued broadcasts, and may call Delegate.LocalState to hand
+// the state over to a member. So do not hold a lock that the Delegate needs. These
+// steps take at most half the time until the deadline of ctx, and end even without
+// one. If data may be lost, it logs a warning, but returns no error. It then waits
+// until some members have confirmed the leave. If none answers, it gives up and
+// returns nil.
 //
 // NotifyLeave for this node is called before LeaveContext returns. The node
 // continues to answer other nodes until Shutdown, which should follow. Further
