@@ -65,6 +65,7 @@ type (
 		Nodes, UserStateLen int
 		Join                bool
 		Features            wire.Features `codec:"F,omitempty"`
+		Founded             uint32        `codec:"G,omitempty"`
 	}
 	mRow struct {
 		Name        string
