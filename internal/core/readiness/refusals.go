@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -107,9 +108,10 @@ func (all refusals) expire(c *clock) {
 // is none.
 func (all refusals) latest(interruption bool) error {
 	var latest refusal
-	for _, r := range all {
-		if r.isInterruption == interruption && r.at.After(latest.at) {
-			latest = *r
+	var latestAddr netip.AddrPort // decides a tie, because a map has no order
+	for addr, r := range all {
+		if r.isInterruption == interruption && cmp.Or(r.at.Compare(latest.at), addr.Compare(latestAddr)) > 0 {
+			latest, latestAddr = *r, addr
 		}
 	}
 	return latest.err

@@ -179,6 +179,18 @@ func (s *scenario) attempt(verb string, args []string) bool {
 			}
 		}
 		s.m.EndLookups(s.now, isDoubtful)
+	case "lookup": // an attempt begins, and does not resolve its seeds
+		s.m.BeginAttempt(s.now)
+	case "resolved": // the lookups of that attempt end
+		s.m.EndLookups(s.now, false)
+	case "source-failed": // [doubtful]
+		s.m.SourceFailed(isDoubtful)
+	case "still-runs": // SEED
+		s.m.StillRuns(s.now, peerOf(args[0]).Addr)
+	case "outdate": // SEED...: an attempt for these, which has begun a second ago, ends
+		s.m.OutdateRefusals(s.now.Add(-time.Second), func(text string) bool { return slices.Contains(args, text) })
+	case "timed-out": // TIMEOUT
+		s.print("timed out: %v", s.m.Verdict().TimedOut(s.begun, s.now, s.duration(args[0])))
 	case "tried": // [SEED...] [doubtful]: the attempt ends, and these seeds have answered
 		for _, name := range args {
 			s.m.Tried(peerOf(name).Addr, name != "doubtful")
@@ -198,7 +210,7 @@ func (s *scenario) attempt(verb string, args []string) bool {
 
 // transfer runs the commands of the push/pull with a node.
 func (s *scenario) transfer(verb string, args []string) bool {
-	if !slices.Contains([]string{"connected", "arriving", "received", "merged", "interrupted"}, verb) {
+	if !slices.Contains([]string{"connected", "arriving", "received", "merged", "failed", "interrupted"}, verb) {
 		return false
 	}
 	name := args[0]
@@ -294,7 +306,7 @@ func (s *scenario) showVerdict() {
 		isSet bool
 	}{
 		{"stuck", v.IsStuck}, {"kept out", v.IsKeptOut()}, {"has the state", v.HasState && !v.Ready()},
-		{"may be first", v.MayBeFirst && !v.HasState}, {"founded", !v.Founded.IsZero()}, {fmt.Sprint("unheard ", v.Unheard), len(v.Unheard) > 0},
+		{"may be first", v.MayBeFirst && !v.HasState}, {"may not be first", !v.MayBeFirst && v.HasState}, {"founded", !v.Founded.IsZero()}, {fmt.Sprint("unheard ", v.Unheard), len(v.Unheard) > 0},
 	} {
 		if flag.isSet {
 			text += ", " + flag.text
