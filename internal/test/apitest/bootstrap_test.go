@@ -1,0 +1,214 @@
+package apitest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// A bootstrap is nodes with a Delegate on a LAN.
+type bootstrap struct {
+	*testbed.Bed
+	t   *testing.T
+	log nodetest.LogRecorder // the warnings of all
+}
+
+func inBootstrap(t *testing.T, f func(*bootstrap)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &bootstrap{Bed: testbed.New(t), t: t, log: nodetest.LogRecorder{Level: slog.LevelWarn}}
+		b.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+		f(b)
+	})
+}
+
+func strictly(c *memberlist.Config) { c.StrictBootstrap = true }
+
+func (b *bootstrap) create(host string, app *nodetest.App, tweaks ...func(*memberlist.Config)) *memberlist.Memberlist {
+	conf := b.LANConfig(host)
+	conf.Delegate, conf.Merge, conf.LogOutput = app, app, nil
+	b.log.Install(conf)
+	return b.Create(conf, tweaks...)
+}
+
+func (b *bootstrap) discover(m *memberlist.Memberlist, hosts ...string) {
+	var seeds []string
+	for _, host := range hosts {
+		seeds = append(seeds, b.Addr(host))
+	}
+	go discover.Run(b.t.Context(), m, discover.Static(seeds...))
+}
+
+// readyWithin returns the result of WaitReady with a timeout.
+func readyWithin(m *memberlist.Memberlist, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return m.WaitReady(ctx)
+}
+
+func (b *bootstrap) wantReady(m *memberlist.Memberlist, within time.Duration) {
+	b.t.Helper()
+	if readyWithin(m, within) != nil {
+		b.t.Fatalf("%s is not ready within %v: %v", m.LocalNode(), within, m.CheckReady())
+	}
+}
+
+// warningOf returns the text of a node's warning with a code, or "".
+func warningOf(m *memberlist.Memberlist, code memberlist.Code) string {
+	for _, p := range m.Problems() {
+		if p.Code == code && p.Severity == memberlist.SeverityWarning {
+			return p.Text
+		}
+	}
+	return ""
+}
+
+func TestLoneStartNamesSilentSeed(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		b.create("silent", new(nodetest.App))
+		b.Transport("free").Shutdown()
+		b.Partition([]string{"silent"})
+		m := b.create("a", new(nodetest.App))
+		b.discover(m, "a", "free", "silent")
+		b.wantReady(m, 10*time.Second+time.Millisecond)
+		synctest.Wait()
+		text, records := warningOf(m, memberlist.CodeStartedAlone), b.log.Matching("this node starts a new cluster, although seeds do not answer: if a cluster runs there, this node lacks its state")
+		if !strings.Contains(text, b.Addr("silent")) || strings.Contains(text, b.Addr("free")) || strings.Contains(text, b.Addr("a")) {
+			t.Errorf("the problem is %q", text)
+		}
+		if len(records) != 1 || !strings.Contains(nodetest.Attr(records[0], "seeds"), b.Addr("silent")) {
+			t.Errorf("the warnings are %v", records)
+		}
+		if time.Sleep(time.Hour); warningOf(m, memberlist.CodeStartedAlone) == "" {
+			t.Error("the problem has ended while the seed is silent")
+		}
+		b.Heal()
+		if time.Sleep(time.Minute); warningOf(m, memberlist.CodeStartedAlone) != "" {
+			t.Error("the problem lasts although the seed has answered")
+		}
+	})
+}
+
+func TestNodeDoesNotWaitForItself(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		m := b.create("a", new(nodetest.App))
+		for range 10 {
+			b.Join(m, "a")
+			time.Sleep(time.Second)
+		}
+		b.wantReady(m, time.Millisecond)
+	})
+}
+
+// The only Join of the node fails, so it must find its seed by itself.
+func TestStrictNodeSaysWhichSeedItWaitsFor(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		b.create("old", &nodetest.App{State: func(bool) []byte { return []byte("data") }})
+		b.Partition([]string{"old"})
+		var state atomic.Value
+		m := b.create("a", &nodetest.App{MergeState: func(got []byte, _ bool) { state.Store(string(got)) }}, strictly)
+		m.Join([]string{b.Addr("a"), b.Addr("old")})
+		err := readyWithin(m, time.Hour)
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), b.Addr("old")) ||
+			!strings.Contains(warningOf(m, memberlist.CodeNotReady), b.Addr("old")) {
+			t.Errorf("WaitReady returns %v, and the problems are %v", err, m.Problems())
+		}
+		b.Heal()
+		if b.wantReady(m, 15*time.Second); state.Load() != "data" {
+			t.Errorf("the node has the state %v", state.Load())
+		}
+	})
+}
+
+// Most programs never ask whether they are ready, and must notice nothing.
+func TestFirstStartMakesNoFurtherJoins(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		const size = 9
+		var merges atomic.Int64
+		var all []*memberlist.Memberlist
+		for i := range size {
+			m := b.create(fmt.Sprint("n", i), &nodetest.App{Merge: func([]*memberlist.Node) error { merges.Add(1); return nil }})
+			if all = append(all, m); i > 0 {
+				b.Join(m, "n0")
+			}
+		}
+		for _, m := range all {
+			b.wantReady(m, 5*time.Second)
+		}
+		if time.Sleep(time.Minute); merges.Load() != 2*(size-1) {
+			t.Errorf("%d calls of NotifyMerge for %d joins", merges.Load(), size-1)
+		}
+	})
+}
+
+// The members find a restarted node, which never calls Join.
+func TestRefusedLoadIsReported(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		var isClosed atomic.Bool
+		b.wantReady(b.create("a", &nodetest.App{Merge: func([]*memberlist.Node) error {
+			if isClosed.Load() {
+				return errors.New("closed for maintenance")
+			}
+			return nil
+		}}), time.Minute)
+		b.Join(b.create("b", new(nodetest.App)), "a")
+		time.Sleep(time.Minute)
+		b.Stop("b")
+		isClosed.Store(true)
+		m := b.create("b", new(nodetest.App))
+		if err := readyWithin(m, 10*time.Minute); err == nil || !strings.Contains(warningOf(m, memberlist.CodeNotReady), "maintenance") {
+			t.Errorf("WaitReady returns %v, and the problems are %v", err, m.Problems())
+		}
+		isClosed.Store(false)
+		b.wantReady(m, time.Minute)
+	})
+}
+
+// Members without a Delegate are ready, but have no state to give.
+func TestMemberWithoutDelegateIsNoHolder(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		b.wantReady(b.create("old", &nodetest.App{State: func(bool) []byte { return []byte("data") }}), time.Minute)
+		for i := range 20 {
+			b.Join(b.Create(b.LANConfig(fmt.Sprint("plain", i))), "old")
+		}
+		time.Sleep(10 * time.Second)
+		var hasState atomic.Bool
+		m := b.create("new", &nodetest.App{MergeState: func(_ []byte, join bool) { hasState.CompareAndSwap(false, join) }})
+		b.Join(m, "plain0")
+		if b.wantReady(m, 10*time.Second); !hasState.Load() {
+			t.Error("the node is ready without the state")
+		}
+	})
+}
+
+func TestTooLargeStateIsAProblem(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		var isLarge atomic.Bool
+		large := make([]byte, wire.MaxStreamBytes+1)
+		m := b.create("a", &nodetest.App{State: func(bool) []byte {
+			if isLarge.Load() {
+				return large
+			}
+			return nil
+		}})
+		b.Join(b.create("b", new(nodetest.App)), "a")
+		for _, want := range []bool{true, false} {
+			isLarge.Store(want)
+			if time.Sleep(time.Minute); (warningOf(m, memberlist.CodeStateTooLarge) != "") != want {
+				t.Errorf("too large: %v, but the problems are %v", want, m.Problems())
+			}
+		}
+	})
+}
