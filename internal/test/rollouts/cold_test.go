@@ -1,0 +1,43 @@
+package rollouts
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+)
+
+// TestColdStart starts all members of a new cluster at once, with two seeds.
+// Each lacks the state, and must not wait long for that of the others.
+func TestColdStart(t *testing.T) {
+	t.Parallel()
+	for _, store := range []storeKind{delegateStore, clusterMap} {
+		for _, strict := range []bool{false, true} {
+			for _, size := range []int{1, 3, 9, 60} {
+				t.Run(fmt.Sprintf("%s, strict %v, %d members", store, strict, size), func(t *testing.T) {
+					t.Parallel()
+					p := ordinary()
+					p.store, p.strict, p.size = store, strict, size
+					testColdStart(t, p)
+				})
+			}
+		}
+	}
+}
+
+func testColdStart(t *testing.T, p plan) {
+	histories := longtest.Pick(1, 5)
+	if p.size > 9 {
+		longtest.Require(t)
+		histories = 1
+	}
+	limit := 5 * time.Second // a member that has found no seed retries twice by then
+	if p.size == 1 || p.strict {
+		limit += 10 * time.Second // in which an old cluster would find the node
+	}
+	all := playSeeds(t, histories, func(uint64) plan { return p }, (*history).deploy)
+	if worst := all.wait(100); worst > limit {
+		t.Errorf("the last member is ready after %v, want at most %v", worst, limit)
+	}
+}

@@ -1,0 +1,168 @@
+package rollouts
+
+import (
+	"context"
+	"encoding/binary"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
+)
+
+// delegateReplica is a grow-only set that follows docs/delegates.md.
+type delegateReplica struct {
+	environment
+	started   time.Time
+	list      *memberlist.Memberlist
+	queue     memberlist.TransmitLimitedQueue
+	joins     context.Context // is canceled before Leave
+	stopJoins context.CancelFunc
+
+	mu          sync.Mutex
+	set         writeSet
+	hasOldState bool // a join has brought data from before the start of this process
+}
+
+func newDelegateReplica(env environment) *delegateReplica {
+	d := &delegateReplica{environment: env, started: time.Now()}
+	d.joins, d.stopJoins = context.WithCancel(context.Background())
+	d.conf.Delegate = d
+	return d
+}
+
+func (d *delegateReplica) start(ctx context.Context) (err error) {
+	exists := make(chan struct{})
+	d.queue.RetransmitMult = d.conf.RetransmitMult
+	d.queue.NumNodes = func() int { <-exists; return d.list.NumMembers() }
+	d.list, err = memberlist.Create(d.conf)
+	close(exists)
+	if err != nil {
+		return err
+	}
+	d.created(d.list)
+	if !d.joinLoop {
+		go discover.Run(d.joins, d.list, d.seeds)
+	} else if !d.join() {
+		go d.retryJoin()
+	}
+	return d.list.WaitReady(ctx)
+}
+
+// join calls Join, and reports whether it has found a member.
+func (d *delegateReplica) join() bool {
+	seeds, err := d.seeds(d.joins)
+	if err == nil {
+		_, err = d.list.JoinContext(d.joins, seeds)
+	}
+	return err == nil && d.list.NumMembers() > 1
+}
+
+func (d *delegateReplica) retryJoin() {
+	for {
+		time.Sleep(time.Second)
+		if d.joins.Err() != nil || d.join() {
+			return
+		}
+	}
+}
+
+func (d *delegateReplica) stop(graceful bool) {
+	d.stopJoins()
+	if graceful {
+		_ = d.list.Leave(leaveTimeout) // a program exits in any case
+	}
+	_ = d.list.Shutdown()
+}
+
+func (d *delegateReplica) write(n int) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.set.has(n) {
+		return nil
+	}
+	d.set.add(n)
+	if n != bulk { // which is too large for gossip
+		d.queue.QueueBroadcast(update(strconv.Itoa(n)))
+	}
+	return nil
+}
+
+func (d *delegateReplica) writes() writeSet {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.set
+}
+
+func (d *delegateReplica) NodeMeta(int) []byte { return nil }
+
+func (d *delegateReplica) GetBroadcasts(overhead, limit int) [][]byte {
+	return d.queue.GetBroadcasts(overhead, limit)
+}
+
+func (d *delegateReplica) NotifyMsg(msg []byte) {
+	n, err := strconv.Atoi(string(msg))
+	must(err)
+	must(d.write(n))
+}
+
+// A snapshot is the beginning of a state. Padding follows for the bulk.
+type snapshot struct {
+	Taken  int64 // in Unix nanoseconds
+	Writes writeSet
+}
+
+func (d *delegateReplica) LocalState(join bool) []byte {
+	d.localStates.Add(1)
+	s := snapshot{time.Now().UnixNano(), d.writes()}
+	if s.Writes.isEmpty() && d.nilIfEmpty {
+		return nil
+	}
+	size := binary.Size(s)
+	if s.Writes.has(bulk) {
+		if join {
+			d.answersJoin()
+		}
+		time.Sleep(d.Encoding)
+		size += d.bytes
+	}
+	state := make([]byte, size)
+	_, err := binary.Encode(state, binary.BigEndian, s)
+	must(err)
+	return state
+}
+
+func (d *delegateReplica) MergeRemoteState(state []byte, join bool) {
+	if d.onlyJoins && !join {
+		return
+	}
+	var s snapshot
+	_, err := binary.Decode(state, binary.BigEndian, &s)
+	must(err)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if join && !d.set.has(bulk) {
+		d.tracef("merges %d writes in a join", s.Writes.len())
+	}
+	if join && s.Writes.has(bulk) && s.Taken <= d.started.UnixNano() {
+		d.hasOldState = true
+	}
+	d.set = d.set.union(s.Writes)
+}
+
+// update is the broadcast of a write.
+type update string
+
+func (u update) Name() string                          { return string(u) }
+func (u update) Message() []byte                       { return []byte(u) }
+func (u update) Invalidates(memberlist.Broadcast) bool { return false }
+func (u update) Finished()                             {}
+
+// must is for errors that only a corrupted message or a bug in this package
+// can cause.
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}

@@ -1,0 +1,117 @@
+package rollouts
+
+// This file draws random plans. The weights are percentages, and favor what is
+// usual in production.
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// drawPlan returns the plan of a seed. With strict, all members have seeds, and
+// some new hosts are behind a firewall.
+func drawPlan(seed uint64, store storeKind, strict bool) plan {
+	r := rand.New(rand.NewPCG(seed, 1))
+	p := plan{program: drawProgram(r, store), network: drawNetwork(r), schedule: drawSchedule(r)}
+	p.seeding = drawSeeding(r, p.newAddress)
+	if strict {
+		p.strict = true
+		p.firewall = p.newAddress && chance(r, 25)
+		if p.seeds == firstHost {
+			p.seeds = twoHosts
+		}
+	}
+	return p
+}
+
+func drawProgram(r *rand.Rand, store storeKind) program {
+	p := program{
+		store:      store,
+		labeled:    chance(r, 75),
+		bytes:      pick(r, odds[int]{{10, 35}, {10_000, 25}, {200_000, 22}, {1_000_000, 13}, {4_000_000, 5}}),
+		noPushPull: chance(r, 5),
+	}
+	if store == clusterMap {
+		p.bytes = min(p.bytes, 200_000) // they are one value
+		return p
+	}
+	p.joinLoop, p.onlyJoins, p.nilIfEmpty = chance(r, 30), chance(r, 5), chance(r, 30)
+	p.Encoding = pick(r, odds[time.Duration]{{0, 55}, {20 * ms, 25}, {300 * ms, 20}})
+	return p
+}
+
+func drawNetwork(r *rand.Rand) network {
+	return network{
+		Link:       pick(r, odds[link]{{lan, 75}, {tenMbit, 18}, {oneMbit, 7}}),
+		loss:       pick(r, odds[float64]{{0, 80}, {0.05, 20}}),
+		goneSilent: chance(r, 60),
+	}
+}
+
+func drawSchedule(r *rand.Rand) schedule {
+	s := schedule{
+		size:       pick(r, odds[int]{{2, 20}, {3, 35}, {4, 8}, {5, 20}, {6, 4}, {7, 6}, {9, 7}}),
+		Age:        pick(r, odds[time.Duration]{{5 * time.Second, 25}, {40 * time.Second, 55}, {6 * time.Minute, 20}}),
+		writes:     pick(r, odds[int]{{0, 25}, {2, 60}, {10, 15}}),
+		rollouts:   pick(r, odds[int]{{1, 70}, {2, 20}, {3, 10}}),
+		strategy:   pick(r, odds[strategy]{{replace, 60}, {surge, 25}, {grow, 15}}),
+		width:      pick(r, odds[int]{{1, 50}, {2, 30}, {3, 20}}),
+		reverse:    chance(r, 50),
+		stop:       pick(r, odds[exit]{{leave, 55}, {shutdown, 25}, {crash, 20}}),
+		Down:       pick(r, odds[time.Duration]{{0, 15}, {100 * ms, 20}, {time.Second, 25}, {3 * time.Second, 20}, {5 * time.Second, 10}, {10 * time.Second, 10}}),
+		Pause:      pick(r, odds[time.Duration]{{0, 35}, {time.Second, 35}, {5 * time.Second, 30}}),
+		senderExit: pick(r, odds[exit]{{"", 88}, {leave, 6}, {crash, 6}}),
+	}
+	switch {
+	case s.strategy == surge: // the old process still has its name and address
+		s.newAddress, s.newName = true, true
+	case chance(r, 40):
+		s.newAddress, s.newName = true, chance(r, 40)
+	default:
+		s.newName = chance(r, 15)
+	}
+	return s
+}
+
+func drawSeeding(r *rand.Rand, newAddress bool) seeding {
+	kinds := odds[seedKind]{{allHosts, 35}, {twoHosts, 30}, {firstHost, 15}, {fromAPI, 10}, {fromDNS, 10}}
+	if newAddress {
+		kinds = odds[seedKind]{{fromDNS, 55}, {fromAPI, 28}, {atStart, 13}, {twoHosts, 4}}
+	}
+	s := seeding{seeds: pick(r, kinds)}
+	switch s.seeds {
+	case fromAPI:
+		s.Lookup = pick(r, odds[time.Duration]{{50 * ms, 40}, {300 * ms, 35}, {3 * time.Second, 25}})
+	case fromDNS:
+		s.TTL = pick(r, odds[time.Duration]{{5 * time.Second, 45}, {30 * time.Second, 55}})
+		s.Outage = pick(r, odds[time.Duration]{{0, 90}, {15 * time.Second, 10}})
+	}
+	return s
+}
+
+// odds are choices whose percentages add up to 100.
+type odds[T any] []struct {
+	value   T
+	percent int
+}
+
+func pick[T any](r *rand.Rand, choices odds[T]) T {
+	rest := r.IntN(100)
+	for _, choice := range choices {
+		if rest < choice.percent {
+			return choice.value
+		}
+		rest -= choice.percent
+	}
+	panic("the percentages add up to less than 100")
+}
+
+func chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
+
+// upTo returns a time from 0 to d.
+func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d) + 1)) }
+
+// about returns a time from half of d to d.
+func about(r *rand.Rand, d time.Duration) time.Duration { return d - upTo(r, d/2) }

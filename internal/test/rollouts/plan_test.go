@@ -1,0 +1,127 @@
+package rollouts
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// A plan is the set-up of one history.
+type plan struct {
+	program
+	seeding
+	network
+	schedule
+}
+
+func (p plan) String() string {
+	return fmt.Sprintf("program%+v\nseeding%+v\nnetwork%+v\nschedule%+v", p.program, p.seeding, p.network, p.schedule)
+}
+
+// program is what the members run. The fields of plans that have a String method
+// are exported, because fmt calls it only then.
+type program struct {
+	store   storeKind
+	strict  bool // Config.StrictBootstrap
+	labeled bool // Config.Label is set
+	bytes   int  // size of the data before the first rollout
+
+	noPushPull bool // Config.PushPullInterval is 0
+
+	// These apply only to delegateStore.
+	joinLoop   bool          // it calls Join until it has a member, instead of discover.Run
+	onlyJoins  bool          // MergeRemoteState ignores join == false
+	nilIfEmpty bool          // LocalState returns nil for an empty store
+	Encoding   time.Duration // how long LocalState takes for a store with data
+}
+
+type storeKind string
+
+const (
+	delegateStore storeKind = "delegate"
+	clusterMap    storeKind = "map"
+)
+
+// seeding is how a process finds the members.
+type seeding struct {
+	seeds  seedKind
+	Lookup time.Duration // fromAPI: the longest time for an answer
+	TTL    time.Duration // fromDNS: how long the cache keeps an answer
+	Outage time.Duration // fromDNS: how long it fails after each start in a rollout
+}
+
+type seedKind string
+
+const (
+	allHosts  seedKind = "all"     // the addresses of the first deploy
+	twoHosts  seedKind = "two"     // the first two of them
+	firstHost seedKind = "first"   // the first of them; the member there has no seeds
+	atStart   seedKind = "current" // the addresses of the processes that run at the start
+	fromAPI   seedKind = "api"     // a source that asks the registry
+	fromDNS   seedKind = "dns"     // a host name for the registry's addresses
+)
+
+// network is what lies between the hosts.
+type network struct {
+	Link       link
+	loss       float64
+	goneSilent bool // an address that is given up does not even refuse connections
+	firewall   bool // new hosts do not reach the first deploy's for firewallTime
+}
+
+// link is each host's connection.
+type link struct {
+	rate    int64 // bits per second; 0: no limit
+	Latency time.Duration
+}
+
+var (
+	lan     = link{0, 300 * time.Microsecond}
+	tenMbit = link{10 * memberlisttest.Mbit, 20 * time.Millisecond}
+	oneMbit = link{memberlisttest.Mbit, 30 * time.Millisecond}
+)
+
+// transferTime returns about how long so many bytes take.
+func (l link) transferTime(bytes int) time.Duration {
+	if l.rate == 0 {
+		return l.Latency
+	}
+	return l.Latency + time.Duration(bytes)*8*time.Second/time.Duration(l.rate)
+}
+
+// schedule is what the orchestrator and the clients do. Its times are upper
+// limits: each wait takes from half of one to all of it.
+type schedule struct {
+	size     int
+	Age      time.Duration // of the cluster before the first rollout
+	writes   int           // per second
+	rollouts int
+	strategy strategy
+	width    int  // how many processes surge and grow start at once
+	reverse  bool // a rollout begins with the last member
+
+	stop       exit
+	Down       time.Duration // before a replacement starts
+	Pause      time.Duration // after it is ready
+	newAddress bool          // a replacement gets another address
+	newName    bool          // and another name
+	senderExit exit          // unless empty, one member exits while it answers a join
+}
+
+type strategy string
+
+const (
+	replace strategy = "replace" // stop a member, and start its replacement
+	surge   strategy = "surge"   // start a replacement, and stop the member when that is ready
+	grow    strategy = "grow"    // add members, and then replace
+)
+
+// exit is how a process ends.
+type exit string
+
+const (
+	leave    exit = "leave"
+	shutdown exit = "shutdown" // without Leave
+	crash    exit = "crash"
+)

@@ -1,0 +1,68 @@
+package rollouts
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
+)
+
+// A process is one run of the program.
+type process struct {
+	replica
+	slot       int // the same for a member and its replacements
+	name, host string
+	addr       string
+	seeds      []string // if they are fixed addresses
+	isExpected bool     // its predecessor had this name and address, and has not left
+	required   writeSet // the stable writes at its start
+
+	list    atomic.Pointer[memberlist.Memberlist]
+	cancel  context.CancelFunc
+	isReady atomic.Bool
+	exited  atomic.Value // an exit, from the moment when the process is told to end
+}
+
+func (p *process) String() string { return fmt.Sprint(p.name, "@", p.addr) }
+
+func (p *process) isExiting() bool { return p.exited.Load() != nil }
+
+// serves reports whether the process takes requests.
+func (p *process) serves() bool { return p.isReady.Load() && !p.isExiting() }
+
+// A replica is the program's store with its node.
+type replica interface {
+	// start creates the node, and waits until it is ready or ctx is done.
+	start(ctx context.Context) error
+	// write adds a write to the store, which spreads it.
+	write(n int) error
+	// writes returns the contents of the store.
+	writes() writeSet
+	// stop shuts the node down, after Leave if graceful is true.
+	stop(graceful bool)
+}
+
+// environment is what a replica gets from its surroundings.
+type environment struct {
+	program
+	conf  *memberlist.Config
+	seeds discover.Source
+
+	created     func(*memberlist.Memberlist) // called before the node joins
+	answersJoin func()                       // called when a join is in progress
+	localStates *atomic.Int64                // counts the calls of LocalState
+	tracef      func(format string, args ...any)
+}
+
+// leaveTimeout is the argument of Leave.
+const leaveTimeout = 5 * time.Second
+
+func newReplica(env environment) replica {
+	if env.store == clusterMap {
+		return newMapReplica(env)
+	}
+	return newDelegateReplica(env)
+}

@@ -1,0 +1,35 @@
+package rollouts
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+)
+
+var logNodes = flag.Bool("log", false, "add the nodes' logs to the steps of a history that fails")
+
+// A trace records the steps of a history.
+type trace struct {
+	begun time.Time
+
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (t *trace) printf(format string, args ...any) { fmt.Fprintf(t, format+"\n", args...) }
+
+// Write adds a line.
+func (t *trace) Write(line []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	fmt.Fprintf(&t.text, "%8.3f ", time.Since(t.begun).Seconds())
+	return t.text.Write(line)
+}
+
+func (t *trace) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.text.String()
+}
