@@ -3,6 +3,9 @@ package examples_test
 import (
 	"net"
 	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,6 +44,24 @@ func delegateReplicates(t *testing.T, dir programDir) {
 	a.WantExit(0)
 	b.Expect(` member left.* member=a `)
 	awaitBody(t, `{"shape":"round"}`, kv(b), kv(c))
+}
+
+// delegateStaysApart starts four processes with the first one as their seed. Only
+// the one with the same label and encryption key may join it.
+func delegateStaysApart(t *testing.T, dir programDir) {
+	start := func(name, label, key string, seeds ...string) *proctest.Process {
+		args := append([]string{"-name", name, "-label", label, "-port", "0", "-http", "127.0.0.1:0"}, seeds...)
+		cmd := exec.Command(filepath.Join(string(dir), "delegate"), args...)
+		cmd.Env = append(os.Environ(), "GOSSIP_KEY="+key)
+		return proctest.Start(t, name, cmd)
+	}
+	key := strings.Repeat("5a", 32)
+	seed := start("seed", "shop", key).Expect(` (\S+) looks for members`)[1]
+	otherLabel, noKey := start("other-label", "test", key, seed), start("no-key", "shop", "", seed)
+	start("same", "shop", key, seed).Expect(` same serves `)
+	otherLabel.Expect(` still waits: .*label`)
+	noKey.Expect(` still waits: .*encrypt`)
+	start("invalid-key", "shop", "12345", seed).WantExit(1)
 }
 
 func writeKey(t *testing.T, method, url, value string) {

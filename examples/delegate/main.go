@@ -16,8 +16,16 @@
 //	go run ./examples/delegate 10.0.0.1 10.0.0.2
 //
 // If all seeds are loopback addresses, a member opens no port to the network.
-// Otherwise it serves gossip and HTTP on all addresses of its host, without
-// authentication. The flags -bind and -http choose other addresses.
+// Otherwise it serves gossip and HTTP on all addresses of its host. The flags
+// -bind and -http choose other addresses. HTTP has no authentication. Gossip is
+// encrypted if the environment variable GOSSIP_KEY has a key from the command
+// "memberlist keygen". Further keys, each on its own line, only decrypt.
+//
+// Until a member has the cluster's map, it answers all requests with 503. In a
+// rolling deploy, wait for 200 from /ready before you stop the next member: see
+// docs/deploy.md. Only a seed starts a new cluster, after 10 seconds, and only
+// if the hosts of all other seeds answer. With -strict=false, any member that
+// finds no other does, so a rolling deploy behind a firewall loses the map.
 //
 // The map is eventually consistent, lives in memory, and holds 8 MiB of JSON,
 // including its tombstones, which it keeps for ever. docs/delegates.md explains
@@ -47,8 +55,9 @@ const stopTimeout = 5 * time.Second
 
 func main() {
 	conf := memberlist.DefaultLANConfig()
-	conf.Label = "delegate" // keeps other clusters apart
 	flag.StringVar(&conf.Name, "name", conf.Name, "unique `name` of this member")
+	flag.StringVar(&conf.Label, "label", "delegate", "`name` of the cluster; members with another one cannot join")
+	flag.BoolVar(&conf.StrictBootstrap, "strict", true, "never start an empty cluster while a seed is unreachable")
 	bind := flag.String("bind", "", "IP `address` for gossip (default: loopback if all seeds are, else 0.0.0.0)")
 	flag.IntVar(&conf.BindPort, "port", conf.BindPort, "UDP and TCP `port` for gossip")
 	httpAddr := flag.String("http", "", "`address` of the HTTP API (default: :8080 if gossip uses all addresses, else 127.0.0.1:8080)")
@@ -59,9 +68,16 @@ func main() {
 			log.Fatalf("the flag %s must come before the seeds", seed)
 		}
 	}
+	if keys := os.Getenv("GOSSIP_KEY"); keys != "" { // a flag would show in the list of processes
+		keyring, err := memberlist.ParseKeyring([]byte(keys))
+		if err != nil {
+			log.Fatalf("GOSSIP_KEY: %v", err)
+		}
+		conf.Keyring = keyring
+	}
 	conf.BindAddr = cmp.Or(*bind, defaultBind(seeds))
 	*httpAddr = cmp.Or(*httpAddr, defaultHTTP(conf.BindAddr))
-	if err := run(conf, *httpAddr, seeds); err != nil && !errors.Is(err, context.Canceled) {
+	if err := run(conf, *httpAddr, seeds); err != nil {
 		log.Fatal(err)
 	}
 }
@@ -82,13 +98,11 @@ func run(conf *memberlist.Config, httpAddr string, seeds []string) (err error) {
 	// Leave sends the queued updates, so it comes after the last request.
 	defer func() { err = errors.Join(err, list.Leave(stopTimeout), list.Shutdown()) }()
 
-	log.Printf("%s looks for members; the first one starts alone after 10 seconds", list.LocalNode().Address())
+	self := list.LocalNode()
+	log.Printf("%s looks for members; %s/ready says when it has their map", self.Address(), urlOf(self))
 	go discover.Run(ctx, list, discover.Static(seeds...))
-	if err := list.WaitReady(ctx); err != nil { // returns with the state of a member
-		return err
-	}
-	log.Printf("%s serves %s/kv", s.name, urlOf(list.LocalNode()))
-	return serve(ctx, listener, s.handler())
+	go logReadiness(ctx, list)
+	return serve(ctx, listener, whenReady(list, s.handler()))
 }
 
 // serve serves HTTP until ctx is canceled, and then finishes the open requests.

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+func TestNewMemberServesOnlyWithTheMap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		request(t, startCluster(t, network, 1)[0], "PUT /kv/color", "blue", http.StatusNoContent)
+		time.Sleep(time.Minute)
+
+		network.Partition([]string{"new"})
+		conf := memberlist.DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = "new", network.Transport("new"), io.Discard
+		conf.StrictBootstrap = true
+		s, list, err := start(conf, "http://new")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer list.Shutdown()
+		go discover.Run(t.Context(), list, discover.Static(network.Addr("n0")))
+		want := func(method, path string, status int, text string) {
+			t.Helper()
+			w := httptest.NewRecorder()
+			whenReady(list, s.handler()).ServeHTTP(w, httptest.NewRequest(method, path, nil))
+			if w.Code != status || !strings.Contains(w.Body.String(), text) {
+				t.Errorf("%s %s: %d %q, want %d with %q", method, path, w.Code, w.Body, status, text)
+			}
+		}
+
+		time.Sleep(2 * time.Minute)
+		want("GET", "/ready", http.StatusServiceUnavailable, network.Addr("n0"))
+		want("GET", "/kv/color", http.StatusServiceUnavailable, "not ready")
+		want("PUT", "/kv/color", http.StatusServiceUnavailable, "not ready")
+
+		network.Heal()
+		time.Sleep(time.Minute)
+		want("GET", "/ready", http.StatusOK, "ready")
+		want("GET", "/kv/color", http.StatusOK, "blue")
+	})
+}
