@@ -52,6 +52,7 @@ func TestEightHosts(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skip("takes half a minute of real time")
 	}
+	t.Parallel()
 	c := newCluster(t, 8, defaults)
 	c.joinAll()
 	c.waitConverged(true)

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -14,8 +15,9 @@ import (
 // Inside runs a test in new namespaces for the network and for mounts, in which
 // it has the permissions of root. It starts the same test again as a process
 // there, and returns true in this process, after the shell commands in setup.
-// In the original process, it returns false when the test has ended.
-func Inside(t *testing.T, setup string) bool {
+// In the original process, it returns false when the test has ended. env has
+// further environment variables for the new process.
+func Inside(t *testing.T, setup string, env ...string) bool {
 	t.Helper()
 	const inside = "MEMBERLIST_TEST_IN_NAMESPACE"
 	longtest.RequireProgram(t, "ip")
@@ -26,7 +28,7 @@ func Inside(t *testing.T, setup string) bool {
 		return true
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	cmd.Env = append(os.Environ(), inside+"=1")
+	cmd.Env = slices.Concat(os.Environ(), env, []string{inside + "=1"})
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET,
 		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},

@@ -19,13 +19,23 @@ import (
 // their hosts run.
 func InsideSite(t *testing.T) bool {
 	t.Helper()
+	return insideSite(t, "cmd/memberlist", "internal/test/netnstest/node")
+}
+
+// insideSite is InsideSite with the programs in these folders of the module.
+func insideSite(t *testing.T, programs ...string) bool {
+	t.Helper()
 	longtest.Require(t)
 	longtest.RequireProgram(t, "nft", "nsenter")
-	if os.Getenv(envPrograms) == "" {
-		const module = "github.com/memberlist/memberlist"
-		t.Setenv(envPrograms, proctest.Build(t, ".", module+"/cmd/memberlist", module+"/internal/test/netnstest/node"))
+	folder := os.Getenv(envPrograms)
+	if folder == "" {
+		var packages []string
+		for _, program := range programs {
+			packages = append(packages, "github.com/memberlist/memberlist/"+program)
+		}
+		folder = proctest.Build(t, ".", packages...)
 	}
-	return Inside(t, "ip link set lo up; mount -t tmpfs none /run")
+	return Inside(t, "ip link set lo up; mount -t tmpfs none /run", envPrograms+"="+folder)
 }
 
 // envPrograms is the environment variable with the folder of the programs.

@@ -1,0 +1,46 @@
+package upgradetest
+
+import (
+	"maps"
+	"os/exec"
+	"slices"
+	"testing"
+
+	"github.com/memberlist/memberlist/internal/testutil/kvtest"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
+)
+
+// TestDelegateUpgradeAndBack replaces the members of examples/delegate one by one
+// by the current version, and then by the latest release, under writes. Their map
+// lives only in memory, and no acknowledged write may be lost.
+func TestDelegateUpgradeAndBack(t *testing.T) {
+	longtest.Require(t)
+	longtest.RequireProgram(t, "git")
+	t.Parallel()
+	old := build(t, checkOut(t, releases[len(releases)-1].commit), "./examples/delegate")
+	current := build(t, "../../..", "./examples/delegate")
+
+	client := kvtest.NewClient(t)
+	members, addresses := make(map[string]*proctest.Process), make(map[string]string)
+	start := func(program, name string) {
+		delete(addresses, name)
+		args := slices.AppendSeq([]string{"-name", name, "-port", "0", "-http", "127.0.0.1:0"}, maps.Values(addresses))
+		members[name] = proctest.Start(t, name, exec.Command(program, args...))
+		addresses[name] = members[name].Expect(` (\S+) looks for members`)[1]
+	}
+	for _, name := range names {
+		start(old, name)
+	}
+	for _, name := range names {
+		client.Add(members[name])
+	}
+	for _, program := range []string{current, old} {
+		for _, name := range names {
+			client.Terminate(members[name])
+			start(program, name)
+			client.Add(members[name])
+		}
+	}
+	client.Verify()
+}

@@ -1,0 +1,154 @@
+// Package kvtest is the load balancer and the client of a cluster whose members
+// are processes of examples/delegate.
+package kvtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/proctest"
+)
+
+// writeInterval lets several writes fall into each step of a rolling deploy.
+const writeInterval = 10 * time.Millisecond
+
+// Client writes a new key to each member in turn, until Verify or the test ends.
+// Only the test's goroutine may call its methods.
+type Client struct {
+	t    testing.TB
+	stop func()
+
+	mu      sync.Mutex // is held during a write
+	urls    map[*proctest.Process]string
+	written []string // the acknowledged keys
+}
+
+// NewClient returns a client without members.
+func NewClient(t testing.TB) *Client {
+	c := &Client{t: t, urls: make(map[*proctest.Process]string)}
+	done := make(chan struct{})
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(writeInterval):
+				c.write()
+			}
+		}
+	})
+	c.stop = sync.OnceFunc(func() {
+		close(done)
+		writer.Wait()
+	})
+	return c
+}
+
+// write writes a new key to each member.
+func (c *Client) write() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for p, url := range c.urls {
+		key := fmt.Sprint("k", len(c.written))
+		if status, body := Request(http.MethodPut, url+"/"+key); status != http.StatusNoContent {
+			c.t.Errorf("%s rejects a write: %d %s", p.Name, status, body)
+			delete(c.urls, p)
+			continue
+		}
+		c.written = append(c.written, key)
+	}
+}
+
+// Add waits until a process says that it serves, and begins to write to it.
+func (c *Client) Add(p *proctest.Process) {
+	c.t.Helper()
+	url := p.Expect(` serves (\S+/kv)$`)[1]
+	c.t.Cleanup(c.stop) // before the process is killed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.urls[p] = url
+}
+
+// Terminate stops a member gracefully, directly after its last write.
+func (c *Client) Terminate(p *proctest.Process) {
+	c.t.Helper()
+	c.write()
+	c.mu.Lock()
+	delete(c.urls, p)
+	c.mu.Unlock()
+	p.Signal(syscall.SIGTERM)
+	p.WantExit(0)
+}
+
+// Replicated waits until all members have the keys written so far, and returns
+// these.
+func (c *Client) Replicated() []string {
+	c.t.Helper()
+	c.mu.Lock()
+	keys, urls := slices.Clone(c.written), maps.Clone(c.urls)
+	c.mu.Unlock()
+	for p, url := range urls {
+		for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+			err := HasKeys(url, keys)
+			if err == nil {
+				break
+			}
+			if time.Since(begun) > 2*proctest.Patience { // several push/pulls
+				c.t.Fatalf("%s: %v", p.Name, err)
+			}
+		}
+	}
+	return keys
+}
+
+// Verify ends the writes, and waits until all members have each of them.
+func (c *Client) Verify() {
+	c.t.Helper()
+	c.stop()
+	c.t.Logf("all members have the %d acknowledged writes", len(c.Replicated()))
+}
+
+// HasKeys returns an error unless the map at url has all keys.
+func HasKeys(url string, keys []string) error {
+	status, body := Request(http.MethodGet, url)
+	var values map[string]string
+	if err := json.Unmarshal([]byte(body), &values); err != nil {
+		return fmt.Errorf("GET %s: %d %s", url, status, body)
+	}
+	missing := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return values[key] != "" })
+	if len(missing) > 0 {
+		return fmt.Errorf("%d of %d keys are missing, first %s", len(missing), len(keys), missing[0])
+	}
+	return nil
+}
+
+// client uses no proxy, and no connection of an earlier process.
+var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: proctest.Patience}
+
+// Request returns the status and the body of a response, or 0 and an error's text.
+func Request(method, url string) (status int, body string) {
+	request, err := http.NewRequest(method, url, strings.NewReader("value"))
+	if err != nil {
+		return 0, err.Error()
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	return response.StatusCode, string(text)
+}
