@@ -21,8 +21,9 @@ const (
 	// write may be lost.
 	stopped exception = "the rollout has stopped, because no seed has the data"
 
-	// A member has called LocalState just before a process started, and then joined
-	// it. The process lacks the writes in between for a moment. None may be lost.
+	// Join calls LocalState before it connects. If the program calls it on a member
+	// with the data just before a process starts, that process lacks the writes in
+	// between for a moment. None may be lost.
 	oldSnapshot exception = "a snapshot is older than the process that it has filled"
 )
 
@@ -30,7 +31,7 @@ const (
 // have.
 func excuseMissing(plan plan, p *process, missing writeSet, holders []*process) exception {
 	switch {
-	case !missing.has(bulk) && hasOldState(p):
+	case !missing.has(bulk) && plan.joinLoop && hasOldState(p):
 		return oldSnapshot
 	case !missing.has(bulk), plan.strict, len(holders) == 0, leadsTo(plan, p, holders):
 		return none
