@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -62,6 +63,22 @@ func delegateStaysApart(t *testing.T, dir programDir) {
 	otherLabel.Expect(` still waits: .*label`)
 	noKey.Expect(` still waits: .*encrypt`)
 	start("invalid-key", "shop", "12345", seed).WantExit(1)
+}
+
+// delegateFitsManifest runs examples/delegate with the flags of the manifest of
+// examples/service, whose probe asks the port of -admin.
+func delegateFitsManifest(t *testing.T, dir programDir) {
+	manifest, err := os.ReadFile(filepath.Join("service", "kubernetes.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"-port", "0"}
+	for _, flag := range regexp.MustCompile(`"(-\w+)", `).FindAllSubmatch(manifest, -1) {
+		args = append(args, string(flag[1]), "127.0.0.1:0") // also a valid label
+	}
+	seed := dir.start(t, "delegate", append(args, "-name", "seed")...).Expect(` (\S+) looks for members`)[1]
+	page := dir.start(t, "delegate", append(args, "-name", "pod", seed)...).Expect(` status page at (\S+)`)[1]
+	awaitBody(t, "ready", page+"ready")
 }
 
 func writeKey(t *testing.T, method, url, value string) {

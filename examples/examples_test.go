@@ -56,6 +56,7 @@ func TestExamples(t *testing.T) {
 		"a key set on one node reaches other nodes, also later ones":            stateSpreads,
 		"a Delegate replicates writes and deletes through a crash":              delegateReplicates,
 		"a Delegate joins only members with its label and encryption key":       delegateStaysApart,
+		"a Delegate runs with the flags and the probe of the manifest":          delegateFitsManifest,
 		"chat members see each other and all lines":                             chatSpreads,
 		"small messages go in packets, large ones over streams":                 sendUsesPacketsAndStreams,
 		"peers find each other in any starting order":                           discoverFindsPeers,

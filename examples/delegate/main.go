@@ -25,7 +25,8 @@
 // rolling deploy, wait for 200 from /ready before you stop the next member: see
 // docs/deploy.md. Only a seed starts a new cluster, after 10 seconds, and only
 // if the hosts of all other seeds answer. With -strict=false, any member that
-// finds no other does, so a rolling deploy behind a firewall loses the map.
+// finds no other does, so a rolling deploy behind a firewall loses the map. The
+// flag -admin serves the status page, with metrics and /ready, on its own port.
 //
 // The map is eventually consistent, lives in memory, and holds 8 MiB of JSON,
 // including its tombstones, which it keeps for ever. docs/delegates.md explains
@@ -61,6 +62,7 @@ func main() {
 	bind := flag.String("bind", "", "IP `address` for gossip (default: loopback if all seeds are, else 0.0.0.0)")
 	flag.IntVar(&conf.BindPort, "port", conf.BindPort, "UDP and TCP `port` for gossip")
 	httpAddr := flag.String("http", "", "`address` of the HTTP API (default: :8080 if gossip uses all addresses, else 127.0.0.1:8080)")
+	adminAddr := flag.String("admin", "", "`address` of the status page, for operators only (default: none)")
 	flag.Parse()
 	seeds := flag.Args()
 	for _, seed := range seeds {
@@ -77,13 +79,13 @@ func main() {
 	}
 	conf.BindAddr = cmp.Or(*bind, defaultBind(seeds))
 	*httpAddr = cmp.Or(*httpAddr, defaultHTTP(conf.BindAddr))
-	if err := run(conf, *httpAddr, seeds); err != nil {
+	if err := run(conf, *httpAddr, *adminAddr, seeds); err != nil {
 		log.Fatal(err)
 	}
 }
 
 // run runs a member until the process receives a signal.
-func run(conf *memberlist.Config, httpAddr string, seeds []string) (err error) {
+func run(conf *memberlist.Config, httpAddr, adminAddr string, seeds []string) (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	listener, err := net.Listen("tcp", httpAddr)
@@ -98,6 +100,11 @@ func run(conf *memberlist.Config, httpAddr string, seeds []string) (err error) {
 	// Leave sends the queued updates, so it comes after the last request.
 	defer func() { err = errors.Join(err, list.Leave(stopTimeout), list.Shutdown()) }()
 
+	if adminAddr != "" {
+		if err := serveStatus(adminAddr, list); err != nil {
+			return err
+		}
+	}
 	self := list.LocalNode()
 	log.Printf("%s looks for members; %s/ready says when it has their map", self.Address(), urlOf(self))
 	go discover.Run(ctx, list, discover.Static(seeds...))
