@@ -263,7 +263,8 @@ func (s *scenario) survey(verb string, args []string) bool {
 		s.m.Loaded(s.now, peerOf(args[0]), err)
 	case "asked":
 		a := s.m.Answer(s.now)
-		if s.print("answers: %s", holdings[a.Holding]); !a.Founded.IsZero() {
+		s.print("answers: %s", holdings[a.Holding])
+		if !a.Founded.IsZero() {
 			s.print("answers: founded at %v", a.Founded.Sub(s.begun))
 		}
 	default:
@@ -281,7 +282,8 @@ func (s *scenario) review() {
 			s.print("ask %v", p)
 		}
 	}
-	if s.open = append(s.open, out.Ask...); out.Load != nil {
+	s.open = append(s.open, out.Ask...)
+	if out.Load != nil {
 		s.print("load from %v", out.Load)
 	}
 	if len(out.Unheard) > 0 {

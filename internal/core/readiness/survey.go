@@ -74,7 +74,8 @@ func (m *Machine) Introduced(p Peer) {
 func (m *Machine) Departed(now time.Time, addr netip.AddrPort, left bool) {
 	if m.needsState() {
 		p := m.survey.peer(Peer{Addr: addr})
-		if p.listedAt = earliest(p.listedAt, now); left {
+		p.listedAt = earliest(p.listedAt, now)
+		if left {
 			p.listedAt = time.Time{}
 		}
 	}
@@ -162,7 +163,8 @@ func (s *survey) setSeeds(seeds []Peer, self netip.AddrPort) {
 	}
 	for _, seed := range seeds {
 		p := s.peer(seed)
-		if p.isSeed = true; p.Addr == self {
+		p.isSeed = true
+		if p.Addr == self {
 			p.hasAnswer, p.answer = true, Answer{Holding: Self}
 		}
 		if !p.isMember { // a failed member may have a successor with another name

@@ -47,7 +47,8 @@ func (m *Machine) Arriving(t *Transfer) { m.move(t, arriving) }
 // Received records what the other node has sent. Only a join counts, because an
 // application may ignore other push/pulls, or send less in them.
 func (m *Machine) Received(t *Transfer, isJoin, isHolder bool) {
-	if t.counts = isJoin && isHolder; !t.counts {
+	t.counts = isJoin && isHolder
+	if !t.counts {
 		m.move(t, merging)
 	}
 }

@@ -75,7 +75,8 @@ func (s *Syncer) answerState(ctx context.Context, r stream.Request, t *transfer)
 	if err != nil {
 		return nil, err
 	}
-	if t.receive(theirs, theirs.Join); len(theirs.Rows) == 0 { // no state is arriving
+	t.receive(theirs, theirs.Join)
+	if len(theirs.Rows) == 0 { // no state is arriving
 		t.end(false)
 	}
 	s.Address.Connected(r.Conn(), false)                                    // false: this node's state is encoded below

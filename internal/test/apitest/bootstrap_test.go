@@ -140,7 +140,8 @@ func TestFirstStartMakesNoFurtherJoins(t *testing.T) {
 		var all []*memberlist.Memberlist
 		for i := range size {
 			m := b.create(fmt.Sprint("n", i), &nodetest.App{Merge: func([]*memberlist.Node) error { merges.Add(1); return nil }})
-			if all = append(all, m); i > 0 {
+			all = append(all, m)
+			if i > 0 {
 				b.Join(m, "n0")
 			}
 		}
