@@ -317,6 +317,20 @@ func TestSmallClusterSustainsItsRate(t *testing.T) {
 	}
 }
 
+// The default rate would need over two seconds for these writes.
+func TestRaisedRateCarriesMoreWrites(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const count, perSecond = 3000, 10_000
+		all := startGossipers(env, 5, func(_ int, _ *gossiper, c *Config) { c.BroadcastRate = 8 << 20 })
+		writeAtRate(all, count, perSecond, 145)
+		time.Sleep(200 * time.Millisecond)
+		wantReceived(t, all, count)
+		if left := all[0].queue.NumQueued(); left > 0 {
+			t.Errorf("%d writes are still queued", left)
+		}
+	})
+}
+
 const backlogWarning = "NotifyMsg is too slow for the messages that arrive"
 
 // The burst arrives within seconds, and NotifyMsg needs a minute for its copies.
