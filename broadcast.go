@@ -39,7 +39,7 @@ type UniqueBroadcast interface {
 
 // PollBroadcasts notifies the node of a new broadcast in a queue of the
 // application's own. The node then calls Delegate.GetBroadcasts at once, and
-// sends as fast as Config.BroadcastRate allows until the queue is empty. A
+// repeatedly until the queue is empty, within Config.BroadcastRate. A
 // TransmitLimitedQueue notifies the node itself.
 //
 // Call it once for each new broadcast: after the first call, the node no longer
