@@ -35,7 +35,8 @@ type Options struct {
 	// the IP address of the node itself, Start does not wait. Even if this time is
 	// shorter, Start waits up to 30 seconds for the first answer of Seeds and tries
 	// its addresses, and the first member that is found has 2 seconds to show that
-	// it shares data. With Config.StrictBootstrap, no timeout makes it the first.
+	// it shares data. A seed that accepts a connection has Config.TCPTimeout to
+	// answer. With Config.StrictBootstrap, no timeout makes it the first.
 	BootstrapTimeout time.Duration
 
 	// MinMembers is the number of members, including this one, that Start must

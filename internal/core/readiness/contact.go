@@ -7,11 +7,15 @@ import (
 	"time"
 )
 
+// dialTime is how long new nodes wait for each other's first dials before they found
+// a cluster. TCP has repeated a lost SYN by then (RFC 6298, section 2.1).
+const dialTime = 2 * time.Second
+
 // answerTime is how long a new node waits for the answers to its first attempt.
 // Nodes accept or refuse a stream at once, but an attempt with a silent address
 // takes a whole timeout. Without this wait, two new nodes with the same wrong key
 // would make each other ready before their seeds refuse them, and two with the
-// right one would found a cluster before they have dialed their seeds.
+// right one would found a cluster before their programs have called Join.
 const answerTime = time.Second
 
 // Source is what the polled sources of seeds have shown. The zero value is that
@@ -152,6 +156,6 @@ func (m *Machine) isSearching(c *clock) bool {
 	a := &m.attempts
 	isBusy := a.lookups > 0 || m.transfers[requested] > 0 || c.isBefore(m.facts.Source.Due) ||
 		!a.hasNoSeeds && c.isBefore(a.awaitedUntil) ||
-		!a.hasEnded && c.isBefore(a.dialedAt.Add(answerTime))
+		m.facts.Others > 0 && !a.hasEnded && c.isBefore(a.dialedAt.Add(dialTime))
 	return isBusy && c.isBefore(m.facts.Since.Add(FirstInDoubt))
 }

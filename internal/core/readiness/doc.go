@@ -15,13 +15,15 @@
 // it leaves. Left and Stopped can follow any state. Why a node waits is no
 // further state, but Verdict.Reason.
 //
-// A node gets the state in one of three ways:
+// A node without a Delegate needs no state. Any other gets it in one of four ways:
 //
 //   - It merges a join with a holder, which is a node that has the state. Each
 //     push/pull says whether its sender is one: see transfers.go.
 //   - It asks its members, and joins one that is a holder: see survey.go.
 //   - It founds the cluster, because no member has the state or expects it. With
 //     StrictBootstrap, it must be a seed, and all seeds must have answered.
+//   - A member has founded the cluster since this node has had members, so there
+//     is no write that it has missed.
 //
 // The scenarios in testdata show each of them.
 package readiness

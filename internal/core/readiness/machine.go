@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"time"
@@ -112,7 +113,7 @@ func (m *Machine) Review(now time.Time, f Facts) (out Output) {
 		v.State, v.Reason = Stopped, errStopped
 	case f.Left:
 		v.State, v.Reason = Left, errLeft
-		m.reached = false
+		m.reached, m.hasState = false, false // it gets no further writes
 	case m.verdict.Ready():
 		v.State = Ready
 	default:
@@ -130,7 +131,8 @@ func (m *Machine) Review(now time.Time, f Facts) (out Output) {
 // judge decides about a member that was not ready so far.
 func (m *Machine) judge(v *Verdict, out *Output) {
 	if m.isRefused() {
-		v.State, v.Reason, v.IsStuck = Joining, m.refusals.latest(false), true
+		v.State, v.Reason = Joining, m.refusals.latest(false)
+		v.IsStuck, v.IsKeptOut = true, true
 		return
 	}
 	if m.isStrict {
@@ -141,6 +143,7 @@ func (m *Machine) judge(v *Verdict, out *Output) {
 	switch {
 	case noContact != nil:
 		v.State, v.Reason = Joining, noContact
+		v.IsKeptOut = errors.Is(noContact, errInterrupted)
 		v.IsStuck = m.strictReason() != nil && m.facts.Others == 0 && m.isLate()
 	case noState != nil:
 		v.State = Loading

@@ -307,7 +307,7 @@ func (s *scenario) showVerdict() {
 		text  string
 		isSet bool
 	}{
-		{"stuck", v.IsStuck}, {"kept out", v.IsKeptOut()}, {"has the state", v.HasState && !v.Ready()},
+		{"stuck", v.IsStuck}, {"kept out", v.IsKeptOut}, {"has the state", v.HasState && !v.Ready()},
 		{"may be first", v.MayBeFirst && !v.HasState}, {"may not be first", !v.MayBeFirst && v.HasState}, {"founded", !v.Founded.IsZero()}, {fmt.Sprint("unheard ", v.Unheard), len(v.Unheard) > 0},
 	} {
 		if flag.isSet {

@@ -25,7 +25,7 @@ var (
 	errSearching  = errors.New("this node lacks the state, and waits for the answers of its seeds")
 	errAsking     = errors.New("this node lacks the state, and asks its members for it")
 	errNoSeedsYet = errors.New("the source of its seeds has not answered yet")
-	errHolderSeen = fmt.Errorf("another node has the state, and this node waits for it until %v after its last sign", FirstInDoubt)
+	errHolderSeen = errors.New("this node waits for the state, which another node has or has just had")
 	errTooYoung   = fmt.Errorf("with StrictBootstrap, this node starts a cluster only %v after its start", FirstAfter)
 )
 
@@ -69,7 +69,7 @@ func (m *Machine) expectation(c *clock) error {
 	switch {
 	case m.transfers[arriving] > 0, m.survey.isLoading:
 		return errReceiving
-	case m.refusals.latest(true) != nil, c.isBefore(m.holderSeen.Add(FirstInDoubt)):
+	case c.isBefore(m.holderSeen.Add(FirstInDoubt)):
 		return errHolderSeen
 	case m.isSearching(c):
 		return errSearching
@@ -148,7 +148,7 @@ func (m *Machine) strictReason() error {
 		return fmt.Errorf(prefix+"waits for an answer from the seeds %s", list(awaited))
 	case !m.seeds.isEmpty() && !m.survey.isSeed():
 		return fmt.Errorf(prefix+"is no seed, and waits for a cluster at the seeds %s", list(m.seeds.texts()))
-	case m.clock.isBefore(m.facts.Since.Add(FirstAfter)): // a cluster whose seeds have all restarted finds them by then
+	case m.clock.isBefore(m.facts.Since.Add(FirstAfter)): // a cluster that still lists this node finds it by then
 		return errTooYoung
 	}
 	return nil

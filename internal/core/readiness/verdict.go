@@ -35,9 +35,10 @@ var (
 
 // Verdict says whether a node is ready.
 type Verdict struct {
-	State   State
-	Reason  error // why it is not ready; nil if it is
-	IsStuck bool  // Reason is not a normal part of a start, so somebody should look at it
+	State     State
+	Reason    error // why it is not ready; nil if it is
+	IsStuck   bool  // Reason is not a normal part of a start, so somebody should look at it
+	IsKeptOut bool  // a node runs at a seed, but this one cannot join it
 
 	HasState   bool // it has the application's state, although it may not be ready yet
 	MayBeFirst bool // it has founded its cluster, or only a timeout keeps a lone node from that
@@ -55,16 +56,11 @@ type Verdict struct {
 // Ready reports whether the node is ready.
 func (v Verdict) Ready() bool { return v.State == Ready }
 
-// IsKeptOut reports whether a node runs at a seed, but this one cannot join it.
-func (v Verdict) IsKeptOut() bool {
-	return errors.Is(v.Reason, ErrRefused) || errors.Is(v.Reason, errInterrupted)
-}
-
 // Differs reports whether those who wait for a verdict must look at v, if they
 // have seen old.
 func (v Verdict) Differs(old Verdict) bool {
 	return v.State != old.State || v.HasState != old.HasState || v.MayBeFirst != old.MayBeFirst ||
-		v.IsKeptOut() != old.IsKeptOut() || (v.Reason == ErrJustStarted) != (old.Reason == ErrJustStarted)
+		v.IsKeptOut != old.IsKeptOut || (v.Reason == ErrJustStarted) != (old.Reason == ErrJustStarted)
 }
 
 // TimedOut reports whether a caller that has looked for members since begun has

@@ -15,7 +15,7 @@ func TestWhichChangesWakeCallers(t *testing.T) {
 		"the state":     {Verdict{State: Loading}, true},
 		"has the state": {Verdict{HasState: true}, true},
 		"may be first":  {Verdict{MayBeFirst: true}, true},
-		"refused":       {Verdict{Reason: ErrRefused}, true},
+		"refused":       {Verdict{IsKeptOut: true}, true},
 		"just started":  {Verdict{Reason: ErrJustStarted}, true},
 	} {
 		if got := c.verdict.Differs(Verdict{Reason: ErrUnreached}); got != c.differs {

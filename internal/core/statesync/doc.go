@@ -11,6 +11,9 @@
 //	each PushPullInterval  a random member, both ways      pushpull_requested.go
 //	Leave                  to one member that stays        handover.go
 //
+// Leave hands over only the application's state, and only if broadcasts are at
+// risk: saveLastWrites in the root package decides that.
+//
 // Three things are promised. Each message says whether its sender has the
 // cluster's state, so a new node never takes another's empty one for it. A new
 // member gets the writes that were made during its join. And if a node leaves

@@ -55,6 +55,7 @@ func isQuestion(theirs *wire.State) bool { return !isHolder(theirs) && len(their
 // Ask asks a node whether it has the state.
 func (s *Syncer) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, error) {
 	question := swim.Request{Empty: true, Features: wire.FeatureMembersOnly | wire.FeatureNoState}
+	asked := time.Now() // so a delay of the answer makes the cluster seem older, not younger
 	theirs, err := s.fetchState(ctx, &swim.Exchange{PushPull: swim.PushPull{Peer: node}, Request: question}, new(outbound))
 	if err != nil {
 		return readiness.Answer{}, err
@@ -72,7 +73,7 @@ func (s *Syncer) Ask(ctx context.Context, node swim.Peer) (readiness.Answer, err
 	case !isHolder(theirs):
 		return readiness.Answer{Holding: readiness.Lacks}, nil
 	case theirs.Founded != 0:
-		return readiness.Answer{Holding: readiness.Holds, Founded: time.Now().Add(-time.Duration(theirs.Founded-1) * time.Millisecond)}, nil
+		return readiness.Answer{Holding: readiness.Holds, Founded: asked.Add(-time.Duration(theirs.Founded-1) * time.Millisecond)}, nil
 	}
 	return readiness.Answer{Holding: readiness.Holds}, nil
 }

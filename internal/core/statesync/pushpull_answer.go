@@ -75,13 +75,13 @@ func (s *Syncer) answerState(ctx context.Context, r stream.Request, t *transfer)
 	if err != nil {
 		return nil, err
 	}
+	s.Address.Connected(r.Conn(), false)                                    // false: this node's state is encoded below
+	from := netip.AddrPortFrom(address.Of(r.Conn().RemoteAddr()).Addr(), 0) // it does not listen at this port
+	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
 	t.receive(theirs, theirs.Join)
 	if len(theirs.Rows) == 0 { // no state is arriving
 		t.end(false)
 	}
-	s.Address.Connected(r.Conn(), false)                                    // false: this node's state is encoded below
-	from := netip.AddrPortFrom(address.Of(r.Conn().RemoteAddr()).Addr(), 0) // it does not listen at this port
-	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
 	if err == nil && isHandover(theirs) {
 		err = s.inherit(ctx, theirs.User)
 		theirs.User = nil

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/readiness"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -52,6 +53,7 @@ type result struct {
 
 // outbound is what the requests of one push/pull have in common.
 type outbound struct {
+	isLoad   bool // see Syncer.Load
 	transfer *transfer
 	meter    *stream.Meter // may be nil
 	took     time.Duration // the latest request and its response
@@ -143,9 +145,8 @@ func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) 
 //     other node accepts the connection.
 //   - This node has to determine its advertised address from the connection.
 //     The state contains this address.
-//   - This node has the cluster's state, and looks for a seed or a failed member.
-//     A process that starts there is ready with the state in this request, so that
-//     must not be older than the process.
+//   - This node has the cluster's state, and joins another. That one is ready
+//     with the state in the request, which must not be older than its process.
 func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (call *stream.Call, ours stream.State, err error) {
 	with, p := x.Peer, x.Purpose
 	if x.Request.Empty {
@@ -153,38 +154,53 @@ func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (ca
 		head := wire.PushPullHeader{Features: stream.OwnFeatures | cmp.Or(x.Request.Features, wire.FeatureMembersOnly)}
 		return call, stream.State{Members: head.Append(nil)}, err
 	}
-	join, features := x.Request.Join, x.Request.Features|stream.OwnFeatures
 	left := p.Joins() && s.hasLeft()
 	if left && p != swim.Join {
 		return nil, ours, ErrLeft
 	}
 	rejoins := left && !s.isSerfReconnect(with)
-	mayFill := join && p != swim.Join && s.holding() == 0
-	connectFirst := rejoins || mayFill || !left && s.Address.WouldChange(with)
-	if !connectFirst {
-		if ours, err = s.requestedState(ctx, o, join, features); err == nil {
-			call, err = s.Streams.Call(ctx, with)
-		}
-		if err == nil {
-			s.Address.Connected(call.Conn(), true) // true: the state is encoded already
-		}
-		return call, ours, err
+	mayFill := x.Request.Join && s.answer().Holding == readiness.Holds
+	if rejoins || mayFill || !left && s.Address.WouldChange(with) {
+		return s.connectFirst(ctx, x, o, rejoins)
 	}
-	if call, err = s.Streams.Call(ctx, with); err != nil {
+	if ours, err = s.requestedState(ctx, x, o); err == nil {
+		call, err = s.Streams.Call(ctx, with)
+	}
+	if err == nil {
+		s.Address.Connected(call.Conn(), true) // true: the state is encoded already
+	}
+	return call, ours, err
+}
+
+// maxIdleShare is the part of the timeout for which a stream may wait for
+// Delegate.LocalState. The other node needs the rest for its own call.
+const maxIdleShare = 10
+
+// connectFirst is prepare for the cases in which it connects first. After a slow
+// call of Delegate.LocalState, it connects again.
+func (s *Syncer) connectFirst(ctx context.Context, x *swim.Exchange, o *outbound, rejoins bool) (call *stream.Call, ours stream.State, err error) {
+	if call, err = s.Streams.Call(ctx, x.Peer); err != nil {
 		return nil, ours, err
 	}
+	o.transfer.connect()
 	s.Address.Connected(call.Conn(), false) // false: the state is encoded below
 	if rejoins {
 		s.Rejoin(ctx)
 	}
-	if ours, err = s.requestedState(ctx, o, join, features); err != nil {
+	idle := time.AfterFunc(s.Timeout/maxIdleShare, call.Close)
+	ours, err = s.requestedState(ctx, x, o)
+	switch isOpen := idle.Stop(); {
+	case err != nil && isOpen:
 		call.Close()
+	case err == nil && !isOpen:
+		call, err = s.Streams.Call(ctx, x.Peer)
 	}
 	return call, ours, err
 }
 
 // requestedState returns this node's state for a request.
-func (s *Syncer) requestedState(ctx context.Context, o *outbound, join bool, features wire.Features) (_ stream.State, err error) {
+func (s *Syncer) requestedState(ctx context.Context, x *swim.Exchange, o *outbound) (_ stream.State, err error) {
+	join, features := x.Request.Join, x.Request.Features|stream.OwnFeatures
 	if !o.hasUser {
 		o.holding = s.holding()
 		o.user, err = s.userState(ctx, join, features)

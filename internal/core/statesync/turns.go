@@ -156,7 +156,7 @@ func (s *Syncer) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try f
 		if waitErr := t.wait(ctx, s.Tasks.Closed()); waitErr != nil {
 			return stream.Interrupted(waitErr)
 		}
-		if p.Purpose != swim.Join && s.hasMemberAt(p.Peer) {
+		if p.Purpose != swim.Join && !o.isLoad && s.hasMemberAt(p.Peer) {
 			return errSuperfluous
 		}
 	}

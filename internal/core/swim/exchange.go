@@ -117,6 +117,7 @@ func (m *Machine) keepCompatible(theirs *wire.State, from netip.AddrPort) error 
 	theirs.Rows = rows
 	if senderUnclear {
 		theirs.User = nil
+		theirs.Features |= wire.FeatureNoState
 	}
 	return err
 }

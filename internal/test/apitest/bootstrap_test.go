@@ -213,3 +213,52 @@ func TestTooLargeStateIsAProblem(t *testing.T) {
 		}
 	})
 }
+
+// Together, the two calls of LocalState take longer than TCPTimeout.
+func TestReadyNodesWithSlowStatesJoin(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		slow := func(bool) []byte { pauseInTest(b.t, 6*time.Second); return []byte("data") }
+		m, other := b.create("a", &nodetest.App{State: slow}), b.create("b", &nodetest.App{State: slow})
+		b.wantReady(m, time.Minute)
+		b.wantReady(other, time.Minute)
+		if _, err := m.JoinMissing(b.t.Context(), []string{b.Addr("b")}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A member dials a seed, whose process starts only after a write.
+func TestJoinBringsNoStateFromBeforeTheStart(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		var state, got atomic.Value
+		state.Store("old")
+		member := b.create("a", &nodetest.App{State: func(bool) []byte { return []byte(state.Load().(string)) }})
+		b.wantReady(member, time.Minute)
+		b.Partition([]string{"a"})
+		m := b.create("b", &nodetest.App{MergeState: func(state []byte, _ bool) { got.CompareAndSwap(nil, string(state)) }})
+		go member.Join([]string{b.Addr("b")})
+		time.Sleep(time.Second)
+		state.Store("new")
+		b.Heal()
+		if b.wantReady(m, 5*time.Second); got.Load() != "new" {
+			t.Errorf("the node has got the state %v", got.Load())
+		}
+	})
+}
+
+func TestJoinAfterLeaveJoinsOnce(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		var merges atomic.Int64
+		slow := func(bool) []byte { pauseInTest(b.t, 50*time.Millisecond); return []byte("data") }
+		b.wantReady(b.create("a", &nodetest.App{State: slow}), time.Minute)
+		m := b.create("b", &nodetest.App{State: slow, Merge: func([]*memberlist.Node) error { merges.Add(1); return nil }})
+		for joins := range int64(2) {
+			b.Join(m, "a")
+			b.wantReady(m, 5*time.Second)
+			if time.Sleep(time.Minute); merges.Load() != joins+1 {
+				t.Errorf("%d calls of NotifyMerge for %d joins", merges.Load(), joins+1)
+			}
+			m.Leave(time.Second)
+		}
+	})
+}
