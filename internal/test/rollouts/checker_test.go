@@ -38,9 +38,8 @@ type checker struct {
 
 	mu       sync.Mutex
 	stable   writeSet
-	excused  writeSet // stable writes that a ready member may lack, after oldSnapshot
-	isHalted bool     // the rollout does not go on
-	isSplit  bool     // a process has started a second cluster, and could not know better
+	isHalted bool // the rollout does not go on
+	isSplit  bool // a process has started a second cluster, and could not know better
 	outcome  outcome
 }
 
@@ -56,7 +55,7 @@ func (c *checker) settle() writeSet {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stable, c.excused = c.stable.union(common), c.excused.minus(common)
+	c.stable = c.stable.union(common)
 	return c.stable
 }
 
@@ -70,20 +69,17 @@ func (c *checker) ready(p *process, wait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.outcome.waits = append(c.outcome.waits, wait)
-	missing := p.required.minus(p.writes()).minus(c.excused)
+	missing := p.required.minus(p.writes())
 	event := fmt.Sprintf("%s is ready after %v with %d members, and lacks %d of %d stable writes",
 		p, wait.Round(ms), p.list.Load().NumMembers(), missing.len(), p.required.len())
 	c.fleet.trace.printf("%s", event)
 	if missing.isEmpty() || c.isSplit || c.outcome.incomplete != "" { // one violation causes further ones
 		return
 	}
-	switch e := excuseMissing(c.fleet.plan, p, missing, c.holders(missing)); e {
-	case none:
-		c.outcome.incomplete = event
-	case oldSnapshot:
-		c.outcome.exception, c.excused = e, c.excused.union(missing)
-	default:
+	if e := excuseMissing(c.fleet.plan, p, missing, c.holders(missing)); e != none {
 		c.outcome.exception, c.isSplit, c.isHalted = e, true, true
+	} else {
+		c.outcome.incomplete = event
 	}
 }
 

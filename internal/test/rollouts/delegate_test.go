@@ -14,19 +14,17 @@ import (
 // delegateReplica is a grow-only set that follows docs/delegates.md.
 type delegateReplica struct {
 	environment
-	started   time.Time
 	list      *memberlist.Memberlist
 	queue     memberlist.TransmitLimitedQueue
 	joins     context.Context // is canceled before Leave
 	stopJoins context.CancelFunc
 
-	mu          sync.Mutex
-	set         writeSet
-	hasOldState bool // a join has brought data from before the start of this process
+	mu  sync.Mutex
+	set writeSet
 }
 
 func newDelegateReplica(env environment) *delegateReplica {
-	d := &delegateReplica{environment: env, started: time.Now()}
+	d := &delegateReplica{environment: env}
 	d.joins, d.stopJoins = context.WithCancel(context.Background())
 	d.conf.Delegate = d
 	return d
@@ -107,20 +105,15 @@ func (d *delegateReplica) NotifyMsg(msg []byte) {
 	must(d.write(n))
 }
 
-// A snapshot is the beginning of a state. Padding follows for the bulk.
-type snapshot struct {
-	Taken  int64 // in Unix nanoseconds
-	Writes writeSet
-}
-
+// LocalState returns the writes. Padding follows for the bulk.
 func (d *delegateReplica) LocalState(join bool) []byte {
 	d.localStates.Add(1)
-	s := snapshot{time.Now().UnixNano(), d.writes()}
-	if s.Writes.isEmpty() && d.nilIfEmpty {
+	s := d.writes()
+	if s.isEmpty() && d.nilIfEmpty {
 		return nil
 	}
 	size := binary.Size(s)
-	if s.Writes.has(bulk) {
+	if s.has(bulk) {
 		if join {
 			d.answersJoin()
 		}
@@ -137,18 +130,15 @@ func (d *delegateReplica) MergeRemoteState(state []byte, join bool) {
 	if d.onlyJoins && !join {
 		return
 	}
-	var s snapshot
+	var s writeSet
 	_, err := binary.Decode(state, binary.BigEndian, &s)
 	must(err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if join && !d.set.has(bulk) {
-		d.tracef("merges %d writes in a join", s.Writes.len())
+		d.tracef("merges %d writes in a join", s.len())
 	}
-	if join && s.Writes.has(bulk) && s.Taken <= d.started.UnixNano() {
-		d.hasOldState = true
-	}
-	d.set = d.set.union(s.Writes)
+	d.set = d.set.union(s)
 }
 
 // update is the broadcast of a write.

@@ -20,19 +20,12 @@ const (
 	// With StrictBootstrap, a process whose seeds have gone stops the rollout. No
 	// write may be lost.
 	stopped exception = "the rollout has stopped, because no seed has the data"
-
-	// Join calls LocalState before it connects. If the program calls it on a member
-	// with the data just before a process starts, that process lacks the writes in
-	// between for a moment. None may be lost.
-	oldSnapshot exception = "a snapshot is older than the process that it has filled"
 )
 
 // excuseMissing returns why a ready process may lack writes, which the holders
 // have.
 func excuseMissing(plan plan, p *process, missing writeSet, holders []*process) exception {
 	switch {
-	case !missing.has(bulk) && plan.joinLoop && hasOldState(p):
-		return oldSnapshot
 	case !missing.has(bulk), plan.strict, len(holders) == 0, leadsTo(plan, p, holders):
 		return none
 	case slices.Contains(p.seeds, p.addr) && p.list.Load().NumMembers() > 1:
@@ -51,16 +44,6 @@ func excuseHang(plan plan, p *process, holders []*process) exception {
 		return stopped
 	}
 	return none
-}
-
-func hasOldState(p *process) bool {
-	d, ok := p.replica.(*delegateReplica)
-	if !ok {
-		return false
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.hasOldState
 }
 
 // leadsTo reports whether a holder is among the seeds or the members of p.
