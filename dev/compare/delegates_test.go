@@ -56,6 +56,7 @@ var fullTable = []block{
 	{kinds{w.Plain, w.HiddenQueue}, situations{w.Busy}, []int{3, 9}},
 	{kinds{w.Plain, w.HiddenQueue}, situations{w.LongBurst}, []int{3}},
 	{statusSenders, situations{w.Idle, w.IdleLeave}, []int{3, 9}},
+	{kinds{w.StatusAndQueue}, situations{w.Idle, w.IdleLeave}, []int{3}},
 	{kinds{w.StatusLarge, w.StatusLate, w.StatusBlinks, w.StatusPolls, w.StatusQueued}, situations{w.Idle}, []int{5}},
 	{kinds{w.StatusLarge, w.StatusQueued}, situations{w.IdleLeave}, []int{3}},
 	{kinds{w.StatusPauses}, situations{w.LongIdle}, []int{5}},
