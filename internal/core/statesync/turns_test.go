@@ -14,6 +14,7 @@ import (
 
 	. "github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/discover"
+	"github.com/memberlist/memberlist/internal/core/stream"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -285,6 +286,28 @@ func TestNodeWithPartOfStateIsNotFirst(t *testing.T) {
 					s.t.Errorf("long after the seed has stopped, CheckReady returns %v", err)
 				}
 			})
+		})
+	}
+}
+
+// The streams of other joins hold all memory.
+func TestJoinWithoutMemoryIsRetried(t *testing.T) {
+	for name, c := range map[string]struct {
+		join  func(*rig) error
+		tries int
+	}{
+		"Join":                 {func(r *rig) error { return r.Join(r.t.Context(), r.peer.Peer) }, 3},
+		"Load":                 {func(r *rig) error { return r.Load(r.t.Context(), r.peer.Peer) }, 3},
+		"Discover of a member": {func(r *rig) error { return r.Discover(r.t.Context(), r.peer.Peer) }, 1},
+	} {
+		withRig(t, name, func(t *testing.T, r *rig) {
+			r.peer.Send(r.node, r.peer.Alive(1))
+			r.peer.sends(r.peer.state(string(make([]byte, 4*stream.AlwaysAllowed)), 0))
+			r.Streams.DialedBytes.Take(int(r.Streams.DialedBytes.Limit), true)
+			err := c.join(r)
+			if tries := len(r.peer.got()); tries != c.tries || (err == nil) != (c.tries == 1) {
+				t.Errorf("%v after %d tries, want %d", err, tries, c.tries)
+			}
 		})
 	}
 }
