@@ -101,7 +101,7 @@ func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
 		if !s.awaitJoins() {
 			return
 		}
-		if best := s.catchUp.take(); best.hasData && best.isQuick {
+		if best := s.catchUp.take(); best.isQuick {
 			s.pullState(best.from)
 		}
 	})

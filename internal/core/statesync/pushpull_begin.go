@@ -177,7 +177,8 @@ func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (ca
 const maxIdleShare = 10
 
 // connectFirst is prepare for the cases in which it connects first. After a slow
-// call of Delegate.LocalState, it connects again.
+// call of Delegate.LocalState, it connects again, and assumes that the same process
+// answers. So does a retry.
 func (s *Syncer) connectFirst(ctx context.Context, x *swim.Exchange, o *outbound, rejoins bool) (call *stream.Call, ours stream.State, err error) {
 	if call, err = s.Streams.Call(ctx, x.Peer); err != nil {
 		return nil, ours, err
