@@ -98,7 +98,7 @@ var allowedImports = map[string][]string{
 	"core/broadcast":   {"core/engine", "core/gossip", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry"},
 	"core/packet":      {"core/engine", "core/gossip", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
-	"core/statesync": {"util/address", "core/diagnose", "core/engine", "util/logging", "core/readiness", "core/stream", "core/swim", "util/task", "util/telemetry", "core/wire"},
+	"core/statesync":   {"util/address", "core/diagnose", "core/engine", "util/logging", "core/readiness", "core/stream", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
 	"core/inspect":     {"core/bulk", "core/engine", "core/join", "core/statesync", "core/stream", "util/telemetry"},
 	"core/diagnose":    {"util/address", "util/logging", "core/swim", "util/telemetry", "core/wire"},
