@@ -145,7 +145,7 @@ func (m *Machine) strictReason() error {
 	case source.Failure != nil:
 		return fmt.Errorf(prefix+"waits for the source of its seeds: %w", source.Failure)
 	case len(awaited) > 0:
-		return fmt.Errorf(prefix+"waits for an answer from the seeds %s", list(awaited))
+		return fmt.Errorf(prefix+"waits for an answer from the seeds %s: are their hosts up, and their ports open?", list(awaited))
 	case !m.seeds.isEmpty() && !m.survey.isSeed():
 		return fmt.Errorf(prefix+"is no seed, and waits for a cluster at the seeds %s", list(m.seeds.texts()))
 	case m.clock.isBefore(m.facts.Since.Add(FirstAfter)): // a cluster that still lists this node finds it by then
