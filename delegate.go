@@ -54,9 +54,9 @@ type Delegate interface {
 	// each addition. Otherwise the node polls for its messages, and may take a
 	// long backlog for a state.
 	//
-	// GetBroadcasts may return the current state in every call. The node soon
-	// notices that, and then sends it only at the pace of gossip rounds. Leave
-	// does not wait for a state that it has seen for long.
+	// GetBroadcasts may return the current state in every call. The node first
+	// takes it for a backlog, and then sends it only at the pace of gossip rounds.
+	// Leave does not wait for a state that it has seen for long.
 	GetBroadcasts(overhead, limit int) [][]byte
 
 	// LocalState returns the state to send to another node. join is true if one
