@@ -51,10 +51,8 @@ var unsteady = figures{
 // setbacks are the figures that are known to be worse than in the release. Empty
 // this list when you record a release.
 var setbacks = figures{
-	// These are large first bursts in a queue that the node cannot see, and that does
-	// not call PollBroadcasts. The release took each state for such a burst.
-	{"hidden-queue/burst/*", "p*ms"},
-	{"hidden-queue/long-burst/*", "p*ms"},
+	// These are first bursts of large writes, in a queue that the node cannot see, and
+	// that does not call PollBroadcasts. The release took each state for such a burst.
 	{"hidden-queue/burst-leave/*", "got%"},
 	{"slice/burst-leave/*", "got%"},
 	// The release had not sent all retransmissions yet when the cell ended.

@@ -95,7 +95,7 @@ func TestPureClockAndRandom(t *testing.T) {
 var allowedImports = map[string][]string{
 	"core/engine":      {"util/address", "util/logging", "core/sockets", "core/swim", "util/task", "core/wire"},
 	"core/bulk":        {"util/hashing", "util/recent", "core/swim", "util/task"},
-	"core/broadcast":   {"core/engine", "core/gossip", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry"},
+	"core/broadcast":   {"core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry"},
 	"core/packet":      {"core/engine", "core/gossip", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/statesync":   {"util/address", "core/diagnose", "core/engine", "util/logging", "core/readiness", "core/stream", "core/swim", "util/task", "util/telemetry", "core/wire"},

@@ -19,20 +19,20 @@ const (
 type allowance struct {
 	doublings int
 	announced int64 // packets that PollBroadcasts has added since the source was dry
+	free      int64 // packets of a batch since then
 	used      int64 // packets since the source was dry; never more than the limit
 	overran   bool  // it was used up, and no later backlog has ended within it
 }
 
-func (a *allowance) limit() int64 { return minAllowance<<a.doublings + a.announced }
+func (a *allowance) limit() int64 { return minAllowance<<a.doublings + a.announced + a.free }
 
 func (a *allowance) isUsedUp() bool { return a.used >= a.limit() }
 
-// spend counts a packet. One call of PollBroadcasts may stand for a whole batch, so
-// after it, packets that are packed with messages are free, up to maxAllowance. A
-// state rarely looks like that, and loses this credit when it has overrun it.
-func (a *allowance) spend(packed bool) {
-	if packed && !a.overran && 0 < a.announced && a.announced < maxAllowance {
-		a.announced++
+// spend counts a packet. One that looks like a part of a batch is free, up to
+// maxAllowance. A state loses this credit when it has overrun it.
+func (a *allowance) spend(isBatch bool) {
+	if isBatch && !a.overran && a.free < maxAllowance {
+		a.free++
 	}
 	a.used = min(a.used+1, a.limit())
 	a.overran = a.overran || a.isUsedUp()
@@ -49,7 +49,7 @@ func (a *allowance) renew() {
 			a.doublings++
 		}
 	}
-	a.announced, a.used = 0, 0
+	a.announced, a.free, a.used = 0, 0, 0
 }
 
 // extend adds the packets for announced broadcasts.

@@ -1,11 +1,20 @@
 package broadcast
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/util/hashing"
+)
 
 const (
 	// dryCalls is how many empty results in a row show that a source is dry. It
 	// may ask several queues in turn, or skip a call now and then.
 	dryCalls = 4
+	// maxRepeats is how many equal packets with room left may follow each other. No
+	// queue transmits a broadcast that often. This catches a small state that has
+	// inherited the allowance of earlier messages.
+	maxRepeats = 128
 	// maxBacklog is the number of gossip intervals for which Leave takes the
 	// messages of an endless source for a backlog. By default, a periodic
 	// push/pull has saved its first writes by then. A source that was never dry
@@ -23,7 +32,9 @@ const (
 type dryness struct {
 	interval time.Duration // GossipInterval
 
-	empty     int // results in a row without a message
+	empty     int      // results in a row without a message
+	latest    []uint64 // hashes of the messages in the latest result
+	repeats   int      // results in a row that have equaled it, and left room
 	wasDry    bool
 	allowance allowance
 	deadline  time.Time // for the next dry call; zero before the first result
@@ -37,7 +48,7 @@ func (d *dryness) isDry() bool { return d.empty >= dryCalls }
 func (d *dryness) hasBacklog() bool { return d.allowance.used > maxPackets }
 
 // isEndless reports whether the source gets only the packets of gossip rounds.
-func (d *dryness) isEndless() bool { return d.allowance.isUsedUp() }
+func (d *dryness) isEndless() bool { return d.allowance.isUsedUp() || d.repeats >= maxRepeats }
 
 // isState reports whether Leave may ignore the source's messages.
 func (d *dryness) isState() bool { return d.isEndless() && d.overdue }
@@ -46,7 +57,7 @@ func (d *dryness) isState() bool { return d.isEndless() && d.overdue }
 func (d *dryness) sawNothing(now time.Time) {
 	d.empty++
 	if d.isDry() {
-		d.wasDry = true
+		d.wasDry, d.repeats = true, 0
 		d.allowance.renew()
 		d.allowBacklog(now)
 	}
@@ -56,13 +67,40 @@ func (d *dryness) sawNothing(now time.Time) {
 func (d *dryness) hasMessages() { d.empty = 0 }
 
 // sawUnannounced records a result with messages that no queue has announced.
-// packed is true if several of them fill the packet.
-func (d *dryness) sawUnannounced(now time.Time, packed bool) {
+func (d *dryness) sawUnannounced(now time.Time, msgs [][]byte, full bool) {
 	if d.deadline.IsZero() {
 		d.deadline = now.Add(maxFirstBacklog * d.interval)
 	}
-	d.allowance.spend(packed)
+	previous := d.latest
+	d.latest = hashes(msgs)
+	isPolled := d.allowance.announced > 0
+	d.repeats++
+	if full || isPolled || !slices.Equal(d.latest, previous) {
+		d.repeats = 0
+	}
+	// Several messages fill the packet of a batch. One call of PollBroadcasts may
+	// stand for it. Without one, it moves on, while a state repeats most parts.
+	movesOn := d.wasDry && 2*common(d.latest, previous) < len(msgs)
+	d.allowance.spend(full && len(msgs) > 1 && (isPolled || movesOn))
 	d.overdue = now.After(d.deadline)
+}
+
+// common returns how many of the hashes are among the others.
+func common(hashes, others []uint64) (n int) {
+	for _, hash := range hashes {
+		if slices.Contains(others, hash) {
+			n++
+		}
+	}
+	return n
+}
+
+func hashes(msgs [][]byte) []uint64 {
+	all := make([]uint64, len(msgs))
+	for i, msg := range msgs {
+		all[i] = hashing.FNV(string(msg))
+	}
+	return all
 }
 
 // polled records calls of PollBroadcasts, whose broadcasts need so many packets.

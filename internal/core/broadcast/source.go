@@ -28,7 +28,7 @@ const (
 	// application's own. It is polled. A received message causes a send too,
 	// because the application may pass it on. Each application begins as this.
 	runsDry
-	// endless is such a source if it has used up its allowance. It is only
+	// endless is such a source if it looks like a state: see dryness. It is only
 	// polled, or each send would cause the next one at its receivers.
 	endless
 )
@@ -89,7 +89,7 @@ func (a *appSource) take(room int, prefer Preference) *call {
 	}
 	a.dryness.hasMessages()
 	if c.isUnannounced() {
-		a.dryness.sawUnannounced(a.Now(), c.full && len(c.msgs) > 1)
+		a.dryness.sawUnannounced(a.Now(), c.msgs, c.full)
 	}
 	return c
 }

@@ -53,6 +53,7 @@ func TestEndlessSourceKeepsThePaceOfGossipRounds(t *testing.T) {
 		"empty now and then":        emptyEvery(5, always("state")),
 		"it fills its queue":        fillsWhenAsked(),
 		"a state after a dry start": afterCalls(dryCalls, always("state")),
+		"a state of several parts":  afterCalls(dryCalls, both(always(long[:400]), both(always(long[:401]), always(long[:402])))),
 		"a large one after that":    afterCalls(dryCalls, always(long)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,6 +97,30 @@ func TestHiddenBacklogKeepsItsRate(t *testing.T) {
 	}
 	if n.run(27*time.Second, false); q.queue.Len() > 0 {
 		t.Errorf("%d messages are still queued", q.queue.Len())
+	}
+}
+
+// Writes that go on would keep such a queue throttled for ever.
+func TestFirstBurstOfHiddenQueueKeepsItsRate(t *testing.T) {
+	q := queueOf(4)
+	n := newTestNode(t, 5, hidden(q))
+	n.run(time.Second, true)
+	for i := range 5000 {
+		q.add(strconv.Itoa(i) + long[:100])
+	}
+	if n.run(10*time.Second, false); q.queue.Len() > 0 {
+		t.Errorf("%d messages are still queued", q.queue.Len())
+	}
+}
+
+func TestSmallStateDoesNotInheritTheAllowance(t *testing.T) {
+	q := queueOf(1)
+	get := hidden(q)
+	n := newTestNode(t, 5, func(overhead, limit int) [][]byte { return get(overhead, limit) })
+	exercise(n, q)
+	get = always("state")
+	if got, rounds := n.run(time.Minute, true), int(time.Minute/interval); got > 2*maxRepeats+rounds*n.GossipNodes {
+		t.Errorf("%d packets in %d gossip intervals", got, rounds)
 	}
 }
 
