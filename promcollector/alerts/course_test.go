@@ -92,7 +92,7 @@ var (
 var courses = map[string][]course{
 	"cut_off not_heard not_reached udp_blocked disk_full disk_failing": {lasting, failedScrape, burst, bursts},
 	"check_failing no_quorum shard_stuck shards_differ":                {lasting, burst, bursts, deploys},
-	"invalid_name keys_not_stored shard_stale":                         {lasting},
+	"invalid_name keys_not_stored shard_stale state_too_large":         {lasting},
 	"topics_full undecodable queries_dropped":                          {lasting, burst, bursts, rareBursts},
 	"store_full": {turnsCritical, turnsCriticalSoon, bursts},
 
@@ -100,6 +100,7 @@ var courses = map[string][]course{
 	"certificate_expired certificate_invalid certificate_refused name_conflict join_refused": {refusal, lasting},
 
 	"join_failed not_ready":  {start, lasting, bursts, deploys},
+	"started_alone":          {lasting, refusal, burst},
 	"not_member bad_message": {onlyInfo},
 }
 
