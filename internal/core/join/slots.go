@@ -15,18 +15,19 @@ const slotTime = 100 * time.Millisecond
 type slots struct {
 	sync.WaitGroup
 	taken chan struct{}
+	hold  time.Duration // the longest time for which a goroutine has a slot
 }
 
-func newSlots(n int) *slots { return &slots{taken: make(chan struct{}, n)} }
+func newSlots(n int) *slots { return &slots{taken: make(chan struct{}, n), hold: slotTime} }
 
 // do waits for a free slot, and then runs f. The slot is free again when f has
-// returned or slotTime has passed.
+// returned or s.hold has passed.
 func (s *slots) do(ctx context.Context, f func() error) error {
 	select {
 	case s.taken <- struct{}{}:
 		release := sync.OnceFunc(func() { <-s.taken })
 		defer release()
-		defer time.AfterFunc(slotTime, release).Stop()
+		defer time.AfterFunc(s.hold, release).Stop()
 		return f()
 	case <-ctx.Done():
 		return ctx.Err()

@@ -65,6 +65,10 @@ type outbound struct {
 	hasUser bool
 }
 
+// outdate is called before a retry. Another process may answer it, which must not
+// be ready with a state from before its start.
+func (o *outbound) outdate() { o.holding |= wire.FeatureNoState }
+
 // pushPullMembers does a push/pull and merges the members. The caller handles
 // the application's state, and ends the transfer.
 func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbound) (r result, err error) {
@@ -134,6 +138,7 @@ func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) 
 	theirs, err := call.Exchange(ctx, ours, follower)
 	o.took = time.Since(begun)
 	if errors.Is(err, stream.ErrFeaturesLost) {
+		o.outdate()
 		return s.fetchState(ctx, x, o)
 	}
 	return theirs, err
@@ -178,7 +183,7 @@ const maxIdleShare = 10
 
 // connectFirst is prepare for the cases in which it connects first. After a slow
 // call of Delegate.LocalState, it connects again, and assumes that the same process
-// answers. So does a retry.
+// answers.
 func (s *Syncer) connectFirst(ctx context.Context, x *swim.Exchange, o *outbound, rejoins bool) (call *stream.Call, ours stream.State, err error) {
 	if call, err = s.Streams.Call(ctx, x.Peer); err != nil {
 		return nil, ours, err

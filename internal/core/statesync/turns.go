@@ -159,6 +159,7 @@ func (s *Syncer) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try f
 		if p.Purpose != swim.Join && !o.isLoad && s.hasMemberAt(p.Peer) {
 			return errSuperfluous
 		}
+		o.outdate()
 	}
 }
 

@@ -223,6 +223,15 @@ func TestArrivingStateGetsExtraTime(t *testing.T) {
 	})
 }
 
+// Three copies miss even the extra time.
+func TestNodeLoadsOneCopyAfterSeveralHaveFailed(t *testing.T) {
+	playJoin(t, 3, 7*largeState, nil, func(s *joinScene) {
+		go discover.Run(s.t.Context(), s.node, discover.Static(s.addrs...))
+		time.Sleep(5 * time.Minute)
+		s.wantState(105*time.Second + 7*copyTime*21/20)
+	})
+}
+
 func TestBadSeedDoesNotHoldUpOthers(t *testing.T) {
 	for name, bad := range map[string]func(*joinScene) string{
 		"hangs at once": func(s *joinScene) string { return s.hangingSeed("bad", 0) },
