@@ -146,7 +146,7 @@ func (m *Machine) judge(v *Verdict, out *Output) {
 		v.IsKeptOut = errors.Is(noContact, errInterrupted)
 		v.IsStuck = m.strictReason() != nil && m.facts.Others == 0 && m.isLate()
 	case noState != nil:
-		v.State = Loading
+		v.State, v.IsKeptOut = Loading, m.survey.failedLoads >= maxFailedLoads
 		v.IsStuck, v.Reason = m.explain(noState)
 	case m.transfers.isReceiving(): // see Transfer
 		v.State, v.Reason = Loading, errReceiving

@@ -216,7 +216,7 @@ func (s *scenario) transfer(verb string, args []string) bool {
 	name := args[0]
 	t, isOpen := s.transfers[name]
 	if !isOpen {
-		t = s.m.BeginTransfer()
+		t = s.m.BeginTransfer(!slices.Contains(args, "periodic"))
 		s.transfers[name] = t
 	}
 	switch {

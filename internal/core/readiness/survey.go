@@ -24,6 +24,8 @@ const (
 	// its holder a call of LocalState.
 	minLoadPause = 250 * time.Millisecond
 	maxLoadPause = 30 * time.Second
+	// maxFailedLoads in a row are more than the crash of a holder explains.
+	maxFailedLoads = 3
 	// maxExpected is how long a node waits for members that expect the state. A
 	// source of seeds and the slowest transfer take less together. A member that
 	// expects it for longer may be failing to load that of this node.
@@ -44,10 +46,11 @@ type survey struct {
 	asking    int       // number of open questions
 	isBrief   bool      // a node has said that it lacks the state: see width
 
-	isLoading bool
-	loadErr   error         // of the latest load
-	loadPause time.Duration // after it
-	nextLoad  time.Time
+	isLoading   bool
+	loadErr     error         // of the latest load
+	loadPause   time.Duration // after it
+	failedLoads int
+	nextLoad    time.Time
 }
 
 // peer is a node that is or was asked.
@@ -119,6 +122,7 @@ func (m *Machine) Loaded(now time.Time, from Peer, err error) {
 	s.loadPause = min(max(2*s.loadPause, minLoadPause), maxLoadPause)
 	s.nextLoad = now.Add(s.loadPause)
 	if err != nil {
+		s.failedLoads++
 		s.loadErr = fmt.Errorf("this node could not load the state of the member %v: %w", from.Addr, err)
 	}
 }

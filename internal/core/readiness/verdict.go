@@ -38,7 +38,7 @@ type Verdict struct {
 	State     State
 	Reason    error // why it is not ready; nil if it is
 	IsStuck   bool  // Reason is not a normal part of a start, so somebody should look at it
-	IsKeptOut bool  // a node runs at a seed, but this one cannot join it
+	IsKeptOut bool  // a node runs at a seed or has the state, but this one cannot join it
 
 	HasState   bool // it has the application's state, although it may not be ready yet
 	MayBeFirst bool // it has founded its cluster, or only a timeout keeps a lone node from that

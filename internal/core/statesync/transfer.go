@@ -34,7 +34,7 @@ type transfer struct {
 func (s *Syncer) beginTransfer(isJoin bool) *transfer {
 	t := &transfer{syncer: s, delays: isJoin && s.gate.isNewcomer()}
 	if s.App() != nil {
-		s.Readiness.Inform(func(m *readiness.Machine, _ time.Time) { t.awaited = m.BeginTransfer() })
+		s.Readiness.Inform(func(m *readiness.Machine, _ time.Time) { t.awaited = m.BeginTransfer(isJoin) })
 	}
 	return t
 }

@@ -136,6 +136,7 @@ func callMethodInCallback(t *testing.T, env *Env, callback, method string) {
 	})
 	z, gone := env.Create("z", func(c *Config) { c.Delegate = &App{State: func(bool) []byte { return []byte("state") }} }), env.FakeNode("gone")
 	env.Join(z, m)
+	env.Eventually(time.Minute, "m is ready, so that callbacks may call WaitReady", func() bool { return m.CheckReady() == nil })
 	HandleAlive(m, *gone.Alive(1)) // gone answers no pings; m calls DisableTcpPingsForNode before it pings gone by stream
 	time.Sleep(time.Second)
 	returned := make(chan struct{})
