@@ -100,7 +100,6 @@ var exceptions = []exception{
 	// the cluster shrinks to a pair earlier, in which all arrives.
 	{"slice/reader-leave/3", "deliveries", "A message that `GetBroadcasts` returns only once reaches only some members, and fewer while one of three leaves."},
 	{"locked-in-leave/*/*", "leave-limit", "If `LocalState` blocks during `Leave`, a handover waits for up to half of the timeout."},
-	{"hidden-queue/long-burst/*", "backlog", "In a queue of your own that does not call `PollBroadcasts`, a large first burst is only a little faster than with the reference."},
 	{"status-blinks/idle/*", "idle-traffic", "A state that `GetBroadcasts` returns in every call, but not for a moment every few seconds, causes several times the traffic."},
 	{"hot-keys-20ms/one-writer/*", "latency", "Behind a `NotifyMsg` that is overloaded for good, values grow old."},
 	{"notify-5ms/one-upgraded-burst/*", "deliveries", "A burst of an upgraded member can overrun a slow `NotifyMsg` on members that still run the reference."},
