@@ -48,7 +48,8 @@
 // A write reaches the other replicas within milliseconds on a healthy network,
 // and the data directory, [Options].Dir, within a second. [Node.Sync] and
 // [Node.Close] wait until it is durable. Other members may still read the old
-// value then: for read-your-writes, see the session store in docs/recipes.md.
+// value then: for read-your-writes, see the session store in
+// docs/cluster/recipes.md.
 //
 // Writes before [Node.Start] returns are defaults: they fill only keys without
 // a value.
@@ -82,9 +83,9 @@
 //
 // [Shard].Epoch is a fencing token that protects a database even then.
 //
-// A single shard is a leader election: see docs/recipes.md. A [Quorum] is
-// neither an election nor a lock. Once both sides of a partition have detected
-// it, at most one has quorum.
+// A single shard is a leader election: see docs/cluster/recipes.md. A [Quorum]
+// is neither an election nor a lock. Once both sides of a partition have
+// detected it, at most one has quorum.
 //
 // # Values
 //
@@ -97,7 +98,7 @@
 //
 // A value that does not fit the reader's type stays stored. [Map.Get] treats it
 // as absent, [Map.Lookup] and [Map.Update] return [ErrUndecodable], and the
-// node reports a problem. To change a type, see docs/maps.md.
+// node reports a problem. To change a type, see docs/cluster/maps.md.
 //
 // # Other delegates and members
 //

@@ -40,7 +40,7 @@ func (e *election) termsAfter(t time.Time) []term {
 	return slices.DeleteFunc(slices.Clone(e.terms), func(x term) bool { return !x.began.After(t) })
 }
 
-// TestTimeWithoutLeader checks the table in docs/recipes.md.
+// TestTimeWithoutLeader checks the table in docs/cluster/recipes.md.
 func TestTimeWithoutLeader(t *testing.T) {
 	const lease, ms = time.Second, time.Millisecond
 	quorum := []cluster.ShardOption{cluster.WithQuorum(names, lease)}

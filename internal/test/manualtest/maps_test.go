@@ -95,7 +95,7 @@ func TestStaggeredStartWithMinMembers(t *testing.T) {
 	})
 }
 
-// retire takes the steps of docs/maps.md for a map that is no longer used.
+// retire takes the steps of docs/cluster/maps.md for an unused map.
 func retire(ctx context.Context, node *cluster.Node, name string) error {
 	old := cluster.OpenMap[[]byte](node, name) // any value can be read as bytes
 	if _, err := old.Wait(ctx); err != nil {

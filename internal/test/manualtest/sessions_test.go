@@ -11,7 +11,7 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 )
 
-// withSessions runs the session store of docs/recipes.md.
+// withSessions runs the session store of docs/cluster/recipes.md.
 func withSessions(t *testing.T, f func(*testing.T, *service)) {
 	synctest.Test(t, func(t *testing.T) {
 		f(t, startService(t, 8, func(m *member) func(context.Context, cluster.Shard) {

@@ -26,7 +26,7 @@ func TestPagesShowTheTestedFunctions(t *testing.T) {
 	tested, err := textfile.Read("page_test.go")
 	check(t, err)
 	for _, name := range []string{"shard-state", "recipes"} {
-		page, err := textfile.Read("../../../docs/" + name + ".md")
+		page, err := textfile.Read("../../../docs/cluster/" + name + ".md")
 		check(t, err)
 		if !strings.Contains(string(page), "\nfunc ") {
 			t.Errorf("%s.md has no function", name)
