@@ -29,7 +29,7 @@ var rules = []struct {
 	{"leave-limit", result.leavesLate, "Leave takes longer than its last broadcasts and a handover need"},
 	{"silent-loss", result.losesInSilence, "Leave has lost writes without a warning"},
 	{"false-warning", result.warnsFalsely, "Leave has warned of lost writes, but none was at risk"},
-	{"needless-handover", func(r result) bool { return r.ours.Needless > 0 }, "Leave has called LocalState at a member that never wrote"},
+	{"needless-handover", result.handsOverNeedlessly, "Leave has called LocalState at a member that never wrote"},
 }
 
 // deliversLess allows five percentage points, and three standard deviations of
@@ -102,6 +102,9 @@ func (r result) losesInSilence() bool {
 }
 
 // warnsFalsely leaves out a burst, whose writes are at risk even if all arrive.
+// A node cannot tell a status in every call from such a burst.
 func (r result) warnsFalsely() bool {
-	return !r.Situation.Overload && r.ours.Warnings > 0 && r.ours.Lost == 0
+	return !r.Situation.Overload && !r.Kind.Has(w.NeverEmpty) && r.ours.Warnings > 0 && r.ours.Lost == 0
 }
+
+func (r result) handsOverNeedlessly() bool { return !r.Kind.Has(w.NeverEmpty) && r.ours.Needless > 0 }

@@ -39,6 +39,7 @@ type cluster struct {
 	stateCalls     atomic.Int64 // of LocalState, except at a member that leaves
 
 	damaged atomic.Int64 // messages that nobody has sent in this form
+	joins   atomic.Int64 // calls of Join that are in progress, or have just returned
 
 	// mu also guards the records of the members. It is never held while time
 	// passes, because a mutex stops virtual time.
@@ -107,7 +108,7 @@ func (c *cluster) start() *member {
 func (c *cluster) settings(m *member) harness.Settings {
 	s := harness.Settings{
 		Name: fmt.Sprint("n", m.index), Bind: fmt.Sprint("10.0.0.", m.index+1), Port: 7946,
-		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: 1400, Timers: harness.LANTimers(),
+		VerifyIncoming: true, VerifyOutgoing: true, Protocol: 2, PacketSize: packetSize, Timers: harness.LANTimers(),
 		Delegate: m, Logger: log.New(m, "", 0), Pausable: true, BroadcastRate: c.BroadcastRate,
 	}
 	if !c.Situation.Periodic {
@@ -122,6 +123,8 @@ func (c *cluster) join(m *member, seeds []*member) {
 	for _, seed := range seeds {
 		addrs = append(addrs, seed.node.Addr())
 	}
+	c.joins.Add(1)
+	defer func() { time.AfterFunc(spreadTime, func() { c.joins.Add(-1) }) }() // a seed merges after its answer
 	if _, err := m.node.Join(addrs...); err != nil {
 		c.t.Fatalf("%s cannot join: %v", m.node.Name(), err)
 	}

@@ -28,6 +28,7 @@ const (
 	HoldsBack                        // the program has writes that it does not offer to the node yet
 	LacksState                       // some members have no state
 	MergesOnJoin                     // MergeRemoteState ignores a state unless join is true
+	NeverEmpty                       // GetBroadcasts returns a status in nearly every call
 )
 
 // Has reports whether the kind has one of the traits.
@@ -48,7 +49,7 @@ var (
 	Prunes           = Kind{"prunes", Drops, prunes}
 	AwaitsFinished   = Kind{"awaits-finished", HoldsBack, awaitsFinished}
 	ReusesSlice      = Kind{"reuses-slice", 0, reusesSlice}
-	StatusAndQueue   = Kind{"status-and-queue", 0, addsStatus}
+	StatusAndQueue   = Kind{"status-and-queue", NeverEmpty, addsStatus}
 )
 
 // These kinds vary NotifyMsg.

@@ -18,6 +18,13 @@ const (
 	numberSize = 4
 )
 
+// The arguments that a Delegate gets, in bytes.
+const (
+	metaLimit       = 512
+	messageOverhead = 3
+	packetSize      = 1400
+)
+
 // Sizes of writes in bytes.
 const (
 	smallWrite = 100
@@ -57,6 +64,7 @@ type member struct {
 	leaveTime   time.Duration
 	leaveStates atomic.Int64  // calls of LocalState during Leave
 	warned      atomic.Bool   // it has logged that writes may be lost
+	complained  atomic.Bool   // require has failed
 	heard       atomic.Uint64 // has a bit for each member whose status has arrived since resetTotals
 
 	// cluster.mu guards these.
@@ -81,12 +89,36 @@ func newMember(c *cluster, index int, newQueue func() harness.DelegateQueue) *me
 	return m
 }
 
-func (m *member) NodeMeta(int) []byte                        { return nil }
-func (m *member) NotifyMsg(msg []byte)                       { m.notify(msg) }
-func (m *member) GetBroadcasts(overhead, limit int) [][]byte { return m.get(overhead, limit) }
-func (m *member) MergeRemoteState(state []byte, join bool)   { m.merge(state, join) }
+// require fails the test if a node has passed arguments that programs do not
+// expect. It judges both libraries, so it asks no more than the reference does.
+func (m *member) require(ok bool, call string, args ...any) {
+	if !ok && !m.complained.Swap(true) {
+		m.cluster.t.Errorf("%s, member %d: unexpected call of %s with %v", m.cluster.library, m.index, call, args)
+	}
+}
 
-func (m *member) LocalState(bool) []byte {
+func (m *member) NodeMeta(limit int) []byte {
+	m.require(limit == metaLimit, "NodeMeta", limit)
+	return nil
+}
+
+func (m *member) NotifyMsg(msg []byte) {
+	m.require(len(msg) > 0, "NotifyMsg", msg)
+	m.notify(msg)
+}
+
+func (m *member) GetBroadcasts(overhead, limit int) [][]byte {
+	m.require(overhead == messageOverhead && overhead < limit && limit <= packetSize, "GetBroadcasts", overhead, limit)
+	return m.get(overhead, limit)
+}
+
+func (m *member) MergeRemoteState(state []byte, join bool) {
+	m.require(len(state) > 0 && (!join || m.cluster.joins.Load() > 0), "MergeRemoteState", len(state), join)
+	m.merge(state, join)
+}
+
+func (m *member) LocalState(join bool) []byte {
+	m.require(!join || m.cluster.joins.Load() > 0, "LocalState", join)
 	if m.leaving.Load() {
 		m.leaveStates.Add(1)
 	} else {

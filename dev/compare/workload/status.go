@@ -39,7 +39,7 @@ type Status struct {
 
 // Kind returns the kind that has this GetBroadcasts.
 func (s Status) Kind(name string) Kind {
-	return Kind{name, NoVisibleQueue | LacksState, s.install}
+	return Kind{name, NoVisibleQueue | LacksState | NeverEmpty, s.install}
 }
 
 func (s Status) install(m *member) {

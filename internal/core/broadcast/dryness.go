@@ -15,10 +15,10 @@ const (
 	// queue transmits a broadcast that often. This catches a small state that has
 	// inherited the allowance of earlier messages.
 	maxRepeats = 128
-	// maxBacklog is the number of gossip intervals for which Leave takes the
-	// messages of an endless source for a backlog. By default, a periodic
-	// push/pull has saved its first writes by then. A source that was never dry
-	// has only maxFirstBacklog, so that a state rarely delays Leave.
+	// maxBacklog is the number of gossip intervals after a dry call in which Leave
+	// still sends the messages of an endless source at full speed. A handover would
+	// bring them to only one member, and needs a LocalState. A source that was
+	// never dry has only maxFirstBacklog, so that a state rarely delays Leave.
 	maxBacklog      = 150
 	maxFirstBacklog = 25
 )
@@ -27,8 +27,8 @@ const (
 // state in every call. Their single results look alike, but only a queue runs
 // dry.
 //
-// A wrong guess about the speed only delays messages, so the allowance decides
-// that soon. A wrong guess in Leave loses them, so isState waits much longer.
+// No rule can be certain, so the guess decides only how fast messages are sent.
+// Leave hands the application's state over whatever the guess is.
 type dryness struct {
 	interval time.Duration // GossipInterval
 
@@ -50,7 +50,7 @@ func (d *dryness) hasBacklog() bool { return d.allowance.used > maxPackets }
 // isEndless reports whether the source gets only the packets of gossip rounds.
 func (d *dryness) isEndless() bool { return d.allowance.isUsedUp() || d.repeats >= maxRepeats }
 
-// isState reports whether Leave may ignore the source's messages.
+// isState reports whether Leave does only one send before the handover.
 func (d *dryness) isState() bool { return d.isEndless() && d.overdue }
 
 // sawNothing records an empty result.

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// needsRoom does not ask its source if no message would fit.
+// needsRoom does not ask its source unless a long message fits.
 func needsRoom(get app) app {
 	return func(overhead, limit int) [][]byte {
-		if limit <= overhead {
+		if limit < overhead+len(long) {
 			return nil
 		}
 		return get(overhead, limit)
@@ -37,9 +37,10 @@ func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 		"an empty queue":                {app: queueOf(4).get, others: 5},
 		"a queue that gets empty":       {app: queueOf(16, "a").get, others: 5, takes: interval},
 		"only retransmissions remain":   {app: queueOf(often, "a").get, others: 5, takes: time.Second},
+		"a backlog beside them":         {app: both(queueOf(often, "a").get, always("b")), others: 5, want: AtRisk, takes: time.Second},
 		"a message that fits no packet": {app: queueOf(4, long+long).get, others: 5, want: AtRisk},
 		"a queue and no members":        {app: queueOf(4, "a").get, want: AtRisk, takes: interval},
-		"a queue and no gossip":         {app: queueOf(4, "a").get, others: 5, option: noGossip, want: AtRisk},
+		"a queue and no gossip":         {app: queueOf(4, "ab").get, others: 5, option: noGossip, want: AtRisk},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,13 +60,14 @@ func TestWhatRemainsAfterTheLastSends(t *testing.T) {
 	}
 }
 
-func TestEndlessSourceDelaysNoLeave(t *testing.T) {
+// The node cannot tell these from a busy queue of the application's own.
+func TestStateIsAtRiskAfterOneLastSend(t *testing.T) {
 	for name, get := range map[string]app{"state": always("a"), "large state": always(long), "queued state": fillsWhenAsked()} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newTestLoop(t, 5, get)
 			time.Sleep(6*time.Second + interval/2)
 			l.net.take()
-			if got, took := l.flush(); got.Remainder != Safe || took != 0 || len(l.net.take()) != 2 {
+			if got, took := l.flush(); got.Remainder != AtRisk || took != 0 || len(l.net.take()) != 2 {
 				t.Errorf("%s: remainder %d after %v, or there was not one last send", name, got.Remainder, took)
 			}
 		})
@@ -73,14 +75,33 @@ func TestEndlessSourceDelaysNoLeave(t *testing.T) {
 }
 
 // The backlog is beyond the allowance, but too young to be taken for a state.
-func TestThrottledBacklogIsAtRisk(t *testing.T) {
+func TestThrottledBacklogIsSentInLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newTestLoop(t, 5, afterCalls(dryCalls, always(long)))
+		const count = minAllowance + 150
+		l := newTestLoop(t, 5, afterCalls(dryCalls, script(slices.Repeat([]string{long}, count)...)))
 		time.Sleep(20 * time.Second)
-		if got, _ := l.flush(); got.Remainder != AtRisk {
-			t.Errorf("the remainder is %d", got.Remainder)
+		if got, _ := l.flush(); got.Remainder != Safe || len(l.net.take()) != count {
+			t.Errorf("the remainder is %d, or messages were not sent", got.Remainder)
 		}
 	})
+}
+
+// The source was dry in its latest call, and has got a message since then.
+func TestUnseenMessageIsAtRiskIfNoSendIsPossible(t *testing.T) {
+	for name, prevent := range map[string]func(*testNode){
+		"no gossip":  func(n *testNode) { n.GossipInterval = 0 },
+		"no members": func(n *testNode) { n.others = 0 },
+		"no bytes":   func(n *testNode) { n.pacer.spendBytes(n.now, 2*defaultRate) },
+	} {
+		n := newTestNode(t, 5, afterCalls(dryCalls+1, script("a")))
+		n.wantSend()
+		prevent(n)
+		for range 2 {
+			if got := n.lastSend(time.Time{}); got.Remainder != AtRisk {
+				t.Errorf("%s: the remainder is %d", name, got.Remainder)
+			}
+		}
+	}
 }
 
 func TestWritesOfOthersDelayNoLeave(t *testing.T) {
@@ -105,7 +126,7 @@ func TestWritesOfOthersDelayNoLeave(t *testing.T) {
 // A message that has gone to one member is at risk, unless that is the only one.
 func TestOneTransmissionIsEnoughForAPair(t *testing.T) {
 	for others, want := range map[int]Remainder{1: Safe, 2: AtRisk} {
-		n := newTestNode(t, others, queueOf(4, "a").get)
+		n := newTestNode(t, others, queueOf(4, "ab").get)
 		if n.piggyback(carrier{n.network, 1}); n.remainder() != want {
 			t.Errorf("%d others: the remainder is not %d", others, want)
 		}
@@ -116,7 +137,7 @@ func TestLastSendsKeepTheRateOfBytes(t *testing.T) {
 	q := queueOf(4)
 	n := newTestNode(t, 5, q.get)
 	n.Send()
-	q.add("a")
+	q.add("ab")
 	n.pacer.spend(n.now, volume{packets: 1, bytes: 2 * defaultRate}, false)
 	if got := n.lastSend(time.Time{}); got.Done || got.Remainder != AtRisk {
 		t.Errorf("the progress is %+v", got)

@@ -28,7 +28,7 @@ func newTestLoop(t *testing.T, others int, get app, changes ...func(*Options)) *
 	if get != nil {
 		l.Start(l.net.options(time.Now, changes), func(overhead, limit int) [][]byte {
 			l.calls.Add(1)
-			return get(overhead, limit)
+			return checked(t, get)(overhead, limit)
 		})
 	}
 	return l

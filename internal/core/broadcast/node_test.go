@@ -52,6 +52,16 @@ func always(msg string) app {
 	}
 }
 
+// checked fails the test if a call breaks the contract of GetBroadcasts.
+func checked(t *testing.T, get app) app {
+	return func(overhead, limit int) [][]byte {
+		if limit <= overhead {
+			t.Errorf("GetBroadcasts(%d, %d): the limit does not exceed the overhead", overhead, limit)
+		}
+		return get(overhead, limit)
+	}
+}
+
 // both returns the broadcasts of two applications.
 func both(a, b app) app {
 	return func(overhead, limit int) [][]byte { return append(a(overhead, limit), b(overhead, limit)...) }
@@ -197,7 +207,7 @@ type testNode struct {
 func newTestNode(t *testing.T, others int, get app, changes ...func(*Options)) *testNode {
 	n := &testNode{network: &network{t: t, others: others}, now: time.Unix(1e9, 0)}
 	n.Sender = NewSender(n.options(func() time.Time { return n.now }, changes))
-	n.useApp(newPort(), get)
+	n.useApp(newPort(), checked(t, get))
 	t.Cleanup(n.app.port.attach())
 	return n
 }

@@ -34,3 +34,17 @@ func TestOnePiggyback(t *testing.T) {
 		})
 	}
 }
+
+// crowded is a carrier that has little room left.
+type crowded struct {
+	carrier
+	room int
+}
+
+func (c crowded) Room() int { return c.room }
+
+func TestFullCarrierIsFollowedByAPacket(t *testing.T) {
+	n := newTestNode(t, 5, always("ab"), noGossip)
+	n.piggyback(crowded{carrier{n.network, 1}, 0})
+	n.wantSent("1:ping", "1:ab")
+}

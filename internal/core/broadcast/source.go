@@ -79,9 +79,15 @@ func (a *appSource) call(overhead, limit int, prefer Preference) *call {
 	return c
 }
 
+// ask calls GetBroadcasts for a packet with so many bytes of room. The limit always
+// exceeds the overhead, as in hashicorp/memberlist: programs allocate the difference.
+func (a *appSource) ask(room int, prefer Preference) *call {
+	return a.call(overhead, overhead+max(1, longestIn(room)), prefer)
+}
+
 // take implements source.
 func (a *appSource) take(room int, prefer Preference) *call {
-	c := a.call(overhead, longestIn(room)+overhead, prefer)
+	c := a.ask(room, prefer)
 	a.latest = c
 	if len(c.msgs) == 0 {
 		a.dryness.sawNothing(a.Now())

@@ -285,7 +285,7 @@ func TestLeaveSendsEachBroadcastOnceFirst(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		wantReceived(t, all, count)
-		if len(log.Matching("this node leaves with unsent broadcasts, and could not hand its state over: writes may be lost")) != 1 {
+		if len(log.Matching("this node leaves while it still has broadcasts to send, and could not hand its state over: if they are new, writes may be lost")) != 1 {
 			t.Error("there is no warning, although some broadcasts went to only one member, which might have failed")
 		}
 	})
