@@ -26,5 +26,6 @@
 // [Sender.Send] in sender.go puts the answers together, and has no goroutine, so
 // the simulator runs it too. [Loop] in loop.go calls it for a real node, and
 // leave.go sends what remains when the node leaves. If gossip is disabled or
-// rare, piggyback.go puts the broadcasts into pings and acks.
+// rare, or the source has used up its allowance, piggyback.go also puts the
+// broadcasts into pings and acks.
 package broadcast

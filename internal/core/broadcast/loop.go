@@ -38,7 +38,8 @@ type Loop struct {
 	// listens only to those that matter, so the others wake nothing.
 	shared, polled, received, probed, joined chan struct{}
 
-	polls atomic.Int64 // calls of Polled that the sender does not know of yet
+	polls         atomic.Int64 // calls of Polled that the sender does not know of yet
+	wantsCarriers atomic.Bool  // the latest result of Sender.wantsCarriers
 
 	carriers  chan Carrier
 	lastSends chan lastSendRequest
@@ -63,6 +64,7 @@ func (l *Loop) Start(o Options, getBroadcasts func(overhead, limit int) [][]byte
 			l.host.Calls.Do(func() { msgs = getBroadcasts(overhead, limit) })
 			return msgs
 		})
+		l.wantsCarriers.Store(l.sender.wantsCarriers())
 		close(l.started)
 		l.host.Tasks.Go(l.run)
 	})
@@ -98,14 +100,13 @@ func (l *Loop) Probed() { engine.Wake(l.probed) }
 // Joined is called when a member has joined. A lone node does not poll.
 func (l *Loop) Joined() { engine.Wake(l.joined) }
 
+// WantsCarriers reports whether pings and acks should go to Piggyback.
+func (l *Loop) WantsCarriers() bool { return l.wantsCarriers.Load() }
+
 // Piggyback sends a carrier with the application's broadcasts. It does not block.
 func (l *Loop) Piggyback(c Carrier) {
-	carriers := l.carriers
-	if !l.isStarted() {
-		carriers = nil
-	}
 	select {
-	case carriers <- c:
+	case l.carriers <- c:
 	default:
 		c.Send(nil)
 	}
@@ -130,6 +131,7 @@ func (l *Loop) run() {
 			l.send()
 			at, scheduled = s.Due()
 		}
+		l.wantsCarriers.Store(s.wantsCarriers())
 		if timer.Stop(); scheduled && !l.alone {
 			timer.Reset(time.Until(at))
 		}

@@ -48,10 +48,11 @@ func TestWhichEventsCauseASend(t *testing.T) {
 		app              app
 		notifies         bool
 		received, probed bool
+		wantsCarriers    bool
 	}{
 		"a queue":              {app: queueOf(4).get, probed: true},
 		"no queue":             {app: script(), received: true},
-		"an endless source":    {app: always("state")},
+		"an endless source":    {app: always("state"), wantsCarriers: true},
 		"after PollBroadcasts": {app: queueOf(4).get, notifies: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -62,6 +63,9 @@ func TestWhichEventsCauseASend(t *testing.T) {
 			time.Sleep(10*interval + interval/2)
 			if received, probed := l.asksAfter(l.Received), l.asksAfter(l.Probed); received != c.received || probed != c.probed {
 				t.Errorf("%s: a send after a message: %v; after a probe: %v", name, received, probed)
+			}
+			if got := l.WantsCarriers(); got != c.wantsCarriers {
+				t.Errorf("%s: pings and acks carry broadcasts: %v", name, got)
 			}
 			if !l.asksAfter(func() { l.Shared(); time.Sleep(2 * ms) }) || !l.asksAfter(l.Polled) || !l.asksAfter(func() { l.Piggyback(carrier{l.net, 1}) }) {
 				t.Errorf("%s: a notification has no effect", name)
@@ -106,8 +110,9 @@ func TestLoopWithoutApplication(t *testing.T) {
 		l := newTestLoop(t, 1, nil)
 		l.Polled()
 		l.Repeat(swim.Repeat{})
-		l.Piggyback(carrier{l.net, 1})
-		l.net.wantSent("1:ping")
+		if l.WantsCarriers() {
+			t.Error("pings wait for a loop that does not run")
+		}
 		if p, took := l.flush(); p != (Progress{Done: true}) || took != 0 {
 			t.Errorf("Flush returns %+v after %v", p, took)
 		}

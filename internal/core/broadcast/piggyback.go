@@ -1,8 +1,7 @@
 package broadcast
 
 // This file piggybacks the application's broadcasts on pings and acks, as SWIM
-// does. That is how they travel if gossip is disabled or rare. The pacer does not
-// count them, because they cause no packets.
+// does. The pacer does not count them, because they cause no packets.
 
 import (
 	"slices"
@@ -20,6 +19,11 @@ type Carrier interface {
 	Send(msgs [][]byte)
 }
 
+// wantsCarriers reports whether pings and acks should carry broadcasts. Otherwise
+// sends are faster. An endless source has only gossip rounds, and without carriers
+// it would be slower than with hashicorp/memberlist.
+func (s *Sender) wantsCarriers() bool { return s.GossipsRarely || s.app.kind() == endless }
+
 // piggyback sends a carrier with the application's messages. One that is too long
 // for it would never be sent, so it gets a packet of its own.
 func (s *Sender) piggyback(carrier Carrier) {
@@ -28,13 +32,23 @@ func (s *Sender) piggyback(carrier Carrier) {
 		carrier.Send(nil)
 		return
 	}
-	s.writeWith(carrier, s.app.take(carrier.Room(), 0))
+	s.writeWith(carrier, s.app.takeFor(carrier))
 	if !s.app.mayHaveLonger() {
 		return
 	}
 	if c := s.app.take(s.Packets.UserRoom(), 0); len(c.msgs) > 0 {
 		s.write(c, s.receivers().Ring, to)
 	}
+}
+
+// takeFor is take for the room in a carrier. With less room, a state would seem to
+// have changed, so the call says nothing about whether the source is still endless.
+func (a *appSource) takeFor(carrier Carrier) *call {
+	if a.kind() != endless {
+		return a.take(carrier.Room(), 0)
+	}
+	a.latest = a.ask(carrier.Room(), 0)
+	return a.latest
 }
 
 // writeWith sends the messages of a call with a carrier. The ring gets a copy of

@@ -3,6 +3,7 @@ package broadcast
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
 )
@@ -47,4 +48,14 @@ func TestFullCarrierIsFollowedByAPacket(t *testing.T) {
 	n := newTestNode(t, 5, always("ab"), noGossip)
 	n.piggyback(crowded{carrier{n.network, 1}, 0})
 	n.wantSent("1:ping", "1:ab")
+}
+
+// The state leaves room in a packet of its own, but fills a carrier.
+func TestCarriersKeepAStateEndless(t *testing.T) {
+	n := newTestNode(t, 5, always(long[:600]))
+	n.app.dryness.allowance.doublings = 6 // earned with earlier messages
+	n.run(10*time.Second, true)
+	if n.piggyback(carrier{n.network, 1}); n.app.kind() != endless {
+		t.Errorf("the kind is %d", n.app.kind())
+	}
 }

@@ -48,6 +48,7 @@ type Options struct {
 	PacketSize     int  // Config.UDPBufferSize
 	RetransmitMult int  // for queues without settings
 	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
+	GossipsRarely  bool // gossip rounds are disabled, or rarer than probes
 	HasZone        bool // broadcasts are kept for Loop.Repeat
 
 	Members Members

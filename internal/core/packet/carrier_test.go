@@ -24,7 +24,8 @@ type carrierTest struct {
 func newCarrierTest(t *testing.T) *carrierTest {
 	c := &carrierTest{t: t}
 	c.Endpoint = newTestEndpoint(t, Options{
-		Direct: true, Piggyback: func(carrier *Carrier) { c.carriers = append(c.carriers, carrier) },
+		Direct: true, WantsCarriers: func() bool { return true },
+		Piggyback: func(carrier *Carrier) { c.carriers = append(c.carriers, carrier) },
 		Writer: writeFunc(func(b []byte, _ swim.Peer) error {
 			c.mu.Lock()
 			defer c.mu.Unlock()

@@ -60,9 +60,10 @@ type Options struct {
 	Metrics *telemetry.Recorder
 
 	Admission engine.Admission
-	// Piggyback, if not nil, gets each ping and ack that may carry user broadcasts,
-	// and sends it. It must not block.
-	Piggyback func(*Carrier)
+	// While WantsCarriers returns true, Piggyback gets each ping and ack that may
+	// carry user broadcasts, and sends it. They must not block, and may both be nil.
+	WantsCarriers func() bool
+	Piggyback     func(*Carrier)
 	// Pinged is called for each packet with a ping for the local node, or with an
 	// indirect ping for another one. member is the name of its sender, and refers
 	// to the packet.

@@ -85,7 +85,7 @@ func (e *Endpoint) overhead() int { return e.Size - e.Room(false) }
 
 // Send sends a packet of the protocol, such as a ping or an ack.
 func (e *Endpoint) Send(p *swim.Packet) {
-	if e.Piggyback != nil && mayCarry(p) {
+	if e.Piggyback != nil && e.WantsCarriers() && mayCarry(p) {
 		e.Piggyback(e.newCarrier(p))
 	} else {
 		e.send(p, nil)

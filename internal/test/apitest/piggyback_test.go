@@ -44,6 +44,22 @@ func TestWithoutGossipBroadcastsAreOnlyPiggybacked(t *testing.T) {
 	}
 }
 
+// As with hashicorp/memberlist, each member of a pair has five gossip rounds, a
+// ping and an ack per second.
+func TestEndlessSourceAlsoGetsPingsAndAcks(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		var taken atomic.Int64
+		app := &App{Broadcasts: func(int, int) [][]byte { taken.Add(1); return [][]byte{make([]byte, 800)} }}
+		env.Join(env.Create("a", app.Install), env.Create("b", new(App).Install))
+		time.Sleep(5 * time.Second)
+		taken.Store(0)
+		time.Sleep(10 * time.Second)
+		if got := taken.Load(); got < 68 || got > 72 {
+			t.Errorf("%d messages in 10 s, want 70", got)
+		}
+	})
+}
+
 // Only the first ping of a gossip interval gets broadcasts with its ack, so the
 // pings come from several members.
 func TestSlowGetBroadcastsHardlyDelaysAcks(t *testing.T) {
