@@ -341,6 +341,7 @@ func TestBurstReachesSlowMembers(t *testing.T) {
 		var events EventRecorder
 		all := startGossipers(env, 5, func(i int, g *gossiper, c *Config) {
 			g.handling = 3 * time.Millisecond
+			c.HandoffQueueDepth += 100 * i // a higher value gives no less room than the default
 			if i == 1 {
 				log.Install(c)
 				c.Events = &events
