@@ -87,8 +87,10 @@ func (d *dryness) sawUnannounced(now time.Time, msgs [][]byte, full bool) {
 
 // common returns how many of the hashes are among the others.
 func common(hashes, others []uint64) (n int) {
+	others = slices.Clone(others)
+	slices.Sort(others)
 	for _, hash := range hashes {
-		if slices.Contains(others, hash) {
+		if _, found := slices.BinarySearch(others, hash); found {
 			n++
 		}
 	}

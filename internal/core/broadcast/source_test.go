@@ -316,3 +316,22 @@ func TestApplicationThatCreatesQueuesIsPolled(t *testing.T) {
 		t.Errorf("the demand is %d", n.demand)
 	}
 }
+
+// A GetBroadcasts may ignore its limit. The time per message must not grow with
+// their number.
+func BenchmarkLongResult(b *testing.B) {
+	for _, count := range []int{500, 50_000} {
+		b.Run(strconv.Itoa(count), func(b *testing.B) {
+			var msgs [][]byte
+			for i := range count {
+				msgs = append(msgs, strconv.AppendInt(nil, int64(i), 10))
+			}
+			d := dryness{wasDry: true}
+			for b.Loop() {
+				d.sawUnannounced(epoch, msgs, true)
+				intersect(intersect(nil, msgs, true), msgs, false)
+			}
+			b.ReportMetric(float64(b.Elapsed())/float64(b.N*count), "ns/message")
+		})
+	}
+}

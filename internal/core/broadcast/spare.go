@@ -20,15 +20,18 @@ func (s *Sender) leaveOut(src source, common [][]byte, to swim.Receivers) {
 	}
 }
 
-// intersect returns the messages that were in all packets so far: those of before
-// that are also in the latest packet, or all of that packet if it is the first.
+// intersect returns the messages that were in all packets so far, sorted: those of
+// before that are also in the latest packet, or all of that packet if it is the first.
 func intersect(before, latest [][]byte, first bool) [][]byte {
+	latest = slices.Clone(latest)
+	slices.SortFunc(latest, bytes.Compare)
 	if first {
-		return slices.Clone(latest)
+		return latest
 	}
 	return slices.DeleteFunc(before, func(msg []byte) bool { return !contains(latest, msg) })
 }
 
-func contains(messages [][]byte, msg []byte) bool {
-	return slices.ContainsFunc(messages, func(m []byte) bool { return bytes.Equal(m, msg) })
+func contains(sorted [][]byte, msg []byte) bool {
+	_, found := slices.BinarySearchFunc(sorted, msg, bytes.Compare)
+	return found
 }

@@ -3,6 +3,7 @@ package packet
 import (
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/gossip"
@@ -110,6 +111,16 @@ func (e *Endpoint) UserRoom() int { return e.Room(withChecksum) }
 // SendBroadcasts sends user messages in as many packets as they need. One that
 // exceeds Options.Size gets a larger packet of its own.
 func (e *Endpoint) SendBroadcasts(to swim.Target, msgs [][]byte) {
+	for portion := range slices.Chunk(msgs, maxPortion) {
+		e.sendPortion(to, portion)
+	}
+}
+
+// maxPortion is the number of messages that are searched for those that fill a
+// packet. Without a limit, a long list would take quadratic time.
+const maxPortion = 4 * wire.MaxParts
+
+func (e *Endpoint) sendPortion(to swim.Target, msgs [][]byte) {
 	var short gossip.UserQueue
 	for _, msg := range msgs {
 		if len(msg) <= e.maxUserMessage(to.Checksum) {
