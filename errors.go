@@ -27,8 +27,8 @@ var (
 	// Leave, until the next Join.
 	ErrLeft = errLeft
 
-	// ErrRefused is returned by WaitReady and by Start of package cluster if
-	// the seeds of a node refuse it, for example because of another key or
+	// ErrRefused is returned by WaitReady and by Start of package cluster if the
+	// seeds of a node refuse it, for example because of a wrong encryption key or
 	// label.
 	ErrRefused = errRefused
 
@@ -81,10 +81,10 @@ type AddressError struct {
 // Error implements error.
 func (e *AddressError) Error() string { return (*join.AddressError)(e).Error() }
 
-// RemoteError is an error that another node has sent. Join wraps one in a
-// *JoinError if that node's delegates reject this node, it is too busy, or it
-// requires encryption. In package cluster, it also carries each error that a
-// query's handler returns.
+// RemoteError is an error that another node has sent. Join wraps a RemoteError
+// in a *JoinError if the other node is too busy, requires encryption, or has
+// delegates that reject this node. In package cluster, a RemoteError also
+// carries each error that a query's handler returns.
 type RemoteError struct {
 	Text string // the first KiB of the text from the other node; untrusted
 }
@@ -94,7 +94,7 @@ func (e *RemoteError) Error() string { return "remote error: " + e.Text }
 
 // VersionError is returned if a member uses a version that not all living
 // members understand. Join wraps it in a *JoinError. If the other node notices
-// this first, Join gets its text in a *RemoteError instead.
+// the mismatch first, Join wraps a *RemoteError with the same text instead.
 type VersionError struct {
 	Name     string // the member
 	Delegate bool   // true for the delegate protocol, false for the membership protocol

@@ -16,9 +16,9 @@ import (
 // ones. The caller does not join the cluster. The node may run
 // hashicorp/memberlist. addr has the same form as for Join.
 //
-// FetchMembers uses the keys, the label, TCPTimeout and the Transport of conf.
-// Without a Transport it opens a TCP connection. It never listens on a port. A
-// nil conf means DefaultLANConfig.
+// FetchMembers uses the encryption keys, the label, TCPTimeout and the
+// Transport of conf. Without a Transport it opens a TCP connection. It never
+// listens on a port. A nil conf means DefaultLANConfig.
 //
 // Errors: *AddressError, *RemoteError, network errors and the error of ctx.
 // While a custom Transport opens a connection, canceling ctx has no effect, but
@@ -49,7 +49,8 @@ func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, erro
 }
 
 // MembersOf returns the members that another member knows, including dead ones.
-// It is FetchMembers with the keys, the label and the Transport of this node.
+// It is [FetchMembers] with the encryption keys, the label and the Transport of
+// this node.
 func (m *Memberlist) MembersOf(ctx context.Context, member *Node) ([]*Node, error) {
 	if member == nil {
 		return nil, errNoNode

@@ -15,15 +15,15 @@ type HistoryKind uint8
 // The kinds of history entries.
 const (
 	HistoryJoined      HistoryKind = iota // the member is new or has returned
-	HistoryUpdated                        // its metadata or address changed
-	HistoryProbeFailed                    // it did not answer this node
-	HistorySuspected                      // some node reported that it does not answer
-	HistoryConfirmed                      // another node reported the same
-	HistoryRefuted                        // it refuted the suspicion
-	HistoryDied                           // it did not refute the suspicion in time
-	HistoryLeft                           // it left, or was removed by ForceRemove
-	HistorySuppressed                     // it failed too often, and must answer pings for some time before it is a member again
-	HistoryReconnected                    // it answered this node again after it had failed
+	HistoryUpdated                        // the member's metadata or address changed
+	HistoryProbeFailed                    // the member did not answer this node
+	HistorySuspected                      // some node reported that the member does not answer
+	HistoryConfirmed                      // another node confirmed the suspicion
+	HistoryRefuted                        // the member refuted the suspicion
+	HistoryDied                           // the member did not refute the suspicion in time
+	HistoryLeft                           // the member left, or was removed by ForceRemove
+	HistorySuppressed                     // the member failed too often, and must answer pings for some time before it may return
+	HistoryReconnected                    // the member answered this node again after a failure
 )
 
 // String returns the kind in lower case, for example "probe failed".
@@ -32,7 +32,7 @@ func (k HistoryKind) String() string { return diagnose.Kind(k).String() }
 // HistoryEntry is an event in the history of a member.
 type HistoryEntry struct {
 	Time   time.Time
-	Member string // its name; only the first 128 bytes
+	Member string // the member's name; only the first 128 bytes
 	Kind   HistoryKind
 
 	// By is the name of the member that reported the event. It is the local
@@ -40,8 +40,8 @@ type HistoryEntry struct {
 	// unknown.
 	By string
 
-	// HealthScore is the health score of this node at the time of the event. If
-	// it is above 0, a problem of this node may have caused the event.
+	// HealthScore is the health score of this node at the time of the event. If the
+	// score is above 0, a problem of this node may have caused the event.
 	HealthScore int
 
 	// Detail describes the event further, for example "no ack in 1 s, 3
@@ -74,9 +74,9 @@ func historyEntry(e *diagnose.Entry, missed int) HistoryEntry {
 	}
 }
 
-// History returns the events of a member, oldest first, or those of all members
-// if the name is empty. The node stores the latest 4,096 events, including
-// those of former members.
+// History returns a member's events, oldest first, or all members' events if
+// the name is empty. The node stores the latest 4,096 events, including events
+// of former members.
 func (m *Memberlist) History(member string) []HistoryEntry {
 	entries := m.notifier.history.Of(member)
 	if len(entries) == 0 {

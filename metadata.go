@@ -36,9 +36,10 @@ func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 }
 
 // UpdateNodeContext calls Delegate.NodeMeta, announces the result, and waits
-// until the announcement has been sent to enough members, or a newer one
-// replaces it. If ctx is done first, the update continues to spread. If
-// NodeMeta returns nothing, what was assigned to LocalNode().Meta is announced.
+// until the announcement has been sent to enough members, or a newer
+// announcement replaces it. If ctx is done first, the update continues to
+// spread. If NodeMeta returns nothing, the node announces the value that the
+// program has assigned to LocalNode().Meta.
 //
 // Errors: ErrShutdown, ErrLeft, ErrMetaTooLarge, *VetoError, and the error of
 // ctx.

@@ -75,8 +75,9 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 //
 // It returns nil when the member has acknowledged the message. After an error,
 // the message may still be delivered. A member that runs hashicorp/memberlist
-// sends no acknowledgement, so it may still drop a message after nil. To
-// recognize such a member, the node may open a second connection for a ping.
+// sends no acknowledgement, so such a member may drop a message although the
+// result is nil. To recognize such a member, the node may open a second
+// connection for a ping.
 //
 // Errors: ErrShutdown, ErrMessageTooLarge, ErrNameRequired, *RemoteError, those
 // of the transport, and the error of ctx.

@@ -29,16 +29,16 @@ type MemberStatus struct {
 	Distance time.Duration
 
 	// Cause is the probable cause if the member has failed, is suspected or has
-	// just refuted a suspicion, such as "the process has ended". It is "" if it
-	// is not known. Explain may find it.
+	// just refuted a suspicion, such as "the process has ended". Cause is "" if it
+	// is not known. Explain may then find the cause.
 	Cause string
 	// CauseCode is the Code of the Cause, such as CodeProcessEnded.
 	CauseCode string
 }
 
-// MemberTable returns the members, those that have just left, and the failed
-// ones that this node still tries to reach, in no particular order. It is for
-// status pages; Members costs less.
+// MemberTable returns the current members, the members that have just left, and
+// the failed members that this node still tries to reach, in no particular
+// order. It is for status pages; Members costs less.
 func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 	rttOf := m.notifier.history.RTTs()
 	m.engine.View(func(c *swim.Machine) {
@@ -63,10 +63,11 @@ func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 	return rows
 }
 
-// Explain describes the state of a member and its probable cause, in a text for
-// people. Given an address, "ip" or "ip:port", it describes the member that has
-// or had it, or why the node there is not a member. Explain may open a
-// connection to a failed member, which takes at most twice Config.ProbeTimeout.
+// Explain returns a text for people that says whether a member is alive, and
+// the probable cause if it has failed. Given an address, "ip" or "ip:port",
+// Explain describes the member that has or had that address, or says why the
+// node at that address is not a member. Explain may open a connection to a
+// failed member, which takes at most twice Config.ProbeTimeout.
 func (m *Memberlist) Explain(memberOrAddr string) string {
 	if !m.subject(memberOrAddr).Known {
 		memberOrAddr = strings.TrimSpace(memberOrAddr)

@@ -12,7 +12,7 @@ import (
 // Problem is something that keeps a node from being a member, or from doing its
 // work: see Memberlist.Problems.
 type Problem struct {
-	Time time.Time // when it began; for refusals, failed joins and conflicts, when it last occurred
+	Time time.Time // when the problem began; for refusals, failed joins and conflicts, the last occurrence
 	Text string    // for people; it may change
 
 	// Code is the kind of problem for programs and alerts, such as
@@ -26,8 +26,8 @@ type Severity string
 
 // The severities.
 const (
-	SeverityInfo     Severity = "info"     // it also occurs in a healthy cluster
-	SeverityWarning  Severity = "warning"  // somebody should look at it
+	SeverityInfo     Severity = "info"     // the problem also occurs in a healthy cluster
+	SeverityWarning  Severity = "warning"  // somebody should look at the problem
 	SeverityCritical Severity = "critical" // this node cannot do its work
 )
 

@@ -122,7 +122,7 @@ func (k *Keyring) addPrimary(key []byte) error {
 }
 
 // RemoveKey removes a key. It returns an error for the primary key, and for the
-// text of a key in hexadecimal or base64. Removing another unknown key has no
+// text of a key in hexadecimal or base64. Removing any other unknown key has no
 // effect.
 func (k *Keyring) RemoveKey(key []byte) error {
 	return k.change(func(ring []*wire.Key) ([]*wire.Key, error) {

@@ -11,7 +11,7 @@ import (
 // created.
 type Stats struct {
 	Start       time.Time             // when the node was created
-	Members     map[NodeStateType]int // by state; see MemberTable
+	Members     map[NodeStateType]int // numbers of alive, suspect, dead and left members; see MemberTable
 	Suppressed  int                   // members that failed repeatedly, and must answer pings for some time before they are members again
 	HealthScore int                   // 0 is healthy, as in Memberlist.GetHealthScore
 	Ready       bool                  // Memberlist.WaitReady would return nil at once

@@ -13,8 +13,8 @@ import (
 
 // Packet is a received packet.
 type Packet struct {
-	// Buf is the content. A transport must not use Buf after it has put the
-	// Packet into its channel. The Memberlist does not modify Buf.
+	// Buf is the content. A transport must not use Buf after putting the Packet
+	// into its channel. The Memberlist does not modify Buf.
 	Buf []byte
 
 	// From is the address of the sender. Replies are sent to From.String(),
@@ -60,10 +60,10 @@ type Transport interface {
 	FinalAdvertiseAddr(ip string, port int) (net.IP, int, error)
 
 	// WriteTo sends the packet b and returns the time of sending. addr is
-	// "host:port", or the text of an address that this transport has returned,
-	// such as Packet.From. The packet may be lost without an error. The
-	// transport may retain b. A call that blocks delays only packets to the
-	// same address. If too many of these packets wait, the oldest is dropped.
+	// "host:port", or the text of an address that this transport has returned, such
+	// as Packet.From. The packet may be lost without an error. The transport may
+	// retain b. A call that blocks delays only packets to the same address. If too
+	// many packets wait for one address, the oldest is dropped.
 	WriteTo(b []byte, addr string) (time.Time, error)
 
 	// PacketCh returns the channel of received packets. The Memberlist
@@ -100,10 +100,10 @@ type NodeAwareTransport interface {
 	DialAddressTimeout(addr Address, timeout time.Duration) (net.Conn, error)
 }
 
-// BoundTransport is a Transport over TCP connections of this host, such as that
-// of package tcptransport. With it, a node can advertise another address when
-// the host loses the current one, and tell a seed that refuses it from one that
-// is down.
+// BoundTransport is a [Transport] that uses this host's TCP sockets, as package
+// tcptransport does. A node with such a transport can advertise another address
+// if the host loses the current address. The node can also distinguish a seed
+// that rejects the join from a seed that is down.
 type BoundTransport interface {
 	Transport
 
@@ -208,16 +208,17 @@ func (n *Node) peer() swim.Peer {
 
 // WatchableTransport is a Transport on which members may keep idle streams to
 // each other, to notice a crash sooner: see Config.DisableFastCrashDetection.
-// The Transport of package tcptransport is one. Other custom transports get no
-// such streams.
+// The Transport of package tcptransport implements this interface. Custom
+// transports that do not implement it get no such streams.
 //
-// With a custom transport, the signs of a crash only begin a suspicion, because
-// its packets may take the same path as its streams.
+// With a custom transport, a closed stream and a refused connection make the
+// member a suspect instead of dead, because the transport's packets may take
+// the same path as its streams.
 type WatchableTransport interface {
 	Transport
 
-	// AllowsWatches reports whether a few streams may stay idle for minutes,
-	// and end at once if the process at their other end does. Create calls it
+	// AllowsWatches reports whether a few streams may stay idle for minutes, and
+	// are closed at once when the process at their other end exits. Create calls it
 	// once.
 	AllowsWatches() bool
 }

@@ -22,8 +22,8 @@ import (
 var errNoConfig = errors.New("no configuration is given: start from DefaultLANConfig")
 
 // Validate returns all problems of a configuration, joined with errors.Join, or
-// nil if there are none. Create returns an error only for those that prevent
-// the node from working.
+// nil if there are none. [Create] returns an error only for the problems that
+// prevent the node from working.
 func Validate(c *Config) error {
 	if c == nil {
 		return errNoConfig
