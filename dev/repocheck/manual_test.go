@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -170,6 +171,38 @@ func TestCodeNamesExistingPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// Each guarantee is a section of the third level, and links to its tests.
+func TestEachGuaranteeLinksToItsTest(t *testing.T) {
+	const page = "docs/guarantees.md"
+	guarantees := strings.Split(pages(t)[page], "\n### ")[1:]
+	if len(guarantees) < 20 {
+		t.Fatalf("%s has only %d guarantees", page, len(guarantees))
+	}
+	testLink := regexp.MustCompile("\\[`(Test\\w+)`\\]\\((.+?_test\\.go)\\)")
+	for _, guarantee := range guarantees {
+		heading, text, _ := strings.Cut(guarantee, "\n")
+		text, _, _ = strings.Cut(text, "\n## ")
+		links := testLink.FindAllStringSubmatch(text, -1)
+		if len(links) == 0 {
+			t.Errorf("%s: %q links to no test", page, heading)
+		}
+		for _, link := range links {
+			if name, file := link[1], path.Join(path.Dir(page), link[2]); !declaresFunction(file, name) {
+				t.Errorf("%s: %q links to %s, which %s does not have", page, heading, name, file)
+			}
+		}
+	}
+}
+
+// declaresFunction reports whether a Go file exists and has the function.
+func declaresFunction(file, name string) bool {
+	f, err := parse(filepath.Join(root, file))
+	return err == nil && slices.ContainsFunc(f.tree.Decls, func(decl ast.Decl) bool {
+		function, ok := decl.(*ast.FuncDecl)
+		return ok && function.Name.Name == name
+	})
 }
 
 // Readers find an example on the page of its subject.
