@@ -47,13 +47,14 @@ var snippetImports = []string{
 // snippetVariables are the variables that a snippet may use without a
 // declaration. Each name has the same meaning on all pages.
 const snippetVariables = `var (
-	ctx    context.Context
-	conf   *memberlist.Config
-	list   *memberlist.Memberlist
-	node   *cluster.Node
-	seeds  []string
-	db     *sql.DB
-	server *http.Server
+	ctx      context.Context
+	conf     *memberlist.Config
+	delegate memberlist.Delegate
+	list     *memberlist.Memberlist
+	node     *cluster.Node
+	seeds    []string
+	db       *sql.DB
+	server   *http.Server
 )
 `
 
