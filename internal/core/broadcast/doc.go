@@ -14,10 +14,10 @@
 // When may the node send? See pacer.go. A new broadcast is sent at once, unless
 // a token bucket is empty. By default they allow, per second, 50 sends or 650
 // packets of a backlog, 576 KiB, and among up to five members 144 KiB of new
-// messages. Config.BroadcastRate scales all but the sends. Retransmissions that
-// the first send has left wait up to half a GossipInterval, to share the packets
-// of the next broadcast. Changes of package cluster wait 2 ms for those that
-// follow in a row.
+// messages. Config.BroadcastRate scales them, but never lowers the sends.
+// Retransmissions that the first send has left wait up to half a GossipInterval,
+// to share the packets of the next broadcast. Changes of package cluster wait
+// 2 ms for those that follow in a row.
 //
 // To whom? See swim.Machine.Receivers. What a queue reports as new goes first to
 // the successor on a ring of all members, and so reaches each of them in turn.

@@ -7,7 +7,8 @@ import (
 
 const (
 	// sendsPerInterval is the sustained rate of sends, per GossipInterval: one
-	// in 20 ms by default. Broadcasts that are queued in between share packets.
+	// in 20 ms by default. Broadcasts that are queued in between share packets. A
+	// raised Config.BroadcastRate multiplies it.
 	sendsPerInterval = 10
 	// burstSends is how many sends may follow each other at once, after a pause.
 	burstSends = 4
@@ -29,19 +30,23 @@ const (
 )
 
 // rates are the sustained rates of a node, in bytes per second.
-type rates struct{ bytes, newBytes float64 }
+type rates struct {
+	bytes, newBytes float64
+	raise           float64 // how many times Config.BroadcastRate exceeds defaultRate; at least 1
+}
 
 // ratesOf returns the rates for a Config.BroadcastRate. Without one, they are at
 // least what gossip rounds would carry, with so many bytes in each interval.
 func ratesOf(broadcastRate int, roundBytes float64, interval time.Duration) rates {
 	if broadcastRate > 0 {
-		return rates{float64(broadcastRate), float64(broadcastRate) / newShare}
+		rate := float64(broadcastRate)
+		return rates{rate, rate / newShare, max(1, rate/defaultRate)}
 	}
 	var rounds float64
 	if interval > 0 {
 		rounds = roundBytes / interval.Seconds()
 	}
-	return rates{max(defaultRate, rounds), max(defaultRate/newShare, rounds)}
+	return rates{max(defaultRate, rounds), max(defaultRate/newShare, rounds), 1}
 }
 
 // timeFor returns the time in which a rate per second yields an amount.
@@ -51,10 +56,10 @@ func timeFor(amount, rate float64) time.Duration {
 
 // A pacer decides when the node may send. It has three token buckets:
 //
-//	bucket    rate                               capacity
-//	sends     sendsPerInterval / GossipInterval  burstSends
-//	bytes     rates.bytes                        its rate * savingTime
-//	newBytes  rates.newBytes                     its rate * savingTime
+//	bucket    rate                capacity
+//	sends     rates.raise / gap   burstSends * rates.raise
+//	bytes     rates.bytes         its rate * savingTime
+//	newBytes  rates.newBytes      its rate * savingTime
 //
 // A send may begin while none is in debt, and is paid for afterwards, when its
 // size is known.
@@ -76,7 +81,8 @@ type volume struct {
 	isOrdered bool
 }
 
-// gap returns the time between two sends at the sustained rate.
+// gap returns the time between two sends at the sustained rate, unless that is
+// raised.
 func (p *pacer) gap() time.Duration { return p.interval / sendsPerInterval }
 
 // backlogRate returns the packets per second of a backlog.
@@ -95,9 +101,9 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 	if sent.packets == 0 {
 		return
 	}
-	cost, capacity := p.gap(), (burstSends-1)*p.gap()
+	cost, capacity := time.Duration(float64(p.gap())/p.rates.raise), (burstSends-1)*p.gap()
 	if sent.isOrdered {
-		capacity = 0
+		cost, capacity = p.gap(), 0
 	}
 	if isBacklog {
 		cost = timeFor(float64(sent.packets), p.backlogRate())

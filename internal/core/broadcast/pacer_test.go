@@ -101,6 +101,24 @@ func TestBroadcastRate(t *testing.T) {
 	}
 }
 
+func TestRaisedRateAllowsMoreSends(t *testing.T) {
+	for name, c := range map[string]struct {
+		rate      int
+		isOrdered bool
+		perSecond int
+	}{
+		"a slow link":     {rate: 80 << 10, perSecond: 50},
+		"a LAN":           {rate: 10 * defaultRate, perSecond: 500},
+		"ordered changes": {rate: 10 * defaultRate, isOrdered: true, perSecond: 50},
+	} {
+		p, size := newPacer(interval, c.rate), volume{packets: 4, bytes: 400, isOrdered: c.isOrdered}
+		paced(p, 0, time.Second, size, false) // uses up what the buckets have saved
+		if got := len(paced(p, time.Second, 2*time.Second, size, false)); got != c.perSecond {
+			t.Errorf("%s: %d sends per second, want %d", name, got, c.perSecond)
+		}
+	}
+}
+
 func TestExtremeSettingsCauseNoOverflow(t *testing.T) {
 	p := newPacer(maxInterval, 1)
 	p.spend(epoch, volume{packets: maxPackets, bytes: 1 << 30}, true)
