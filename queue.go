@@ -107,7 +107,7 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	r := broadcast.Report{Overhead: overhead, Limit: limit}
 	r.RetransmitMult, r.NumNodes = q.settings(node)
 	r.Transmissions = gossip.TransmitLimit(r.RetransmitMult, r.NumNodes)
-	var buf [8]Broadcast // avoids an allocation
+	var buf [16]Broadcast // avoids an allocation
 	msgs, removed := q.take(&r, node.Preference(r.Transmissions), buf[:0])
 	node.Report(r)
 	finishAll(removed)

@@ -35,10 +35,11 @@ type port struct {
 	wake    chan struct{} // holds a token if there may be new messages
 	options *Options      // set before the first call
 
-	mu       sync.Mutex
-	call     *call // the call of GetBroadcasts that is in progress, or nil
-	nonEmpty int   // number of queues that may have messages
-	closed   bool  // wake must not be used: its synctest bubble may have ended
+	mu        sync.Mutex
+	call      *call // the call of GetBroadcasts that is in progress, or nil
+	nonEmpty  int   // number of queues that may have messages
+	wasFilled bool  // a call has queued a broadcast itself
+	closed    bool  // wake must not be used: its synctest bubble may have ended
 }
 
 func newPort() *port { return &port{wake: make(chan struct{}, 1)} }
@@ -79,8 +80,9 @@ func (l *Link) notify() bool {
 	switch {
 	case p.closed:
 		return false
+	case len(p.wake) > 0 && !p.wasFilled: // spares a busy queue's writers the cost of currentPort
 	case p.call != nil && currentPort() == p:
-		p.call.filled = true
+		p.call.filled, p.wasFilled = true, true
 	default:
 		engine.Wake(p.wake)
 	}

@@ -47,6 +47,21 @@ func TestGetBroadcastsDoesNotWakeItself(t *testing.T) {
 	})
 }
 
+func TestBusyNodeStillNoticesOwnBroadcasts(t *testing.T) {
+	var queue Links
+	p := newPort()
+	defer p.attach()()
+	for range 2 {
+		p.setCall(new(call))
+		queue.Caller()
+		if queue.Notify(); !p.call.filled {
+			t.Errorf("with %d waiting notifications, the record is %+v", len(p.wake), p.call)
+		}
+		p.setCall(nil)
+		queue.Notify() // a write between two calls
+	}
+}
+
 func TestApplicationMayEmptyItsQueueItself(t *testing.T) {
 	var queue Links
 	for _, link := range []*Link{queue.Caller(), {port: newPort()}} { // the second node's call has just ended

@@ -65,6 +65,9 @@ type UserQueue struct {
 	bytes   int
 }
 
+// Grow makes room for n more messages.
+func (s *UserQueue) Grow(n int) { s.waiting = slices.Grow(s.waiting, n) }
+
 // Put appends a message. The slice must not be modified until it has been taken
 // and sent.
 func (s *UserQueue) Put(msg []byte) {

@@ -7,6 +7,7 @@ package gossip
 
 import (
 	"math"
+	"slices"
 
 	"github.com/google/btree"
 )
@@ -279,6 +280,7 @@ func (q *Queue[T]) take(dst [][]byte, finished []T, room *Room, receivers, trans
 	if len(q.picked) > 0 {
 		q.lastSent = q.item(q.picked[0]).key.sent() + receivers
 	}
+	dst = slices.Grow(dst, len(q.picked))
 	for _, at := range q.picked {
 		it := q.item(at)
 		dst = append(dst, it.Body)

@@ -122,8 +122,10 @@ const maxPortion = 4 * wire.MaxParts
 
 func (e *Endpoint) sendPortion(to swim.Target, msgs [][]byte) {
 	var short gossip.UserQueue
+	short.Grow(len(msgs))
+	longest := e.maxUserMessage(to.Checksum)
 	for _, msg := range msgs {
-		if len(msg) <= e.maxUserMessage(to.Checksum) {
+		if len(msg) <= longest {
 			short.Put(msg)
 		} else {
 			e.sendLarge(to, msg)
