@@ -3,10 +3,10 @@ package memberlist
 // Broadcast is a message in a TransmitLimitedQueue. Its methods may call
 // methods of the queue.
 type Broadcast interface {
-	// Invalidates reports whether this broadcast replaces b. When this
-	// broadcast is queued, Invalidates is called with each queued broadcast
-	// that is neither a NamedBroadcast nor a UniqueBroadcast. The Invalidates
-	// methods of these two kinds are never called.
+	// Invalidates reports whether this broadcast replaces b. When this broadcast
+	// is queued, the queue calls Invalidates once for each broadcast that it
+	// holds. A NamedBroadcast or a UniqueBroadcast takes no part in that: it is
+	// never passed as b, and its own Invalidates is never called.
 	Invalidates(b Broadcast) bool
 
 	// Message returns the message. It is called once, when the broadcast is
@@ -19,8 +19,8 @@ type Broadcast interface {
 }
 
 // NamedBroadcast is a Broadcast that replaces the queued NamedBroadcast with
-// the same name. This is faster than calling Invalidates. A NamedBroadcast with
-// an empty name is treated like any other Broadcast.
+// the same name, which is faster than Invalidates. With an empty name, it is
+// treated like any other Broadcast.
 type NamedBroadcast interface {
 	Broadcast
 
@@ -37,14 +37,15 @@ type UniqueBroadcast interface {
 	UniqueBroadcast()
 }
 
-// PollBroadcasts notifies the node of a new broadcast in a queue of the
-// application's own. The node then calls Delegate.GetBroadcasts at once, and
-// repeatedly until the queue is empty, within Config.BroadcastRate. A
-// TransmitLimitedQueue notifies the node itself.
+// PollBroadcasts tells the node that a queue of the application's own has a new
+// broadcast. The node then calls Delegate.GetBroadcasts at once, and repeatedly
+// until the queue is empty, within Config.BroadcastRate. A TransmitLimitedQueue
+// needs no such call.
 //
-// Call it once for each new broadcast: after the first call, the node no longer
-// polls GetBroadcasts every GossipInterval, and it takes a backlog far beyond the
-// announced broadcasts for a state that never ends.
+// Call PollBroadcasts once for each new broadcast. After the first call, the node
+// relies on these calls, and no longer polls GetBroadcasts every GossipInterval.
+// If GetBroadcasts returns far more messages than were announced, the node sends
+// the rest slowly.
 //
 // PollBroadcasts never blocks and may be called from every delegate method. It
 // has no effect on a nil or zero Memberlist, or without a Delegate.

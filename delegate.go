@@ -8,79 +8,88 @@ import (
 // Delegate sends and receives data of the application. docs/delegates.md shows
 // how to implement one.
 //
-// The methods of all delegates are called without a lock, and concurrently
-// unless stated otherwise. They may call every method of Memberlist, with one
-// exception: a method that handles an event (NotifyJoin, NotifyLeave,
-// NotifyUpdate, NotifyConflict or NotifyPingComplete) must not wait for Join,
-// Leave, UpdateNode, UpdateMeta, WaitReady, Shutdown or their variants, because
-// these wait until the event has been handled.
+// The node holds no lock while it calls a method of any delegate. Calls can be
+// concurrent, unless a method's comment says otherwise.
+//
+// A delegate may call every method of Memberlist, with one exception. NotifyJoin,
+// NotifyLeave, NotifyUpdate, NotifyConflict and NotifyPingComplete must not wait
+// for Join, Leave, UpdateNode, UpdateMeta, WaitReady, Shutdown or their variants.
+// Those calls wait for pending events, so they would deadlock.
 //
 // A method that blocks does not stop failure detection. A panic crashes the
 // process. No delegate is called after Shutdown.
 type Delegate interface {
-	// NodeMeta returns the metadata of this node, at most limit bytes. It is
-	// called by Create and UpdateNode, which return ErrMetaTooLarge if the
-	// metadata is longer. It is not called if Config.Meta is set, or after
-	// UpdateMeta. The slice is copied.
+	// NodeMeta returns the metadata of this node, at most limit bytes. The node
+	// copies the slice. Create and UpdateNode call NodeMeta, and return
+	// ErrMetaTooLarge if the result is too long. NodeMeta is not called if
+	// Config.Meta is set, or after UpdateMeta.
 	NodeMeta(limit int) []byte
 
-	// NotifyMsg handles a user message: a message or broadcast of the
-	// application. The slice belongs to the application. A message does not
-	// contain its sender, and a broadcast usually arrives several times. It
-	// may arrive before NotifyJoin for a sender that has just joined.
+	// NotifyMsg receives a broadcast or a direct message of the application, and
+	// may keep or modify the slice. A message does not name its sender. A
+	// broadcast usually arrives several times. A message from a new member can
+	// arrive before NotifyJoin for that member.
 	//
-	// Messages from packets are delivered in order by one goroutine, and wait
-	// while NotifyMsg blocks. If too many wait, further ones are dropped: see
-	// Config.HandoffQueueDepth. While NotifyMsg is far behind, a message that
-	// equals a waiting one is dropped, too.
+	// One goroutine delivers the messages from packets, in order. While NotifyMsg
+	// blocks, further messages wait in a queue, and are dropped if the queue is
+	// full: see Config.HandoffQueueDepth. While the queue is long, the node also
+	// drops each message that equals a waiting one.
 	//
-	// Messages from streams are delivered concurrently. If too many of them
-	// wait, their senders block, and calls of MergeRemoteState may be skipped.
+	// Messages from streams, such as those of SendReliable, are delivered
+	// concurrently. If too many are pending, their senders block, and the node
+	// may skip calls of MergeRemoteState.
 	//
-	// Membership events wait briefly until earlier messages have been handled.
-	// While a new node joins, messages from packets wait briefly until
+	// Membership events wait briefly until NotifyMsg has handled earlier messages.
+	// While this node joins, messages from packets wait briefly until
 	// MergeRemoteState has returned.
 	NotifyMsg([]byte)
 
-	// GetBroadcasts returns user messages to send to other members.
-	// TransmitLimitedQueue.GetBroadcasts implements it. The lengths of the
-	// messages, plus overhead for each, should not exceed limit in total;
-	// messages beyond it are sent in further packets. Both arguments vary, and
-	// limit may be 0. The messages must not be modified afterwards. Calls do not
-	// overlap.
+	// GetBroadcasts returns the messages for the next gossip packet. Most programs
+	// return the result of TransmitLimitedQueue.GetBroadcasts. The messages must
+	// not be modified afterwards. Calls do not overlap.
 	//
-	// The node calls it at once when a TransmitLimitedQueue that it uses gets a
-	// broadcast. With a queue of your own, call Memberlist.PollBroadcasts after
-	// each addition. Otherwise the node polls for its messages, and may take a
-	// long backlog for a state.
+	// Each message takes its length plus overhead bytes, and together they should
+	// take at most limit bytes. The node sends any excess in further packets.
+	// Both arguments vary between calls, but limit is always greater than
+	// overhead.
 	//
-	// GetBroadcasts may return the current state in every call. The node first
-	// takes it for a backlog, and then sends it only at the pace of gossip rounds.
-	// Leave does not wait for a state that it has seen for long.
+	// A TransmitLimitedQueue tells the node about each new broadcast, and the node
+	// calls GetBroadcasts at once. With a queue of your own, call
+	// Memberlist.PollBroadcasts after each addition. Otherwise the node polls, and
+	// may send a long backlog slowly.
+	//
+	// GetBroadcasts may return messages in every call, such as the latest value of
+	// a counter. The node sends them quickly at first, and then only in gossip
+	// rounds, pings and acks. Leave cannot tell such messages from unsent writes,
+	// so it hands the result of LocalState over to a member, or logs a warning.
 	GetBroadcasts(overhead, limit int) [][]byte
 
-	// LocalState returns the state to send to another node. join is true if one
-	// of the two nodes is joining. It is called for push/pulls, and for the
-	// handover of a node that leaves with unsent broadcasts: on that node, and
-	// sometimes on the receiver. If it blocks for longer than Config.TCPTimeout,
-	// the push/pull fails. The slice must not be modified afterwards.
+	// LocalState returns the application's state, to be sent to another node. The
+	// slice must not be modified afterwards. join is true if one of the two nodes
+	// is joining.
+	//
+	// Both sides of a push/pull call LocalState. So does a node that leaves with
+	// unsent broadcasts, and sometimes the member that takes over its state. If
+	// LocalState blocks for longer than Config.TCPTimeout, the push/pull fails.
 	LocalState(join bool) []byte
 
-	// MergeRemoteState handles the state of another node. It is not called for
-	// an empty state. Before the call, the node delivers the events that the
-	// push/pull has caused, unless the context of the join ends first. It may
-	// block, which delays that push/pull and the readiness of a new node. join
-	// has the same meaning as in LocalState. The slice belongs to the
-	// application.
+	// MergeRemoteState receives the result of another node's LocalState, unless
+	// that is empty, and may keep or modify the slice. join is true if one of the
+	// two nodes is joining.
+	//
+	// The node first delivers the membership events of the same push/pull, unless
+	// the context of JoinContext is canceled meanwhile. MergeRemoteState may block.
+	// That delays the push/pull, and the readiness of a new node.
 	MergeRemoteState(buf []byte, join bool)
 }
 
 // EventDelegate receives membership events, including those about this node.
 // The methods are called one at a time and in order.
 //
-// While a method blocks, further events wait. So do messages from packets,
-// MergeRemoteState, and calls such as Join. If more than 16,384 events wait,
-// those that are outdated by later events about the same member are removed.
+// While a method blocks, further events wait, as do messages from packets,
+// MergeRemoteState, and calls such as Join. If more than 16,384 events wait, the
+// node discards each event that a later one about the same member has made
+// obsolete.
 //
 // The Nodes may be kept, but not modified.
 type EventDelegate interface {
@@ -95,46 +104,48 @@ type EventDelegate interface {
 	// NotifyUpdate is called when the metadata of a member has changed, or the
 	// address of this node.
 	//
-	// It is also called for this node when another member has declared it dead
-	// and it has refuted that: once for each death, never for a suspicion. The
-	// others may have taken over its work meanwhile.
+	// NotifyUpdate is also called for this node after it has refuted its own
+	// death, once for each death. Other members may have taken over this node's
+	// work meanwhile. A refuted suspicion causes no call.
 	NotifyUpdate(*Node)
 }
 
 // AliveDelegate decides which nodes may be members.
 type AliveDelegate interface {
 	// NotifyAlive returns an error if peer must not be a member, or not with
-	// this address or metadata. It is called for every alive message, also
-	// about known members and the local node. It should return quickly: while
-	// it runs, alive messages from packets wait, including refutations, so this
-	// node may declare live members dead.
+	// this address or metadata. peer may be kept, but not modified.
+	//
+	// The node calls NotifyAlive for every alive message, including those about
+	// known members and about itself. NotifyAlive should return quickly. Other
+	// alive messages from packets wait meanwhile, including refutations, so a slow
+	// call can make this node declare running members dead.
 	//
 	// If NotifyAlive refuses the local node in Create, the node sees the
 	// members, but is not one itself. The next Join calls NotifyAlive again.
-	// peer may be kept, but not modified.
 	NotifyAlive(peer *Node) error
 }
 
 // ConflictDelegate receives name conflicts.
 type ConflictDelegate interface {
-	// NotifyConflict is called when another node uses the name of an existing
-	// member. The existing member still answers, and keeps its name. A node that
-	// has restarted at another address causes no conflict. If the name is that
-	// of this node, existing is this node, and other has answered a ping.
+	// NotifyConflict is called when another node uses the name of a member that
+	// still answers. That member keeps its name. A member that has restarted at
+	// another address causes no conflict. If the name is this node's own, existing
+	// is this node, and the other node has answered a ping.
 	//
-	// NotifyConflict may be called repeatedly for the same nodes. It is called
-	// in order with the methods of EventDelegate. The Nodes may be kept, but not
-	// modified.
+	// The same conflict may be reported repeatedly. Calls are in order with those
+	// of the EventDelegate. The Nodes may be kept, but not modified.
 	NotifyConflict(existing, other *Node)
 }
 
 // MergeDelegate decides whether to merge with another cluster.
 type MergeDelegate interface {
-	// NotifyMerge returns an error to refuse a join. peers are the members that
-	// the other node knows, in any state. NotifyMerge is called on both nodes,
-	// and Join returns the error. It can also refuse a reconnect, but after a
-	// short partition gossip merges the sides anyway. It may block for up to
-	// Config.TCPTimeout. The Nodes may be kept, but not modified.
+	// NotifyMerge returns an error to refuse a join, and Join then returns that
+	// error. Both nodes call NotifyMerge. peers are the members that the other node
+	// knows, including failed ones and those that have left. They may be kept, but
+	// not modified. NotifyMerge may block for up to Config.TCPTimeout.
+	//
+	// NotifyMerge can also refuse a reconnect to a failed member. But a short
+	// partition heals by gossip, whatever NotifyMerge returns.
 	NotifyMerge(peers []*Node) error
 }
 
@@ -146,9 +157,9 @@ type PingDelegate interface {
 	AckPayload() []byte
 
 	// NotifyPingComplete is called when another member has answered a probe
-	// directly and in time. It is called in order with the methods of
-	// EventDelegate. payload is the data from the AckPayload of that member, or
-	// nil. It belongs to the application.
+	// directly and in time. payload is the result of that member's AckPayload, or
+	// nil, and may be kept or modified. Calls are in order with those of the
+	// EventDelegate.
 	NotifyPingComplete(other *Node, rtt time.Duration, payload []byte)
 }
 
@@ -198,8 +209,8 @@ func (c *ChannelEventDelegate) NotifyLeave(n *Node) { c.Ch <- NodeEvent{NodeLeav
 // NotifyUpdate sends a NodeUpdate event.
 func (c *ChannelEventDelegate) NotifyUpdate(n *Node) { c.Ch <- NodeEvent{NodeUpdate, n} }
 
-// NodeState is a member with details of its state in the local member table. It
-// is a snapshot, like Node.
+// NodeState is a member as this node sees it: alive, suspect, dead or left, and
+// since when. It is a snapshot, like Node.
 type NodeState struct {
 	Node
 	Incarnation uint32        // incarnation number of the latest accepted message about the member
@@ -221,8 +232,8 @@ type NodeSelectionDelegate interface {
 	// nodes contains the local node and all members in random order, including
 	// suspected ones and those that have failed or left within
 	// Config.GossipToTheDeadTime. SelectNodes must not modify the slice or the
-	// nodes, but it may return and keep them. Members that have left, and the
-	// local node, are never contacted, even if they are selected.
+	// nodes, but it may return and keep them. The node never contacts itself
+	// or a member that has left, even if they are selected.
 	//
 	// SelectNodes is called once a second and when members change. Calls do not
 	// overlap. While SelectNodes blocks, its previous result is used, and new

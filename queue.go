@@ -16,29 +16,31 @@ import (
 // use: return the result of its GetBroadcasts from Delegate.GetBroadcasts, and
 // the node sends each new broadcast at once. One queue serves one node.
 //
-// Each broadcast is sent RetransmitMult * ceil(log10(n+1)) times in a cluster of
-// n nodes, and at least once. That reaches only some members of a large cluster,
-// so each member must queue a broadcast again when it receives it for the first
-// time: docs/delegates.md has the code. It then reaches all members, with the
-// exceptions in docs/guarantees.md.
+// In a cluster of n nodes, each broadcast is sent RetransmitMult *
+// ceil(log10(n+1)) times, and at least once. That reaches only some members of a
+// large cluster. So each member must queue a broadcast again when it first
+// receives it, as docs/delegates.md shows. The broadcast then reaches all members,
+// under the conditions in docs/guarantees.md.
 //
-// Call GetBroadcasts on the goroutine of Delegate.GetBroadcasts, so that the
-// queue finds its node. Otherwise it needs NumNodes and RetransmitMult, counts as
-// a queue of the application's own, and its broadcasts can miss members.
+// Call GetBroadcasts on the goroutine that runs Delegate.GetBroadcasts, because
+// that is how the queue finds its node. On another goroutine, the queue needs
+// NumNodes and RetransmitMult, the application should call
+// Memberlist.PollBroadcasts, and broadcasts can miss members.
 //
 // All methods are safe for concurrent use, and may be called from the methods of
 // a Broadcast. The fields must not be changed while the queue is in use.
 //
-// A nil *TransmitLimitedQueue is always empty, so a Delegate may use a queue
-// that is created after Join. It discards the broadcasts that it is given.
+// A nil *TransmitLimitedQueue is always empty, and discards new broadcasts. So a
+// Delegate may use a queue that is created after Join.
 //
-// The node logs a warning if the settings keep broadcasts from reaching the
-// cluster. A nil queue, and one with neither settings nor a node, warn once
-// through the default logger of log/slog.
+// The node logs a warning if the queue's settings keep broadcasts from reaching
+// the cluster. Two mistakes are logged once through the default logger of
+// log/slog instead: a broadcast for a nil queue, and a queue that has no settings
+// and cannot find its node.
 type TransmitLimitedQueue struct {
-	// NumNodes returns the number of nodes in the cluster. It is called without
-	// a lock. nil means the number of members of the queue's node, or 1 without
-	// a node.
+	// NumNodes returns the number of nodes in the cluster. The queue holds no lock
+	// during the call. If NumNodes is nil, the queue uses the number of members
+	// that its node knows, or 1 if it has no node.
 	NumNodes func() int
 
 	// RetransmitMult scales how many times each broadcast is sent. Higher values
@@ -47,10 +49,12 @@ type TransmitLimitedQueue struct {
 	RetransmitMult int
 
 	// MaxMessageSize is the length of the longest message that
-	// TryQueueBroadcast accepts. 0 means no limit. A message that does not fit
-	// into a packet is sent only if Config.LargeBroadcastSize allows its
-	// length. Otherwise it stays queued until it is replaced or pruned, and the
-	// node logs a warning for the first one.
+	// TryQueueBroadcast accepts. 0 means no limit.
+	//
+	// A message that does not fit into a packet is sent only if
+	// Config.LargeBroadcastSize allows its length. Otherwise the message stays
+	// queued until it is replaced or pruned. The node logs a warning for the
+	// first such message.
 	//
 	// The longest message that fits has Config.UDPBufferSize - 6 bytes.
 	// Encryption takes 29 of these bytes (45 with protocol version 1), and a
@@ -65,10 +69,11 @@ type TransmitLimitedQueue struct {
 	queue gossip.Queue[Broadcast]
 }
 
-// QueueBroadcast adds a broadcast and removes those that it replaces. A
-// NamedBroadcast replaces the one with the same name, a UniqueBroadcast
-// replaces none, and any other Broadcast replaces those for which its
-// Invalidates returns true. Messages may have any size; see MaxMessageSize.
+// QueueBroadcast adds b, and removes the broadcasts that b replaces. A
+// NamedBroadcast replaces the one with the same name, and a UniqueBroadcast
+// replaces none. For any other Broadcast, b.Invalidates decides. QueueBroadcast
+// accepts messages of any size, even those that cannot be sent: see
+// MaxMessageSize.
 func (q *TransmitLimitedQueue) QueueBroadcast(b Broadcast) {
 	if b != nil {
 		q.add(b, b.Message())
@@ -89,12 +94,13 @@ func (q *TransmitLimitedQueue) TryQueueBroadcast(b Broadcast) error {
 	return nil
 }
 
-// GetBroadcasts returns the messages to send next in a packet with limit bytes
-// left. Each message needs overhead additional bytes. Messages that were sent
-// least often come first, among them the longest that fit, and among equally
-// long ones the newest. But a node may get those of its previous packet again,
-// for a further member. GetBroadcasts returns nil if none fits. Each returned
-// message counts as sent. The messages must not be modified.
+// GetBroadcasts returns the messages to send next, or nil if none fits. Each takes
+// its length plus overhead bytes, and together they take at most limit bytes. Each
+// returned message counts as sent once, and must not be modified.
+//
+// The queue prefers the messages that it has returned least often, then longer
+// ones, then newer ones. While its node sends one packet to several members, the
+// queue may repeat the previous result instead.
 func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil
@@ -146,7 +152,8 @@ func (q *TransmitLimitedQueue) NumQueued() int {
 }
 
 // Prune removes the broadcasts that would be sent last, until at most maxRetain
-// are queued. Call it regularly if the node may be alone: nothing is sent then.
+// are queued. Call it regularly if the node may be alone, because a node without
+// other members sends nothing, and its queue only grows.
 func (q *TransmitLimitedQueue) Prune(maxRetain int) {
 	if q == nil {
 		return
