@@ -11,8 +11,8 @@ import (
 
 // recordedExtensions are the messages in testdata, which versions 0.3.0 and
 // 0.4.0 have encoded. Their fields are not in the vectors of
-// hashicorp/memberlist. Versions 0.5.0 to 0.7.0 have added no field, but see
-// TestRecordedHandover and TestRecordedPull.
+// hashicorp/memberlist. Later versions have added only kinds of push/pulls, which
+// have tests of their own.
 var recordedExtensions = map[string]message{
 	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 	"stream ping of a watch":     &Ping{SeqNo: 2, Node: "a", Watch: true},
@@ -28,7 +28,7 @@ var recordedExtensions = map[string]message{
 
 // readRecorded returns the messages in testdata by name, in hexadecimal.
 func readRecorded(t *testing.T) (recorded map[string]string) {
-	for _, commit := range []string{"2410b8ef", "cd0cb392", "0c491e49", "91306367"} {
+	for _, commit := range []string{"2410b8ef", "cd0cb392", "0c491e49", "91306367", "a61eb22d"} {
 		content, err := os.ReadFile("testdata/messages-" + commit + ".json")
 		if err != nil {
 			t.Fatal(err)
@@ -89,5 +89,25 @@ func TestRecordedPull(t *testing.T) {
 	got := recordedPushPull(t, "pull")
 	if got.Join || got.Features != FeatureSnappy|FeatureAck|FeaturePull || len(got.Rows) != 0 || len(got.User) != 0 {
 		t.Errorf("it is decoded as %+v", got)
+	}
+}
+
+// Version 0.8.0 has added the question whether a node has the application's state,
+// and its answers. A join says that, too.
+func TestRecordedQuestion(t *testing.T) {
+	const short = FeatureSnappy | FeatureAck | FeatureMembersOnly
+	for name, want := range map[string]PushPullHeader{
+		"question":           {Features: short | FeatureNoState},
+		"answer: lacks":      {Nodes: 1, Features: short | FeatureNoState},
+		"answer: expects":    {Nodes: 1, Features: short | FeatureNoState | FeatureExpectsState},
+		"answer: holds":      {Nodes: 1, Features: short},
+		"answer: founded":    {Nodes: 1, Features: short, Founded: 2001},
+		"join of a new node": {Nodes: 1, Join: true, Features: FeatureSnappy | FeatureAck | FeatureNoState | FeatureExpectsState},
+	} {
+		s := recordedPushPull(t, name)
+		got := PushPullHeader{Nodes: len(s.Rows), UserStateLen: len(s.User), Join: s.Join, Features: s.Features, Founded: s.Founded}
+		if got != want {
+			t.Errorf("%s is decoded as %+v, want %+v", name, got, want)
+		}
 	}
 }

@@ -3,6 +3,8 @@ package apitest
 import (
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
+	"net"
 	"os"
 	"sync/atomic"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
@@ -32,9 +35,9 @@ func (h *slowHeir) MergeRemoteState(state []byte, _ bool) {
 	h.state.Store(string(state))
 }
 
-// recordedRequest returns a request that "n0" of a released version has sent to
-// "n1".
-func recordedRequest(t *testing.T, commit, name string) []byte {
+// recordedMessage returns a request that "n0" of a released version has sent to
+// "n1", or the response.
+func recordedMessage(t *testing.T, commit, name string) []byte {
 	var recorded map[string]string
 	content, err := os.ReadFile("../../core/wire/testdata/messages-" + commit + ".json")
 	if err == nil {
@@ -43,19 +46,21 @@ func recordedRequest(t *testing.T, commit, name string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request, err := hex.DecodeString(recorded[name])
+	message, err := hex.DecodeString(recorded[name])
 	if err != nil {
 		t.Fatal(err)
 	}
-	return request
+	return message
 }
 
-// pushPullWith sends a request to a new node "n1", and returns its response.
-func pushPullWith(t *testing.T, delegate memberlist.Delegate, request []byte) *wire.State {
+// pushPullWith sends a request to a lone node "n1" of some age, and returns its
+// response.
+func pushPullWith(t *testing.T, delegate memberlist.Delegate, age time.Duration, request []byte) *wire.State {
 	bed := testbed.New(t)
 	old := bed.Transport("n0")
 	defer old.Shutdown()
 	bed.Create(bed.LANConfig("n1"), func(c *memberlist.Config) { c.Delegate = delegate })
+	time.Sleep(age)
 	conn, err := old.DialTimeout(bed.Addr("n1"), time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -64,15 +69,19 @@ func pushPullWith(t *testing.T, delegate memberlist.Delegate, request []byte) *w
 	if _, err := conn.Write(request); err != nil {
 		t.Fatal(err)
 	}
-	reader := wire.NewStreamReader(conn, func(int) error { return nil })
-	if typ, _, err := reader.Next(wire.StreamFrame{}); typ != wire.TypePushPull || err != nil {
-		t.Fatalf("the response has the type %v, %v", typ, err)
-	}
-	response, err := reader.PushPull()
+	response, err := readPushPull(conn)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return response
+}
+
+func readPushPull(conn net.Conn) (*wire.State, error) {
+	reader := wire.NewStreamReader(conn, func(int) error { return nil })
+	if typ, _, err := reader.Next(wire.StreamFrame{}); typ != wire.TypePushPull || err != nil {
+		return nil, fmt.Errorf("the message has the type %v, %v", typ, err)
+	}
+	return reader.PushPull()
 }
 
 // A member of 0.6.0 exits when it has the response, so its state must be merged
@@ -80,7 +89,7 @@ func pushPullWith(t *testing.T, delegate memberlist.Delegate, request []byte) *w
 func TestHandoverOf060IsMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		heir := new(slowHeir)
-		pushPullWith(t, heir, recordedRequest(t, "0c491e49", "handover"))
+		pushPullWith(t, heir, 0, recordedMessage(t, "0c491e49", "handover"))
 		if got := string(heir.LocalState(false)); got != "the state of n0" {
 			t.Errorf("at the response, the state is %q", got)
 		}
@@ -92,8 +101,63 @@ func TestPullOf070IsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := new(slowHeir)
 		seed.state.Store("the state of n1")
-		if got := pushPullWith(t, seed, recordedRequest(t, "91306367", "pull")).User; string(got) != "the state of n1" {
+		if got := pushPullWith(t, seed, 0, recordedMessage(t, "91306367", "pull")).User; string(got) != "the state of n1" {
 			t.Errorf("the response has the state %q", got)
 		}
 	})
+}
+
+// A new member of 0.8.0 asks whether a node has the state. It recognizes the node
+// by its row.
+func TestQuestionOf080IsAnswered(t *testing.T) {
+	for _, test := range []struct {
+		name     string
+		delegate memberlist.Delegate
+		age      time.Duration
+		hasState bool
+	}{
+		{"new", new(slowHeir), 0, false},
+		{"ready", new(slowHeir), time.Minute, true},
+		{"ready without a Delegate", nil, time.Minute, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			got := pushPullWith(t, test.delegate, test.age, recordedMessage(t, "a61eb22d", "question"))
+			if hasState := got.Features&wire.FeatureNoState == 0; hasState != test.hasState || len(got.Rows) != 1 || got.Rows[0].Name != "n1" {
+				t.Errorf("a node that is %s answers %+v", test.name, got)
+			}
+		})
+	}
+}
+
+// A strict seed starts a cluster only if the other seed, which runs 0.8.0, answers
+// that it lacks the state.
+func TestAnswersOf080AreUnderstood(t *testing.T) {
+	for answer, mayStart := range map[string]bool{"lacks": true, "expects": false, "holds": false, "founded": false} {
+		synctest.Test(t, func(t *testing.T) {
+			bed := testbed.New(t)
+			n0 := bed.Create(bed.LANConfig("n0"), func(c *memberlist.Config) { c.Delegate, c.StrictBootstrap = new(slowHeir), true })
+			go answerQuestions(t, bed.Transport("n1"), recordedMessage(t, "a61eb22d", "answer: "+answer))
+			go discover.Run(t.Context(), n0, discover.Static(bed.Addr("n0"), bed.Addr("n1")))
+			time.Sleep(3 * time.Minute)
+			if err := n0.CheckReady(); (err == nil) != mayStart {
+				t.Errorf("after the answer %q, CheckReady returns %v", answer, err)
+			}
+		})
+	}
+}
+
+// answerQuestions answers each question until the test ends. It closes all other
+// streams, so the other node cannot load a state.
+func answerQuestions(t *testing.T, transport memberlist.Transport, answer []byte) {
+	for {
+		select {
+		case conn := <-transport.StreamCh():
+			if request, err := readPushPull(conn); err == nil && len(request.Rows) == 0 {
+				_, _ = conn.Write(answer) // the other node asks again
+			}
+			conn.Close()
+		case <-t.Context().Done():
+			return
+		}
+	}
 }
