@@ -1,7 +1,9 @@
 package upgradetest
 
 import (
+	"fmt"
 	"maps"
+	"os"
 	"os/exec"
 	"slices"
 	"testing"
@@ -20,12 +22,22 @@ func TestDelegateUpgradeAndBack(t *testing.T) {
 	t.Parallel()
 	old := build(t, checkOut(t, releases[len(releases)-1].commit), "./examples/delegate")
 	current := build(t, "../../..", "./examples/delegate")
+	for _, strict := range []bool{true, false} {
+		t.Run(fmt.Sprint("strict ", strict), func(t *testing.T) {
+			t.Parallel()
+			upgradeDelegateAndBack(t, old, current, strict)
+		})
+	}
+}
 
+func upgradeDelegateAndBack(t *testing.T, old, current string, strict bool) {
 	client := kvtest.NewClient(t)
 	members, addresses := make(map[string]*proctest.Process), make(map[string]string)
 	start := func(program, name string) {
 		delete(addresses, name)
-		args := slices.AppendSeq([]string{"-name", name, "-port", "0", "-http", "127.0.0.1:0"}, maps.Values(addresses))
+		args := []string{"-name", name, "-port", "0", "-http", "127.0.0.1:0", fmt.Sprint("-strict=", strict)}
+		args = append(args, "-label", fmt.Sprint(os.Getpid(), t.Name())) // other tests may get the ports of stopped seeds
+		args = slices.AppendSeq(args, maps.Values(addresses))
 		members[name] = proctest.Start(t, name, exec.Command(program, args...))
 		addresses[name] = members[name].Expect(` (\S+) looks for members`)[1]
 	}

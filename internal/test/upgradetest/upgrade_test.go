@@ -36,7 +36,8 @@ const (
 // version, and then by a released one, while the others write and call.
 // No call between members that stay may fail. After each step, all must have
 // each change, and messages, queries and owners must work. Finally each version
-// reads the folders that the other one has written.
+// reads the folders that the other one has written. With the latest release, the
+// members also run without folders, so that each new one depends on the others.
 func TestUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
@@ -44,14 +45,29 @@ func TestUpgradeAndBack(t *testing.T) {
 	current := build(t, ".", "./testdata/member")
 	for _, release := range releases {
 		t.Run(release.version, func(t *testing.T) {
-			upgradeAndBack(t, build(t, checkOut(t, release.commit), "./programs/member"), current)
+			old := build(t, checkOut(t, release.commit), "./programs/member")
+			upgradeAndBack(t, old, current)
+			if release == releases[len(releases)-1] {
+				upgradeInMemory(t, old, current)
+			}
 		})
 	}
 }
 
-// upgradeAndBack runs the test with the paths of two programs.
-func upgradeAndBack(t *testing.T, old, current string) {
-	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member), want: make(map[string]string)}
+// upgradeInMemory runs the test without folders, in both modes of bootstrap.
+func upgradeInMemory(t *testing.T, old, current string) {
+	for _, strict := range []bool{true, false} {
+		t.Run(fmt.Sprint("in memory, strict ", strict), func(t *testing.T) {
+			t.Parallel()
+			c := &cluster{t: t, members: make(map[string]*member), want: make(map[string]string)}
+			c.env = []string{fmt.Sprintf(`MEMBER_CONFIG={"StrictBootstrap": %v, "Label": "%d %[1]v"}`, strict, os.Getpid())}
+			c.rollOutAndBack(old, current)
+		})
+	}
+}
+
+// rollOutAndBack starts the members with one program, and replaces them twice.
+func (c *cluster) rollOutAndBack(old, current string) {
 	for _, name := range names {
 		c.start(old, name)
 	}
@@ -63,6 +79,12 @@ func upgradeAndBack(t *testing.T, old, current string) {
 			c.verify()
 		}
 	}
+}
+
+// upgradeAndBack runs the test with the paths of two programs.
+func upgradeAndBack(t *testing.T, old, current string) {
+	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member), want: make(map[string]string)}
+	c.rollOutAndBack(old, current)
 	c.replace(current, names[0])
 	c.verify()
 	for _, name := range names {
@@ -136,7 +158,8 @@ var names = []string{"a", "b", "c"}
 // cluster knows the running members, and what they have acknowledged.
 type cluster struct {
 	t      *testing.T
-	dir    string
+	dir    string            // has the members' folders; empty if they have none
+	env    []string          // further environment variables
 	owners map[string]string // the answer of the released version to ownersCommand
 
 	mu      sync.Mutex // guards the fields below while replace runs
@@ -147,11 +170,16 @@ type cluster struct {
 
 // start starts a member with the running ones as its seeds.
 func (c *cluster) start(program, name string) *member {
-	args := []string{name, filepath.Join(c.dir, name)}
+	args := []string{name, ""}
+	if c.dir != "" {
+		args[1] = filepath.Join(c.dir, name)
+	}
 	for _, other := range c.members {
 		args = append(args, other.address)
 	}
-	process, out := proctest.StartPiped(c.t, name, exec.Command(program, args...))
+	cmd := exec.Command(program, args...)
+	cmd.Env = append(os.Environ(), c.env...)
+	process, out := proctest.StartPiped(c.t, name, cmd)
 	m := &member{Process: process, t: c.t, name: name, out: json.NewDecoder(out)}
 	m.address = m.read()["address"]
 	c.mu.Lock()

@@ -6,6 +6,9 @@
 // It writes its address, and then answers each line of its input with a JSON
 // object. At the end of the input, it closes its node. It fails if a handler
 // runs twice, or if a response is wrong.
+//
+// The environment variable MEMBER_CONFIG may have fields of memberlist.Config as
+// JSON, also such that earlier versions lack.
 package main
 
 import (
@@ -48,6 +51,11 @@ func main() {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name, conf.BindAddr, conf.BindPort, conf.AdvertisePort = os.Args[1], "127.0.0.1", 0, 0
 	conf.Label = fmt.Sprint(os.Getppid()) // other tests may get the ports of stopped seeds
+	if fields := os.Getenv("MEMBER_CONFIG"); fields != "" {
+		decoder := json.NewDecoder(strings.NewReader(fields))
+		decoder.DisallowUnknownFields()
+		check(decoder.Decode(conf))
+	}
 	opts := cluster.Options{Dir: os.Args[2], Zone: "zone " + conf.Name, BootstrapTimeout: time.Minute, LeaveTimeout: time.Minute}
 	if len(os.Args) > 3 {
 		opts.Seeds = discover.Static(os.Args[3:]...)
