@@ -51,7 +51,9 @@ func (m *Memberlist) condition() *diagnose.Node {
 		IsMember: func(addr netip.AddrPort) bool { return alive()[addr] },
 	}
 	verdict, _ := m.joiner.Verdict()
-	n.NotReady, n.IsStuck, n.Founded, n.Unheard = verdict.Reason, verdict.IsStuck, verdict.Founded, verdict.Unheard
+	n.NotReady, n.IsStuck, n.Founded = verdict.Reason, verdict.IsStuck, verdict.Founded
+	unheard := m.joiner.Unheard()
+	n.Unheard, n.SourceErr = unheard.Seeds, unheard.Source
 	n.Reported = append(m.board.Problems(), m.layer.ReportedProblems()...)
 	m.engine.View(func(c *swim.Machine) {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()

@@ -45,6 +45,9 @@ func (d *delegate) Attach(node extension.Node) gossip.Supplier {
 	return broadcasts{d.node}
 }
 
+// IsVisitor implements extension.Layer.
+func (d *delegate) IsVisitor() bool { return d.node.opts.Visitor }
+
 // NodeMeta implements memberlist.Delegate.
 func (d *delegate) NodeMeta(limit int) []byte {
 	if d.app == nil {

@@ -65,16 +65,17 @@ func (l *History) joinProblems(isMember func(netip.AddrPort) bool) (all []Proble
 // cluster. For one that has found members, a seed that stays silent is soon as
 // normal as for any other.
 func (n *Node) foundingProblems() []Problem {
-	var seeds []string
+	var unheard []string
 	for _, addr := range n.Unheard {
-		if !n.IsMember(addr) {
-			seeds = append(seeds, addr.String())
-		}
+		unheard = append(unheard, addr.String())
 	}
-	if len(seeds) == 0 || n.Others > 0 && time.Since(n.Founded) >= recently {
+	if n.SourceErr != nil {
+		unheard = append(unheard, "the source of its seeds ("+errorText(n.SourceErr)+")")
+	}
+	if len(unheard) == 0 || n.Others > 0 && time.Since(n.Founded) >= recently {
 		return nil
 	}
 	return []Problem{newProblem(StartedAlone, n.Founded, "This node has started a new cluster without an answer from %s. "+
 		"If a cluster runs there, this node lacks its state, and a rolling deploy would lose it. "+
-		"Config.StrictBootstrap prevents that.", enumerate(seeds))}
+		"Config.StrictBootstrap prevents that.", enumerate(unheard))}
 }

@@ -30,8 +30,9 @@ type Node struct {
 	// member, without those in which the process was paused or alone.
 	Unanswered int
 
-	Founded time.Time        // when it has founded its cluster
-	Unheard []netip.AddrPort // the seeds that were silent then, and have been since
+	Founded   time.Time        // when it has founded its cluster
+	Unheard   []netip.AddrPort // the seeds that were silent then, and have been since
+	SourceErr error            // the source of seeds has failed then, and since
 
 	// IsMember reports whether a living member has an address. It is called
 	// without a lock of History.

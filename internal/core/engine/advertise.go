@@ -79,9 +79,8 @@ func NewMonitor(host Host, c *Engine, log *slog.Logger) *Monitor {
 }
 
 // WouldChange reports whether a connection to a peer would change the
-// advertised address. If so, the state for a push/pull must be prepared after
-// the connection has been made, because the state contains the advertised
-// address.
+// advertised address. If so, the application's state for a push/pull must be
+// taken after the connection has been made, because it may contain that address.
 func (a *Monitor) WouldChange(to swim.Peer) bool {
 	if a == nil || !to.Addr.IsValid() {
 		return false
@@ -94,10 +93,8 @@ func (a *Monitor) WouldChange(to swim.Peer) bool {
 }
 
 // Connected is called when a connection for a push/pull has been made. It may
-// change the advertised address. prepared means that the state for the
-// push/pull was prepared before. This state contains the current address, so
-// Connected then does not change it.
-func (a *Monitor) Connected(conn net.Conn, prepared bool) {
+// change the advertised address.
+func (a *Monitor) Connected(conn net.Conn) {
 	if a == nil {
 		return
 	}
@@ -108,7 +105,7 @@ func (a *Monitor) Connected(conn net.Conn, prepared bool) {
 		return
 	}
 	a.determined = time.Now()
-	if !prepared && local != a.current() {
+	if local != a.current() {
 		a.change(local, "the cluster is reached from it")
 	}
 }

@@ -127,8 +127,7 @@ func TestAddressOfFirstConnection(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newMonitoredNode(&fakeHost{}, test.before, test.members...)
-				const prepared = false // the state for the push/pull is prepared later
-				n.monitor.Connected(connBetween{local: test.local, remote: test.remote}, prepared)
+				n.monitor.Connected(connBetween{local: test.local, remote: test.remote})
 				if got := n.advertised(); got != test.want {
 					t.Errorf("advertises %s, want %s", got, test.want)
 				}
@@ -160,8 +159,7 @@ func TestWouldChange(t *testing.T) {
 		}
 		// The node now sends its state, with the address 10.0.0.1, to another
 		// node. The next connection must then not change the address.
-		const prepared = true // the state was prepared before the connection
-		n.monitor.Connected(connBetween{local: "10.0.0.1", remote: "10.0.0.2"}, prepared)
+		n.monitor.Connected(connBetween{local: "10.0.0.1", remote: "10.0.0.2"})
 		if n.monitor.WouldChange(peerAt("10.1.0.2:7946")) {
 			t.Error("a second connection may change the address that was sent over the first one")
 		}

@@ -19,6 +19,8 @@ type Layer interface {
 	// Attach is called before the node starts. The result supplies the layer's
 	// broadcasts, and may be nil.
 	Attach(Node) gossip.Supplier
+	// IsVisitor reports whether the node is a tool, which keeps no data for others.
+	IsVisitor() bool
 	// Gone says more about a departure than NotifyLeave, which may come before or
 	// after it. For Removed, it reports whether the layer was waiting for the
 	// member, which may have failed before this node started.
@@ -59,6 +61,9 @@ type None struct{}
 
 // Attach implements Layer.
 func (None) Attach(Node) gossip.Supplier { return nil }
+
+// IsVisitor implements Layer.
+func (None) IsVisitor() bool { return false }
 
 // Gone implements Layer.
 func (None) Gone(string, Departure) bool { return false }

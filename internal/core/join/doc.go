@@ -20,8 +20,10 @@
 //	target, resolve, resolvconf    from a text to its IP addresses
 //	attempt, slots                 one attempt
 //	forwarders, strangers          addresses that an attempt leaves out
+//	families                       whether it tries IPv4 or IPv6 first
 //	joiner                         the state of a node, and its events
 //	loop, pace                     repeated attempts
 //	source, seeds, pollLog         what is repeated, and what it has shown
 //	verdict                        the inputs and outputs of package readiness
+//	unheard                        the warning of a node that may be the second founder
 package join

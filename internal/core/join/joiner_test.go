@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/readiness"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
@@ -73,10 +74,14 @@ func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeN
 	})
 }
 
-// loneHolders are the Holders of a node without members.
+// loneHolders are the Holders of a node without members. No seed answers a question.
 type loneHolders struct{ Holders }
 
 func (loneHolders) Members() []Peer { return nil }
+
+func (loneHolders) Ask(context.Context, Peer) (readiness.Answer, error) {
+	return readiness.Answer{}, errNoAnswer
+}
 
 // firstError implements Options.Finish.
 func firstError(_ context.Context, failures []Failure) error {

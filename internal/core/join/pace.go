@@ -56,6 +56,7 @@ type facts struct {
 	members       int           // living members, including this node
 	halfLost      bool          // half of its cluster is still failed, and may have been replaced
 	refused       bool          // see Verdict.IsKeptOut
+	awaitsSeeds   bool          // see Joiner.awaitsSeeds
 	polls         bool          // a source of kind polled has addresses
 	hurry         time.Duration // the time that is left of Joiner.Hurry; 0 or less if there is none
 	watchesSeeds  bool          // see Joiner.WatchSeeds
@@ -95,7 +96,9 @@ func (f *facts) pauseLimit() time.Duration {
 	switch {
 	case f.kind == refusing && f.refused && !f.polls: // polling repeats or ends all refusals
 		return restPause
-	case f.kind == refusing:
+	case f.kind == called && f.awaitsSeeds:
+		return search
+	case f.kind == refusing, f.kind == called:
 		return never
 	case f.restarting:
 		return min(max(restartPause, restartPausePerMember*time.Duration(f.members)), search)

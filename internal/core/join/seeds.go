@@ -1,9 +1,13 @@
 package join
 
+// This file is the table of seeds. Each source has a part of it.
+
 import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
 )
 
 // maxRemembered is the maximum number of remembered seeds. Some programs call
@@ -46,10 +50,67 @@ func (f findings) usesDNS() bool {
 
 // seed is an address that the user has given.
 type seed struct {
-	text    string           // [name/]host[:port]
-	addrs   []netip.AddrPort // the result of the latest successful lookup
+	text    string    // [name/]host[:port]
+	givenAt time.Time // the latest time; zero for the kind remembered
+
+	// These change during an attempt:
+	name      string                   // in text
+	addrs     []netip.AddrPort         // the result of the latest successful lookup
+	lookupErr error                    // of the latest lookup; a retry does not turn nil into an error
+	replies   map[netip.AddrPort]reply // of the latest join with each of addrs
+
+	// These change at its end:
+	isTried bool
 	outcome outcome
 	lost    loss // zero while no member at addrs has gone, and once all lead to members again
+}
+
+// reply is what a join has shown about an address.
+type reply uint8
+
+const (
+	noReply   reply = iota
+	noProcess       // its host has refused the connection
+	nodeRuns
+)
+
+// noteLookup records the result of a lookup.
+func (s *seed) noteLookup(name string, addrs []netip.AddrPort, err error) {
+	if s.lookupErr = err; err != nil {
+		return
+	}
+	replies := make(map[netip.AddrPort]reply, len(addrs))
+	for _, addr := range addrs {
+		replies[addr] = s.replies[addr]
+	}
+	s.name, s.addrs, s.replies = name, addrs, replies
+}
+
+// noteReply records the reply at an address, if that belongs to the seed.
+func (s *seed) noteReply(addr netip.AddrPort, r reply) {
+	if _, ok := s.replies[addr]; ok {
+		s.replies[addr] = r
+	}
+}
+
+// debianHost is the address of a host's own name in Debian and Ubuntu ("Debian
+// Reference", section 5.1.1). Other loopback addresses may belong to a proxy.
+var debianHost = netip.AddrFrom4([4]byte{127, 0, 1, 1})
+
+// describe returns the seed for package readiness. If it is the name of this host,
+// and no process listens on loopback, it stands for self, the host's other address.
+func (s *seed) describe(self netip.Addr) readiness.Seed {
+	d := readiness.Seed{Text: Shorten(s.text), Name: s.name, Err: s.lookupErr}
+	if s.lookupErr != nil {
+		return d
+	}
+	for _, addr := range s.addrs {
+		if addr.Addr() == debianHost && s.replies[addr] == noProcess && hasHostName(s.text) {
+			addr = netip.AddrPortFrom(self, addr.Port())
+		}
+		d.Addrs = append(d.Addrs, addr)
+	}
+	return d
 }
 
 // loss is the departure of the member at a seed.
@@ -61,7 +122,7 @@ type loss struct {
 
 // update records the finding of an attempt that has begun at the given time.
 func (s *seed) update(f finding, begun time.Time) {
-	if len(f.addrs) > 0 {
+	if s.isTried = true; len(f.addrs) > 0 {
 		s.addrs = f.addrs
 	}
 	switch {
@@ -77,7 +138,7 @@ func (s *seed) update(f finding, begun time.Time) {
 
 // isAwaited reports whether a process may start at the seed at any moment. That
 // is not assumed of a host name that has never existed.
-func (s *seed) isAwaited() bool { return s.outcome == noNode && len(s.addrs) > 0 }
+func (s *seed) isAwaited() bool { return s.isTried && s.outcome == noNode && len(s.addrs) > 0 }
 
 // mayReconnect reports whether a remembered seed is tried in mode Reconnect.
 //
@@ -152,19 +213,33 @@ func (l *seeds) remember(text string, f finding, begun time.Time) {
 	l.list = append(l.list, s)
 }
 
-// replace makes texts the seeds. What is known about them stays.
-func (l *seeds) replace(texts []string) {
-	known := make(map[string]*seed, len(l.list))
-	for _, s := range l.list {
-		known[s.text] = s
-	}
-	l.list = make([]*seed, len(texts))
-	for i, text := range texts {
+// give records that the user has given texts as seeds. What is known about them
+// stays. The other seeds are removed, unless they were given less than keep ago.
+func (l *seeds) give(texts []string, now time.Time, keep time.Duration) {
+	known, given := l.byText(), make(map[*seed]bool, len(texts))
+	for _, text := range texts {
 		if known[text] == nil {
 			known[text] = &seed{text: text}
+			l.list = append(l.list, known[text])
 		}
-		l.list[i] = known[text]
+		known[text].givenAt, given[known[text]] = now, true
 	}
+	l.list = l.where(func(s *seed) bool { return given[s] || keep > 0 && now.Sub(s.givenAt) < keep })
+}
+
+// adopt adds the seeds of another source, except those that l has.
+func (l *seeds) adopt(other seeds) {
+	known := l.byText()
+	l.list = append(l.list, other.where(func(s *seed) bool { return known[s.text] == nil })...)
+}
+
+// byText returns the seeds by their texts.
+func (l *seeds) byText() map[string]*seed {
+	all := make(map[string]*seed, len(l.list))
+	for _, s := range l.list {
+		all[s.text] = s
+	}
+	return all
 }
 
 // markLost records a departure, and reports whether it is that of a seed.
@@ -172,6 +247,7 @@ func (l *seeds) markLost(lost loss) (isSeed bool) {
 	for _, s := range l.list {
 		if slices.Contains(s.addrs, lost.addr) {
 			s.outcome, s.lost = noNode, lost
+			s.noteReply(lost.addr, nodeRuns) // or has run
 			isSeed = true
 		}
 	}

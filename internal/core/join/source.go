@@ -18,6 +18,9 @@ const (
 	// polled is a function of the application: see Joiner.Poll. The node joins
 	// whoever runs at its addresses, as its user has asked.
 	polled kind = iota
+	// called are the arguments of Join and JoinMissing, successful or not, for as
+	// long as they matter to readiness. They are retried only with StrictBootstrap.
+	called
 	// remembered are the arguments of the successful calls of Join. The user
 	// has asked only once, so they are tried only after members have gone.
 	remembered
@@ -33,7 +36,6 @@ type source struct {
 
 	// Only for the kind polled:
 	addresses func(context.Context) ([]string, error)
-	list      readiness.List
 	calling   chan struct{}  // holds a token during a call of addresses
 	running   sync.WaitGroup // its attempts
 	problems  pollLog        // used by the regular attempt
@@ -86,9 +88,19 @@ func (s *source) finish(r *pollResult) {
 	}
 	s.latest = r
 	if r.sourceErr == nil {
-		s.seeds.replace(r.valid)
 		s.update(r.found)
 	}
+}
+
+// give records the seeds of an attempt. Those of a polled source replace its earlier
+// ones. A program may call Join for one seed after another, so those stay until it
+// has not given them for a minute.
+func (s *source) give(texts []string, now time.Time) {
+	var keep time.Duration
+	if s.kind == called {
+		keep = readiness.FirstInDoubt
+	}
+	s.seeds.give(texts, now, keep)
 }
 
 // update records what an attempt has shown about the seeds.

@@ -73,11 +73,11 @@ func TestWhenLoneNodeIsFirst(t *testing.T) {
 		{"silent seed", func(j *Joiner, n *fakeNode) { n.answerJoin(j, errNoAnswer, "some") }, searching, readiness.FirstAfter},
 		{"unknown host", func(j *Joiner, n *fakeNode) { n.answerJoin(j, nil, "unknown") }, searching, readiness.FirstInDoubt},
 		{"DNS lists only other hosts", func(j *Joiner, n *fakeNode) {
-			n.set(func() { n.status.HasDelegate = true })
+			n.set(func() { n.status.NeedsState = true })
 			n.answerJoin(j, errNoAnswer, "some")
 		}, searching, readiness.FirstInDoubt},
 		{"DNS lists this node, too", func(j *Joiner, n *fakeNode) {
-			n.set(func() { n.status.HasDelegate, n.status.Self = true, seedAt })
+			n.set(func() { n.status.NeedsState, n.status.Self = true, seedAt })
 			n.answerJoin(j, errNoAnswer, "some", "some:10")
 		}, searching, readiness.FirstAfter},
 		{"source fails", func(j *Joiner, _ *fakeNode) { pollFailing(j, errNoAnswer) }, searching, readiness.FirstAfter},

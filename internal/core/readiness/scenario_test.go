@@ -20,7 +20,7 @@ var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the sc
 // TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
 // some commands, a line "----", the resulting output, and an empty line. Lines
 // that begin with # are comments. The nodes are letters, and the machine is that
-// of node a. The output has the time, and what the machine asks for or changes.
+// of node a. A capital letter is a node's IPv6 address. The output has the time, and what the machine asks for or changes.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -72,19 +72,38 @@ type scenario struct {
 
 // process is one run of node a.
 type process struct {
-	m          *Machine
-	begun, now time.Time
-	facts      Facts
-	members    []Peer
-	transfers  map[string]*Transfer
-	answers    map[netip.AddrPort]Answer // given at once; the other questions stay open
-	open       []Peer                    // the open questions
-	shown      string                    // the latest verdict in the output
+	m                *Machine
+	begun, now       time.Time
+	facts            Facts
+	members          []Peer
+	seeds            []Seed
+	transfers        map[string]*Transfer
+	answers          map[netip.AddrPort]Answer // given at once; the other questions stay open
+	open             []Peer                    // the open questions
+	acks             map[netip.AddrPort]bool   // whether it answers pings
+	questions, pings int                       // since the latest command "count"
+	shown            string                    // the latest verdict in the output
 }
 
 // peerOf returns the peer that a letter stands for.
 func peerOf(name string) Peer {
+	if name[0] < 'a' {
+		return Peer{Addr: netip.AddrPortFrom(netip.AddrFrom16([16]byte{0: 0xfd, 15: name[0]}), 1)}
+	}
 	return Peer{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, name[0] - 'a' + 1}), 1)}
+}
+
+// seedOf returns a seed with an address for each letter. One that ends with ? does
+// not resolve.
+func seedOf(text string) Seed {
+	if strings.HasSuffix(text, "?") {
+		return Seed{Text: text, Err: errors.New("no such host")}
+	}
+	seed := Seed{Text: text}
+	for _, p := range peersOf(strings.Split(text, "")) {
+		seed.Addrs = append(seed.Addrs, p.Addr)
+	}
+	return seed
 }
 
 func peersOf(names []string) (peers []Peer) {
@@ -98,7 +117,9 @@ func peersOf(names []string) (peers []Peer) {
 func (s *scenario) print(format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	for name := 'a'; name <= 'z'; name++ {
-		line = strings.ReplaceAll(line, peerOf(string(name)).Addr.String(), string(name))
+		for _, name := range []string{string(name), strings.ToUpper(string(name))} {
+			line = strings.ReplaceAll(line, peerOf(name).Addr.String(), name)
+		}
 	}
 	fmt.Fprintf(&s.output, "%v: %s\n", s.now.Sub(s.begun), line)
 }
@@ -128,10 +149,11 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 		now := time.Unix(1e9, 0)
 		s.process = process{
 			m: New(now, slices.Contains(args, "strict")), begun: now, now: now,
-			transfers: make(map[string]*Transfer), answers: make(map[netip.AddrPort]Answer),
+			transfers: make(map[string]*Transfer), answers: make(map[netip.AddrPort]Answer), acks: make(map[netip.AddrPort]bool),
 		}
-		*f = Facts{Since: now, Received: now, Self: peerOf("a").Addr, HasDelegate: !slices.Contains(args, "no-delegate")}
+		*f = Facts{Since: now, Received: now, Self: peerOf("a").Addr, NeedsState: !slices.Contains(args, "no-delegate")}
 		f.Members = func() []Peer { return s.members }
+		f.Seeds = func() []Seed { return s.seeds }
 	case "wait": // DURATION
 		end := s.now.Add(s.duration(args[0]))
 		for due := s.m.Deadline(); !due.IsZero() && due.Before(end); due = s.m.Deadline() {
@@ -168,15 +190,11 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 func (s *scenario) attempt(verb string, args []string) bool {
 	isDoubtful := slices.Contains(args, "doubtful")
 	switch verb {
-	case "join", "poll": // SEED... [doubtful]: a seed that ends with ? does not resolve
-		list := map[string]List{"join": Calls, "poll": Calls + 1}[verb]
-		texts := slices.DeleteFunc(args, func(arg string) bool { return arg == "doubtful" })
+	case "join": // SEED... [doubtful]: an attempt begins, and resolves these seeds
 		s.m.BeginAttempt(s.now)
-		s.m.SetSeeds(s.now, list, texts)
-		for _, text := range texts {
-			if !strings.HasSuffix(text, "?") {
-				s.m.Resolved(list, text, []Peer{peerOf(text)})
-			}
+		s.seeds = nil
+		for _, text := range slices.DeleteFunc(args, func(arg string) bool { return arg == "doubtful" }) {
+			s.seeds = append(s.seeds, seedOf(text))
 		}
 		s.m.EndLookups(s.now, isDoubtful)
 	case "lookup": // an attempt begins, and does not resolve its seeds
@@ -191,10 +209,7 @@ func (s *scenario) attempt(verb string, args []string) bool {
 		s.m.OutdateRefusals(s.now.Add(-time.Second), func(text string) bool { return slices.Contains(args, text) })
 	case "timed-out": // TIMEOUT
 		s.print("timed out: %v", s.m.Verdict().TimedOut(s.begun, s.now, s.duration(args[0])))
-	case "tried": // [SEED...] [doubtful]: the attempt ends, and these seeds have answered
-		for _, name := range args {
-			s.m.Tried(peerOf(name).Addr, name != "doubtful")
-		}
+	case "tried": // [doubtful]: the attempt ends
 		s.m.EndAttempt(isDoubtful)
 	case "refuses": // SEED
 		s.m.Refused(s.now, args[0], peerOf(args[0]).Addr, errors.New("wrong key"))
@@ -240,19 +255,26 @@ func (s *scenario) transfer(verb string, args []string) bool {
 	return true
 }
 
-var holdings = []string{Silent: "silent", NoProcess: "no-process", Self: "self", Lacks: "lacks", Expects: "expects", Holds: "holds"}
+var holdings = []string{Silent: "silent", Refuses: "refuses", Self: "self", Lacks: "lacks", Expects: "expects", Holds: "holds"}
 
 // survey runs the commands of questions and loads.
 func (s *scenario) survey(verb string, args []string) bool {
 	switch verb {
 	case "says": // HOLDING NODE...: their answer from now on. "founded" is "holds", for a cluster that is founded now.
-		a := Answer{Holds, s.now}
+		a := Answer{Holding: Holds, Founded: s.now}
 		if args[0] != "founded" {
 			a = Answer{Holding: Holding(slices.Index(holdings, args[0]))}
 		}
 		for _, p := range peersOf(args[1:]) {
 			s.answers[p.Addr] = a
 		}
+	case "acks", "acks-not": // NODE: whether it answers pings from now on
+		s.acks[peerOf(args[0]).Addr] = verb == "acks"
+	case "count":
+		s.print("%d questions and %d pings", s.questions, s.pings)
+		s.questions, s.pings = 0, 0
+	case "hangs": // NODE: its questions stay open from now on
+		delete(s.answers, peerOf(args[0]).Addr)
 	case "introduced": // NODE
 		s.m.Introduced(peerOf(args[0]))
 	case "loaded": // NODE [ERROR]
@@ -286,8 +308,14 @@ func (s *scenario) review() {
 	if out.Load != nil {
 		s.print("load from %v", out.Load)
 	}
-	if len(out.Unheard) > 0 {
-		s.print("warn of %v", out.Unheard)
+	s.questions, s.pings = s.questions+len(out.Ask), s.pings+len(out.Ping)
+	for _, p := range out.Ping {
+		if s.acks[p.Addr] {
+			s.m.Acked(p.Addr)
+		}
+	}
+	if out.HasFounded {
+		s.print("found the cluster")
 	}
 	i := slices.IndexFunc(s.open, func(p Peer) bool { _, isKnown := s.answers[p.Addr]; return isKnown })
 	if i < 0 {
@@ -308,7 +336,7 @@ func (s *scenario) showVerdict() {
 		isSet bool
 	}{
 		{"stuck", v.IsStuck}, {"kept out", v.IsKeptOut}, {"has the state", v.HasState && !v.Ready()},
-		{"may be first", v.MayBeFirst && !v.HasState}, {"may not be first", !v.MayBeFirst && v.HasState}, {"founded", !v.Founded.IsZero()}, {fmt.Sprint("unheard ", v.Unheard), len(v.Unheard) > 0},
+		{"may be first", v.MayBeFirst && !v.HasState}, {"may not be first", !v.MayBeFirst && v.HasState}, {"founded", !v.Founded.IsZero()},
 	} {
 		if flag.isSet {
 			text += ", " + flag.text

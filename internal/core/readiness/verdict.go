@@ -3,7 +3,6 @@ package readiness
 import (
 	"cmp"
 	"errors"
-	"net/netip"
 	"time"
 )
 
@@ -46,8 +45,7 @@ type Verdict struct {
 	Met     time.Time // since when it has had other members; zero while it has none
 	Reached bool      // a member has pinged it; that can be false for a node that has started alone
 
-	Founded time.Time        // when its cluster was founded, if it has taken part in that
-	Unheard []netip.AddrPort // the seeds that were silent then, and have been since
+	Founded time.Time // when its cluster was founded, if it has taken part in that
 
 	inDoubt bool   // see attempts.inDoubt
 	source  Source // see Facts

@@ -94,7 +94,7 @@ func (c *catchUp) take() (best snapshot) {
 // scheduleCatchUp is called after each join. isNewcomer is the node's state when
 // the join began. Joins that follow each other closely share one pull.
 func (s *Syncer) scheduleCatchUp(got snapshot, isNewcomer bool) {
-	if !s.CatchUp || s.App() == nil || !s.catchUp.add(got, isNewcomer) {
+	if !s.CatchUp || !s.Role().NeedsState() || !s.catchUp.add(got, isNewcomer) {
 		return
 	}
 	s.Tasks.Go(func() {

@@ -127,7 +127,7 @@ func TestSilentMemberIsAwaitedUnlessNew(t *testing.T) {
 		"it is a holder":       {func(_ *rig, s *wire.State) { s.Features = wire.FeatureMembersOnly }, false},
 	} {
 		withRig(t, name, func(t *testing.T, r *rig) {
-			facts := readiness.Facts{HasDelegate: true, Since: time.Now(), Received: time.Now(), Members: func() []readiness.Peer { return nil }}
+			facts := readiness.Facts{NeedsState: true, Since: time.Now(), Received: time.Now(), Members: func() []readiness.Peer { return nil }}
 			r.ready.Inform(func(m *readiness.Machine, now time.Time) { m.Review(now, facts) })
 			request := r.peer.joinRequest("", wire.FeatureNoState)
 			c.change(r, request)

@@ -75,7 +75,9 @@ func (s *Syncer) answerState(ctx context.Context, r stream.Request, t *transfer)
 	if err != nil {
 		return nil, err
 	}
-	s.Address.Connected(r.Conn(), false)                                    // false: this node's state is encoded below
+	if !isQuestion(theirs) { // those come in both address families
+		s.Address.Connected(r.Conn())
+	}
 	from := netip.AddrPortFrom(address.Of(r.Conn().RemoteAddr()).Addr(), 0) // it does not listen at this port
 	s.Engine.Step(func(m *swim.Machine, now time.Time) { err = m.Receive(now, theirs, from) })
 	t.receive(theirs, theirs.Join)
@@ -114,6 +116,8 @@ func (s *Syncer) responseTo(ctx context.Context, theirs *wire.State) (stream.Sta
 		return s.State(ctx, theirs.Join, 0)
 	case isQuestion(theirs):
 		return s.answerToQuestion(), nil
+	case theirs.Features&wire.FeaturePull != 0 && s.Role() != Keeper: // the other node then asks the next member
+		return s.State(ctx, false, stream.OwnFeatures|wire.FeatureMembersOnly)
 	case theirs.Features&wire.FeaturePull != 0:
 		return s.stateForPull(ctx)
 	}

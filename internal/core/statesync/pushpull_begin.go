@@ -45,10 +45,11 @@ func (s *Syncer) Members(ctx context.Context, of swim.Peer) ([]wire.Row, error) 
 
 // result is the result of a push/pull.
 type result struct {
-	user     []byte    // the state of the application
-	transfer *transfer // of that state
-	isHolder bool      // the other node has the cluster's state
-	joined   int       // number of members that were not present before
+	user       []byte    // the state of the application
+	transfer   *transfer // of that state
+	isHolder   bool      // the other node has the cluster's state
+	mayInherit bool      // see the function
+	joined     int       // number of members that were not present before
 }
 
 // outbound is what the requests of one push/pull have in common.
@@ -87,7 +88,7 @@ func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbou
 	if err := s.approve(ctx, theirs, p.Purpose.Joins()); err != nil {
 		return result{}, err
 	}
-	r = result{isHolder: isHolder(theirs), user: theirs.User, transfer: o.transfer}
+	r = result{isHolder: isHolder(theirs), mayInherit: mayInherit(theirs), user: theirs.User, transfer: o.transfer}
 	r.joined, err = s.mergeMembers(ctx, theirs, p.Purpose.Joins())
 	if err != nil {
 		return result{}, err
@@ -144,12 +145,12 @@ func (s *Syncer) fetchState(ctx context.Context, x *swim.Exchange, o *outbound) 
 	return theirs, err
 }
 
-// prepare encodes this node's state and then connects, so that the other side
-// does not have to wait for Delegate.LocalState. In three cases it connects first:
+// prepare calls Delegate.LocalState and then connects, so that the other side does
+// not have to wait for that. In three cases it connects first:
 //   - This node has left and joins again. It becomes a member again only if the
 //     other node accepts the connection.
 //   - This node has to determine its advertised address from the connection.
-//     The state contains this address.
+//     The application's state may contain this address.
 //   - This node has the cluster's state, and joins another. That one is ready
 //     with the state in the request, which must not be older than its process.
 func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (call *stream.Call, ours stream.State, err error) {
@@ -166,15 +167,24 @@ func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (ca
 	rejoins := left && !s.isSerfReconnect(with)
 	mayFill := x.Request.Join && s.answer().Holding == readiness.Holds
 	if rejoins || mayFill || !left && s.Address.WouldChange(with) {
-		return s.connectFirst(ctx, x, o, rejoins)
+		call, err = s.connectFirst(ctx, x, o, rejoins)
+	} else if err = s.askApplication(ctx, x, o); err == nil {
+		call, err = s.connect(ctx, with)
 	}
-	if ours, err = s.requestedState(ctx, x, o); err == nil {
-		call, err = s.Streams.Call(ctx, with)
+	if err != nil {
+		return nil, ours, err
 	}
+	// The members are encoded last: this or another connection may have changed the address.
+	return call, s.encodeState(o.user, x.Request.Join, x.Request.Features|stream.OwnFeatures|o.holding), nil
+}
+
+// connect opens the stream for a request with members.
+func (s *Syncer) connect(ctx context.Context, to swim.Peer) (*stream.Call, error) {
+	call, err := s.Streams.Call(ctx, to)
 	if err == nil {
-		s.Address.Connected(call.Conn(), true) // true: the state is encoded already
+		s.Address.Connected(call.Conn())
 	}
-	return call, ours, err
+	return call, err
 }
 
 // maxIdleShare is the part of the timeout for which a stream may wait for
@@ -184,38 +194,34 @@ const maxIdleShare = 10
 // connectFirst is prepare for the cases in which it connects first. After a slow
 // call of Delegate.LocalState, it connects again, and assumes that the same process
 // answers.
-func (s *Syncer) connectFirst(ctx context.Context, x *swim.Exchange, o *outbound, rejoins bool) (call *stream.Call, ours stream.State, err error) {
-	if call, err = s.Streams.Call(ctx, x.Peer); err != nil {
-		return nil, ours, err
+func (s *Syncer) connectFirst(ctx context.Context, x *swim.Exchange, o *outbound, rejoins bool) (*stream.Call, error) {
+	call, err := s.connect(ctx, x.Peer)
+	if err != nil {
+		return nil, err
 	}
 	o.transfer.connect()
-	s.Address.Connected(call.Conn(), false) // false: the state is encoded below
 	if rejoins {
 		s.Rejoin(ctx)
 	}
 	idle := time.AfterFunc(s.Timeout/maxIdleShare, call.Close)
-	ours, err = s.requestedState(ctx, x, o)
+	err = s.askApplication(ctx, x, o)
 	switch isOpen := idle.Stop(); {
 	case err != nil && isOpen:
 		call.Close()
 	case err == nil && !isOpen:
-		call, err = s.Streams.Call(ctx, x.Peer)
+		return s.Streams.Call(ctx, x.Peer)
 	}
-	return call, ours, err
+	return call, err
 }
 
-// requestedState returns this node's state for a request.
-func (s *Syncer) requestedState(ctx context.Context, x *swim.Exchange, o *outbound) (_ stream.State, err error) {
-	join, features := x.Request.Join, x.Request.Features|stream.OwnFeatures
+// askApplication puts the application's state into o, unless it is there.
+func (s *Syncer) askApplication(ctx context.Context, x *swim.Exchange, o *outbound) (err error) {
 	if !o.hasUser {
 		o.holding = s.holding()
-		o.user, err = s.userState(ctx, join, features)
-		if err != nil {
-			return stream.State{}, err
-		}
-		o.hasUser = true
+		o.user, err = s.userState(ctx, x.Request.Join, x.Request.Features)
+		o.hasUser = err == nil
 	}
-	return s.encodeState(o.user, join, features|o.holding), nil
+	return err
 }
 
 // hasLeft reports whether this node has left and has not rejoined.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"testing"
@@ -17,7 +18,7 @@ import (
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
-// testAddress records for each connection whether it may change the address.
+// testAddress records each connection.
 type testAddress struct {
 	app         *App
 	wouldChange bool
@@ -25,9 +26,7 @@ type testAddress struct {
 
 func (a testAddress) WouldChange(swim.Peer) bool { return a.wouldChange }
 
-func (a testAddress) Connected(_ net.Conn, prepared bool) {
-	a.app.Record("address %s", map[bool]string{true: "stays", false: "may change"}[prepared])
-}
+func (a testAddress) Connected(net.Conn) { a.app.Record("address") }
 
 // unreachable returns a peer that refuses connections.
 func (r *rig) unreachable() swim.Peer {
@@ -38,8 +37,8 @@ func (r *rig) unreachable() swim.Peer {
 
 func TestOrderOfLocalStateAndDial(t *testing.T) {
 	const (
-		stateFirst = "LocalState true, dial, address stays"
-		dialFirst  = "dial, address may change, LocalState true"
+		stateFirst = "LocalState true, dial, address"
+		dialFirst  = "dial, address, LocalState true"
 	)
 	calls := []string{"LocalState", "dial", "address"}
 	withRig(t, "the seed does not wait for a new node's LocalState", func(t *testing.T, r *rig) {
@@ -288,5 +287,29 @@ func TestRefusedReconnect(t *testing.T) {
 			t.Error("Reconnect succeeds")
 		}
 		r.wantCalls("dial", "dial")
+	})
+}
+
+// movingAddress changes the node's address while its connection is made.
+type movingAddress struct {
+	testAddress
+	move func()
+}
+
+func (a movingAddress) Connected(net.Conn) { a.move() }
+
+func TestJoinAnnouncesCurrentAddress(t *testing.T) {
+	withRig(t, "another connection changes it after LocalState", func(t *testing.T, r *rig) {
+		moved := netip.AddrPortFrom(netip.MustParseAddr("fd00::1"), r.self().Addr.Port())
+		r.Address = movingAddress{move: func() { r.Engine.Step(func(m *swim.Machine, now time.Time) { m.Move(now, moved) }) }}
+		r.join(r.peer)
+		if got, _ := netip.AddrFromSlice(r.peer.got()[0].Rows[0].Addr); got != moved.Addr() {
+			t.Errorf("the request announces %v", got)
+		}
+	})
+	withRig(t, "a question does not change it", func(t *testing.T, r *rig) {
+		r.Address = testAddress{app: r.app}
+		newRig(r.env, "z").Ask(t.Context(), r.self())
+		r.wantCalls("", "address")
 	})
 }

@@ -49,10 +49,11 @@ func (s *Syncer) userState(ctx context.Context, join bool, features wire.Feature
 		return nil, nil
 	}
 	var user []byte
+	hadMerged := s.shown.hasMerged.Load()
 	if err := s.Queries.Call(ctx, func() { user = app.LocalState(join) }); err != nil {
 		return nil, stream.CallError(err)
 	}
-	s.inheritance.hasState.Store(len(user) > 0)
+	s.noteLocalState(user, join, hadMerged)
 	if len(user) > maxUserState {
 		s.Problems.Set(diagnose.StateTooLarge, "", fmt.Sprintf("Delegate.LocalState returns %d bytes, but a push/pull carries at most %d. "+
 			"New members cannot get the state, so a rolling deploy would lose it.", len(user), maxUserState))
@@ -160,5 +161,6 @@ func (s *Syncer) mergeUser(ctx context.Context, state []byte, join bool, t *tran
 	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
 	if app := s.App(); app != nil && len(state) > 0 {
 		s.Calls.Do(func() { app.MergeRemoteState(state, join) })
+		s.shown.hasMerged.Store(true)
 	}
 }

@@ -33,7 +33,7 @@ type transfer struct {
 // has answered before: that may be a newcomer, too.
 func (s *Syncer) beginTransfer(isJoin bool) *transfer {
 	t := &transfer{syncer: s, delays: isJoin && s.gate.isNewcomer()}
-	if s.App() != nil {
+	if s.Role().NeedsState() {
 		s.Readiness.Inform(func(m *readiness.Machine, _ time.Time) { t.awaited = m.BeginTransfer(isJoin) })
 	}
 	return t

@@ -1,0 +1,81 @@
+package join
+
+// This file warns of a node that has founded a cluster although another one may run.
+// That takes a node without StrictBootstrap.
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/memberlist/memberlist/internal/core/readiness"
+	"github.com/memberlist/memberlist/internal/util/logging"
+)
+
+// Unheard is what was silent when the node founded its cluster, and has been since.
+type Unheard struct {
+	Seeds  []netip.AddrPort
+	Source error // the failure of a source of seeds
+}
+
+// Unheard returns the zero value unless the node may have founded a second cluster.
+func (j *Joiner) Unheard() Unheard {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.pruneUnheard()
+	return j.unheard
+}
+
+// warnOfUnheard is called when the node has founded a cluster.
+func (j *Joiner) warnOfUnheard() {
+	u := Unheard{j.silentSeeds(), j.search.Failure}
+	j.unheard = u
+	if len(u.Seeds) > 0 {
+		j.Tasks.Go(func() {
+			j.Log.Warn("this node starts a new cluster, although seeds do not answer: if a cluster runs there, this node lacks its state",
+				"seeds", Shorten(fmt.Sprint(u.Seeds)))
+		})
+	}
+	if u.Source != nil {
+		j.Tasks.Go(func() {
+			j.Log.Warn("this node starts a new cluster, although the source of its seeds fails: if a cluster runs, this node lacks its state",
+				logging.Error(u.Source))
+		})
+	}
+}
+
+// pruneUnheard removes from j.unheard what has answered, or is no seed any more.
+func (j *Joiner) pruneUnheard() {
+	if j.search.Failure == nil {
+		j.unheard.Source = nil
+	}
+	if before := j.unheard.Seeds; len(before) > 0 {
+		j.unheard.Seeds = slices.DeleteFunc(j.silentSeeds(), func(addr netip.AddrPort) bool {
+			_, wasSilent := slices.BinarySearchFunc(before, addr, netip.AddrPort.Compare)
+			return !wasSilent
+		})
+	}
+}
+
+// silentSeeds returns the addresses whose answer the node lacks, sorted.
+func (j *Joiner) silentSeeds() (silent []netip.AddrPort) {
+	replies := make(map[netip.AddrPort]reply)
+	for _, s := range j.given() {
+		for addr, r := range s.replies {
+			replies[addr] = max(replies[addr], r)
+		}
+	}
+	for addr := range j.Node.Addresses() {
+		replies[addr] = nodeRuns
+	}
+	for _, s := range j.given() {
+		seed := readiness.Seed{Addrs: s.addrs}
+		for _, addr := range seed.Needed(func(addr netip.AddrPort) bool { return replies[addr] == nodeRuns }) {
+			if replies[addr] == noReply {
+				silent = append(silent, addr)
+			}
+		}
+	}
+	slices.SortFunc(silent, netip.AddrPort.Compare)
+	return slices.Compact(silent)
+}

@@ -1,0 +1,171 @@
+package readiness
+
+// This file has what StrictBootstrap demands of the seeds before a node founds a
+// cluster.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// A sidecar that has not started refuses connections, but lets packets pass. So a
+// refusal shows that no process runs only if silentPings in a row get no ack. They
+// take less than FirstAfter, and are not all lost by chance: if a fifth of the
+// packets is, that happens once in ten million times.
+const (
+	silentPings = 16
+	pingPause   = 500 * time.Millisecond
+)
+
+// Seed is an address that the user has given.
+type Seed struct {
+	Text  string
+	Name  string           // the expected node name; empty: any name
+	Addrs []netip.AddrPort // empty unless the latest lookup has succeeded
+	Err   error            // of that lookup; nil while the first one is in progress
+}
+
+// Needed returns the addresses whose answers a node needs. runs reports whether a
+// node has answered at an address.
+//
+// A name's IPv4 and IPv6 addresses belong to the same hosts, and one family may be
+// unusable. So one family is enough if nodes run at all its addresses, and the other
+// has no more. A refusal is not enough: a process may listen in one family only.
+func (s Seed) Needed(runs func(netip.AddrPort) bool) []netip.AddrPort {
+	for _, is4 := range []bool{true, false} {
+		family := slices.DeleteFunc(slices.Clone(s.Addrs), func(a netip.AddrPort) bool { return a.Addr().Is4() != is4 })
+		hasAllHosts := 2*len(family) >= len(s.Addrs)
+		if hasAllHosts && !slices.ContainsFunc(family, func(a netip.AddrPort) bool { return !runs(a) }) {
+			return family
+		}
+	}
+	return s.Addrs
+}
+
+// setSeeds records the seeds. self is the address of this node.
+func (s *survey) setSeeds(seeds []Seed, self netip.AddrPort) {
+	s.seeds, s.self = seeds, self
+	for _, p := range s.peers {
+		p.isSeed, p.isNeeded = false, false
+	}
+	for _, seed := range seeds {
+		for _, addr := range seed.Addrs {
+			p := s.peer(Peer{Addr: addr})
+			p.isSeed = true
+			if addr == self {
+				p.hasAnswer, p.answer = true, Answer{Holding: Self}
+			}
+			if !p.isMember { // a failed member may have a successor with another name
+				p.Name = seed.Name
+			}
+		}
+		for _, addr := range seed.Needed(s.runs) {
+			s.byAddr[addr].isNeeded = true
+		}
+	}
+	s.onlyWaits = len(seeds) > 0 && !slices.ContainsFunc(s.peers, func(p *peer) bool { return p.isSeed && p.holding() == Self })
+}
+
+// runs reports whether a node has answered at the address of a peer.
+func (s *survey) runs(addr netip.AddrPort) bool {
+	h := s.byAddr[addr].holding()
+	return h != Silent && h != Refuses
+}
+
+// strictReason returns why StrictBootstrap forbids this node to found a cluster,
+// or nil.
+func (m *Machine) strictReason() error {
+	if !m.isStrict {
+		return nil
+	}
+	reason := m.survey.seedsReason()
+	switch failure := m.facts.Source.Failure; {
+	case failure != nil:
+		reason = fmt.Errorf("waits for the source of its seeds: %w", failure)
+	case reason != nil:
+	case m.clock.isBefore(m.facts.Since.Add(FirstAfter)): // a cluster that still lists this node finds it by then
+		reason = fmt.Errorf("starts a cluster only %v after its start", FirstAfter)
+	case slices.ContainsFunc(m.survey.peers, func(p *peer) bool { return p.isPinged() && p.unacked < silentPings }):
+		reason = errors.New("pings the seeds that refuse connections, to check that no process runs there")
+	default:
+		return nil
+	}
+	return fmt.Errorf("with StrictBootstrap, this node %w", reason)
+}
+
+// seedsReason returns what the user must know about the seeds that keep the node
+// waiting, or nil. The text follows "this node".
+func (s *survey) seedsReason() error {
+	if texts, err := s.unresolved(); err != nil {
+		return fmt.Errorf("cannot resolve the seeds %s: check their names, and remove those that are gone for good (%w)", list(texts), err)
+	} else if len(texts) > 0 {
+		return fmt.Errorf("is resolving the seeds %s", list(texts))
+	}
+	if awaited := s.where((*peer).isAwaitedSeed); len(awaited) > 0 {
+		reason := fmt.Errorf("waits for an answer from the seeds %s: check their hosts and ports, and remove those that are gone for good", listPeers(awaited))
+		return withCause(reason, awaited[0].answer.Err)
+	}
+	if s.onlyWaits {
+		return fmt.Errorf("is no seed, and waits for a cluster at the seeds %s: only a node that keeps the state and is among its own seeds "+
+			"starts one, so if there is none, add %v to the seeds of all members", list(s.texts()), s.self)
+	}
+	if running := s.where(func(p *peer) bool { return p.isPinged() && p.hasAcked && p.unacked < silentPings }); len(running) > 0 {
+		return fmt.Errorf("waits for the seeds %s, which answer pings but refuse connections: check the sidecars and firewalls on both sides", listPeers(running))
+	}
+	return nil
+}
+
+// texts returns the seeds as the user has given them, sorted.
+func (s *survey) texts() (texts []string) {
+	for _, seed := range s.seeds {
+		texts = append(texts, seed.Text)
+	}
+	slices.Sort(texts)
+	return slices.Compact(texts)
+}
+
+// unresolved returns the seeds without an address, sorted, and one of their errors.
+func (s *survey) unresolved() (texts []string, err error) {
+	for _, seed := range s.seeds {
+		if len(seed.Addrs) == 0 {
+			texts, err = append(texts, seed.Text), cmp.Or(err, seed.Err)
+		}
+	}
+	slices.Sort(texts)
+	return slices.Compact(texts), err
+}
+
+// isAwaitedSeed reports whether the peer is a seed that may have or get the state.
+func (p *peer) isAwaitedSeed() bool {
+	h := p.holding()
+	return p.isNeeded && h == Silent || p.isSeed && (h == Expects || h == Holds)
+}
+
+// isPinged reports whether pings must show that no process runs at the peer.
+func (p *peer) isPinged() bool { return p.isNeeded && p.holding() == Refuses }
+
+// ping pings the seeds that refuse connections. It goes on after silentPings,
+// because a process may start there.
+func (s *survey) ping(c *clock, out *Output) {
+	refusing := s.where((*peer).isPinged)
+	if s.onlyWaits || len(refusing) == 0 || c.isBefore(s.nextPing) {
+		return
+	}
+	s.nextPing = c.now.Add(pingPause)
+	c.wakeAt(s.nextPing)
+	for _, p := range refusing {
+		p.unacked++
+		out.Ping = append(out.Ping, p.Peer)
+	}
+}
+
+// Acked records the ack of a ping in Output.Ping.
+func (m *Machine) Acked(addr netip.AddrPort) {
+	if p := m.survey.byAddr[addr]; p != nil {
+		p.hasAcked, p.unacked = true, 0
+	}
+}
