@@ -32,7 +32,7 @@ const blockedCallbackWarning = "an event callback is blocked, which delays all f
 
 // deliver calls the delegate for an event.
 func (n *notifier) deliver(e *engine.Event) {
-	name, node, callback := n.callback(e)
+	name, node, callback := n.callback(e, n.delegates.Load())
 	if callback == nil {
 		return
 	}
@@ -44,11 +44,10 @@ func (n *notifier) deliver(e *engine.Event) {
 	_ = background.Call(context.Background(), callback)
 }
 
-// callback returns the name of the delegate method for an event, the node that
-// the event is about, and a function that calls the method. call is nil if
-// there is no EventDelegate. Conflicts and ping results are queued only if
-// there is a delegate for them.
-func (n *notifier) callback(e *engine.Event) (name string, node *Node, call func()) {
+// callback returns the name of the method of d for an event, the node that the
+// event is about, and a function that calls the method. call is nil if there is no
+// EventDelegate. d must have the delegate for a conflict or a ping result.
+func (n *notifier) callback(e *engine.Event, d *delegates) (name string, node *Node, call func()) {
 	n.engine.View(func(*swim.Machine) { // View holds the lock that publicNode requires
 		if e.Kind == swim.Departed {
 			node = departedNode(e.Member)
@@ -56,7 +55,6 @@ func (n *notifier) callback(e *engine.Event) (name string, node *Node, call func
 			node = publicNode(e.Member, n.reportSuspects)
 		}
 	})
-	d := n.delegates.Load()
 	switch {
 	case e.Kind == swim.Conflict:
 		other := newNode(e.Other, StateAlive)

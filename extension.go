@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/core/engine"
 	"github.com/memberlist/memberlist/internal/core/extension"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
@@ -22,10 +23,28 @@ func (m *Memberlist) attachLayer() {
 	if layer, ok := m.conf.Delegate.(extension.Layer); ok {
 		m.layer = layer
 	}
+	if observer, ok := m.layer.(layerObserver); ok {
+		own := &delegates{events: observer, conflict: observer}
+		m.engine.Inbox.AddLayer(func(e *engine.Event) {
+			if e.Kind != swim.Pinged {
+				_, _, call := m.notifier.callback(e, own)
+				m.calls.Do(call)
+			}
+		})
+	}
 	m.shared = m.layer.Attach(extension.Node{
 		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared,
-		AwaitEvents: m.flushEvents, AwaitWatches: m.streams.AwaitWatches,
+		AwaitEvents:  func() { m.engine.Inbox.FlushLayer(m.calls.Closed()) },
+		AwaitWatches: m.streams.AwaitWatches,
 	})
+}
+
+// layerObserver is a layer that follows the members. It gets each event before
+// Config.Events or Config.Conflict, even while these block. So its methods must
+// not block.
+type layerObserver interface {
+	EventDelegate
+	ConflictDelegate
 }
 
 // core implements extension.Core.

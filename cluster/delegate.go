@@ -12,14 +12,18 @@ import (
 	"github.com/memberlist/memberlist/internal/core/join"
 )
 
-// delegate receives the messages of this package and passes everything else to
-// the application's delegate, which may be nil.
+// delegate receives the membership events and the messages of this package. It
+// passes the other calls of a Delegate to the application's, which may be nil.
 type delegate struct {
 	node *Node
 	app  memberlist.Delegate
 }
 
-var _ extension.Layer = (*delegate)(nil)
+var _ interface {
+	extension.Layer
+	memberlist.EventDelegate
+	memberlist.ConflictDelegate
+} = (*delegate)(nil)
 
 // prefix starts every message of this package.
 var prefix = []byte(replica.Prefix)
@@ -90,52 +94,23 @@ func (d *delegate) MergeRemoteState(state []byte, join bool) {
 	}
 }
 
-// events keeps track of the members and passes all events to the application's
-// delegate, which may be nil.
-type events struct {
-	node *Node
-	app  memberlist.EventDelegate
-}
-
 // NotifyJoin implements memberlist.EventDelegate.
-func (e *events) NotifyJoin(m *memberlist.Node) {
-	e.node.setMember(m.Name, m)
-	if e.app != nil {
-		e.app.NotifyJoin(m)
-	}
-}
+func (d *delegate) NotifyJoin(m *memberlist.Node) { d.node.setMember(m.Name, m) }
 
 // NotifyLeave implements memberlist.EventDelegate.
-func (e *events) NotifyLeave(m *memberlist.Node) {
-	e.node.removeMember(m)
-	e.node.rpc.MemberGone(m.Name)
-	if e.app != nil {
-		e.app.NotifyLeave(m)
-	}
+func (d *delegate) NotifyLeave(m *memberlist.Node) {
+	d.node.removeMember(m)
+	d.node.rpc.MemberGone(m.Name)
 }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (e *events) NotifyUpdate(m *memberlist.Node) {
-	e.node.setMember(m.Name, m)
-	if e.app != nil {
-		e.app.NotifyUpdate(m)
-	}
-}
+func (d *delegate) NotifyUpdate(m *memberlist.Node) { d.node.setMember(m.Name, m) }
 
-// conflicts notices when another member has the name of this node. It passes
-// all name conflicts to the application's delegate, which may be nil.
-type conflicts struct {
-	node *Node
-	app  memberlist.ConflictDelegate
-}
-
-// NotifyConflict implements memberlist.ConflictDelegate.
-func (c *conflicts) NotifyConflict(existing, other *memberlist.Node) {
-	if existing.Name == c.node.conf.Name {
-		c.node.namesake.Store(other)
-	}
-	if c.app != nil {
-		c.app.NotifyConflict(existing, other)
+// NotifyConflict implements memberlist.ConflictDelegate. It notices when another
+// process has the name of this node.
+func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
+	if existing.Name == d.node.conf.Name {
+		d.node.namesake.Store(other)
 	}
 }
 

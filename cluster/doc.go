@@ -102,11 +102,27 @@
 //
 // # Other delegates and members
 //
-// The configuration's Delegate and Events still receive all their calls.
+// The configuration's Delegate and Events still receive all their calls. A slow
+// NotifyMsg or event method delays neither this package nor [Node.Start], so Start
+// may return before NotifyJoin has been called for all members.
 //
 // Members that do not use this package can be in the same cluster. If they run
 // hashicorp/memberlist, their delegates receive this package's messages, and
 // must ignore them.
+//
+// # Callbacks
+//
+// Delegates, handlers and other callbacks may call every method of this package,
+// except those that wait for the callback:
+//
+//   - Start waits for Options.Created and Seeds, for NodeMeta, LocalState,
+//     MergeRemoteState, NotifyAlive and NotifyMerge, and for the NotifyJoin about
+//     the node itself. These must not call [Node.Sync] or [Map.Wait], which wait
+//     for Start. If LocalState returns a state on any member, that applies to all
+//     event methods, because they precede MergeRemoteState.
+//   - [Node.Drain] and [Node.Close] wait for the callbacks and handlers of shards.
+//     Close also waits for Options.Seeds and the event methods.
+//   - [Node.ChangeKeys] and [Node.RotateKey] wait for Options.KeysChanged.
 //
 // # Guarantees
 //

@@ -105,8 +105,7 @@ func encodedHandler[Req, Resp any](f func(context.Context, string, Req) (Resp, e
 // Under overload, a call with a deadline of a few round trips can time out
 // before ErrOverloaded arrives. If a firewall near the caller refuses TCP, a
 // call to a distant member can return ErrMemberGone until this node has
-// measured the round trip. While the member's NotifyMsg blocks, small calls
-// take 500 ms.
+// measured the round trip.
 func (q Query[Req, Resp]) Call(ctx context.Context, n *Node, member string, req Req) (resp Resp, err error) {
 	if !n.isCreated() {
 		return resp, errNoNode

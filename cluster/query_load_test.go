@@ -110,8 +110,8 @@ func (blockedDelegate) LocalState(bool) []byte          { return nil }
 func (blockedDelegate) MergeRemoteState([]byte, bool)   {}
 func (d blockedDelegate) NotifyMsg([]byte)              { <-d.release }
 
-// The packets of the calls wait behind the delegate for minutes, and then reach
-// the node once more. Another query has no free handler.
+// The application's NotifyMsg blocks, and another query has no free handler.
+// Neither delays a call.
 func TestCallsPassBlockedDelegateAndHandlers(t *testing.T) {
 	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
@@ -133,7 +133,7 @@ func TestCallsPassBlockedDelegateAndHandlers(t *testing.T) {
 		for i := range calls {
 			time.Sleep(5 * time.Second)
 			begun := time.Now()
-			if _, err := count.Call(t.Context(), c.nodes[min(i, 1)], "blocked", 0); err != nil || time.Since(begun) > time.Second {
+			if _, err := count.Call(t.Context(), c.nodes[min(i, 1)], "blocked", 0); err != nil || time.Since(begun) > 0 {
 				t.Errorf("call %d returned %v after %v", i, err, time.Since(begun))
 			}
 		}

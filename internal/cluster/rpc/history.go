@@ -26,7 +26,7 @@ const (
 	maxRequests = 1 << 18
 	// lastingRequests is the number of requests that a history remembers beyond
 	// RequestTTL, in about 2 MB. A copy of a request can wait for any time, for
-	// example in the queue of packets behind a delegate that blocks. It can run
+	// example in the socket buffer of a process that has stalled. It can run
 	// twice if more requests than these have pushed it out meanwhile.
 	lastingRequests = 8192
 	// maxResponseBytes limits the memory of the responses that may have been

@@ -125,7 +125,7 @@ func (e *Engine) step(messages Place, f func(m *swim.Machine, now time.Time), ou
 	}
 	if len(out.Events) > 0 {
 		for range e.Inbox.add(out.Events, messages) {
-			e.drop("events", "out of date")
+			e.drop(eventQueue, outdated)
 		}
 	}
 	e.tableSize.Store(int64(e.machine.Len()))

@@ -37,6 +37,8 @@ const (
 const (
 	MessageQueue = "messages"  // the queue of user messages
 	Duplicate    = "duplicate" // the reason if the queue is behind, and an equal message waits
+	eventQueue   = "events"
+	outdated     = "out of date" // the reason if later events have replaced one
 )
 
 // Inbox is the queue of everything that the application is told: membership
@@ -54,6 +56,10 @@ type Inbox struct {
 	depth  int // maximum number of queued messages
 	drop   func(queue, reason string)
 	behind func(Backlog)
+
+	// Both are nil unless AddLayer was called.
+	notifyLayer func(*Event)
+	app         *Inbox // the queue behind the layer
 
 	// Each channel holds a token if the goroutine must check the queue again.
 	wakeEvents, wakeMessages chan struct{}
@@ -140,6 +146,9 @@ func (b *Inbox) next() Place {
 // Enable starts to queue conflicts, ping results or both. Until then they are
 // discarded.
 func (b *Inbox) Enable(conflicts, pings bool) {
+	if b.app != nil {
+		b.app.Enable(conflicts, pings)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.conflicts, b.pings = b.conflicts || conflicts, b.pings || pings
@@ -201,6 +210,9 @@ func (b *Inbox) accepts(e *swim.Event) bool {
 
 // Len returns the number of events that wait for delivery.
 func (b *Inbox) Len() (n int) {
+	if b.app != nil {
+		n = b.app.Len()
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range b.events {
@@ -211,9 +223,8 @@ func (b *Inbox) Len() (n int) {
 	return n
 }
 
-// Flush waits until all events queued so far are delivered. It returns early if
-// ctx is done or closing is closed.
-func (b *Inbox) Flush(ctx context.Context, closing <-chan struct{}) {
+// flush is Flush for this queue alone.
+func (b *Inbox) flush(ctx context.Context, closing <-chan struct{}) {
 	select {
 	case <-b.flushed():
 	case <-ctx.Done():
@@ -352,8 +363,8 @@ func (b *Inbox) Hold(on bool) {
 	Wake(b.wakeMessages)
 }
 
-// DeliverEvents calls deliver for each event until closing is closed.
-func (b *Inbox) DeliverEvents(closing <-chan struct{}, deliver func(*Event)) {
+// deliverEvents is DeliverEvents for this queue alone.
+func (b *Inbox) deliverEvents(closing <-chan struct{}, deliver func(*Event)) {
 	var timeout <-chan time.Time // when the next event no longer waits for messages
 	for {
 		e, mustWait := b.nextEvent()
@@ -415,8 +426,8 @@ func (b *Inbox) ignoreMessages() {
 	b.awaited = nil
 }
 
-// DeliverMessages calls notify for each user message until closing is closed.
-func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
+// deliverMessages is DeliverMessages for this queue alone.
+func (b *Inbox) deliverMessages(closing <-chan struct{}, notify func([]byte)) {
 	for {
 		m, wait := b.nextMessages()
 		if m != nil {

@@ -15,6 +15,9 @@ import (
 // Layer is a Config.Delegate that extends a node. Only a Layer receives the
 // messages that begin with wire.SharedDataPrefix. Unlike other delegates, it
 // keeps what NotifyMsg receives, so that memory must not be reused.
+//
+// If it is also an EventDelegate and a ConflictDelegate, it gets its events and
+// messages even while the application's callbacks block, so these may wait for it.
 type Layer interface {
 	// Attach is called before the node starts. The result supplies the layer's
 	// broadcasts, and may be nil.
@@ -49,8 +52,8 @@ type Node struct {
 	Metrics *telemetry.Recorder
 	Wake    func() // makes the node ask for the layer's broadcasts soon
 
-	// AwaitEvents waits until the membership events so far are delivered.
-	AwaitEvents func(context.Context)
+	// AwaitEvents waits until the Layer has had the membership events so far.
+	AwaitEvents func()
 	// AwaitWatches waits briefly, until this node and the other members would
 	// see each other's processes exit.
 	AwaitWatches func(context.Context)

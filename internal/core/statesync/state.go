@@ -158,8 +158,8 @@ func (s *Syncer) mergeUserOrDrop(r result, join bool) error {
 // application must know a member before it receives the state of that member.
 func (s *Syncer) mergeUser(ctx context.Context, state []byte, join bool, t *transfer) {
 	defer t.end(true)
-	s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
 	if app := s.App(); app != nil && len(state) > 0 {
+		s.Engine.Inbox.Flush(ctx, s.Calls.Closed())
 		s.Calls.Do(func() { app.MergeRemoteState(state, join) })
 		s.shown.hasMerged.Store(true)
 	}

@@ -1,0 +1,73 @@
+package engine
+
+// This file lets a layer, which is package cluster, go ahead of the application.
+// The application's callbacks may wait for the layer, so the layer must get its
+// events and messages while they block.
+
+import (
+	"bytes"
+	"context"
+	"sync"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+// AddLayer makes b the queue of a layer. notify, which must not block, gets each
+// event first. Then the event moves to a second queue for the application, and so
+// do the messages that are not the layer's. Both see the order of reception.
+//
+// AddLayer must be called before any other method.
+func (b *Inbox) AddLayer(notify func(*Event)) {
+	b.conflicts, b.notifyLayer = true, notify
+	b.app = newInbox(b.depth, b.drop, b.behind)
+}
+
+// DeliverEvents calls deliver for each event until closing is closed.
+func (b *Inbox) DeliverEvents(closing <-chan struct{}, deliver func(*Event)) {
+	if b.app == nil {
+		b.deliverEvents(closing, deliver)
+		return
+	}
+	var app sync.WaitGroup
+	defer app.Wait()
+	app.Go(func() { b.app.deliverEvents(closing, deliver) })
+	b.deliverEvents(closing, func(e *Event) {
+		b.notifyLayer(e)
+		for range b.app.add([]swim.Event{e.Event}, 0) {
+			b.drop(eventQueue, outdated)
+		}
+	})
+}
+
+// DeliverMessages calls notify for each user message until closing is closed.
+// Calls for the layer's messages may overlap those for the application's.
+func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
+	if b.app == nil {
+		b.deliverMessages(closing, notify)
+		return
+	}
+	var app sync.WaitGroup
+	defer app.Wait()
+	app.Go(func() { b.app.deliverMessages(closing, notify) })
+	b.deliverMessages(closing, func(body []byte) {
+		if bytes.HasPrefix(body, []byte(wire.SharedDataPrefix)) {
+			notify(body)
+		} else {
+			b.app.Put(b.app.Reserve(), [][]byte{body})
+		}
+	})
+}
+
+// Flush waits until the application has had all events queued so far. It returns
+// early if ctx is done or closing is closed.
+func (b *Inbox) Flush(ctx context.Context, closing <-chan struct{}) {
+	b.flush(ctx, closing)
+	if b.app != nil {
+		b.app.flush(ctx, closing)
+	}
+}
+
+// FlushLayer waits until the layer has had all events queued so far, or closing is
+// closed.
+func (b *Inbox) FlushLayer(closing <-chan struct{}) { b.flush(context.Background(), closing) }
