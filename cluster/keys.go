@@ -216,9 +216,13 @@ func (n *Node) requiredKeyHolders() []string {
 }
 
 // changeOwnKeys is the handler of keyQuery.
-func (n *Node) changeOwnKeys(_ context.Context, _ string, r keyRequest) ([][]byte, error) {
-	n.keyChange.Lock()
-	defer n.keyChange.Unlock()
+func (n *Node) changeOwnKeys(ctx context.Context, _ string, r keyRequest) ([][]byte, error) {
+	select {
+	case n.keyChange <- struct{}{}:
+		defer func() { <-n.keyChange }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("Options.KeysChanged has not returned from an earlier change: %w", ctx.Err())
+	}
 	if err := n.checkEncryption(); err != nil {
 		return nil, err
 	}
