@@ -109,7 +109,8 @@ func (s *survey) takeTurn(p *peer) bool {
 
 // isLikely reports whether the peer's next answer may well end the wait.
 func (s *survey) isLikely(p *peer) bool {
-	return p.isMember && !p.rulesOutState() || p.isAwaitedSeed() || p.isNeeded && s.onlyWaits
+	isAwaited := p.isAwaitedSeed() || (p.isMember || p.isNeeded) && !p.rulesOutState()
+	return isAwaited || p.isNeeded && s.onlyWaits
 }
 
 // confirm is called while the answers allow the node to found the cluster. It

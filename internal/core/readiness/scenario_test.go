@@ -268,8 +268,10 @@ func (s *scenario) survey(verb string, args []string) bool {
 		for _, p := range peersOf(args[1:]) {
 			s.answers[p.Addr] = a
 		}
-	case "acks", "acks-not": // NODE: whether it answers pings from now on
-		s.acks[peerOf(args[0]).Addr] = verb == "acks"
+	case "acks", "acks-not": // NODE...: whether they answer pings from now on
+		for _, p := range peersOf(args) {
+			s.acks[p.Addr] = verb == "acks"
+		}
 	case "count":
 		s.print("%d questions and %d pings", s.questions, s.pings)
 		s.questions, s.pings = 0, 0

@@ -113,7 +113,7 @@ func (s *survey) seedsReason() error {
 		return fmt.Errorf("is no seed, and waits for a cluster at the seeds %s: only a node that keeps the state and is among its own seeds "+
 			"starts one, so if there is none, add %v to the seeds of all members", list(s.texts()), s.self)
 	}
-	if running := s.where(func(p *peer) bool { return p.isPinged() && p.hasAcked && p.unacked < silentPings }); len(running) > 0 {
+	if running := s.where((*peer).onlyAcks); len(running) > 0 {
 		return fmt.Errorf("waits for the seeds %s, which answer pings but refuse connections: check the sidecars and firewalls on both sides", listPeers(running))
 	}
 	return nil
@@ -147,6 +147,10 @@ func (p *peer) isAwaitedSeed() bool {
 
 // isPinged reports whether pings must show that no process runs at the peer.
 func (p *peer) isPinged() bool { return p.isNeeded && p.holding() == Refuses }
+
+// onlyAcks reports whether a process runs at the peer although it has refused the
+// latest question. It is behind a sidecar, or has started since.
+func (p *peer) onlyAcks() bool { return p.isPinged() && p.hasAcked && p.unacked < silentPings }
 
 // ping pings the seeds that refuse connections. It goes on after silentPings,
 // because a process may start there.
