@@ -15,7 +15,7 @@ const (
 	CodeNameConflict  Code = "name_conflict"   // two nodes have the same name
 	CodeJoinFailed    Code = "join_failed"     // an address could not be joined
 	CodeJoinRefused   Code = "join_refused"    // a seed runs, but the join was refused
-	CodeStartedAlone  Code = "started_alone"   // the node has started a new cluster while a seed was silent
+	CodeStartedAlone  Code = "started_alone"   // the node has started a new cluster without an answer from a seed or their source
 	CodeStateTooLarge Code = "state_too_large" // the result of Delegate.LocalState is too large for a push/pull
 )
 

@@ -481,13 +481,14 @@ func TestStartReportsEarlierErrors(t *testing.T) {
 	t.Parallel()
 	run(t, 0, func(t *testing.T, c *testCluster) {
 		unnamed := c.newWith("a", func(conf *memberlist.Config) { conf.Name = "" })
+		stateless := c.newWith("c", func(conf *memberlist.Config) { conf.Stateless = true })
 		invalid := c.new("b")
 		OpenTopic[int](invalid, "")
 		OpenTopic[int](invalid, "valid")
 		if err := invalid.Start(t.Context()); !errors.Is(err, ErrInvalidName) {
 			t.Errorf("a topic with an invalid name: %v", err)
 		}
-		for what, n := range map[string]*Node{"no name": unnamed, "no configuration": New(nil, Options{})} {
+		for what, n := range map[string]*Node{"no name": unnamed, "Stateless": stateless, "no configuration": New(nil, Options{})} {
 			if err := n.Start(t.Context()); err == nil {
 				t.Errorf("%s: Start succeeds", what)
 			}

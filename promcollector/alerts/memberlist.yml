@@ -73,12 +73,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: No member reaches {{ $labels.instance }}
+          summary: "{{ $labels.instance }} is not ready"
           description: >-
-            The node runs, but no other member has pinged it at the address that
-            it advertises. Check Config.AdvertiseAddr and the firewall for UDP
-            and TCP on its port. Memberlist.Explain, called on this node with
-            its own name, returns details.
+            The problem not_ready on its status page says why. The node may be
+            waiting for a seed or for the state, as with StrictBootstrap. Or no
+            member reaches it: then it also has the problem not_reached.
 
       - alert: MemberlistMembersLost
         # Members that leave are not dead, and dead ones may have been replaced.

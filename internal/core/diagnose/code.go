@@ -22,7 +22,7 @@ const (
 	NameConflict  Code = "name_conflict" // two nodes have the same name
 	JoinFailed    Code = "join_failed"
 	JoinRefused   Code = "join_refused"    // a seed runs, but does not accept the node
-	StartedAlone  Code = "started_alone"   // it has founded a cluster while a seed was silent
+	StartedAlone  Code = "started_alone"   // it has founded a cluster without an answer from a seed or their source
 	StateTooLarge Code = "state_too_large" // the application's state fits into no push/pull
 )
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // Node is the current state of the local node.
@@ -86,7 +87,10 @@ func (n *Node) readinessProblem() Problem {
 }
 
 // NotReadyText returns the text of the problem NotReady.
-func NotReadyText(reason error) string { return "Not ready: " + errorText(reason) + "." }
+func NotReadyText(reason error) string {
+	const maxReason = 1000 // ten seeds, an error and the cure
+	return "Not ready: " + logging.Truncate(reason.Error(), maxReason) + "."
+}
 
 // linkProblem describes why the local node and the other members do not reach
 // each other. Its code is empty if they do, or if one of the known problems

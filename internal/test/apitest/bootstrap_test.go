@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -259,6 +260,87 @@ func TestJoinAfterLeaveJoinsOnce(t *testing.T) {
 				t.Errorf("%d calls of NotifyMerge for %d joins", merges.Load(), joins+1)
 			}
 			m.Leave(time.Second)
+		}
+	})
+}
+
+func TestLoneStartNamesFailedSource(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		m := b.create("a", new(nodetest.App))
+		go discover.Run(b.t.Context(), m, func(context.Context) ([]string, error) { return nil, errors.New("registry is down") })
+		b.wantReady(m, time.Minute)
+		if time.Sleep(time.Hour); !strings.Contains(warningOf(m, memberlist.CodeStartedAlone), "registry is down") {
+			t.Errorf("the problems are %v", m.Problems())
+		}
+	})
+}
+
+// The seed is a gateway, so nobody may start the cluster.
+func TestStrictNodeSaysWhatToAddToTheSeeds(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		gateway := b.create("gateway", new(nodetest.App), strictly, func(c *memberlist.Config) { c.Stateless = true })
+		m := b.create("a", new(nodetest.App), strictly)
+		seeds := []string{"gateway"}
+		for i := range 12 {
+			seeds = append(seeds, fmt.Sprint("free", i))
+			b.Transport(seeds[i+1]).Shutdown()
+		}
+		b.discover(gateway, seeds...)
+		b.discover(m, seeds...)
+		b.wantReady(gateway, 5*time.Second)
+		if readyWithin(m, time.Minute) == nil || !strings.Contains(warningOf(m, memberlist.CodeNotReady), "add "+b.Addr("a")+" to the seeds") {
+			t.Errorf("the problems are %v", m.Problems())
+		}
+	})
+}
+
+// countedDials counts the connections that a node opens.
+type countedDials struct {
+	*memberlisttest.Transport
+	dials *atomic.Int64
+}
+
+func (c countedDials) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	c.dials.Add(1)
+	return c.Transport.DialAddressTimeout(to, timeout)
+}
+
+// startStrictly starts members at once, and returns them and their connections.
+func (b *bootstrap) startStrictly(size int, seeds ...string) (all []*memberlist.Memberlist, dials *atomic.Int64) {
+	dials = new(atomic.Int64)
+	count := func(c *memberlist.Config) { c.Transport = countedDials{c.Transport.(*memberlisttest.Transport), dials} }
+	for i := range size {
+		all = append(all, b.create(fmt.Sprint("n", i), new(nodetest.App), strictly, count))
+	}
+	for _, m := range all {
+		b.discover(m, seeds...)
+	}
+	return all, dials
+}
+
+func TestStrictFirstStartIsCheap(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		const size = 12
+		all, dials := b.startStrictly(size, "n0", "n1")
+		for _, m := range all {
+			b.wantReady(m, 11*time.Second)
+		}
+		if each := dials.Load() / size; each < size || each > size+80 {
+			t.Errorf("each member opens %d connections", each)
+		}
+	})
+}
+
+func TestWaitingIsCheap(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		const size = 6
+		b.Transport("silent")
+		b.Partition([]string{"silent"})
+		_, dials := b.startStrictly(size, "n0", "silent")
+		time.Sleep(time.Minute)
+		dials.Store(0)
+		if time.Sleep(time.Minute); dials.Load() == 0 || dials.Load() > 2*60*size {
+			t.Errorf("each member opens %d connections in its second minute", dials.Load()/size)
 		}
 	})
 }
