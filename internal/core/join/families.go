@@ -1,7 +1,8 @@
 package join
 
-// This file gives one address family a head start. A lone node advertises the local
-// address of its first connection, so IPv4 and IPv6 must not race for that.
+// This file gives the node's own address family a head start. A lone node advertises
+// the local address of its first connection, whichever side has opened it. So IPv4
+// and IPv6 must not race for that.
 
 import (
 	"net/netip"
@@ -14,23 +15,17 @@ const headStart = 250 * time.Millisecond
 
 // families orders the joins of one attempt.
 type families struct {
-	own   netip.Addr     // its family is first; zero if neither is
+	own   netip.Addr     // the advertised address
 	joins sync.WaitGroup // in that family
 	ended chan struct{}  // closed when all of them have ended
 }
 
-func newFamilies(s *Status) *families {
-	f := &families{ended: make(chan struct{})}
-	if s.Living <= 1 {
-		f.own = s.Self.Addr()
-	}
-	return f
-}
+func newFamilies(own netip.Addr) *families { return &families{own: own, ended: make(chan struct{})} }
 
 // inTurn returns a function that calls join when it is the turn of addr. The caller
 // must run it.
 func (f *families) inTurn(addr netip.AddrPort, join func()) func() {
-	if !f.own.IsValid() || addr.Addr().Is4() == f.own.Is4() {
+	if addr.Addr().Is4() == f.own.Is4() {
 		f.joins.Add(1)
 		return func() {
 			defer f.joins.Done()

@@ -56,7 +56,7 @@ func withJoiner(t *testing.T, f func(j *Joiner, n *fakeNode)) {
 func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeNode)) {
 	synctest.Test(t, func(*testing.T) {
 		n := &fakeNode{
-			status:  Status{Since: time.Now(), Received: time.Now()},
+			status:  Status{Self: self, Since: time.Now(), Received: time.Now()},
 			members: map[netip.AddrPort]bool{self: true}, host: seedAt.Addr(),
 		}
 		log := slog.New(slog.DiscardHandler)

@@ -45,7 +45,7 @@ func withStrictJoiner(t *testing.T, f func(*Joiner, *fakeNode, *nameServer)) {
 	dns := new(nameServer)
 	dns.set("own", self.Addr().String())
 	withOptions(t, func(o *Options) { strict(o); dns.install(o) }, func(j *Joiner, n *fakeNode) {
-		n.change(j, func() { n.status.Self, n.status.NeedsState = self, true })
+		n.change(j, func() { n.status.NeedsState = true })
 		f(j, n, dns)
 	})
 }
@@ -255,18 +255,16 @@ func (n slowNode) PushPull(ctx context.Context, mode Mode, with Peer) (bool, err
 func TestOwnFamilyHasHeadStart(t *testing.T) {
 	const v4, v6 = "10.0.0.7:9", "[fd00::7]:9"
 	for _, test := range []struct {
-		name      string
-		self      string
-		hasMember bool
-		seeds     []string
-		takes     time.Duration
-		want      []string
+		name  string
+		self  string
+		seeds []string
+		takes time.Duration
+		want  []string
 	}{
-		{"IPv4", "10.0.0.1:9", false, []string{v6, v4}, time.Millisecond, []string{"0s " + v4, "1ms " + v6}},
-		{"IPv6", "[fd00::1]:9", false, []string{v4, v6}, time.Millisecond, []string{"0s " + v6, "1ms " + v4}},
-		{"the own family is dead", "10.0.0.1:9", false, []string{v4, v6}, 10 * time.Second, []string{"0s " + v4, "250ms " + v6}},
-		{"no seed has the own family", "10.0.0.1:9", false, []string{v6}, time.Second, []string{"0s " + v6}},
-		{"the address is settled", "10.0.0.1:9", true, []string{v4, v6}, time.Second, []string{"0s " + v4, "0s " + v6}},
+		{"IPv4", "10.0.0.1:9", []string{v6, v4}, time.Millisecond, []string{"0s " + v4, "1ms " + v6}},
+		{"IPv6", "[fd00::1]:9", []string{v4, v6}, time.Millisecond, []string{"0s " + v6, "1ms " + v4}},
+		{"the own family is dead", "10.0.0.1:9", []string{v4, v6}, 10 * time.Second, []string{"0s " + v4, "250ms " + v6}},
+		{"no seed has the own family", "10.0.0.1:9", []string{v6}, time.Second, []string{"0s " + v6}},
 	} {
 		var mu sync.Mutex
 		var begun time.Time
@@ -277,11 +275,7 @@ func TestOwnFamilyHasHeadStart(t *testing.T) {
 			got = append(got, fmt.Sprint(time.Since(begun), " ", p.Addr))
 		}
 		withOptions(t, func(o *Options) { o.Node = slowNode{o.Node, test.takes, record} }, func(j *Joiner, n *fakeNode) {
-			n.change(j, func() {
-				if n.status.Self = netip.MustParseAddrPort(test.self); test.hasMember {
-					n.members[otherAt] = true
-				}
-			})
+			n.change(j, func() { n.status.Self = netip.MustParseAddrPort(test.self) })
 			begun = time.Now()
 			j.Attempt(context.Background(), All, test.seeds)
 			if slices.Sort(got); !slices.Equal(got, test.want) {
