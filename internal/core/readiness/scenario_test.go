@@ -94,10 +94,13 @@ func peerOf(name string) Peer {
 }
 
 // seedOf returns a seed with an address for each letter. One that ends with ? does
-// not resolve.
+// not resolve, and the lookup of one that ends with ... has not ended.
 func seedOf(text string) Seed {
-	if strings.HasSuffix(text, "?") {
+	switch {
+	case strings.HasSuffix(text, "?"):
 		return Seed{Text: text, Err: errors.New("no such host")}
+	case strings.HasSuffix(text, "..."):
+		return Seed{Text: text}
 	}
 	seed := Seed{Text: text}
 	for _, p := range peersOf(strings.Split(text, "")) {
