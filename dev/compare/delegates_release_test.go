@@ -50,15 +50,7 @@ var unsteady = figures{
 
 // setbacks are the figures that are known to be worse than in the release. Empty
 // this list when you record a release.
-var setbacks = figures{
-	// These are first bursts of large writes, in a queue that the node cannot see, and
-	// that does not call PollBroadcasts. The release took each state for such a burst.
-	{"hidden-queue/burst-leave/*", "got%"},
-	{"slice/burst-leave/*", "got%"},
-	// The release had not sent all retransmissions yet when the cell ended.
-	{"one-per-call*/*-burst/*", "packets"},
-	{"one-per-call*/*-burst/*", "bytes"},
-}
+var setbacks = figures{}
 
 func (f figures) has(cell, figure string) bool {
 	for _, patterns := range f {
