@@ -32,6 +32,7 @@ type Settings struct {
 	Protocol                       uint8
 	PacketSize                     int
 	BroadcastRate                  int  // the reference has no such setting
+	GossipNodes, HandoffQueueDepth int  // 0 means the default
 	NoStreamPings                  bool // Config.DisableTcpPings
 	NamesRequired                  bool // Config.RequireNodeNames
 

@@ -91,6 +91,7 @@ func configOf(s harness.Settings) *memberlist.Config {
 	c.GossipInterval, c.PushPullInterval = s.GossipInterval, s.PushPullInterval
 	c.GossipToTheDeadTime, c.TCPTimeout = s.GossipToTheDead, s.Stream
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = s.SuspicionMult, s.SuspicionMaxTimeoutMult
+	c.GossipNodes, c.HandoffQueueDepth = cmp.Or(s.GossipNodes, c.GossipNodes), cmp.Or(s.HandoffQueueDepth, c.HandoffQueueDepth)
 	return c
 }
 

@@ -13,9 +13,16 @@ const (
 	// hostTimeout is the Config.HostTimeout of this library in these benchmarks.
 	hostTimeout = time.Second
 	// stallTime is a little shorter than a probe and the shortest suspicion of
-	// up to ten members. So the reference spares a stalled process, too.
+	// up to ten members. So both libraries tolerate it with their default timers.
 	stallTime = 4 * time.Second
 )
+
+// quickDetection tunes each library to detect a lost host in about a second. The
+// reference needs a fifth of its default timers for that.
+var quickDetection = map[harness.Kind]Tuning{
+	harness.Ours:      {HostTimeout: hostTimeout},
+	harness.Reference: {ProbeInterval: 200 * time.Millisecond, GossipInterval: 40 * time.Millisecond},
+}
 
 // hostBenchmarks returns the benchmarks in which each process has a host.
 func hostBenchmarks() (all []benchmark) {
@@ -46,7 +53,7 @@ func startHosts(library harness.Kind, count int) (network *lan, nodes []*process
 	if network, err = newLAN(); err != nil {
 		return nil, nil, nil, err
 	}
-	nodes, stopNodes, err := startCluster(count, Setup{Library: library, Compress: true, Departures: true, HostTimeout: hostTimeout, lan: network})
+	nodes, stopNodes, err := startCluster(count, Setup{Library: library, Compress: true, Departures: true, Tuning: quickDetection[library], lan: network})
 	if err != nil {
 		network.close()
 		return nil, nil, nil, err

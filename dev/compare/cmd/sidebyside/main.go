@@ -51,7 +51,8 @@
 //
 // These need Linux, the programs unshare, nsenter and ip, and the permission to
 // create user namespaces. -only HostTimeout selects them, and takes five minutes.
-// This library has a Config.HostTimeout of 1 s, and the reference its defaults.
+// Both libraries are tuned to detect a lost host in about a second: this one with
+// Config.HostTimeout, and the reference with a fifth of its intervals.
 //
 //   - pulled cable: the time until the last member has called NotifyLeave for a
 //     host that has lost its port at the bridge.
@@ -66,7 +67,7 @@
 //
 //	go run ./cmd/sidebyside store -update ../../docs/measurements.md
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
-//	go run ./cmd/sidebyside store -members 5 -loss 0 -tables rate
+//	go run ./cmd/sidebyside store -members 5 -loss 0 -tables rate,latency
 //
 // Members write new keys at random moments, with values of 32 bytes, in the
 // example's encoding. They queue each one again that is news to them. Push/pulls
@@ -85,12 +86,18 @@
 //     the time until all processes have a write, of 300 writes at 20 per second.
 //     A row takes about 70 s. With loss, the nodes have a custom transport, which
 //     drops packets.
-//   - rate: only if -tables names it. Each member is a process, and
-//     Config.BroadcastRate is so high that CPU time is the limit. A cluster
-//     sustains a rate if it writes for 10 s, and a second later all queues are
-//     empty and all members have all writes. The reference may miss 3 % of them,
-//     because its gossip misses some at any rate. A row takes about 4 minutes,
-//     and needs an idle computer.
+//
+// In two further tables both libraries are tuned, with and without compression.
+// This library gets only a Config.BroadcastRate of 32 MiB. The reference gets a
+// GossipNodes of 4, a deep queue, and the best of three values of GossipInterval.
+// Each member is a process, and each trial is logged. These tables need an idle
+// computer, and are measured only if -tables names them.
+//
+//   - rate: a cluster sustains a rate if it writes for 5 s, and half a second later
+//     all queues are empty and all members have all writes. The reference may miss
+//     3 % of them, because its gossip misses some at any rate. A row takes about 6
+//     minutes.
+//   - latency: one such trial at 3,000 writes per second. A row takes a minute.
 package main
 
 import (

@@ -49,8 +49,11 @@ var storeTables = map[string]storeTable{
 		"reach all at 10/s, %", "p50, ms", "p99, ms", "highest rate, writes/s", "reach all at half of it, %",
 		"bytes per write at 20/s", "packets per write at 20/s",
 	}, gossipCells},
-	"cpu":  {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
-	"rate": {[]string{"highest rate with a raised `BroadcastRate`, writes/s", "CPU per write at it, µs"}, rateCells},
+	"cpu": {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
+	"rate": {[]string{
+		"highest rate, writes/s", "CPU per write at it, µs", "highest rate without compression", "CPU per write at it, µs",
+	}, rateCells},
+	"latency": {[]string{"p50 at 3,000/s, ms", "p99, ms", "CPU per write, µs", "p50 without compression", "p99, ms", "CPU per write, µs"}, latencyCells},
 }
 
 // head returns the first two lines of the table.
@@ -63,7 +66,7 @@ func runStore(args []string) {
 	flags := flag.NewFlagSet(storeArg, flag.ExitOnError)
 	members := flags.String("members", "3,5,9,30,99", "`sizes` of the cluster")
 	loss := flags.String("loss", "0,5", "`percentages` of lost datagrams")
-	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu or rate")
+	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu, rate or latency")
 	page := flags.String("update", "", "write the measured rows into the tables of this `page`")
 	_ = flags.Parse(args) // exits after an error
 	if flags.NArg() > 0 {
@@ -115,7 +118,7 @@ func printStoreTables(t *testing.T, out io.Writer, names []string, rows []storeR
 	for _, name := range names {
 		table, ok := storeTables[strings.TrimSpace(name)]
 		if !ok {
-			return fmt.Errorf("-tables: %q is not gossip, cpu or rate", name)
+			return fmt.Errorf("-tables: %q is not gossip, cpu, rate or latency", name)
 		}
 		fmt.Fprint(out, "\n", table.head())
 		for _, r := range rows {

@@ -140,11 +140,12 @@ func delayCell(ours, reference time.Duration) string {
 	if ours != missed && reference != missed {
 		return ratioCell(milliseconds(ours), milliseconds(reference))
 	}
-	format := func(d time.Duration) string {
-		if d == missed {
-			return "missed"
-		}
-		return formatNumber(milliseconds(d))
+	return formatDelay(ours) + " / " + formatDelay(reference)
+}
+
+func formatDelay(d time.Duration) string {
+	if d == missed {
+		return "missed"
 	}
-	return format(ours) + " / " + format(reference)
+	return formatNumber(milliseconds(d))
 }

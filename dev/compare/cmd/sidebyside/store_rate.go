@@ -1,9 +1,12 @@
 package main
 
+// This file has the tables in which both libraries are tuned.
+
 import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"sync"
 	"testing"
 	"time"
@@ -11,78 +14,138 @@ import (
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
-// raisedRate is a Config.BroadcastRate at which the CPU time is the limit.
-const raisedRate = 32 << 20
+// tunings are the settings that each library may choose from. All keep the size
+// of packets, which the network decides, and the transmissions of a broadcast.
+var tunings = map[harness.Kind][]Tuning{
+	harness.Ours: {{BroadcastRate: 32 << 20}},
+	harness.Reference: {
+		{GossipInterval: time.Millisecond, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
+		{GossipInterval: time.Millisecond / 4, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
+		{GossipInterval: time.Millisecond / 20, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
+	},
+}
+
+// setups returns a Setup for each tuning of a library.
+func (r storeRow) setups(library harness.Kind, compress bool) (all []Setup) {
+	for _, tuning := range tunings[library] {
+		all = append(all, Setup{Library: library, Compress: compress, ClusterSize: r.members, Loss: float64(r.loss) / 100, Tuning: tuning})
+	}
+	return all
+}
 
 // rateCells measures a row of the table rate.
-func rateCells(_ *testing.T, r storeRow) ([]string, error) {
-	const lowest, limit = 10, 50_000
-	var rates, cpu [2]float64
-	for i, library := range bothLibraries {
-		var failure error
-		err := bisect(lowest, limit, func(rate float64) bool {
-			trial, err := tryRate(library, r, rate)
-			failure = errors.Join(failure, err)
-			log.Printf("%s at %.0f writes per second: %+v", library, rate, trial)
-			if trial.passes(library) {
-				rates[i], cpu[i] = rate, microseconds(trial.CPU)
+func rateCells(_ *testing.T, r storeRow) (cells []string, err error) {
+	for _, compress := range []bool{true, false} {
+		var best [2]rateTrial
+		for i, library := range bothLibraries {
+			if best[i], err = highestTrial(r.setups(library, compress)); err != nil {
+				return nil, fmt.Errorf("%s: %w", library, err)
 			}
-			return trial.passes(library)
-		})
-		if err := errors.Join(failure, err); err != nil {
-			return nil, fmt.Errorf("%s: %w", library, err)
 		}
+		cells = append(cells, ratioCell(best[0].rate, best[1].rate), ratioCell(microseconds(best[0].cpu), microseconds(best[1].cpu)))
 	}
-	return []string{ratioCell(rates[0], rates[1]), ratioCell(cpu[0], cpu[1])}, nil
+	return cells, nil
 }
 
-// A rateTrial is the state of a cluster a second after its last write.
-type rateTrial struct {
-	InTime  bool          // the writers have kept their rate
-	Queued  int           // broadcasts, at all members
-	Reached float64       // share of the writes at the member that has fewest
-	CPU     time.Duration // per write and member
-}
-
-// passes reports whether the cluster has kept up, and all members have all writes.
-// The gossip of the reference misses a few at any rate, so they do not count.
-func (t rateTrial) passes(library harness.Kind) bool {
-	return t.InTime && t.Queued == 0 && (t.Reached == 1 || library == harness.Reference && t.Reached > 0.97)
-}
-
-// tryRate lets a new cluster of processes write at a rate for ten seconds.
-func tryRate(library harness.Kind, r storeRow, rate float64) (trial rateTrial, err error) {
-	const settleTime, writeTime, drainTime = 2 * time.Second, 10 * time.Second, time.Second
-	nodes, stop, err := startCluster(r.members, Setup{
-		Library: library, Compress: true, ClusterSize: r.members, Loss: float64(r.loss) / 100, BroadcastRate: raisedRate,
+// highestTrial returns the trial with the highest rate that any setup passes.
+func highestTrial(setups []Setup) (best rateTrial, failure error) {
+	const lowest, limit = 250, 64_000
+	err := bisect(lowest, limit, func(rate float64) bool {
+		for _, s := range setups {
+			trial, err := tryRate(s, rate)
+			if failure = errors.Join(failure, err); trial.passes {
+				best = trial
+				return true
+			}
+		}
+		return false
 	})
+	return best, errors.Join(failure, err)
+}
+
+// latencyCells measures a row of the table latency. Each library gets the tuning
+// with its lowest median.
+func latencyCells(_ *testing.T, r storeRow) (cells []string, err error) {
+	const rate = 3000
+	for _, compress := range []bool{true, false} {
+		var best [2]rateTrial
+		for i, library := range bothLibraries {
+			for j, s := range r.setups(library, compress) {
+				trial, err := tryRate(s, rate)
+				if err != nil {
+					return nil, fmt.Errorf("%s: %w", library, err)
+				}
+				if j == 0 || trial.p50 < best[i].p50 {
+					best[i] = trial
+				}
+			}
+		}
+		cells = append(cells, delayCell(best[0].p50, best[1].p50), delayCell(best[0].p99, best[1].p99),
+			ratioCell(microseconds(best[0].cpu), microseconds(best[1].cpu)))
+	}
+	return cells, nil
+}
+
+// A rateTrial is the result of writing at a rate.
+type rateTrial struct {
+	rate     float64
+	passes   bool          // the cluster has kept up
+	cpu      time.Duration // per write and member
+	p50, p99 time.Duration
+}
+
+// The writes of a trial must have arrived after drainTime.
+const writeTime, drainTime = 5 * time.Second, time.Second / 2
+
+// tryRate lets a new cluster of processes write at a rate, and logs the result.
+func tryRate(s Setup, rate float64) (trial rateTrial, err error) {
+	const settleTime = time.Second
+	nodes, stop, err := startCluster(s.ClusterSize, s)
 	if err != nil {
 		return trial, err
 	}
 	defer stop()
 	time.Sleep(settleTime)
-	each := int(rate * writeTime.Seconds() / float64(r.members))
+	each := int(rate * writeTime.Seconds() / float64(len(nodes)))
+	var inTime bool // the writers have kept their rate
 	cpu, err := measureTotalCPU(nodes, func() error {
 		began := time.Now()
 		err := writeTogether(nodes, each, float64(each)/writeTime.Seconds())
-		trial.InTime = time.Since(began) < writeTime+writeTime/50
+		inTime = time.Since(began) < writeTime+writeTime/50
 		time.Sleep(drainTime)
 		return err
 	})
 	if err != nil {
 		return trial, err
 	}
-	writes := each * r.members
-	trial.CPU, trial.Reached = cpu/time.Duration(writes*r.members), 1
+	writes := each * len(nodes)
+	queued, fewest, err := storeSizes(nodes)
+	// The gossip of the reference misses a few writes at any rate.
+	isComplete := fewest == writes || s.Library == harness.Reference && fewest > writes*97/100
+	trial = rateTrial{rate, inTime && queued == 0 && isComplete, cpu / time.Duration(writes*len(nodes)), missed, missed}
+	if trial.passes && err == nil {
+		var all delays
+		if all, err = collectDelays(nodes, writes); err == nil {
+			trial.p50, trial.p99 = all.percentile(50), all.percentile(99)
+		}
+	}
+	log.Printf("%s %+v, compression %t, %.0f writes/s: in time %t, %d queued, %d lacking, CPU %v, p50 %s ms",
+		s.Library, s.Tuning, s.Compress, rate, inTime, queued, writes-fewest, trial.cpu, formatDelay(trial.p50))
+	return trial, err
+}
+
+// storeSizes returns the queued broadcasts of all members, and the keys of the one
+// that has fewest.
+func storeSizes(nodes []*process) (queued, fewest int, err error) {
+	fewest = math.MaxInt
 	for _, p := range nodes {
 		var size StoreSize
 		if err := p.Call("Worker.Size", Nothing{}, &size); err != nil {
-			return trial, err
+			return 0, 0, err
 		}
-		trial.Queued += size.Queued
-		trial.Reached = min(trial.Reached, float64(size.Keys)/float64(writes))
+		queued, fewest = queued+size.Queued, min(fewest, size.Keys)
 	}
-	return trial, nil
+	return queued, fewest, nil
 }
 
 // writeTogether lets each member make count writes at a rate per second.

@@ -67,10 +67,26 @@ type Setup struct {
 	Loss        float64 // probability that a datagram is lost
 	Departures  bool    // record them, for WaitForDepartures
 
-	BroadcastRate int
-	HostTimeout   time.Duration
-	Bind          string // IP address; "" for loopback
-	lan           *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
+	Tuning
+	Bind string // IP address; "" for loopback
+	lan  *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
+}
+
+// Tuning has the settings that make a node faster. 0 means the default.
+type Tuning struct {
+	BroadcastRate                  int           // only this library has it
+	HostTimeout                    time.Duration // only this library has it
+	GossipInterval, ProbeInterval  time.Duration
+	GossipNodes, HandoffQueueDepth int
+}
+
+func (t Tuning) apply(c *harness.Settings) {
+	c.BroadcastRate, c.HostTimeout = t.BroadcastRate, t.HostTimeout
+	c.GossipNodes, c.HandoffQueueDepth = t.GossipNodes, t.HandoffQueueDepth
+	c.GossipInterval = cmp.Or(t.GossipInterval, c.GossipInterval)
+	if t.ProbeInterval > 0 {
+		c.ProbeInterval, c.ProbeTimeout = t.ProbeInterval, t.ProbeInterval/2
+	}
 }
 
 // Nothing is the argument or the result of methods that have none. net/rpc
@@ -82,8 +98,8 @@ func (w *Worker) Start(s Setup, addr *string) error {
 	w.states.Expect(1)
 	nodes, _, err := startNodes(s.Library, 1, func(c *harness.Settings) {
 		c.Name, c.Key, c.Compress = s.Name, s.Key, s.Compress
-		c.HostTimeout, c.Bind = s.HostTimeout, cmp.Or(s.Bind, c.Bind)
-		c.BroadcastRate = s.BroadcastRate
+		c.Bind = cmp.Or(s.Bind, c.Bind)
+		s.apply(c)
 		c.Hook = &harness.Hook{
 			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
 		}
