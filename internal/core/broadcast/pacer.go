@@ -57,7 +57,7 @@ func timeFor(amount, rate float64) time.Duration {
 // A pacer decides when the node may send. It has three token buckets:
 //
 //	bucket    rate                capacity
-//	sends     rates.raise / gap   burstSends * rates.raise
+//	sends     rates.raise / gap   burstSends
 //	bytes     rates.bytes         its rate * savingTime
 //	newBytes  rates.newBytes      its rate * savingTime
 //
@@ -101,9 +101,13 @@ func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 	if sent.packets == 0 {
 		return
 	}
-	cost, capacity := time.Duration(float64(p.gap())/p.rates.raise), (burstSends-1)*p.gap()
+	gap := p.gap()
+	if !isBacklog && !sent.isOrdered {
+		gap = time.Duration(float64(gap) / p.rates.raise)
+	}
+	cost, capacity := gap, (burstSends-1)*gap
 	if sent.isOrdered {
-		cost, capacity = p.gap(), 0
+		capacity = 0
 	}
 	if isBacklog {
 		cost = timeFor(float64(sent.packets), p.backlogRate())

@@ -119,6 +119,13 @@ func TestRaisedRateAllowsMoreSends(t *testing.T) {
 	}
 }
 
+// A process that has waited for a CPU would otherwise send many small packets.
+func TestRaisedRateSavesNoMoreSends(t *testing.T) {
+	if got := paced(newPacer(interval, 10*defaultRate), 0, ms, volume{packets: 4, bytes: 400}, false); len(got) != burstSends {
+		t.Errorf("%d sends at once", len(got))
+	}
+}
+
 func TestExtremeSettingsCauseNoOverflow(t *testing.T) {
 	p := newPacer(maxInterval, 1)
 	p.spend(epoch, volume{packets: maxPackets, bytes: 1 << 30}, true)
