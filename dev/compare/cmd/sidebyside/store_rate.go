@@ -17,7 +17,7 @@ import (
 // tunings are the settings that each library may choose from. All keep the size
 // of packets, which the network decides, and the transmissions of a broadcast.
 var tunings = map[harness.Kind][]Tuning{
-	harness.Ours: {{BroadcastRate: 32 << 20}},
+	harness.Ours: {{BroadcastRate: 16 << 20}, {BroadcastRate: 32 << 20}},
 	harness.Reference: {
 		{GossipInterval: time.Millisecond, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
 		{GossipInterval: time.Millisecond / 4, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
