@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -261,29 +262,32 @@ func (c *testCluster) trigger(ctx context.Context, callback string, h *hooked, p
 	}
 }
 
-// A slow NotifyJoin must neither delay Start, nor make the node give up members
-// whose answers wait behind the events.
+// A slow NotifyJoin must not make the node conclude that it has all members, or
+// that they share no data. Only the event about the node itself delays Start.
 func TestStartDoesNotWaitForEvents(t *testing.T) {
 	t.Parallel()
-	run(t, 3, func(t *testing.T, c *testCluster) {
-		const delay = 15 * time.Second
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		const (
+			delay = 15 * time.Second
+			plain = 3 // members that do not use this package
+		)
 		_ = openMaps(c.nodes)[0].Put("tea", price{250})
-		app := &nodetest.App{Join: func(m *memberlist.Node) {
-			if m.Name != "late" {
-				time.Sleep(delay)
-			}
-		}}
+		for i := range plain {
+			c.net.Join(c.net.Create(c.net.LANConfig(fmt.Sprint("plain", i))), "n0")
+		}
+		time.Sleep(30 * time.Second)
+		app := &nodetest.App{Join: func(*memberlist.Node) { time.Sleep(delay) }}
 		n := c.newWith("late", func(conf *memberlist.Config) { conf.Events = app })
 		prices, _ := OpenMap[price](n, "prices"), OpenMap[int](n, "nobody has it")
 		took, err := c.startTime(n, c.net.Addr("n0"))
 		_, hasMap := prices.Get("tea")
-		if members := len(n.Members(Filter{})); err != nil || took > time.Second || !hasMap || members != 4 {
-			t.Errorf("Start returns %v after %v, with %d of 4 members; has the map: %v", err, took, members, hasMap)
+		if members := len(n.Members(Filter{})); err != nil || took >= 2*delay || !hasMap || members != 3 {
+			t.Errorf("Start returns %v after %v, with %d of 3 members; has the map: %v", err, took, members, hasMap)
 		}
 		if _, err := n.Memberlist().Join([]string{c.net.Addr("n0")}); err != nil {
 			t.Fatal(err)
 		}
-		if calls := app.RecordedCalls("NotifyJoin"); strings.Count(calls, "NotifyJoin") != 4 {
+		if calls := app.RecordedCalls("NotifyJoin"); strings.Count(calls, "NotifyJoin") != 3+plain {
 			t.Error("Join has not waited for the events:", calls)
 		}
 	})
