@@ -22,7 +22,8 @@ import (
 //
 // A node is identified by its name, the argument of Transport. All methods
 // accept names of nodes that do not exist yet. Settings for a name also apply
-// to later nodes with that name.
+// to later nodes with that name. Without a node, a name is a host without a
+// process: it refuses streams, unless a Partition or a Link keeps them from it.
 type Network struct {
 	net memnet.Network
 	log *testLog
@@ -126,6 +127,7 @@ func (n *Network) addr(name string) netip.AddrPort {
 	if !known {
 		addr = n.net.NextAddr(firstPort)
 		n.addrs[name] = addr
+		n.net.Reserve(name, addr)
 	}
 	return addr
 }

@@ -71,7 +71,7 @@ type Network struct {
 // node with the same name.
 type endpoint struct {
 	name string
-	node *Node // nil after Shutdown
+	node *Node // nil before Attach and after Shutdown
 }
 
 // NextAddr returns an unused address. It starts with 127.0.0.1 and firstPort,
@@ -87,6 +87,25 @@ func (n *Network) NextAddr(firstPort int) netip.AddrPort {
 	ip := netip.AddrFrom4([4]byte{127, 0, byte(x), byte(y)})
 	port := firstPort + i%portsPerHost
 	return netip.AddrPortFrom(ip, uint16(port))
+}
+
+// Reserve gives an address to a name that has no node yet. The faults of the name
+// then apply to the address, as after its node has shut down.
+func (n *Network) Reserve(name string, addr netip.AddrPort) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.init()
+	n.byAddr[addr.String()] = endpoint{name: name}
+}
+
+// init creates the maps of a zero Network. The mutex must be held.
+func (n *Network) init() {
+	if n.byAddr == nil {
+		n.byAddr = make(map[string]endpoint)
+		n.byName = make(map[string]*Node)
+		n.starts = make(map[string]uint64)
+		n.streams = make(map[*stream]struct{})
+	}
 }
 
 // Attach adds a node to the network. Other nodes reach it by its address or by
@@ -107,12 +126,7 @@ func (n *Network) Attach(name string, addr net.Addr, handle func(b []byte, from 
 	node.inTransit.deliver = node.deliverArrived
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.byAddr == nil {
-		n.byAddr = make(map[string]endpoint)
-		n.byName = make(map[string]*Node)
-		n.starts = make(map[string]uint64)
-		n.streams = make(map[*stream]struct{})
-	}
+	n.init()
 	n.starts[name]++
 	node.seed = hashing.Mix(hashing.Mix(n.Seed^hashing.FNV(name)) + n.starts[name])
 	if n.closed {
