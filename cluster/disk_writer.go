@@ -13,6 +13,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 const (
@@ -208,7 +209,7 @@ func (d *disk) report(err error) {
 	full := journal.IsFull(err)
 	for code, present := range map[diagnose.Code]bool{diagnose.DiskFull: full, diagnose.DiskFailing: err != nil && !full} {
 		if present {
-			d.node.problems.Set(code, "", fmt.Sprintf("Changes of shared data are not stored: %v.", err))
+			d.node.problems.Set(code, "", text.Sentence("Changes of shared data are not stored: "+err.Error()))
 		} else {
 			d.node.problems.Clear(code, "")
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // refusalMemory is how long a refused message or query is a problem. A single
@@ -132,7 +133,7 @@ func (n *Node) reportRefusal(name string, err error) {
 // reportInvalidName makes a problem of a map or topic that could not be opened.
 // It lasts, because each change of it fails.
 func (n *Node) reportInvalidName(name string, err error) {
-	n.problems.Set(diagnose.InvalidName, name, fmt.Sprintf("A map or topic is not shared, and its changes fail: %v.", err))
+	n.problems.Set(diagnose.InvalidName, name, text.Sentence("A map or topic is not shared, and its changes fail: "+err.Error()))
 }
 
 // reportDroppedQuery counts a request that was dropped, and makes a problem of it.

@@ -12,6 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/task"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // KeyChange is a change of the encryption keys of a member.
@@ -277,8 +278,8 @@ func (n *Node) storeKeys(keys [][]byte) error {
 		return nil
 	}
 	if err := n.opts.KeysChanged(keys); err != nil {
-		n.problems.Set(diagnose.KeysNotStored, "", fmt.Sprintf(
-			"The encryption keys were changed, but not stored: %v. Repeat the change before the process restarts.", err))
+		n.problems.Set(diagnose.KeysNotStored, "",
+			text.Sentence("The encryption keys were changed, but not stored: "+err.Error())+" Repeat the change before the process restarts.")
 		return fmt.Errorf("the keys were changed, but not stored: %w", err)
 	}
 	n.problems.Clear(diagnose.KeysNotStored, "")

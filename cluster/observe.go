@@ -5,6 +5,7 @@ package cluster
 import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // NodeOf returns the Node that has created a Memberlist, or nil if the Memberlist
@@ -30,12 +31,12 @@ func (d *delegate) ExplainStatus(name string) string {
 	if !ok {
 		return ""
 	}
-	text := "Its status is " + m.Status.String() + "."
+	sentences := "Its status is " + m.Status.String() + "."
 	if m.CheckError != "" && name != d.node.conf.Name { // the own error is a problem
-		text += " Its check fails: " + m.CheckError + "."
+		sentences += text.Sentence(" Its check fails: " + m.CheckError)
 	}
 	if m.Serves && m.Status != Serving {
-		text += " It takes work nevertheless, because no member is healthy."
+		sentences += " It takes work nevertheless, because no member is healthy."
 	}
-	return text
+	return sentences
 }

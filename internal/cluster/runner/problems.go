@@ -11,6 +11,7 @@ import (
 	"github.com/memberlist/memberlist/internal/cluster/shards"
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 const (
@@ -66,7 +67,7 @@ func (m *monitor) set(code diagnose.Code, description string) []string {
 		m.board.Clear(code, m.name)
 		return nil
 	}
-	sentence := fmt.Sprintf("Shards %q: %s.", m.name, description)
+	sentence := text.Sentence(fmt.Sprintf("Shards %q: %s", m.name, description))
 	m.board.Set(code, m.name, sentence)
 	return []string{sentence}
 }

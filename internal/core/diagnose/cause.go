@@ -173,7 +173,7 @@ func (c *contact) silentCause() Cause {
 	case c.stream == Failed && CodeOf(c.err, "") != "":
 		return (&refusal{code: CodeOf(c.err, ""), detail: errorText(c.err)}).cause()
 	case c.stream == Failed:
-		return Cause{Unreachable, "connections to it fail", fmt.Sprintf("Error: %s.", errorText(c.err))}
+		return Cause{Unreachable, "connections to it fail", errorSentence(errorText(c.err))}
 	case c.stream == NoStream:
 		return Cause{evidence: "It does not answer pings over UDP, and was not pinged over TCP, so the cause is unknown."}
 	case c.pingedFromElsewhere():

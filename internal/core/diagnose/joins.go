@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/util/address"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // failedJoin is the latest attempt to join an address.
@@ -15,6 +16,9 @@ type failedJoin struct {
 	code Code
 	err  string
 }
+
+// sentence returns the error as the end of a sentence.
+func (f *failedJoin) sentence() string { return text.Sentence(f.err) }
 
 // RecordJoin records whether an address could be joined. After a success, an
 // earlier failure does not matter any more. The code of a failure is JoinFailed,
@@ -52,7 +56,7 @@ func (l *History) joinProblems(isMember func(netip.AddrPort) bool) (all []Proble
 		if met && time.Since(f.time) >= recently || isMember(addr) {
 			continue
 		}
-		p := newProblem(f.code, f.time, "This node could not join %s: %s.", text, f.err)
+		p := newProblem(f.code, f.time, "This node could not join %s: %s", text, f.sentence())
 		if !met && p.Severity == Info {
 			p.Severity = Warning
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // Node is the current state of the local node.
@@ -89,7 +90,7 @@ func (n *Node) readinessProblem() Problem {
 // NotReadyText returns the text of the problem NotReady.
 func NotReadyText(reason error) string {
 	const maxReason = 1000 // ten seeds, an error and the cure
-	return "Not ready: " + logging.Truncate(reason.Error(), maxReason) + "."
+	return text.Sentence("Not ready: " + logging.Truncate(reason.Error(), maxReason))
 }
 
 // linkProblem describes why the local node and the other members do not reach

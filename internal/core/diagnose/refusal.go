@@ -15,6 +15,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/text"
 )
 
 // refusal describes the messages from a host that were refused with the same
@@ -61,6 +62,9 @@ const maxErr = 300
 
 // errorText returns the beginning of the text of an error.
 func errorText(err error) string { return logging.Truncate(err.Error(), maxErr) }
+
+// errorSentence returns the sentence that quotes the text of an error.
+func errorSentence(detail string) string { return text.Sentence("Error: " + detail) }
 
 // addRefusal adds a refused message to the refusals of a host, of which there
 // is one for each code. The result begins with the latest one.
@@ -118,7 +122,7 @@ func (l *History) refusalProblems() (all []Problem) {
 
 // cause explains why the messages were refused.
 func (r *refusal) cause() Cause {
-	because := func(brief string) Cause { return Cause{r.code, brief, "Error: " + r.detail + "."} }
+	because := func(brief string) Cause { return Cause{r.code, brief, errorSentence(r.detail)} }
 	switch r.code {
 	case WrongKey:
 		return Cause{r.code, "a wrong encryption key", "No key of this node decrypts these messages."}
@@ -142,7 +146,7 @@ func (r *refusal) cause() Cause {
 	case CertificateRefused:
 		return because("the other side does not accept the certificate of this node")
 	}
-	return Cause{evidence: "Error: " + r.detail + "."}
+	return Cause{evidence: errorSentence(r.detail)}
 }
 
 // from describes the refused messages or connections. hosts is the other side.
@@ -176,7 +180,7 @@ func (l *History) ExplainAddress(text string, host netip.Addr) string {
 		}
 	}
 	if f := l.failedJoins.peek(truncateName(text)); f != nil {
-		says = append(says, fmt.Sprintf("This node could not join %s %s: %s.", text, ago(time.Since(f.time)), f.err))
+		says = append(says, fmt.Sprintf("This node could not join %s %s: %s", text, ago(time.Since(f.time)), f.sentence()))
 	}
 	return strings.Join(says, " ")
 }

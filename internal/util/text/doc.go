@@ -1,3 +1,3 @@
 // Package text reads what people type and save, and prepares text from the
-// network for their terminals.
+// network and from errors for them to read.
 package text
