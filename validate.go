@@ -374,6 +374,8 @@ func (m *Memberlist) warnOfSettings(addr netip.Addr, port int) {
 	if !m.conf.EncryptionEnabled() && len(m.conf.SecretKey) == 0 {
 		if m.conf.Keyring != nil {
 			m.log.Warn("Keyring has no keys, so nothing is encrypted")
+		} else if m.conf.SecretKey != nil { // as from an empty file or environment variable
+			m.log.Warn("SecretKey is empty, so nothing is encrypted")
 		}
 		if sockets.ScopeOf(addr) == sockets.Public {
 			m.log.Warn("advertising a public address without encryption", "address", addr.String())

@@ -61,6 +61,7 @@ func delegateStaysApart(t *testing.T, dir programDir) {
 	otherLabel, noKey := start("other-label", "test", key, seed), start("no-key", "shop", "", seed)
 	start("same", "shop", key, seed).Expect(` same serves `)
 	otherLabel.Expect(` still waits: .*label`)
+	noKey.Expect(`GOSSIP_KEY is empty`)
 	noKey.Expect(` still waits: .*encrypt`)
 	start("invalid-key", "shop", "12345", seed).WantExit(1)
 }

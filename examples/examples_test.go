@@ -154,7 +154,9 @@ func nodesEncrypt(t *testing.T, dir programDir) {
 	hex, base64 := "000102030405060708090a0b0c0d0e0f", "AAECAwQFBgcICQoLDA0ODw=="
 	a := dir.start(t, "node", "-name", "a", "-bind", "127.0.0.1:0", "-key", hex)
 	dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-key", base64, "-join", a.address()).Expect(`^members: a b$`)
-	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).Expect(`^joining again in `)
+	c := dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-key", "", "-join", a.address())
+	c.Expect(`-key is empty`)
+	c.Expect(`^joining again in `)
 	dir.start(t, "node", "-name", "d", "-bind", "127.0.0.1:0", "-key", "12345").WantExit(1) // not a valid key
 	if strings.Contains(a.Output(), "joined: c") {
 		t.Error("a node without the key was accepted")

@@ -111,6 +111,13 @@ func givenFlags(flags *flag.FlagSet) (names []string) {
 	return names
 }
 
+// warnIfEmpty warns of an empty flag for encryption, as after -key-file "$UNSET".
+func (r *request) warnIfEmpty(f *flag.Flag) {
+	if (f.Name == "key-file" || strings.HasPrefix(f.Name, "tls-")) && f.Value.String() == "" {
+		fmt.Fprintf(r.notes, "memberlist: -%s is empty, and is ignored\n", f.Name)
+	}
+}
+
 // hasFlag reports whether a command has a flag.
 func hasFlag(command, flag string) bool {
 	return flag == "json" || slices.Contains(commands[command].flags, flag)

@@ -226,3 +226,11 @@ func TestRotateReportsUnknownMember(t *testing.T) {
 		t.Errorf("got %q, %v", notes.String(), err)
 	}
 }
+
+func TestEmptyKeyFlagIsReported(t *testing.T) {
+	var notes strings.Builder
+	_ = run(t.Context(), []string{"members", "-key-file", "", "127.0.0.1:70000"}, io.Discard, &notes) // the address is invalid
+	if !strings.Contains(notes.String(), "-key-file is empty") {
+		t.Errorf("the notes are %q", notes.String())
+	}
+}

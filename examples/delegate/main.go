@@ -76,6 +76,8 @@ func main() {
 			log.Fatalf("GOSSIP_KEY: %v", err)
 		}
 		conf.Keyring = keyring
+	} else {
+		log.Print("GOSSIP_KEY is empty, so gossip is not encrypted")
 	}
 	conf.BindAddr = cmp.Or(*bind, defaultBind(seeds))
 	*httpAddr = cmp.Or(*httpAddr, defaultHTTP(conf.BindAddr))

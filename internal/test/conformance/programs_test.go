@@ -454,6 +454,7 @@ func TestUnusualSettingsAreLogged(t *testing.T) {
 		{"AdvertisePort 0", func(c *Config) { c.AdvertisePort = 0 }, port, ""},
 		{"AdvertisePort is BindPort", func(c *Config) { c.AdvertisePort = port }, port, ""},
 		{"no AdvertiseAddr", func(c *Config) { c.AdvertiseAddr = "" }, port, ""},
+		{"an empty SecretKey", func(c *Config) { c.SecretKey, c.AdvertisePort = []byte(""), 0 }, port, "SecretKey is empty, so nothing is encrypted"},
 		{"a Keyring without keys", func(c *Config) { c.Keyring, c.AdvertisePort = new(Keyring), 0 }, port, "Keyring has no keys"},
 		{"an empty Keyring and a SecretKey", func(c *Config) { c.Keyring, c.SecretKey, c.AdvertisePort = new(Keyring), keyA, 0 }, port, ""},
 		{"a key that is not used", func(c *Config) { c.SecretKey, c.GossipVerifyOutgoing, c.AdvertisePort = keyA, false, 0 }, port, "does not encrypt"},
