@@ -21,12 +21,14 @@
 // encrypted if the environment variable GOSSIP_KEY has a key from the command
 // "memberlist keygen". Further keys, each on its own line, only decrypt.
 //
-// Until a member has the cluster's map, it answers all requests with 503. In a
-// rolling deploy, wait for 200 from /ready before you stop the next member: see
-// docs/deploy.md. Only a seed starts a new cluster, after 10 seconds, and only
-// if the hosts of all other seeds answer. With -strict=false, any member that
-// finds no other does, so a rolling deploy behind a firewall loses the map. The
-// flag -admin serves the status page, with metrics and /ready, on its own port.
+// Until a member has the cluster's map, requests wait for up to 20 seconds, and
+// then get 503. /ready answers at once: in a rolling deploy, wait for its 200
+// before you stop the next member. See docs/deploy.md.
+//
+// Only a seed starts a new cluster, after 10 seconds, and only if the hosts of
+// all other seeds answer. With -strict=false, any member that finds no other
+// does, so a rolling deploy behind a firewall loses the map. The flag -admin
+// serves the status page, with metrics and /ready, on its own port.
 //
 // The map is eventually consistent, lives in memory, and holds 8 MiB of JSON,
 // including its tombstones, which it keeps for ever. docs/delegates.md explains
@@ -117,6 +119,7 @@ func run(conf *memberlist.Config, httpAddr, adminAddr string, seeds []string) (e
 // serve serves HTTP until ctx is canceled, and then finishes the open requests.
 func serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: stopTimeout / 2}
+	server.BaseContext = func(net.Listener) context.Context { return ctx } // ends the wait in whenReady
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(listener) }()
 	select {

@@ -30,23 +30,28 @@ func TestNewMemberServesOnlyWithTheMap(t *testing.T) {
 		}
 		defer list.Shutdown()
 		go discover.Run(t.Context(), list, discover.Static(network.Addr("n0")))
-		want := func(method, path string, status int, text string) {
+		want := func(method, path string, status int, text string) (took time.Duration) {
 			t.Helper()
-			w := httptest.NewRecorder()
+			w, begun := httptest.NewRecorder(), time.Now()
 			whenReady(list, s.handler()).ServeHTTP(w, httptest.NewRequest(method, path, nil))
 			if w.Code != status || !strings.Contains(w.Body.String(), text) {
 				t.Errorf("%s %s: %d %q, want %d with %q", method, path, w.Code, w.Body, status, text)
 			}
+			return time.Since(begun)
 		}
 
 		time.Sleep(2 * time.Minute)
-		want("GET", "/ready", http.StatusServiceUnavailable, network.Addr("n0"))
+		if took := want("GET", "/ready", http.StatusServiceUnavailable, network.Addr("n0")); took > 0 {
+			t.Errorf("the probe has waited for %v", took)
+		}
 		want("GET", "/kv/color", http.StatusServiceUnavailable, "not ready")
 		want("PUT", "/kv/color", http.StatusServiceUnavailable, "not ready")
 
-		network.Heal()
-		time.Sleep(time.Minute)
+		time.AfterFunc(readyTimeout/2, func() {
+			network.Heal()
+			list.Join([]string{network.Addr("n0")})
+		})
+		want("GET", "/kv/color", http.StatusOK, "blue") // waits for the map
 		want("GET", "/ready", http.StatusOK, "ready")
-		want("GET", "/kv/color", http.StatusOK, "blue")
 	})
 }
