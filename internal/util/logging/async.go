@@ -51,6 +51,18 @@ func Flush(l *slog.Logger, done <-chan struct{}) {
 	}
 }
 
+// briefFlush is enough for a writer that works to write a few lines, and hardly
+// delays the caller if the writer blocks.
+const briefFlush = 100 * time.Millisecond
+
+// FlushBriefly is Flush for calls after which a program may exit without
+// Shutdown. It waits for briefFlush at most.
+func FlushBriefly(l *slog.Logger) {
+	ctx, cancel := context.WithTimeout(context.Background(), briefFlush)
+	defer cancel()
+	Flush(l, ctx.Done())
+}
+
 // maxQueued is the maximum number of records that wait for the writer. Records
 // caused by the network are rate-limited, so only a writer that blocks fills
 // the queue.

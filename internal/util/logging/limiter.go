@@ -48,6 +48,13 @@ func NewLimiter(l *slog.Logger) *Limiter {
 	return &Limiter{log: l, kinds: make(map[string]*kind)}
 }
 
+// FlushBriefly calls the function of that name for the Limiter's logger.
+func (l *Limiter) FlushBriefly() {
+	if l != nil {
+		FlushBriefly(l.log)
+	}
+}
+
 // Warn logs a warning, at most one of each kind in 10 seconds.
 func (l *Limiter) Warn(kind, text string, attrs ...slog.Attr) {
 	l.logLimited(slog.LevelWarn, kind, 1, text, attrs...)
