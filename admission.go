@@ -20,6 +20,7 @@ type admission struct {
 	conf      *Config
 	delegates *atomic.Pointer[delegates]
 	caller    task.Caller
+	watchdog  *task.Watchdog // of NotifyAlive
 	metrics   *telemetry.Recorder
 }
 
@@ -77,7 +78,11 @@ func (adm *admission) notifyAlive(ctx context.Context, n *Node) error {
 		return nil
 	}
 	var veto error
-	if err := adm.caller.Call(ctx, func() { veto = alive.NotifyAlive(n) }); err != nil {
+	call := func() {
+		defer adm.watchdog.Begin().End()
+		veto = alive.NotifyAlive(n)
+	}
+	if err := adm.caller.Call(ctx, call); err != nil {
 		return publicError(stream.CallError(err))
 	}
 	if veto != nil {
@@ -94,6 +99,7 @@ func (m *Memberlist) mergeCheck() func([]wire.Row) error {
 		return nil
 	}
 	return func(rows []wire.Row) error {
+		defer m.watchdogs.notifyMerge.Begin().End()
 		if err := d.NotifyMerge(rowNodes(rows, m.conf)); err != nil {
 			return &VetoError{Delegate: "merge", Err: err}
 		}

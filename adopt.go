@@ -58,11 +58,8 @@ func (m *Memberlist) Delegate() Delegate {
 	if !m.created() {
 		return nil
 	}
-	d := m.delegates.Load().app
-	if hidden, ok := d.(withoutSharedData); ok {
-		return hidden.Delegate
-	}
-	return d
+	watched, _ := m.app().(watchedDelegate)
+	return watched.app
 }
 
 // startDelegates starts the goroutines that call the Delegate, the Alive
@@ -81,7 +78,10 @@ func (m *Memberlist) startDelegates() {
 		m.packets.StartAdmission()
 	}
 	if d.ping != nil {
-		m.packets.StartAckPayloads(d.ping.AckPayload)
+		m.packets.StartAckPayloads(func() []byte {
+			defer m.watchdogs.ackPayload.Begin().End()
+			return d.ping.AckPayload()
+		})
 	}
 	m.engine.Inbox.Enable(d.conflict != nil, d.ping != nil) // events without a delegate are not queued
 }
@@ -129,7 +129,7 @@ func (m *Memberlist) setDelegates() (start bool) {
 	}
 	app := adopt(&d.app, &conf.Delegate)
 	if app {
-		d.app = hideSharedData(d.app)
+		d.app = watchedDelegate{d.app, &m.watchdogs}
 	}
 	start = app || alive || conflict || ping
 	if start || events || merge {

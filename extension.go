@@ -168,22 +168,13 @@ func (m *Memberlist) reportExit(e *swim.Event) {
 	})
 }
 
-// hideSharedData returns a Delegate that does not receive the messages of package
-// cluster, unless d belongs to that package. Other nodes receive such messages
-// during an upgrade, if another member already uses the package.
-func hideSharedData(d Delegate) Delegate {
-	if _, ok := d.(extension.Layer); ok {
-		return d
-	}
-	return withoutSharedData{d}
-}
-
-// withoutSharedData is a result of hideSharedData.
-type withoutSharedData struct{ Delegate }
-
-// NotifyMsg drops the messages of package cluster.
-func (d withoutSharedData) NotifyMsg(msg []byte) {
+// isHiddenFrom reports whether a message belongs to package cluster, and d does
+// not. Other nodes receive such messages during an upgrade, if another member
+// already uses the package.
+func isHiddenFrom(d Delegate, msg []byte) bool {
 	if !bytes.HasPrefix(msg, []byte(wire.SharedDataPrefix)) {
-		d.Delegate.NotifyMsg(msg)
+		return false
 	}
+	_, isLayer := d.(extension.Layer)
+	return !isLayer
 }

@@ -52,9 +52,9 @@ type Options struct {
 	Drop func(queue, reason string)
 	// QueueDepth is the maximum number of user messages in the Inbox.
 	QueueDepth int
-	// Behind is called for each packet with user messages while the application
-	// is so far behind that the Inbox will soon drop some, or delays them for
-	// long.
+	// Behind is called for each packet with user messages, and by
+	// Inbox.CheckBacklog, while the application is so far behind that the Inbox
+	// will soon drop some, or delays them for long.
 	Behind func(Backlog)
 	// Rand is the source of the machine's random choices.
 	Rand *rand.Rand

@@ -296,7 +296,14 @@ func (b *Inbox) Put(p Place, bodies [][]byte) {
 	for range dropped {
 		b.drop(MessageQueue, "queue full")
 	}
-	if backlog := b.backlog(); dropped == 0 && backlog.isOverload(b.depth) {
+	if dropped == 0 { // otherwise the drops have been reported
+		b.checkBacklog()
+	}
+}
+
+// checkBacklog is CheckBacklog for this queue alone.
+func (b *Inbox) checkBacklog() {
+	if backlog := b.backlog(); backlog.isOverload(b.depth) {
 		b.behind(backlog)
 	}
 }

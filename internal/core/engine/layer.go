@@ -6,6 +6,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"sync"
 
@@ -58,6 +59,10 @@ func (b *Inbox) DeliverMessages(closing <-chan struct{}, notify func([]byte)) {
 		}
 	})
 }
+
+// CheckBacklog calls Options.Behind if the application is far behind. Put does so,
+// too, but messages also grow old while none arrive.
+func (b *Inbox) CheckBacklog() { cmp.Or(b.app, b).checkBacklog() }
 
 // Flush waits until the application has had all events queued so far. It returns
 // early if ctx is done or closing is closed.
