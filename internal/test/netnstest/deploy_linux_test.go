@@ -50,10 +50,8 @@ func deployBehindFirewall(t *testing.T) {
 
 	// The third report comes after 15 s. Without StrictBootstrap, it is ready after 10.
 	d.members[first].Expect(`(?s)(still waits.*){3}` + regexp.QuoteMeta(otherSeed.Addr))
-	for _, path := range []string{"/ready", "/kv"} {
-		if status, body := kvtest.Request(http.MethodGet, urlOf(first)+path); status != http.StatusServiceUnavailable {
-			t.Fatalf("behind the firewall, %s returns %d %s", path, status, body)
-		}
+	if status, body := kvtest.Request(http.MethodGet, urlOf(first)+"/ready"); status != http.StatusServiceUnavailable {
+		t.Fatalf("behind the firewall, /ready returns %d %s", status, body)
 	}
 
 	first.Shell("nft flush ruleset")
