@@ -13,7 +13,16 @@ type Quota struct {
 // Take reserves n units and returns true. If this would exceed the limit, it
 // reserves nothing and returns false. If force is set, it ignores the limit.
 func (q *Quota) Take(n int, force bool) bool {
-	if q.held.Add(int64(n)) <= q.Limit || force {
+	if force {
+		q.held.Add(int64(n))
+		return true
+	}
+	return q.TakeWithin(n, q.Limit)
+}
+
+// TakeWithin is Take with a lower limit, and without force.
+func (q *Quota) TakeWithin(n int, limit int64) bool {
+	if q.held.Add(int64(n)) <= limit {
 		return true
 	}
 	q.Release(n)
