@@ -42,3 +42,28 @@ func TestViewAnswersForThePresent(t *testing.T) {
 		}
 	})
 }
+
+// Without probes, the deadline of a suspicion is the only one, and a refutation
+// removes it.
+func TestTimerIsSilentWithoutDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := engine.New(engine.Options{
+			Rand:   longtest.Rand(t),
+			Params: swim.Params{Name: "a", SuspicionFloor: time.Minute},
+			Apply:  func(*swim.Output) {}, Drop: func(string, string) {},
+		})
+		alive := &wire.Alive{Incarnation: 1, Node: "b", Addr: []byte{10, 0, 0, 2}, Port: 7946, Vsn: []byte{1, 5, 2, 0, 0, 0}}
+		e.Step(func(m *swim.Machine, now time.Time) {
+			m.Start(now, swim.Identity{Addr: netip.MustParseAddrPort("10.0.0.1:7946")})
+			m.Alive(now, alive)
+			m.Suspect(now, &wire.Suspect{Incarnation: 1, Node: "b", From: "c"})
+		})
+		alive.Incarnation++
+		e.Step(func(m *swim.Machine, now time.Time) { m.Alive(now, alive) })
+		select {
+		case <-e.Timer():
+			t.Error("the timer fires")
+		case <-time.After(time.Hour):
+		}
+	})
+}

@@ -403,3 +403,23 @@ func TestOverloadIsReportedBeforeDrops(t *testing.T) {
 		})
 	}
 }
+
+func TestPingResultsAreQueuedOnlyForADelegate(t *testing.T) {
+	for _, pings := range []bool{false, true} {
+		b := newInbox(1, func(string, string) {}, func(Backlog) {})
+		b.Enable(true, pings)
+		if b.add([]swim.Event{{Kind: swim.Pinged}}, 0); (b.Len() > 0) != pings {
+			t.Errorf("with a delegate: %v, %d events are queued", pings, b.Len())
+		}
+	}
+}
+
+func TestDropReplacesWarningOfBacklog(t *testing.T) {
+	var drops, warnings int
+	b := newInbox(4, func(string, string) { drops++ }, func(Backlog) { warnings++ })
+	b.Put(b.Reserve(), [][]byte{{1}, {2}, {3}, {4}})
+	b.Put(b.Reserve(), [][]byte{{5}})
+	if drops != 1 || warnings != 1 {
+		t.Errorf("%d drops and %d warnings, want a warning for the first packet and a drop for the second", drops, warnings)
+	}
+}

@@ -86,3 +86,13 @@ func TestWatchersHaveALimitOfTheirOwn(t *testing.T) {
 		}
 	})
 }
+
+func TestNodeWithoutWatchesAwaitsNone(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		m := env.Cluster(2, func(c *Config) { c.DisableFastCrashDetection = true })[0]
+		begun := time.Now()
+		if Streams(m).AwaitWatches(t.Context()); time.Since(begun) > 0 {
+			t.Errorf("it has waited for %v", time.Since(begun))
+		}
+	})
+}
