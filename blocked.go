@@ -40,7 +40,7 @@ func (m *Memberlist) watchDelegates() {
 		select {
 		case now := <-ticker.C:
 			for name, watchdog := range methods {
-				if age := watchdog.Check(now).Round(stuckCheckInterval); age > 0 && age%stuckAfter == 0 {
+				if age := watchdog.Check(now); age >= stuckAfter && age%stuckAfter < stuckCheckInterval {
 					m.log.Warn("a delegate method has not returned", slog.String("method", name), slog.Duration("for", age))
 				}
 			}
