@@ -25,6 +25,8 @@ type Copy struct {
 	entries.Map
 	State format.State // never Absent
 	Burst Period       // in which changes are arriving over the tree
+	// IsVisitors is true for a visitor's copy, which may stem from new members only.
+	IsVisitors bool
 
 	pull    pull
 	repairs uint8 // comparisons that this member has begun since it last met an equal copy
@@ -35,7 +37,16 @@ func (local *Copy) LacksData() bool { return local.State != format.Complete }
 
 // Describe returns what other members learn about the copy first.
 func (local *Copy) Describe() format.Digest {
-	return format.Digest{Space: local.Ref, State: local.State, Sum: local.Digest(), Forgotten: local.Forgotten()}
+	return format.Digest{Space: local.Ref, State: local.shownState(), Sum: local.Digest(), Forgotten: local.Forgotten()}
+}
+
+// shownState is State for other members. They do not take a visitor's copy for
+// complete.
+func (local *Copy) shownState() format.State {
+	if local.IsVisitors && local.State == format.Complete {
+		return format.Fetching
+	}
+	return local.State
 }
 
 // NoteEqual records that another member has the same entries.
@@ -43,7 +54,7 @@ func (local *Copy) NoteEqual() { local.repairs = 0 }
 
 // message begins a message about the copy.
 func (local *Copy) message(kind format.Kind, to format.Route, f format.Flags) format.Message {
-	if !local.LacksData() {
+	if local.shownState() == format.Complete {
 		f |= format.IsComplete
 	}
 	return format.Message{Kind: kind, Route: to, Flags: f, Space: local.Ref}

@@ -63,7 +63,7 @@ func sameHashError(name, other string) error {
 // add adds an empty space.
 func (m *Member) add(r entries.Ref) *Space {
 	sp := &Space{openedAt: m.now}
-	sp.Ref = r
+	sp.Ref, sp.IsVisitors = r, m.Visitor
 	sp.handover = m.handovers.Add(&sp.Copy)
 	m.spaces[r.ID] = sp
 	m.opened = append(m.opened, sp)
@@ -79,7 +79,7 @@ func (m *Member) add(r entries.Ref) *Space {
 // addDirectory adds an empty directory.
 func (m *Member) addDirectory(r entries.Ref) *Space {
 	sp := &Space{isDirectory: true}
-	sp.Ref, sp.Reserve = r, directoryReserve
+	sp.Ref, sp.Reserve, sp.IsVisitors = r, directoryReserve, m.Visitor
 	sp.handover = m.handovers.Add(&sp.Copy) // it is never told of a change
 	m.spaces[r.ID] = sp
 	m.directory.all = append(m.directory.all, sp)
