@@ -62,6 +62,17 @@ func (m *Memberlist) checkLoopback(peer netip.Addr) error {
 	return fmt.Errorf("this node listens on the loopback address %v, which other hosts cannot reach: set Config.BindAddr", self)
 }
 
+// maySendPacket reports false for an address in a family that the UDP socket or the
+// host cannot use. A packet to it would only cause a warning.
+func (m *Memberlist) maySendPacket(to netip.Addr) bool {
+	t, ok := m.transport.(*NetTransport)
+	if !ok {
+		return true
+	}
+	bound := t.sockets.BindAddr()
+	return (bound.IsUnspecified() || bound.Is4() == to.Is4()) && t.sockets.SourceAddr(to).IsValid()
+}
+
 // pingArrived is called when another node has pinged this one. Only a member
 // uses the advertised address: any other sender may have got another one from
 // its user.

@@ -5,6 +5,7 @@ package join
 // and IPv6 must not race for that.
 
 import (
+	"context"
 	"net/netip"
 	"sync"
 	"time"
@@ -15,12 +16,20 @@ const headStart = 250 * time.Millisecond
 
 // families orders the joins of one attempt.
 type families struct {
+	lead  time.Duration
 	own   netip.Addr     // the advertised address
 	joins sync.WaitGroup // in that family
 	ended chan struct{}  // closed when all of them have ended
 }
 
-func newFamilies(own netip.Addr) *families { return &families{own: own, ended: make(chan struct{})} }
+// newFamilies leaves the other family at least half the time until the deadline.
+func newFamilies(ctx context.Context, own netip.Addr) *families {
+	f := &families{lead: headStart, own: own, ended: make(chan struct{})}
+	if deadline, ok := ctx.Deadline(); ok {
+		f.lead = min(f.lead, time.Until(deadline)/2)
+	}
+	return f
+}
 
 // inTurn returns a function that calls join when it is the turn of addr. The caller
 // must run it.
@@ -35,15 +44,15 @@ func (f *families) inTurn(addr netip.AddrPort, join func()) func() {
 	return func() {
 		select {
 		case <-f.ended:
-		case <-time.After(headStart):
+		case <-time.After(f.lead):
 		}
 		join()
 	}
 }
 
-// endHeadStart waits for the joins in the node's own family, and then starts the
+// awaitOwn waits for the joins in the node's own family, and then starts the
 // others. It is called after the last call of inTurn.
-func (f *families) endHeadStart() {
+func (f *families) awaitOwn() {
 	f.joins.Wait()
 	close(f.ended)
 }

@@ -139,6 +139,19 @@ func TestStrictNodeLooksUpSeedsOfJoinAgain(t *testing.T) {
 	})
 }
 
+func TestOthersDoNotWaitForRetriedLookups(t *testing.T) {
+	withOptions(t, strict, func(j *Joiner, n *fakeNode) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		j.Attempt(ctx, All, []string{"hangs"})
+		time.Sleep(5 * time.Second)
+		var lookups int
+		if n.set(func() { lookups = n.lookups }); j.Answer().Holding != readiness.Lacks || lookups < 2 {
+			t.Errorf("the node answers %v after %d lookups", j.Answer(), lookups)
+		}
+	})
+}
+
 func TestOwnNameOnDebian(t *testing.T) {
 	for _, test := range []struct {
 		text, addr string
@@ -282,5 +295,13 @@ func TestOwnFamilyHasHeadStart(t *testing.T) {
 				t.Errorf("%s: the joins begin at %v, want %v", test.name, got, test.want)
 			}
 		})
+	}
+}
+
+func TestHeadStartLeavesTimeForOtherFamily(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), headStart)
+	defer cancel()
+	if lead := newFamilies(ctx, self.Addr()).lead; lead > headStart/2 {
+		t.Errorf("the own family has %v of %v", lead, headStart)
 	}
 }

@@ -7,7 +7,7 @@
 // only a seed may do that, if there are any, and only after each other seed has
 // answered that it lacks the state, or has refused the connection and answered no
 // ping. Before it founds the cluster, the node asks again, because the state may
-// have moved.
+// have moved. Without StrictBootstrap, it skips that if all have answered all along.
 //
 //	Joining ──▶ Loading ──▶ Ready
 //	   ▲                      │
@@ -25,6 +25,7 @@
 //	strict               what StrictBootstrap demands of the seeds
 //	transfers            the push/pulls that may bring the state
 //	survey, questions    what the other nodes have answered, and when they are asked
+//	confirmation         the last questions before the node founds the cluster
 //
 // The scenarios in testdata show each rule.
 package readiness

@@ -1,8 +1,7 @@
 package readiness
 
-// This file decides when a node asks whom. It asks each peer once, then a few in
-// each round, and all again before it founds the cluster. Because of that last
-// step, the rounds decide only how soon the node learns of a change.
+// This file decides when a node asks whom. It asks each peer once, and then a few in
+// each round. Old answers do no harm, because of confirmation.go.
 
 import (
 	"cmp"
@@ -25,8 +24,7 @@ const (
 	slowAfter    = 30 * time.Second
 	slowAskPause = 2 * time.Second
 
-	// answerLife is how long an answer that rules out the state is not asked for
-	// again, and counts as fresh without StrictBootstrap.
+	// answerLife is how long a peer that has ruled out the state is not asked again.
 	answerLife = time.Second
 )
 
@@ -62,8 +60,8 @@ func (s *survey) ask(c *clock, out *Output) {
 	for _, p := range idle {
 		if open < s.width(p) && (!p.hasAnswer || s.isStale(p) || s.takeTurn(p)) {
 			open++
-			p.isAsked, p.askedAt = true, c.now
-			out.Ask = append(out.Ask, p.Peer)
+			p.isAsked, p.askedAt, p.askedIn = true, c.now, s.confirmation
+			out.Ask = append(out.Ask, Question{p.Peer, s.isStale(p) && p.isNeeded && p.answer.IsStranger})
 		}
 	}
 }
@@ -107,20 +105,13 @@ func (s *survey) takeTurn(p *peer) bool {
 	return true
 }
 
-// isLikely reports whether the peer's next answer may well end the wait.
+// isLikely reports whether the peer's next answer may well end the wait: the node
+// awaits it, or it may found the cluster. A member that has come late may be the
+// operator's cure.
 func (s *survey) isLikely(p *peer) bool {
-	isAwaited := p.isAwaitedSeed() || (p.isMember || p.isNeeded) && !p.rulesOutState()
-	return isAwaited || p.isNeeded && s.onlyWaits
+	if p.holding() != Lacks {
+		return p.isMember || p.isAwaitedSeed() || p.onlyAcks()
+	}
+	hasComeLate := p.listedAt.Sub(s.begun) >= StuckAfter && s.round.begun.Sub(p.listedAt) < StuckAfter
+	return hasComeLate || p.isNeeded && s.onlyWaits
 }
-
-// confirm is called while the answers allow the node to found the cluster. It
-// reports whether they are fresh: a node that lacked the state may have got it from
-// one that has left since. tolerance is how much older than the decision they may be.
-func (s *survey) confirm(now time.Time, tolerance time.Duration) bool {
-	s.freshSince = earliest(s.freshSince, now.Add(-tolerance))
-	return !slices.ContainsFunc(s.peers, s.isStale)
-}
-
-// isStale reports whether a peer must be asked again before the node founds the
-// cluster.
-func (s *survey) isStale(p *peer) bool { return p.rulesOutState() && p.answerAsOf.Before(s.freshSince) }

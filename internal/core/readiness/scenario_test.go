@@ -81,6 +81,7 @@ type process struct {
 	answers          map[netip.AddrPort]Answer // given at once; the other questions stay open
 	open             []Peer                    // the open questions
 	acks             map[netip.AddrPort]bool   // whether it answers pings
+	failures         map[netip.AddrPort]int    // number of questions that fail before answers applies
 	questions, pings int                       // since the latest command "count"
 	shown            string                    // the latest verdict in the output
 }
@@ -152,7 +153,8 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 		now := time.Unix(1e9, 0)
 		s.process = process{
 			m: New(now, slices.Contains(args, "strict")), begun: now, now: now,
-			transfers: make(map[string]*Transfer), answers: make(map[netip.AddrPort]Answer), acks: make(map[netip.AddrPort]bool),
+			transfers: make(map[string]*Transfer), answers: make(map[netip.AddrPort]Answer),
+			acks: make(map[netip.AddrPort]bool), failures: make(map[netip.AddrPort]int),
 		}
 		*f = Facts{Since: now, Received: now, Self: peerOf("a").Addr, NeedsState: !slices.Contains(args, "no-delegate")}
 		f.Members = func() []Peer { return s.members }
@@ -264,8 +266,11 @@ var holdings = []string{Silent: "silent", Refuses: "refuses", Self: "self", Lack
 func (s *scenario) survey(verb string, args []string) bool {
 	switch verb {
 	case "says": // HOLDING NODE...: their answer from now on. "founded" is "holds", for a cluster that is founded now.
+		// "stranger" is "lacks", by a node that is no member.
 		a := Answer{Holding: Holds, Founded: s.now}
-		if args[0] != "founded" {
+		if args[0] == "stranger" {
+			a = Answer{Holding: Lacks, IsStranger: true}
+		} else if args[0] != "founded" {
 			a = Answer{Holding: Holding(slices.Index(holdings, args[0]))}
 		}
 		for _, p := range peersOf(args[1:]) {
@@ -274,6 +279,10 @@ func (s *scenario) survey(verb string, args []string) bool {
 	case "acks", "acks-not": // NODE...: whether they answer pings from now on
 		for _, p := range peersOf(args) {
 			s.acks[p.Addr] = verb == "acks"
+		}
+	case "fails-once": // NODE...: one more of its next questions is refused
+		for _, p := range peersOf(args) {
+			s.failures[p.Addr]++
 		}
 	case "count":
 		s.print("%d questions and %d pings", s.questions, s.pings)
@@ -305,11 +314,14 @@ func (s *scenario) survey(verb string, args []string) bool {
 func (s *scenario) review() {
 	out := s.m.Review(s.now, s.facts)
 	for _, p := range out.Ask {
-		if _, isKnown := s.answers[p.Addr]; !isKnown {
-			s.print("ask %v", p)
+		if p.JoinsFirst {
+			s.print("join %v", p.Peer)
 		}
+		if _, isKnown := s.answers[p.Addr]; !isKnown {
+			s.print("ask %v", p.Peer)
+		}
+		s.open = append(s.open, p.Peer)
 	}
-	s.open = append(s.open, out.Ask...)
 	if out.Load != nil {
 		s.print("load from %v", out.Load)
 	}
@@ -329,7 +341,12 @@ func (s *scenario) review() {
 	}
 	addr := s.open[i].Addr
 	s.open = slices.Delete(s.open, i, i+1)
-	s.m.Answered(s.now, addr, s.answers[addr])
+	answer := s.answers[addr]
+	if s.failures[addr] > 0 {
+		s.failures[addr]--
+		answer = Answer{Holding: Refuses}
+	}
+	s.m.Answered(s.now, addr, answer)
 	s.review()
 }
 

@@ -71,10 +71,7 @@ func (s *survey) setSeeds(seeds []Seed, self netip.AddrPort) {
 }
 
 // runs reports whether a node has answered at the address of a peer.
-func (s *survey) runs(addr netip.AddrPort) bool {
-	h := s.byAddr[addr].holding()
-	return h != Silent && h != Refuses
-}
+func (s *survey) runs(addr netip.AddrPort) bool { return s.byAddr[addr].holding().isFromNode() }
 
 // strictReason returns why StrictBootstrap forbids this node to found a cluster,
 // or nil.

@@ -43,6 +43,14 @@ func TestAsk(t *testing.T) {
 		z.ready.say(holds)
 		r.wantAnswer(z.self(), lacks)
 	})
+	withRig(t, "the answer says whether the node is a member", func(t *testing.T, r *rig) {
+		r.peer.sends(r.peer.state("", wire.FeatureNoState))
+		before, _ := r.Ask(t.Context(), r.peer.Peer)
+		r.join(r.peer)
+		if after, _ := r.Ask(t.Context(), r.peer.Peer); !before.IsStranger || after.IsStranger {
+			t.Errorf("%+v before the join, and %+v after it", before, after)
+		}
+	})
 	withRig(t, "a node without features is a holder", func(t *testing.T, r *rig) {
 		r.peer.sends(&wire.State{Rows: []wire.Row{r.newPeer("q").Row(1), r.peer.Row(1)}})
 		r.wantAnswer(r.peer.Peer, holds)
