@@ -262,9 +262,22 @@ func (c *testCluster) trigger(ctx context.Context, callback string, h *hooked, p
 	}
 }
 
+// A program may build its own list of members in NotifyJoin.
+func TestStartWaitsForEventsThatReturn(t *testing.T) {
+	t.Parallel()
+	run(t, 5, func(t *testing.T, c *testCluster) {
+		var joined atomic.Int64
+		app := &nodetest.App{Join: func(*memberlist.Node) { time.Sleep(700 * time.Millisecond); joined.Add(1) }}
+		n := c.newWith("late", func(conf *memberlist.Config) { conf.Events = app })
+		if _, err := c.startTime(n, c.net.Addr("n0")); err != nil || joined.Load() != 6 {
+			t.Errorf("Start returns %v after %d of 6 calls of NotifyJoin", err, joined.Load())
+		}
+	})
+}
+
 // A slow NotifyJoin must not make the node conclude that it has all members, or
-// that they share no data. Only the event about the node itself delays Start.
-func TestStartDoesNotWaitForEvents(t *testing.T) {
+// that they share no data. Start waits only for the event about the node itself.
+func TestStartDoesNotWaitForStuckEvents(t *testing.T) {
 	t.Parallel()
 	run(t, 2, func(t *testing.T, c *testCluster) {
 		const (

@@ -103,8 +103,9 @@
 // # Other delegates and members
 //
 // The configuration's Delegate and Events still receive all their calls. A slow
-// NotifyMsg or event method delays neither this package nor [Node.Start], so Start
-// may return before NotifyJoin has been called for all members.
+// NotifyMsg or event method does not hold this package up, so a handler may get a
+// member's request before NotifyJoin has been called for that member. [Node.Start]
+// waits for the calls of NotifyJoin, unless one takes longer than a second.
 //
 // Members that do not use this package can be in the same cluster. If they run
 // hashicorp/memberlist, their delegates receive this package's messages, and

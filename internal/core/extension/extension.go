@@ -54,6 +54,9 @@ type Node struct {
 
 	// AwaitEvents waits until the Layer has had the membership events so far.
 	AwaitEvents func()
+	// AwaitApplication waits until Config.Events has had them, too. It gives up if
+	// a call takes a second, because that may be waiting for the caller.
+	AwaitApplication func(context.Context)
 	// AwaitWatches waits briefly, until this node and the other members would
 	// see each other's processes exit.
 	AwaitWatches func(context.Context)
