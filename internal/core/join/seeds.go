@@ -76,7 +76,8 @@ const (
 
 // noteLookup records the result of a lookup.
 func (s *seed) noteLookup(name string, addrs []netip.AddrPort, err error) {
-	if s.lookupErr = err; err != nil {
+	s.lookupErr = err
+	if err != nil {
 		return
 	}
 	replies := make(map[netip.AddrPort]reply, len(addrs))
@@ -122,7 +123,8 @@ type loss struct {
 
 // update records the finding of an attempt that has begun at the given time.
 func (s *seed) update(f finding, begun time.Time) {
-	if s.isTried = true; len(f.addrs) > 0 {
+	s.isTried = true
+	if len(f.addrs) > 0 {
 		s.addrs = f.addrs
 	}
 	switch {

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/memberlist/memberlist/internal/core/readiness"
-	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // Unheard is what was silent when the node founded its cluster, and has been since.
@@ -39,7 +38,7 @@ func (j *Joiner) warnOfUnheard() {
 	if u.Source != nil {
 		j.Tasks.Go(func() {
 			j.Log.Warn("this node starts a new cluster, although the source of its seeds fails: if a cluster runs, this node lacks its state",
-				logging.Error(u.Source))
+				"error", u.Source)
 		})
 	}
 }
