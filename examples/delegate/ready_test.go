@@ -55,3 +55,28 @@ func TestNewMemberServesOnlyWithTheMap(t *testing.T) {
 		want("GET", "/ready", http.StatusOK, "ready")
 	})
 }
+
+// A server cancels the context of a request only after its body has been read.
+func TestWaitingRequestReadsItsBodyFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conf := memberlist.DefaultLANConfig()
+		conf.Name, conf.Transport, conf.LogOutput = "new", memberlisttest.NewNetwork(t).Transport("new"), io.Discard
+		s, list, err := start(conf, "http://new")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer list.Shutdown()
+		body, client := io.Pipe()
+		go whenReady(list, s.handler()).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("PUT", "/kv/color", body))
+		io.WriteString(client, "blue")
+		client.Close()
+		if list.CheckReady() == nil {
+			t.Error("the body is read only when the member is ready")
+		}
+		time.Sleep(readyTimeout)
+		w := httptest.NewRecorder()
+		if s.handler().ServeHTTP(w, httptest.NewRequest("GET", "/kv/color", nil)); w.Body.String() != "blue" {
+			t.Errorf("the value is %q", w.Body)
+		}
+	})
+}
