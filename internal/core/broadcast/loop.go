@@ -24,8 +24,8 @@ type Host struct {
 }
 
 // A Loop runs a Sender on a goroutine of its own, the only one that calls
-// GetBroadcasts. So a call that blocks delays nothing but broadcasts. A Loop is
-// safe for concurrent use, and only Flush waits for that goroutine.
+// GetBroadcasts. So a call that blocks delays only broadcasts, and briefly each
+// Carrier. A Loop is safe for concurrent use, and only Flush waits for that goroutine.
 type Loop struct {
 	host    Host
 	sender  *Sender

@@ -22,11 +22,15 @@ func (q *Quota) Take(n int, force bool) bool {
 
 // TakeWithin is Take with a lower limit, and without force.
 func (q *Quota) TakeWithin(n int, limit int64) bool {
-	if q.held.Add(int64(n)) <= limit {
-		return true
+	for { // a refused request must not count, or it could cause the refusal of another
+		held := q.held.Load()
+		if held+int64(n) > limit {
+			return false
+		}
+		if q.held.CompareAndSwap(held, held+int64(n)) {
+			return true
+		}
 	}
-	q.Release(n)
-	return false
 }
 
 // TakeOrFirst reserves n units like Take, but ignores the limit if nothing is
