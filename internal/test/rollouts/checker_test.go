@@ -7,29 +7,22 @@ import (
 	"time"
 )
 
+// An invariant is one of those in the package's comment. Its text describes a
+// violation.
+type invariant string
+
+const (
+	isComplete  invariant = "a ready member lacks writes"
+	keepsWrites invariant = "stable writes are lost"
+	starts      invariant = "a member does not start"
+	handsOver   invariant = "Leave loses writes without a warning"
+)
+
 // An outcome is the result of a history.
 type outcome struct {
-	incomplete string    // the first violation of invariant 1
-	lost       int       // the number of writes that violate invariant 2
-	hang       string    // why a process was never ready
-	exception  exception // the latest one that has applied
-
-	waits       []time.Duration // from each start until ready
-	localStates int             // calls of LocalState
-}
-
-// faults describes the promises that the history has broken.
-func (o outcome) faults() (faults []string) {
-	if o.incomplete != "" {
-		faults = append(faults, o.incomplete)
-	}
-	if o.lost > 0 {
-		faults = append(faults, fmt.Sprint(o.lost, " stable writes are lost"))
-	}
-	if o.hang != "" {
-		faults = append(faults, o.hang)
-	}
-	return faults
+	faults    map[invariant]string // the first violation of each: it causes further ones
+	exception exception            // the latest one that has applied
+	costs     map[change]cost
 }
 
 // A checker checks the invariants.
@@ -37,66 +30,130 @@ type checker struct {
 	fleet *fleet
 
 	mu       sync.Mutex
+	change   change // in progress
 	stable   writeSet
-	isHalted bool // the rollout does not go on
-	isSplit  bool // a process has started a second cluster, and could not know better
+	required map[*process]writeSet // what each keeper must have when it is ready
+	shared   writeSet              // writes that two keepers have had when one began to leave
+	excused  writeSet              // writes of which a Leave has warned
+	isHalted bool                  // the history does not go on
+	isSplit  bool                  // a process has started a second cluster, and could not know better
 	outcome  outcome
+}
+
+func newChecker(f *fleet) *checker {
+	return &checker{
+		fleet: f, required: make(map[*process]writeSet),
+		outcome: outcome{faults: make(map[invariant]string), costs: make(map[change]cost)},
+	}
+}
+
+// begin attributes the costs from now on to a change.
+func (c *checker) begin(next change) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.change = next
+	c.fleet.localStates.Store(0)
+	c.fleet.trace.printf("the %s begins", next)
+}
+
+// end ends the change in progress.
+func (c *checker) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outcome.costs[c.change] = cost{c.outcome.costs[c.change].waits, int(c.fleet.localStates.Load())}
 }
 
 // settle updates and returns the stable writes. Call it before the set of
 // processes changes.
 func (c *checker) settle() writeSet {
-	var common writeSet
-	for i, p := range c.fleet.processes() {
-		if i == 0 {
-			common = p.writes()
-		}
-		common = common.intersect(p.writes())
-	}
+	everywhere := common(c.fleet.keepers())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stable = c.stable.union(common)
+	if c.change != deploy { // until then, the running members need not be one cluster
+		c.stable = c.stable.union(everywhere)
+	}
 	return c.stable
 }
 
-// holders returns the serving processes that have one of the writes.
+// require makes writes stable, also for the keepers that are waiting.
+func (c *checker) require(writes writeSet) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stable = c.stable.union(writes)
+	for p, before := range c.required {
+		c.required[p] = before.union(writes)
+	}
+}
+
+// forgetWrites records that all keepers have stopped.
+func (c *checker) forgetWrites() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stable = writeSet{}
+}
+
+// holders returns the serving keepers that have one of the writes.
 func (c *checker) holders(writes writeSet) []*process {
 	return slices.DeleteFunc(c.fleet.serving(), func(p *process) bool { return p.writes().intersect(writes).isEmpty() })
+}
+
+// launched records what a new process must have when it is ready.
+func (c *checker) launched(p *process) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.role == keeper {
+		c.required[p] = c.stable
+	}
 }
 
 // ready checks invariant 1 for a process that has just become ready.
 func (c *checker) ready(p *process, wait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.outcome.waits = append(c.outcome.waits, wait)
-	missing := p.required.minus(p.writes())
-	event := fmt.Sprintf("%s is ready after %v with %d members, and lacks %d of %d stable writes",
-		p, wait.Round(ms), p.list.Load().NumMembers(), missing.len(), p.required.len())
-	c.fleet.trace.printf("%s", event)
-	if missing.isEmpty() || c.isSplit || c.outcome.incomplete != "" { // one violation causes further ones
-		return
+	if p.role == keeper {
+		c.outcome.costs[c.change] = cost{waits: append(c.outcome.costs[c.change].waits, wait)}
 	}
-	if e := excuseMissing(c.fleet.plan, p, missing, c.holders(missing)); e != none {
-		c.outcome.exception, c.isSplit, c.isHalted = e, true, true
-	} else {
-		c.outcome.incomplete = event
+	missing := c.required[p].minus(p.writes())
+	event := fmt.Sprintf("%s is ready after %v with %d members, and lacks %d of %d stable writes",
+		p, wait.Round(ms), p.list.Load().NumMembers(), missing.len(), c.required[p].len())
+	c.fleet.trace.printf("%s", event)
+	if !missing.isEmpty() && !c.isSplit && c.outcome.faults[isComplete] == "" {
+		e := excuseMissing(c.fleet.plan, p, missing, c.holders(missing), c.fleet.hosts.hasFirewall())
+		c.isSplit, c.isHalted = e != none, c.isHalted || e != none
+		c.record(isComplete, event, e)
 	}
 }
 
-// neverReady records that a process has halted the rollout.
+// neverReady checks invariant 3 for a process that has halted the history.
 func (c *checker) neverReady(p *process, reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	event := fmt.Sprintf("%s is not ready after %v: %v", p, patience, reason)
+	c.halt(event, excuseHang(c.fleet.plan, p, c.holders(c.required[p])))
+}
+
+// neverMeet checks invariant 3 for ready members that stay apart.
+func (c *checker) neverMeet() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.halt("the members are ready, but do not all list each other", excuseApart(c.fleet.plan))
+}
+
+// halt ends the history. c.mu must be held.
+func (c *checker) halt(event string, e exception) {
 	c.fleet.trace.printf("%s", event)
-	if c.isHalted {
-		return
+	if !c.isHalted {
+		c.isHalted = true
+		c.record(starts, event, e)
 	}
-	c.isHalted = true
-	if e := excuseHang(c.fleet.plan, p, c.holders(p.required)); e != none {
+}
+
+// record records a violation, unless it has an exception. c.mu must be held.
+func (c *checker) record(broken invariant, event string, e exception) {
+	if e != none {
 		c.outcome.exception = e
-	} else {
-		c.outcome.hang = event
+	} else if c.outcome.faults[broken] == "" {
+		c.outcome.faults[broken] = event
 	}
 }
 
@@ -106,25 +163,53 @@ func (c *checker) hasHalted() bool {
 	return c.isHalted
 }
 
-// resetCosts excludes the starts so far from the outcome.
-func (c *checker) resetCosts() {
+// leaving is called before a keeper leaves. writes are those of invariant 4.
+func (c *checker) leaving(p *process, writes writeSet) {
+	others := slices.DeleteFunc(c.fleet.keepers(), func(other *process) bool { return other == p })
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.outcome.waits = nil
-	c.fleet.localStates.Store(0)
+	c.shared = c.shared.union(writes.intersect(p.writes()).intersect(anywhere(others)))
+}
+
+// left checks invariant 4 after a keeper has left.
+func (c *checker) left(p *process, writes writeSet) {
+	held, remaining := writes.intersect(p.writes()), anywhere(c.fleet.keepers())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.log.hasWarned.Load() {
+		c.excused = c.excused.union(held)
+	}
+	if lost := held.minus(remaining).minus(c.excused); !lost.isEmpty() {
+		event := fmt.Sprintf("%s has left with the last copy of %d writes, without a warning", p, lost.len())
+		c.fleet.trace.printf("%s", event)
+		c.record(handsOver, event, excuseSilentLoss(lost, c.shared))
+	}
 }
 
 // finish checks invariant 2, and returns the outcome.
 func (c *checker) finish() outcome {
-	lost := c.settle()
-	for _, p := range c.fleet.processes() {
-		lost = lost.minus(p.writes())
-	}
+	lost := c.settle().minus(anywhere(c.fleet.keepers()))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.isSplit {
-		c.outcome.lost = lost.len()
+	if !lost.isEmpty() && !c.isSplit {
+		c.record(keepsWrites, fmt.Sprint(lost.len(), " stable writes are lost"), none)
 	}
-	c.outcome.localStates = int(c.fleet.localStates.Load())
 	return c.outcome
+}
+
+// common returns the writes that all of some processes have.
+func common(processes []*process) writeSet {
+	all := anywhere(processes)
+	for _, p := range processes {
+		all = all.intersect(p.writes())
+	}
+	return all
+}
+
+// anywhere returns the writes that any of some processes has.
+func anywhere(processes []*process) (all writeSet) {
+	for _, p := range processes {
+		all = all.union(p.writes())
+	}
+	return all
 }

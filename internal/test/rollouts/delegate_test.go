@@ -11,7 +11,8 @@ import (
 	"github.com/memberlist/memberlist/discover"
 )
 
-// delegateReplica is a grow-only set that follows docs/delegates.md.
+// delegateReplica is a grow-only set that follows docs/delegates.md. Unless it is
+// a keeper, the set stays empty.
 type delegateReplica struct {
 	environment
 	list      *memberlist.Memberlist
@@ -26,7 +27,10 @@ type delegateReplica struct {
 func newDelegateReplica(env environment) *delegateReplica {
 	d := &delegateReplica{environment: env}
 	d.joins, d.stopJoins = context.WithCancel(context.Background())
-	d.conf.Delegate = d
+	if d.role != monitor {
+		d.conf.Delegate = d
+	}
+	d.conf.Stateless = d.role == gateway
 	return d
 }
 
@@ -87,6 +91,17 @@ func (d *delegateReplica) write(n int) error {
 	return nil
 }
 
+// writeBehindBacklog adds a write that gossip does not reach in time, because
+// the queue holds more than it carries during a Leave.
+func (d *delegateReplica) writeBehindBacklog(n int) {
+	for i := range 3000 {
+		d.queue.QueueBroadcast(filler(i))
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.set.add(n)
+}
+
 func (d *delegateReplica) writes() writeSet {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -100,9 +115,9 @@ func (d *delegateReplica) GetBroadcasts(overhead, limit int) [][]byte {
 }
 
 func (d *delegateReplica) NotifyMsg(msg []byte) {
-	n, err := strconv.Atoi(string(msg))
-	must(err)
-	must(d.write(n))
+	if n, err := strconv.Atoi(string(msg)); err == nil && d.role == keeper { // not a filler, or from package cluster
+		must(d.write(n))
+	}
 }
 
 // LocalState returns the writes. Padding follows for the bulk.
@@ -127,7 +142,7 @@ func (d *delegateReplica) LocalState(join bool) []byte {
 }
 
 func (d *delegateReplica) MergeRemoteState(state []byte, join bool) {
-	if d.onlyJoins && !join {
+	if d.role != keeper || d.onlyJoins && !join {
 		return
 	}
 	var s writeSet
@@ -148,6 +163,16 @@ func (u update) Name() string                          { return string(u) }
 func (u update) Message() []byte                       { return []byte(u) }
 func (u update) Invalidates(memberlist.Broadcast) bool { return false }
 func (u update) Finished()                             {}
+
+// filler is a large broadcast that the members ignore.
+type filler int
+
+var fillerMessage = make([]byte, 1000)
+
+func (f filler) UniqueBroadcast()                      {}
+func (f filler) Message() []byte                       { return fillerMessage }
+func (f filler) Invalidates(memberlist.Broadcast) bool { return false }
+func (f filler) Finished()                             {}
 
 // must is for errors that only a corrupted message or a bug in this package
 // can cause.

@@ -23,7 +23,62 @@ func drawPlan(seed uint64, store storeKind, strict bool) plan {
 			p.seeds = twoHosts
 		}
 	}
+	drawChange(r, &p)
+	p.company = drawCompany(r, p.seeds)
+	p.naming = drawNaming(r, p.seeds)
+	p.firstStart = drawFirstStart(r, p)
+	p.Sidecar = pick(r, odds[time.Duration]{{0, 85}, {3 * time.Second, 3}, {15 * time.Second, 9}, {70 * time.Second, 3}})
+	if (p.seeds == allHosts || p.seeds == twoHosts) && chance(r, 8) {
+		p.spares = 28
+	}
 	return p
+}
+
+// drawChange draws what happens to the cluster, and adapts the plan to that.
+func drawChange(r *rand.Rand, p *plan) {
+	p.change = pick(r, odds[change]{{roll, 70}, {restart, 15}, {shrink, 15}})
+	switch {
+	case p.change == restart && p.seeds == twoHosts: // the seeds must run again
+		p.newAddress = false
+	case p.change == shrink && (p.store == clusterMap || p.onlyJoins): // no handover saves their writes
+		p.change = roll
+	}
+}
+
+func drawCompany(r *rand.Rand, seeds seedKind) company {
+	c := company{visitors: chance(r, 20)}
+	if seeds != atStart && chance(r, 40) { // with atStart, they could be the only seeds
+		c.others = 1 + r.IntN(3)
+		c.role = pick(r, odds[role]{{gateway, 55}, {monitor, 45}})
+		c.areSeeds, c.survive = seeds != firstHost && chance(r, 60), chance(r, 50)
+	}
+	return c
+}
+
+func drawNaming(r *rand.Rand, seeds seedKind) (n naming) {
+	n.byName = (seeds == allHosts || seeds == twoHosts || seeds == firstHost) && chance(r, 50)
+	if n.byName {
+		n.debian = chance(r, 30)
+		n.Late = pick(r, odds[time.Duration]{{0, 65}, {3 * time.Second, 25}, {20 * time.Second, 10}})
+	}
+	if n.byName || seeds == fromDNS {
+		n.ipv6 = pick(r, odds[reach]{{"", 60}, {routed, 15}, {unrouted, 15}, {dropped, 10}})
+	}
+	return n
+}
+
+func drawFirstStart(r *rand.Rand, p plan) firstStart {
+	s := firstStart{Spread: pick(r, odds[time.Duration]{{200 * ms, 60}, {5 * time.Second, 25}, {40 * time.Second, 15}})}
+	switch n := r.IntN(100); {
+	case n < 20:
+		s.Partition = pick(r, odds[time.Duration]{{4 * time.Second, 50}, {20 * time.Second, 25}, {90 * time.Second, 25}})
+		s.PartitionAt = pick(r, odds[time.Duration]{{0, 25}, {time.Second, 25}, {9 * time.Second, 50}})
+	case n < 30:
+		s.disk = p.store == delegateStore
+	case n < 40: // the first member must see that no process runs on the other hosts
+		s.inSequence = p.Late == 0 && (p.ipv6 == "" || p.ipv6 == routed)
+	}
+	return s
 }
 
 func drawProgram(r *rand.Rand, store storeKind) program {

@@ -3,7 +3,10 @@ package rollouts
 // This file has the exceptions of the guarantee that a rolling deploy keeps the
 // state. docs/guarantees.md must name each.
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // An exception is a reason why a history may break a promise.
 type exception string
@@ -16,19 +19,40 @@ const (
 	noSeeds   exception = "a process has no seeds, and no member finds it"
 	seedsGone exception = "no seed has the data, and no member finds the process"
 	seedsMeet exception = "all seeds restart together, and meet each other first"
+	refused   exception = "a sidecar refuses the streams of the process for 10 seconds"
+	visited   exception = "a visitor joins the process before that has found a member with the data"
+
+	// This looks like hosts without a process, even with StrictBootstrap.
+	rejected exception = "the streams of the process are refused, and its pings are blocked"
 
 	// With StrictBootstrap, a process whose seeds have gone stops the rollout. No
 	// write may be lost.
 	stopped exception = "the rollout has stopped, because no seed has the data"
+
+	// Without StrictBootstrap, a first start can form several clusters.
+	apart exception = "the program calls Join only until it has a member, and forms two clusters"
+
+	// Only a member that has taken a handover passes it on.
+	bothLeave exception = "a push/pull has shared a handover, and all members that have it leave before the next one"
 )
 
 // excuseMissing returns why a ready process may lack writes, which the holders
-// have.
-func excuseMissing(plan plan, p *process, missing writeSet, holders []*process) exception {
-	switch {
-	case !missing.has(bulk), plan.strict, len(holders) == 0, leadsTo(plan, p, holders):
+// have. isCutOff is true while a firewall or a partition is in place.
+func excuseMissing(plan plan, p *process, missing writeSet, holders []*process, isCutOff bool) exception {
+	switch age := time.Since(p.started); {
+	case !missing.has(bulk), len(holders) == 0:
 		return none
-	case slices.Contains(p.seeds, p.addr) && p.list.Load().NumMembers() > 1:
+	case isCutOff && age < plan.Sidecar:
+		return rejected
+	case plan.strict:
+		return none
+	case age >= 10*time.Second && age < plan.Sidecar:
+		return refused
+	case p.isVisited.Load() && !listsAny(p, holders):
+		return visited
+	case leadsTo(plan, p, holders):
+		return none
+	case slices.Contains(p.seeds, p.host) && p.list.Load().NumMembers() > 1:
 		return seedsMeet
 	case isSought(plan, p, holders):
 		return none
@@ -46,16 +70,35 @@ func excuseHang(plan plan, p *process, holders []*process) exception {
 	return none
 }
 
+// excuseApart returns why the ready members of a first start may never meet.
+func excuseApart(plan plan) exception {
+	if !plan.strict && plan.joinLoop {
+		return apart
+	}
+	return none
+}
+
+// excuseSilentLoss returns why a member may leave with the last copy of writes.
+// shared are those that two members have had at once.
+func excuseSilentLoss(lost, shared writeSet) exception {
+	if lost.minus(shared).isEmpty() {
+		return bothLeave
+	}
+	return none
+}
+
 // leadsTo reports whether a holder is among the seeds or the members of p.
 func leadsTo(plan plan, p *process, holders []*process) bool {
 	if plan.seeds == fromAPI || plan.seeds == fromDNS {
 		return true // sooner or later
 	}
-	known := slices.Clone(p.seeds)
-	for _, member := range p.list.Load().Members() {
-		known = append(known, member.Address())
-	}
-	return slices.ContainsFunc(holders, func(h *process) bool { return slices.Contains(known, h.addr) })
+	return listsAny(p, holders) || slices.ContainsFunc(holders, func(h *process) bool { return slices.Contains(p.seeds, h.host) })
+}
+
+// listsAny reports whether a holder is among the members of p.
+func listsAny(p *process, holders []*process) bool {
+	members := p.memberAddrs()
+	return slices.ContainsFunc(holders, func(h *process) bool { return slices.Contains(members, h.addr) })
 }
 
 // isSought reports whether a holder contacts p while that waits alone.
@@ -68,5 +111,5 @@ func isSought(plan plan, p *process, holders []*process) bool {
 	case plan.joinLoop && !plan.labeled: // Join retries lost seeds only with a label
 		return false
 	}
-	return slices.ContainsFunc(holders, func(h *process) bool { return slices.Contains(h.seeds, p.addr) })
+	return slices.ContainsFunc(holders, func(h *process) bool { return slices.Contains(h.seeds, p.host) })
 }

@@ -10,10 +10,13 @@ import (
 // ordinary returns a plan in which three members restart one by one on a LAN.
 func ordinary() plan {
 	return plan{
-		program{store: delegateStore, labeled: true, bytes: 10_000},
-		seeding{seeds: twoHosts},
-		network{Link: lan},
-		schedule{size: 3, Age: 40 * time.Second, rollouts: 1, strategy: replace, stop: leave, Down: time.Second, Pause: time.Second},
+		program:    program{store: delegateStore, labeled: true, bytes: 10_000},
+		seeding:    seeding{seeds: twoHosts},
+		network:    network{Link: lan},
+		firstStart: firstStart{Spread: 200 * ms},
+		schedule: schedule{
+			size: 3, Age: 40 * time.Second, change: roll, rollouts: 1, strategy: replace, stop: leave, Down: time.Second, Pause: time.Second,
+		},
 	}
 }
 
@@ -39,6 +42,11 @@ var hazards = map[string]func(*plan){
 		p.bytes, p.Link = 4_000_000, tenMbit
 		p.senderExit, p.Down = crash, 100*ms
 	},
+	"a join is retried with the next process at an address": func(p *plan) {
+		p.bytes, p.Link, p.Encoding, p.joinLoop = 4_000_000, tenMbit, 300*ms, true
+		p.writes, p.rollouts, p.Down, p.Pause, p.newName = 2, 2, 0, 0, true
+		p.seeding = seeding{seeds: fromDNS, TTL: 30 * time.Second, Outage: 15 * time.Second}
+	},
 	"new members meet each other first": func(p *plan) {
 		p.strategy, p.width, p.newAddress, p.newName = surge, 3, true, true
 		p.seeding = seeding{seeds: fromAPI, Lookup: 50 * ms}
@@ -54,16 +62,46 @@ func outdatedDNS(p *plan) {
 
 func TestReadyMemberHasState(t *testing.T) {
 	t.Parallel()
-	for name, hazard := range hazards {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p := ordinary()
-			hazard(&p)
-			if all := playPlan(t, p); len(all.exceptions) > 0 {
-				t.Errorf("the plan needs exceptions: %v", all.exceptions)
-			}
-		})
-	}
+	playHazards(t, ordinary(), hazards)
+}
+
+// strictHazards are histories in which a strict process has signs that it may start
+// an empty cluster, or that it must wait for ever.
+var strictHazards = map[string]func(*plan){
+	"gateways are seeds": func(p *plan) { p.size, p.company = 5, company{others: 3, role: gateway, areSeeds: true} },
+	"a visitor meets a process behind a firewall": func(p *plan) {
+		behindFirewall(p)
+		p.width, p.visitors = 1, true
+	},
+	"a visitor meets a process behind a firewall, map": func(p *plan) {
+		behindFirewall(p)
+		p.width, p.visitors, p.store = 1, true, clusterMap
+	},
+	"a sidecar refuses streams":   func(p *plan) { p.size, p.Sidecar = 2, 15*time.Second },
+	"a partition hides the start": func(p *plan) { p.size, p.PartitionAt, p.Partition = 5, 9*time.Second, 4*time.Second },
+	"the seeds have a disk":       func(p *plan) { p.size, p.disk = 5, true },
+	"the hosts cannot use IPv6":   func(p *plan) { p.naming = naming{byName: true, ipv6: unrouted} },
+	"the own name is 127.0.1.1":   func(p *plan) { p.naming = naming{byName: true, debian: true} },
+	"a name resolves after Join": func(p *plan) {
+		p.joinLoop, p.naming = true, naming{byName: true, Late: 20 * time.Second}
+	},
+	"most seeds have no process": func(p *plan) { p.size, p.spares = 3, 28 },
+}
+
+func TestStrictBootstrap(t *testing.T) {
+	t.Parallel()
+	strict := ordinary()
+	strict.strict = true
+	playHazards(t, strict, strictHazards)
+}
+
+// TestHeirPassesStateOn lets the member that has taken a handover leave, too. Its
+// push/pulls meanwhile are mostly with members that keep no state.
+func TestHeirPassesStateOn(t *testing.T) {
+	t.Parallel()
+	p := ordinary()
+	p.change, p.company = shrink, company{others: 3, role: monitor}
+	playSeeds(t, longtest.Pick(3, 15), func(uint64) plan { return p }, (*history).deployAndChange)
 }
 
 // TestStrictBootstrapStopsRollout replaces members whose seeds are the old
@@ -90,9 +128,27 @@ func TestStrictBootstrapWaitsBehindFirewall(t *testing.T) {
 		t.Run(string(store), func(t *testing.T) {
 			t.Parallel()
 			p := ordinary()
-			p.store, p.strict, p.firewall = store, true, true
-			p.strategy, p.width, p.newAddress, p.newName = surge, 2, true, true
-			p.seeding = seeding{seeds: fromDNS, TTL: 5 * time.Second}
+			p.store, p.strict = store, true
+			behindFirewall(&p)
+			if all := playPlan(t, p); len(all.exceptions) > 0 {
+				t.Errorf("the plan needs exceptions: %v", all.exceptions)
+			}
+		})
+	}
+}
+
+func behindFirewall(p *plan) {
+	p.firewall, p.strategy, p.width, p.newAddress, p.newName = true, surge, 2, true, true
+	p.seeding = seeding{seeds: fromDNS, TTL: 5 * time.Second}
+}
+
+// playHazards plays a plan with each of some changes. None may need an exception.
+func playHazards(t *testing.T, base plan, hazards map[string]func(*plan)) {
+	for name, hazard := range hazards {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := base
+			hazard(&p)
 			if all := playPlan(t, p); len(all.exceptions) > 0 {
 				t.Errorf("the plan needs exceptions: %v", all.exceptions)
 			}
@@ -102,5 +158,5 @@ func TestStrictBootstrapWaitsBehindFirewall(t *testing.T) {
 
 // playPlan plays the rollout of one plan with several seeds for its timing.
 func playPlan(t *testing.T, p plan) *summary {
-	return playSeeds(t, longtest.Pick(2, 10), func(uint64) plan { return p }, (*history).deployAndRoll)
+	return playSeeds(t, longtest.Pick(1, 6), func(uint64) plan { return p }, (*history).deployAndChange)
 }

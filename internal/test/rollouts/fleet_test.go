@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
@@ -24,9 +23,11 @@ type fleet struct {
 	rand        *rand.Rand
 	hosts       *hosts
 	registry    *registry
+	dns         *dns
 	trace       *trace
 	answersJoin func(*process)
 	localStates atomic.Int64
+	visits      atomic.Int64
 
 	mu       sync.Mutex
 	running  []*process
@@ -38,9 +39,10 @@ func newFleet(t *testing.T, p plan, answersJoin func(*process)) *fleet {
 	testbed.SleepToPresent()
 	random := longtest.Rand(t)
 	f := &fleet{
-		plan: p, rand: random, hosts: newHosts(t, p.network), registry: &registry{plan: p.seeding, rand: random},
+		plan: p, rand: random, hosts: newHosts(t, p.network, p.ipv6), registry: &registry{plan: p.seeding, rand: random},
 		trace: &trace{begun: time.Now()}, answersJoin: answersJoin, latest: make(map[int]*process),
 	}
+	f.dns = &dns{plan: p.naming, rand: random, hosts: f.hosts, registry: f.registry}
 	t.Cleanup(f.close)
 	return f
 }
@@ -59,9 +61,14 @@ func (f *fleet) processes() []*process {
 	return slices.Clone(f.running)
 }
 
-// serving returns the processes that take requests.
+// keepers returns the processes that keep the state.
+func (f *fleet) keepers() []*process {
+	return slices.DeleteFunc(f.processes(), func(p *process) bool { return p.role != keeper })
+}
+
+// serving returns the keepers that take requests.
 func (f *fleet) serving() []*process {
-	return slices.DeleteFunc(f.processes(), func(p *process) bool { return !p.serves() })
+	return slices.DeleteFunc(f.keepers(), func(p *process) bool { return !p.serves() })
 }
 
 // inSlot returns a slot's latest process.
@@ -72,24 +79,34 @@ func (f *fleet) inSlot(slot int) *process {
 }
 
 // launch adds a process. The caller must call its method start.
-func (f *fleet) launch(slot int, required writeSet) *process {
+func (f *fleet) launch(slot int) *process {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.launched++
 	p := f.successor(slot)
-	p.addr, p.seeds, p.required = f.hosts.addr(p.host), f.fixedSeeds(slot), required
+	p.addr, p.seeds, p.log.trace = f.hosts.addr(p.host), f.plan.fixedSeeds(slot, f.running), f.trace
+	f.hosts.startSidecar(p.host)
 	ctx, cancel := context.WithCancel(context.Background())
 	p.replica, p.cancel = newReplica(f.environment(ctx, p)), cancel
 	f.running, f.latest[slot] = append(f.running, p), p
-	f.registry.add(p.addr)
-	f.trace.printf("%s starts with the seeds %v", p, p.seeds)
+	f.dns.add(p.host)
+	if p.role == keeper || f.plan.areSeeds {
+		f.registry.add(p.addr)
+	}
+	if f.plan.visitors {
+		go f.visit(ctx, p)
+	}
+	f.trace.printf("%s starts on %s with the seeds %v", p, p.host, p.seeds)
 	return p
 }
 
 // successor returns a slot's next process, with its name and host. f.mu must be
 // held.
 func (f *fleet) successor(slot int) *process {
-	p := &process{slot: slot, name: fmt.Sprint("m", slot), host: firstHostOf(slot)}
+	p := &process{role: keeper, slot: slot, name: fmt.Sprint("m", slot), host: firstHostOf(slot), started: time.Now()}
+	if slot < 0 {
+		p.role, p.name = f.plan.role, fmt.Sprint(f.plan.role, -slot)
+	}
 	before := f.latest[slot]
 	if before == nil {
 		return p
@@ -104,36 +121,13 @@ func (f *fleet) successor(slot int) *process {
 	return p
 }
 
-// firstHostOf returns a slot's host in the first deploy.
-func firstHostOf(slot int) string { return fmt.Sprint("host", slot) }
-
-// fixedSeeds returns the addresses that a slot's next process gets as seeds.
-// f.mu must be held.
-func (f *fleet) fixedSeeds(slot int) (seeds []string) {
-	hosts := 0
-	switch f.plan.seeds {
-	case allHosts:
-		hosts = f.plan.size
-	case twoHosts:
-		hosts = 2
-	case firstHost:
-		hosts = min(slot, 1)
-	case atStart:
-		for _, p := range f.running {
-			seeds = append(seeds, p.addr)
-		}
-	}
-	for i := range hosts {
-		seeds = append(seeds, f.hosts.addr(firstHostOf(i)))
-	}
-	return seeds
-}
-
 func (f *fleet) environment(ctx context.Context, p *process) environment {
+	conf := f.config(ctx, p.host, p.name, &p.log)
+	conf.StrictBootstrap = f.plan.strict
 	return environment{
-		program: f.plan.program, conf: f.config(ctx, p), seeds: f.source(p), localStates: &f.localStates,
+		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), localStates: &f.localStates,
 		created: func(list *memberlist.Memberlist) {
-			nodetest.Parts(list).Resolver.System = f.registry.resolve
+			nodetest.Parts(list).Resolver.System = f.dns.resolverOf(p.host)
 			p.list.Store(list)
 		},
 		answersJoin: func() { f.answersJoin(p) },
@@ -141,10 +135,11 @@ func (f *fleet) environment(ctx context.Context, p *process) environment {
 	}
 }
 
-func (f *fleet) config(ctx context.Context, p *process) *memberlist.Config {
-	conf := f.hosts.config(ctx, p.host)
-	conf.Name = p.name
-	conf.StrictBootstrap = f.plan.strict
+// config returns the settings that all nodes share.
+func (f *fleet) config(ctx context.Context, host, name string, logs *logWatch) *memberlist.Config {
+	conf := f.hosts.config(ctx, host)
+	conf.Name = name
+	conf.LogOutput, conf.Logger = nil, log.New(logs, fmt.Sprint("    ", name, " "), 0)
 	conf.EnableCompression = false // the bulk consists of zeros
 	if f.plan.labeled {
 		conf.Label = "kv"
@@ -152,20 +147,7 @@ func (f *fleet) config(ctx context.Context, p *process) *memberlist.Config {
 	if f.plan.noPushPull {
 		conf.PushPullInterval = 0
 	}
-	if *logNodes {
-		conf.LogOutput, conf.Logger = nil, log.New(f.trace, fmt.Sprint("    ", p, " "), 0)
-	}
 	return conf
-}
-
-func (f *fleet) source(p *process) discover.Source {
-	switch f.plan.seeds {
-	case fromAPI:
-		return f.registry.ask
-	case fromDNS:
-		return discover.Static(serviceName)
-	}
-	return discover.Static(p.seeds...)
 }
 
 // stop ends a process.
@@ -177,6 +159,7 @@ func (f *fleet) stop(p *process, how exit) {
 	}
 	p.stop(how == leave)
 	p.cancel()
+	f.dns.remove(p.host)
 	f.registry.remove(p.addr)
 	if f.plan.newAddress {
 		f.hosts.giveUp(p.host)

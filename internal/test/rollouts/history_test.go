@@ -2,8 +2,6 @@ package rollouts
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -34,12 +32,12 @@ func play(t *testing.T, p plan, script func(*history), all *summary) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &history{t: t, plan: p, claims: new(claims)}
 		h.fleet = newFleet(t, p, h.endSender)
-		h.checker = &checker{fleet: h.fleet}
+		h.checker = newChecker(h.fleet)
 		script(h)
 		o := h.checker.finish()
 		all.add(o)
-		if faults := o.faults(); len(faults) > 0 {
-			t.Error(strings.Join(faults, "; "))
+		for _, fault := range o.faults {
+			t.Error(fault)
 		}
 		if t.Failed() {
 			t.Logf("plan:\n%s\nsteps:\n%s", p, h.fleet.trace)
@@ -47,50 +45,40 @@ func play(t *testing.T, p plan, script func(*history), all *summary) {
 	})
 }
 
-// deploy starts the first cluster, and waits until all members list each other.
-func (h *history) deploy() {
-	h.startAll(0, h.plan.size)
-	h.await("the first members do not meet", func() bool {
-		return !slices.ContainsFunc(h.fleet.processes(), func(p *process) bool { return p.list.Load().NumMembers() < h.plan.size })
-	})
-}
-
-// deployAndRoll starts a cluster, fills it, and replaces its members under writes.
-func (h *history) deployAndRoll() {
+// deployAndChange starts a cluster, fills it, and makes the plan's change.
+func (h *history) deployAndChange() {
 	h.deploy()
 	if h.checker.hasHalted() {
 		return
 	}
 	h.sleep(h.plan.Age)
 	h.fill()
-	defer h.startClients()()
-	time.Sleep(2 * time.Second) // for the first writes
-	h.checker.resetCosts()
-	h.claims.planExit(1 + h.fleet.rand.IntN(h.plan.size))
-	if h.plan.firewall {
-		h.raiseFirewall()
+	switch h.plan.change {
+	case roll:
+		h.rollUnderWrites()
+	case restart:
+		h.restartAll()
+	case shrink:
+		h.scaleDown()
 	}
-	if h.plan.strategy == grow {
-		h.startAll(h.plan.size, h.plan.width)
-	}
-	for range h.plan.rollouts {
-		h.rollOut()
-	}
-	h.claims.planExit(0)
-	h.claims.awaitRepair()
-	time.Sleep(time.Second) // for the pull that follows the last join
 }
 
 // fill writes the bulk, and waits until it is stable.
 func (h *history) fill() {
-	writers := h.fleet.processes()
-	if h.plan.store == clusterMap { // a Delegate's store does not gossip the bulk
-		writers = writers[:1]
+	h.writeBulk(h.fleet.keepers())
+	if !await(2*patience, func() bool { return common(h.fleet.keepers()).has(bulk) }) {
+		h.t.Error("the data does not spread")
 	}
+	h.checker.require(only(bulk))
+}
+
+func (h *history) writeBulk(writers []*process) {
 	for _, p := range writers {
 		must(p.write(bulk))
+		if h.plan.store == clusterMap { // only a Delegate's store does not spread it
+			return
+		}
 	}
-	h.await("the data does not spread", func() bool { return h.checker.settle().has(bulk) })
 }
 
 // startClients writes to random serving members until stop is called.
@@ -111,29 +99,15 @@ func (h *history) startClients() (stop func()) {
 	}
 }
 
-// raiseFirewall separates the running processes from later ones for firewallTime.
-func (h *history) raiseFirewall() {
-	var old []string
-	for _, p := range h.fleet.processes() {
-		old = append(old, p.host)
-	}
-	h.fleet.hosts.setFirewall(old)
-	h.fleet.trace.printf("a firewall separates new hosts from the old ones")
-	time.AfterFunc(firewallTime, func() {
-		h.fleet.hosts.setFirewall(nil)
-		h.fleet.trace.printf("the firewall is removed")
-	})
-}
-
 // sleep waits for a time of the schedule.
 func (h *history) sleep(d time.Duration) { time.Sleep(about(h.fleet.rand, d)) }
 
-// await waits for a condition, and otherwise reports a failure.
-func (h *history) await(failure string, condition func() bool) {
-	for end := time.Now().Add(2 * patience); !condition(); time.Sleep(time.Second) {
+// await waits for a condition, and reports whether it has come true in time.
+func await(limit time.Duration, condition func() bool) bool {
+	for end := time.Now().Add(limit); !condition(); time.Sleep(time.Second) {
 		if time.Now().After(end) {
-			h.t.Error(failure)
-			return
+			return false
 		}
 	}
+	return true
 }

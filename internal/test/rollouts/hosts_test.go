@@ -2,9 +2,7 @@ package rollouts
 
 import (
 	"context"
-	"fmt"
-	"net"
-	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -19,29 +17,56 @@ import (
 type hosts struct {
 	bed  *testbed.Bed
 	plan network
+	ipv6 reach
 
-	mu     sync.Mutex
-	silent []string // have been given up
-	walled []string // are behind the firewall
+	mu        sync.Mutex
+	all       []string             // the hosts that have an address
+	silent    []string             // have been given up
+	walled    []string             // are behind the firewall
+	bridges   []string             // reach both sides of it
+	sidecarAt map[string]time.Time // when a host's sidecar has started, by the inner address
 }
 
-func newHosts(t *testing.T, plan network) *hosts {
-	h := &hosts{bed: testbed.New(t), plan: plan}
+func newHosts(t *testing.T, plan network, ipv6 reach) *hosts {
+	h := &hosts{bed: testbed.New(t), plan: plan, ipv6: ipv6, sidecarAt: make(map[string]time.Time)}
 	h.bed.SetAll(memberlisttest.Conditions{Latency: plan.Link.Latency, Jitter: plan.Link.Latency / 4, Loss: plan.loss})
 	return h
 }
 
-// addr returns the address of a host's node.
-func (h *hosts) addr(host string) string { return outerAddr(h.bed.Addr(host)).String() }
+// addr returns the address of a host's node. The host is up from then on.
+func (h *hosts) addr(host string) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !slices.Contains(h.all, host) {
+		h.all = append(h.all, host)
+		_ = h.bed.Transport(host).Shutdown() // only a known address is subject to partitions
+		h.partition()
+	}
+	return outerAddr(h.bed.Addr(host)).String()
+}
 
 // config attaches a node to the network. Its transport works until ctx is done.
 func (h *hosts) config(ctx context.Context, host string) *memberlist.Config {
 	h.bed.SetLine(host, memberlisttest.Line{Up: h.plan.Link.rate, Down: h.plan.Link.rate})
 	conf := h.bed.LANConfig(host)
-	transport := ownIP{conf.Transport.(*memberlisttest.Transport), make(chan *memberlist.Packet)}
-	go transport.forwardPackets(ctx)
-	conf.Transport = transport
+	t := transport{conf.Transport.(*memberlisttest.Transport), h, h.bed.Addr(host), make(chan *memberlist.Packet)}
+	go t.forwardPackets(ctx)
+	conf.Transport = t
 	return conf
+}
+
+// startSidecar refuses a host's streams for the time in the plan.
+func (h *hosts) startSidecar(host string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.sidecarAt[h.bed.Addr(host)] = time.Now().Add(h.plan.Sidecar)
+}
+
+// sidecarRefuses reports whether the sidecar at an inner address is still starting.
+func (h *hosts) sidecarRefuses(addr string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return time.Now().Before(h.sidecarAt[addr])
 }
 
 // giveUp records that no process will run on a host again.
@@ -62,66 +87,31 @@ func (h *hosts) setFirewall(walled []string) {
 	h.partition()
 }
 
-// partition applies silent and walled. h.mu must be held.
-func (h *hosts) partition() { h.bed.Partition(h.silent, h.walled) }
-
-// ownIP translates between the in-memory network, whose nodes differ in their
-// ports, and addresses that differ in their IP.
-type ownIP struct {
-	*memberlisttest.Transport
-	packets chan *memberlist.Packet
+func (h *hosts) hasFirewall() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.walled) > 0
 }
 
-// gossipPort is the port of all outer addresses: the default one.
-const gossipPort = 7946
-
-func outerAddr(inner string) netip.AddrPort {
-	port := netip.MustParseAddrPort(inner).Port()
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(port >> 8), byte(port), 1}), gossipPort)
+// addBridge exempts a host from the firewall.
+func (h *hosts) addBridge(host string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.bridges = append(h.bridges, host)
+	h.partition()
 }
 
-func innerAddr(outer string) string {
-	ip := netip.MustParseAddrPort(outer).Addr()
-	if ip.IsLoopback() { // the remote address of a stream
-		return outer
+// partition applies silent, walled and bridges. h.mu must be held.
+func (h *hosts) partition() {
+	if len(h.silent)+len(h.walled) == 0 {
+		h.bed.Heal()
+		return
 	}
-	return fmt.Sprint("127.0.0.1:", int(ip.As4()[1])<<8|int(ip.As4()[2]))
+	inside := append(without(h.walled, h.silent), h.bridges...)
+	outside := without(h.all, slices.Concat(h.walled, h.silent))
+	h.bed.Partition(h.silent, inside, outside)
 }
 
-func (t ownIP) forwardPackets(ctx context.Context) {
-	for {
-		select {
-		case p := <-t.Transport.PacketCh():
-			p.From = net.UDPAddrFromAddrPort(outerAddr(p.From.String()))
-			select {
-			case t.packets <- p:
-			case <-ctx.Done():
-			}
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-func (t ownIP) PacketCh() <-chan *memberlist.Packet { return t.packets }
-
-func (t ownIP) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	ip, port, err := t.Transport.FinalAdvertiseAddr("", 0)
-	return outerAddr(fmt.Sprint(ip, ":", port)).Addr().AsSlice(), gossipPort, err
-}
-
-func (t ownIP) WriteTo(b []byte, to string) (time.Time, error) {
-	return t.Transport.WriteTo(b, innerAddr(to))
-}
-
-func (t ownIP) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
-	return t.WriteTo(b, to.Addr)
-}
-
-func (t ownIP) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
-	return t.Transport.DialTimeout(innerAddr(to), timeout)
-}
-
-func (t ownIP) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	return t.DialTimeout(to.Addr, timeout)
+func without(all, some []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(some, s) })
 }

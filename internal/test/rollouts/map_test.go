@@ -8,6 +8,8 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 )
 
+const mapName = "data"
+
 // mapReplica is a map of package cluster, with a key for each write.
 type mapReplica struct {
 	environment
@@ -19,7 +21,7 @@ func newMapReplica(env environment) *mapReplica {
 	m := &mapReplica{environment: env}
 	m.conf.Merge = m
 	m.node = cluster.New(m.conf, cluster.Options{Seeds: m.seeds, Created: m.created})
-	m.data = cluster.OpenMap[[]byte](m.node, "data")
+	m.data = cluster.OpenMap[[]byte](m.node, mapName)
 	return m
 }
 

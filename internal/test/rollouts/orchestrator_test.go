@@ -1,11 +1,10 @@
 package rollouts
 
-// This file starts, stops and replaces members.
+// This file starts and stops processes.
 
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 )
@@ -17,14 +16,12 @@ func (h *history) start(slot int) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for {
-		p := h.fleet.launch(slot, h.checker.settle())
-		if p.required.has(bulk) {
-			h.fleet.registry.beginOutage()
-		}
+		p := h.launch(slot)
 		err := p.start(ctx)
 		if err == nil {
 			h.checker.ready(p, time.Since(begun))
 			p.isReady.Store(true)
+			time.Sleep(h.plan.Sidecar - time.Since(p.started)) // the sidecar has a readiness probe, too
 			return
 		}
 		if ctx.Err() != nil {
@@ -37,13 +34,28 @@ func (h *history) start(slot int) {
 	}
 }
 
-// startAll starts n processes within 200 ms, and waits for them.
-func (h *history) startAll(firstSlot, n int) {
+// launch creates the next process of a slot.
+func (h *history) launch(slot int) *process {
+	h.checker.settle()
+	isFirst := h.fleet.inSlot(slot) == nil && slot < h.plan.size
+	p := h.fleet.launch(slot)
+	h.checker.launched(p)
+	switch {
+	case !isFirst:
+		h.fleet.registry.beginOutage()
+	case h.plan.disk && p.role == keeper && h.plan.isSeed(slot):
+		go h.restoreFromDisk(p)
+	}
+	return p
+}
+
+// startAll starts a process in each slot within some time, and waits for them.
+func (h *history) startAll(slots []int, within time.Duration) {
 	var starts sync.WaitGroup
-	for i := range n {
+	for _, slot := range slots {
 		starts.Go(func() {
-			time.Sleep(upTo(h.fleet.rand, 200*ms))
-			h.start(firstSlot + i)
+			time.Sleep(upTo(h.fleet.rand, within))
+			h.start(slot)
 		})
 	}
 	starts.Wait()
@@ -52,81 +64,4 @@ func (h *history) startAll(firstSlot, n int) {
 func (h *history) stop(p *process, how exit) {
 	h.checker.settle()
 	h.fleet.stop(p, how)
-}
-
-// rollOut replaces each member once, unless the rollout halts.
-func (h *history) rollOut() {
-	step, width := h.stopThenStart, 1
-	if h.plan.strategy == surge {
-		step, width = h.startThenStop, h.plan.width
-	}
-	var steps sync.WaitGroup
-	turns := make(chan struct{}, width)
-	h.pause()
-	for _, slot := range h.slots() {
-		turns <- struct{}{}
-		old := h.claims.claim(func() *process { return h.fleet.inSlot(slot) })
-		if h.checker.hasHalted() {
-			break
-		}
-		steps.Go(func() {
-			step(old)
-			<-turns
-		})
-	}
-	steps.Wait()
-}
-
-// slots returns the members' slots in the order of a rollout.
-func (h *history) slots() []int {
-	n := h.plan.size
-	if h.plan.strategy == grow {
-		n += h.plan.width
-	}
-	slots := make([]int, n)
-	for i := range slots {
-		slots[i] = i
-	}
-	if h.plan.reverse {
-		slices.Reverse(slots)
-	}
-	return slots
-}
-
-func (h *history) stopThenStart(old *process) {
-	h.stop(old, h.plan.stop)
-	h.sleep(h.plan.Down)
-	h.start(old.slot)
-	h.pause()
-}
-
-func (h *history) startThenStop(old *process) {
-	h.sleep(h.plan.Down)
-	h.start(old.slot)
-	h.pause()
-	if !h.checker.hasHalted() {
-		h.stop(old, h.plan.stop)
-	}
-}
-
-// pause waits between two steps, and until no member is missing.
-func (h *history) pause() {
-	h.sleep(h.plan.Pause)
-	h.claims.awaitRepair()
-}
-
-// endSender is called when a process answers a join. If the plan says so, the
-// process exits during the transfer, and is replaced.
-func (h *history) endSender(p *process) {
-	if h.plan.senderExit == "" || !h.claims.claimSender(p, h.fleet.serving()) {
-		return
-	}
-	transfer := min(h.plan.Encoding+h.plan.Link.transferTime(h.plan.bytes), 5*time.Second)
-	go func() {
-		defer h.claims.repaired()
-		time.Sleep(upTo(h.fleet.rand, transfer))
-		h.stop(p, h.plan.senderExit)
-		h.sleep(h.plan.Down)
-		h.start(p.slot)
-	}()
 }

@@ -13,22 +13,33 @@ import (
 // A process is one run of the program.
 type process struct {
 	replica
-	slot       int // the same for a member and its replacements
+	role       role
+	slot       int // the same for a member and its replacements; negative unless it is a keeper
 	name, host string
 	addr       string
-	seeds      []string // if they are fixed addresses
-	isExpected bool     // its predecessor had this name and address, and has not left
-	required   writeSet // the stable writes at its start
+	seeds      []string // the hosts, if they are fixed
+	started    time.Time
+	isExpected bool // its predecessor had this name and address, and has not left
 
-	list    atomic.Pointer[memberlist.Memberlist]
-	cancel  context.CancelFunc
-	isReady atomic.Bool
-	exited  atomic.Value // an exit, from the moment when the process is told to end
+	list      atomic.Pointer[memberlist.Memberlist]
+	cancel    context.CancelFunc
+	log       logWatch
+	isReady   atomic.Bool
+	isVisited atomic.Bool
+	exited    atomic.Value // an exit, from the moment when the process is told to end
 }
 
 func (p *process) String() string { return fmt.Sprint(p.name, "@", p.addr) }
 
 func (p *process) isExiting() bool { return p.exited.Load() != nil }
+
+// memberAddrs returns the addresses of the members that the process lists.
+func (p *process) memberAddrs() (addrs []string) {
+	for _, member := range p.list.Load().Members() {
+		addrs = append(addrs, member.Address())
+	}
+	return addrs
+}
 
 // serves reports whether the process takes requests.
 func (p *process) serves() bool { return p.isReady.Load() && !p.isExiting() }
@@ -48,6 +59,7 @@ type replica interface {
 // environment is what a replica gets from its surroundings.
 type environment struct {
 	program
+	role  role
 	conf  *memberlist.Config
 	seeds discover.Source
 
@@ -61,7 +73,7 @@ type environment struct {
 const leaveTimeout = 5 * time.Second
 
 func newReplica(env environment) replica {
-	if env.store == clusterMap {
+	if env.store == clusterMap && env.role == keeper {
 		return newMapReplica(env)
 	}
 	return newDelegateReplica(env)

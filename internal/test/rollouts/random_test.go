@@ -17,8 +17,8 @@ var (
 // playSeeds runs a script for the plans of n seeds, unless the flags select
 // others, and logs their summary.
 func playSeeds(t *testing.T, n int, planOf func(seed uint64) plan, script func(*history)) *summary {
-	var all summary
-	playSeed := func(t *testing.T, seed uint64) { play(t, planOf(seed), script, &all) }
+	all := newSummary()
+	playSeed := func(t *testing.T, seed uint64) { play(t, planOf(seed), script, all) }
 	n = cmp.Or(*numHistories, n)
 	if *firstHistory == 0 {
 		longtest.ForEachSeed(t, n, playSeed)
@@ -27,8 +27,8 @@ func playSeeds(t *testing.T, n int, planOf func(seed uint64) plan, script func(*
 			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playSeed(t, seed) })
 		}
 	}
-	t.Log(&all)
-	return &all
+	t.Log(all)
+	return all
 }
 
 func TestRandomRollouts(t *testing.T) {
@@ -39,15 +39,15 @@ func TestRandomRollouts(t *testing.T) {
 		strict    bool
 		histories int
 	}{
-		{"delegate", delegateStore, false, longtest.Pick(12, 200)},
-		{"map", clusterMap, false, longtest.Pick(3, 30)},
-		{"strict delegate", delegateStore, true, longtest.Pick(5, 80)},
+		{"delegate", delegateStore, false, longtest.Pick(10, 130)},
+		{"map", clusterMap, false, longtest.Pick(3, 20)},
+		{"strict delegate", delegateStore, true, longtest.Pick(7, 80)},
 		{"strict map", clusterMap, true, longtest.Pick(2, 15)},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			planOf := func(seed uint64) plan { return drawPlan(seed, test.store, test.strict) }
-			playSeeds(t, test.histories, planOf, (*history).deployAndRoll)
+			playSeeds(t, test.histories, planOf, (*history).deployAndChange)
 		})
 	}
 }

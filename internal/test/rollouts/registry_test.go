@@ -3,8 +3,6 @@ package rollouts
 import (
 	"context"
 	"math/rand/v2"
-	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -72,23 +70,17 @@ func (r *registry) beginOutage() {
 	r.failsUntil = time.Now().Add(r.plan.Outage)
 }
 
-// resolve is a node's resolver. All nodes share its cache, which also keeps the
-// answer that the name does not exist.
-func (r *registry) resolve(_ context.Context, _, host string) (ips []netip.Addr, err error) {
+// lookUp returns the DNS answer for serviceName. All nodes share its cache, which
+// also keeps an empty answer.
+func (r *registry) lookUp() (addrs []string, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	if now.Before(r.failsUntil) {
-		return nil, &net.DNSError{Name: host, Err: "server misbehaving", IsTemporary: true}
+		return nil, false
 	}
 	if !now.Before(r.cachedUntil) {
 		r.cached, r.cachedUntil = r.addresses(), now.Add(r.plan.TTL)
 	}
-	if len(r.cached) == 0 {
-		return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
-	}
-	for _, addr := range r.cached {
-		ips = append(ips, netip.MustParseAddrPort(addr).Addr())
-	}
-	return ips, nil
+	return r.cached, true
 }

@@ -10,53 +10,65 @@ import (
 
 // A summary adds up the outcomes of several histories.
 type summary struct {
-	histories, incomplete, lost, hung int
-	exceptions                        map[exception]int
+	histories  int
+	faults     map[invariant]int
+	exceptions map[exception]int
+	costs      map[change]cost // of the histories in which no exception has applied
+}
 
-	// These are from the histories in which no exception has applied.
-	waits       []time.Duration
-	localStates int
+func newSummary() *summary {
+	return &summary{faults: make(map[invariant]int), exceptions: make(map[exception]int), costs: make(map[change]cost)}
 }
 
 func (s *summary) add(o outcome) {
 	s.histories++
-	s.incomplete += count(o.incomplete != "")
-	s.lost += count(o.lost > 0)
-	s.hung += count(o.hang != "")
-	if o.exception == none {
-		s.waits, s.localStates = append(s.waits, o.waits...), s.localStates+o.localStates
+	for broken := range o.faults {
+		s.faults[broken]++
+	}
+	if o.exception != none {
+		s.exceptions[o.exception]++
 		return
 	}
-	if s.exceptions == nil {
-		s.exceptions = make(map[exception]int)
+	for change, c := range o.costs {
+		sum := s.costs[change]
+		s.costs[change] = cost{append(sum.waits, c.waits...), sum.localStates + c.localStates}
 	}
-	s.exceptions[o.exception]++
 }
 
-func count(b bool) int {
-	if b {
-		return 1
+// String returns lines that begin with "summary", in a fixed order, so that grep
+// and diff compare two versions of the library.
+func (s *summary) String() string {
+	lines := []string{fmt.Sprint(s.histories, " histories")}
+	for _, broken := range []invariant{isComplete, keepsWrites, starts, handsOver} {
+		lines = append(lines, fmt.Sprintf("fault in %d: %s", s.faults[broken], broken))
 	}
-	return 0
+	for _, e := range slices.Sorted(maps.Keys(s.exceptions)) {
+		lines = append(lines, fmt.Sprintf("exception in %d: %s", s.exceptions[e], e))
+	}
+	for _, change := range []change{deploy, restart, roll} {
+		if c := s.costs[change]; len(c.waits) > 0 {
+			lines = append(lines, fmt.Sprintf("%s: %s", change, c))
+		}
+	}
+	return "summary: " + strings.Join(lines, "\nsummary: ")
+}
+
+// A cost is what the starts of keepers take.
+type cost struct {
+	waits       []time.Duration // from each start until ready
+	localStates int             // calls of LocalState
 }
 
 // wait returns a percentile of the time until ready.
-func (s *summary) wait(percent int) time.Duration {
-	if len(s.waits) == 0 {
+func (c cost) wait(percent int) time.Duration {
+	if len(c.waits) == 0 {
 		return 0
 	}
-	slices.Sort(s.waits)
-	return s.waits[(len(s.waits)-1)*percent/100].Round(100 * time.Microsecond)
+	slices.Sort(c.waits)
+	return c.waits[(len(c.waits)-1)*percent/100].Round(100 * time.Microsecond)
 }
 
-func (s *summary) String() string {
-	var text strings.Builder
-	fmt.Fprintf(&text, "summary of %d histories: %d with a ready member that lacks writes, %d with a loss, %d hang\n",
-		s.histories, s.incomplete, s.lost, s.hung)
-	fmt.Fprintf(&text, "%d starts: ready after %v (median), %v (p90), %v (p99), %v (worst); %.2f calls of LocalState per start",
-		len(s.waits), s.wait(50), s.wait(90), s.wait(99), s.wait(100), float64(s.localStates)/float64(max(len(s.waits), 1)))
-	for _, e := range slices.Sorted(maps.Keys(s.exceptions)) {
-		fmt.Fprintf(&text, "\nexception in %d: %s", s.exceptions[e], e)
-	}
-	return text.String()
+func (c cost) String() string {
+	return fmt.Sprintf("%d starts, ready after %v (median), %v (p90), %v (p99), %v (worst); %.2f calls of LocalState per start",
+		len(c.waits), c.wait(50), c.wait(90), c.wait(99), c.wait(100), float64(c.localStates)/float64(len(c.waits)))
 }

@@ -1,10 +1,12 @@
 package rollouts
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,4 +34,21 @@ func (t *trace) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.text.String()
+}
+
+// A logWatch reads the log of a node.
+type logWatch struct {
+	trace     *trace
+	hasWarned atomic.Bool // Leave has warned of a loss
+}
+
+func (w *logWatch) Write(line []byte) (int, error) {
+	isWarning := bytes.Contains(line, []byte("may be lost"))
+	if isWarning {
+		w.hasWarned.Store(true)
+	}
+	if isWarning || *logNodes {
+		return w.trace.Write(line)
+	}
+	return len(line), nil
 }

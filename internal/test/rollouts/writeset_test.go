@@ -12,6 +12,12 @@ const (
 // A writeSet is a set of writes, which are numbered from 0 to maxWrites-1.
 type writeSet [maxWrites / 64]uint64
 
+// only returns the set of one write.
+func only(n int) (s writeSet) {
+	s.add(n)
+	return s
+}
+
 func (s *writeSet) add(n int) { s[n/64] |= 1 << (n % 64) }
 
 func (s writeSet) has(n int) bool { return s[n/64]&(1<<(n%64)) != 0 }

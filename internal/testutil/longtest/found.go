@@ -14,9 +14,6 @@ var found = map[string][]uint64{
 		240788436, // the model let a paused node of the reference declare its members dead
 		1199,      // the model missed a process that left within a second of its start
 	},
-	"TestRandomRollouts/delegate": {
-		50856, // the retry of a join filled a new process with a state from before its start
-	},
 	"TestRandomClustersStaySeparate": {
 		10696364538842606278, // the trust in a failed member's name lasted too long
 	},
