@@ -39,7 +39,6 @@ func (h *hosts) addr(host string) string {
 	defer h.mu.Unlock()
 	if !slices.Contains(h.all, host) {
 		h.all = append(h.all, host)
-		_ = h.bed.Transport(host).Shutdown() // only a known address is subject to partitions
 		h.partition()
 	}
 	return outerAddr(h.bed.Addr(host)).String()

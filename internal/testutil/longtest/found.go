@@ -14,6 +14,12 @@ var found = map[string][]uint64{
 		240788436, // the model let a paused node of the reference declare its members dead
 		1199,      // the model missed a process that left within a second of its start
 	},
+	"TestRandomRollouts/strict_delegate": {
+		1242, // seeds that had never joined each other started two clusters at once
+	},
+	"TestRandomRollouts/strict_map": {
+		1001, // a waiting member took a visitor's empty map for complete
+	},
 	"TestRandomClustersStaySeparate": {
 		10696364538842606278, // the trust in a failed member's name lasted too long
 	},
