@@ -79,7 +79,7 @@ func (m *Machine) strictReason() error {
 	if !m.isStrict {
 		return nil
 	}
-	reason := m.survey.seedsReason()
+	reason := m.survey.seedsReason(m.isLate())
 	switch failure := m.facts.Source.Failure; {
 	case failure != nil:
 		reason = fmt.Errorf("waits for the source of its seeds: %w", failure)
@@ -96,7 +96,7 @@ func (m *Machine) strictReason() error {
 
 // seedsReason returns what the user must know about the seeds that keep the node
 // waiting, or nil. The text follows "this node".
-func (s *survey) seedsReason() error {
+func (s *survey) seedsReason(isLate bool) error {
 	if texts, err := s.unresolved(); err != nil {
 		return fmt.Errorf("cannot resolve the seeds %s: check their names, and remove those that are gone for good (%w)", list(texts), err)
 	} else if len(texts) > 0 {
@@ -107,8 +107,11 @@ func (s *survey) seedsReason() error {
 		return withCause(reason, awaited[0].answer.Err)
 	}
 	if s.onlyWaits {
-		return fmt.Errorf("is no seed, and waits for a cluster at the seeds %s: only a node that keeps the state and is among its own seeds "+
-			"starts one, so if there is none, add %v to the seeds of all members", list(s.texts()), s.self)
+		reason := fmt.Errorf("is not among its own seeds, and waits for a cluster at %s", list(s.texts()))
+		if isLate {
+			reason = fmt.Errorf("%w: if none of them keeps the state and lists itself, add %v to the seeds of all members", reason, s.self)
+		}
+		return reason
 	}
 	if running := s.where((*peer).onlyAcks); len(running) > 0 {
 		return fmt.Errorf("waits for the seeds %s, which answer pings but refuse connections: check the sidecars and firewalls on both sides", listPeers(running))
