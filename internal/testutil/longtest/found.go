@@ -19,6 +19,7 @@ var found = map[string][]uint64{
 	},
 	"TestRandomRollouts/strict_map": {
 		1001, // a waiting member took a visitor's empty map for complete
+		1092, // after a partition, a member did not fetch again from those that had been new
 	},
 	"TestRandomClustersStaySeparate": {
 		10696364538842606278, // the trust in a failed member's name lasted too long
