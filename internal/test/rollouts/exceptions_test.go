@@ -29,6 +29,9 @@ const (
 	// write may be lost.
 	stopped exception = "the rollout has stopped, because no seed has the data"
 
+	// Only a keeper that is among its own seeds starts a strict cluster.
+	noFounder exception = "each keeper has called Join for the last time before the registry listed it"
+
 	// Without StrictBootstrap, a first start can form several clusters.
 	apart exception = "the program calls Join only until it has a member, and forms two clusters"
 
@@ -63,7 +66,11 @@ func excuseMissing(plan plan, p *process, missing writeSet, holders []*process, 
 }
 
 // excuseHang returns why a process may never get the holders' data.
-func excuseHang(plan plan, p *process, holders []*process) exception {
+func excuseHang(plan plan, p *process, holders, keepers []*process) exception {
+	mayFound := func(k *process) bool { return k.serves() || !k.isUnlisted.Load() }
+	if plan.strict && plan.joinLoop && !slices.ContainsFunc(keepers, mayFound) {
+		return noFounder
+	}
 	if plan.strict && len(holders) > 0 && !leadsTo(plan, p, holders) && !isSought(plan, p, holders) {
 		return stopped
 	}

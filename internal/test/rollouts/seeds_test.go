@@ -3,7 +3,9 @@ package rollouts
 // This file says which seeds a process gets.
 
 import (
+	"context"
 	"fmt"
+	"slices"
 
 	"github.com/memberlist/memberlist/discover"
 )
@@ -57,7 +59,11 @@ func (p plan) fixedSeeds(slot int, running []*process) (hosts []string) {
 func (f *fleet) source(p *process) discover.Source {
 	switch f.plan.seeds {
 	case fromAPI:
-		return f.registry.ask
+		return func(ctx context.Context) ([]string, error) {
+			addrs, err := f.registry.ask(ctx)
+			p.isUnlisted.Store(!slices.Contains(addrs, p.addr))
+			return addrs, err
+		}
 	case fromDNS:
 		return discover.Static(serviceName)
 	}
