@@ -33,6 +33,7 @@ type Settings struct {
 	PacketSize                     int
 	BroadcastRate                  int  // the reference has no such setting
 	GossipNodes, HandoffQueueDepth int  // 0 means the default
+	RetransmitMult                 int  // 0 means the default
 	NoStreamPings                  bool // Config.DisableTcpPings
 	NamesRequired                  bool // Config.RequireNodeNames
 

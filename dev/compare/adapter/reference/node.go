@@ -92,6 +92,7 @@ func configOf(s harness.Settings) *memberlist.Config {
 	c.GossipToTheDeadTime, c.TCPTimeout = s.GossipToTheDead, s.Stream
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = s.SuspicionMult, s.SuspicionMaxTimeoutMult
 	c.GossipNodes, c.HandoffQueueDepth = cmp.Or(s.GossipNodes, c.GossipNodes), cmp.Or(s.HandoffQueueDepth, c.HandoffQueueDepth)
+	c.RetransmitMult = cmp.Or(s.RetransmitMult, c.RetransmitMult)
 	return c
 }
 

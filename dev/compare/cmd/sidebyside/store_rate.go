@@ -14,20 +14,24 @@ import (
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
-// tunings are the settings that each library may choose from. All keep the size
-// of packets, which the network decides, and the transmissions of a broadcast.
-var tunings = map[harness.Kind][]Tuning{
-	harness.Ours: {{BroadcastRate: 16 << 20}, {BroadcastRate: 32 << 20}},
-	harness.Reference: {
-		{GossipInterval: time.Millisecond, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
-		{GossipInterval: time.Millisecond / 4, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
-		{GossipInterval: time.Millisecond / 20, GossipNodes: 4, HandoffQueueDepth: 64 << 10},
-	},
+// tunings are the settings that each library may choose from. All keep the size of
+// packets, which the network decides.
+type tunings map[harness.Kind][]Tuning
+
+// fastReference has the fewest transmissions with which the reference passes a trial.
+var fastReference = []Tuning{
+	{GossipInterval: time.Millisecond, GossipNodes: 4, HandoffQueueDepth: 64 << 10, RetransmitMult: 3},
+	{GossipInterval: time.Millisecond / 4, GossipNodes: 4, HandoffQueueDepth: 64 << 10, RetransmitMult: 3},
 }
 
+var (
+	forRate    = tunings{harness.Ours: {{BroadcastRate: 16 << 20, RetransmitMult: 2}}, harness.Reference: fastReference}
+	forLatency = tunings{harness.Ours: {{BroadcastRate: 4 << 20}, {BroadcastRate: 8 << 20}}, harness.Reference: fastReference}
+)
+
 // setups returns a Setup for each tuning of a library.
-func (r storeRow) setups(library harness.Kind, compress bool) (all []Setup) {
-	for _, tuning := range tunings[library] {
+func (r storeRow) setups(from tunings, library harness.Kind, compress bool) (all []Setup) {
+	for _, tuning := range from[library] {
 		all = append(all, Setup{Library: library, Compress: compress, ClusterSize: r.members, Loss: float64(r.loss) / 100, Tuning: tuning})
 	}
 	return all
@@ -38,7 +42,7 @@ func rateCells(_ *testing.T, r storeRow) (cells []string, err error) {
 	for _, compress := range []bool{true, false} {
 		var best [2]rateTrial
 		for i, library := range bothLibraries {
-			if best[i], err = highestTrial(r.setups(library, compress)); err != nil {
+			if best[i], err = highestTrial(r.setups(forRate, library, compress)); err != nil {
 				return nil, fmt.Errorf("%s: %w", library, err)
 			}
 		}
@@ -70,7 +74,7 @@ func latencyCells(_ *testing.T, r storeRow) (cells []string, err error) {
 	for _, compress := range []bool{true, false} {
 		var best [2]rateTrial
 		for i, library := range bothLibraries {
-			for j, s := range r.setups(library, compress) {
+			for j, s := range r.setups(forLatency, library, compress) {
 				trial, err := tryRate(s, rate)
 				if err != nil {
 					return nil, fmt.Errorf("%s: %w", library, err)

@@ -78,11 +78,12 @@ type Tuning struct {
 	HostTimeout                    time.Duration // only this library has it
 	GossipInterval, ProbeInterval  time.Duration
 	GossipNodes, HandoffQueueDepth int
+	RetransmitMult                 int
 }
 
 func (t Tuning) apply(c *harness.Settings) {
 	c.BroadcastRate, c.HostTimeout = t.BroadcastRate, t.HostTimeout
-	c.GossipNodes, c.HandoffQueueDepth = t.GossipNodes, t.HandoffQueueDepth
+	c.GossipNodes, c.HandoffQueueDepth, c.RetransmitMult = t.GossipNodes, t.HandoffQueueDepth, t.RetransmitMult
 	c.GossipInterval = cmp.Or(t.GossipInterval, c.GossipInterval)
 	if t.ProbeInterval > 0 {
 		c.ProbeInterval, c.ProbeTimeout = t.ProbeInterval, t.ProbeInterval/2
