@@ -88,10 +88,9 @@
 //     drops packets.
 //
 // In two further tables both libraries are tuned, with and without compression.
-// This library gets only a Config.BroadcastRate, of 16 or 32 MiB. The reference
-// gets a GossipNodes of 4, a deep queue, and a GossipInterval of 1, 0.25 or 0.05 ms.
-// The best result of each library counts, and each trial is logged. Each member is
-// a process. These tables need an idle computer, so -tables must name them.
+// docs/measurements.md lists the settings. The best result of each library counts,
+// and each trial is logged. Each member is a process. These tables need an idle
+// computer, so -tables must name them.
 //
 //   - rate: a cluster sustains a rate if it writes for 5 s, and half a second later
 //     all queues are empty and all members have all writes. The reference may miss
