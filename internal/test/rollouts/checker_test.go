@@ -129,7 +129,7 @@ func (c *checker) neverReady(p *process, reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	event := fmt.Sprintf("%s is not ready after %v: %v", p, patience, reason)
-	c.halt(event, excuseHang(c.fleet.plan, p, c.holders(c.required[p]), c.fleet.keepers()))
+	c.halt(event, excuseHang(c.fleet.plan, p, c.holders(c.required[p]), c.fleet.processes()))
 }
 
 // neverMeet checks invariant 3 for ready members that stay apart.

@@ -29,8 +29,9 @@ const (
 	// write may be lost.
 	stopped exception = "the rollout has stopped, because no seed has the data"
 
-	// Only a keeper that is among its own seeds starts a strict cluster.
-	noFounder exception = "each keeper has called Join for the last time before the registry listed it"
+	// A keeper starts a strict cluster only if it is among its own seeds, and their
+	// hosts are up.
+	noFounder exception = "each keeper's calls of Join lack its own address, or have that of a host that is gone"
 
 	// Without StrictBootstrap, a first start can form several clusters.
 	apart exception = "the program calls Join only until it has a member, and forms two clusters"
@@ -66,15 +67,27 @@ func excuseMissing(plan plan, p *process, missing writeSet, holders []*process, 
 }
 
 // excuseHang returns why a process may never get the holders' data.
-func excuseHang(plan plan, p *process, holders, keepers []*process) exception {
-	mayFound := func(k *process) bool { return k.serves() || !k.isUnlisted.Load() }
-	if plan.strict && plan.joinLoop && !slices.ContainsFunc(keepers, mayFound) {
+func excuseHang(plan plan, p *process, holders, running []*process) exception {
+	if plan.strict && plan.joinLoop && !slices.ContainsFunc(running, func(k *process) bool { return mayFound(plan, k, running) }) {
 		return noFounder
 	}
 	if plan.strict && len(holders) > 0 && !leadsTo(plan, p, holders) && !isSought(plan, p, holders) {
 		return stopped
 	}
 	return none
+}
+
+// mayFound reports whether p has a cluster, or may start one with the seeds that it
+// has passed to Join.
+func mayFound(plan plan, p *process, running []*process) bool {
+	addrs := p.fromAPI.Load()
+	if p.role != keeper || p.serves() || addrs == nil {
+		return p.role == keeper
+	}
+	isDown := func(addr string) bool {
+		return plan.goneSilent && !slices.ContainsFunc(running, func(other *process) bool { return other.addr == addr })
+	}
+	return slices.Contains(*addrs, p.addr) && !slices.ContainsFunc(*addrs, isDown)
 }
 
 // excuseApart returns why the ready members of a first start may never meet.

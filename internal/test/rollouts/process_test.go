@@ -21,13 +21,13 @@ type process struct {
 	started    time.Time
 	isExpected bool // its predecessor had this name and address, and has not left
 
-	list       atomic.Pointer[memberlist.Memberlist]
-	cancel     context.CancelFunc
-	log        logWatch
-	isReady    atomic.Bool
-	isVisited  atomic.Bool
-	isUnlisted atomic.Bool  // the API's latest answer to it lacks its address
-	exited     atomic.Value // an exit, from the moment when the process is told to end
+	list      atomic.Pointer[memberlist.Memberlist]
+	cancel    context.CancelFunc
+	log       logWatch
+	isReady   atomic.Bool
+	isVisited atomic.Bool
+	fromAPI   atomic.Pointer[[]string] // all addresses that it has got there; nil before the first answer
+	exited    atomic.Value             // an exit, from the moment when the process is told to end
 }
 
 func (p *process) String() string { return fmt.Sprint(p.name, "@", p.addr) }

@@ -61,7 +61,11 @@ func (f *fleet) source(p *process) discover.Source {
 	case fromAPI:
 		return func(ctx context.Context) ([]string, error) {
 			addrs, err := f.registry.ask(ctx)
-			p.isUnlisted.Store(!slices.Contains(addrs, p.addr))
+			all := addrs
+			if earlier := p.fromAPI.Load(); earlier != nil {
+				all = slices.Concat(*earlier, addrs)
+			}
+			p.fromAPI.Store(&all)
 			return addrs, err
 		}
 	case fromDNS:
