@@ -36,6 +36,9 @@ const (
 	// Without StrictBootstrap, a first start can form several clusters.
 	apart exception = "the program calls Join only until it has a member, and forms two clusters"
 
+	// Without a label, a new cluster at the seeds counts as another one.
+	outlived exception = "members without a label outlive all keepers, and do not call Join again"
+
 	// Only a member that has taken a handover passes it on.
 	bothLeave exception = "a push/pull has shared a handover, and all members that have it leave before the next one"
 )
@@ -92,8 +95,12 @@ func mayFound(plan plan, p *process, running []*process) bool {
 
 // excuseApart returns why the ready members of a first start may never meet.
 func excuseApart(plan plan) exception {
-	if !plan.strict && plan.joinLoop {
+	switch {
+	case !plan.joinLoop:
+	case !plan.strict:
 		return apart
+	case plan.change == restart && plan.survive && !plan.labeled:
+		return outlived
 	}
 	return none
 }
