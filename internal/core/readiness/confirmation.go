@@ -31,6 +31,16 @@ func (s *survey) isStale(p *peer) bool {
 	return s.confirmation != 0 && p.rulesOutState() && p.answeredIn != s.confirmation
 }
 
+// takeJoin reports whether a question to a peer begins with a join. That is tried only
+// once, because the join itself ends the confirmation, and may always fail.
+func (s *survey) takeJoin(p *peer) bool {
+	if !s.isStale(p) || !p.isNeeded || !p.answer.IsStranger || p.wasJoined {
+		return false
+	}
+	p.wasJoined = true
+	return true
+}
+
 // retries reports whether the answer of a peer is a quick failure that does not end
 // the confirmation. The peer is still stale then.
 func (s *survey) retries(now time.Time, p *peer, a Answer) bool {

@@ -61,7 +61,7 @@ func (s *survey) ask(c *clock, out *Output) {
 		if open < s.width(p) && (!p.hasAnswer || s.isStale(p) || s.takeTurn(p)) {
 			open++
 			p.isAsked, p.askedAt, p.askedIn = true, c.now, s.confirmation
-			out.Ask = append(out.Ask, Question{p.Peer, s.isStale(p) && p.isNeeded && p.answer.IsStranger})
+			out.Ask = append(out.Ask, Question{p.Peer, s.takeJoin(p)})
 		}
 	}
 }
