@@ -18,8 +18,9 @@ var found = map[string][]uint64{
 		1242, // seeds that had never joined each other started two clusters at once
 	},
 	"TestRandomRollouts/strict_map": {
-		1001, // a waiting member took a visitor's empty map for complete
-		1092, // after a partition, a member did not fetch again from those that had been new
+		1001,  // a waiting member took a visitor's empty map for complete
+		71119, // a member missed the writes of a short partition in the first start
+		1092,  // after a partition, a member did not fetch again from those that had been new
 	},
 	"TestRandomClustersStaySeparate": {
 		10696364538842606278, // the trust in a failed member's name lasted too long
