@@ -56,6 +56,9 @@ type write struct {
 	// overtaken is true if a push/pull has brought it to a member before the
 	// gossip did. That member has not queued it again.
 	overtaken bool
+	// interrupted is true if a member has shut down so soon after it that it may not
+	// have passed it on.
+	interrupted bool
 }
 
 // form starts the members, and waits until the gossip about that has ended.
@@ -142,6 +145,18 @@ func (c *cluster) leave(m *member) {
 	}
 	m.leaveTime = time.Since(began)
 	m.end()
+	c.interruptWrites(m)
+}
+
+// interruptWrites marks the writes that a member which has just shut down may have
+// got from others, and not passed on.
+func (c *cluster) interruptWrites(m *member) {
+	const passOnTime = 50 * time.Millisecond // a busy member sends every 20 ms
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, w := range c.writes {
+		w.interrupted = w.interrupted || w.writer != m && time.Since(w.at) < passOnTime
+	}
 }
 
 // serving returns the members that are ready, and do not leave.

@@ -20,7 +20,8 @@ type Figures struct {
 	// Due counts for each write the other members that were in the cluster
 	// from before it until the end. Delivered counts those that got it.
 	Due, Delivered int
-	// Missed counts the others, unless a push/pull has overtaken the write.
+	// Missed counts the others, unless a push/pull has overtaken the write, or a
+	// shutdown has interrupted it.
 	Missed  int
 	Damaged int // received messages that nobody has sent in this form
 	Heard   int // pairs of a member and another one whose status it has got
@@ -110,7 +111,7 @@ func (f *Figures) addWrite(number int, w *write, survivors []*member) {
 		if at := m.arrival(number).at; !at.IsZero() {
 			f.Delivered++
 			delay = max(delay, at.Sub(w.at))
-		} else if !w.overtaken {
+		} else if !w.overtaken && !w.interrupted {
 			f.Missed++
 		}
 	}
