@@ -155,22 +155,24 @@ func (q *TransmitLimitedQueue) NumQueued() int {
 // are queued. Call it regularly if the node may be alone, because a node without
 // other members sends nothing, and its queue only grows.
 func (q *TransmitLimitedQueue) Prune(maxRetain int) {
-	if q == nil {
-		return
-	}
-	q.mu.Lock()
-	removed := q.queue.Prune(maxRetain, nil)
-	q.mu.Unlock()
-	finishAll(removed)
+	q.discard(func() []Broadcast { return q.queue.Prune(maxRetain, nil) })
 }
 
 // Reset removes all broadcasts.
 func (q *TransmitLimitedQueue) Reset() {
+	q.discard(func() []Broadcast { return q.queue.Reset(nil) })
+}
+
+// discard calls remove with the lock, and finishes the broadcasts that it returns.
+func (q *TransmitLimitedQueue) discard(remove func() []Broadcast) {
 	if q == nil {
 		return
 	}
 	q.mu.Lock()
-	removed := q.queue.Reset(nil)
+	removed := remove()
+	if q.queue.Len() == 0 {
+		q.links.Emptied() // under the lock, so that the next broadcast's Notify comes later
+	}
 	q.mu.Unlock()
 	finishAll(removed)
 }

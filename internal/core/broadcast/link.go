@@ -89,6 +89,18 @@ func (l *Link) notify() bool {
 	return true
 }
 
+// Emptied tells the nodes that the application has removed all broadcasts. A node
+// without members does not call the queue, and would not find that out.
+func (ls *Links) Emptied() {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, l := range ls.all {
+		l.port.mu.Lock()
+		l.setNonEmpty(false)
+		l.port.mu.Unlock()
+	}
+}
+
 // Settings returns the node's RetransmitMult and its number of members. l must
 // not be nil.
 func (l *Link) Settings() (retransmitMult, numNodes int) {

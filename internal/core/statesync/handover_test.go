@@ -316,6 +316,17 @@ func TestLeaveOfALoneNode(t *testing.T) {
 			all[0].leave(t, 5*time.Second, 0, true)
 		})
 	})
+	t.Run("it is cut off, and has emptied its queue", func(t *testing.T) {
+		for _, empty := range []func(*TransmitLimitedQueue){(*TransmitLimitedQueue).Reset, func(q *TransmitLimitedQueue) { q.Prune(0) }} {
+			withWriters(t, 2, nil, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
+				network.Partition([]string{"w0"}, []string{"w1"})
+				time.Sleep(time.Minute)
+				all[0].burst()
+				empty(&all[0].queue)
+				all[0].leave(t, 5*time.Second, 0, false)
+			})
+		}
+	})
 	t.Run("it has not noticed that yet", func(t *testing.T) {
 		for _, writes := range []bool{true, false} {
 			withWriters(t, 3, nil, func(t *testing.T, network *memberlisttest.Network, all []*writer) {
