@@ -19,7 +19,7 @@ const answerTime = time.Second
 // The summaries of verdicts that stateAfter returns. Each is a part of a reason.
 const (
 	justStarted = "just started"
-	searching   = "the first one"
+	searching   = "starts a cluster"
 	noAnswerYet = "has not answered yet"
 	deserted    = "lost all other members"
 	unreached   = "none has reached it"

@@ -134,12 +134,12 @@ func (m *Machine) aloneReason() error {
 		return err
 	}
 	f := &m.facts
-	reason := fmt.Errorf("this node has found no other member, and is the first one after %v without a message", FirstAfter)
+	reason := fmt.Errorf("this node has found no other member, and starts a cluster if it receives nothing for %v", FirstAfter)
 	switch {
 	case f.HadMembers:
-		return fmt.Errorf("this node has lost all other members, and goes on alone after %v without a message", FirstInDoubt)
+		return fmt.Errorf("this node has lost all other members, and goes on alone if it receives nothing for %v", FirstInDoubt)
 	case m.attempts.inDoubt():
-		reason = fmt.Errorf("this node has not resolved all its seeds, or DNS may be outdated, so it is the first one only after %v", FirstInDoubt)
+		reason = fmt.Errorf("this node has not resolved all its seeds, or DNS may be outdated, so it starts a cluster only after %v", FirstInDoubt)
 	case !f.Source.Due.IsZero():
 		reason = errNoSeedsYet
 	}
