@@ -84,15 +84,3 @@ func (n *notifier) logBlocked(callback string, about *Node) {
 func (m *Memberlist) flushEvents(ctx context.Context) {
 	m.engine.Inbox.Flush(ctx, m.calls.Closed())
 }
-
-// flushEventsUnlessStuck is flushEvents, but gives up if the queue does not get
-// shorter for a second.
-func (m *Memberlist) flushEventsUnlessStuck(ctx context.Context) {
-	for isMoving := true; isMoving; {
-		waiting := m.engine.Inbox.Len()
-		step, cancel := context.WithTimeout(ctx, time.Second)
-		m.flushEvents(step)
-		isMoving = step.Err() != nil && m.engine.Inbox.Len() < waiting
-		cancel()
-	}
-}

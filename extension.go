@@ -34,8 +34,9 @@ func (m *Memberlist) attachLayer() {
 	}
 	m.shared = m.layer.Attach(extension.Node{
 		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared,
-		AwaitEvents:      func() { m.engine.Inbox.FlushLayer(m.calls.Closed()) },
-		AwaitApplication: m.flushEventsUnlessStuck, AwaitWatches: m.streams.AwaitWatches,
+		AwaitEvents:      func() { m.engine.Inbox.FlushFirst(context.Background(), m.calls.Closed()) },
+		AwaitApplication: func(ctx context.Context) { m.engine.Inbox.FlushUnlessStuck(ctx, m.calls.Closed()) },
+		AwaitWatches:     m.streams.AwaitWatches,
 	})
 }
 

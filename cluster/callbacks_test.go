@@ -262,13 +262,14 @@ func (c *testCluster) trigger(ctx context.Context, callback string, h *hooked, p
 	}
 }
 
-// A program may build its own list of members in NotifyJoin.
+// A program may build its own list of members in NotifyJoin. Ping results arrive
+// meanwhile, so the queue of events does not get shorter.
 func TestStartWaitsForEventsThatReturn(t *testing.T) {
 	t.Parallel()
 	run(t, 5, func(t *testing.T, c *testCluster) {
 		var joined atomic.Int64
 		app := &nodetest.App{Join: func(*memberlist.Node) { time.Sleep(700 * time.Millisecond); joined.Add(1) }}
-		n := c.newWith("late", func(conf *memberlist.Config) { conf.Events = app })
+		n := c.newWith("late", func(conf *memberlist.Config) { conf.Events, conf.Ping = app, app })
 		if _, err := c.startTime(n, c.net.Addr("n0")); err != nil || joined.Load() != 6 {
 			t.Errorf("Start returns %v after %d of 6 calls of NotifyJoin", err, joined.Load())
 		}

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -73,6 +74,39 @@ func (b *Inbox) Flush(ctx context.Context, closing <-chan struct{}) {
 	}
 }
 
-// FlushLayer waits until the layer has had all events queued so far, or closing is
-// closed.
-func (b *Inbox) FlushLayer(closing <-chan struct{}) { b.flush(context.Background(), closing) }
+// FlushFirst is Flush for the first receiver of the events: the layer, or without
+// one the application.
+func (b *Inbox) FlushFirst(ctx context.Context, closing <-chan struct{}) { b.flush(ctx, closing) }
+
+// stuckAfter is how long a callback may take before FlushUnlessStuck gives up.
+const stuckAfter = time.Second
+
+// FlushUnlessStuck is Flush for a caller for which the application's callbacks may
+// be waiting. It also returns if the same call is running at two checks, which are
+// stuckAfter apart. b must have a layer.
+func (b *Inbox) FlushUnlessStuck(ctx context.Context, closing <-chan struct{}) {
+	b.flush(ctx, closing)
+	done := b.app.flushed()
+	for {
+		running := b.app.running()
+		select {
+		case <-time.After(stuckAfter):
+			if running != 0 && running == b.app.running() {
+				return
+			}
+		case <-done:
+			return
+		case <-ctx.Done():
+			return
+		case <-closing:
+			return
+		}
+	}
+}
+
+// running returns the place of the event that is being delivered, or 0.
+func (b *Inbox) running() Place {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.delivering
+}

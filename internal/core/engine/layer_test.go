@@ -45,7 +45,7 @@ func TestLayerGoesAheadOfApplication(t *testing.T) {
 		b.add(parse("Ja Ca Jb"), 0) // the application has no delegate for conflicts
 		b.Put(b.Reserve(), [][]byte{[]byte(wire.SharedDataPrefix + "shared"), []byte("own")})
 		b.add(parse("Da"), 0)
-		b.FlushLayer(closing)
+		b.FlushFirst(t.Context(), closing)
 		want("layer", &layer, "Ja Ca Jb shared Da")
 		flushed := false
 		go func() {
