@@ -62,7 +62,7 @@ func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeN
 		log := slog.New(slog.DiscardHandler)
 		o := Options{
 			Node: n, Holders: loneHolders{}, Resolver: &Resolver{Port: 9, System: n.lookUp, Log: log}, Tasks: task.NewGroup(),
-			Log: log, Slow: func(string, string) {}, ErrorOf: firstError, Rand: longtest.Rand(t),
+			Log: log, Slow: func(string, string) {}, AwaitEvents: func(context.Context) {}, ErrorOf: firstError, Rand: longtest.Rand(t),
 			LostTimeout: time.Hour, JoinTimeout: 10 * time.Second, ProbeInterval: time.Second,
 		}
 		change(&o)

@@ -1,7 +1,7 @@
 package join
 
-// This file warns of a node that has founded a cluster although another one may run.
-// That takes a node without StrictBootstrap.
+// This file reports that a node has founded a cluster, and warns if another one may
+// run. That takes a node without StrictBootstrap.
 
 import (
 	"fmt"
@@ -25,7 +25,23 @@ func (j *Joiner) Unheard() Unheard {
 	return j.unheard
 }
 
-// warnOfUnheard is called when the node has founded a cluster.
+// logFounding is called when the node has founded a cluster.
+func (j *Joiner) logFounding() {
+	if j.status.NeedsState {
+		var seeds []string
+		for _, s := range j.given() {
+			seeds = append(seeds, s.text)
+		}
+		j.Tasks.Go(func() {
+			j.Log.Info("this node has found no other node with the state, and starts a cluster", "seeds", Shorten(fmt.Sprint(seeds)))
+		})
+	}
+	if !j.Strict {
+		j.warnOfUnheard()
+	}
+}
+
+// warnOfUnheard records and logs what has been silent.
 func (j *Joiner) warnOfUnheard() {
 	u := Unheard{j.silentSeeds(), j.search.Failure}
 	j.unheard = u

@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"context"
 	"io"
 	"log"
 	"log/slog"
@@ -90,6 +91,21 @@ type slowLog struct{ SafeBuffer }
 func (l *slowLog) Write(line []byte) (int, error) {
 	time.Sleep(time.Millisecond)
 	return l.SafeBuffer.Write(line)
+}
+
+func TestBlockedLogDoesNotOutlastJoinDeadline(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		const timeout = 10 * time.Millisecond
+		stuck := make(chan struct{})
+		defer close(stuck)
+		m := env.Create("m", func(c *Config) { c.Logger, c.SecretKey = log.New(blockedWriter{stuck}, "", 0), []byte{} })
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		begun := time.Now()
+		if _, err := m.JoinContext(ctx, []string{"127.0.0.1:70000"}); err == nil || time.Since(begun) > timeout {
+			t.Errorf("JoinContext returns %v after %v", err, time.Since(begun))
+		}
+	})
 }
 
 // A program may exit after these calls, without Shutdown.

@@ -294,6 +294,41 @@ func TestStrictNodeSaysWhatToAddToTheSeeds(t *testing.T) {
 	})
 }
 
+// A program may build its own list of members in NotifyJoin.
+func TestReadinessFollowsQuickEvents(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		const size = 6
+		b.wantReady(b.create("n0", new(nodetest.App)), time.Minute)
+		for i := 1; i < size; i++ {
+			b.Join(b.create(fmt.Sprint("n", i), new(nodetest.App)), "n0")
+		}
+		var joined atomic.Int64
+		app := &nodetest.App{Join: func(*memberlist.Node) { time.Sleep(10 * time.Millisecond); joined.Add(1) }}
+		m := b.create("late", app, func(c *memberlist.Config) { c.Events = app })
+		b.discover(m, "n0")
+		if b.wantReady(m, time.Second); joined.Load() != size+1 {
+			t.Errorf("the node is ready after %d of %d calls of NotifyJoin", joined.Load(), size+1)
+		}
+	})
+}
+
+// An operator must see in the log which process has begun with an empty state.
+func TestOnlyTheFounderLogsTheStart(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		b.log.Level = slog.LevelInfo
+		for _, host := range []string{"a", "b"} {
+			m := b.create(host, new(nodetest.App), strictly)
+			b.discover(m, "a")
+			b.wantReady(m, time.Minute)
+		}
+		synctest.Wait()
+		records := b.log.Matching("this node has found no other node with the state, and starts a cluster")
+		if len(records) != 1 || !strings.Contains(nodetest.Attr(records[0], "seeds"), b.Addr("a")) {
+			t.Errorf("the records are %v", records)
+		}
+	})
+}
+
 // countedDials counts the connections that a node opens.
 type countedDials struct {
 	*memberlisttest.Transport

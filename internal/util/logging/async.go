@@ -56,9 +56,9 @@ func Flush(l *slog.Logger, done <-chan struct{}) {
 const briefFlush = 100 * time.Millisecond
 
 // FlushBriefly is Flush for calls after which a program may exit without
-// Shutdown. It waits for briefFlush at most.
-func FlushBriefly(l *slog.Logger) {
-	ctx, cancel := context.WithTimeout(context.Background(), briefFlush)
+// Shutdown. It waits for briefFlush at most, or until ctx is done.
+func FlushBriefly(ctx context.Context, l *slog.Logger) {
+	ctx, cancel := context.WithTimeout(ctx, briefFlush)
 	defer cancel()
 	Flush(l, ctx.Done())
 }

@@ -51,7 +51,7 @@ func NewLimiter(l *slog.Logger) *Limiter {
 // FlushBriefly calls the function of that name for the Limiter's logger.
 func (l *Limiter) FlushBriefly() {
 	if l != nil {
-		FlushBriefly(l.log)
+		FlushBriefly(context.Background(), l.log)
 	}
 }
 
