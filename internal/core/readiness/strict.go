@@ -107,16 +107,24 @@ func (s *survey) seedsReason(isLate bool) error {
 		return withCause(reason, awaited[0].answer.Err)
 	}
 	if s.onlyWaits {
-		reason := fmt.Errorf("is not among its own seeds, and waits for a cluster at %s", list(s.texts()))
-		if isLate {
-			reason = fmt.Errorf("%w: if none of them keeps the state and lists itself, add %v to the seeds of all members", reason, s.self)
-		}
-		return reason
+		return s.nonSeedReason(isLate)
 	}
 	if running := s.where((*peer).onlyAcks); len(running) > 0 {
 		return fmt.Errorf("waits for the seeds %s, which answer pings but refuse connections: check the sidecars and firewalls on both sides", listPeers(running))
 	}
 	return nil
+}
+
+// nonSeedReason is seedsReason for a node that is not among its own seeds.
+func (s *survey) nonSeedReason(isLate bool) error {
+	reason := fmt.Errorf("is not among its own seeds, and waits for a cluster at %s", list(s.texts()))
+	switch {
+	case !isLate:
+		return reason
+	case !slices.ContainsFunc(s.peers, func(p *peer) bool { return p.isSeed && p.holding().isFromNode() }):
+		return fmt.Errorf("%w: they refuse connections, so check their addresses and ports, and that they run", reason)
+	}
+	return fmt.Errorf("%w: if none of them keeps the state and lists itself, add %v to the seeds of all members", reason, s.self)
 }
 
 // texts returns the seeds as the user has given them, sorted.
