@@ -41,8 +41,13 @@
 // A [Delegate] gossips each change as a broadcast, and sends its whole state in
 // a push/pull, which fills new members and repairs lost broadcasts. A node
 // sends a broadcast to a few members only, so each receiver must queue it
-// again. The program examples/delegate is a complete replicated service, and
-// docs/delegates.md explains it.
+// again.
+//
+// A node's seeds are the addresses that it passes to Join or discover.Run. If the
+// state lives only in memory, give all members the same seeds, set
+// Config.StrictBootstrap, and serve only after [Memberlist.WaitReady]. The program
+// examples/delegate is a complete replicated service, and docs/delegates.md
+// explains it.
 //
 // # Other packages
 //

@@ -27,9 +27,9 @@ var (
 	// Leave, until the next Join.
 	ErrLeft = errLeft
 
-	// ErrRefused is returned by WaitReady and by Start of package cluster if the
-	// seeds of a node refuse it, for example because of a wrong encryption key or
-	// label.
+	// ErrRefused means that a node's seeds reject it, for example because of a wrong
+	// encryption key or label. CheckReady and Start of package cluster return it.
+	// WaitReady keeps waiting, and wraps ErrRefused when its context is done.
 	ErrRefused = errRefused
 
 	// ErrMessageTooLarge is returned for a message above the size limit of the

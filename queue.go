@@ -99,8 +99,8 @@ func (q *TransmitLimitedQueue) TryQueueBroadcast(b Broadcast) error {
 // returned message counts as sent once, and must not be modified.
 //
 // The queue prefers the messages that it has returned least often, then longer
-// ones, then newer ones. While its node sends one packet to several members, the
-// queue may repeat the previous result instead.
+// ones, then newer ones. But consecutive calls may return the same messages, so
+// that the node can send one packet to several members.
 func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	if q == nil {
 		return nil

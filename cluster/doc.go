@@ -103,9 +103,10 @@
 // # Other delegates and members
 //
 // The configuration's Delegate and Events still receive all their calls. A slow
-// NotifyMsg or event method does not hold this package up, so a handler may get a
-// member's request before NotifyJoin has been called for that member. [Node.Start]
-// waits for the calls of NotifyJoin, unless one takes longer than a second.
+// NotifyMsg or event method does not hold this package up. So a member's requests,
+// messages and changes may arrive before NotifyJoin has been called for that member,
+// and before NotifyMsg for its earlier messages. [Node.Start] waits for the calls of
+// NotifyJoin, unless one takes longer than a second.
 //
 // Members that do not use this package can be in the same cluster. If they run
 // hashicorp/memberlist, their delegates receive this package's messages, and

@@ -74,7 +74,9 @@ type Options struct {
 
 	// Visitor is for tools that join the cluster for a moment. A visitor never
 	// owns a key, runs a shard or counts as a replica for Sync, and RotateKey does
-	// not wait for one that has failed.
+	// not wait for one that has failed. With Config.StrictBootstrap, a visitor
+	// neither starts a cluster nor makes another node ready, so it must not be the
+	// only seed.
 	Visitor bool
 
 	// Rejoin stores the addresses of up to 64 members in Dir. After a restart,
