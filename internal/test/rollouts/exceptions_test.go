@@ -21,6 +21,7 @@ const (
 	seedsMeet exception = "all seeds restart together, and meet each other first"
 	refused   exception = "a sidecar refuses the streams of the process for 10 seconds"
 	visited   exception = "a visitor joins the process before that has found a member with the data"
+	misled    exception = "a process has no seeds, and gossip first tells it of a visitor"
 
 	// This looks like hosts without a process, even with StrictBootstrap.
 	rejected exception = "the streams of the process are refused, and its pings are blocked"
@@ -57,6 +58,8 @@ func excuseMissing(plan plan, p *process, missing writeSet, holders []*process, 
 		return refused
 	case p.isVisited.Load() && !listsAny(p, holders):
 		return visited
+	case plan.seeds == firstHost && p.slot == 0 && p.hasFirstMetVisitor():
+		return misled
 	case leadsTo(plan, p, holders):
 		return none
 	case slices.Contains(p.seeds, p.host) && p.list.Load().NumMembers() > 1:

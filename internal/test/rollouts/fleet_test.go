@@ -123,7 +123,7 @@ func (f *fleet) successor(slot int) *process {
 
 func (f *fleet) environment(ctx context.Context, p *process) environment {
 	conf := f.config(ctx, p.host, p.name, &p.log)
-	conf.StrictBootstrap = f.plan.strict
+	conf.StrictBootstrap, conf.Events = f.plan.strict, &nodetest.App{Join: p.noteMember}
 	return environment{
 		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), localStates: &f.localStates,
 		created: func(list *memberlist.Memberlist) {

@@ -3,6 +3,7 @@ package rollouts
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,7 @@ type process struct {
 	log       logWatch
 	isReady   atomic.Bool
 	isVisited atomic.Bool
+	firstMet  atomic.Pointer[string]   // the name of its first other member
 	fromAPI   atomic.Pointer[[]string] // all addresses that it has got there; nil before the first answer
 	exited    atomic.Value             // an exit, from the moment when the process is told to end
 }
@@ -40,6 +42,18 @@ func (p *process) memberAddrs() (addrs []string) {
 		addrs = append(addrs, member.Address())
 	}
 	return addrs
+}
+
+// noteMember is the process's NotifyJoin.
+func (p *process) noteMember(n *memberlist.Node) {
+	if name := n.Name; name != p.name {
+		p.firstMet.CompareAndSwap(nil, &name)
+	}
+}
+
+func (p *process) hasFirstMetVisitor() bool {
+	first := p.firstMet.Load()
+	return first != nil && strings.HasPrefix(*first, visitorPrefix)
 }
 
 // serves reports whether the process takes requests.

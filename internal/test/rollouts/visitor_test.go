@@ -9,6 +9,8 @@ import (
 	"github.com/memberlist/memberlist/discover"
 )
 
+const visitorPrefix = "visitor" // of their names
+
 // visit does to a process what the command "memberlist get" does, some time after
 // its start. The operator's host reaches both sides of a firewall. ctx is done
 // when the process has ended.
@@ -18,7 +20,7 @@ func (f *fleet) visit(ctx context.Context, p *process) {
 	case <-ctx.Done():
 		return
 	}
-	host := fmt.Sprint("visitor", f.visits.Add(1))
+	host := fmt.Sprint(visitorPrefix, f.visits.Add(1))
 	f.trace.printf("%s@%s visits %s", host, f.hosts.addr(host), p)
 	p.isVisited.Store(true)
 	f.hosts.addBridge(host)
