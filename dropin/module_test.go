@@ -77,7 +77,7 @@ func (m moduleCopy) addChecksums(t *testing.T) {
 func (m moduleCopy) run(name string, args ...string) (string, error) {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = m.dir
-	cmd.Env = append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off") // -mod=mod lets the go command change go.mod
+	cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod", "GOWORK=off") // -mod=mod lets the go command change go.mod
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
