@@ -81,7 +81,9 @@ func (c *checker) require(writes writeSet) {
 	defer c.mu.Unlock()
 	c.stable = c.stable.union(writes)
 	for p, before := range c.required {
-		c.required[p] = before.union(writes)
+		if !c.fleet.plan.joinLoop || !p.hasReadyNode() { // a program's Join may still wait for a silent seed
+			c.required[p] = before.union(writes)
+		}
 	}
 }
 

@@ -56,6 +56,12 @@ func (p *process) hasFirstMetVisitor() bool {
 	return first != nil && strings.HasPrefix(*first, visitorPrefix)
 }
 
+// hasReadyNode reports whether WaitReady would return nil at once.
+func (p *process) hasReadyNode() bool {
+	list := p.list.Load()
+	return list != nil && list.CheckReady() == nil
+}
+
 // serves reports whether the process takes requests.
 func (p *process) serves() bool { return p.isReady.Load() && !p.isExiting() }
 
