@@ -475,6 +475,7 @@ func TestShutdownClosesStreams(t *testing.T) {
 		if _, err := other.Write([]byte("x")); err != nil {
 			t.Errorf("stream between other nodes: %v", err)
 		}
+		synctest.Wait() // until Shutdown has returned, which frees the name
 		network.node["b"] = network.Transport("b")
 		_, endAtA = network.openStream("b", "a")
 		old.Shutdown()
