@@ -3,10 +3,12 @@ package join
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -39,6 +41,7 @@ type fakeNode struct {
 	scans    int        // number of calls of Addresses
 	lookups  int
 	joins    []pushPull
+	records  []string // the calls of Record
 }
 
 // pushPull is a call of Node.PushPull.
@@ -146,7 +149,9 @@ func (n *fakeNode) Status() (s Status) {
 	return s
 }
 
-func (*fakeNode) Record(Mode, string, error) {}
+func (n *fakeNode) Record(_ Mode, addr string, err error) {
+	n.set(func() { n.records = append(n.records, fmt.Sprint(addr, " ", err)) })
+}
 
 // answerJoin makes an attempt in mode All. This push/pull and later ones end with
 // answer.
@@ -186,4 +191,18 @@ func TestMissingReadsTheMembersOnce(t *testing.T) {
 			t.Errorf("%d failures, %d push/pulls and %d scans of the table, want 100, 100 and 1", len(r.Failures), len(n.joins), n.scans)
 		}
 	})
+}
+
+// A recorded success ends the problem of its address.
+func TestLookupIsNotRecordedAsJoin(t *testing.T) {
+	for seed, want := range map[string][]string{
+		"10.0.0.7:9": {"10.0.0.7:9 no answer"},
+		"some":       {"some <nil>", "10.0.0.7:9 no answer"},
+	} {
+		withJoiner(t, func(j *Joiner, n *fakeNode) {
+			if n.answerJoin(j, errNoAnswer, seed); !slices.Equal(n.records, want) {
+				t.Errorf("the records of the seed %s are %q, want %q", seed, n.records, want)
+			}
+		})
+	}
 }
