@@ -1,5 +1,8 @@
 package memberlist
 
+//go:generate go run ./internal/core/diagnose/gen
+//go:generate go generate -C dropin
+
 // Code names the kind of a [Problem], or the cause in a [MemberStatus].
 // Programs and alerts may rely on its text. Later versions add codes.
 type Code = string

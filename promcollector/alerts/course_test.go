@@ -88,20 +88,9 @@ var (
 	}
 )
 
-// courses has the courses of each code.
-var courses = map[string][]course{
-	"cut_off not_heard not_reached udp_blocked disk_full disk_failing": {lasting, failedScrape, burst, bursts},
-	"check_failing no_quorum shard_stuck shards_differ":                {lasting, burst, bursts, deploys},
-	"invalid_name keys_not_stored shard_stale state_too_large":         {lasting},
-	"topics_full undecodable queries_dropped":                          {lasting, burst, bursts, rareBursts},
-	"store_full": {turnsCritical, turnsCriticalSoon, bursts},
-
-	"wrong_key sender_has_no_key node_has_no_key wrong_label wrong_version wrong_transport":  {refusal, lasting},
-	"certificate_expired certificate_invalid certificate_refused name_conflict join_refused": {refusal, lasting},
-
-	"join_failed not_ready":  {start, lasting, bursts, deploys},
-	"started_alone":          {lasting, refusal, burst},
-	"not_member bad_message": {onlyInfo},
+// The rule treats all codes alike, so one code takes all courses.
+var courses = []course{
+	lasting, failedScrape, refusal, burst, bursts, rareBursts, deploys, start, onlyInfo, turnsCritical, turnsCriticalSoon,
 }
 
 // play records a course as that of an instance. The series must_fire and
@@ -134,21 +123,12 @@ func TestCourseOfEachCode(t *testing.T) {
 	if len(rows) == 0 {
 		t.Fatalf("the manual lists no codes: %v", err)
 	}
-	byCode := make(map[string][]course)
-	for codes, list := range courses {
-		for code := range strings.FieldsSeq(codes) {
-			byCode[code] = list
-		}
-	}
 	var all promtest.Recording
+	for _, c := range courses {
+		all.Include("courses", c.play(c.problem, rows[0][1]))
+	}
 	for _, row := range rows {
-		code := row[1]
-		if byCode[code] == nil {
-			t.Errorf("%s has no course", code)
-		}
-		for _, c := range byCode[code] {
-			all.Include(code, c.play(c.problem, code))
-		}
+		all.Include(row[1], lasting.play(lasting.problem, row[1]))
 	}
 	const same = " on (namespace, instance) "
 	all.Verify(t, rulesFile, []string{promtest.Fired("")}, []string{

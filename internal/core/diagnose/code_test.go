@@ -11,7 +11,7 @@ import (
 // Users write alerts for the codes, so the manual must have each one, with its
 // severity if it is a problem.
 func TestCodesAreDocumented(t *testing.T) {
-	source, err := os.ReadFile("code.go")
+	source, err := os.ReadFile("codes.go")
 	manual, err2 := os.ReadFile("../../../docs/troubleshooting.md")
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
