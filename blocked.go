@@ -1,54 +1,57 @@
 package memberlist
 
-// This file warns of delegate methods that do not return. The event methods have
-// a shorter limit: see notifier.
+// This file reports delegate methods that do not return.
 
 import (
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
-const (
-	// stuckAfter is how long a delegate method may take before a warning is
-	// logged, and the time between further warnings. NotifyMsg may block during a
-	// burst, and MergeRemoteState may take tens of seconds for a large state.
-	stuckAfter = time.Minute
-	// stuckCheckInterval is the longest delay of that warning.
-	stuckCheckInterval = 10 * time.Second
-)
+// stuckAfter is how long a delegate method may take before that is a problem, and
+// the time between its warnings. NotifyMsg may block during a burst, and
+// MergeRemoteState may take tens of seconds for a large state.
+const stuckAfter = time.Minute
 
-// watchdogs has a task.Watchdog for each delegate method.
+// watchdogs has a task.Watchdog for each delegate method, except those that the
+// notifier calls.
 type watchdogs struct {
 	nodeMeta, notifyMsg, getBroadcasts, localState, mergeRemoteState task.Watchdog
 	notifyAlive, notifyMerge, ackPayload, selectNodes                task.Watchdog
 }
 
-// watchDelegates logs methods that are stuck, and messages that have waited for
-// long although no further ones arrive. It returns when the node shuts down.
-func (m *Memberlist) watchDelegates() {
-	w := &m.watchdogs
-	methods := map[string]*task.Watchdog{
+func (w *watchdogs) byMethod() map[string]*task.Watchdog {
+	return map[string]*task.Watchdog{
 		"NodeMeta": &w.nodeMeta, "NotifyMsg": &w.notifyMsg, "GetBroadcasts": &w.getBroadcasts,
 		"LocalState": &w.localState, "MergeRemoteState": &w.mergeRemoteState, "NotifyAlive": &w.notifyAlive,
 		"NotifyMerge": &w.notifyMerge, "AckPayload": &w.ackPayload, "SelectNodes": &w.selectNodes,
 	}
-	ticker := time.NewTicker(stuckCheckInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case now := <-ticker.C:
-			for name, watchdog := range methods {
-				if age := watchdog.Check(now); age >= stuckAfter && age%stuckAfter < stuckCheckInterval {
-					m.log.Warn("a delegate method has not returned", slog.String("method", name), slog.Duration("for", age))
-				}
-			}
-			m.engine.Inbox.CheckBacklog()
-		case <-m.calls.Closed():
-			return
+}
+
+// checkDelegates reports the methods that are stuck. They are one problem, because
+// they usually wait for the same lock.
+func (m *Memberlist) checkDelegates(now time.Time) {
+	var stuck []string
+	for name, watchdog := range m.watchdogs.byMethod() {
+		age := watchdog.Check(now)
+		if age < stuckAfter {
+			continue
+		}
+		stuck = append(stuck, name)
+		if age%stuckAfter < diagnose.SampleInterval {
+			m.log.Warn("a delegate method has not returned", slog.String("method", name), slog.Duration("for", age))
 		}
 	}
+	if m.notifier.watchdog.Check(now) >= stuckAfter { // the notifier has logged it
+		stuck = append(stuck, *m.notifier.latestMethod.Load())
+	}
+	slices.Sort(stuck)
+	m.reportIf(len(stuck) > 0, diagnose.DelegateBlocked, "The application has been blocked for over a minute in %s. "+
+		"A goroutine dump shows what it waits for: release that, or move the work to another goroutine.", strings.Join(stuck, ", "))
 }
 
 // watchedDelegate is a Delegate whose calls are watched.

@@ -22,6 +22,14 @@ const (
 	CodeStateTooLarge Code = "state_too_large" // the result of Delegate.LocalState is too large for a push/pull
 )
 
+// Problems of the application's delegates and broadcasts.
+const (
+	CodeSendBacklog       Code = "send_backlog"        // a TransmitLimitedQueue keeps getting more broadcasts than gossip carries
+	CodeReceiveBacklog    Code = "receive_backlog"     // messages keep arriving faster than Delegate.NotifyMsg handles them
+	CodeDelegateBlocked   Code = "delegate_blocked"    // a method of a delegate has not returned for a minute
+	CodeBroadcastTooLarge Code = "broadcast_too_large" // a queued broadcast is too long to be sent
+)
+
 // Reasons why a message or a connection was refused.
 const (
 	CodeWrongKey           Code = "wrong_key"           // no encryption key of this node decrypts the message

@@ -21,6 +21,9 @@ type notifier struct {
 	calls          *task.Group      // runs the delegate calls, until Shutdown
 	limiter        *logging.Limiter // logs a limited number of records of each kind
 	history        *diagnose.History
+
+	watchdog     task.Watchdog          // of all callbacks, which run one at a time
+	latestMethod atomic.Pointer[string] // the name of the latest one
 }
 
 // blockedAfter is how long an event callback may take before a warning is
@@ -40,6 +43,8 @@ func (n *notifier) deliver(e *engine.Event) {
 		n.calls.Do(func() { n.logBlocked(name, node) }) // Do has no effect after Shutdown
 	})
 	defer warning.Stop()
+	n.latestMethod.Store(&name)
+	defer n.watchdog.Begin().End()
 	background := task.Caller{Group: n.calls} // the callback may end its goroutine
 	_ = background.Call(context.Background(), callback)
 }

@@ -53,8 +53,8 @@ type TransmitLimitedQueue struct {
 	//
 	// A message that does not fit into a packet is sent only if
 	// Config.LargeBroadcastSize allows its length. Otherwise the message stays
-	// queued until it is replaced or pruned. The node logs a warning for the
-	// first such message.
+	// queued until it is replaced or pruned. The node reports that as the
+	// problem CodeBroadcastTooLarge.
 	//
 	// The longest message that fits has Config.UDPBufferSize - 6 bytes.
 	// Encryption takes 29 of these bytes (45 with protocol version 1), and a
@@ -106,11 +106,11 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 		return nil
 	}
 	node := q.links.Caller()
+	r := broadcast.Report{Queue: measuredQueue{q}, Overhead: overhead, Limit: limit}
 	if q.NumQueued() == 0 { // avoids a needless call of NumNodes
-		node.Report(broadcast.Report{})
+		node.Report(r)
 		return nil
 	}
-	r := broadcast.Report{Overhead: overhead, Limit: limit}
 	r.RetransmitMult, r.NumNodes = q.settings(node)
 	r.Transmissions = gossip.TransmitLimit(r.RetransmitMult, r.NumNodes)
 	var buf [16]Broadcast // avoids an allocation
@@ -139,6 +139,17 @@ func (q *TransmitLimitedQueue) take(r *broadcast.Report, prefer broadcast.Prefer
 	r.Remaining = q.queue.ListSize(max(1, r.Overhead))
 	r.FewestSent, r.LongestUnsent = q.queue.FewestSent(), q.queue.LongestFresh()
 	return msgs, removed
+}
+
+// measuredQueue implements broadcast.Queue.
+type measuredQueue struct{ q *TransmitLimitedQueue }
+
+// Contents implements broadcast.Queue.
+func (m measuredQueue) Contents() broadcast.Contents {
+	q := m.q
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return broadcast.Contents{Len: q.queue.Len(), Sent: q.queue.Sent(), LongestUnsent: q.queue.LongestFresh()}
 }
 
 // NumQueued returns the number of queued broadcasts.

@@ -25,8 +25,16 @@ type Stats struct {
 	Refutations  uint64 // by this node, of suspicions or outdated information about itself
 	Reconnects   uint64 // of failed members that answered again
 
-	RTT     Histogram         // of direct pings
-	Queued  map[string]int    // current lengths of the queues "broadcasts" and "events"
+	RTT Histogram // of direct pings
+
+	// Queued has the current lengths of these queues:
+	//
+	//	"broadcasts"       news about members that this node still gossips
+	//	"user_broadcasts"  the Delegate's TransmitLimitedQueues, once the node has had a member
+	//	"messages"         received messages from packets that NotifyMsg has not handled yet
+	//	"events"           events that wait for a delegate
+	Queued map[string]int
+
 	Dropped map[string]uint64 // discarded items, for example "messages: queue full"
 }
 
@@ -79,7 +87,10 @@ func (m *Memberlist) Stats() Stats {
 		Streams: TrafficStats{t.StreamsIn, t.StreamBytesIn, t.StreamsOut, t.StreamBytesOut},
 		Probes:  t.Probes, FailedProbes: t.FailedProbes, Suspicions: t.Suspicions, Refutations: t.Refutations,
 		Reconnects: t.Reconnects, RTT: Histogram{Buckets: t.RTT, Sum: t.RTTSum}, Dropped: t.Dropped,
-		Queued: map[string]int{"broadcasts": m.engine.Queued(), "events": m.engine.Inbox.Len()},
+		Queued: map[string]int{
+			"broadcasts": m.engine.Queued(), "user_broadcasts": m.broadcasts.Load().Broadcasts,
+			"messages": int(m.engine.Inbox.Flow().Waiting), "events": m.engine.Inbox.Len(),
+		},
 	}
 	for _, n := range t.RTT {
 		s.RTT.Count += n
@@ -109,6 +120,8 @@ func (m *Memberlist) gauges() func(now time.Time) {
 		}
 		last = now
 		m.metrics.QueuedBroadcasts(m.engine.Queued())
+		m.metrics.QueuedUserBroadcasts(m.broadcasts.Load().Broadcasts)
+		m.metrics.QueuedMessages(int(m.engine.Inbox.Flow().Waiting))
 		m.metrics.QueuedEvents(m.engine.Inbox.Len())
 		var counts [4]int  // number of members in each state
 		var suppressed int // number of members suppressed by flap damping

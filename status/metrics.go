@@ -79,7 +79,7 @@ func memberMetrics(s *memberlist.Stats) []Metric {
 		members,
 		gauge("memberlist_suppressed_members", "Number of failed members whose return is delayed by flap damping.").plus(float64(s.Suppressed)),
 		gauge("memberlist_health_score", "Health score of this node. 0 is healthy.").plus(float64(s.HealthScore)),
-		gauge("memberlist_ready", "1 if other members reach this node, or if it is the first one.").plus(oneIf(s.Ready)),
+		gauge("memberlist_ready", "1 if other members reach this node and it has the application's state, or if it has started the cluster.").plus(oneIf(s.Ready)),
 		gauge("memberlist_start_time_seconds", "Time at which this node was started, in seconds since the epoch.").plus(float64(s.Start.UnixMilli()) / 1000),
 		counter("memberlist_probes_total", "Number of probes of other members.").plus(float64(s.Probes)),
 		counter("memberlist_failed_probes_total", "Number of probes without an answer.").plus(float64(s.FailedProbes)),

@@ -332,6 +332,11 @@ function store(s) {
     `limit ${size(s.limit)}`, `deletes are remembered for ${span(Math.floor(s.retention / 1e6))}`].join(" · "));
 }
 
+// backlog shows the lengths of the application's queues.
+function backlog({user_broadcasts = 0, messages = 0, events = 0}) {
+  text($("backlog"), `broadcasts to send: ${user_broadcasts} · messages to handle: ${messages} · events to handle: ${events}`);
+}
+
 function sections(d) {
   const drops = Object.entries(d.stats.Dropped || {}).filter(([, n]) => n).map(([k, n]) => ({"queue or layer": k.split(": ")[0], reason: k.split(": ").slice(1).join(": "), number: n}));
   const out = (d.sections || []).map((s, i) => table(i + s.name, s));
@@ -349,7 +354,7 @@ function render() {
   stat(1, "Round trip", ms(d.rtt), "median", s.rtt, ms);
   stat(2, "Packets", short(last(s.packets)), "per second", s.packets, short);
   stat(3, "Dropped", short(d.dropped), "in total", s.drops, n => short(n) + " in 10 s");
-  members(d); groupings(d); map(d); history(d); store(d.store); sections(d);
+  members(d); groupings(d); map(d); history(d); backlog(d.stats.Queued || {}); store(d.store); sections(d);
   arrange($("shards"), (d.shards || []).map(shardCard));
   shardCards.next();
 }

@@ -119,6 +119,9 @@ func (s *snapshot) writeTable(w io.Writer) {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", text.Printable(m.Name), m.Addr, m.State,
 			m.Since.Format(time.DateTime), rtt, text.Printable(m.Meta), text.Printable(cmp.Or(m.Cause, m.unusualStatus())))
 	}
+	if out, in := s.Stats.Queued["user_broadcasts"], s.Stats.Queued["messages"]; out+in > 0 {
+		fmt.Fprintf(table, "\nbroadcasts to send: %d, messages to handle: %d\n", out, in)
+	}
 	for _, p := range s.Problems {
 		fmt.Fprintf(table, "\n%s  %s %s: %s\n", p.Time.Format(time.DateTime), p.Severity, p.Code, text.Printable(p.Text))
 	}

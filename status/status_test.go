@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
@@ -601,3 +602,36 @@ func TestComparisonWithSilentMembers(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogsAreShown(t *testing.T) {
+	var queue memberlist.TransmitLimitedQueue
+	queue.QueueBroadcast(oversized{})
+	app := &nodetest.App{Broadcasts: queue.GetBroadcasts, Msg: func([]byte) { time.Sleep(time.Second) }}
+	withNodes(t, func(t *testing.T, nodes []*memberlist.Memberlist, h http.Handler) {
+		for range 3 {
+			_ = nodes[1].SendBestEffort(nodes[0].LocalNode(), []byte("work"))
+		}
+		time.Sleep(time.Second / 2)
+		for path, want := range map[string]string{
+			"/":        "broadcasts to send: 1, messages to handle: 3",
+			"/json":    `"messages":3,"user_broadcasts":1`,
+			"/metrics": `memberlist_queue_length{queue="messages"} 3` + "\n" + `memberlist_queue_length{queue="user_broadcasts"} 1`,
+		} {
+			if body := get(h, path, "").Body.String(); !strings.Contains(body, want) {
+				t.Errorf("%s lacks %s:\n%s", path, want, body)
+			}
+		}
+		time.Sleep(3 * time.Second) // for NotifyMsg
+	}, func(c *memberlist.Config) {
+		if c.Name == "a" {
+			c.Delegate = app
+		}
+	})
+}
+
+// oversized is a broadcast that stays in its queue.
+type oversized struct{}
+
+func (oversized) Message() []byte                       { return make([]byte, 2000) }
+func (oversized) Invalidates(memberlist.Broadcast) bool { return false }
+func (oversized) Finished()                             {}

@@ -36,8 +36,10 @@ const (
 )
 
 // A Report is a queue's account of a call of its GetBroadcasts. An empty queue
-// reports the zero value.
+// reports only itself and the arguments.
 type Report struct {
+	Queue Queue
+
 	Overhead, Limit          int // the arguments
 	RetransmitMult, NumNodes int // its own settings, or those of the node
 	Transmissions            int // of each broadcast, as it follows from these two

@@ -27,7 +27,8 @@ type Links struct {
 // no node.
 type Link struct {
 	port     *port
-	nonEmpty bool // the queue counts in port.nonEmpty; guarded by port.mu
+	nonEmpty bool    // the queue counts in port.nonEmpty; guarded by port.mu
+	listing  listing // in port.inventory
 }
 
 // A port is what the queues know of a node.
@@ -40,6 +41,7 @@ type port struct {
 	nonEmpty  int   // number of queues that may have messages
 	wasFilled bool  // a call has queued a broadcast itself
 	closed    bool  // wake must not be used: its synctest bubble may have ended
+	inventory inventory
 }
 
 func newPort() *port { return &port{wake: make(chan struct{}, 1)} }
@@ -129,6 +131,7 @@ func (l *Link) Report(r Report) {
 	l.port.mu.Lock()
 	defer l.port.mu.Unlock()
 	l.setNonEmpty(r.Remaining > 0)
+	l.port.inventory.add(&l.listing, r)
 	if c := l.port.call; c != nil {
 		c.reports = append(c.reports, r)
 	}
@@ -150,6 +153,7 @@ func (p *port) setCall(c *call) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.call = c
+	p.inventory.called = p.inventory.called || c == nil
 }
 
 func (p *port) meetQueue() {

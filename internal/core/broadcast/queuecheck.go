@@ -50,14 +50,18 @@ func (q *queueChecker) checkTransmissions(r *Report) {
 }
 
 func (q *queueChecker) checkSize(r *Report) {
-	limit := longestIn(q.Packets.UserRoom())
-	if q.Large != nil {
-		limit = max(limit, q.Large.MaxLength())
-	} else {
-		limit -= r.Overhead - overhead // the Delegate may add a header
-	}
-	if r.LongestUnsent > limit {
+	if limit := q.longestBroadcast(r.Overhead); r.LongestUnsent > limit {
 		q.warnedOversize = true
 		q.Log.Warn("oversized broadcast", oversizedWarning, slog.Int("bytes", r.LongestUnsent), slog.Int("limit", limit))
 	}
+}
+
+// longestBroadcast returns the length of the longest message that can leave a queue
+// which is called with the given overhead.
+func (o *Options) longestBroadcast(queueOverhead int) int {
+	limit := longestIn(o.Packets.UserRoom())
+	if o.Large != nil {
+		return max(limit, o.Large.MaxLength())
+	}
+	return limit - (queueOverhead - overhead) // the Delegate may add a header
 }

@@ -79,6 +79,7 @@ type Inbox struct {
 	bytes    int         // size of these messages and of those that the application is handling
 	waiting  hashes      // of messages; nil unless the Inbox is behind
 	awaited  []Place     // of the messages for which later events wait, in order
+	flow     Flow
 
 	isHeld bool // see Hold
 }
@@ -108,6 +109,21 @@ type messages struct {
 	bodies   [][]byte
 	received time.Time
 	delayed  bool // they have arrived during a Hold
+}
+
+// Flow counts user messages from packets.
+type Flow struct {
+	Waiting int64 // including the one in NotifyMsg
+	Handled int64 // since the start
+	Dropped int64 // for lack of room, since the start
+}
+
+// Flow returns the counts of the application's messages.
+func (b *Inbox) Flow() Flow {
+	b = cmp.Or(b.app, b)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.flow
 }
 
 // Backlog describes the user messages that wait for the application.
@@ -337,6 +353,8 @@ func (b *Inbox) put(p Place, bodies [][]byte) (dropped, duplicates int) {
 			m.bodies = append(m.bodies, bytes.Clone(body))
 		}
 	}
+	b.flow.Waiting += int64(len(m.bodies))
+	b.flow.Dropped += int64(dropped)
 	if len(m.bodies) == 0 {
 		b.checkBehind(dropped > 0)
 		b.finish(p)
@@ -493,4 +511,6 @@ func (b *Inbox) release(size int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.bytes -= size
+	b.flow.Waiting--
+	b.flow.Handled++
 }

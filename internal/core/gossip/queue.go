@@ -67,6 +67,7 @@ type Queue[T any] struct {
 	// search for messages ends when the packet has less room left.
 	shortest int
 	load     Load
+	sent     int      // see Sent
 	picked   []uint32 // positions of the messages for the current packet
 	lastSent int      // the fewest transmissions among the messages of the latest packet, including that one
 }
@@ -171,6 +172,9 @@ func (q *Queue[T]) ListSize(overhead int) int { return q.load.Bytes + q.Len()*(o
 
 // Load returns the total size of the queued messages.
 func (q *Queue[T]) Load() Load { return q.load }
+
+// Sent returns the sum of the transmissions that the queued messages have had.
+func (q *Queue[T]) Sent() int { return q.sent }
 
 // Len returns the number of queued messages.
 func (q *Queue[T]) Len() int {
@@ -296,6 +300,7 @@ func (q *Queue[T]) take(dst [][]byte, finished []T, room *Room, receivers, trans
 		if it.key.sent() == 0 {
 			q.load.Fresh -= packedSize(it.Body)
 		}
+		q.sent += receivers
 		it.skipped = 0
 		if allFit && it.Eager > 0 && sent >= int(it.Eager) && sent < transmitLimit && transmitLimit <= maxSent {
 			it.skipped = transmitLimit - sent
@@ -407,6 +412,7 @@ func (q *Queue[T]) drop(at uint32, finished []T) []T {
 // caller has already removed the item from q.order.
 func (q *Queue[T]) finish(at uint32, finished []T) []T {
 	it := q.item(at)
+	q.sent -= it.key.sent() - it.skipped
 	q.load.Bytes -= packedSize(it.Body)
 	if it.key.sent() == 0 {
 		q.load.Fresh -= packedSize(it.Body)

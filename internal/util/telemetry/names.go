@@ -59,6 +59,8 @@ var (
 	sizeLocalKey  = []string{"memberlist", "size", "local"}
 	sizeRemoteKey = []string{"memberlist", "size", "remote"}
 	queueKey      = []string{"memberlist", "queue", "broadcasts"}
+	userQueueKey  = []string{"memberlist", "queue", "user_broadcasts"}
+	messagesKey   = []string{"memberlist", "queue", "messages"}
 	eventsKey     = []string{"memberlist", "queue", "events"}
 	probeKey      = []string{"memberlist", "probeNode"}
 	gossipKey     = []string{"memberlist", "gossip"}
@@ -128,6 +130,12 @@ func (r *Recorder) SizeRemote(bytes int) { r.sample(sizeRemoteKey, float32(bytes
 
 // QueuedBroadcasts records the number of queued broadcasts.
 func (r *Recorder) QueuedBroadcasts(n int) { r.sample(queueKey, float32(n)) }
+
+// QueuedUserBroadcasts records the number of broadcasts in the application's queues.
+func (r *Recorder) QueuedUserBroadcasts(n int) { r.gauge(userQueueKey, float32(n), nil) }
+
+// QueuedMessages records the number of messages that wait for NotifyMsg.
+func (r *Recorder) QueuedMessages(n int) { r.gauge(messagesKey, float32(n), nil) }
 
 // QueuedEvents records the number of events that wait for a delegate.
 func (r *Recorder) QueuedEvents(n int) { r.gauge(eventsKey, float32(n), nil) }

@@ -63,6 +63,8 @@ func recordAll() {
 	m.SizeRemote(9)
 	m.QueuedBroadcasts(10)
 	m.QueuedEvents(11)
+	m.QueuedUserBroadcasts(12)
+	m.QueuedMessages(13)
 	m.Probe(12*time.Millisecond, true)
 	m.Gossip(time.Millisecond)
 	m.PushPull(time.Millisecond)
@@ -94,6 +96,7 @@ func TestNames(t *testing.T) {
 	for name, v := range map[string]float32{
 		"memberlist.health.score": 2, "memberlist.node.instances;node_state=suspect": 7,
 		"memberlist.node.suppressed": 3, "memberlist.size.local": 8, "memberlist.queue.events": 11,
+		"memberlist.queue.user_broadcasts": 12, "memberlist.queue.messages": 13,
 	} {
 		if g, ok := interval.Gauges[name]; !ok || g.Value != v {
 			t.Errorf("gauge %s: got %v, want %v", name, g.Value, v)

@@ -1,0 +1,72 @@
+package memberlist
+
+// This file reports as problems that the application writes more than the node
+// sends, or handles less than it receives.
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/diagnose"
+)
+
+// watchApplication checks the delegates and both backlogs, until the node shuts
+// down.
+func (m *Memberlist) watchApplication() {
+	defer m.clearApplicationProblems()
+	var sending, receiving diagnose.Backlog
+	var clock time.Time // stands still while the process is paused, which is no delegate's fault
+	ticker := time.NewTicker(diagnose.SampleInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			m.awaitResume(m.calls.Closed())
+			clock = clock.Add(diagnose.SampleInterval)
+			m.checkDelegates(clock)
+			m.checkSending(&sending)
+			m.checkReceiving(&receiving)
+		case <-m.calls.Closed():
+			return
+		}
+	}
+}
+
+func (m *Memberlist) clearApplicationProblems() {
+	for _, code := range []diagnose.Code{diagnose.DelegateBlocked, diagnose.SendBacklog, diagnose.BroadcastTooLarge, diagnose.ReceiveBacklog} {
+		m.board.Clear(code, "")
+	}
+}
+
+// checkSending reports the problems of the application's queues.
+func (m *Memberlist) checkSending(backlog *diagnose.Backlog) {
+	m.broadcasts.ForgetUnused()
+	load := m.broadcasts.Load()
+	if m.engine.NumAlive() <= 1 || m.hasLeft() { // the broadcasts wait for members
+		load.Waiting = 0
+	}
+	m.reportIf(backlog.Add(diagnose.Sample{Waiting: load.Waiting, Done: load.Sent}), diagnose.SendBacklog,
+		"The application queues broadcasts faster than gossip carries them, and %d wait. "+
+			"Write less, shorten the messages, or raise Config.BroadcastRate on all members.", load.Broadcasts)
+	m.reportIf(load.Oversized > 0, diagnose.BroadcastTooLarge,
+		"A broadcast of %d bytes exceeds the limit of %d, so it stays queued and is never sent. "+
+			"Shorten it, use SendReliable, or raise Config.LargeBroadcastSize.", load.Oversized, load.Limit)
+}
+
+// checkReceiving reports a backlog of messages for the application.
+func (m *Memberlist) checkReceiving(backlog *diagnose.Backlog) {
+	m.engine.Inbox.CheckBacklog()
+	flow := m.engine.Inbox.Flow()
+	m.reportIf(backlog.Add(diagnose.Sample{Waiting: flow.Waiting, Done: flow.Handled, Dropped: flow.Dropped}), diagnose.ReceiveBacklog,
+		"Messages arrive faster than Delegate.NotifyMsg handles them: %d wait, and %d were dropped since the start. "+
+			"Make NotifyMsg and the event callbacks quicker, or write less.", flow.Waiting, flow.Dropped)
+}
+
+// reportIf reports a problem if it exists, and otherwise ends it.
+func (m *Memberlist) reportIf(exists bool, code diagnose.Code, format string, args ...any) {
+	if exists {
+		m.board.Set(code, "", fmt.Sprintf(format, args...))
+	} else {
+		m.board.Clear(code, "")
+	}
+}
