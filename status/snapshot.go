@@ -59,6 +59,7 @@ type problem struct {
 type entry struct {
 	Time   time.Time `json:"time"`
 	Member string    `json:"member"`
+	Kind   string    `json:"kind"` // a memberlist.HistoryKind
 	Text   string    `json:"text"` // does not begin with the name of the member
 }
 
@@ -87,7 +88,7 @@ func (h *handler) snapshot() *snapshot {
 	}
 	history := h.list.History("")
 	for _, e := range slices.Backward(history[max(0, len(history)-shownEntries):]) {
-		s.History = append(s.History, entry{e.Time, e.Member, strings.TrimPrefix(e.String(), e.Member+" ")})
+		s.History = append(s.History, entry{e.Time, e.Member, e.Kind.String(), strings.TrimPrefix(e.String(), e.Member+" ")})
 	}
 	return s
 }

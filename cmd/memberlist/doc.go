@@ -27,6 +27,10 @@
 // members that failed up to a day ago, and the zone, status and tags of each
 // member. A proxy in HTTP_PROXY or HTTPS_PROXY is tried first, and only for pages.
 //
+// The command watch asks once per second. A page also has its latest 200 events,
+// so watch prints what was over in between, such as a quick restart. At the port
+// of a node, it misses that.
+//
 // # Visitors
 //
 // Each call of maps, get, put, delete, remove and keys joins the cluster as a

@@ -5,6 +5,7 @@ package main
 import (
 	"flag"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 )
@@ -32,10 +33,10 @@ func isHelp(word string) bool {
 
 // printHelp prints the usage and the flags of a command, or of all commands if
 // there is none with that name.
-func (r *request) printHelp(name string, all *flag.FlagSet) {
+func printHelp(w io.Writer, name string, all *flag.FlagSet) {
 	if _, known := commands[name]; !known {
-		fmt.Fprint(r.notes, usage)
-		all.SetOutput(r.notes)
+		fmt.Fprint(w, usage)
+		all.SetOutput(w)
 		all.PrintDefaults()
 		return
 	}
@@ -46,8 +47,8 @@ func (r *request) printHelp(name string, all *flag.FlagSet) {
 			own.Lookup(f.Name).DefValue = f.DefValue // and not what precedes -h
 		}
 	})
-	fmt.Fprintln(r.notes, "usage:", synopsis(name))
-	own.SetOutput(r.notes)
+	fmt.Fprintln(w, "usage:", synopsis(name))
+	own.SetOutput(w)
 	own.PrintDefaults()
 }
 

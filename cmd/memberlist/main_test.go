@@ -444,9 +444,7 @@ func TestHelp(t *testing.T) {
 		"get -label shop --help": {"usage: memberlist get ", "-label", "shop"},
 		"keygen -h":              {"usage: memberlist keygen [FILE]\n", "-json", "-label"},
 	} {
-		var stderr bytes.Buffer
-		_ = run(t.Context(), strings.Fields(args), io.Discard, &stderr)
-		if text := stderr.String(); !strings.HasPrefix(text, want.start) || !strings.Contains(text, want.has) || strings.Contains(text, want.lacks) {
+		if text := output(t, strings.Fields(args)...); !strings.HasPrefix(text, want.start) || !strings.Contains(text, want.has) || strings.Contains(text, want.lacks) {
 			t.Errorf("%q: %s", args, text)
 		}
 	}

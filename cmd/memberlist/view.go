@@ -16,6 +16,7 @@ import (
 type view struct {
 	rows     []row     // sorted by name
 	problems []problem // only from a status page
+	history  []event   // only from a status page; the latest first
 	near     *row      // the member in the flag -near, even if it is not selected
 }
 
@@ -66,11 +67,12 @@ type pageData struct {
 		RTT     time.Duration // in microseconds
 	}
 	Problems []problem
+	History  []event
 }
 
 // view converts the data of a page.
 func (d *pageData) view() *view {
-	v := &view{rows: []row{}, problems: append([]problem{}, d.Problems...)}
+	v := &view{rows: []row{}, problems: append([]problem{}, d.Problems...), history: d.History}
 	for _, m := range d.Members {
 		meta := m.RawMeta
 		if meta == nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -11,8 +12,8 @@ import (
 	"github.com/memberlist/memberlist/internal/util/text"
 )
 
-// watchPeriod is how long watch waits before it asks the node again. It is the
-// usual probe interval, so states hardly change faster.
+// watchPeriod is how long watch waits before it asks the node again. Only a
+// status page tells what has happened in between: see replay.
 const watchPeriod = time.Second
 
 // watch prints the members and problems that a node knows, and then each change
@@ -22,6 +23,7 @@ func watch(ctx context.Context, r *request) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // the usual way to end it
 	defer stop()
 	var last *view // nil before the first answer
+	var history replay
 	for failed := false; ; {
 		v, err := r.view(ctx)
 		switch {
@@ -32,7 +34,7 @@ func watch(ctx context.Context, r *request) error {
 		case err != nil && !failed:
 			r.printChange(change{Error: "the node does not answer: " + err.Error()})
 		case err == nil:
-			r.printChanges(ctx, last, v)
+			r.printChanges(ctx, last, v, history.passedStates(v))
 			last = v
 		}
 		failed = err != nil
@@ -58,13 +60,14 @@ type change struct {
 	Error   string    `json:"error,omitempty"`
 }
 
-// printChanges prints what is new in a view. last may be nil.
-func (r *request) printChanges(ctx context.Context, last, v *view) {
+// printChanges prints what is new in a view. last may be nil. passed is as for
+// changedRows.
+func (r *request) printChanges(ctx context.Context, last, v *view, passed map[string][]string) {
 	isFirst := last == nil
 	if isFirst {
-		last = new(view)
+		last, passed = new(view), nil
 	}
-	changed := r.filter.apply(changedRows(last.rows, v.rows))
+	changed := r.filter.apply(changedRows(last.rows, v.rows, passed))
 	if isFirst { // later visits are news
 		changed = slices.DeleteFunc(changed, r.filter.hides)
 	}
@@ -89,14 +92,21 @@ func (r *request) printChanges(ctx context.Context, last, v *view) {
 }
 
 // changedRows returns the members that are new, have another state, status or
-// address, or whose failure has just been explained.
-func changedRows(last, rows []row) (changed []row) {
+// address, or whose failure has just been explained. Each is preceded by the states
+// that it has passed in between.
+func changedRows(last, rows []row, passed map[string][]string) (changed []row) {
 	before := make(map[string]row, len(last))
 	for _, m := range last {
 		before[m.Name] = m
 	}
 	for _, m := range rows {
 		old := before[m.Name]
+		for _, state := range passed[m.Name] {
+			if state != old.State {
+				old = row{Name: m.Name, State: state, Address: cmp.Or(old.Address, m.Address), Meta: m.Meta, MetaText: m.MetaText, Tags: m.Tags}
+				changed = append(changed, old)
+			}
+		}
 		differs := old.State != m.State || old.Status != m.Status || old.Address != m.Address
 		isExplained := m.hasFailed() && old.Cause == "" && m.Cause != ""
 		if differs || isExplained {
