@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/memberlist/memberlist/internal/core/join"
 	"github.com/memberlist/memberlist/internal/core/readiness"
@@ -15,6 +16,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/address"
+	"github.com/memberlist/memberlist/internal/util/errno"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
@@ -211,6 +213,14 @@ func versionWords(version uint8) string {
 	return fmt.Sprintf(wordsVersion, version, side, ProtocolVersionMin, ProtocolVersionMax)
 }
 
+// listenError returns the error of NewNetTransport for that of its sockets.
+func listenError(err error, conf *NetTransportConfig) error {
+	if conf.BindPort != 0 && errno.Is(err, syscall.EADDRINUSE) {
+		err = fmt.Errorf("port %d is in use, so stop the process that has it, or set another BindPort: %w", conf.BindPort, err)
+	}
+	return withWords(err, listenWords(err, conf))
+}
+
 // listenWords returns the words for an error of NewNetTransport.
 func listenWords(err error, conf *NetTransportConfig) string {
 	var failed *net.OpError
@@ -231,13 +241,12 @@ func joinText(addr string, cause error) string {
 	if errors.As(cause, new(*AddressError)) || errors.As(cause, new(*join.ResolveError)) {
 		return fmt.Sprintf("join %s: %v (%s %s)", addr, cause, wordsResolve, addr)
 	}
-	var invalid *wire.Error
 	switch {
 	case errors.Is(cause, wire.ErrNotSealed):
 		cause = withWords(cause, wordsTheyHaveNone)
 	case errors.Is(cause, wire.ErrNoKeys):
 		cause = withWords(cause, wordsWeHaveNone)
-	case errors.As(cause, &invalid) && invalid.Layer == wire.LayerSeal:
+	case wire.IsWrongKey(cause):
 		cause = withWords(cause, wordsWrongKey)
 	}
 	return fmt.Sprintf("%s %s: %v", wordsJoin, addr, cause)

@@ -86,7 +86,7 @@ func NewNetTransport(config *NetTransportConfig) (*NetTransport, error) {
 	var err error
 	t.sockets, err = sockets.Listen(config.BindAddrs, config.BindPort, t.log, t.metrics)
 	if err != nil {
-		return nil, withWords(err, listenWords(err, config))
+		return nil, listenError(err, config)
 	}
 	t.sockets.Start(t.channelHandler)
 	return t, nil

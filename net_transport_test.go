@@ -609,7 +609,7 @@ func TestPortInUse(t *testing.T) {
 	conf.Name, conf.BindAddr, conf.LogOutput = "m", "127.0.0.1", io.Discard
 	conf.BindPort = int(port)
 	for range 2 { // after an error, conf can be used again
-		if m, err := Create(conf); !errno.Is(err, syscall.EADDRINUSE) {
+		if m, err := Create(conf); !errno.Is(err, syscall.EADDRINUSE) || !strings.HasPrefix(err.Error(), fmt.Sprint("create: port ", port, " is in use")) {
 			t.Fatalf("Create returns %v, %v", m, err)
 		}
 	}

@@ -104,13 +104,12 @@ func (r *request) fetch(ctx context.Context) ([]*memberlist.Node, error) {
 // keyFileHint explains an answer that the keys of this program do not open. It
 // returns "" for other errors.
 func keyFileHint(err error) string {
-	var invalid *wire.Error
 	switch {
 	case errors.Is(err, wire.ErrNoKeys):
 		return "The cluster is encrypted, and -key-file is missing or empty: add -key-file FILE."
 	case errors.Is(err, wire.ErrNotSealed):
 		return "The node has no key, or GossipVerifyOutgoing is off: omit -key-file."
-	case errors.As(err, &invalid) && invalid.Layer == wire.LayerSeal:
+	case wire.IsWrongKey(err):
 		return "The cluster uses another key than those in the file of -key-file."
 	}
 	return ""

@@ -58,13 +58,12 @@ func CodeOf(err error, otherwise Code) Code {
 // refusalCode returns the code of the error with which a message was refused.
 // The packages wire and swim do not know codes, but their errors have types.
 func refusalCode(err error) Code {
-	var invalid *wire.Error
 	switch {
 	case errors.Is(err, wire.ErrNotSealed):
 		return SenderHasNoKey
 	case errors.Is(err, wire.ErrNoKeys):
 		return NodeHasNoKey
-	case errors.As(err, &invalid) && invalid.Layer == wire.LayerSeal:
+	case wire.IsWrongKey(err):
 		return WrongKey
 	case errors.As(err, new(wire.ForeignLabel)):
 		return WrongLabel

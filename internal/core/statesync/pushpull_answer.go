@@ -106,7 +106,7 @@ func (s *Syncer) answerState(ctx context.Context, r stream.Request, t *transfer)
 		return nil, err
 	}
 	mayOverrun := theirs.Join && !isHolder(theirs)
-	return theirs, r.Respond(ours, mayOverrun)
+	return theirs, s.respond(r, ours, mayOverrun)
 }
 
 // responseTo returns this node's state for the response to a request.

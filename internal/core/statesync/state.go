@@ -6,11 +6,9 @@ package statesync
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -54,12 +52,9 @@ func (s *Syncer) userState(ctx context.Context, join bool, features wire.Feature
 		return nil, stream.CallError(err)
 	}
 	s.noteLocalState(user, join, hadMerged)
-	if len(user) > maxUserState {
-		s.Problems.Set(diagnose.StateTooLarge, "", fmt.Sprintf("Delegate.LocalState returns %d bytes, but a push/pull carries at most %d. "+
-			"New members cannot get the state, so a rolling deploy would lose it.", len(user), maxUserState))
-		return nil, fmt.Errorf("local state of %d bytes: %w: the maximum is %d", len(user), stream.ErrTooLarge, maxUserState)
+	if err := s.checkSize(len(user), join); err != nil {
+		return nil, err
 	}
-	s.Problems.Clear(diagnose.StateTooLarge, "")
 	return user, nil
 }
 

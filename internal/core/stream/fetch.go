@@ -40,7 +40,7 @@ func fetch(nc net.Conn, label string, frame wire.Frame, keys []*wire.Key, verify
 	in := wire.NewStreamReader(nc, nil)
 	kind, _, err := in.Next(wire.StreamFrame{Keys: keys, Verify: verify, Label: label})
 	if err != nil {
-		return nil, noAnswer(err)
+		return nil, noAnswer(kind, err)
 	}
 	switch kind {
 	case wire.TypePushPull:

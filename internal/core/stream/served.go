@@ -77,7 +77,7 @@ func (c *served) finish(err error) {
 	if c.lastID != 0 {
 		s.duplicates.end(c.lastID)
 	}
-	if err == nil {
+	if err == nil || s.Calls.IsClosed() { // Shutdown ends streams, which is no failure
 		return
 	}
 	if c.progress.isEvicted() {

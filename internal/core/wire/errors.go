@@ -49,6 +49,15 @@ var (
 	ErrNotSealed = &Error{Layer: LayerPolicy, Reason: "plaintext message but encryption is required"}
 )
 
+// ErrSealTooLarge is the error for an encrypted message above MaxStreamBytes.
+var ErrSealTooLarge = &Error{Layer: LayerSeal, Reason: "encrypted message too large"}
+
+// IsWrongKey reports whether err means that no key decrypts a message.
+func IsWrongKey(err error) bool {
+	var invalid *Error
+	return errors.As(err, &invalid) && invalid.Layer == LayerSeal && invalid != ErrSealTooLarge
+}
+
 // Error is an error in received data, or in data to be sent. Reason is a
 // constant that can be used as a metric label. Err is the cause and may be nil.
 type Error struct {

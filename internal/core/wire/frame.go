@@ -136,7 +136,7 @@ func (f *Frame) AppendStreamHead(dst []byte, nonce *Nonce, head, body []byte) (b
 	b, rest = f.appendStreamMessage(b, head, body)
 	n := sealedSize(f.SealVersion, len(b)-plainStart+len(rest))
 	if n > MaxStreamBytes {
-		return dst, nil, errSealTooLarge
+		return dst, nil, ErrSealTooLarge
 	}
 	b = append(b, rest...)
 	binary.BigEndian.PutUint32(b[start+1:], uint32(n))

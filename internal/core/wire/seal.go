@@ -17,12 +17,11 @@ const (
 )
 
 var (
-	errSealVersion  = &Error{Layer: LayerSeal, Reason: "unknown encryption version"}
-	errSealShort    = &Error{Layer: LayerSeal, Reason: "too short for an encrypted message"}
-	errSealKey      = &Error{Layer: LayerSeal, Reason: "no installed key decrypts the message"}
-	errSealPadding  = &Error{Layer: LayerSeal, Reason: "padding longer than the message"}
-	errSealNonce    = &Error{Layer: LayerSeal, Reason: "missing nonce"}
-	errSealTooLarge = &Error{Layer: LayerSeal, Reason: "encrypted message too large"}
+	errSealVersion = &Error{Layer: LayerSeal, Reason: "unknown encryption version"}
+	errSealShort   = &Error{Layer: LayerSeal, Reason: "too short for an encrypted message"}
+	errSealKey     = &Error{Layer: LayerSeal, Reason: "no installed key decrypts the message"}
+	errSealPadding = &Error{Layer: LayerSeal, Reason: "padding longer than the message"}
+	errSealNonce   = &Error{Layer: LayerSeal, Reason: "missing nonce"}
 )
 
 // beginSeal appends the header of an encrypted message: encryption version and

@@ -201,7 +201,7 @@ func (s *StreamReader) openSeal(f StreamFrame) error {
 	}
 	n := binary.BigEndian.Uint32(head[1:])
 	if n > MaxStreamBytes {
-		return errSealTooLarge
+		return ErrSealTooLarge
 	}
 	// The encryption also authenticates the header and the label.
 	aad := append(append(make([]byte, 0, streamHead+MaxLabel), head...), f.Label...)

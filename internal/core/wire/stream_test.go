@@ -271,7 +271,7 @@ func TestOversizedValuesAreRefusedEarly(t *testing.T) {
 		head []byte
 		want error
 	}{
-		"a sealed message of 20 MiB and one byte": {[]byte{10, 0x01, 0x40, 0, 1}, errSealTooLarge},
+		"a sealed message of 20 MiB and one byte": {[]byte{10, 0x01, 0x40, 0, 1}, ErrSealTooLarge},
 		"compressed data of 64 MiB":               {vectors.Unhex("0982a4416c676f00a3427566db04000000"), errDeflatedLong},
 		"a row of over a MiB":                     {append(header, 0x87, 0xdb, 0, 0x10, 0, 0), errValueLong},
 		"a row of 4 GiB of elements":              {append(header, 0xdd, 0xff, 0xff, 0xff, 0xff), errValueLong},
@@ -292,7 +292,7 @@ func TestStreamSizeLimits(t *testing.T) {
 		t.Errorf("user message of 20 MiB: %d bytes announced, %d allocated, %v", announced, taken, err)
 	}
 	f := Frame{Key: mustKey(t, make([]byte, 16)), SealVersion: 1}
-	if _, err := f.AppendStream(nil, new(Nonce), msg); err != errSealTooLarge {
+	if _, err := f.AppendStream(nil, new(Nonce), msg); err != ErrSealTooLarge {
 		t.Errorf("encrypting a message over the limit: %v", err)
 	}
 	const longest = MaxStreamBytes - sealOverhead // maximum size of a message before encryption

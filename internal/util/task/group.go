@@ -101,3 +101,13 @@ func (g *Group) Wait(done <-chan struct{}) {
 	case <-done:
 	}
 }
+
+// IsClosed reports whether Close was called.
+func (g *Group) IsClosed() bool {
+	select {
+	case <-g.Closed():
+		return true
+	default:
+		return false
+	}
+}
