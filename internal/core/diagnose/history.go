@@ -108,6 +108,7 @@ type History struct {
 	changed     chan struct{}               // closed when an entry is added; nil if no caller waits for that
 	contacts    *lru[string, contact]       // by member
 	refused     *lru[netip.Addr, []refusal] // by host, latest first
+	series      map[Code]series             // of the refusals
 	failedJoins *lru[string, failedJoin]    // by address
 	lastPing    time.Time                   // time of the latest RecordReached
 	answeredAt  time.Time                   // when any member last answered a probe
@@ -119,7 +120,7 @@ type History struct {
 // NewHistory returns an empty History. self is the name of the local node.
 func NewHistory(self string) *History {
 	return &History{
-		self: self, contacts: newLRU[string, contact](maxContacts),
+		self: self, contacts: newLRU[string, contact](maxContacts), series: make(map[Code]series),
 		refused: newLRU[netip.Addr, []refusal](maxSources), failedJoins: newLRU[string, failedJoin](maxFailedJoins),
 	}
 }
@@ -199,6 +200,9 @@ func (l *History) add(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.note(e)
+	if e.Kind == Joined {
+		l.expectNoRetry(e.Addr.Addr())
+	}
 	if e.Kind == Died || e.Kind == Left {
 		delete(l.rtts, e.Member)
 	}

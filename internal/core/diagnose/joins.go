@@ -3,7 +3,6 @@ package diagnose
 // This file records the addresses that the local node could not join.
 
 import (
-	"net/netip"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/util/address"
@@ -47,13 +46,15 @@ func (l *History) latestFailedJoins() (all map[string]failedJoin, met bool) {
 }
 
 // joinProblems returns the failed joins. For a node that has never met another
-// one, they are the reason, however old they are. For other nodes they are
-// normal: seeds restart, and lists of addresses grow old.
-func (l *History) joinProblems(isMember func(netip.AddrPort) bool) (all []Problem) {
+// one, they are the reason, however old they are. So are the refusals since a node
+// has lost all members. Otherwise they are normal: seeds restart, and lists of
+// addresses grow old.
+func (l *History) joinProblems(n *Node) (all []Problem) {
 	failed, met := l.latestFailedJoins()
 	for text, f := range failed {
 		addr, _ := address.Parse(text)
-		if met && time.Since(f.time) >= recently || isMember(addr) {
+		keepsOut := f.code != JoinFailed && n.hasLostAll() && f.time.After(n.Answered)
+		if met && !keepsOut && time.Since(f.time) >= recently || n.IsMember(addr) {
 			continue
 		}
 		p := newProblem(f.code, f.time, "This node could not join %s: %s", text, f.sentence())

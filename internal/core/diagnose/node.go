@@ -63,11 +63,11 @@ const (
 
 // Problems returns all problems of the local node, the most severe first.
 func (l *History) Problems(n *Node) []Problem {
-	all := append(l.refusalProblems(), l.nameConflicts(n.IsMember)...)
+	all := append(l.refusalProblems(n), l.nameConflicts(n.IsMember)...)
 	if p := l.linkProblem(n, all); p.Code != "" {
 		all = append(all, p)
 	}
-	all = append(all, l.joinProblems(n.IsMember)...)
+	all = append(all, l.joinProblems(n)...)
 	all = append(all, n.foundingProblems()...)
 	if n.NotReady != nil && !hasCode(all, NotMember) {
 		all = append(all, n.readinessProblem())
@@ -140,6 +140,9 @@ func (n *Node) isUnheard() bool {
 	silence := maxSilence * n.ProbeInterval
 	return n.Received.Sub(n.Answered) >= silence/2 && time.Since(n.Received) < max(maxPingGap, silence)
 }
+
+// hasLostAll reports whether the local node is alone because members have failed.
+func (n *Node) hasLostAll() bool { return n.Others == 0 && n.Failed > 0 }
 
 // hasResumed reports whether the latest answer is old only because the local node
 // has not asked: its process was paused until a moment ago, or it was alone. Such

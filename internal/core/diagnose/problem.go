@@ -33,7 +33,8 @@ func sortProblems(all []Problem) {
 }
 
 const (
-	// maxReported is the number of problems on a Board. Nobody reads more.
+	// maxReported is the number of problems with one code on a Board. Nobody reads
+	// more. Those with another code are never displaced.
 	maxReported = 64
 	// maxText is the length in bytes to which the text of a reported problem is
 	// truncated. It may contain an error of the application, or a command line.
@@ -45,7 +46,7 @@ const (
 // safe for concurrent use, and may be called with any lock held.
 type Board struct {
 	mu       sync.Mutex
-	problems *lru[boardKey, reported] // nil until the first Set
+	problems map[Code]*lru[string, reported] // by subject; nil until the first Set
 }
 
 // reported is a problem on a Board.
@@ -56,11 +57,6 @@ type reported struct {
 
 // isOver reports whether the problem has ended by itself.
 func (r *reported) isOver() bool { return !r.until.IsZero() && !time.Now().Before(r.until) }
-
-type boardKey struct {
-	code    Code
-	subject string
-}
 
 // Set reports a problem, which lasts until Clear. subject distinguishes problems
 // with the same code, and may be empty. Another Set changes the text, but not
@@ -85,9 +81,12 @@ func (b *Board) set(code Code, severity Severity, subject, text string, until ti
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.problems == nil {
-		b.problems = newLRU[boardKey, reported](maxReported)
+		b.problems = make(map[Code]*lru[string, reported])
 	}
-	p := b.problems.use(boardKey{code, subject})
+	if b.problems[code] == nil {
+		b.problems[code] = newLRU[string, reported](maxReported)
+	}
+	p := b.problems[code].use(subject)
 	if p.Code == "" || p.isOver() {
 		p.Problem = newProblem(code, time.Now(), "")
 	}
@@ -98,8 +97,8 @@ func (b *Board) set(code Code, severity Severity, subject, text string, until ti
 func (b *Board) Clear(code Code, subject string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.problems != nil {
-		b.problems.remove(boardKey{code, subject})
+	if subjects := b.problems[code]; subjects != nil {
+		subjects.remove(subject)
 	}
 }
 
@@ -107,8 +106,8 @@ func (b *Board) Clear(code Code, subject string) {
 func (b *Board) Problems() (all []Problem) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.problems != nil {
-		for _, p := range b.problems.all {
+	for _, subjects := range b.problems {
+		for _, p := range subjects.all {
 			if !p.isOver() {
 				all = append(all, p.Problem)
 			}

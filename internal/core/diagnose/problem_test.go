@@ -46,6 +46,7 @@ func TestRefusalCodes(t *testing.T) {
 	}{
 		{errWrongKey, "warning wrong_key", "a wrong encryption key"},
 		{wire.ErrNotSealed, "warning sender_has_no_key", "This node requires encryption"},
+		{wire.ErrSealTooLarge, "info bad_message", "too large"},
 		{wire.ErrNoKeys, "warning node_has_no_key", "this node has no encryption key"},
 		{wire.ForeignLabel("test\n"), "warning wrong_label", `have the label "test\n"`},
 		{wire.ForeignLabel(""), "warning wrong_label", "a health check"},
@@ -264,4 +265,76 @@ func TestProblemsAreLoggedOnce(t *testing.T) {
 			t.Errorf("got %s", out.String())
 		}
 	})
+}
+
+// The only other member has failed, and its host sends something with a wrong key.
+func TestRefusalLastsWhileItKeepsTheNodeAlone(t *testing.T) {
+	for want, record := range map[string]func(*History, netip.AddrPort, error){
+		"warning wrong_key": (*History).RecordRefusedPacket,
+		"":                  (*History).RecordRefusedStream, // a command sends no packets
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l, n := NewHistory("a"), lonely()
+			n.Failed = 1
+			l.Record(event(swim.Departed, "b"))
+			record(l, testAddr, errWrongKey)
+			if time.Sleep(time.Hour); summary(l.Problems(n)) != want {
+				t.Errorf("got %v, want %q", l.Problems(n), want)
+			}
+			n.Failed = 0
+			if l.Problems(n) != nil {
+				t.Errorf("after the member's removal: %v", l.Problems(n))
+			}
+		})
+	}
+}
+
+func TestManyProblemsDisplaceNoOtherCode(t *testing.T) {
+	var b Board
+	b.Set(KeysNotStored, "", "It lasts.")
+	for i := range 2 * maxReported {
+		b.Set(Undecodable, fmt.Sprint(i), "Each map has one.")
+	}
+	if all := b.Problems(); !hasCode(all, KeysNotStored) || len(all) != maxReported+1 {
+		t.Errorf("got %s", summary(all))
+	}
+}
+
+func TestRefusalLastsUntilRetryIsOverdue(t *testing.T) {
+	backoff := []time.Duration{60, 80, 160, 450}
+	for name, tc := range map[string]struct {
+		pauses         []time.Duration // between the refusals; all times are in seconds
+		joins          bool            // the sender then joins
+		warned, listed time.Duration   // after the last refusal
+	}{
+		"one command":   {[]time.Duration{1, 8}, false, 90, 300},
+		"one retry":     {[]time.Duration{10}, false, 300, 300},
+		"quick retries": {[]time.Duration{45, 45, 45}, false, 300, 300},
+		"backoff":       {backoff, false, 1350, 1350},
+		"corrected":     {backoff, true, 300, 300},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := NewHistory("a")
+			l.RecordRefusedStream(testAddr, errWrongKey)
+			for _, pause := range tc.pauses {
+				if time.Sleep(pause * time.Second); summary(l.Problems(lonely())) != "warning wrong_key" {
+					t.Errorf("%s: the warning ends in the pause of %d s", name, pause)
+				}
+				l.RecordRefusedStream(testAddr, errWrongKey)
+			}
+			if tc.joins {
+				l.Record(event(swim.Joined, "b"))
+			}
+			var warned, listed time.Duration
+			for ; l.Problems(lonely()) != nil; listed++ {
+				if l.Problems(lonely())[0].Severity == Warning {
+					warned++
+				}
+				time.Sleep(time.Second)
+			}
+			if warned != tc.warned || listed != tc.listed {
+				t.Errorf("%s: a warning for %d s and listed for %d s, want %d and %d", name, warned, listed, tc.warned, tc.listed)
+			}
+		})
+	}
 }

@@ -54,6 +54,7 @@ func (l *History) recordRefusal(host netip.Addr, packet netip.AddrPort, err erro
 	defer l.mu.Unlock()
 	list := l.refused.use(host)
 	*list = addRefusal(*list, latest)
+	l.series[latest.code] = l.series[latest.code].add(latest.time, host)
 }
 
 // maxErr is the length in bytes to which longer errors are truncated. Other
@@ -90,15 +91,15 @@ func (l *History) refusedFrom(host netip.Addr) []refusal {
 }
 
 // refusalProblems returns one problem for each code of the recent refusals.
-func (l *History) refusalProblems() (all []Problem) {
+func (l *History) refusalProblems(n *Node) (all []Problem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	latest, counts, hosts := make(map[Code]refusal), make(map[Code]int), make(map[Code][]string)
-	labels := make(map[string]bool)
+	labels, isolating := make(map[string]bool), l.isolatingCodes(n)
 	for host, list := range l.refused.all {
 		for _, r := range *list {
-			if time.Since(r.time) >= recently {
-				break
+			if time.Since(r.time) >= l.series[r.code].ttl() && !(isolating[r.code] && r.time.After(n.Answered)) {
+				continue
 			}
 			if r.time.After(latest[r.code].time) {
 				latest[r.code] = r
@@ -115,7 +116,11 @@ func (l *History) refusalProblems() (all []Problem) {
 		if code == WrongLabel {
 			r.detail = enumerate(slices.Collect(maps.Keys(labels)))
 		}
-		all = append(all, newProblem(code, r.time, "%s. %v", r.from(enumerate(hosts[code])), r.cause()))
+		p := newProblem(code, r.time, "%s. %v", r.from(enumerate(hosts[code])), r.cause())
+		if l.series[code].wasSingle(time.Now()) && !isolating[code] {
+			p.Severity = Info
+		}
+		all = append(all, p)
 	}
 	return all
 }

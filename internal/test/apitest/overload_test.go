@@ -97,7 +97,7 @@ func TestHarmlessQueuesAreNoProblem(t *testing.T) {
 		load     func(pair)
 	}{
 		"steady load":             {100 * time.Millisecond, func(p pair) { p.write(300, time.Second/2) }},
-		"burst of five minutes":  {0, func(p pair) { p.write(900, 0) }},
+		"burst of five minutes":   {0, func(p pair) { p.write(900, 0) }},
 		"burst for a slow reader": {time.Second / 2, func(p pair) { p.write(90, 0) }},
 		"lone node that is joined later": {0, func(p pair) {
 			_ = p.reader.node.Leave(time.Second)
