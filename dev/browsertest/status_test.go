@@ -83,6 +83,7 @@ func TestPageInBrowser(t *testing.T) {
 	if got := b.eval("document.querySelectorAll('img').length + document.querySelector('#members tr:last-child td:last-child').textContent"); !strings.HasPrefix(got, `0"<img src=x onerror`) {
 		t.Errorf("hostile metadata is not shown as text: %s", got)
 	}
+	b.await("document.querySelector('#backlog').textContent.startsWith('broadcasts to send: 0 · messages to handle: 0')")
 
 	// The key / moves the focus to the filter.
 	b.press("/")
