@@ -14,7 +14,8 @@ const logPeriod = 5 * time.Second
 
 // LogProblems logs when the first problem with a code begins, when one becomes
 // critical, and when the last one ends, until done is closed. Problems of severity
-// Info are left out.
+// Info are left out. So is the beginning of BroadcastTooLarge, which package
+// broadcast logs at once, because the broadcast may be replaced before the next look.
 func LogProblems(log *slog.Logger, problems func() []Problem, done <-chan struct{}) {
 	ticker := time.NewTicker(logPeriod)
 	defer ticker.Stop()
@@ -36,7 +37,7 @@ func logChanges(log *slog.Logger, before, problems []Problem) (now []Problem) {
 			continue
 		}
 		now = append(now, p)
-		if was := severityIn(before, p.Code); was != p.Severity && was != Critical {
+		if was := severityIn(before, p.Code); was != p.Severity && was != Critical && p.Code != BroadcastTooLarge {
 			log.Warn("problem", "code", string(p.Code), "severity", string(p.Severity), "text", p.Text)
 		}
 	}

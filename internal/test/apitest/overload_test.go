@@ -130,9 +130,11 @@ func TestOversizedBroadcastIsAProblem(t *testing.T) {
 			p.writer.write(i, longest+1)
 		}
 		p.write(120, time.Second)
-		p.wantAfter(0, "+broadcast_too_large")
+		if all := p.writer.node.Problems(); len(all) != 1 || all[0].Code != CodeBroadcastTooLarge {
+			p.Errorf("the problems are %v", all)
+		}
 		p.writer.queue.Reset()
-		p.wantAfter(20*time.Second, "+broadcast_too_large -broadcast_too_large")
+		p.wantAfter(20*time.Second, "-broadcast_too_large")
 	})
 }
 
@@ -149,7 +151,7 @@ func TestReplacedQueueIsForgotten(t *testing.T) {
 		}}).Install))
 		time.Sleep(20 * time.Second)
 		queue.Store(new(TransmitLimitedQueue))
-		if time.Sleep(2 * time.Minute); problemCourse(log) != "+broadcast_too_large -broadcast_too_large" {
+		if time.Sleep(2 * time.Minute); problemCourse(log) != "-broadcast_too_large" {
 			t.Errorf("the problems have taken the course %q", problemCourse(log))
 		}
 	})
