@@ -5,7 +5,7 @@
 // The state is sent on these occasions:
 //
 //	when                   to or from whom                 file
-//	a join                 each seed, both ways            join.go
+//	a join                 each seed, both ways            join.go, discover.go
 //	a node lacks it        from a member that has it       join.go, holding.go
 //	just after a join      from the seed, a second time    catchup.go
 //	each PushPullInterval  a random member, both ways      pushpull_requested.go

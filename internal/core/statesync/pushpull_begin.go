@@ -16,24 +16,6 @@ import (
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
-// preview requests the members that another node knows and passes them to the
-// Merge delegate. It sends no members to the other node. Without a Merge
-// delegate it does nothing.
-func (s *Syncer) preview(ctx context.Context, with swim.Peer, o *outbound) error {
-	if s.Merge() == nil {
-		return nil
-	}
-	theirs, err := s.exchange(ctx, swim.PushPull{Peer: with, Purpose: swim.Preview}, o)
-	if err != nil {
-		return err
-	}
-	if err := s.approve(ctx, theirs, true); err != nil {
-		return err // the Merge delegate may still read theirs, so it is not reused
-	}
-	s.Streams.Pool.PutState(theirs)
-	return nil
-}
-
 // Members returns the members that another node knows. It sends none to it.
 func (s *Syncer) Members(ctx context.Context, of swim.Peer) ([]wire.Row, error) {
 	theirs, err := s.fetchState(ctx, &swim.Exchange{PushPull: swim.PushPull{Peer: of}, Request: swim.Request{Empty: true}}, new(outbound))
@@ -58,6 +40,10 @@ type outbound struct {
 	transfer *transfer
 	meter    *stream.Meter // may be nil
 	took     time.Duration // the latest request and its response
+
+	// See Syncer.Discover:
+	mayBeMember bool      // the address may be a member's second one
+	outsider    *wire.Row // a node of another cluster that the preview has shown, and the join has not
 
 	// The application is asked for its state only once. For a retry, it would
 	// return all that other seeds have sent meanwhile.
@@ -84,6 +70,7 @@ func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbou
 		return result{}, err
 	}
 	s.Metrics.PushPull(time.Since(begun))
+	o.noteJoined(theirs.Rows)
 	o.transfer.receive(theirs, p.Purpose.Joins())
 	if err := s.approve(ctx, theirs, p.Purpose.Joins()); err != nil {
 		return result{}, err

@@ -34,8 +34,8 @@ const (
 	maxJoinTries = 3
 )
 
-// errSuperfluous ends a join that the user has not asked for, if another one has
-// added the member meanwhile.
+// errSuperfluous ends a join that the user has not asked for, if the other node
+// turns out to be a member.
 var errSuperfluous = errors.New("the node is a member already")
 
 // A sample is the progress of a join in one period.

@@ -1,6 +1,7 @@
 package swim
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"time"
@@ -87,6 +88,30 @@ func (m *Machine) Response(x *Exchange, theirs *wire.State) (again bool, err err
 		return false, ErrNewNode
 	}
 	return false, ErrOtherCluster
+}
+
+// CompareTable reports whether the table in a preview is a member's: all its living
+// nodes are members here. It need not list this node, which may have just joined.
+// But a node that lists only itself has restarted. If the table is another
+// cluster's, outsider is one of its nodes.
+func (m *Machine) CompareTable(rows []wire.Row) (isMember bool, outsider *wire.Row) {
+	var member, unknown *wire.Row
+	members := 0
+	for i := range rows {
+		r := &rows[i]
+		switch x := m.table.find(r.Name); {
+		case State(r.State) != Alive:
+		case x != nil && isPresent(x) && m.knows(r):
+			member = r
+			members++
+		default:
+			unknown = r
+		}
+	}
+	if members > 1 || m.listedIn(rows) {
+		return unknown == nil, nil
+	}
+	return false, cmp.Or(unknown, member)
 }
 
 // checkPulled checks the response to a pull. The request was empty, so the other

@@ -91,3 +91,28 @@ func TestInquiriesAreLimited(t *testing.T) {
 		t.Errorf("inquiries at %v, want one at once, and finally one per PushPullInterval", at)
 	}
 }
+
+// Node a has the members b and c, and d has failed.
+func TestCompareTable(t *testing.T) {
+	m := newTestMachine(t)
+	m.addMembers("b", "c", "d")
+	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "d", From: "b"})
+	for _, test := range []struct {
+		table    string
+		isMember bool
+		outsider string
+	}{
+		{"a b c", true, ""}, {"a", true, ""}, {"b c", true, ""}, {"a b x+", true, ""},
+		{"a b x", false, ""}, {"a d", false, ""}, {"a b'", false, ""}, {"", false, ""},
+		{"b", false, "b"}, {"a+ b", false, "b"}, {"x b", false, "x"}, {"d", false, "d"},
+	} {
+		isMember, row := m.CompareTable(tableOf(test.table).Rows)
+		var outsider string
+		if row != nil {
+			outsider = row.Name
+		}
+		if isMember != test.isMember || outsider != test.outsider {
+			t.Errorf("got %v and %q, want %+v", isMember, outsider, test)
+		}
+	}
+}
