@@ -20,8 +20,9 @@ import (
 //     no node answers there. With more than 4 members, the limit is higher.
 //   - 30 seconds while the node is alone, source fails, or no node answers at an
 //     address.
-//   - Otherwise 5 minutes. Until the pauses are that long, an address that no
-//     member advertises, such as that of a load balancer, is joined each time.
+//   - Otherwise 5 minutes. Until the pauses are that long, each attempt tries a
+//     few addresses again that no member advertises, such as that of a load
+//     balancer. No state is exchanged if such an address leads to a member.
 //
 // With more than 20 members, the pauses are longer, up to 5 minutes. Run extends
 // each by up to 50 % at random. Once the node is ready, an address at which

@@ -13,7 +13,7 @@
 // A seed is an address that the user has given, and a source is a list of seeds
 // with one retry schedule. A stranger is a node that refuses this one, or is
 // refused. A forwarder is a seed that leads to a member with another address,
-// such as a load balancer.
+// such as a load balancer or a NAT.
 //
 // The files are:
 //

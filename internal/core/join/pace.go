@@ -133,7 +133,7 @@ func (f *facts) firstPause() time.Duration {
 // isYoung reports whether the pause has not grown to restPause yet. Nodes that
 // start together form several clusters at first, if their source is late or
 // their seed is a load balancer. So a young source is asked again although
-// nothing is missing, and its forwarders are joined again.
+// nothing is missing, and its forwarders are tried again.
 func (f *facts) isYoung() bool { return f.attempts < youngAttempts }
 
 // quickPause returns the time until the next quick attempt. These are for a layer

@@ -27,9 +27,10 @@ const (
 
 // finding is what an attempt has shown about a seed.
 type finding struct {
-	addrs   []netip.AddrPort // empty if it could not be resolved
-	outcome outcome
-	joined  bool // one of addrs leads to a member
+	addrs     []netip.AddrPort // empty if it could not be resolved
+	outcome   outcome
+	joined    bool             // one of addrs leads to a member
+	toRecheck []netip.AddrPort // the forwarders among addrs that may lead elsewhere next time
 }
 
 // findings is what an attempt has shown about its seeds.
@@ -60,9 +61,10 @@ type seed struct {
 	replies   map[netip.AddrPort]reply // of the latest join with each of addrs
 
 	// These change at its end:
-	isTried bool
-	outcome outcome
-	lost    loss // zero while no member at addrs has gone, and once all lead to members again
+	isTried   bool
+	outcome   outcome
+	toRecheck []netip.AddrPort // see finding
+	lost      loss             // zero while no member at addrs has gone, and once all lead to members again
 }
 
 // reply is what a join has shown about an address.
@@ -125,7 +127,7 @@ type loss struct {
 func (s *seed) update(f finding, begun time.Time) {
 	s.isTried = true
 	if len(f.addrs) > 0 {
-		s.addrs = f.addrs
+		s.addrs, s.toRecheck = f.addrs, f.toRecheck
 	}
 	switch {
 	case !s.lost.at.Before(begun): // the loss is newer than the finding
@@ -242,6 +244,14 @@ func (l *seeds) byText() map[string]*seed {
 		all[s.text] = s
 	}
 	return all
+}
+
+// toRecheck returns the forwarders that may lead elsewhere next time.
+func (l *seeds) toRecheck() (addrs []netip.AddrPort) {
+	for _, s := range l.list {
+		addrs = append(addrs, s.toRecheck...)
+	}
+	return addrs
 }
 
 // markLost records a departure, and reports whether it is that of a seed.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/readiness"
@@ -31,8 +32,9 @@ const (
 
 // source is a list of seeds that the loop repeats at one pace.
 type source struct {
-	kind kind
-	ctx  context.Context // of its attempts
+	kind       kind
+	ctx        context.Context // of its attempts
+	forwarders atomic.Pointer[forwarders]
 
 	// Only for the kind polled:
 	addresses func(context.Context) ([]string, error)
@@ -56,6 +58,7 @@ type source struct {
 func newSource(ctx context.Context, k kind, random *rand.Rand) *source {
 	s := &source{kind: k, ctx: ctx, calling: make(chan struct{}, 1)}
 	s.regular.randomize(random)
+	s.forgetForwarders()
 	return s
 }
 
