@@ -9,9 +9,12 @@
 //	go discover.Run(ctx, list, discover.Static("peers.shop.svc:7946"))
 //
 // Nodes may start in any order. The source may return wrong or stale addresses,
-// the node's own address, or no addresses for some time. Failed joins are
-// retried with exponential backoff. A partition heals when the source of a node
-// on one side returns an address on the other.
+// and the node's own. Failed joins are retried with exponential backoff. A
+// partition heals when the source of a node on one side returns an address on the
+// other.
+//
+// If the source returns no address, a new node starts a cluster, even with
+// Config.StrictBootstrap. So a source that cannot tell must return an error.
 //
 // While all addresses belong to members, a node opens no connections. After its
 // first minutes, it then polls its source only every 5 minutes.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/memberlist/memberlist/internal/core/join"
 	"github.com/memberlist/memberlist/internal/util/text"
 )
 
@@ -85,8 +86,9 @@ func File(path string) Source {
 }
 
 // Merge returns a source that returns the addresses of all given sources. It
-// calls them concurrently, and returns an error only if all of them do. It logs
-// the error of a single source to slog.Default, once until that source succeeds.
+// calls them concurrently. It returns an error if all of them do, or if one does
+// and the others have no address. Otherwise it logs the error of a source to
+// slog.Default, once until that source succeeds.
 func Merge(sources ...Source) Source {
 	sources = slices.Clone(sources)
 	for i, source := range sources {
@@ -105,13 +107,16 @@ func Merge(sources ...Source) Source {
 		if len(sources) > 0 && !slices.Contains(errs, nil) {
 			return nil, fmt.Errorf("all sources failed: %w", errors.Join(errs...))
 		}
+		addrs := slices.Concat(found...)
+		if err := errors.Join(errs...); err != nil && len(join.SplitList(addrs)) == 0 {
+			return nil, err // without addresses, the node would start a cluster
+		}
 		for i, err := range errs {
 			if err != nil && !failed[i] {
 				slog.WarnContext(ctx, "memberlist: one of several sources of addresses has failed", "source", i+1, "error", err)
 			}
 			failed[i] = err != nil
 		}
-		addrs := slices.Concat(found...)
 		slices.Sort(addrs)
 		return slices.Compact(addrs), nil
 	}
