@@ -53,7 +53,7 @@ func (m *Memberlist) condition() *diagnose.Node {
 	verdict, _ := m.joiner.Verdict()
 	n.NotReady, n.IsStuck, n.Founded = verdict.Reason, verdict.IsStuck, verdict.Founded
 	unheard := m.joiner.Unheard()
-	n.Unheard, n.SourceErr = unheard.Seeds, unheard.Source
+	n.Unheard, n.SourceErr, n.NoSeeds = unheard.Seeds, unheard.Source, unheard.NoSeeds
 	n.Reported = append(m.board.Problems(), m.layer.ReportedProblems()...)
 	m.engine.View(func(c *swim.Machine) {
 		n.Self, n.Health, n.Failed, n.Received, n.Answered = c.Self(), c.Health(), c.NumFailed(), c.LastReceived(), c.LastAnswered()

@@ -70,6 +70,14 @@ func (l *History) joinProblems(n *Node) (all []Problem) {
 // cluster. For one that has found members, a seed that stays silent is soon as
 // normal as for any other.
 func (n *Node) foundingProblems() []Problem {
+	if n.Others > 0 && time.Since(n.Founded) >= recently {
+		return nil
+	}
+	if n.NoSeeds {
+		return []Problem{newProblem(StartedAlone, n.Founded, "The source of this node's seeds returns no address, so the node has started a new cluster. "+
+			"If a cluster runs, this node lacks its state, and a rolling deploy would lose it. "+
+			"Give all members the same seeds, including the first one.")}
+	}
 	var unheard []string
 	for _, addr := range n.Unheard {
 		unheard = append(unheard, addr.String())
@@ -77,7 +85,7 @@ func (n *Node) foundingProblems() []Problem {
 	if n.SourceErr != nil {
 		unheard = append(unheard, "the source of its seeds ("+errorText(n.SourceErr)+")")
 	}
-	if len(unheard) == 0 || n.Others > 0 && time.Since(n.Founded) >= recently {
+	if len(unheard) == 0 {
 		return nil
 	}
 	return []Problem{newProblem(StartedAlone, n.Founded, "This node has started a new cluster without an answer from %s. "+

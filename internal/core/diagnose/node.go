@@ -35,6 +35,7 @@ type Node struct {
 	Founded   time.Time        // when it has founded its cluster
 	Unheard   []netip.AddrPort // the seeds that were silent then, and have been since
 	SourceErr error            // the source of seeds has failed then, and since
+	NoSeeds   bool             // it has returned no address then, and since
 
 	// IsMember reports whether a living member has an address. It is called
 	// without a lock of History.

@@ -1,7 +1,7 @@
 package join
 
 // This file reports that a node has founded a cluster, and warns if another one may
-// run. That takes a node without StrictBootstrap.
+// run. That takes a node without StrictBootstrap, or without seeds.
 
 import (
 	"fmt"
@@ -13,8 +13,9 @@ import (
 
 // Unheard is what was silent when the node founded its cluster, and has been since.
 type Unheard struct {
-	Seeds  []netip.AddrPort
-	Source error // the failure of a source of seeds
+	Seeds   []netip.AddrPort
+	Source  error // the failure of a source of seeds
+	NoSeeds bool  // with StrictBootstrap: the sources have returned no address
 }
 
 // Unheard returns the zero value unless the node may have founded a second cluster.
@@ -32,18 +33,32 @@ func (j *Joiner) logFounding() {
 		for _, s := range j.given() {
 			seeds = append(seeds, s.text)
 		}
-		j.Tasks.Go(func() {
-			j.Log.Info("this node has found no other node with the state, and starts a cluster", "seeds", Shorten(fmt.Sprint(seeds)))
-		})
+		message := "this node has found no other node with the state, and starts a cluster"
+		if j.status.Living > 1 { // any of them may notice first, also one that has joined the others
+			message = "this node is one of the first members of a new cluster"
+		}
+		j.Tasks.Go(func() { j.Log.Info(message, "seeds", Shorten(fmt.Sprint(seeds))) })
 	}
-	if !j.Strict {
+	switch {
+	case !j.Strict:
 		j.warnOfUnheard()
+	case j.search.Done && len(j.given()) == 0:
+		j.warnOfNoSeeds()
 	}
+}
+
+// warnOfNoSeeds records and logs that the sources are empty. That is often an unset
+// variable or an empty file, which defeats StrictBootstrap.
+func (j *Joiner) warnOfNoSeeds() {
+	j.unheard.NoSeeds = true
+	j.Tasks.Go(func() {
+		j.Log.Warn("this node starts a new cluster, because the source of its seeds returns no address: if a cluster runs, this node lacks its state")
+	})
 }
 
 // warnOfUnheard records and logs what has been silent.
 func (j *Joiner) warnOfUnheard() {
-	u := Unheard{j.silentSeeds(), j.search.Failure}
+	u := Unheard{Seeds: j.silentSeeds(), Source: j.search.Failure}
 	j.unheard = u
 	if len(u.Seeds) > 0 {
 		j.Tasks.Go(func() {
@@ -63,6 +78,9 @@ func (j *Joiner) warnOfUnheard() {
 func (j *Joiner) pruneUnheard() {
 	if j.search.Failure == nil {
 		j.unheard.Source = nil
+	}
+	if j.search.Usable {
+		j.unheard.NoSeeds = false
 	}
 	if before := j.unheard.Seeds; len(before) > 0 {
 		j.unheard.Seeds = slices.DeleteFunc(j.silentSeeds(), func(addr netip.AddrPort) bool {

@@ -275,6 +275,31 @@ func TestLoneStartNamesFailedSource(t *testing.T) {
 	})
 }
 
+func TestStrictLoneStartNamesEmptySource(t *testing.T) {
+	const warning = "this node starts a new cluster, because the source of its seeds returns no address: if a cluster runs, this node lacks its state"
+	for _, test := range []struct{ isStrict, isEmpty, warns bool }{{true, true, true}, {true, false, false}, {false, true, false}} {
+		inBootstrap(t, func(b *bootstrap) {
+			m := b.create("a", new(nodetest.App), func(c *memberlist.Config) { c.StrictBootstrap = test.isStrict })
+			correctedAt := time.Now().Add(10 * time.Minute)
+			go discover.Run(b.t.Context(), m, func(context.Context) ([]string, error) {
+				if test.isEmpty && time.Now().Before(correctedAt) {
+					return []string{""}, nil
+				}
+				return []string{b.Addr("a")}, nil
+			})
+			b.wantReady(m, 11*time.Second)
+			time.Sleep(time.Until(correctedAt))
+			text, records := warningOf(m, memberlist.CodeStartedAlone), b.log.Matching(warning)
+			if strings.Contains(text, "returns no address") != test.warns || (len(records) == 1) != test.warns {
+				t.Errorf("%+v: the problem is %q, and the warnings are %v", test, text, records)
+			}
+			if time.Sleep(time.Minute); warningOf(m, memberlist.CodeStartedAlone) != "" {
+				t.Errorf("%+v: the problem lasts although the source has an address", test)
+			}
+		})
+	}
+}
+
 // The seed is a gateway, so nobody may start the cluster.
 func TestStrictNodeSaysWhatToAddToTheSeeds(t *testing.T) {
 	inBootstrap(t, func(b *bootstrap) {
@@ -325,6 +350,24 @@ func TestOnlyTheFounderLogsTheStart(t *testing.T) {
 		records := b.log.Matching("this node has found no other node with the state, and starts a cluster")
 		if len(records) != 1 || !strings.Contains(nodetest.Attr(records[0], "seeds"), b.Addr("a")) {
 			t.Errorf("the records are %v", records)
+		}
+	})
+}
+
+// The first node is not ready yet, so either of the two may found the cluster.
+func TestJoinerDoesNotLogThatItStartsACluster(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		b.log.Level = slog.LevelInfo
+		b.create("a", new(nodetest.App))
+		time.Sleep(3 * time.Second)
+		m := b.create("b", new(nodetest.App))
+		b.discover(m, "a")
+		b.wantReady(m, time.Minute)
+		synctest.Wait()
+		alone := b.log.Matching("this node has found no other node with the state, and starts a cluster")
+		together := b.log.Matching("this node is one of the first members of a new cluster")
+		if len(alone) > 0 || len(together) == 0 {
+			t.Errorf("the records are %v and %v", alone, together)
 		}
 	})
 }
