@@ -228,6 +228,18 @@ func (r *Resolver) lookUpTCP(ctx context.Context, server, host string) ([]netip.
 	return usable(addrs), err
 }
 
+// withoutLinkLocal removes the link-local IPv6 addresses of a host name, if it has a
+// routable one, and this node advertises one as self. systemd-resolved adds one for
+// each interface to a host's own name, and a lookup does not say on which link they
+// are. They would count as further hosts that never answer.
+func withoutLinkLocal(addrs []netip.AddrPort, self netip.Addr) []netip.AddrPort {
+	isRoutable := func(a netip.AddrPort) bool { return a.Addr().IsGlobalUnicast() }
+	if !self.IsGlobalUnicast() || !slices.ContainsFunc(addrs, isRoutable) {
+		return addrs
+	}
+	return slices.DeleteFunc(addrs, func(a netip.AddrPort) bool { return a.Addr().Is6() && a.Addr().IsLinkLocalUnicast() })
+}
+
 // broadcast is the limited broadcast address (RFC 919), which means all hosts
 // of the local network.
 var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})

@@ -53,6 +53,7 @@ func (f findings) usesDNS() bool {
 type seed struct {
 	text    string    // [name/]host[:port]
 	givenAt time.Time // the latest time; zero for the kind remembered
+	isOld   bool      // the latest call lacks it
 
 	// These change during an attempt:
 	name      string                   // in text
@@ -103,7 +104,7 @@ var debianHost = netip.AddrFrom4([4]byte{127, 0, 1, 1})
 // describe returns the seed for package readiness. If it is the name of this host,
 // and no process listens on loopback, it stands for self, the host's other address.
 func (s *seed) describe(self netip.Addr) readiness.Seed {
-	d := readiness.Seed{Text: Shorten(s.text), Name: s.name, Err: s.lookupErr}
+	d := readiness.Seed{Text: Shorten(s.text), Name: s.name, Err: s.lookupErr, IsOld: s.isOld}
 	if s.lookupErr != nil {
 		return d
 	}
@@ -229,6 +230,9 @@ func (l *seeds) give(texts []string, now time.Time, keep time.Duration) {
 		known[text].givenAt, given[known[text]] = now, true
 	}
 	l.list = l.where(func(s *seed) bool { return given[s] || keep > 0 && now.Sub(s.givenAt) < keep })
+	for _, s := range l.list {
+		s.isOld = !given[s]
+	}
 }
 
 // adopt adds the seeds of another source, except those that l has.

@@ -69,6 +69,34 @@ func TestSeedsOfCallsAddUpForAMinute(t *testing.T) {
 	})
 }
 
+func TestReasonNamesCureForSeedOfEarlierCall(t *testing.T) {
+	for _, old := range []string{seedAt.String(), "unknown"} {
+		withStrictJoiner(t, func(j *Joiner, n *fakeNode, _ *nameServer) {
+			n.answerJoin(j, errNoAnswer, old, "own")
+			if reason := stateAfter(j, 20*time.Second); strings.Contains(reason, "discover.Run") {
+				t.Errorf("after the first call: %s", reason)
+			}
+			n.answerJoin(j, errNoAnswer, "own")
+			wantStateAfter(t, j, time.Hour, "discover.Run")
+		})
+	}
+}
+
+func TestLinkLocalAddressesOfNames(t *testing.T) {
+	for _, test := range []struct{ self, addrs, want string }{
+		{"10.0.0.1:9", "10.0.0.1 fe80::1 fe80::2", ready},
+		{"10.0.0.1:9", "fe80::2", "waits for an answer from the seeds [fe80::2]:9"},
+		{"[fe80::1]:9", "10.0.0.1 fe80::1", ready},
+	} {
+		withStrictJoiner(t, func(j *Joiner, n *fakeNode, dns *nameServer) {
+			n.change(j, func() { n.status.Self = netip.MustParseAddrPort(test.self) })
+			dns.set("seed", strings.Fields(test.addrs)...)
+			poll(j, "seed")
+			wantStateAfter(t, j, 2*time.Minute, test.want)
+		})
+	}
+}
+
 func TestSourceReplacesItsSeeds(t *testing.T) {
 	withStrictJoiner(t, func(j *Joiner, n *fakeNode, _ *nameServer) {
 		n.set(func() { n.answer = errNoAnswer })

@@ -27,6 +27,7 @@ type Seed struct {
 	Name  string           // the expected node name; empty: any name
 	Addrs []netip.AddrPort // empty unless the latest lookup has succeeded
 	Err   error            // of that lookup; nil while the first one is in progress
+	IsOld bool             // only an earlier call of Join has had it
 }
 
 // Needed returns the addresses whose answers a node needs. runs reports whether a
@@ -98,12 +99,16 @@ func (m *Machine) strictReason() error {
 // waiting, or nil. The text follows "this node".
 func (s *survey) seedsReason(isLate bool) error {
 	if texts, err := s.unresolved(); err != nil {
-		return fmt.Errorf("cannot resolve the seeds %s: check their names, and remove those that are gone for good (%w)", list(texts), err)
+		cure := s.cure(func(seed Seed) bool { return len(seed.Addrs) == 0 })
+		return fmt.Errorf("cannot resolve the seeds %s: check their names, and %s (%w)", list(texts), cure, err)
 	} else if len(texts) > 0 {
 		return fmt.Errorf("is resolving the seeds %s", list(texts))
 	}
 	if awaited := s.where((*peer).isAwaitedSeed); len(awaited) > 0 {
-		reason := fmt.Errorf("waits for an answer from the seeds %s: check their hosts and ports, and remove those that are gone for good", listPeers(awaited))
+		cure := s.cure(func(seed Seed) bool {
+			return slices.ContainsFunc(seed.Addrs, func(addr netip.AddrPort) bool { return s.byAddr[addr].isAwaitedSeed() })
+		})
+		reason := fmt.Errorf("waits for an answer from the seeds %s: check their hosts and ports, and %s", listPeers(awaited), cure)
 		return withCause(reason, awaited[0].answer.Err)
 	}
 	if s.onlyWaits {
@@ -113,6 +118,15 @@ func (s *survey) seedsReason(isLate bool) error {
 		return fmt.Errorf("waits for the seeds %s, which answer pings but refuse connections: check the sidecars and firewalls on both sides", listPeers(running))
 	}
 	return nil
+}
+
+// cure says what to do about awaited seeds that are gone. The program may have
+// removed them already.
+func (s *survey) cure(isAwaited func(Seed) bool) string {
+	if slices.ContainsFunc(s.seeds, func(seed Seed) bool { return seed.IsOld && isAwaited(seed) }) {
+		return "use discover.Run if the seeds change, because those of earlier calls of Join still count"
+	}
+	return "remove those that are gone for good"
 }
 
 // nonSeedReason is seedsReason for a node that is not among its own seeds.
