@@ -503,3 +503,26 @@ func TestSuspension(t *testing.T) {
 		t.Error("the entries of others are not sent after a comparison")
 	}
 }
+
+// A visitor's copy may be incomplete, so only a replica's shows what was deleted.
+func TestReturnBesideVisitor(t *testing.T) {
+	for _, members := range []int{2, 3} {
+		g := newForgetfulGroup(t, members, 1)
+		g.options.Visitor = true
+		g.start(1, nil)
+		g.options.Visitor = false
+		g.put(0, "kept", "v")
+		g.put(0, "deleted", "v")
+		g.run(time.Minute)
+		stored := g.stop(0)
+		g.put(1, "added", "v")
+		g.delete(1, "deleted")
+		g.run(tooLong)
+		g.start(0, stored)
+		g.want("kept", "v")
+		g.want("added", "v")
+		if hasReplica := members > 2; hasReplica {
+			g.want("deleted", "")
+		}
+	}
+}

@@ -151,11 +151,15 @@ func (m *Member) compareDigest(sp *Space, from string, theirs format.Digest) (di
 	}
 	m.noteShared(sp)
 	m.adoptForgotten(sp, theirs.Forgotten)
-	if sp.State == format.Outdated {
-		if theirs.State != format.Complete { // it may lack the current entries
-			return false, false
-		}
+	switch {
+	case sp.State != format.Outdated:
+	case theirs.State == format.Complete:
 		m.discard(sp)
+	case m.awaitsOnlyVisitors(sp): // none will show a complete copy, so all entries stay
+		sp.State = format.Fetching
+		m.noteUnsavedSpace(sp)
+	default: // it may lack the current entries
+		return false, false
 	}
 	if sp.Digest() != theirs.Sum {
 		m.compareSoon(sp)
