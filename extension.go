@@ -34,7 +34,7 @@ func (m *Memberlist) attachLayer() {
 	}
 	m.shared = m.layer.Attach(extension.Node{
 		Core: core{m}, Joiner: m.joiner, Metrics: m.metrics, Wake: m.broadcasts.Shared,
-		AwaitEvents:      func() { m.engine.Inbox.FlushFirst(context.Background(), m.calls.Closed()) },
+		AwaitEvents:      func(ctx context.Context) { m.engine.Inbox.FlushFirst(ctx, m.calls.Closed()) },
 		AwaitApplication: func(ctx context.Context) { m.engine.Inbox.FlushUnlessStuck(ctx, m.calls.Closed()) },
 		AwaitWatches:     m.streams.AwaitWatches,
 	})

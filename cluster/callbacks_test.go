@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -272,6 +273,26 @@ func TestStartWaitsForEventsThatReturn(t *testing.T) {
 		n := c.newWith("late", func(conf *memberlist.Config) { conf.Events, conf.Ping = app, app })
 		if _, err := c.startTime(n, c.net.Addr("n0")); err != nil || joined.Load() != 6 {
 			t.Errorf("Start returns %v after %d of 6 calls of NotifyJoin", err, joined.Load())
+		}
+	})
+}
+
+// The node waits for each of these quick calls. Together they outlast the context.
+func TestStartObeysContextDuringEvents(t *testing.T) {
+	t.Parallel()
+	run(t, 5, func(t *testing.T, c *testCluster) {
+		app := &nodetest.App{Join: func(*memberlist.Node) { time.Sleep(90 * time.Millisecond) }}
+		n := c.newWith("late", func(conf *memberlist.Config) { conf.Events = app })
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		result := make(chan error)
+		go func() { result <- n.Start(ctx) }()
+		<-ctx.Done()
+		if time.Sleep(time.Millisecond); n.stopping.Err() == nil {
+			t.Error("Start has not begun to close the node")
+		}
+		if err := <-result; !errors.Is(err, context.DeadlineExceeded) {
+			t.Error("Start returns", err)
 		}
 	})
 }

@@ -104,9 +104,10 @@
 //
 // The configuration's Delegate and Events still receive all their calls. A slow
 // NotifyMsg or event method does not hold this package up. So a member's requests,
-// messages and changes may arrive before NotifyJoin has been called for that member,
-// and before NotifyMsg for its earlier messages. [Node.Start] waits for the calls of
-// NotifyJoin, unless one takes longer than a second.
+// messages and changes may arrive before NotifyMsg for its earlier messages. They
+// usually follow its NotifyJoin, but overtake one that takes longer than 100 ms.
+// [Node.Start] waits for the calls of NotifyJoin, unless one takes longer than a
+// second.
 //
 // Members that do not use this package can be in the same cluster. If they run
 // hashicorp/memberlist, their delegates receive this package's messages, and

@@ -34,12 +34,53 @@ func (b *Inbox) DeliverEvents(closing <-chan struct{}, deliver func(*Event)) {
 	var app sync.WaitGroup
 	defer app.Wait()
 	app.Go(func() { b.app.deliverEvents(closing, deliver) })
+	joins := joinWaiter{app: b.app, handled: b.app.flushed()}
 	b.deliverEvents(closing, func(e *Event) {
 		b.notifyLayer(e)
 		for range b.app.add([]swim.Event{e.Event}, 0) {
 			b.drop(eventQueue, outdated)
 		}
+		if e.Kind == swim.Joined {
+			joins.wait(closing)
+		}
 	})
+}
+
+const (
+	// maxJoinWait is how long the layer waits for one call of NotifyJoin. A call that
+	// takes longer may be waiting for the layer.
+	maxJoinWait = 100 * time.Millisecond
+	// maxLayerLag limits the sum of these waits when many members join at once. It
+	// is short compared with the layer's timeouts.
+	maxLayerLag = time.Second
+)
+
+// A joinWaiter holds the layer back during a quick NotifyJoin, in which an
+// application may prepare for the member's messages.
+type joinWaiter struct {
+	app     *Inbox
+	handled <-chan struct{} // closed when the application has had the event of the latest wait
+	lag     time.Duration   // grows during the waits, and shrinks between them
+	ended   time.Time       // of the latest wait
+}
+
+// wait waits for the application's queued events, unless it is behind already.
+func (w *joinWaiter) wait(closing <-chan struct{}) {
+	select {
+	case <-w.handled:
+	default:
+		return
+	}
+	begun := time.Now()
+	w.lag = max(w.lag-begun.Sub(w.ended), 0)
+	w.handled = w.app.flushed()
+	select {
+	case <-w.handled:
+	case <-time.After(min(maxJoinWait, maxLayerLag-w.lag)):
+	case <-closing:
+	}
+	w.ended = time.Now()
+	w.lag += w.ended.Sub(begun)
 }
 
 // DeliverMessages calls notify for each user message until closing is closed.

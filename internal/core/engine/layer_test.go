@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -60,4 +62,37 @@ func TestLayerGoesAheadOfApplication(t *testing.T) {
 			t.Error("Flush has not returned")
 		}
 	})
+}
+
+func TestLayerWaitsOnlyForQuickJoins(t *testing.T) {
+	const ms = time.Millisecond
+	for _, test := range []struct {
+		event       string
+		count       int
+		takes, want time.Duration
+	}{
+		{"Ja ", 20, 5 * ms, 100 * ms},
+		{"Ja ", 3, maxJoinWait - ms, 3 * (maxJoinWait - ms)},
+		{"Ja ", 3, maxJoinWait + ms, maxJoinWait},
+		{"Ja ", 100, 30 * ms, maxLayerLag},
+		{"Da ", 3, 5 * ms, 0},
+	} {
+		t.Run(fmt.Sprint(test.count, test.event, test.takes), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, closing, received := newInbox(1000, func(string, string) {}, func(Backlog) {}), t.Context().Done(), make(chan time.Time)
+				b.AddLayer(func(*Event) {})
+				go b.DeliverEvents(closing, func(*Event) { time.Sleep(test.takes) })
+				go b.DeliverMessages(closing, func([]byte) { received <- time.Now() })
+				for burst := range 2 {
+					begun := time.Now()
+					b.add(parse(strings.Repeat(test.event, test.count)), 0)
+					b.Put(b.Reserve(), [][]byte{[]byte(wire.SharedDataPrefix)})
+					if got := (<-received).Sub(begun); got != test.want {
+						t.Errorf("after burst %d, the layer's message has waited %v, want %v", burst, got, test.want)
+					}
+					time.Sleep(time.Minute)
+				}
+			})
+		})
+	}
 }

@@ -53,7 +53,7 @@ type Node struct {
 	Wake    func() // makes the node ask for the layer's broadcasts soon
 
 	// AwaitEvents waits until the Layer has had the membership events so far.
-	AwaitEvents func()
+	AwaitEvents func(context.Context)
 	// AwaitApplication waits until Config.Events has had them, too. It gives up if
 	// a call takes a second, because that may be waiting for the caller.
 	AwaitApplication func(context.Context)
