@@ -121,6 +121,9 @@ func (m *Machine) markAlive(x *member, c *claim) {
 // this node itself.
 func (m *Machine) receiveSuspect(s *wire.Suspect) {
 	x := m.table.find(s.Node)
+	if x == m.self {
+		m.noteAccusation(s.Incarnation, s.From)
+	}
 	switch {
 	case x == nil || s.Incarnation < x.incarnation:
 	case forged(s.Incarnation, x.incarnation):

@@ -30,11 +30,14 @@ func (c *comeback) meet(now instant, incarnation uint32, joinTime time.Duration)
 	}
 }
 
+// isJoining reports whether a claim about this node concerns a previous process.
+func (c *comeback) isJoining(now instant) bool { return c.since == 0 || now < c.since }
+
 // hear records that a member has declared this node dead at that incarnation.
 func (c *comeback) hear(now instant, incarnation uint32) {
 	switch {
 	case incarnation < c.oldest:
-	case c.since == 0 || now < c.since:
+	case c.isJoining(now):
 		c.oldest = next(incarnation)
 	default:
 		c.unreported = true
@@ -55,6 +58,7 @@ func (c *comeback) settle(announced uint32) bool {
 func (m *Machine) receiveOwnDeath(d *wire.Dead) {
 	if d.From != d.Node { // a leave is no death
 		m.comeback.hear(m.clock.now, d.Incarnation)
+		m.noteAccusation(d.Incarnation, d.From)
 	}
 	if d.Incarnation >= m.self.incarnation && !m.holdsDown(d.Incarnation, d.From, false) {
 		m.refute(d.Incarnation, d.From)

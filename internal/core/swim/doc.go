@@ -74,6 +74,8 @@
 //   - A witness is a member whose answer shows that this node's network works.
 //   - A silence is a time in which this node receives nothing. A sweep asks
 //     many members at once.
+//   - An outage is a time in which broadcasts may not have passed between this
+//     node and others. The repair is the push/pull after it.
 //   - A row is a member in a table, and a record is what a node remembers after
 //     it has removed the row.
 //   - A search is the retries to reach a failed member.
@@ -87,7 +89,8 @@
 //     host, orphans, reply.
 //   - Broadcasts: receivers, successor, zoneloss.
 //   - Returns: incarnation, restart, reconnect, returntest, holddown, takeover.
-//   - Push/pulls: exchange (the requests of one), rows, antientropy, inquiry.
+//   - Push/pulls: exchange (the requests of one), rows, antientropy, outage,
+//     inquiry.
 //   - This node: link (its network connection), leave, move, comeback.
 //
 // The rules share the other files:

@@ -198,6 +198,7 @@ type Purpose uint8
 const (
 	Routine     Purpose = iota // periodic, every PushPullInterval
 	AntiEntropy                // after a join or churn, to receive missed members
+	Repair                     // after an outage, to exchange missed writes
 	Inquiry                    // with an unknown node that has pinged this one
 	Reconnect                  // with a failed member that answers again
 

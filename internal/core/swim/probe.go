@@ -59,6 +59,7 @@ func (m *Machine) probeAnswered(a *ask, at instant, payload []byte) {
 		m.link.probes.packets.setLatest()
 	}
 	m.emitFor(a.target, Event{Kind: ProbeDone, OK: true, Direct: inTime, RTT: m.clock.since(a.began)})
+	m.noteProbeEnd(a, true)
 	m.addHealth(-1)
 }
 
@@ -67,6 +68,7 @@ func (m *Machine) probeAnswered(a *ask, at instant, payload []byte) {
 // missing nacks (Lifeguard, section IV-A), or by one if none was expected.
 func (m *Machine) probeFailed(a *ask) {
 	m.emitFor(a.target, Event{Kind: ProbeDone, RTT: m.clock.since(a.began), Asked: a.helpers, Nacks: a.nacks})
+	m.noteProbeEnd(a, false)
 	corroborated := m.asks.corroborated(a)
 	if !corroborated || m.link.probes.missed.all(2) { // or the previous probe had no answer either
 		m.scheduleSweep()

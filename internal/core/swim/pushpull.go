@@ -90,12 +90,15 @@ func (m *Machine) requestPushPull(with Peer, p Purpose) {
 }
 
 // beginPushPulls chooses the members for the push/pulls of an interval, and
-// starts the first one. It skips members with incompatible protocol versions,
-// which would refuse the push/pull.
+// starts the first one.
 func (m *Machine) beginPushPulls() {
-	m.pushPulls.begin(m.samplePreferred(max(1, m.params.PushPullNodes), func(x *member) bool { return isAlive(x) && !m.omits(x) }))
+	m.pushPulls.begin(m.samplePreferred(max(1, m.params.PushPullNodes), m.takesPushPull))
 	m.nextPushPull()
 }
+
+// takesPushPull reports whether a member is alive, and has compatible protocol
+// versions. Otherwise it would refuse a push/pull.
+func (m *Machine) takesPushPull(x *member) bool { return isAlive(x) && !m.omits(x) }
 
 // nextPushPull starts the next push/pull of the interval.
 func (m *Machine) nextPushPull() {
@@ -131,6 +134,7 @@ func (m *Machine) StreamPinged(now time.Time, from Peer) {
 func (m *Machine) pushPulled(s PushPull, learned int, err error) {
 	switch s.Purpose {
 	case Routine:
+		m.outage.notePeriodic(s, err)
 		m.nextPushPull()
 	case AntiEntropy:
 		if err == nil && m.antiEntropy.done(learned) {

@@ -442,6 +442,7 @@ func (m *Machine) reconnect(id *Identity) {
 		return
 	}
 	if m.reconnects.connect(r, m.clock.now, m.rand) {
+		m.outage.noteReconnect(r)
 		m.requestPushPull(r.target().Peer, Reconnect)
 	}
 }
@@ -458,6 +459,7 @@ func (m *Machine) reconnected(with Peer, err error) {
 		return
 	}
 	m.startSeries(minJoinDelay, maxJoinDelay, with)
+	m.noteReconnected()
 	if x := m.table.find(with.Name); x != nil {
 		m.emitFor(x, Event{Kind: Reconnected})
 	}

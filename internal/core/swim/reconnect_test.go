@@ -324,6 +324,9 @@ func TestReconnectIsRepeated(t *testing.T) {
 	m.PushPullDone(m.now, m.awaitReconnect(), 0, nil)
 	var with []string
 	for _, x := range m.pushPullsWithin(2 * time.Minute) {
+		if x.Purpose == Repair { // see testdata/promises/outage.txt
+			continue
+		}
 		with = append(with, x.Name)
 		if x.Purpose != AntiEntropy {
 			t.Errorf("the push/pull has purpose %d, want %d", x.Purpose, AntiEntropy)

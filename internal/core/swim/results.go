@@ -15,6 +15,8 @@ func (m *Machine) due(owner any) {
 		m.gossipDue()
 	case *pushPulls:
 		m.pushPullsDue()
+	case *outage:
+		m.repairDue()
 	case *ask:
 		m.askDue(t)
 	case *member:

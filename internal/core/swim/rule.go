@@ -12,7 +12,7 @@ const (
 	Corroboration                  // a suspicion requires a nack, or another sign that the fault is not our own
 	Verification                   // a few members check each new suspect, and may shorten the suspicion if they agree
 	Forward                        // new broadcasts are forwarded without waiting for the next gossip round
-	JoinExchanges                  // push/pulls after a join, and after churn, until they bring no new members
+	JoinExchanges                  // additional push/pulls after a join, after churn, and after an outage
 	HoldDown                       // a node whose link has failed in one direction delays its refutations
 	FlapDamping                    // a member that fails again and again must answer pings before it is alive again
 	Reconcile                      // failed members are pinged and reconnected

@@ -71,11 +71,12 @@ func play(t *testing.T, text string) string {
 // scenario is a machine that is controlled by text commands.
 type scenario struct {
 	testing.TB
-	m      *testMachine
-	gossip bool // the output contains packets that have only broadcasts
-	began  time.Time
-	output strings.Builder
-	others others
+	m             *testMachine
+	gossip        bool // the output contains packets that have only broadcasts
+	began         time.Time
+	output        strings.Builder
+	others        others
+	lastBroadcast time.Time // of the application
 }
 
 // command is one line of a scenario: a verb, arguments, and key=value pairs.
@@ -185,6 +186,7 @@ func (s *scenario) start(w *command) {
 		if d, err := time.ParseDuration(w.set["probe-timeout"]); err == nil {
 			p.ProbeTimeout = d
 		}
+		p.LastBroadcast = func() time.Time { return s.lastBroadcast }
 		p.Zone = w.set["zone"]
 		p.DisableStreamPings = w.has("no-stream-pings")
 		p.Without |= rulesByName[w.set["without"]]
@@ -296,6 +298,12 @@ func (s *scenario) doCall(w *command) bool {
 		fmt.Fprintf(&s.output, "sent: %v\n", m.SayGoodbye(m.now))
 	case "ping-failed":
 		m.PingFailed(m.now, w.word(1))
+	case "broadcast": // the application's broadcast is sent
+		s.lastBroadcast = m.now
+	case "at-risk":
+		if at := m.BroadcastAtRisk(); !at.IsZero() {
+			fmt.Fprintf(&s.output, "at risk: %s\n", s.sinceStart(at))
+		}
 	case "members":
 		s.members()
 	case "status":
@@ -391,6 +399,7 @@ func (s *scenario) print() { s.write(s.m.takeOutput()) }
 var purposeTexts = map[Purpose]string{
 	Routine:     "push/pull",
 	AntiEntropy: "push/pull (anti-entropy)",
+	Repair:      "push/pull (repair)",
 	Reconnect:   "push/pull (join)",
 	Inquiry:     "push/pull (inquiry)",
 }
