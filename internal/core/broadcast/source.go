@@ -1,9 +1,8 @@
 package broadcast
 
 import (
-	"time"
-
 	"github.com/memberlist/memberlist/internal/core/gossip"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // A source supplies broadcasts.
@@ -46,8 +45,8 @@ type appSource struct {
 	notifies    bool // it has called PollBroadcasts
 	dryness     dryness
 
-	latest *call     // of take
-	lastAt time.Time // of the latest message, unless it was only state
+	latest *call       // of take
+	lastAt task.Latest // of the latest message, unless it was only state
 }
 
 func (a *appSource) kind() kind {
@@ -74,7 +73,7 @@ func (a *appSource) call(overhead, limit int, prefer Preference) *call {
 	a.unannounced = a.unannounced || c.isUnannounced() || createsQueues
 	a.hasQueue = a.hasQueue || len(c.reports) > 0
 	if len(msgs) > 0 && !a.dryness.isState() || c.announced() > 0 {
-		a.lastAt = a.Now()
+		a.lastAt.Note(a.Now())
 	}
 	return c
 }
@@ -150,7 +149,7 @@ func (a *appSource) demand() demand {
 		return max(queues, poll)
 	case a.latest.full && a.latest.isUnannounced():
 		return backlog
-	case a.Now().Sub(a.lastAt) < a.GossipInterval/2: // a message rarely comes alone
+	case a.Now().Sub(a.lastAt.Time()) < a.GossipInterval/2: // a message rarely comes alone
 		return max(queues, more)
 	}
 	return max(queues, poll)

@@ -9,6 +9,7 @@
 //	a node lacks it        from a member that has it       join.go, holding.go
 //	just after a join      from the seed, a second time    catchup.go
 //	each PushPullInterval  a random member, both ways      pushpull_requested.go
+//	after an outage        one member, both ways           pushpull_requested.go
 //	Leave                  to one member that stays        handover.go
 //
 // Leave hands over only the application's state, and only if broadcasts are at
