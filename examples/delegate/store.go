@@ -137,8 +137,13 @@ func (s *store) LocalState(join bool) []byte {
 	return state
 }
 
+// maxNews is the most that a member passes on after a push/pull. More would hold
+// up new writes, and is left to further push/pulls.
+const maxNews = 100
+
 // MergeRemoteState merges another member's map. That fills a new replica, and
-// repairs what gossip has missed.
+// repairs what gossip has missed. The other members may have missed the same
+// updates, so it passes them on.
 func (s *store) MergeRemoteState(state []byte, join bool) {
 	var entries []entry
 	if err := json.Unmarshal(state, &entries); err != nil {
@@ -147,8 +152,16 @@ func (s *store) MergeRemoteState(state []byte, join bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var news []entry
 	for _, e := range entries {
-		s.merge(e)
+		if s.merge(e) && !join {
+			news = append(news, e)
+		}
+	}
+	if len(news) <= maxNews {
+		for _, e := range news {
+			s.queue.QueueBroadcast(update{e.Key, e.encode()})
+		}
 	}
 }
 

@@ -106,6 +106,44 @@ func TestConvergesAfterPartition(t *testing.T) {
 	})
 }
 
+func TestConvergesSoonAfterOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memberlisttest.NewNetwork(t)
+		stores := startCluster(t, network, 10)
+		time.Sleep(10 * time.Second)
+		network.Partition([]string{"n0"})
+		request(t, stores[0], "PUT /kv/cut-off", "1", http.StatusNoContent)
+		request(t, stores[1], "PUT /kv/connected", "2", http.StatusNoContent)
+		time.Sleep(3 * time.Second)
+
+		network.Heal()
+		time.Sleep(10 * time.Second) // the first periodic push/pull comes later
+		for _, s := range stores {
+			if got := len(s.snapshot()); got != 2 {
+				t.Errorf("%s has %d of 2 writes", s.name, got)
+			}
+		}
+	})
+}
+
+func TestPushPullQueuesFewNews(t *testing.T) {
+	for _, test := range []struct {
+		news   int
+		join   bool
+		queued int
+	}{{maxNews, false, maxNews}, {maxNews + 1, false, 0}, {1, true, 0}} {
+		from, to := &store{entries: map[string]entry{}}, &store{entries: map[string]entry{}}
+		for i := range 1 + test.news {
+			from.merge(entry{Key: fmt.Sprint(i), Time: 1})
+		}
+		to.merge(from.entries["0"])
+		to.MergeRemoteState(from.LocalState(test.join), test.join)
+		if queued := to.queue.NumQueued(); queued != test.queued || len(to.entries) != len(from.entries) {
+			t.Errorf("%+v: %d updates are queued, and %d entries stored", test, queued, len(to.entries))
+		}
+	}
+}
+
 func TestTiedWritesConverge(t *testing.T) {
 	tied := []entry{{}, {Deleted: true}, {Value: []byte("a")}, {Value: []byte("b")}, {Value: []byte("a"), Deleted: true}}
 	for i, a := range tied {
