@@ -19,6 +19,10 @@ type Hook struct {
 	Updated      func()            // EventDelegate.NotifyUpdate
 	CheckedAlive func()            // AliveDelegate.NotifyAlive
 
+	// These need Message.
+	Snapshot func() []byte                 // Delegate.LocalState, in place of State
+	Restore  func(state []byte, join bool) // Delegate.MergeRemoteState
+
 	State []byte // result of Delegate.LocalState
 	// ClusterSize is the result of TransmitLimitedQueue.NumNodes. It
 	// determines how often each broadcast is sent. If it is 0, this is ten

@@ -30,10 +30,8 @@ func (h hooks) configure(conf *memberlist.Config) {
 }
 
 func (h hooks) NodeMeta(int) []byte                { return nil }
-func (h hooks) LocalState(bool) []byte             { call(h.Asked); return h.State }
 func (h hooks) NotifyUpdate(*memberlist.Node)      { call(h.Updated) }
 func (h hooks) NotifyJoin(*memberlist.Node)        { call(h.Joined) }
-func (h hooks) MergeRemoteState([]byte, bool)      { call(h.Merged) }
 func (h hooks) NotifyAlive(*memberlist.Node) error { call(h.CheckedAlive); return nil }
 func (h hooks) GetBroadcasts(overhead, limit int) [][]byte {
 	msgs := h.queue.GetBroadcasts(overhead, limit)
@@ -41,6 +39,21 @@ func (h hooks) GetBroadcasts(overhead, limit int) [][]byte {
 		h.Taken(len(msgs))
 	}
 	return msgs
+}
+
+func (h hooks) LocalState(bool) []byte {
+	call(h.Asked)
+	if h.Snapshot != nil {
+		return h.Snapshot()
+	}
+	return h.State
+}
+
+func (h hooks) MergeRemoteState(state []byte, join bool) {
+	call(h.Merged)
+	if h.Restore != nil {
+		h.Restore(state, join)
+	}
 }
 
 func (h hooks) NotifyLeave(n *memberlist.Node) {

@@ -87,6 +87,11 @@
 //     A row takes about 70 s. With loss, the nodes have a custom transport, which
 //     drops packets.
 //
+// Only in the table outage, which -tables must name, do push/pulls carry the entries.
+// It runs in virtual time. One member or half of them are cut off, while the cluster
+// makes 3 writes per second. A cell has the seconds from their return until all members
+// have each write: the median of 20 runs, and the 90th percentile. ∞ is over two minutes.
+//
 // In two further tables both libraries are tuned, with and without compression.
 // docs/measurements.md lists the settings. The best result of each library counts,
 // and each trial is logged. Each member is a process. These tables need an idle

@@ -49,7 +49,8 @@ var storeTables = map[string]storeTable{
 		"reach all at 10/s, %", "p50, ms", "p99, ms", "highest rate, writes/s", "reach all at half of it, %",
 		"bytes per write at 20/s", "packets per write at 20/s",
 	}, gossipCells},
-	"cpu": {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
+	"outage": {outageColumns(), outageCells},
+	"cpu":    {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
 	"rate": {[]string{
 		"highest rate, writes/s", "CPU per write at it, µs", "highest rate without compression", "CPU per write at it, µs",
 	}, rateCells},
@@ -66,7 +67,7 @@ func runStore(args []string) {
 	flags := flag.NewFlagSet(storeArg, flag.ExitOnError)
 	members := flags.String("members", "3,5,9,30,99", "`sizes` of the cluster")
 	loss := flags.String("loss", "0,5", "`percentages` of lost datagrams")
-	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu, rate or latency")
+	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu, outage, rate or latency")
 	page := flags.String("update", "", "write the measured rows into the tables of this `page`")
 	_ = flags.Parse(args) // exits after an error
 	if flags.NArg() > 0 {
@@ -114,11 +115,11 @@ func storeRows(members, loss string) (rows []storeRow, err error) {
 // printStoreTables prints each row when it is measured, and writes it into the
 // page, if there is one.
 func printStoreTables(t *testing.T, out io.Writer, names []string, rows []storeRow, page string) error {
-	fmt.Fprintln(out, "Each cell has ours / the reference, and the ratio in parentheses.")
+	fmt.Fprintln(out, "Each cell has ours / the reference, and in parentheses the ratio, or after an outage the 90th percentile.")
 	for _, name := range names {
 		table, ok := storeTables[strings.TrimSpace(name)]
 		if !ok {
-			return fmt.Errorf("-tables: %q is not gossip, cpu, rate or latency", name)
+			return fmt.Errorf("-tables: %q is not gossip, cpu, outage, rate or latency", name)
 		}
 		fmt.Fprint(out, "\n", table.head())
 		for _, r := range rows {

@@ -38,6 +38,14 @@ func TestSpreadCountsMisses(t *testing.T) {
 	})
 }
 
+// Nobody notices so short an outage, so its writes wait for a periodic push/pull.
+func TestRepairTimeIncludesPushPull(t *testing.T) {
+	times, err := repairTimes(t, harness.Ours, storeRow{members: 3}, 150*time.Millisecond, 3)
+	if err != nil || times.percentile(100) < time.Second || times.percentile(100) == missed {
+		t.Errorf("the times are %v: %v", times, err)
+	}
+}
+
 // Each of three members of the reference sends 12 packets per second: 5 gossip
 // rounds to two members, a ping and an ack. A packet holds 9 writes, and each
 // is sent 4 times. That is enough for 27 writes per second.

@@ -21,10 +21,11 @@ const udpHeaders = 28
 // virtualCluster runs the store on an in-memory network. To save CPU time, its
 // members share one table of writes, and decode nothing.
 type virtualCluster struct {
-	network memnet.Network
-	nodes   []harness.Node
-	random  *rand.Rand
-	written int // number of writes so far
+	hasState bool // push/pulls carry the writes
+	network  memnet.Network
+	nodes    []harness.Node
+	random   *rand.Rand
+	written  int // number of writes so far
 
 	// Totals of all members since reset.
 	bytes, packets atomic.Int64 // received
@@ -46,7 +47,7 @@ type spreading struct {
 
 // start starts the members, and waits until the gossip about that has ended.
 func (c *virtualCluster) start(library harness.Kind, r storeRow) error {
-	c.random = rand.New(rand.NewPCG(1, 2))
+	c.random = rand.New(rand.NewPCG(1+c.network.Seed, 2))
 	link := memnet.Conditions{Latency: 200 * time.Microsecond, Jitter: 300 * time.Microsecond}
 	c.network.SetAll(link)
 	for range r.members {
@@ -81,6 +82,10 @@ func (c *virtualCluster) add(library harness.Kind, size int) error {
 		ClusterSize: size,
 		Message:     func(msg []byte) { c.receive(member, msg) },
 		Taken:       func(count int) { c.taken.Add(int64(count)) },
+	}
+	if c.hasState {
+		s.Hook.Snapshot = func() []byte { return c.snapshot(member) }
+		s.Hook.Restore = func(state []byte, join bool) { c.restore(member, state, join) }
 	}
 	create := reference.NewInMemory
 	if library == harness.Ours {
@@ -125,31 +130,42 @@ func (c *virtualCluster) reset() {
 // write makes count writes at random moments and members.
 func (c *virtualCluster) write(rate float64, count int) {
 	for range atRandomMoments(c.random, rate, count) {
-		member := c.random.IntN(len(c.nodes))
-		e := newEntry(c.written, nameOf(member))
-		c.written++
-		w := &spreading{key: e.Key, msg: e.encode(), began: time.Now(), has: make([]bool, len(c.nodes)), delay: missed}
-		c.mu.Lock()
-		c.writes[string(w.msg)] = w
-		c.mu.Unlock()
-		c.receive(member, w.msg)
+		c.writeAt(c.random.IntN(len(c.nodes)))
 	}
+}
+
+// writeAt makes a write at a member.
+func (c *virtualCluster) writeAt(member int) {
+	e := newEntry(c.written, nameOf(member))
+	c.written++
+	w := &spreading{key: e.Key, msg: e.encode(), began: time.Now(), has: make([]bool, len(c.nodes)), delay: missed}
+	c.mu.Lock()
+	c.writes[string(w.msg)] = w
+	c.mu.Unlock()
+	c.receive(member, w.msg)
 }
 
 // receive queues a message at a member if it is news there.
 func (c *virtualCluster) receive(member int, msg []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := c.writes[string(msg)]
+	if w := c.writes[string(msg)]; w.reach(member) {
+		c.nodes[member].Queue().Add(w.key, w.msg)
+	}
+}
+
+// reach records that a member has the write, and reports whether that is news. w is
+// nil for a write from before the reset.
+func (w *spreading) reach(member int) bool {
 	if w == nil || w.has[member] {
-		return
+		return false
 	}
 	w.has[member] = true
 	w.count++
-	if w.count == len(c.nodes) {
+	if w.count == len(w.has) {
 		w.delay = time.Since(w.began)
 	}
-	c.nodes[member].Queue().Add(w.key, w.msg)
+	return true
 }
 
 // queued returns the total length of the queues.
@@ -162,7 +178,7 @@ func (c *virtualCluster) queued() (sum int) {
 
 // spread resets the cluster, makes count writes, and returns their delays when
 // gossip has ended.
-func (c *virtualCluster) spread(rate float64, count int) (all delays) {
+func (c *virtualCluster) spread(rate float64, count int) delays {
 	c.reset()
 	c.write(rate, count)
 	for end, busy := time.Now().Add(clusterTimeout), true; busy && time.Now().Before(end); {
@@ -170,6 +186,11 @@ func (c *virtualCluster) spread(rate float64, count int) (all delays) {
 		time.Sleep(50 * time.Millisecond)
 		busy = busy || c.queued() > 0 // a packet was on its way
 	}
+	return c.delays()
+}
+
+// delays returns the delays of the writes since the reset.
+func (c *virtualCluster) delays() (all delays) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.writes {

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/harness"
+)
+
+const (
+	outageRuns = 20  // for each cell and library
+	outageRate = 3   // writes per second in the whole cluster
+	maxNews    = 100 // as in examples/delegate
+	// repairPatience is long enough for several periodic push/pulls.
+	repairPatience = 2 * time.Minute
+)
+
+// outageLengths are the columns of the table outage.
+var outageLengths = []time.Duration{150 * time.Millisecond, 1500 * time.Millisecond, 5 * time.Second, 20 * time.Second, time.Minute}
+
+func outageColumns() (names []string) {
+	for _, length := range outageLengths {
+		names = append(names, fmt.Sprintf("after %g s", length.Seconds()))
+	}
+	return names
+}
+
+// outageCells measures a row of the table outage.
+func outageCells(t *testing.T, r storeRow) (cells []string, err error) {
+	for _, length := range outageLengths {
+		var texts [2]string
+		for i, library := range bothLibraries {
+			times, err := repairTimes(t, library, r, length, outageRuns)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", library, err)
+			}
+			texts[i] = fmt.Sprintf("%s (%s)", formatSeconds(times.percentile(50)), formatSeconds(times.percentile(90)))
+		}
+		cells = append(cells, texts[0]+" / "+texts[1])
+	}
+	return cells, nil
+}
+
+func formatSeconds(d time.Duration) string {
+	if d == missed {
+		return "∞"
+	}
+	return fmt.Sprintf("%.1f", d.Seconds())
+}
+
+// repairTimes cuts off one member or half of them in turn, each time in a new cluster.
+func repairTimes(t *testing.T, library harness.Kind, r storeRow, length time.Duration, runs int) (all delays, err error) {
+	for run := 0; run < runs && err == nil; run++ {
+		synctest.Test(t, func(*testing.T) {
+			c := &virtualCluster{hasState: true}
+			c.network.Seed = uint64(run)
+			defer c.stop()
+			if err = c.start(library, r); err == nil {
+				all = append(all, c.repairTime([]int{1, r.members / 2}[run%2], length))
+			}
+		})
+	}
+	slices.Sort(all)
+	return all, err
+}
+
+// repairTime cuts some members off while all write. It returns the time from their
+// return until all have each write, or missed.
+func (c *virtualCluster) repairTime(cutOff int, length time.Duration) time.Duration {
+	time.Sleep(20 * time.Second) // until the periodic push/pulls begin
+	c.reset()
+	members := c.random.Perm(len(c.nodes))
+	var names []string
+	for _, member := range members[:cutOff] {
+		names = append(names, nameOf(member))
+	}
+	c.network.Partition([][]string{names})
+	end := time.Now().Add(length)
+	c.writeAt(members[0]) // each side writes, however short the outage is
+	c.writeAt(members[cutOff])
+	c.write(outageRate, int(outageRate*length.Seconds()))
+	time.Sleep(time.Until(end))
+	c.network.Partition(nil)
+	for slices.Contains(c.delays(), missed) {
+		if time.Since(end) > repairPatience {
+			return missed
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return time.Since(end)
+}
+
+// snapshot returns a member's writes, one in each line.
+func (c *virtualCluster) snapshot(member int) (state []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, w := range c.writes {
+		if w.has[member] {
+			state = append(append(state, w.msg...), '\n')
+		}
+	}
+	return state
+}
+
+// restore merges a snapshot, and queues its news as examples/delegate does.
+func (c *virtualCluster) restore(member int, state []byte, join bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var news []*spreading
+	for msg := range bytes.SplitSeq(state, []byte{'\n'}) {
+		if w := c.writes[string(msg)]; w.reach(member) && !join {
+			news = append(news, w)
+		}
+	}
+	if len(news) <= maxNews {
+		for _, w := range news {
+			c.nodes[member].Queue().Add(w.key, w.msg)
+		}
+	}
+}
