@@ -46,11 +46,14 @@ var unsteady = figures{
 	{"prunes/*burst*/*", "got%"},  // the node races with Prune
 	{"*/idle-leave/*", "packets"}, // the few packets of Leave, divided by a random time
 	{"*/idle-leave/*", "bytes"},
+	{"*/outage-*/*", "p99ms"}, // one write that waits for a late reconnect
 }
 
 // setbacks are the figures that are known to be worse than in the release. Empty
 // this list when you record a release.
-var setbacks = figures{}
+var setbacks = figures{
+	{"forwarding/outage-*/*", "states"}, // the repair, which each member may do after a partition
+}
 
 func (f figures) has(cell, figure string) bool {
 	for _, patterns := range f {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/memberlist/memberlist/dev/compare/harness"
 	w "github.com/memberlist/memberlist/dev/compare/workload"
 )
 
@@ -26,6 +27,8 @@ var rules = []struct {
 	{"backlog", result.fallsBehind, "gossip does not keep up with the writes"},
 	{"damage", result.sendsDamaged, "a message was sent after Finished had changed it"},
 	{"catch-up", result.staysIncomplete, "a member lacks a write 3 s after its join or stall"},
+	{"repair", result.repairsLate, "a member lacks a write for too long after an outage"},
+	{"replay", result.replays, "a broadcast has arrived so late that it did harm"},
 	{"leave-limit", result.leavesLate, "Leave takes longer than its last broadcasts and a handover need"},
 	{"silent-loss", result.losesInSilence, "Leave has lost writes without a warning"},
 	{"false-warning", result.warnsFalsely, "Leave has warned of lost writes, but none was at risk"},
@@ -60,6 +63,9 @@ func (r result) asksMore() bool {
 	limit := r.reference.StateCalls + exchange*(r.ours.Starts+r.ours.Stalls+r.ours.Handovers)
 	if r.Kind.Has(w.LacksState) { // each member may be asked, and find that it has none
 		limit += r.Members * r.ours.Handovers
+	}
+	if r.Situation.Outage > 0 { // a longer one may split the reference's cluster for good, which saves its push/pulls
+		return r.Situation.Outage <= 4*time.Second && r.ours.StateCalls > 2*limit
 	}
 	if r.Situation.Periodic { // their number is random
 		return r.ours.StateCalls > limit+exchange*r.Members
@@ -96,6 +102,18 @@ func (r result) fallsBehind() bool {
 func (r result) staysIncomplete() bool {
 	return r.gossipReachesAll() && !r.Kind.Has(w.HoldsBack|w.LacksState|w.MergesOnJoin) && r.ours.Incomplete > 0
 }
+
+// repairsLate leaves an outage to the next periodic push/pull if it is too short to
+// be noticed, or follows another one.
+func (r result) repairsLate() bool {
+	limit := 5 * time.Second
+	if r.Situation.Outage < 1500*time.Millisecond || r.Situation.Fault.Repeats {
+		limit += harness.LANTimers().PushPullInterval
+	}
+	return r.Kind.Name == w.Forwarding.Name && r.ours.Repair() > limit
+}
+
+func (r result) replays() bool { return r.ours.Stale > 0 }
 
 func (r result) losesInSilence() bool {
 	return !r.Kind.Has(w.Drops|w.HoldsBack|w.MergesOnJoin) && r.ours.Unwarned > 0

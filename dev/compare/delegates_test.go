@@ -44,6 +44,9 @@ var (
 // sides of the step from four to eight transmissions of a broadcast.
 var allSizes = []int{3, 9, 12}
 
+// shortOutage is the shortest one that a member always notices.
+var shortOutage = w.Unplugged.For(1500 * time.Millisecond)
+
 // fullTable runs each kind through the situations that use what it varies.
 var fullTable = []block{
 	{kinds{w.Plain}, situations{
@@ -73,6 +76,13 @@ var fullTable = []block{
 	{slices.Concat(slowStates, oddStates), situations{w.ReaderLeave, w.BurstLeave}, []int{3, 9}},
 	{slices.Concat(slowStates, oddStates), situations{w.Stall}, []int{9}},
 	{oddStates, situations{w.DeployOneSeed, w.IdleLeave}, []int{9}},
+	{kinds{w.Forwarding}, situations{w.DeployOneSeed, w.Halves.For(4 * time.Second)}, []int{9}},
+	{kinds{w.Forwarding}, situations{w.Unplugged.For(20 * time.Second), w.Halves.For(time.Minute)}, []int{3}},
+	{kinds{w.Forwarding}, situations{
+		w.Unplugged.For(50 * time.Millisecond), shortOutage, w.Deaf.For(3 * time.Second), w.Mute.For(10 * time.Second), w.Flapping.For(21 * time.Second),
+	}, []int{5}},
+	{kinds{w.Plain, w.Unversioned}, situations{shortOutage}, []int{5}},
+	{kinds{w.ShortMemory, w.Commands}, situations{w.Rebooted.For(4 * time.Second)}, []int{5}},
 }
 
 // shortTable has a cell for most rules.
@@ -84,6 +94,7 @@ var shortTable = []block{
 	{kinds{w.StatusAlways, w.StatusAndQueue}, situations{w.Idle, w.IdleLeave}, []int{3}},
 	{kinds{w.StatusLate, w.StatusQueued}, situations{w.Idle}, []int{5}},
 	{kinds{w.StateOnTwo}, situations{w.BurstLeave}, []int{3}},
+	{kinds{w.Forwarding}, situations{shortOutage}, []int{5}},
 }
 
 // An exception accepts that some cells break a rule.
@@ -235,6 +246,7 @@ func columnsOf(f w.Figures) []column {
 		{"p50ms", ms(f.Delay(50))}, {"p99ms", ms(f.Delay(99))},
 		{"packets", twoDigits(f.Packets)}, {"bytes", twoDigits(f.Bytes)},
 		{"damaged", float64(f.Damaged)}, {"heard", float64(f.Heard)},
+		{"repairms", ms(f.Repair())}, {"stale", float64(f.Stale)},
 		{"starts", float64(f.Starts)}, {"incomplete", float64(f.Incomplete)}, {"states", float64(f.StateCalls)},
 		{"leavems", ms(f.LeaveTime)}, {"handovers", float64(f.Handovers)},
 		{"lost", float64(f.Lost)}, {"warnings", float64(f.Warnings)},

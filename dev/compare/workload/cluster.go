@@ -32,6 +32,7 @@ type cluster struct {
 	library harness.Kind
 	random  *rand.Rand // only for the goroutine of the situation
 	network memnet.Network
+	outage  outage
 
 	// Totals of all members since resetTotals.
 	since          time.Time
@@ -39,6 +40,7 @@ type cluster struct {
 	stateCalls     atomic.Int64 // of LocalState, except at a member that leaves
 
 	damaged atomic.Int64 // messages that nobody has sent in this form
+	stale   atomic.Int64 // see Figures.Stale
 	joins   atomic.Int64 // calls of Join that are in progress, or have just returned
 
 	// mu also guards the records of the members. It is never held while time
@@ -80,8 +82,10 @@ func (c *cluster) form() {
 }
 
 // start starts a member that has not joined yet.
-func (c *cluster) start() *member {
-	index := len(c.members)
+func (c *cluster) start() *member { return c.startAs(len(c.members)) }
+
+// startAs is start with the name and the address that belong to an index.
+func (c *cluster) startAs(index int) *member {
 	newNode, newQueue := ours.NewInMemory, ours.NewDelegateQueue
 	if c.library == harness.Reference || c.Situation.Mixed() && c.Situation.runsReference(index) {
 		newNode, newQueue = reference.NewInMemory, reference.NewDelegateQueue
@@ -135,6 +139,10 @@ func (c *cluster) join(m *member, seeds []*member) {
 	defer c.mu.Unlock()
 	m.ready = time.Now()
 }
+
+// mayBeJoining reports whether a push/pull may be a join now. A reconnect after an
+// outage is one, too.
+func (c *cluster) mayBeJoining() bool { return c.joins.Load() > 0 || c.Situation.Outage > 0 }
 
 // leave lets a member leave, and ends it.
 func (c *cluster) leave(m *member) {

@@ -24,6 +24,7 @@ type Figures struct {
 	// shutdown has interrupted it.
 	Missed  int
 	Damaged int // received messages that nobody has sent in this form
+	Stale   int // messages that have done harm because they came late: see replay.go
 	Heard   int // pairs of a member and another one whose status it has got
 
 	// Starts counts the members that joined the running cluster, and Stalls
@@ -45,7 +46,9 @@ type Figures struct {
 	// got. Unwarned counts those of them whose writer did not warn.
 	Lost, Unwarned int
 
-	delays []time.Duration // for each write, until the last delivery; sorted
+	// These are sorted.
+	delays  []time.Duration // for each write that no outage affects, until the last delivery
+	repairs []time.Duration // for each outage; none if some members have no state
 }
 
 // Share returns the percentage of the due deliveries that took place.
@@ -57,11 +60,17 @@ func (f Figures) Share() float64 {
 }
 
 // Delay returns a percentile of the time from a write to its last delivery.
-func (f Figures) Delay(percentile int) time.Duration {
-	if len(f.delays) == 0 {
+func (f Figures) Delay(percentile int) time.Duration { return percentileOf(f.delays, percentile) }
+
+// Repair returns the median time from the end of an outage until all members have
+// each write. It is at most a minute.
+func (f Figures) Repair() time.Duration { return percentileOf(f.repairs, 50) }
+
+func percentileOf(sorted []time.Duration, percentile int) time.Duration {
+	if len(sorted) == 0 {
 		return 0
 	}
-	return f.delays[(len(f.delays)-1)*percentile/100]
+	return sorted[(len(sorted)-1)*percentile/100]
 }
 
 // addTo adds the results of the run to f.
@@ -70,7 +79,9 @@ func (c *cluster) addTo(f *Figures) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for number, w := range c.writes {
-		f.addWrite(number, w, survivors)
+		if delay := f.addWrite(number, w, survivors); delay > 0 && !c.outage.affects(w) {
+			f.delays = append(f.delays, delay)
+		}
 		if c.isLost(number) {
 			f.addLoss(w)
 		}
@@ -88,6 +99,17 @@ func (c *cluster) addTo(f *Figures) {
 	f.Damaged += int(c.damaged.Load())
 	f.StateCalls += int(c.stateCalls.Load())
 	c.addTraffic(f)
+	if c.Situation.Outage > 0 {
+		c.addOutage(f, survivors)
+	}
+}
+
+func (c *cluster) addOutage(f *Figures, survivors []*member) {
+	f.Stale += int(c.stale.Load())
+	if !c.Kind.Has(LacksState) {
+		f.repairs = append(f.repairs, c.repairTime(survivors))
+		slices.Sort(f.repairs)
+	}
 }
 
 func (c *cluster) addTraffic(f *Figures) {
@@ -100,9 +122,9 @@ func (c *cluster) addTraffic(f *Figures) {
 	f.Bytes += float64(c.bytes.Load()) / units
 }
 
-func (f *Figures) addWrite(number int, w *write, survivors []*member) {
+// addWrite returns the time until the write's last delivery, or 0.
+func (f *Figures) addWrite(number int, w *write, survivors []*member) (delay time.Duration) {
 	f.Writes++
-	var delay time.Duration
 	for _, m := range survivors {
 		if m == w.writer || w.at.Before(m.ready.Add(spreadTime)) {
 			continue
@@ -115,9 +137,7 @@ func (f *Figures) addWrite(number int, w *write, survivors []*member) {
 			f.Missed++
 		}
 	}
-	if delay > 0 {
-		f.delays = append(f.delays, delay)
-	}
+	return delay
 }
 
 // isLost reports whether a write has left the cluster with its writer.

@@ -34,8 +34,11 @@ const (
 // Has reports whether the kind has one of the traits.
 func (k Kind) Has(traits Trait) bool { return k.Traits&traits != 0 }
 
-// Plain follows the guide.
+// Plain is the usual program for the reference.
 var Plain = Kind{"plain", 0, func(*member) {}}
+
+// Forwarding follows the guide: it also queues the news of a push/pull.
+var Forwarding = Kind{"forwarding", 0, forwardsNews}
 
 // These kinds vary GetBroadcasts.
 var (
@@ -269,6 +272,19 @@ func slowState(cost time.Duration) func(*member) {
 		m.state = func() []byte {
 			defer m.work(cost)
 			return m.snapshot()
+		}
+	}
+}
+
+// maxNews is that of examples/delegate.
+const maxNews = 100
+
+func forwardsNews(m *member) {
+	m.merge = func(state []byte, join bool) {
+		if news := m.learnAll(state); !join && len(news) <= maxNews {
+			for _, number := range news {
+				m.enqueue(encodeWrite(number, smallWrite))
+			}
 		}
 	}
 }

@@ -113,12 +113,12 @@ func (m *member) GetBroadcasts(overhead, limit int) [][]byte {
 }
 
 func (m *member) MergeRemoteState(state []byte, join bool) {
-	m.require(len(state) > 0 && (!join || m.cluster.joins.Load() > 0), "MergeRemoteState", len(state), join)
+	m.require(len(state) > 0 && (!join || m.cluster.mayBeJoining()), "MergeRemoteState", len(state), join)
 	m.merge(state, join)
 }
 
 func (m *member) LocalState(join bool) []byte {
-	m.require(!join || m.cluster.joins.Load() > 0, "LocalState", join)
+	m.require(!join || m.cluster.mayBeJoining(), "LocalState", join)
 	if m.leaving.Load() {
 		m.leaveStates.Add(1)
 	} else {
@@ -186,10 +186,16 @@ func (m *member) snapshot() []byte {
 }
 
 // restore adds the writes of a snapshot. It does not queue them.
-func (m *member) restore(state []byte, _ bool) {
+func (m *member) restore(state []byte, _ bool) { m.learnAll(state) }
+
+// learnAll adds the writes of a snapshot, and returns the numbers of the new ones.
+func (m *member) learnAll(state []byte) (news []int) {
 	for i := 1; i < len(state); i += numberSize {
-		m.learn(int(binary.BigEndian.Uint32(state[i:])), true)
+		if number := int(binary.BigEndian.Uint32(state[i:])); m.learn(number, true) {
+			news = append(news, number)
+		}
 	}
+	return news
 }
 
 // work lets time pass, unless the process has ended.

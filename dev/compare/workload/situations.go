@@ -17,6 +17,9 @@ type Situation struct {
 	// MaxDelay, if not 0, is the time in which this library must deliver 99 %
 	// of the writes. The reference is far slower there, and so no measure.
 	MaxDelay time.Duration
+	// Outage, if not 0, is how long Fault lasts.
+	Outage time.Duration
+	Fault  Fault
 
 	runs          int // more than one if a run has few events that matter
 	play          func(*cluster)

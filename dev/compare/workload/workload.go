@@ -2,8 +2,8 @@
 // and with either library, and returns figures. It judges nothing: that is the
 // job of TestDelegates.
 //
-// The program is a set of numbered writes. By default it follows the guide: it
-// has one TransmitLimitedQueue, queues each write again that is new to it, and
+// The program is a set of numbered writes. By default it has one
+// TransmitLimitedQueue, queues each broadcast again that is new to it, and
 // its state is the whole set. A Kind changes one of these things.
 package workload
 
