@@ -2,7 +2,8 @@ package join
 
 // This file gives the node's own address family a head start. A lone node advertises
 // the local address of its first connection, whichever side has opened it. So IPv4
-// and IPv6 must not race for that.
+// and IPv6 must not race for that. They also lead to the same hosts, so joins in both
+// would put each large state on the link twice.
 
 import (
 	"context"
@@ -11,22 +12,30 @@ import (
 	"time"
 )
 
-// headStart is the delay that RFC 8305, section 5, recommends.
-const headStart = 250 * time.Millisecond
+const (
+	// headStart is the delay that RFC 8305, section 5, recommends.
+	headStart = 250 * time.Millisecond
+	// stallTime is the time without a byte after which connected joins no longer
+	// extend the head start. A seed's LocalState usually takes less.
+	stallTime = time.Second
+)
 
 // families orders the joins of one attempt.
 type families struct {
-	lead  time.Duration
-	own   netip.Addr     // the advertised address
-	joins sync.WaitGroup // in that family
-	ended chan struct{}  // closed when all of them have ended
+	lead, stall time.Duration
+	moved       func(netip.Addr) int64 // see Options.Moved
+	own         netip.Addr             // the advertised address
+	joins       sync.WaitGroup         // in that family
+	ended       chan struct{}          // closed when all of them have ended
 }
 
-// newFamilies leaves the other family at least half the time until the deadline.
-func newFamilies(ctx context.Context, own netip.Addr) *families {
-	f := &families{lead: headStart, own: own, ended: make(chan struct{})}
+// newFamilies leaves the other family at least half the time until the deadline,
+// unless a state is moving.
+func newFamilies(ctx context.Context, own netip.Addr, moved func(netip.Addr) int64) *families {
+	f := &families{lead: headStart, stall: stallTime, moved: moved, own: own, ended: make(chan struct{})}
 	if deadline, ok := ctx.Deadline(); ok {
 		f.lead = min(f.lead, time.Until(deadline)/2)
+		f.stall = min(f.stall, time.Until(deadline)/2-f.lead)
 	}
 	return f
 }
@@ -42,11 +51,26 @@ func (f *families) inTurn(addr netip.AddrPort, join func()) func() {
 		}
 	}
 	return func() {
+		f.awaitHeadStart()
+		join()
+	}
+}
+
+// awaitHeadStart returns when the joins in the node's own family have ended, have
+// not connected in time, or stall.
+func (f *families) awaitHeadStart() {
+	var before int64
+	for wait := f.lead; wait > 0; wait = f.stall {
 		select {
 		case <-f.ended:
-		case <-time.After(f.lead):
+			return
+		case <-time.After(wait):
 		}
-		join()
+		moved := f.moved(f.own)
+		if moved == before {
+			return
+		}
+		before = moved
 	}
 }
 

@@ -66,7 +66,7 @@ func withOptions(t *testing.T, change func(*Options), f func(j *Joiner, n *fakeN
 		o := Options{
 			Node: n, Holders: loneHolders{}, Resolver: &Resolver{Port: 9, System: n.lookUp, Log: log}, Tasks: task.NewGroup(),
 			Log: log, Slow: func(string, string) {}, AwaitEvents: func(context.Context) {}, ErrorOf: firstError, Rand: longtest.Rand(t),
-			LostTimeout: time.Hour, JoinTimeout: 10 * time.Second, ProbeInterval: time.Second,
+			LostTimeout: time.Hour, JoinTimeout: 10 * time.Second, ProbeInterval: time.Second, Moved: func(netip.Addr) int64 { return 0 },
 		}
 		change(&o)
 		defer o.Tasks.Close()

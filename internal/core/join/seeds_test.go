@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/readiness"
@@ -329,7 +330,26 @@ func TestOwnFamilyHasHeadStart(t *testing.T) {
 func TestHeadStartLeavesTimeForOtherFamily(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), headStart)
 	defer cancel()
-	if lead := newFamilies(ctx, self.Addr()).lead; lead > headStart/2 {
+	if lead := newFamilies(ctx, self.Addr(), nil).lead; lead > headStart/2 {
 		t.Errorf("the own family has %v of %v", lead, headStart)
+	}
+}
+
+func TestHeadStartLastsWhileStateMoves(t *testing.T) {
+	for _, test := range []struct{ moves, timeout, want time.Duration }{
+		{0, time.Hour, headStart},
+		{time.Millisecond, time.Hour, headStart + stallTime},
+		{time.Millisecond, time.Second, time.Second / 2},
+		{time.Minute, time.Hour, time.Minute + headStart + stallTime},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
+			defer cancel()
+			begun := time.Now()
+			moved := func(netip.Addr) int64 { return int64(min(time.Since(begun), test.moves)) }
+			if newFamilies(ctx, self.Addr(), moved).awaitHeadStart(); time.Since(begun) != test.want {
+				t.Errorf("bytes move for %v of %v: the other family waits %v, want %v", test.moves, test.timeout, time.Since(begun), test.want)
+			}
+		})
 	}
 }

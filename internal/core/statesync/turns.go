@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -69,6 +70,7 @@ func (s sample) isCrowded() bool {
 // line is the network connection of this node, as its joins see it.
 type line struct {
 	moved atomic.Int64 // bytes of all joins
+	tries sync.Map     // the netip.Addr for the *stream.Meter of each try in progress
 
 	mu      sync.Mutex // no other lock is taken while it is held
 	users   int        // number of joins that occupy the line
@@ -149,7 +151,9 @@ func (s *Syncer) inTurn(ctx context.Context, p swim.PushPull, o *outbound, try f
 	for tries := 1; ; tries++ {
 		o.meter = &stream.Meter{Total: &s.line.moved}
 		isLast := tries == maxJoinTries
+		s.line.tries.Store(o.meter, p.Addr.Addr())
 		isCrowdedOut, err := t.try(ctx, o.meter, s.Timeout, !isLast, try)
+		s.line.tries.Delete(o.meter)
 		if !isCrowdedOut || isLast || ctx.Err() != nil {
 			return err
 		}
@@ -214,6 +218,17 @@ func (t *turn) watch(ctx context.Context, m *stream.Meter, timeout time.Duration
 		}
 		t.occupy(isMoving && !isLate || !hasBegun && t.silent <= expectedSilence)
 	}
+}
+
+// Moved returns the bytes that the joins in progress have sent and received in the
+// family of an address.
+func (s *Syncer) Moved(family netip.Addr) (n int64) {
+	for meter, addr := range s.line.tries.Range {
+		if addr.(netip.Addr).Is4() == family.Is4() {
+			n += meter.(*stream.Meter).Read().Moved
+		}
+	}
+	return n
 }
 
 // hasMemberAt reports whether another living member has the address of a peer.
