@@ -272,6 +272,7 @@ func TestBindAddrForms(t *testing.T) {
 	for addr, want := range map[string]string{
 		"127.0.0.1": "127.0.0.1", " 127.0.0.1\n": "127.0.0.1", "localhost": "127.0.0.1", "::ffff:127.0.0.1": "127.0.0.1",
 		"0.0.0.0": "any", "": "any", "::": "any", "[::]": "any", hostname: "any",
+		hostname + ".": "any", "LocalHost.": "127.0.0.1", ".": "", "localhost..": "", "127.0.0.1.": "", "localhost.:7946": "",
 		"[::1": "", "[127.0.0.1]": "", "127.0.0.1:7946": "", "[::1]:7946": "", "127.0.0": "", "127.0.0.1/8": "", "http://127.0.0.1": "", "a b": "",
 	} {
 		conf := DefaultLANConfig()
@@ -279,7 +280,7 @@ func TestBindAddrForms(t *testing.T) {
 		if err := Validate(conf); (err == nil) != (want != "") {
 			t.Errorf("BindAddr %q: Validate returns %v", addr, err)
 		}
-		if addr == hostname {
+		if strings.HasPrefix(addr, hostname) {
 			continue // has no address
 		}
 		m, err := Create(conf)

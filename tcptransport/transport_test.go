@@ -191,7 +191,7 @@ func TestInvalidConfig(t *testing.T) {
 
 // TestAddressForms checks the addresses that people type or read from a file.
 func TestAddressForms(t *testing.T) {
-	for _, bind := range []string{"127.0.0.1", " 127.0.0.1\n", "localhost"} {
+	for _, bind := range []string{"127.0.0.1", " 127.0.0.1\n", "localhost", "localhost."} {
 		tr, addr := listen(t, Config{BindAddr: bind})
 		conn, err := tr.DialTimeout(" "+addr+"\n", patience)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/util/address"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
@@ -100,5 +101,6 @@ func (r *request) cause(ctx context.Context, m *row) string {
 func (r *request) isLocal() bool {
 	addr, _, _ := r.hostPort()
 	parsed, _ := netip.ParseAddrPort(addr)
-	return parsed.Addr().IsLoopback() || strings.HasPrefix(addr, "localhost:")
+	host, _, _ := strings.Cut(addr, ":")
+	return parsed.Addr().IsLoopback() || address.IsLocalhost(host)
 }

@@ -19,7 +19,7 @@ func defaultBind(seeds []string) string {
 		switch ip := net.ParseIP(host); {
 		case ip.Equal(net.IPv6loopback):
 			bind = "::1"
-		case ip.IsLoopback(), ip.IsUnspecified(), host == "", strings.EqualFold(host, "localhost"):
+		case ip.IsLoopback(), ip.IsUnspecified(), host == "", strings.EqualFold(strings.TrimSuffix(host, "."), "localhost"):
 		default:
 			return "0.0.0.0"
 		}

@@ -100,7 +100,11 @@ func BindHost(text string) (string, error) {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return host, nil
 	}
-	lastLabel := host[strings.LastIndexByte(host, '.')+1:]
+	if address.IsLocalhost(host) {
+		return "localhost", nil // hosts files have it without a final dot
+	}
+	labels := strings.TrimSuffix(host, ".") // host keeps the dot, which turns the search list off
+	lastLabel := labels[strings.LastIndexByte(labels, '.')+1:]
 	switch _, _, err := net.SplitHostPort(host); {
 	case err == nil:
 		return "", fmt.Errorf("%q has a port, which belongs in another field", text)

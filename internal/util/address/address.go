@@ -11,6 +11,7 @@ package address
 import (
 	"net"
 	"net/netip"
+	"strings"
 )
 
 // CanonicalIP returns ip with an IPv4 address in 4 bytes.
@@ -59,4 +60,10 @@ func Parse(text string) (netip.AddrPort, error) {
 func ParseIP(text string) (netip.Addr, error) {
 	ip, err := netip.ParseAddr(text)
 	return CanonicalIP(ip), err
+}
+
+// IsLocalhost reports whether a host name is "localhost". Host names ignore case,
+// and a fully qualified one ends in a dot (RFC 1034, section 3.1).
+func IsLocalhost(host string) bool {
+	return strings.EqualFold(strings.TrimSuffix(host, "."), "localhost")
 }
