@@ -530,6 +530,7 @@ func TestUnspecifiedIPv6IsNotAdvertised(t *testing.T) {
 	if ip.IsUnspecified() || port != tr.GetAutoBindPort() {
 		t.Errorf("advertised %v port %d", ip, port)
 	}
+	SkipIfUnreachable(t, ip)
 	if _, err := tr.WriteTo([]byte("x"), netip.AddrPortFrom(mustFromIP(t, ip), uint16(port)).String()); err != nil {
 		t.Fatal(err)
 	}
@@ -640,6 +641,8 @@ func TestBindAddrCombinations(t *testing.T) {
 		t.Run(fmt.Sprintf("%s and %s by %s", test.a, test.z, test.via), func(t *testing.T) {
 			SkipWithoutIPv6(t, []string{test.a, test.z, test.via})
 			a, z := StartOnSockets(t, "a", test.a), StartOnSockets(t, "z", test.z)
+			SkipIfUnreachable(t, a.LocalNode().Addr)
+			SkipIfUnreachable(t, z.LocalNode().Addr)
 			at := a.LocalNode().Address()
 			if test.via != "" {
 				at = net.JoinHostPort(test.via, fmt.Sprint(a.LocalNode().Port))

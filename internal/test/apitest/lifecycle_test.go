@@ -623,6 +623,7 @@ func TestBindToAllIPv6Addresses(t *testing.T) {
 	if ip := m.LocalNode().Addr; ip.IsUnspecified() {
 		t.Fatalf("%v is advertised", ip)
 	}
+	SkipIfUnreachable(t, m.LocalNode().Addr)
 	if n, err := z.Join([]string{m.LocalNode().Address()}); n != 1 || err != nil {
 		t.Errorf("joined %d, %v", n, err)
 	}

@@ -51,6 +51,23 @@ func SkipWithoutIPv6(t testing.TB, binds []string) {
 	}
 }
 
+// SkipIfUnreachable skips the test if the host has an address, but cannot connect
+// to it. Several VPN clients block that for the tunnel's address. The check uses
+// only package net, so it hides no fault of the library.
+func SkipIfUnreachable(t testing.TB, own net.IP) {
+	t.Helper()
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: own})
+	if err != nil {
+		return // a wrong address is for the test to find
+	}
+	defer l.Close()
+	conn, err := net.DialTimeout("tcp", l.Addr().String(), 2*time.Second)
+	if err != nil {
+		t.Skipf("this host cannot reach its own address: %v", err)
+	}
+	conn.Close()
+}
+
 // FreePort returns a free port of loopback, below the range from which the
 // system chooses ports. It takes no seed: tests that run at the same time must
 // get different ports.
