@@ -207,10 +207,10 @@ func selfSigned(t *testing.T) (crt, key string) {
 // key "colour". The other program must print the new value.
 func stateSpreads(t *testing.T, dir programDir) {
 	first, second := freeAddress(t), freeAddress(t)
-	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
-	a := dir.start(t, "state", "-name", "a", "-port", port(first))
+	_, port, _ := net.SplitHostPort(first)
+	a := dir.start(t, "state", "-name", "a", "-bind", "127.0.0.1:0", "-port", port)
 	a.TypeLine("early set before the others joined")
-	b := dir.start(t, "state", "-name", "b", "-port", port(second), first)
+	b := dir.start(t, "state", "-name", "b", "-bind", second, first)
 	b.Expect(`^"early" = "set before the others joined", set by "a"$`)
 	a.TypeLine("colour green")
 	b.Expect(`^"colour" = "green", set by "a"$`)
@@ -228,8 +228,8 @@ func stateSpreads(t *testing.T, dir programDir) {
 func chatSpreads(t *testing.T, dir programDir) {
 	first, second := freeAddress(t), freeAddress(t)
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
-	ann := dir.start(t, "chat", "-name", "ann", "-port", port(first))
-	bob := dir.start(t, "chat", "-name", "bob", "-port", port(second), first)
+	ann := dir.start(t, "chat", "-name", "ann", "-bind", "127.0.0.1", "-port", port(first))
+	bob := dir.start(t, "chat", "-name", "bob", "-bind", "127.0.0.1", "-port", port(second), first)
 	ann.Expect(`^\* "bob" is here$`)
 	bob.Expect(`^\* "ann" is here$`)
 	ann.TypeLine("hello bob")

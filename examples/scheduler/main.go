@@ -1,8 +1,8 @@
 // Scheduler runs a job for each of 20 customers every second, on one of its
 // instances. Start and stop instances in several terminals, and see the jobs move:
 //
-//	go run ./examples/scheduler -name a
-//	go run ./examples/scheduler -name b -port 7947 127.0.0.1:7946
+//	go run ./examples/scheduler -name a -bind 127.0.0.1
+//	go run ./examples/scheduler -name b -bind 127.0.0.1 -port 7947 127.0.0.1:7946
 //
 // The arguments are addresses of other instances. The first jobs run after 5
 // seconds. An instance that cannot connect to -database gives its jobs to the others.
