@@ -31,6 +31,7 @@ type Settings struct {
 	Compress                       bool
 	Protocol                       uint8
 	PacketSize                     int
+	Snappy                         bool // instead of LZW; the reference has no such setting
 	BroadcastRate                  int  // the reference has no such setting
 	GossipNodes, HandoffQueueDepth int  // 0 means the default
 	RetransmitMult                 int  // 0 means the default

@@ -98,6 +98,7 @@ func Await(signal <-chan struct{}, limit time.Duration, what string) error {
 // QueueBroadcast and GetBroadcasts.
 type Queue interface {
 	Add(name string, msg []byte)
+	AddPlain(msg []byte)          // neither named nor unique; it invalidates no other
 	Take(overhead, limit int) int // returns the number of messages taken
 	Len() int
 	Reset()

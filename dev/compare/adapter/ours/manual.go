@@ -146,6 +146,7 @@ func NewQueue() harness.Queue {
 }
 
 func (q *queue) Add(name string, msg []byte)  { q.QueueBroadcast(&namedBroadcast{name, msg}) }
+func (q *queue) AddPlain(msg []byte)          { q.QueueBroadcast(broadcast(msg)) }
 func (q *queue) Take(overhead, limit int) int { return len(q.GetBroadcasts(overhead, limit)) }
 func (q *queue) Len() int                     { return q.NumQueued() }
 

@@ -21,7 +21,8 @@
 //   - new members: a node learns them, calls NotifyJoin for each, and Members
 //     once. Its memory includes the queued broadcasts about them.
 //   - queue: add broadcasts to a TransmitLimitedQueue and take them out. The
-//     result is the time for one broadcast.
+//     result is the time for one broadcast. They are named, or plain: neither
+//     named nor unique, so that Invalidates is called for each queued one.
 //
 // # Clusters in one process, with real sockets
 //
@@ -46,6 +47,9 @@
 //     which LZW compresses to a third.
 //   - join with state: two nodes send each other 15 MB. The peak memory is that
 //     of the node that uses more.
+//   - join of an empty node: only the seed has 15 MB, and both compress, which is
+//     the default. Each benchmark of a join ends when the state has arrived. So it
+//     omits the pull that a new node of this library makes half a second later.
 //
 // # A network namespace for each process
 //
@@ -99,7 +103,8 @@
 //
 //   - rate: a cluster sustains a rate if it writes for 5 s, and half a second later
 //     all queues are empty and all members have all writes. The reference may miss
-//     3 % of them, because its gossip misses some at any rate. A row takes about 6
+//     3 % of them, because its gossip misses some at any rate. This library also runs
+//     with snappy, beside the reference without compression. A row takes about 7
 //     minutes.
 //   - latency: one such trial at 3,000 writes per second. A row takes a minute.
 package main

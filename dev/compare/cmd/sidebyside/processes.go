@@ -39,7 +39,13 @@ func processBenchmarks() []benchmark {
 			run: func(library harness.Kind) ([]float64, error) { return joinWithState(library, v.setup) },
 		})
 	}
-	return all
+	return append(all, benchmark{
+		name: "join of an empty node with 15 MB of state", run: joinEmptyNode, quantities: []quantity{
+			{name: ": CPU of both nodes", unit: "ms CPU", maxVsReference: 0.4},
+			{name: ": peak memory of the seed", unit: "MB", maxVsReference: 0.7},
+			{name: ": peak memory of the new node", unit: "MB"},
+		},
+	})
 }
 
 // variant is a variant of a benchmark in which messages are sent without
@@ -226,37 +232,62 @@ func sendReliableToProcess(library harness.Kind, s Setup, size, count int) ([]fl
 	return []float64{milliseconds(cpu) / float64(count)}, err
 }
 
-// joinWithState measures a join of two nodes that send each other 15 MB of
-// application state. It returns the CPU time of both in milliseconds, and the
-// larger peak memory in megabytes.
+// largeState is the size of the application state in the benchmarks of joins.
+const largeState = 15e6
+
+// joinWithState measures a join of two nodes that send each other a large state.
+// It returns the CPU time of both, and the larger peak memory.
 func joinWithState(library harness.Kind, s Setup) ([]float64, error) {
-	s.Library, s.StateSize = library, 15e6
+	s.Library, s.StateSize = library, largeState
 	nodes, stop, err := startProcesses(2, s)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	for _, p := range nodes {
-		if err := p.callWorker("ResetPeakMemory", Nothing{}); err != nil {
-			return nil, err
-		}
-	}
-	cpu, err := measureTotalCPU(nodes, func() error {
-		if err := nodes[0].callWorker("Join", nodes[1].addr); err != nil {
-			return err
-		}
-		return nodes[1].callWorker("WaitForState", Nothing{})
-	})
+	cost, err := measureJoin(nodes[0], nodes[1], nodes[1])
+	return []float64{cost.cpu, max(cost.seedPeak, cost.joinerPeak)}, err
+}
+
+// joinEmptyNode measures a join with default settings, in which only the seed
+// has a large state. It returns the CPU time of both nodes, the seed's peak
+// memory, and the new node's.
+func joinEmptyNode(library harness.Kind) ([]float64, error) {
+	seed, err := startProcess(Setup{Library: library, Name: nameOf(0), Compress: true, StateSize: largeState})
 	if err != nil {
 		return nil, err
 	}
-	peak := 0
-	for _, p := range nodes {
-		u, err := p.usage()
-		if err != nil {
-			return nil, err
-		}
-		peak = max(peak, u.PeakMemory)
+	defer seed.stop()
+	joiner, err := startProcess(Setup{Library: library, Name: nameOf(1), Compress: true})
+	if err != nil {
+		return nil, err
 	}
-	return []float64{milliseconds(cpu), float64(peak) / 1e6}, nil
+	defer joiner.stop()
+	cost, err := measureJoin(joiner, seed, joiner)
+	return []float64{cost.cpu, cost.seedPeak, cost.joinerPeak}, err
+}
+
+// joinCost is the result of measureJoin.
+type joinCost struct {
+	cpu                  float64 // of both nodes, in milliseconds
+	seedPeak, joinerPeak float64 // memory, in megabytes
+}
+
+// measureJoin measures a call of Join, until receiver has the other node's state.
+func measureJoin(joiner, seed, receiver *process) (joinCost, error) {
+	both := []*process{joiner, seed}
+	for _, p := range both {
+		if err := p.callWorker("ResetPeakMemory", Nothing{}); err != nil {
+			return joinCost{}, err
+		}
+	}
+	cpu, err := measureTotalCPU(both, func() error {
+		if err := joiner.callWorker("Join", seed.addr); err != nil {
+			return err
+		}
+		return receiver.callWorker("WaitForState", Nothing{})
+	})
+	ofSeed, seedErr := seed.usage()
+	ofJoiner, joinerErr := joiner.usage()
+	cost := joinCost{milliseconds(cpu), float64(ofSeed.PeakMemory) / 1e6, float64(ofJoiner.PeakMemory) / 1e6}
+	return cost, errors.Join(err, seedErr, joinerErr)
 }

@@ -11,19 +11,30 @@ import (
 // queueBenchmarks returns the benchmarks of TransmitLimitedQueue.
 func queueBenchmarks() (all []benchmark) {
 	for _, size := range []int{100, 10000, 100000} {
-		all = append(all, benchmark{
-			name:       fmt.Sprintf("queue of %d broadcasts", size),
-			quantities: []quantity{{name: ": add", unit: "µs CPU"}, {name: ": take", unit: "µs CPU"}},
-			run:        func(library harness.Kind) ([]float64, error) { return fillAndEmptyQueue(library, size) },
-		})
+		all = append(all, queueBenchmark("broadcasts", size, harness.Queue.Add))
+	}
+	addPlain := func(q harness.Queue, _ string, msg []byte) { q.AddPlain(msg) }
+	for _, size := range []int{100, 1000, 10000} {
+		all = append(all, queueBenchmark("plain broadcasts", size, addPlain))
 	}
 	return all
+}
+
+// addFunc adds one kind of broadcast to a queue.
+type addFunc func(q harness.Queue, name string, msg []byte)
+
+func queueBenchmark(kind string, size int, add addFunc) benchmark {
+	return benchmark{
+		name:       fmt.Sprintf("queue of %d %s", size, kind),
+		quantities: []quantity{{name: ": add", unit: "µs CPU"}, {name: ": take", unit: "µs CPU"}},
+		run:        func(library harness.Kind) ([]float64, error) { return fillAndEmptyQueue(library, size, add) },
+	}
 }
 
 // fillAndEmptyQueue adds size broadcasts to a queue. Then it takes them out
 // again, as many at a time as fit into a packet. It returns the CPU times to
 // add and to take a broadcast, in µs.
-func fillAndEmptyQueue(library harness.Kind, size int) ([]float64, error) {
+func fillAndEmptyQueue(library harness.Kind, size int, add addFunc) ([]float64, error) {
 	create := reference.NewQueue
 	if library == harness.Ours {
 		create = ours.NewQueue
@@ -39,7 +50,7 @@ func fillAndEmptyQueue(library harness.Kind, size int) ([]float64, error) {
 	addTime, err := measureCPU(func() error {
 		for _, q := range queues {
 			for i := range size {
-				q.Add(names[i], msgs[i])
+				add(q, names[i], msgs[i])
 			}
 		}
 		return nil

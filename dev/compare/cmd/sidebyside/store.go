@@ -53,6 +53,7 @@ var storeTables = map[string]storeTable{
 	"cpu":    {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
 	"rate": {[]string{
 		"highest rate, writes/s", "CPU per write at it, µs", "highest rate without compression", "CPU per write at it, µs",
+		"highest rate with snappy", "CPU per write at it, µs",
 	}, rateCells},
 	"latency": {[]string{"p50 at 3,000/s, ms", "p99, ms", "CPU per write, µs", "p50 without compression", "p99, ms", "CPU per write, µs"}, latencyCells},
 }

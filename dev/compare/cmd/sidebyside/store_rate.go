@@ -26,6 +26,7 @@ var fastReference = []Tuning{
 
 var (
 	forRate    = tunings{harness.Ours: {{BroadcastRate: 16 << 20, RetransmitMult: 2}}, harness.Reference: fastReference}
+	forSnappy  = tunings{harness.Ours: {{BroadcastRate: 16 << 20, RetransmitMult: 2, Snappy: true}}}
 	forLatency = tunings{harness.Ours: {{BroadcastRate: 4 << 20}, {BroadcastRate: 8 << 20}}, harness.Reference: fastReference}
 )
 
@@ -37,18 +38,28 @@ func (r storeRow) setups(from tunings, library harness.Kind, compress bool) (all
 	return all
 }
 
-// rateCells measures a row of the table rate.
+// rateCells measures a row of the table rate. The reference has no snappy, so
+// those cells repeat its result without compression.
 func rateCells(_ *testing.T, r storeRow) (cells []string, err error) {
+	var best [2]rateTrial
 	for _, compress := range []bool{true, false} {
-		var best [2]rateTrial
 		for i, library := range bothLibraries {
 			if best[i], err = highestTrial(r.setups(forRate, library, compress)); err != nil {
 				return nil, fmt.Errorf("%s: %w", library, err)
 			}
 		}
-		cells = append(cells, ratioCell(best[0].rate, best[1].rate), ratioCell(microseconds(best[0].cpu), microseconds(best[1].cpu)))
+		cells = append(cells, trialCells(best[0], best[1])...)
 	}
-	return cells, nil
+	snappy, err := highestTrial(r.setups(forSnappy, harness.Ours, true))
+	if err != nil {
+		return nil, fmt.Errorf("snappy: %w", err)
+	}
+	return append(cells, trialCells(snappy, best[1])...), nil
+}
+
+// trialCells returns the cells with the rates and the CPU times of two trials.
+func trialCells(ours, reference rateTrial) []string {
+	return []string{ratioCell(ours.rate, reference.rate), ratioCell(microseconds(ours.cpu), microseconds(reference.cpu))}
 }
 
 // highestTrial returns the trial with the highest rate that any setup passes.

@@ -76,13 +76,14 @@ type Setup struct {
 type Tuning struct {
 	BroadcastRate                  int           // only this library has it
 	HostTimeout                    time.Duration // only this library has it
+	Snappy                         bool          // only this library has it; it needs Setup.Compress
 	GossipInterval, ProbeInterval  time.Duration
 	GossipNodes, HandoffQueueDepth int
 	RetransmitMult                 int
 }
 
 func (t Tuning) apply(c *harness.Settings) {
-	c.BroadcastRate, c.HostTimeout = t.BroadcastRate, t.HostTimeout
+	c.BroadcastRate, c.HostTimeout, c.Snappy = t.BroadcastRate, t.HostTimeout, t.Snappy
 	c.GossipNodes, c.HandoffQueueDepth, c.RetransmitMult = t.GossipNodes, t.HandoffQueueDepth, t.RetransmitMult
 	c.GossipInterval = cmp.Or(t.GossipInterval, c.GossipInterval)
 	if t.ProbeInterval > 0 {
