@@ -67,6 +67,7 @@ type TransmitLimitedQueue struct {
 
 	mu    sync.Mutex
 	queue gossip.Queue[Broadcast]
+	plain plainList // exactly the plain broadcasts in queue
 }
 
 // QueueBroadcast adds b, and removes the broadcasts that b replaces. A
@@ -135,6 +136,7 @@ func (q *TransmitLimitedQueue) take(r *broadcast.Report, prefer broadcast.Prefer
 	if len(msgs) == 0 {
 		msgs, removed = q.queue.Take(nil, removed, &room, r.Transmissions)
 	}
+	q.plain.remove(removed)
 	r.Returned, r.NewBytes = len(msgs), fresh-q.queue.Load().Fresh
 	r.Remaining = q.queue.ListSize(max(1, r.Overhead))
 	r.FewestSent, r.LongestUnsent = q.queue.FewestSent(), q.queue.LongestFresh()
@@ -181,6 +183,7 @@ func (q *TransmitLimitedQueue) discard(remove func() []Broadcast) {
 	}
 	q.mu.Lock()
 	removed := remove()
+	q.plain.remove(removed)
 	if q.queue.Len() == 0 {
 		q.links.Emptied() // under the lock, so that the next broadcast's Notify comes later
 	}
@@ -202,8 +205,7 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 		m.Name = named.Name()
 	}
 	if _, unique := b.(UniqueBroadcast); !unique && m.Name == "" {
-		m.Plain = true
-		q.addPlain(m)
+		q.addPlain(b, m.Body)
 		return
 	}
 	var buf [1]Broadcast // avoids an allocation
@@ -215,38 +217,36 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 
 // addPlain adds a broadcast that is neither named nor unique, and removes those
 // that it invalidates. It calls Invalidates without the lock, because the
-// application may use the queue in it. So addPlain gets references to 64 queued
-// broadcasts at a time: they fit on the stack, and the lock is rarely taken.
+// application may use the queue in it.
 //
 // It adds the broadcast only after it has checked all others. So if two
 // broadcasts that invalidate each other are added concurrently, exactly one
 // remains.
-func (q *TransmitLimitedQueue) addPlain(m gossip.Message[Broadcast]) {
+func (q *TransmitLimitedQueue) addPlain(b Broadcast, body []byte) {
 	var (
-		portion     [64]gossip.Ref[Broadcast]
-		lastChecked uint64 // ID of the last broadcast in portion
-		invalidated []gossip.Ref[Broadcast]
+		added       = &plainBroadcast{Broadcast: b}
+		checked     *plainBroadcast // the newest so far
+		invalidated []gossip.Ref
 		removed     []Broadcast
 	)
 	q.mu.Lock()
-	for {
-		refs := q.queue.Plain(portion[:0], lastChecked)
-		if len(refs) == 0 { // all are checked
-			break
-		}
-		lastChecked = refs[len(refs)-1].ID()
+	for other := q.plain.first; other != nil; other = q.plain.after(checked) {
 		q.mu.Unlock()
-		for _, r := range refs {
-			if m.Owner.Invalidates(r.Owner()) {
-				invalidated = append(invalidated, r)
+		for ; other != nil; other = other.next.Load() {
+			if b.Invalidates(other.Broadcast) {
+				invalidated = append(invalidated, other.ref)
 			}
+			checked = other
 		}
 		q.mu.Lock()
 	}
 	for _, r := range invalidated {
 		removed = q.queue.Remove(r, removed)
 	}
-	removed = q.queue.Add(m, removed)
+	q.plain.remove(removed)
+	q.queue.Add(gossip.Message[Broadcast]{Body: body, Owner: added}, nil)
+	added.ref = q.queue.Newest()
+	q.plain.add(added)
 	q.mu.Unlock()
 	finishAll(removed)
 }

@@ -307,7 +307,7 @@ func TestNamedBroadcastWithEmptyName(t *testing.T) {
 // adds one.
 func TestInvalidatesMayUseTheQueue(t *testing.T) {
 	q := queueFor(9)
-	for i := range 200 { // more than the 64 broadcasts that QueueBroadcast checks at a time
+	for i := range 200 {
 		q.QueueBroadcast(&fakeBroadcast{text: fmt.Sprint("old", i)})
 	}
 	calls := 0
@@ -322,6 +322,41 @@ func TestInvalidatesMayUseTheQueue(t *testing.T) {
 	if q.NumQueued() != 1 || late.finished.Load() != 1 {
 		t.Errorf("%d queued, the broadcast queued by Invalidates finished %d times; want only the new one",
 			q.NumQueued(), late.finished.Load())
+	}
+}
+
+// Broadcasts come and go in all ways while a new one is compared with them.
+func TestInvalidatesSeesEachQueuedBroadcastOnce(t *testing.T) {
+	r := longtest.Rand(t)
+	for range 500 {
+		q, all := queueFor(9), []*fakeBroadcast{}
+		change := func() {
+			for range min(r.IntN(6), 30-len(all)) {
+				b := &fakeBroadcast{text: strings.Repeat("x", 1+r.IntN(9))}
+				b.invalidates = func(other *fakeBroadcast) bool {
+					if other.finished.Load() > 0 {
+						t.Fatal("Invalidates got a broadcast that was finished before QueueBroadcast")
+					}
+					return r.IntN(20) == 0
+				}
+				all = append(all, b)
+				q.QueueBroadcast(b)
+			}
+			q.GetBroadcasts(0, r.IntN(5))
+			q.Prune(r.IntN(12))
+		}
+		change()
+		seen := map[*fakeBroadcast]int{}
+		q.QueueBroadcast(&fakeBroadcast{invalidates: func(other *fakeBroadcast) bool {
+			seen[other]++
+			change()
+			return false
+		}})
+		for i, b := range all {
+			if seen[b] > 1 || seen[b] == 0 && b.finished.Load() == 0 {
+				t.Fatalf("broadcast %d of %d was compared %d times", i, len(all), seen[b])
+			}
+		}
 	}
 }
 

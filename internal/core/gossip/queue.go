@@ -12,7 +12,7 @@ import (
 	"github.com/google/btree"
 )
 
-// degree is the degree of the B-trees. It is high, so that trees of typical
+// degree is the degree of the B-tree. It is high, so that trees of typical
 // sizes have only two levels. An insertion then moves more entries in memory,
 // but this costs less than following a pointer to another level.
 const degree = 32
@@ -22,7 +22,6 @@ type Message[T any] struct {
 	Name  string // the message replaces the queued one with the same name; "" replaces none
 	Body  []byte // must not be modified while the message is queued
 	Owner T      // returned to the caller when the message is finished, see [Queue]
-	Plain bool   // whether the message can be found with [Queue.Plain] and then removed; ignored if Name is set
 
 	// Priority is the order among messages that were sent equally often.
 	// The highest priority comes first. It is at most MaxPriority.
@@ -61,8 +60,7 @@ type Queue[T any] struct {
 	free   []uint32            // positions below used that are free again
 	order  *btree.BTreeG[slot] // all messages, in the order in which they are sent
 	named  map[string]uint32   // position in items by name
-	plain  *btree.BTreeG[slot] // plain messages, by id
-	lastID uint64              // id of the newest message; never reset, because ids must be unique
+	newest Ref                 // never reset, because ids must be unique
 	// shortest is at most the length of the shortest queued message. The
 	// search for messages ends when the packet has less room left.
 	shortest int
@@ -92,7 +90,7 @@ const (
 )
 
 // key is the sort key of a message. Messages with lower keys are sent earlier.
-// The trees contain the keys, so that searching does not access the items. Keys
+// The tree contains the keys, so that searching does not access the items. Keys
 // are small because each insertion and deletion moves many of them.
 type key struct {
 	rank uint64 // from the highest bits to the lowest: transmissions, inverted priority, inverted size
@@ -131,7 +129,7 @@ func (k key) before(other key) bool {
 }
 
 // slot is a tree entry: a key and the position of its item. It has no pointers,
-// so that the garbage collector does not scan the trees.
+// so that the garbage collector does not scan the tree.
 type slot struct {
 	key
 	at uint32
@@ -195,26 +193,22 @@ func (q *Queue[T]) Has(name string) bool {
 func (q *Queue[T]) Add(m Message[T], finished []T) []T {
 	if q.order == nil {
 		q.order = btree.NewG(degree, func(a, b slot) bool { return a.before(b.key) })
-		q.named = make(map[string]uint32, chunk) // avoid growing it in several steps
 	}
 	if m.Name != "" {
 		if old, ok := q.named[m.Name]; ok {
 			finished = q.drop(old, finished)
 		}
 	}
-	q.lastID++
-	s := slot{makeKey(0, m.Priority, len(m.Body), q.lastID), q.put(m)}
+	q.newest = Ref{id: q.newest.id + 1, at: q.put(m)}
+	s := slot{makeKey(0, m.Priority, len(m.Body), q.newest.id), q.newest.at}
 	q.load.Bytes += packedSize(m.Body)
 	q.load.Fresh += packedSize(m.Body)
 	q.item(s.at).key = s.key
-	switch {
-	case m.Name != "":
-		q.named[m.Name] = s.at
-	case m.Plain:
-		if q.plain == nil { // few queues need it
-			q.plain = btree.NewG(degree, func(a, b slot) bool { return a.id() < b.id() })
+	if m.Name != "" {
+		if q.named == nil {
+			q.named = make(map[string]uint32, chunk) // avoid growing it in several steps
 		}
-		q.plain.ReplaceOrInsert(s)
+		q.named[m.Name] = s.at
 	}
 	if q.order.Len() == 0 || len(m.Body) < q.shortest {
 		q.shortest = len(m.Body)
@@ -361,40 +355,22 @@ func (q *Queue[T]) Reset(finished []T) []T {
 	return finished
 }
 
-// Ref refers to a plain message that is or was queued.
-type Ref[T any] struct {
-	owner T
-	id    uint64
-	at    uint32
+// Ref refers to a message that is or was queued.
+type Ref struct {
+	id uint64
+	at uint32
 }
 
-// ID returns the number of the message. Numbers increase and are never reused.
-func (r Ref[T]) ID() uint64 { return r.id }
+// ID returns the number of the message. Numbers start at 1, increase, and are
+// never reused.
+func (r Ref) ID() uint64 { return r.id }
 
-// Owner returns the owner of the message.
-func (r Ref[T]) Owner() T { return r.owner }
+// Newest returns a reference to the message that was added last.
+func (q *Queue[T]) Newest() Ref { return q.newest }
 
-// Plain appends references to the plain messages with an ID greater than
-// lastSeen, oldest first, until dst has reached its capacity. So a caller can
-// get the messages in portions. It releases its lock while application code
-// examines a portion, and then continues with the last ID of that portion.
-func (q *Queue[T]) Plain(dst []Ref[T], lastSeen uint64) []Ref[T] {
-	if q.plain == nil {
-		return dst
-	}
-	q.plain.AscendGreaterOrEqual(slot{key: makeKey(0, 0, 0, lastSeen+1)}, func(s slot) bool {
-		if len(dst) == cap(dst) {
-			return false
-		}
-		dst = append(dst, Ref[T]{q.item(s.at).Owner, s.id(), s.at})
-		return true
-	})
-	return dst
-}
-
-// Remove removes a plain message and appends its owner to finished. It does
+// Remove removes a message and appends its owner to finished. It does
 // nothing if the message is already finished.
-func (q *Queue[T]) Remove(r Ref[T], finished []T) []T {
+func (q *Queue[T]) Remove(r Ref, finished []T) []T {
 	if r.at >= q.used || q.item(r.at).key.id() != r.id {
 		return finished
 	}
@@ -417,11 +393,8 @@ func (q *Queue[T]) finish(at uint32, finished []T) []T {
 	if it.key.sent() == 0 {
 		q.load.Fresh -= packedSize(it.Body)
 	}
-	switch {
-	case it.Name != "":
+	if it.Name != "" {
 		delete(q.named, it.Name)
-	case it.Plain:
-		q.plain.Delete(slot{key: it.key})
 	}
 	finished = append(finished, it.Owner)
 	*it = item[T]{}
@@ -436,7 +409,7 @@ func (q *Queue[T]) finish(at uint32, finished []T) []T {
 // memory if the queue was long.
 func (q *Queue[T]) compact() {
 	if len(q.items) > spareChunks {
-		q.items, q.free, q.named = nil, nil, make(map[string]uint32, chunk) // a map does not shrink
+		q.items, q.free, q.named = nil, nil, nil // a map does not shrink
 	}
 	q.used, q.free = 0, q.free[:0]
 }

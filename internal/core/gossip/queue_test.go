@@ -120,52 +120,24 @@ func TestEmptyQueue(t *testing.T) {
 	if q.Prune(0, nil) != nil || q.Reset(nil) != nil || q.Len() != 0 {
 		t.Error("an empty queue finished a message")
 	}
-	if got := q.Plain(make([]Ref[int], 0, 1), 0); len(got) != 0 {
-		t.Errorf("plain messages in an empty queue: %v", got)
-	}
-}
-
-// Plain returns only as many messages as fit into the given slice, here two. So
-// the test calls it repeatedly, each time with the ID of the last message.
-func TestPlainInPortions(t *testing.T) {
-	var q Queue[int]
-	q.Add(Message[int]{Name: "named", Owner: -1}, nil) // not plain
-	q.Add(Message[int]{Owner: -2}, nil)                // not plain
-	for i := range 5 {
-		q.Add(Message[int]{Plain: true, Body: repeatByte(i, 5), Owner: i}, nil)
-	}
-	var seen []int
-	var lastSeen uint64
-	for {
-		refs := q.Plain(make([]Ref[int], 0, 2), lastSeen)
-		if len(refs) == 0 {
-			break
-		}
-		for _, r := range refs {
-			seen, lastSeen = append(seen, r.Owner()), r.ID()
-		}
-	}
-	if !slices.Equal(seen, []int{0, 1, 2, 3, 4}) {
-		t.Errorf("got %v, want each plain message once, oldest first", seen)
-	}
 }
 
 // Each case removes a message from the queue in another way. The message is
 // then finished, so Remove must not finish it again.
 func TestRemoveFinishedMessage(t *testing.T) {
-	for name, finish := range map[string]func(*Queue[int], Ref[int]) []int{
-		"reset":  func(q *Queue[int], _ Ref[int]) []int { return q.Reset(nil) },
-		"pruned": func(q *Queue[int], _ Ref[int]) []int { return q.Prune(0, nil) },
-		"sent": func(q *Queue[int], _ Ref[int]) []int {
+	for name, finish := range map[string]func(*Queue[int], Ref) []int{
+		"reset":  func(q *Queue[int], _ Ref) []int { return q.Reset(nil) },
+		"pruned": func(q *Queue[int], _ Ref) []int { return q.Prune(0, nil) },
+		"sent": func(q *Queue[int], _ Ref) []int {
 			const transmitLimit = 1
 			_, finished := takeBytes(q, 10, transmitLimit)
 			return finished
 		},
-		"removed": func(q *Queue[int], r Ref[int]) []int { return q.Remove(r, nil) },
+		"removed": func(q *Queue[int], r Ref) []int { return q.Remove(r, nil) },
 	} {
 		var q Queue[int]
-		q.Add(Message[int]{Plain: true, Owner: 7}, nil)
-		ref := q.Plain(make([]Ref[int], 0, 1), 0)[0]
+		q.Add(Message[int]{Owner: 7}, nil)
+		ref := q.Newest()
 		if finished := finish(&q, ref); !slices.Equal(finished, []int{7}) {
 			t.Errorf("%s: finished %v, want 7", name, finished)
 		}
@@ -280,6 +252,7 @@ type comparison struct {
 	q        Queue[int]
 	simple   simpleQueue
 	next     int         // owner of the next message
+	refs     []Ref       // by owner
 	finished map[int]int // number of times that each owner was finished
 }
 
@@ -309,11 +282,12 @@ func (c *comparison) compare(call string, got, want []int) {
 
 // add adds the same message to both queues. size is the length of its body
 // without the number of the message.
-func (c *comparison) add(name string, plain bool, size int) {
+func (c *comparison) add(name string, size int) {
 	body := append(fmt.Appendf(nil, "%d:", c.next), make([]byte, size)...)
-	m := Message[int]{Name: name, Plain: plain, Priority: uint8(c.next % 3), Body: body, Owner: c.next}
+	m := Message[int]{Name: name, Priority: uint8(c.next % 3), Body: body, Owner: c.next}
 	c.next++
 	c.compare("add", c.q.Add(m, nil), c.simple.add(m))
+	c.refs = append(c.refs, c.q.Newest())
 }
 
 // take takes messages of at most maxBytes bytes from both queues, and compares
@@ -340,12 +314,10 @@ func (c *comparison) take(overhead, maxBytes, receivers, transmitLimit int) {
 	c.compare("take", finished, wantFinished)
 }
 
-// removeSome removes the messages that Queue.Plain returns: at most three, with
-// an ID greater than lastSeen.
-func (c *comparison) removeSome(lastSeen uint64) {
-	for _, r := range c.q.Plain(make([]Ref[int], 0, 3), lastSeen) {
-		owner := r.Owner()
-		c.compare("remove", c.q.Remove(r, nil), c.simple.remove(func(it *simpleItem) bool { return it.Owner == owner }))
+// removeSome removes up to three messages from an owner on. They may be finished.
+func (c *comparison) removeSome(first int) {
+	for owner := first; owner < min(first+3, c.next); owner++ {
+		c.compare("remove", c.q.Remove(c.refs[owner], nil), c.simple.remove(func(it *simpleItem) bool { return it.Owner == owner }))
 	}
 }
 
@@ -361,14 +333,14 @@ func TestQueueMatchesSimpleQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := comparison{t: t, finished: map[int]int{}}
 		t.Repeat(map[string]func(*rapid.T){
-			"named": func(t *rapid.T) { c.add(rapid.StringMatching("[abc]").Draw(t, "name"), true, draw(t, 0, 12)) },
-			"plain": func(t *rapid.T) { c.add("", true, draw(t, 0, 12)) },
-			"other": func(t *rapid.T) { c.add("", false, draw(t, 0, 12)) },
+			"named":   func(t *rapid.T) { c.add(rapid.StringMatching("[abc]").Draw(t, "name"), draw(t, 0, 12)) },
+			"unnamed": func(t *rapid.T) { c.add("", draw(t, 0, 12)) },
+			"short":   func(*rapid.T) { c.add("", 0) },
 			"take": func(t *rapid.T) {
 				overhead, maxBytes, receivers, transmitLimit := draw(t, 0, 3), draw(t, -1, 60), draw(t, 1, 3), draw(t, 0, 8)
 				c.take(overhead, maxBytes, receivers, transmitLimit)
 			},
-			"remove": func(t *rapid.T) { c.removeSome(uint64(draw(t, 0, 20))) },
+			"remove": func(t *rapid.T) { c.removeSome(draw(t, 0, c.next)) },
 			"prune": func(t *rapid.T) {
 				n := draw(t, 0, 8)
 				c.compare("prune", c.q.Prune(n, nil), c.simple.prune(n))
@@ -385,8 +357,8 @@ func TestQueueMatchesSimpleQueue(t *testing.T) {
 				t.Fatalf("message %d of %d was finished %d times", o, c.next, c.finished[o])
 			}
 		}
-		if len(c.q.named) != 0 || c.q.plain != nil && c.q.plain.Len() != 0 {
-			t.Fatalf("the empty queue still has %d names and %d plain messages", len(c.q.named), c.q.plain.Len())
+		if len(c.q.named) != 0 {
+			t.Fatalf("the empty queue still has %d names", len(c.q.named))
 		}
 	})
 }
@@ -409,17 +381,17 @@ func TestMembershipLimit(t *testing.T) {
 func TestRefToReusedPosition(t *testing.T) {
 	var q Queue[string]
 	q.Add(Message[string]{Name: "stays", Body: repeatByte(0, 10), Owner: "stays"}, nil)
-	q.Add(Message[string]{Plain: true, Body: repeatByte(1, 10), Owner: "old"}, nil)
-	refs := q.Plain(make([]Ref[string], 0, 1), 0)
-	if finished := q.Remove(refs[0], nil); len(finished) != 1 || finished[0] != "old" {
+	q.Add(Message[string]{Body: repeatByte(1, 10), Owner: "old"}, nil)
+	ref := q.Newest()
+	if finished := q.Remove(ref, nil); len(finished) != 1 || finished[0] != "old" {
 		t.Fatalf("finished %q, want the old message", finished)
 	}
-	q.Add(Message[string]{Plain: true, Body: repeatByte(2, 10), Owner: "new"}, nil)
-	if finished := q.Remove(refs[0], nil); len(finished) != 0 || q.Len() != 2 {
+	q.Add(Message[string]{Body: repeatByte(2, 10), Owner: "new"}, nil)
+	if finished := q.Remove(ref, nil); len(finished) != 0 || q.Len() != 2 {
 		t.Errorf("finished %q, %d messages left, want the new message to stay", finished, q.Len())
 	}
 	q.Reset(nil)
-	if finished := q.Remove(refs[0], nil); len(finished) != 0 {
+	if finished := q.Remove(ref, nil); len(finished) != 0 {
 		t.Errorf("finished %q of an empty queue", finished)
 	}
 }
@@ -609,11 +581,11 @@ func TestPositionsAreReused(t *testing.T) {
 func TestRemoveAfterLongQueueWasEmptied(t *testing.T) {
 	var q Queue[int]
 	for range (spareChunks + 1) * chunk {
-		q.Add(Message[int]{Plain: true}, nil)
+		q.Add(Message[int]{}, nil)
 	}
-	refs := q.Plain(make([]Ref[int], 0, 3), 0)
+	ref := q.Newest()
 	q.Reset(nil)
-	if finished := q.Remove(refs[0], nil); len(refs) != 3 || len(finished) != 0 {
-		t.Errorf("a portion of %d, want 3; %d messages are finished twice", len(refs), len(finished))
+	if finished := q.Remove(ref, nil); len(finished) != 0 {
+		t.Errorf("%d messages are finished twice", len(finished))
 	}
 }

@@ -25,15 +25,17 @@ type addFunc func(q harness.Queue, name string, msg []byte)
 
 func queueBenchmark(kind string, size int, add addFunc) benchmark {
 	return benchmark{
-		name:       fmt.Sprintf("queue of %d %s", size, kind),
-		quantities: []quantity{{name: ": add", unit: "µs CPU"}, {name: ": take", unit: "µs CPU"}},
-		run:        func(library harness.Kind) ([]float64, error) { return fillAndEmptyQueue(library, size, add) },
+		name: fmt.Sprintf("queue of %d %s", size, kind),
+		quantities: []quantity{
+			{name: ": add", unit: "µs CPU"}, {name: ": take", unit: "µs CPU"}, {name: ": add, in the second burst", unit: "µs CPU"},
+		},
+		run: func(library harness.Kind) ([]float64, error) { return fillAndEmptyQueue(library, size, add) },
 	}
 }
 
 // fillAndEmptyQueue adds size broadcasts to a queue. Then it takes them out
 // again, as many at a time as fit into a packet. It returns the CPU times to
-// add and to take a broadcast, in µs.
+// add and to take a broadcast, and to add one when the queue is filled again, in µs.
 func fillAndEmptyQueue(library harness.Kind, size int, add addFunc) ([]float64, error) {
 	create := reference.NewQueue
 	if library == harness.Ours {
@@ -47,14 +49,15 @@ func fillAndEmptyQueue(library harness.Kind, size int, add addFunc) ([]float64, 
 	for i := range queues {
 		queues[i] = create()
 	}
-	addTime, err := measureCPU(func() error {
+	fill := func() error {
 		for _, q := range queues {
 			for i := range size {
 				add(q, names[i], msgs[i])
 			}
 		}
 		return nil
-	})
+	}
+	addTime, err := measureCPU(fill)
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +74,10 @@ func fillAndEmptyQueue(library harness.Kind, size int, add addFunc) ([]float64, 
 		}
 		return nil
 	})
+	if err != nil {
+		return nil, err
+	}
+	againTime, err := measureCPU(fill)
 	broadcasts := float64(size * len(queues))
-	return []float64{microseconds(addTime) / broadcasts, microseconds(takeTime) / broadcasts}, err
+	return []float64{microseconds(addTime) / broadcasts, microseconds(takeTime) / broadcasts, microseconds(againTime) / broadcasts}, err
 }
