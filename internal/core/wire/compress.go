@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"math/bits"
+	"slices"
 )
 
 // Algorithm is the compression algorithm of a Compressed message.
@@ -134,13 +135,21 @@ func (s *boundedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// expect makes room for n more bytes, unless the buffer is short enough to be
+// reused.
+func (s *boundedBuffer) expect(n int) {
+	if n > maxRetained {
+		s.buf = slices.Grow(s.buf, n)
+	}
+}
+
 // Flush does nothing. The LZW writer requires it.
 func (s *boundedBuffer) Flush() error { return nil }
 
 // tryCompress compresses a message, which may consist of several slices, and
 // reports whether the result is shorter. It returns false without trying if the
 // message is short or has to be skipped: see Compressor. The result is valid
-// until the next call.
+// until the next call, unless the caller detaches it.
 func (c *Compressor) tryCompress(msg ...[]byte) (m Compressed, shorter bool) {
 	size := totalSize(msg)
 	if size < minCompress {
@@ -183,6 +192,17 @@ func (c *Compressor) compress(msg ...[]byte) (m Compressed, shorter bool) {
 	return m, compressedOverhead+lengthSize(len(m.Buf))+len(m.Buf) < totalSize(msg)
 }
 
+// detach gives the memory of the latest result to the caller, and reports whether
+// it has done so. A short result stays, because its buffer is reused. So does one
+// that fills little of its buffer, all of which a slow receiver would hold.
+func (c *Compressor) detach() bool {
+	if n := len(c.out.buf); n <= maxRetained || n < cap(c.out.buf)/4*3 {
+		return false
+	}
+	c.out.buf = nil
+	return true
+}
+
 // totalSize returns the size of a message that consists of several slices.
 func totalSize(msg [][]byte) (n int) {
 	for _, b := range msg {
@@ -220,8 +240,11 @@ func (c *Compressor) compressLZW(msg [][]byte) bool {
 				return false
 			}
 			trial -= len(first)
-			if trial == 0 && len(c.out.buf) >= trialSize {
-				return false // the first trialSize bytes did not become shorter
+			if trial == 0 {
+				if len(c.out.buf) >= trialSize {
+					return false // the first trialSize bytes did not become shorter
+				}
+				c.out.expect(expectedRest(len(c.out.buf), trialSize, totalSize(msg)))
 			}
 			b = b[len(first):]
 		}
@@ -232,18 +255,12 @@ func (c *Compressor) compressLZW(msg [][]byte) bool {
 	return c.lzw.Close() == nil
 }
 
-// inflateGrowth returns the number of bytes by which to grow the buffer for
-// decompressed data. size is the number of bytes decompressed so far, and
-// compressed is the size of the input. The buffer starts with about twice the
-// compressed size and then doubles. It never becomes longer than limit+1 bytes.
-func inflateGrowth(size, compressed, limit int) int {
-	const (
-		least = 512     // saves tiny steps
-		most  = 1 << 20 // long input that turns out to be invalid costs no more
-	)
-	first := max(least, min(2*compressed, most))
-	growth := max(first, size)
-	return max(1, min(growth, limit+1-size))
+// expectedRest estimates the remaining output of a codec that has turned read of
+// total bytes into written bytes. It adds an eighth, because a buffer that is too
+// short must be copied.
+func expectedRest(written, read, total int) int {
+	rest := int64(written) * int64(total-read) / int64(read)
+	return int(min(rest+rest/8, maxStreamInflated))
 }
 
 // extend returns a copy of b with capacity for n more bytes. It first calls
@@ -305,10 +322,13 @@ func (x *Compressed) appendContent(dst []byte, f *inflater, limit int, budget fu
 
 // Append appends the encoded message, including its type byte, and returns the
 // extended slice.
-func (x *Compressed) Append(b []byte) []byte {
+func (x *Compressed) Append(b []byte) []byte { return appendBytes(x.appendHead(b), x.Buf) }
+
+// appendHead appends all that precedes the length of Buf.
+func (x *Compressed) appendHead(b []byte) []byte {
 	b = append(b, byte(TypeCompressed), fixMap|2) // a msgpack map with 2 fields
 	b = appendUint(append(b, keyAlgo...), uint32(x.Algo))
-	return appendBytes(append(b, keyBuf...), x.Buf)
+	return append(b, keyBuf...)
 }
 
 // Decode decodes body, the bytes after the type byte. It ignores trailing

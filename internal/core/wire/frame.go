@@ -109,8 +109,8 @@ func (f *Frame) appendMessage(b, msg []byte) []byte {
 // AppendStream appends one message for a stream. msg begins with its type byte.
 // On error it returns dst unchanged.
 func (f *Frame) AppendStream(dst []byte, nonce *Nonce, msg []byte) ([]byte, error) {
-	b, _, err := f.AppendStreamHead(dst, nonce, msg, nil)
-	return b, err
+	b, rest, err := f.AppendStreamHead(dst, nonce, msg, nil)
+	return append(b, rest...), err
 }
 
 // minSeparate is the minimum size of a body that AppendStreamHead does not
@@ -118,8 +118,8 @@ func (f *Frame) AppendStream(dst []byte, nonce *Nonce, msg []byte) ([]byte, erro
 const minSeparate = 16 << 10
 
 // AppendStreamHead is AppendStream for a message that consists of two slices,
-// head and body. A long body that is neither compressed nor encrypted is not
-// copied to dst but returned as rest. The caller must write rest after b.
+// head and body. Without encryption, the end of a long message may be returned
+// as rest instead of being copied to dst. The caller must write rest after b.
 func (f *Frame) AppendStreamHead(dst []byte, nonce *Nonce, head, body []byte) (b, rest []byte, err error) {
 	if err := f.check(nonce, head); err != nil {
 		return dst, nil, err
@@ -146,14 +146,16 @@ func (f *Frame) AppendStreamHead(dst []byte, nonce *Nonce, head, body []byte) (b
 	return endSeal(b, sealStart, f.Key, aad), nil, nil
 }
 
-// appendStreamMessage appends a message, compressed if that is shorter. If the
-// message is not compressed and body is long, body is not appended but returned
-// as rest.
+// appendStreamMessage appends a message, compressed if that is shorter. A long
+// body, or its compressed form, may be returned as rest instead.
 func (f *Frame) appendStreamMessage(b, head, body []byte) (_, rest []byte) {
 	// Receivers refuse compressed messages with more than maxStreamInflated
 	// bytes of content.
 	if f.Compress != nil && len(head)+len(body) <= maxStreamInflated {
-		if m, shorter := f.Compress.tryCompress(head, body); shorter {
+		switch m, shorter := f.Compress.tryCompress(head, body); {
+		case shorter && f.Compress.detach():
+			return appendRawLen(m.appendHead(b), len(m.Buf)), m.Buf
+		case shorter:
 			return m.Append(b), nil
 		}
 	}

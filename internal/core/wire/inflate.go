@@ -47,7 +47,7 @@ func (f *inflater) appendAll(dst []byte, limit int, budget func(int) error) ([]b
 		case size == limit:
 			return dst, errInflateTooMuch
 		case len(dst) == cap(dst):
-			if dst, err = extend(dst, inflateGrowth(size, int(f.src.Size()), limit), budget); err != nil {
+			if dst, err = extend(dst, min(f.growth(size), limit+1-size), budget); err != nil {
 				return dst, err
 			}
 		}
@@ -56,4 +56,23 @@ func (f *inflater) appendAll(dst []byte, limit int, budget func(int) error) ([]b
 		n, _ := f.lzw.Read(dst[len(dst):][:room]) // the next Read repeats an error
 		dst = dst[:len(dst)+n]
 	}
+}
+
+// growth returns the number of bytes by which to grow a buffer that is full with
+// size decompressed bytes. The buffer starts with about twice the compressed size
+// and then doubles. One that is too long for a Pool grows to the expected size
+// instead, which saves copies.
+func (f *inflater) growth(size int) int {
+	const (
+		least    = 512     // saves tiny steps
+		most     = 1 << 20 // long input with an invalid start costs no more
+		maxRatio = 10      // above that of usual text; a higher one may not last
+	)
+	total, unread := int(f.src.Size()), f.src.Len()
+	if size >= MaxPooled {
+		if rest := expectedRest(size, total-unread, total); rest <= maxRatio*unread {
+			return max(rest, size/2) // few steps, even if all estimates are too low
+		}
+	}
+	return max(least, min(2*total, most), size)
 }

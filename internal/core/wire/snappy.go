@@ -19,6 +19,15 @@ var errSnappyBad = &Error{Layer: LayerCompression, Reason: "invalid snappy data"
 // members they are a quarter shorter, about as short as with LZW.
 const fastSnappy = 1400
 
+const (
+	// snappyPiece is the number of bytes that are compressed at a time. Shorter
+	// pieces would need less memory, but miss more repetitions.
+	snappyPiece = 4 << 20
+	// snappySample is the size from which usual text, such as JSON, hardly
+	// compresses better by being longer.
+	snappySample = 256 << 10
+)
+
 // appendSnappy compresses a message, which may be in several parts, as one
 // snappy block and appends the block to dst.
 //
@@ -33,13 +42,43 @@ func appendSnappy(dst []byte, msg [][]byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(size))
 	for _, part := range msg {
-		at := len(dst)
-		dst = slices.Grow(dst, s2.MaxEncodedLen(len(part)))
-		block := encode(dst[at:cap(dst)], part)
-		_, sizeLen := binary.Uvarint(block) // each result begins with the size of the part
-		dst = append(dst, block[sizeLen:]...)
+		var done bool
+		if dst, done = appendInPieces(dst, part); !done {
+			dst = slices.Grow(dst, s2.MaxEncodedLen(len(part)))
+			dst = appendElements(dst, encode(dst[len(dst):cap(dst)], part))
+		}
 	}
 	return dst
+}
+
+// appendInPieces appends the literals and copies of a long part. It saves memory,
+// because the encoder needs room for the worst case, which is its input's size.
+// It appends nothing and returns false if pieces would save little memory, or
+// make the result longer.
+func appendInPieces(dst, part []byte) (_ []byte, done bool) {
+	if len(part) < 2*snappyPiece {
+		return dst, false
+	}
+	sample := len(s2.EncodeSnappyBetter(nil, part[:snappySample]))
+	if sample > snappySample*2/3 { // the result needs most of that room anyway
+		return dst, false
+	}
+	block := s2.EncodeSnappyBetter(nil, part[:snappyPiece])
+	if expected := sample * (snappyPiece / snappySample); len(block) < expected*7/8 {
+		return dst, false // values recur at long distances, and each piece would repeat them
+	}
+	dst = slices.Grow(dst, len(block)+expectedRest(len(block), snappyPiece, len(part)))
+	dst = appendElements(dst, block)
+	for piece := range slices.Chunk(part[snappyPiece:], snappyPiece) {
+		dst = appendElements(dst, s2.EncodeSnappyBetter(block[:cap(block)], piece))
+	}
+	return dst, true
+}
+
+// appendElements appends the literals and copies of a block, without its size.
+func appendElements(dst, block []byte) []byte {
+	_, sizeLen := binary.Uvarint(block)
+	return append(dst, block[sizeLen:]...)
 }
 
 // decodeSnappy decompresses a snappy block and appends the result to dst.
