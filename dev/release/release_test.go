@@ -15,17 +15,17 @@ type testRepo struct {
 	dir string
 }
 
-// newTestRepo returns a repository whose files name the version 0.3.0.
+// newTestRepo returns a repository whose files name the version 0.10.0.
 func newTestRepo(t *testing.T) testRepo {
 	longtest.RequireProgram(t, "git")
 	r := testRepo{t, t.TempDir()}
 	r.git("init")
-	r.write("CHANGELOG.md", "# Changelog\n\n## [0.3.0] - today\n\n## 0.2.0\n")
-	r.write("README.md", "go get "+modulePath+"@v0.3.0\n")
-	r.write("dropin/go.mod", "require "+modulePath+" v0.3.0\n")
-	r.write("dropin/README.md", modulePath+"/dropin v0.3.0\n")
-	r.write("dropin/doc.go", "// "+modulePath+"/dropin v0.3.0\n")
-	r.write("promcollector/go.mod", "require "+modulePath+" v0.3.0\n")
+	r.write("CHANGELOG.md", "# Changelog\n\n## [0.10.0] - today\n\n## 0.9.0\n")
+	r.write("README.md", "go get "+modulePath+"@v0.10.0\n")
+	r.write("dropin/go.mod", "require "+modulePath+" v0.10.0\n")
+	r.write("dropin/README.md", modulePath+"/dropin v0.10.0\n")
+	r.write("dropin/doc.go", "// "+modulePath+"/dropin v0.10.0\n")
+	r.write("promcollector/go.mod", "require "+modulePath+" v0.10.0\n")
 	r.commit()
 	return r
 }
@@ -62,24 +62,24 @@ func TestObstaclesAreNamed(t *testing.T) {
 		change  func(testRepo)
 		want    string // in the error; "" for no error
 	}{
-		"none":            {"0.3.0", func(testRepo) {}, ""},
-		"with v":          {" v0.3.0\n", func(testRepo) {}, ""},
-		"tagged already":  {"0.3.0", func(r testRepo) { r.git("tag", "-m", "annotated", "v0.3.0") }, ""},
+		"none":            {"0.10.0", func(testRepo) {}, ""},
+		"with v":          {" v0.10.0\n", func(testRepo) {}, ""},
+		"tagged already":  {"0.10.0", func(r testRepo) { r.git("tag", "-m", "annotated", "v0.10.0") }, ""},
 		"no version":      {"0.3", func(testRepo) {}, "is not a version"},
-		"another version": {"0.4.0", func(testRepo) {}, "promcollector/go.mod names the version 0.3.0, want 0.4.0"},
-		"not committed":   {"0.3.0", func(r testRepo) { r.write("dropin/doc.go", "") }, "not committed"},
-		"old changelog": {"0.3.0", func(r testRepo) {
-			r.write("CHANGELOG.md", "## Unreleased\n\n## 0.3.0\n")
+		"another version": {"0.1.0", func(testRepo) {}, "promcollector/go.mod names the version 0.10.0, want 0.1.0"},
+		"not committed":   {"0.10.0", func(r testRepo) { r.write("dropin/doc.go", "") }, "not committed"},
+		"old changelog": {"0.10.0", func(r testRepo) {
+			r.write("CHANGELOG.md", "## Unreleased\n\n## 0.10.0\n")
 			r.commit()
 		}, "CHANGELOG.md names the version Unreleased"},
-		"old README": {"0.3.0", func(r testRepo) {
-			r.write("README.md", "go get "+modulePath+"@v0.2.0\n")
+		"old README": {"0.10.0", func(r testRepo) {
+			r.write("README.md", "go get "+modulePath+"@v0.9.0\n")
 			r.commit()
-		}, "README.md names the version 0.2.0"},
-		"tag of another commit": {"0.3.0", func(r testRepo) {
-			r.git("tag", "dropin/v0.3.0")
+		}, "README.md names the version 0.9.0"},
+		"tag of another commit": {"0.10.0", func(r testRepo) {
+			r.git("tag", "dropin/v0.10.0")
 			r.commit()
-		}, "has the tag dropin/v0.3.0 already"},
+		}, "has the tag dropin/v0.10.0 already"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			repo := newTestRepo(t)
@@ -98,7 +98,7 @@ func TestBrokenReleaseGetsNoTags(t *testing.T) {
 	t.Setenv("GOPROXY", "off")
 	repo := newTestRepo(t)
 	var out strings.Builder
-	err := check(t.Context(), repo.dir, "0.3.0", &out)
+	err := check(t.Context(), repo.dir, "0.10.0", &out)
 	if err == nil || !strings.Contains(err.Error(), "from a git URL: go install") {
 		t.Errorf("got the error %v, want one of go install", err)
 	}
