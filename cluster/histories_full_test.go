@@ -15,7 +15,7 @@ import (
 // in which the model's own tombstones are evicted.
 func TestHistoriesWithFullStore(t *testing.T) {
 	t.Parallel()
-	for i := range uint64(cmp.Or(*numHistories, longtest.Pick(1, 12))) {
+	for i := range uint64(cmp.Or(*numHistories, longtest.Runs(1, 4*len(setups)))) {
 		seed := *firstHistory + i
 		setup := setupOf(t, seed)
 		t.Run(fmt.Sprint("seed ", seed, " ", setup.name), func(t *testing.T) {

@@ -37,7 +37,7 @@ func TestHistories(t *testing.T) {
 	t.Parallel()
 	count := *numHistories
 	if count == 0 {
-		count = longtest.Pick(2*len(setups), 300)
+		count = longtest.Runs(2*len(setups), 300)
 	}
 	for i := range uint64(count) {
 		seed := *firstHistory + i

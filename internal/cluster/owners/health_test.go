@@ -73,7 +73,7 @@ func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.
 
 // A database fails for all, briefly or for long, and returns. No work moves.
 func TestFailureOfAllMovesNothing(t *testing.T) {
-	for seed := range longtest.Pick[uint64](500, 10_000) {
+	for seed := range longtest.Runs[uint64](500, 10_000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		length := upTo(r, []time.Duration{8 * time.Second, 30 * time.Second}[r.IntN(2)])
 		// Checks begin up to an interval apart. One that hangs adds a further
@@ -95,7 +95,7 @@ func TestFailureOfAllMovesNothing(t *testing.T) {
 // The checks of some members hang for a long time, and those of others fail at
 // once. If all hang, that also covers the return of the database.
 func TestLongTimeoutsMoveNothing(t *testing.T) {
-	for seed := range longtest.Pick[uint64](200, 4000) {
+	for seed := range longtest.Runs[uint64](200, 4000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		allHang, timeout, returns := r.IntN(2) == 0, 2*interval+upTo(r, 8*interval), historyLength
 		if allHang {
@@ -122,7 +122,7 @@ func wantAllAtWork(t *testing.T, seed uint64, members []checked) {
 // most two intervals after their status has changed, and get it back when they
 // recover.
 func TestUnhealthyMembersLoseTheirWork(t *testing.T) {
-	for seed := range longtest.Pick[uint64](200, 4000) {
+	for seed := range longtest.Runs[uint64](200, 4000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		members := make([]checked, 2+r.IntN(10))
 		takes := upTo(r, 2*interval)

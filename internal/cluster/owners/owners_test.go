@@ -40,7 +40,7 @@ func releasedOwners(members []Member, key string) (names []string) {
 
 // During an upgrade, old and new members must agree on the owners.
 func TestSameOwnersAsReleased(t *testing.T) {
-	for seed := range longtest.Pick[uint64](300, 3000) {
+	for seed := range longtest.Runs[uint64](300, 3000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var members []Member
 		zones := []string{"", "a", "b", "c", "d"}[r.IntN(2):][:1+r.IntN(4)]

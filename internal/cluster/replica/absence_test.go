@@ -24,7 +24,7 @@ func newForgetfulGroup(t *testing.T, n int, seed uint64) *group {
 // runs, is restarted, or is stopped at the beginning or later. Afterwards, each
 // member must have all keys that were written, and none that was deleted.
 func TestAbsences(t *testing.T) {
-	for seed := range uint64(longtest.Pick(10, 300)) {
+	for seed := range uint64(longtest.Runs(10, 300)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playAbsences(newForgetfulGroup(t, 2+int(seed%2), seed)) })
 	}
 }
@@ -257,7 +257,7 @@ func newSeparateClusters(t *testing.T, n int, seed uint64) *group {
 // merges the clusters in random order. No member is absent, so none may discard
 // anything.
 func TestMerges(t *testing.T) {
-	for seed := range uint64(longtest.Pick(20, 300)) {
+	for seed := range uint64(longtest.Runs(20, 300)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playMerges(newSeparateClusters(t, 2+int(seed%3), seed)) })
 	}
 }
@@ -387,7 +387,7 @@ func (g *group) useOlderRule(members []int) {
 // 0.1.0.
 func TestMergeWithOlderMembers(t *testing.T) {
 	for _, older := range [][]int{{0}, {1}, {0, 1}, {1, 4}} {
-		for seed := range uint64(longtest.Pick(10, 200)) {
+		for seed := range uint64(longtest.Runs(10, 200)) {
 			t.Run(fmt.Sprint(older, " seed ", seed), func(t *testing.T) {
 				g := newSeparateClusters(t, 3, seed)
 				g.side[4] = g.side[2]

@@ -24,7 +24,7 @@ var numHistories = flag.Int("histories", 0, "number of histories in TestFullHist
 func TestFullHistories(t *testing.T) {
 	count := *numHistories
 	if count == 0 {
-		count = longtest.Pick(2, 30)
+		count = longtest.Runs(2, 30)
 	}
 	for seed := range uint64(count) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { newFullHistory(t, seed).play() })

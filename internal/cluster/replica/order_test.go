@@ -16,7 +16,7 @@ import (
 // separated, and messages are lost. In the end, all must have the latest change
 // of each key. Members compare their data before they stop, like Node.Close.
 func TestLatestChangeWins(t *testing.T) {
-	for seed := range uint64(longtest.Pick(60, 3000)) {
+	for seed := range uint64(longtest.Runs(60, 3000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playHistory(newGroup(t, 2+int(seed%4), Map, withSeed(seed))) })
 	}
 }

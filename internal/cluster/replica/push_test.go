@@ -160,7 +160,7 @@ func TestConfirmedChangesAreAtMajority(t *testing.T) {
 		keys   int
 	}
 	quorums := [][]string{{"m0", "m1", "m2"}, {"m1", "m2", "m3", "m4"}}
-	for seed := range uint64(longtest.Pick(5, 200)) {
+	for seed := range uint64(longtest.Runs(5, 200)) {
 		g := newGroup(t, 5, Map, withSeed(seed))
 		g.lose = func(from, to int, msg []byte) bool { return g.rand.IntN(4) == 0 || onlyHandovers(from, to, msg) }
 		isOver := func(p promise) bool {

@@ -19,7 +19,7 @@ func seeds() uint64 {
 	if *histories > 0 {
 		return uint64(*histories)
 	}
-	return longtest.Pick[uint64](20, 300)
+	return longtest.Runs[uint64](20, 300)
 }
 
 // pick returns a random member that does not drain, or nil.

@@ -682,7 +682,7 @@ func TestMembersAreNotModified(t *testing.T) {
 // Several goroutines make random calls on three nodes, and delegates call
 // methods, too. synctest reports deadlocks and leaked goroutines.
 func TestRandomCalls(t *testing.T) {
-	longtest.ForEachSeed(t, longtest.Pick(3, 30), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, longtest.Runs(3, 30), func(t *testing.T, seed uint64) {
 		InVirtualTime(t, func(t *testing.T, env *Env) { makeRandomCalls(t, env, seed) })
 	})
 }

@@ -27,7 +27,7 @@ var mergingRuns = flag.Int("merging.runs", 0, "number of random histories of Tes
 // histories calls f with the world of each random history, in virtual time.
 func histories(t *testing.T, f func(t *testing.T, w *world)) {
 	_, _ = net.LookupHost("localhost") // package net then creates its channels outside of the synctest bubbles
-	longtest.ForEachSeed(t, cmp.Or(*mergingRuns, longtest.Pick(2, 150)), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, cmp.Or(*mergingRuns, longtest.Runs(2, 150)), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			testbed.SleepToPresent()
 			w := &world{

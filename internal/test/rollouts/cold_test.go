@@ -27,7 +27,7 @@ func TestColdStart(t *testing.T) {
 }
 
 func testColdStart(t *testing.T, p plan) {
-	histories := longtest.Pick(1, 5)
+	histories := longtest.Runs(1, 5)
 	if p.size > 9 {
 		longtest.Require(t)
 		histories = 1

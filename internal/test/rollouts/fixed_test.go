@@ -101,7 +101,7 @@ func TestHeirPassesStateOn(t *testing.T) {
 	t.Parallel()
 	p := ordinary()
 	p.change, p.company = shrink, company{others: 3, role: monitor}
-	playSeeds(t, longtest.Pick(3, 15), func(uint64) plan { return p }, (*history).deployAndChange)
+	playSeeds(t, longtest.Runs(3, 15), func(uint64) plan { return p }, (*history).deployAndChange)
 }
 
 // TestStrictBootstrapStopsRollout replaces members whose seeds are the old
@@ -158,5 +158,5 @@ func playHazards(t *testing.T, base plan, hazards map[string]func(*plan)) {
 
 // playPlan plays the rollout of one plan with several seeds for its timing.
 func playPlan(t *testing.T, p plan) *summary {
-	return playSeeds(t, longtest.Pick(1, 6), func(uint64) plan { return p }, (*history).deployAndChange)
+	return playSeeds(t, longtest.Runs(1, 6), func(uint64) plan { return p }, (*history).deployAndChange)
 }

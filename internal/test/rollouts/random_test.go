@@ -39,10 +39,10 @@ func TestRandomRollouts(t *testing.T) {
 		strict    bool
 		histories int
 	}{
-		{"delegate", delegateStore, false, longtest.Pick(10, 130)},
-		{"map", clusterMap, false, longtest.Pick(3, 20)},
-		{"strict delegate", delegateStore, true, longtest.Pick(7, 80)},
-		{"strict map", clusterMap, true, longtest.Pick(2, 15)},
+		{"delegate", delegateStore, false, longtest.Runs(10, 130)},
+		{"map", clusterMap, false, longtest.Runs(3, 20)},
+		{"strict delegate", delegateStore, true, longtest.Runs(7, 80)},
+		{"strict map", clusterMap, true, longtest.Runs(2, 15)},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

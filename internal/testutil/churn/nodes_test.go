@@ -25,7 +25,7 @@ var runs = flag.Int("runs", 0, "number of random histories of TestNodes; 0: defa
 // living members that a node can reach. It runs complete nodes with an in-memory
 // network. sim.ChurnRun checks the same with simulated nodes, which are faster.
 func TestNodes(t *testing.T) {
-	longtest.ForEachSeed(t, cmp.Or(*runs, longtest.Pick(5, 50)), func(t *testing.T, seed uint64) {
+	longtest.ForEachSeed(t, cmp.Or(*runs, longtest.Runs(5, 50)), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			play(t, churn.Random(r), r, memberlisttest.WithSeed(seed))

@@ -29,6 +29,20 @@ func Pick[T any](briefValue, longValue T) T {
 	return briefValue
 }
 
+// Exploring reports whether ExploreEnv is set. Long runs then also include what
+// only repeats a test, with more seeds or against more releases.
+func Exploring() bool { return os.Getenv(ExploreEnv) != "" }
+
+// Runs returns how often a random test runs: brief times by default, and all
+// times in a long run that explores. Other long runs have the same seeds each
+// time, so they take only a fifth of all, but at least brief.
+func Runs[T int | uint64](brief, all T) T {
+	if Exploring() {
+		return Pick(brief, all)
+	}
+	return Pick(brief, max(brief, (all+4)/5))
+}
+
 // Race reports whether the test runs with the race detector. It makes tests
 // about ten times slower, changes the order in which goroutines run, and makes
 // sync.Pool drop items at random.

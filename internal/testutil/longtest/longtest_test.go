@@ -16,6 +16,26 @@ func TestPickLongTests(t *testing.T) {
 	}
 }
 
+func TestOnlyExploringHasAllRuns(t *testing.T) {
+	for _, c := range []struct {
+		long, explore    string
+		brief, all, want int
+	}{
+		{"", "", 2, 100, 2},
+		{"", "monday", 2, 100, 2},
+		{"1", "", 2, 100, 20},
+		{"1", "", 30, 100, 30},
+		{"1", "", 0, 1, 1},
+		{"1", "monday", 2, 100, 100},
+	} {
+		t.Setenv(longtest.Env, c.long)
+		t.Setenv(longtest.ExploreEnv, c.explore)
+		if got := longtest.Runs(c.brief, c.all); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
 func TestPrintedSeedRepeats(t *testing.T) {
 	seeds := func() (list []uint64) {
 		longtest.ForEachSeed(t, 3, func(t *testing.T, seed uint64) {

@@ -18,7 +18,8 @@ const (
 	// SeedEnv sets the one seed of all tests, to repeat a failure.
 	// memberlisttest.NewNetwork reads it, too.
 	SeedEnv = "MEMBERLIST_SEED"
-	// ExploreEnv is any text. Each text gives all tests other seeds.
+	// ExploreEnv is any text. Each text gives all tests other seeds, and long
+	// runs more of them: see Runs.
 	ExploreEnv = "MEMBERLIST_EXPLORE"
 )
 
@@ -77,7 +78,7 @@ func seeds(t testing.TB, n int) []uint64 {
 		return []uint64{seed}
 	}
 	var list []uint64
-	if os.Getenv(ExploreEnv) == "" {
+	if !Exploring() {
 		list = Found(t)
 	}
 	source := sourceFor(t.Name())

@@ -34,7 +34,7 @@ func joinInChain(t *testing.T, seed uint64, nodes int) (incomplete int) {
 // broadcast is sent often enough. Otherwise some nodes would lack a member
 // until their next push/pull.
 func TestChainOfJoins(t *testing.T) {
-	seeds := longtest.Pick[uint64](50, 1000)
+	seeds := longtest.Runs[uint64](50, 1000)
 	if longtest.Race() || testing.Short() {
 		seeds = 50
 	}

@@ -19,8 +19,12 @@ var (
 )
 
 // seeds returns the number of random runs of a test: the value of -seeds, or else
-// its default for brief or for long tests.
-func seeds(brief, long int) int { return cmp.Or(*numSeeds, longtest.Pick(brief, long)) }
+// that of longtest.Runs.
+func seeds(brief, all int) int { return cmp.Or(*numSeeds, longtest.Runs(brief, all)) }
+
+// samples is like seeds, for a test whose limit applies to the median of its runs.
+// Each long run has all of them.
+func samples(brief, long int) int { return cmp.Or(*numSeeds, longtest.Pick(brief, long)) }
 
 // TestRandomRuns runs random clusters with faults, and checks the invariants.
 // See RandomRun.
