@@ -16,14 +16,14 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
-// TestCommand uses the current command on members of each release that has Sync.
+// TestCommand uses the current command on members of releases that have Sync.
 func TestCommand(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
 	command := build(t, "../../..", "./cmd/memberlist")
 	t.Run("current", func(t *testing.T) { useCommand(t, command, build(t, ".", "./testdata/unconfirmed"), false) })
-	for _, release := range releases[1:] {
+	for _, release := range selectFrom(releases[1:]) {
 		t.Run(release.version, func(t *testing.T) {
 			dir := checkOut(t, release.commit)
 			_, err := os.Stat(filepath.Join(dir, "internal", "cluster", "admin")) // since 0.6.0

@@ -14,15 +14,15 @@ import (
 
 const module = "github.com/memberlist/memberlist"
 
-// TestFullStoresUpgradeAndBack runs the test in testdata/fullstore with each
-// release. Tombstones are evicted only after minutes, so it needs virtual time,
+// TestFullStoresUpgradeAndBack runs the test in testdata/fullstore with earlier
+// releases. Tombstones are evicted only after minutes, so it needs virtual time,
 // and therefore both versions in one process.
 func TestFullStoresUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
 	current := relocate(t, "current", "./cluster", "./memberlisttest")
-	for _, release := range releases {
+	for _, release := range selectFrom(releases) {
 		t.Run(release.version, func(t *testing.T) {
 			dir := checkOut(t, release.commit)
 			check(t, os.CopyFS(dir, os.DirFS(current)))

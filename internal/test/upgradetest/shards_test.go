@@ -41,7 +41,7 @@ func TestShardsUpgradeAndBack(t *testing.T) {
 	wantOldOwners("after the way back", c.replaceWorkers(old, "gateway", "b", "c"))
 }
 
-// TestCountersUpgradeAndBack does the same with each release since 0.3.0, while
+// TestCountersUpgradeAndBack does the same with releases since 0.3.0, while
 // all members send requests to shards with state. A member also exits if a
 // request fails, or a count is wrong. The owners are the same in each mix.
 func TestCountersUpgradeAndBack(t *testing.T) {
@@ -49,7 +49,7 @@ func TestCountersUpgradeAndBack(t *testing.T) {
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
 	current := build(t, ".", "./testdata/worker", "counter")
-	for _, release := range releases[2:] {
+	for _, release := range selectFrom(releases[2:]) {
 		t.Run(release.version, func(t *testing.T) {
 			countAndUpgrade(t, build(t, checkOut(t, release.commit), "./programs/worker", "counter"), current)
 		})

@@ -19,11 +19,22 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
+type release struct{ version, commit string }
+
 // releases are the versions from which clusters can be upgraded.
-var releases = []struct{ version, commit string }{
+var releases = []release{
 	{"0.1.0", "499da43"}, {"0.2.0", "cccbd06"}, {"0.3.0", "2410b8ef"}, {"0.4.0", "cd0cb392"},
 	{"0.5.0", "d1b94cd4"}, {"0.6.0", "0c491e49"}, {"0.7.0", "91306367"}, {"0.8.0", "a61eb22d"},
 	{"0.9.0", "6eced03b"},
+}
+
+// selectFrom returns the releases with which a test runs: all while exploring,
+// and otherwise the oldest and the latest. Each has to be compiled.
+func selectFrom(all []release) []release {
+	if longtest.Exploring() {
+		return all
+	}
+	return []release{all[0], all[len(all)-1]}
 }
 
 const (
@@ -44,7 +55,7 @@ func TestUpgradeAndBack(t *testing.T) {
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
 	current := build(t, ".", "./testdata/member")
-	for _, release := range releases {
+	for _, release := range selectFrom(releases) {
 		t.Run(release.version, func(t *testing.T) {
 			old := build(t, checkOut(t, release.commit), "./programs/member")
 			upgradeAndBack(t, old, current)
