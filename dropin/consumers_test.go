@@ -50,18 +50,23 @@ var consumers = []consumer{
 	},
 }
 
+// minTests is the least number of tests that a consumer's pattern must select.
+const minTests = 10
+
 // TestOtherProjects runs the tests of other modules with hashicorp/memberlist
 // (the reference) and with this library. Each test that passes with the
 // reference must pass with this library, too. By default it runs only some
-// tests. With the environment variable DROPIN_CONSUMERS=all it runs all tests,
-// which takes some minutes.
+// tests, and with the reference only after a failure. With the environment
+// variable DROPIN_CONSUMERS=all it runs all tests with both, which takes some
+// minutes.
 func TestOtherProjects(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs the test suites of other modules")
 	}
+	all := os.Getenv("DROPIN_CONSUMERS") == "all"
 	for _, c := range consumers {
 		packages, pattern := c.defaultPackages, c.defaultTests
-		if os.Getenv("DROPIN_CONSUMERS") == "all" {
+		if all {
 			packages, pattern = c.allPackages, "."
 		}
 		t.Run(c.module, func(t *testing.T) {
@@ -69,8 +74,12 @@ func TestOtherProjects(t *testing.T) {
 				t.Skip("runs only with DROPIN_CONSUMERS=all")
 			}
 			src := download(t, c.module+"@"+c.version)
-			want := runTests(t, copyModule(t, src, withReference), packages, pattern)
-			got := runTests(t, copyModule(t, src, withThisLibrary), packages, pattern)
+			got, retried := runTests(t, copyModule(t, src, withThisLibrary), packages, pattern)
+			if !all && !retried && len(got) >= minTests {
+				t.Logf("all %d tests pass with this library", len(got))
+				return
+			}
+			want, _ := runTests(t, copyModule(t, src, withReference), packages, pattern)
 			compare(t, got, want)
 		})
 	}
@@ -107,7 +116,7 @@ func compare(t *testing.T, ourResults, refResults map[string]bool) {
 			passed++
 		}
 	}
-	if passed < 10 {
+	if passed < minTests {
 		t.Errorf("only %d tests pass with both: the selected tests do not exist any more", passed)
 	}
 	t.Logf("%d tests pass with both", passed)
@@ -117,7 +126,7 @@ func compare(t *testing.T, ourResults, refResults map[string]bool) {
 // one passes. Each key is the package and the test, with a space between them.
 // A test that fails is run again alone, until it passes or has been run three
 // times (tries).
-func runTests(t *testing.T, m moduleCopy, packages []string, pattern string) map[string]bool {
+func runTests(t *testing.T, m moduleCopy, packages []string, pattern string) (passes map[string]bool, retried bool) {
 	t.Helper()
 	passes, outputs := m.test(t, pattern, packages...)
 	m.checkLibrary(t)
@@ -125,14 +134,14 @@ func runTests(t *testing.T, m moduleCopy, packages []string, pattern string) map
 		pkg, test, _ := strings.Cut(name, " ")
 		for try := 1; !ok && try < tries; try++ {
 			result, _ := m.test(t, "^"+regexp.QuoteMeta(test)+"$", pkg)
-			ok = result[name]
+			ok, retried = result[name], true
 		}
 		passes[name] = ok
 		if !ok {
 			t.Logf("%s fails with %s:\n%s", name, m, outputs[name])
 		}
 	}
-	return passes
+	return passes, retried
 }
 
 // test runs the tests whose names match pattern once. It returns the result and
