@@ -44,7 +44,7 @@ jobs:
       matrix:
         step: ${{ fromJSON(needs.plan.outputs.steps) }}
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     container:
       # .ci/run installs packages of Debian. This is the oldest Go that go.mod accepts.
       image: golang:1.26-bookworm

@@ -9,13 +9,14 @@ import (
 )
 
 // TestOtherSystems checks the types of all packages and their tests for systems
-// on which .ci/run runs no tests. It reads source code: go vet would first
-// compile the standard library for each system, which takes much longer.
+// on which .ci/run runs no tests, or only some. It reads source code: go vet
+// would first compile the standard library for each system, which takes much
+// longer.
 func TestOtherSystems(t *testing.T) {
 	if os.Getenv("MEMBERLIST_LONG_TESTS") == "" {
 		t.Skip("takes long; set MEMBERLIST_LONG_TESTS to run it")
 	}
-	for _, system := range []string{"windows/amd64", "darwin/arm64"} {
+	for _, system := range []string{"windows/amd64", "darwin/arm64", "linux/386"} {
 		goos, goarch, _ := strings.Cut(system, "/")
 		loaded, err := packages.Load(&packages.Config{
 			Mode: packages.LoadAllSyntax, Tests: true, Dir: root,
