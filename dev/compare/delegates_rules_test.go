@@ -64,8 +64,8 @@ func (r result) asksMore() bool {
 	if r.Kind.Has(w.LacksState) { // each member may be asked, and find that it has none
 		limit += r.Members * r.ours.Handovers
 	}
-	if r.Situation.Outage > 0 { // a longer one may split the reference's cluster for good, which saves its push/pulls
-		return r.Situation.Outage <= 4*time.Second && r.ours.StateCalls > 2*limit
+	if r.Situation.Outage > 0 { // the reference does not reconnect, which saves its push/pulls
+		return !r.maySplit() && r.ours.StateCalls > 2*limit
 	}
 	if r.Situation.Periodic { // their number is random
 		return r.ours.StateCalls > limit+exchange*r.Members
@@ -113,7 +113,14 @@ func (r result) repairsLate() bool {
 	return r.Kind.Name == w.Forwarding.Name && r.ours.Repair() > limit
 }
 
-func (r result) replays() bool { return r.ours.Stale > 0 }
+// maySplit reports whether running members may declare each other dead.
+func (r result) maySplit() bool {
+	return r.Situation.Outage > 4*time.Second && r.Situation.Fault.Name != w.Rebooted.Name
+}
+
+// replays leaves out a member that has lost all others. In both libraries it keeps
+// its unsent broadcasts, but only here does it return: see docs/migration.md.
+func (r result) replays() bool { return r.ours.Stale > 0 && !r.maySplit() }
 
 func (r result) losesInSilence() bool {
 	return !r.Kind.Has(w.Drops|w.HoldsBack|w.MergesOnJoin) && r.ours.Unwarned > 0

@@ -114,7 +114,11 @@ var exceptions = []exception{
 	{"status-blinks/idle/*", "idle-traffic", "A state that `GetBroadcasts` returns in every call, but not for a moment every few seconds, causes several times the traffic."},
 	{"hot-keys-20ms/one-writer/*", "latency", "Behind a `NotifyMsg` that is overloaded for good, values grow old."},
 	{"notify-5ms/one-upgraded-burst/*", "deliveries", "A burst of an upgraded member can overrun a slow `NotifyMsg` on members that still run the reference."},
+	{"*/outage-*ms/*", "deliveries", losesInShortOutage},
+	{"*/outage-flapping-*/*", "deliveries", losesInShortOutage},
 }
+
+const losesInShortOutage = "An outage of a fraction of a second can take all transmissions of a broadcast."
 
 // TestDelegates runs kinds of Delegate through situations with both libraries.
 // A cell fails if it breaks one of the rules, unless an exception accepts that,
