@@ -19,6 +19,12 @@ type Packet struct {
 
 	// From is the address of the sender. Replies are sent to From.String(),
 	// unless the message contains another address.
+	//
+	// A transport that sends packets over TCP should give an address whose Network
+	// is "tcp". If all packets have one, the node assumes that a packet to a silent
+	// host delays the others. It then pings suspect and failed members by stream,
+	// and does not gossip to them. This does not apply to a WatchableTransport, or
+	// with Config.ProbeByStream or Config.DisableTcpPingsForNode.
 	From net.Addr
 
 	// Timestamp is the time at which the packet arrived. Take it early:
@@ -62,8 +68,12 @@ type Transport interface {
 	// WriteTo sends the packet b and returns the time of sending. addr is
 	// "host:port", or the text of an address that this transport has returned, such
 	// as Packet.From. The packet may be lost without an error. The transport may
-	// retain b. A call that blocks delays only packets to the same address. If too
-	// many packets wait for one address, the oldest is dropped.
+	// retain b.
+	//
+	// While a call blocks, further packets to that address wait, and the oldest
+	// is dropped if there are too many. Calls for other addresses continue, and
+	// should not wait for the same queue or lock: a silent host would delay the
+	// packets to all members. If they do, see Packet.From.
 	WriteTo(b []byte, addr string) (time.Time, error)
 
 	// PacketCh returns the channel of received packets. The Memberlist
@@ -160,7 +170,7 @@ func (t addressOnly) DialAddressTimeout(addr Address, timeout time.Duration) (ne
 	return t.DialTimeout(addr.Addr, timeout)
 }
 
-// link adapts a transport to the interfaces of the internal packages.
+// link adapts a transport to packet.Writer.
 type link struct {
 	transport NodeAwareTransport
 	nt        *NetTransport // if not nil, sends the packets without converting addresses to text
@@ -175,9 +185,20 @@ func (l link) WritePacket(b []byte, to swim.Peer) error {
 	return err
 }
 
+// dialer adapts a transport to stream.Dialer.
+type dialer struct {
+	transport NodeAwareTransport
+	dialed    func(took time.Duration) // called after each successful dial
+}
+
 // Dial implements stream.Dialer.
-func (l link) Dial(to swim.Peer, timeout time.Duration) (net.Conn, error) {
-	return l.transport.DialAddressTimeout(addressOf(to), timeout)
+func (d dialer) Dial(to swim.Peer, timeout time.Duration) (net.Conn, error) {
+	begun := time.Now()
+	conn, err := d.transport.DialAddressTimeout(addressOf(to), timeout)
+	if err == nil {
+		d.dialed(time.Since(begun))
+	}
+	return conn, err
 }
 
 // addressOf converts a peer to an Address.
@@ -228,6 +249,14 @@ func overUDP(transport Transport) bool {
 	_, isNet := transport.(*NetTransport)
 	_, isEmulated := transport.(emulation.Transport)
 	return isNet || isEmulated
+}
+
+// mayShareQueue reports whether a node adapts to its transport if packets turn
+// out to arrive over TCP. That requires stream pings to all members. A
+// WatchableTransport was written for this library, and keeps destinations apart.
+func mayShareQueue(conf *Config) bool {
+	_, isWatchable := conf.Transport.(WatchableTransport)
+	return conf.Transport != nil && !overUDP(conf.Transport) && !isWatchable && conf.DisableTcpPingsForNode == nil && !conf.ProbeByStream
 }
 
 // watchMode returns how a node uses watch streams.

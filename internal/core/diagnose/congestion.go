@@ -1,7 +1,8 @@
 package diagnose
 
 // This file decides whether the node's own broadcasts explain lost packets. On a
-// slow link they displace pings and acks, which looks like a firewall.
+// slow link they displace pings and acks, which looks like a firewall. So does a
+// transport whose packets wait behind one to a silent host.
 
 import "time"
 
@@ -26,9 +27,20 @@ func (l *History) WasBusy() bool {
 
 func (l *History) wasBusy() bool { return time.Since(l.busyAt) < busyMemory }
 
+// RecordPacketsOverTCP records whether the local node's packets go over TCP,
+// where one may block the others.
+func (l *History) RecordPacketsOverTCP(yes bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.overTCP = yes
+}
+
 // lossCause returns the probable cause of lost packets. usual is the cause on an
 // idle link. The lock must be held.
 func (l *History) lossCause(usual string) string {
+	if l.overTCP {
+		usual = "a custom transport that replaces UDP, in which packets wait behind those to a silent host"
+	}
 	if l.wasBusy() {
 		return "broadcasts congest a slow link, so lower Config.BroadcastRate. On a fast link, it is " + usual
 	}

@@ -113,6 +113,7 @@ type History struct {
 	lastPing    time.Time                   // time of the latest RecordReached
 	answeredAt  time.Time                   // when any member last answered a probe
 	busyAt      time.Time                   // of the latest RecordBusy
+	overTCP     bool                        // see RecordPacketsOverTCP
 	met         bool                        // another node has been a member
 	rtts        map[string]time.Duration    // round-trip times by member name; nil until the first call of RTTs
 }

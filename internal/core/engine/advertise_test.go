@@ -271,8 +271,8 @@ func TestLostPacketsAreNoCause(t *testing.T) {
 	r := NewReach(logging.NewLimiter(slog.New(slog.NewTextHandler(&log, nil))))
 	for range 10 {
 		r.Pinged()
-		r.StreamOnly("a", "", false)
-		r.StreamOnly("b", "", false)
+		r.StreamOnly("a", "", false, false)
+		r.StreamOnly("b", "", false, false)
 		r.Answered("b")
 		r.Answered("a")
 	}

@@ -69,14 +69,17 @@ func (r *Reach) Answered(name string) {
 
 // StreamOnly notes that a member has answered a probe only by stream. It logs
 // the cause as soon as the cause is known. busy is true if this node sends many
-// broadcasts.
-func (r *Reach) StreamOnly(name, advertised string, busy bool) {
+// broadcasts, and overTCP if a custom transport sends its packets over TCP.
+func (r *Reach) StreamOnly(name, advertised string, busy, overTCP bool) {
 	member := slog.String("member", name)
 	switch inRow, addrWrong, addrOK := r.count(name); {
 	case addrWrong:
 		r.limiter.Warn("not reached", "no member reaches the address that this node advertises: is it right?",
 			slog.String("advertised", advertised), member)
 	case !addrOK || inRow < streamOnlyInRow:
+	case overTCP:
+		r.limiter.Warn("stream only", "a member answers by stream but not by packet: "+
+			"do packets wait in the transport, behind those to a silent host?", member)
 	case busy:
 		r.limiter.Warn("stream only", "a member answers by stream but not by packet: "+
 			"do broadcasts congest the link? Then lower Config.BroadcastRate", member)

@@ -53,6 +53,8 @@ type Options struct {
 	Writer Writer
 	// Direct means that Writer neither blocks nor keeps packets.
 	Direct bool
+	// DetectTCP enables Endpoint.OverTCP.
+	DetectTCP bool
 
 	Tasks   *task.Group // goroutines of the node
 	Calls   *task.Group // calls to the application; closed when the node shuts down
@@ -79,10 +81,10 @@ type Options struct {
 type Endpoint struct {
 	Options
 
-	engine      *engine.Engine // runs the protocol
-	sendQueue   *sendQueue     // if Direct is set, only for peers without an IP address
-	hasReceived atomic.Bool    // a packet has arrived
-	buffers     sync.Pool      // of *buffer
+	engine    *engine.Engine // runs the protocol
+	sendQueue *sendQueue     // if Direct is set, only for peers without an IP address
+	arrivals  atomic.Int32   // how packets have arrived: see noteArrival
+	buffers   sync.Pool      // of *buffer
 
 	mu     sync.Mutex // held by updateQueues
 	queues atomic.Pointer[queues]
@@ -99,7 +101,7 @@ func New(o Options) *Endpoint {
 // Connect sets the engine, which handles the received messages.
 func (e *Endpoint) Connect(eng *engine.Engine) {
 	e.engine = eng
-	e.sendQueue.isMember = eng.IsMember
+	e.sendQueue.isMember, e.sendQueue.overTCP = eng.IsMember, e.OverTCP
 }
 
 // queues are the queues for calls that may block. Each is zero until it is

@@ -29,16 +29,11 @@ type Receiver struct {
 // NewReceiver returns a Receiver.
 func (e *Endpoint) NewReceiver() *Receiver { return &Receiver{Endpoint: e, opener: e.Opener} }
 
-// HasReceived reports whether any packet has arrived.
-func (e *Endpoint) HasReceived() bool { return e.hasReceived.Load() }
-
 // Receive handles one packet: it decrypts and decodes the packet, queues the
 // messages that may have to wait for the application, and applies the others.
 func (r *Receiver) Receive(d *Datagram) {
 	r.Metrics.UDPReceived(len(d.Buf))
-	if !r.HasReceived() { // a load is cheaper than a store
-		r.hasReceived.Store(true)
-	}
+	r.noteArrival(d.Addr)
 	opened, err := r.opener.Open(d.Buf, r.Keys())
 	if err != nil { // opened still contains the valid messages, if any
 		r.recordInvalid(err, d)

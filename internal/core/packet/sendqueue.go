@@ -40,6 +40,7 @@ type sendQueue struct {
 	metrics *telemetry.Recorder
 	// isMember reports whether a peer is a living member.
 	isMember func(swim.Peer) bool
+	overTCP  func() bool // see Endpoint.OverTCP
 
 	mu           sync.Mutex                 // no other lock is taken while it is held
 	destinations map[swim.Peer]*destination // only those with packets
@@ -166,8 +167,31 @@ func (q *sendQueue) drain(to swim.Peer) {
 		}
 		if err := q.writer.WritePacket(packet, to); err != nil {
 			recordWriteError(err, q.metrics, q.log)
+			q.giveUp(to)
 		}
 	}
+}
+
+// giveUp is called after a failed write. Over TCP, it drops the packets for a
+// peer that is not a member: each would hold the transport for another timeout.
+func (q *sendQueue) giveUp(to swim.Peer) {
+	if !q.overTCP() || q.isMember(to) {
+		return
+	}
+	for range q.dropWaiting(to) {
+		q.metrics.Drop("packet", "write failed")
+	}
+}
+
+// dropWaiting drops the packets that wait for a destination, and returns their
+// number.
+func (q *sendQueue) dropWaiting(to swim.Peer) (dropped int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for d := q.destinations[to]; len(d.waiting) > 0; dropped++ {
+		q.dropOldest(d)
+	}
+	return dropped
 }
 
 // isSlow reports whether the writer does not keep up with a destination's packets.

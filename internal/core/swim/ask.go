@@ -68,6 +68,9 @@ type ask struct {
 	sweeps      bool          // it is part of a sweep, see verification.go
 	helpers     int           // number of members that ping the target for us and support nacks
 	nacks       int
+	dialed      bool          // the direct ping is a stream ping: see overtcp.go
+	withheld    []byte        // dialed: the message for the node if its host accepts the connection
+	accepted    bool          // its host has accepted the connection
 	streamed    bool          // it has answered the stream ping
 	refused     bool          // its host has refused the connection: no process listens there
 	watchable   bool          // its ack agrees to a watch
@@ -137,6 +140,10 @@ func (as *asks) ping(a *ask, extra []byte, wait time.Duration) {
 	if x := a.target; extra == nil && x != nil && !a.why.asksNonMember() && (x.state == Suspect || x.state == Dead) && as.params.enabled(Buddy) {
 		extra = as.encodeState(x)
 	}
+	if as.dialsFirst(a.why, a.identity) {
+		as.dial(a, extra, wait)
+		return
+	}
 	body := as.encodePing(a.seq, a.identity.Name)
 	if a.why == pingWithLeave { // the receiver must know that this node leaves when it decides whether to answer
 		body, extra = extra, body
@@ -164,13 +171,15 @@ func (as *asks) widen(a *ask) {
 	if !as.params.ProbeByStream {
 		as.sendIndirectPings(a)
 	}
-	as.pingStream(a.identity, a.seq, until, a.why.asksNonMember())
+	if !a.dialed {
+		as.pingStream(a.identity, a.seq, until, a.why.asksNonMember())
+	}
 	as.timers.set(&a.timer, a, until)
 }
 
 // pingStream requests a stream ping, if the settings and the node allow it.
 func (n *node) pingStream(id *Identity, seq uint32, until instant, nonMember bool) {
-	if n.params.ProbeByStream || !n.params.DisableStreamPings && understandsStreamPing(id.Versions) {
+	if n.params.ProbeByStream || n.streamPingsEnabled() && understandsStreamPing(id.Versions) {
 		n.out.StreamPings = append(n.out.StreamPings, StreamPing{
 			Peer: Peer{Name: id.Name, Addr: id.Addr}, Seq: seq, Until: n.clock.time(until), NonMember: nonMember,
 		})
@@ -205,11 +214,11 @@ func (as *asks) proceed(a *ask) bool {
 
 // corroborated reports whether an ask without an answer shows that the asked
 // node has failed. This requires a sign that our own network works: a helper has
-// sent a nack, or the host of the asked node has refused a connection. Nothing is
-// required if there was no helper that can send nacks, or if packets are blocked
-// but streams work.
+// sent a nack (or see node.witnessed), or the host of the asked node has refused a
+// connection. Nothing is required if there was no helper that can send nacks, or
+// if packets are blocked but streams work.
 func (as *asks) corroborated(a *ask) bool {
-	return a.nacks > 0 || a.refused || a.helpers == 0 || as.link.probes.udpBlocked() || !as.params.enabled(Corroboration)
+	return a.nacks > 0 || as.witnessed(a) || a.refused || a.helpers == 0 || as.link.probes.udpBlocked() || !as.params.enabled(Corroboration)
 }
 
 // end removes an ask.
@@ -250,7 +259,12 @@ func (as *asks) relays() (all, untrusted int) {
 // the most likely one to be alive.
 func (as *asks) sendIndirectPings(a *ask) {
 	helpers := as.params.IndirectChecks
-	if a.why == pingFailed || a.why == pingReturning { // these are repeated often, and by all members
+	switch {
+	case a.dialed && a.why == pingFailed: // a helper that runs the reference would send a packet
+		return
+	case a.dialed: // a random helper may have failed, too
+		helpers = min(helpers, 1)
+	case a.why == pingFailed, a.why == pingReturning: // these are repeated often, and by all members
 		helpers = min(helpers, 1)
 	}
 	list := as.sample(helpers, a.target, isAlive)
@@ -263,6 +277,7 @@ func (as *asks) sendIndirectPings(a *ask) {
 	}
 	for _, helper := range list {
 		as.sendIndirectPing(a, helper, understandsNack(helper.Versions))
+		as.pingWitnessByStream(a, helper)
 	}
 }
 

@@ -383,7 +383,7 @@ const aliveCopies = 5
 func (m *Machine) sendAlive() {
 	body := m.out.keep(m.appendAlive(m.out.arena, m.self))
 	for _, x := range m.sample(aliveCopies, nil, hasAnswered) {
-		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: body, NoPiggyback: true})
+		m.sendUnlessBlocking(x, Packet{Body: body, NoPiggyback: true})
 	}
 }
 

@@ -42,7 +42,7 @@ func (n *node) reserveTell(name string) bool {
 
 // tell sends a member its state in our table.
 func (n *node) tell(x *member) {
-	n.out.Packets = append(n.out.Packets, Packet{To: x.target(), Body: n.encodeState(x), NoPiggyback: !n.reservePiggyback(x)})
+	n.sendUnlessBlocking(x, Packet{Body: n.encodeState(x), NoPiggyback: !n.reservePiggyback(x)})
 }
 
 // tellLost tells a member that it was declared dead or has left, because gossip
@@ -52,7 +52,7 @@ func (n *node) tellLost(x *member) {
 	// About as many nodes have had an answer from x as members have answered
 	// this node.
 	if x.answered && n.params.enabled(Contradiction) && n.rand.IntN(max(1, n.table.answered)) < numReacting {
-		n.out.Packets = append(n.out.Packets, Packet{To: x.target(), Body: n.encodeState(x), NoPiggyback: true})
+		n.sendUnlessBlocking(x, Packet{Body: n.encodeState(x), NoPiggyback: true})
 	}
 }
 

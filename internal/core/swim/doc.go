@@ -91,7 +91,8 @@
 //   - Returns: incarnation, restart, reconnect, returntest, holddown, takeover.
 //   - Push/pulls: exchange (the requests of one), rows, antientropy, outage,
 //     inquiry.
-//   - This node: link (its network connection), leave, move, comeback.
+//   - This node: link (its network connection), overtcp (its transport), leave,
+//     move, comeback.
 //
 // The rules share the other files:
 //

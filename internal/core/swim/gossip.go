@@ -267,7 +267,7 @@ func (m *Machine) forwardNew() {
 	if !d.beginForward(m.clock.now) {
 		return
 	}
-	to := m.sampleGossip(m.params.GossipNodes+forwardMore, true, isPresent)
+	to := m.withoutBlocking(m.sampleGossip(m.params.GossipNodes+forwardMore, true, isPresent))
 	if len(to) == 0 {
 		return
 	}
@@ -338,7 +338,7 @@ func (m *Machine) gossipTo(x *member) {
 	if m.needsGossip() {
 		m.fill(&p)
 	}
-	if len(p.Broadcasts) > 0 {
+	if len(p.Broadcasts) > 0 && !m.mayBlock(x) { // the transmissions count anyway, so that broadcasts end
 		m.out.Gossip = append(m.out.Gossip, p)
 	}
 }

@@ -83,7 +83,7 @@ func (m *Machine) sendLeaveNotices() {
 	if m.finishLeave() {
 		return
 	}
-	for _, x := range m.sample(max(m.params.GossipNodes, 0)+forwardMore, nil, isPresent) {
+	for _, x := range m.withoutBlocking(m.sample(max(m.params.GossipNodes, 0)+forwardMore, nil, isPresent)) {
 		m.asks.ping(m.asks.add(pingWithLeave, x, x.Identity, 0), l.notice, m.params.ProbeTimeout)
 	}
 	if l.nextAttempt() && m.params.PushPullInterval > 0 {

@@ -178,7 +178,7 @@ func (m *Machine) testLink() {
 		}
 	}
 	for _, x := range to {
-		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(m.nextSeq(), x.Name), NoPiggyback: true})
+		m.sendLinkTest(x)
 		m.holdDown.noteTest(m.link.received, m.clock.now)
 	}
 	m.testLinkByStream(nil)

@@ -19,6 +19,8 @@ type node struct {
 	health  int // the health score of Lifeguard: from 0, healthy, to AwarenessMax-1
 	out     Output
 	merging merging
+	dials   dialTimes
+	overTCP bool        // see overtcp.go
 	told    rateLimiter // the members that were told their state recently
 
 	self      *member   // nil before Start

@@ -96,6 +96,7 @@ func (m *Machine) accuse(a *ask) {
 	m.receiveSuspect(&wire.Suspect{Incarnation: a.incarnation, Node: id.Name, From: m.self.Name})
 	if s := x.suspicion; s != nil && x.incarnation == a.incarnation {
 		s.refused = s.refused || a.refused
+		a.noteAccepted()
 		s.shorten(&m.params, a.refused)
 		m.scheduleDeath(x)
 	}

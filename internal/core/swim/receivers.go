@@ -33,12 +33,13 @@ func (m *Machine) Receivers(now time.Time, count int) (r Receivers) {
 	var to []*member
 	if m.usesZones() {
 		to, r.Spare = m.sampleUserZones(count)
+		to = m.withoutBlocking(to)
 	} else {
 		to = m.sampleInTurn(count)
 	}
 	r.Members, r.Few = targetsOf(to), len(to) < count || len(to) == m.table.present-1
 	if m.params.enabled(Forward) {
-		r.Ring = targetsOf(m.successors())
+		r.Ring = targetsOf(m.withoutBlocking(m.successors()))
 	}
 	return r
 }
@@ -58,10 +59,10 @@ func (m *Machine) Received(to []Target) {
 // is longest ago.
 func (m *Machine) sampleInTurn(count int) []*member {
 	to := m.sampleGossip(count, true, func(x *member) bool {
-		return isPresent(x) && (x.Name == m.selection.preferred || !slices.Contains(m.recent, x))
+		return isPresent(x) && !m.mayBlock(x) && (x.Name == m.selection.preferred || !slices.Contains(m.recent, x))
 	})
 	for _, x := range m.recent {
-		if len(to) < count && isPresent(x) && m.isSelected(x) && !slices.Contains(to, x) {
+		if len(to) < count && isPresent(x) && !m.mayBlock(x) && m.isSelected(x) && !slices.Contains(to, x) {
 			to = append(to, x)
 		}
 	}

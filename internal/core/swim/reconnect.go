@@ -417,7 +417,7 @@ func (m *Machine) askFailedOnce(r *record) {
 		until := m.clock.now.after(wait).after(2 * a.extra) // a stream ping takes two round trips
 		m.pingStream(r.Identity, a.seq, until, true)
 		m.timers.set(&a.timer, a, until)
-	case m.params.DisableStreamPings && !m.params.ProbeByStream:
+	case !m.streamPingsEnabled():
 		m.asks.ping(m.asks.add(pingFailed, nil, r.Identity, 0), nil, wait)
 	default: // it is not known yet whether the application allows a stream ping
 		m.askFailed(r)

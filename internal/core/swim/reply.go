@@ -211,9 +211,9 @@ func (m *Machine) relayPing(from *Arrival, target Peer, r *relay) {
 		}
 		r.to.limit.spend(ping.Body)
 	}
-	m.out.Packets = append(m.out.Packets, ping)
 	a.phase, a.relay = direct, r
 	r.until = m.clock.now.after(m.params.ProbeTimeout).after(m.extraWait(x))
+	m.sendRelayed(a, x, ping)
 	first := r.until
 	if r.nack {
 		first = m.clock.now.after(multiply(m.params.ProbeTimeout, 4, 5)) // so that the nack arrives before the probe of the requester ends

@@ -64,7 +64,7 @@ func (m *Machine) searchRestart(s *restartSearch) {
 	if !r.mayRestart(m.clock.now) || m.HasLeft() {
 		return
 	}
-	if r.mayPing(m.clock.now) && !m.table.hasAddress(r.Addr, m.table.find(r.Name)) {
+	if r.mayPing(m.clock.now) && !m.isDialing(r) && !m.table.hasAddress(r.Addr, m.table.find(r.Name)) {
 		m.asks.ping(m.asks.add(pingFailed, nil, r.Identity, 0), nil, m.params.intervals(lateAck))
 	}
 	m.scheduleRestartSearch(s)

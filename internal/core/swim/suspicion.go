@@ -25,6 +25,7 @@ type suspicion struct {
 	enough  int           // number of accusers that this requires, including this node; 0: checked is never set
 
 	refused    bool   // the host of the suspect has refused a connection: its process has ended
+	accepted   bool   // the host has accepted a connection: see node.mayBlock
 	ended      bool   // see wire.Suspect.Ended
 	declaredBy string // who takes it for dead, while this node asks it (see Machine.askBeforeDeath)
 }

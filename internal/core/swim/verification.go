@@ -148,6 +148,10 @@ func (m *Machine) askSuspect(a *ask) {
 		m.asks.end(a)
 		return
 	}
+	if m.dialsFirst(a.why, a.identity) {
+		m.asks.dial(a, m.encodeState(x), 0)
+		return
+	}
 	if !m.params.ProbeByStream {
 		m.out.Packets = append(m.out.Packets, Packet{To: x.target(), Body: m.encodePing(a.seq, x.Name), Extra: m.encodeState(x)})
 	}
@@ -175,7 +179,7 @@ func (m *Machine) deathAsked(a *ask, answered bool) {
 	from := s.declaredBy
 	s.declaredBy = ""
 	s.refused = s.refused || a.refused
-	if !answered && m.link.received >= a.began && !m.mayMissRefutations() {
+	if !answered && m.link.received >= a.began && !m.mayMissRefutations() && !m.mayMissHelpers(a) {
 		m.markDead(x, &wire.Dead{Incarnation: x.incarnation, Node: x.Name, From: from})
 	}
 }
