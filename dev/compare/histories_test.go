@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"path"
@@ -13,7 +14,7 @@ import (
 )
 
 var (
-	histories    = flag.Int("histories", 200, "number of histories that the tests play")
+	histories    = flag.Int("histories", 0, "number of histories that each test plays, instead of its default")
 	firstHistory = flag.Uint64("first", 1, "seed of the first history")
 	control      = flag.Bool("control", false, "compare the reference with itself, to see what happens by chance")
 	once         = flag.Bool("once", false, "only count the worse histories, and do not repeat them")
@@ -31,22 +32,44 @@ var (
 // A history is worse if for some pair that takes over 20 s longer than in the
 // slowest of three runs of the reference. Without a label, splits that
 // docs/protocol.md demands do not count.
-func TestHistories(t *testing.T) { testHistories(t, 0) }
+func TestHistories(t *testing.T) { testHistories(t, overUDP, 0) }
 
-func TestHistoriesWithHostTimeout(t *testing.T) { testHistories(t, time.Second) }
+func TestHistoriesWithHostTimeout(t *testing.T) { testHistories(t, overUDP, time.Second) }
+
+// TestTCPHistories is TestHistories with transports on which a packet to a
+// silent host delays the packets to other hosts.
+//
+// Play fresh seeds with -once, and compare the count with that of -control. In a
+// few histories, a blocked transport always helps the reference: it never learns
+// of a member that soon fails, or a delayed packet finds a restarted one.
+func TestTCPHistories(t *testing.T) { testHistories(t, overTCP, 0) }
+
+// A historyKind is a source of random histories.
+type historyKind struct {
+	random   func(seed uint64) *history.History
+	count    int // unless -histories is set
+	maxWorse int // percentage that may be worse in the first run
+	credit   int // number of worse runs that a good one makes up for: see repeat
+}
+
+var (
+	overUDP = historyKind{history.Random, 200, 1, 1}
+	overTCP = historyKind{history.RandomOverTCP, 40, 10, 3} // the reference is worse than itself in about 30 %
+)
 
 // testHistories plays the histories that the flags select.
-func testHistories(t *testing.T, hostTimeout time.Duration) {
+func testHistories(t *testing.T, kind historyKind, hostTimeout time.Duration) {
 	if raceDetector {
 		t.Skip("the reference has data races")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
+	count := cmp.Or(*histories, kind.count)
 	numWorse, numWorseLists := 0, 0
-	for _, seed := range historySeeds(t) {
-		h := history.Random(seed)
+	for _, seed := range historySeeds(t, count) {
+		h := kind.random(seed)
 		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
 			if *logOf != "" {
-				t.Logf("\n%v", h.Play(t, history.Options{Reference: *logOf == "reference", HostTimeout: hostTimeout, Run: *logRun, Log: t.Output()}))
+				t.Logf("\n%v%v", h, h.Play(t, history.Options{Reference: *logOf == "reference", HostTimeout: hostTimeout, Run: *logRun, Log: t.Output()}))
 			} else if worse := worseThanReference(t, h, hostTimeout, 0); len(worse) > 0 {
 				numWorse++
 				if worse.AboutLists() {
@@ -55,23 +78,23 @@ func testHistories(t *testing.T, hostTimeout time.Duration) {
 				if *control || *once {
 					t.Skipf("worse than the reference:\n%v", worse)
 				}
-				repeat(t, h, hostTimeout, worse)
+				repeat(t, h, hostTimeout, worse, kind.credit)
 			}
 		})
 	}
-	t.Logf("of %d histories, %d were worse in their first run, %d of them in their member lists", *histories, numWorse, numWorseLists)
-	if *histories >= 1000 && numWorse > *histories/100 { // in a smaller sample, this happens by chance
-		t.Error("that is more than 1 %")
+	t.Logf("of %d histories, %d were worse in their first run, %d of them in their member lists", count, numWorse, numWorseLists)
+	if count >= 1000 && numWorse > count*kind.maxWorse/100 { // in a smaller sample, this happens by chance
+		t.Errorf("that is more than %d %%", kind.maxWorse)
 	}
 }
 
 // historySeeds returns the seeds that the flags select. Those that have found a
 // fault come before the default ones.
-func historySeeds(t *testing.T) (seeds []uint64) {
+func historySeeds(t *testing.T, count int) (seeds []uint64) {
 	if *firstHistory == 1 {
 		seeds = longtest.Found(t)
 	}
-	for i := range uint64(*histories) {
+	for i := range uint64(count) {
 		seeds = append(seeds, *firstHistory+i)
 	}
 	return seeds
@@ -93,18 +116,19 @@ func worseThanReference(t *testing.T, h *history.History, hostTimeout time.Durat
 //
 // It is played until its worse runs are behind, or ahead by failingLead. As in
 // the gambler's ruin, a history that is worse in two fifths of its runs fails in one
-// of 10,000 tests, and one that is worse in nine tenths in 89 %.
-func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse history.Errors) {
+// of 10,000 tests, and one that is worse in nine tenths in 89 %. That is for a
+// credit of 1. With 3, it must be worse in over three quarters of its runs.
+func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse history.Errors, credit int) {
 	const failingLead = 20
-	lead, runs := 1, 1
+	lead, runs, numWorse := 1, 1, 1
 	for ; lead >= 0 && lead < failingLead; runs++ {
 		if again := worseThanReference(t, h, hostTimeout, uint64(runs)); len(again) > 0 {
-			lead, worse = lead+1, again
+			lead, numWorse, worse = lead+1, numWorse+1, again
 		} else {
-			lead--
+			lead -= credit
 		}
 	}
-	t.Logf("worse than the reference in %d of %d runs:\n%v", (runs+lead)/2, runs, worse)
+	t.Logf("worse than the reference in %d of %d runs:\n%v", numWorse, runs, worse)
 	if lead == failingLead {
 		t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours -log-run %d", h, path.Dir(t.Name()), h.Seed, runs-1)
 	}

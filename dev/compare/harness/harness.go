@@ -42,6 +42,10 @@ type Settings struct {
 	// then has a custom Transport.
 	Links *Links
 
+	// OverTCP, if not nil, sends the packets of a node on an in-memory network.
+	// The node then has a custom Transport, and closes the sender.
+	OverTCP *TCPSender
+
 	// Pausable lets a pause of an in-memory network also stop the timers of
 	// the node. The reference ignores it.
 	Pausable bool

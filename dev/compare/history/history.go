@@ -28,6 +28,7 @@ type History struct {
 	Mixed     bool    // some processes run the reference; see Process.Reference
 	Loss      float64 // fraction of all datagrams that are lost
 	Defect    Defect
+	Transport *Transport // nil means UDP
 	Processes []*Process
 	Outages   []Outage
 
@@ -47,6 +48,12 @@ func (h Host) String() string { return fmt.Sprint("host", int(h)) }
 // addr returns the address of the processes of the host.
 func (h Host) addr() netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(h >> 8), byte(h)}), 7946)
+}
+
+// hostAt is the inverse of Host.addr.
+func hostAt(addr netip.AddrPort) Host {
+	ip := addr.Addr().As4()
+	return Host(ip[2])<<8 | Host(ip[3])
 }
 
 // Process is a node from its start to its end.
@@ -136,6 +143,9 @@ func (h *History) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "history %d: key %v, label %v, loss %v, discovery %v, last broadcasts %v\n",
 		h.Seed, h.Key, h.Label, h.Loss, h.Discovery, h.LastBroadcasts)
+	if h.Transport != nil {
+		fmt.Fprintln(&b, h.Transport)
+	}
 	switch d := h.Defect; d.Kind {
 	case "":
 	case BrokenLink:

@@ -3,7 +3,9 @@ package history
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/memnet"
@@ -14,9 +16,11 @@ type network struct {
 	memnet.Network
 	outages []Outage
 	hosts   []Host
-	failed  map[Host]bool   // see HostFails
-	paused  map[Host]bool   // the hosts of current pauses
-	side    map[Host]string // hosts reach each other if their sides are equal
+	failed  map[Host]bool // see HostFails
+	paused  map[Host]bool // the hosts of current pauses
+
+	mu   sync.Mutex      // guards side against isSilent, which the nodes call
+	side map[Host]string // hosts reach each other if their sides are equal
 }
 
 func newNetwork(h *History, run uint64) *network {
@@ -59,6 +63,8 @@ func (d Defect) links(other Host, usual memnet.Conditions) (in, out memnet.Condi
 
 // update applies the failed hosts, and the outages at the given time.
 func (n *network) update(now time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	groups := map[string][]string{}
 	for _, host := range n.hosts {
 		side, paused := n.stateOf(host, now)
@@ -89,6 +95,15 @@ func (n *network) stateOf(host Host, now time.Duration) (side string, paused boo
 		}
 	}
 	return side, paused
+}
+
+// isSilent reports whether a host gets no answer from the host of an address.
+// The kernel of a paused process answers.
+func (n *network) isSilent(from Host, addr string) bool {
+	to := hostAt(netip.MustParseAddrPort(addr))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.side[from] != n.side[to] || n.Conditions(from.String(), to.String()).Cut
 }
 
 // connects reports whether no outage separates two hosts.

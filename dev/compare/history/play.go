@@ -154,9 +154,14 @@ func (r *run) start(p *Process) {
 	if r.history.LastBroadcasts {
 		settings.Hook = n.gossipHook()
 	}
+	var addr net.Addr = net.UDPAddrFromAddrPort(p.Host.addr())
+	if t := r.history.Transport; t != nil {
+		addr = net.TCPAddrFromAddrPort(p.Host.addr())
+		t.configure(&settings, func(to string) bool { return r.network.isSilent(p.Host, to) })
+	}
 	var err error
 	n.list, err = create(settings, func(receive harness.Receive) *memnet.Node {
-		n.port = r.network.Attach(p.Host.String(), net.UDPAddrFromAddrPort(p.Host.addr()), receive)
+		n.port = r.network.Attach(p.Host.String(), addr, receive)
 		return n.port
 	})
 	if err != nil {

@@ -23,6 +23,9 @@ func NewInMemory(s harness.Settings, attach func(harness.Receive) *memnet.Node) 
 	emulation.SetSeed(t, t.node.Seed())
 	conf := configOf(s)
 	conf.Transport = t
+	if s.OverTCP != nil {
+		conf.Transport = tcpTransport{t, emulation.SeedOf(t), s.OverTCP}
+	}
 	n := &node{name: s.Name}
 	return n, n.start(s, conf)
 }
@@ -79,4 +82,22 @@ func (t *inMemoryTransport) Shutdown() error {
 	t.node.Shutdown()
 	t.node.CloseStreams()
 	return nil
+}
+
+// tcpTransport implements harness.Settings.OverTCP. It hides the emulation.Host
+// of the transport that it wraps, so the node takes it for a custom one.
+type tcpTransport struct {
+	memberlist.Transport
+	emulation.Seed
+	sender *harness.TCPSender
+}
+
+func (t tcpTransport) WriteTo(b []byte, addr string) (time.Time, error) {
+	err := t.sender.Write(b, addr, t.Transport.WriteTo)
+	return time.Now(), err
+}
+
+func (t tcpTransport) Shutdown() error {
+	t.sender.Close()
+	return t.Transport.Shutdown()
 }

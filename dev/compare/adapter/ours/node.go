@@ -88,7 +88,7 @@ func configOf(s harness.Settings) *memberlist.Config {
 	c.SecretKey, c.Label, c.EnableCompression = s.Key, s.Label, s.Compress
 	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = s.VerifyIncoming, s.VerifyOutgoing
 	c.ProtocolVersion, c.UDPBufferSize = s.Protocol, s.PacketSize
-	c.RequireNodeNames = s.NamesRequired
+	c.RequireNodeNames, c.DisableTcpPings = s.NamesRequired, s.NoStreamPings
 	c.ProbeInterval, c.ProbeTimeout = s.ProbeInterval, s.ProbeTimeout
 	c.GossipInterval, c.PushPullInterval = s.GossipInterval, s.PushPullInterval
 	c.GossipToTheDeadTime, c.TCPTimeout = s.GossipToTheDead, s.Stream
