@@ -15,7 +15,7 @@ import (
 )
 
 // The benchmarks in this file report the ratio of two CPU times. The figures are
-// in docs/measurements.md.
+// in docs/cluster/measurements.md.
 
 func cpuTime() time.Duration {
 	var usage syscall.Rusage

@@ -129,5 +129,6 @@
 //
 // # Guarantees
 //
-// docs/guarantees.md lists each guarantee with its exceptions, and the limits.
+// docs/cluster/guarantees.md lists each guarantee with its exceptions, and the
+// limits.
 package cluster

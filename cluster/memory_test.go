@@ -25,7 +25,7 @@ const memoryFactor = 16
 
 // TestMemory measures the live heap of members in the cases that need most. The
 // constant in the documented bound is left out, because it would hide all the rest.
-// The figures are in docs/measurements.md.
+// The figures are in docs/cluster/measurements.md.
 func TestMemory(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skipf("takes several seconds; set %s", longtest.Env)

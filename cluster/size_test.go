@@ -29,7 +29,7 @@ var changeLoads = []struct {
 // of a cluster of 150, compared with one of 15. Ten of these run at once, so that
 // the heap and the caches are as full. It is not a Benchmark, because that cannot
 // use virtual time: in real time, waking idle threads costs more than the changes.
-// The figures are in docs/measurements.md.
+// The figures are in docs/cluster/measurements.md.
 func TestCostOfMembers(t *testing.T) {
 	if !*measureSize {
 		t.Skip("a measurement; set -size to run it")

@@ -98,7 +98,7 @@ func (c *socketCluster) waitUntilEqual(limit time.Duration) time.Duration {
 }
 
 // TestSockets measures 30 nodes with real sockets. The figures are in
-// docs/measurements.md.
+// docs/cluster/measurements.md.
 func TestSockets(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skipf("takes a minute; set %s", longtest.Env)

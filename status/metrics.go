@@ -32,7 +32,7 @@ type Series struct {
 
 // Metrics returns the metrics that Handler serves, for exporters such as
 // package promcollector. For one node, it always returns the same names.
-// docs/monitoring.md lists them.
+// docs/monitoring.md and docs/cluster/monitoring.md list them.
 func Metrics(list *memberlist.Memberlist) []Metric {
 	s := list.Stats()
 	all := slices.Concat(memberMetrics(&s), problemMetrics(list, &s), trafficMetrics(&s))

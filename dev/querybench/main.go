@@ -1,8 +1,8 @@
 // Command querybench measures queries beside net/http with keep-alive, on
-// loopback and on slow links, and prints tables. docs/measurements.md has some
+// loopback and on slow links, and prints tables. docs/cluster/measurements.md has some
 // rows. It takes about seven minutes, and fails if a call does.
 //
-//	go run -C dev ./querybench -update ../docs/measurements.md
+//	go run -C dev ./querybench -update ../docs/cluster/measurements.md
 //	go run -C dev ./querybench -rows '^20 ms, 64, (2|100) kB$'
 //	go run -C dev ./querybench -rows minute
 //	go run -C dev ./querybench -rows Mbit

@@ -34,7 +34,7 @@ func TestBothSidesAreDelayed(t *testing.T) {
 // TestUpdate checks that each row of queries in the page is replaced, and that
 // nothing else in it changes.
 func TestUpdate(t *testing.T) {
-	before, err := textfile.Read("../../docs/measurements.md")
+	before, err := textfile.Read("../../docs/cluster/measurements.md")
 	if err != nil {
 		t.Fatal(err)
 	}

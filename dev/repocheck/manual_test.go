@@ -176,9 +176,15 @@ func TestCodeNamesExistingPages(t *testing.T) {
 
 // Each guarantee is a section of the third level, and links to its tests.
 func TestEachGuaranteeLinksToItsTest(t *testing.T) {
-	const page = "docs/guarantees.md"
-	guarantees := strings.Split(pages(t)[page], "\n### ")[1:]
-	if len(guarantees) < 20 {
+	all := pages(t)
+	for _, page := range []string{"docs/guarantees.md", "docs/cluster/guarantees.md"} {
+		checkGuarantees(t, page, all[page])
+	}
+}
+
+func checkGuarantees(t *testing.T, page, text string) {
+	guarantees := strings.Split(text, "\n### ")[1:]
+	if len(guarantees) < 10 {
 		t.Fatalf("%s has only %d guarantees", page, len(guarantees))
 	}
 	testLink := regexp.MustCompile("\\[`(Test\\w+)`\\]\\((.+?_test\\.go)\\)")

@@ -118,10 +118,14 @@ func (c course) play(instance, code string) *promtest.Recording {
 func TestCourseOfEachCode(t *testing.T) {
 	t.Parallel()
 	longtest.RequireProgram(t, "promtool")
-	manual, err := os.ReadFile("../../docs/troubleshooting.md")
-	rows := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (info|warning|critical) ").FindAllStringSubmatch(string(manual), -1)
-	if len(rows) == 0 {
-		t.Fatalf("the manual lists no codes: %v", err)
+	var rows [][]string
+	for _, page := range []string{"docs/troubleshooting.md", "docs/cluster/monitoring.md"} {
+		manual, err := os.ReadFile("../../" + page)
+		found := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (info|warning|critical) ").FindAllStringSubmatch(string(manual), -1)
+		if len(found) == 0 {
+			t.Fatalf("%s lists no codes: %v", page, err)
+		}
+		rows = append(rows, found...)
 	}
 	var all promtest.Recording
 	for _, c := range courses {

@@ -361,7 +361,7 @@ func TestCountChangesInRollingUpdate(t *testing.T) {
 	}
 }
 
-// TestTraffic measures the table in docs/measurements.md, all of it with -histories.
+// TestTraffic measures the table in docs/cluster/measurements.md, all of it with -histories.
 func TestTraffic(t *testing.T) {
 	sizes := [][2]int{{12, 256}, {50, 1024}, {200, 4096}}
 	if *histories == 0 {

@@ -8,7 +8,8 @@ import (
 )
 
 // Code names a kind of problem, or the cause of a member's failure. Alerts and
-// programs depend on its text. docs/troubleshooting.md lists all codes.
+// programs depend on its text. docs/troubleshooting.md and
+// docs/cluster/monitoring.md list all codes.
 type Code string
 
 // Severity says how urgent a problem is.

@@ -13,10 +13,11 @@ import (
 func TestCodesAreDocumented(t *testing.T) {
 	source, err := os.ReadFile("codes.go")
 	manual, err2 := os.ReadFile("../../../docs/troubleshooting.md")
-	if err := errors.Join(err, err2); err != nil {
+	ofCluster, err3 := os.ReadFile("../../../docs/cluster/monitoring.md")
+	if err := errors.Join(err, err2, err3); err != nil {
 		t.Fatal(err)
 	}
-	problems, causes, _ := strings.Cut(string(manual), "## Causes of failures")
+	problems, causes, _ := strings.Cut(string(ofCluster)+string(manual), "## Causes of failures")
 	codes := regexp.MustCompile(`Code = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
 	if len(codes) < 30 {
 		t.Fatalf("found only %d codes", len(codes))
