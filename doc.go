@@ -41,7 +41,8 @@
 // A [Delegate] gossips each change as a broadcast, and sends its whole state in
 // a push/pull, which fills new members and repairs lost broadcasts. A node
 // sends a broadcast to a few members only, so each receiver must queue it
-// again.
+// again. If it also queues the news of a push/pull, the members' data agrees
+// soon after an outage.
 //
 // A node's seeds are the addresses that it passes to Join or discover.Run. If the
 // state lives only in memory, give all members the same seeds, set

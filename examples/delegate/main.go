@@ -23,7 +23,7 @@
 //
 // Until a member has the cluster's map, requests wait for up to 20 seconds, and
 // then get 503. /ready answers at once: in a rolling deploy, wait for its 200
-// before you stop the next member. See docs/deploy.md.
+// before you stop the next member. See docs/members.md.
 //
 // Only a seed starts a new cluster, after 10 seconds, and only if the hosts of
 // all other seeds answer. With -strict=false, any member that finds no other

@@ -16,7 +16,7 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/proctest"
 )
 
-// TestRollingDeploy follows docs/deploy.md with examples/delegate on a few hosts,
+// TestRollingDeploy follows docs/members.md with examples/delegate on a few hosts,
 // under writes. No acknowledged write may be lost.
 func TestRollingDeploy(t *testing.T) {
 	t.Parallel()
