@@ -38,29 +38,45 @@ type storeRow struct {
 // start returns the first cells of the row.
 func (r storeRow) start() string { return fmt.Sprintf("| %d | %d %% |", r.members, r.loss) }
 
+// line returns the row with the given cells.
+func (r storeRow) line(cells []string) string {
+	return r.start() + " " + strings.Join(cells, " | ") + " |\n"
+}
+
 // storeTable is a table about the store.
 type storeTable struct {
-	columns []string
+	parts   [][]string // the columns; on a page, each part is a table of its own
 	measure func(*testing.T, storeRow) (cells []string, err error)
 }
 
 var storeTables = map[string]storeTable{
-	"gossip": {[]string{
-		"reach all at 10/s, %", "p50, ms", "p99, ms", "highest rate, writes/s", "reach all at half of it, %",
-		"bytes per write at 20/s", "packets per write at 20/s",
+	"gossip": {[][]string{
+		{"reach all at 10/s, %", "p50, ms", "p99, ms"},
+		{"highest rate, writes/s", "reach all at half of it, %", "bytes per write at 20/s", "packets per write at 20/s"},
 	}, gossipCells},
-	"outage": {outageColumns(), outageCells},
-	"cpu":    {[]string{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}, cpuCells},
-	"rate": {[]string{
+	"outage": {[][]string{outageColumns()}, outageCells},
+	"cpu":    {[][]string{{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}}, cpuCells},
+	"rate": {[][]string{{
 		"highest rate, writes/s", "CPU per write at it, µs", "highest rate without compression", "CPU per write at it, µs",
 		"highest rate with snappy", "CPU per write at it, µs",
-	}, rateCells},
-	"latency": {[]string{"p50 at 3,000/s, ms", "p99, ms", "CPU per write, µs", "p50 without compression", "p99, ms", "CPU per write, µs"}, latencyCells},
+	}}, rateCells},
+	"latency": {[][]string{{"p50 at 3,000/s, ms", "p99, ms", "CPU per write, µs", "p50 without compression", "p99, ms", "CPU per write, µs"}}, latencyCells},
 }
 
-// head returns the first two lines of the table.
-func (s storeTable) head() string {
-	return "| members | loss | " + strings.Join(s.columns, " | ") + " |\n|" + strings.Repeat("--:|", 2+len(s.columns)) + "\n"
+// tableHead returns the first two lines of a table.
+func tableHead(columns []string) string {
+	return "| members | loss | " + strings.Join(columns, " | ") + " |\n|" + strings.Repeat("--:|", 2+len(columns)) + "\n"
+}
+
+// update writes the cells of a row into the table's parts on a page.
+func (s storeTable) update(page string, r storeRow, cells []string) error {
+	for _, columns := range s.parts {
+		if err := updatePage(page, tableHead(columns), r.start(), r.line(cells[:len(columns)])); err != nil {
+			return err
+		}
+		cells = cells[len(columns):]
+	}
+	return nil
 }
 
 // runStore runs the subcommand, and exits.
@@ -116,24 +132,23 @@ func storeRows(members, loss string) (rows []storeRow, err error) {
 // printStoreTables prints each row when it is measured, and writes it into the
 // page, if there is one.
 func printStoreTables(t *testing.T, out io.Writer, names []string, rows []storeRow, page string) error {
-	fmt.Fprintln(out, "Each cell has ours / the reference, and in parentheses the ratio, or after an outage the 90th percentile.")
+	fmt.Fprintln(out, "Each cell has ours / the reference. A figure in parentheses is the ratio, or after an outage the 90th percentile.")
 	for _, name := range names {
 		table, ok := storeTables[strings.TrimSpace(name)]
 		if !ok {
 			return fmt.Errorf("-tables: %q is not gossip, cpu, outage, rate or latency", name)
 		}
-		fmt.Fprint(out, "\n", table.head())
+		fmt.Fprint(out, "\n", tableHead(slices.Concat(table.parts...)))
 		for _, r := range rows {
 			cells, err := table.measure(t, r)
 			if err != nil {
 				return fmt.Errorf("%d members, %d %% loss: %w", r.members, r.loss, err)
 			}
-			line := r.start() + " " + strings.Join(cells, " | ") + " |\n"
-			fmt.Fprint(out, line)
+			fmt.Fprint(out, r.line(cells))
 			if page == "" {
 				continue
 			}
-			if err := updatePage(page, table.head(), r.start(), line); err != nil {
+			if err := table.update(page, r, cells); err != nil {
 				return err
 			}
 		}
@@ -160,6 +175,11 @@ func updatePage(page, head, start, line string) error {
 		lines = slices.Delete(lines, i, i+1)
 	}
 	return os.WriteFile(page, []byte(before+head+strings.Join(slices.Insert(lines, i, line), "")), 0o644)
+}
+
+// pairCell returns a cell with the values of both libraries.
+func pairCell[T any](format func(T) string, ours, reference T) string {
+	return format(ours) + " / " + format(reference)
 }
 
 // ratioCell returns a cell with the values of both libraries and their ratio.

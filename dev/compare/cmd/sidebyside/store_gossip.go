@@ -23,12 +23,12 @@ func gossipCells(t *testing.T, r storeRow) (cells []string, err error) {
 	ours, reference := results[0], results[1]
 	return []string{
 		shareCell(ours.low, reference.low),
-		delayCell(ours.low.percentile(50), reference.low.percentile(50)),
-		delayCell(ours.low.percentile(99), reference.low.percentile(99)),
-		ratioCell(ours.highestRate, reference.highestRate),
+		pairCell(formatDelay, ours.low.percentile(50), reference.low.percentile(50)),
+		pairCell(formatDelay, ours.low.percentile(99), reference.low.percentile(99)),
+		pairCell(formatNumber, ours.highestRate, reference.highestRate),
 		shareCell(ours.half, reference.half),
-		ratioCell(ours.bytes, reference.bytes),
-		ratioCell(ours.packets, reference.packets),
+		pairCell(formatNumber, ours.bytes, reference.bytes),
+		pairCell(formatNumber, ours.packets, reference.packets),
 	}, nil
 }
 
@@ -140,7 +140,7 @@ func delayCell(ours, reference time.Duration) string {
 	if ours != missed && reference != missed {
 		return ratioCell(milliseconds(ours), milliseconds(reference))
 	}
-	return formatDelay(ours) + " / " + formatDelay(reference)
+	return pairCell(formatDelay, ours, reference)
 }
 
 func formatDelay(d time.Duration) string {

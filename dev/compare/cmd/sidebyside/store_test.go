@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,5 +85,28 @@ func TestUpdatePage(t *testing.T) {
 	}
 	if updatePage(page, "| unknown |\n", "| 3 |", "") == nil {
 		t.Error("no error for a page without the table")
+	}
+}
+
+// Each cell holds the name of its column, so each new row repeats its table's head.
+func TestManualHasEachColumn(t *testing.T) {
+	manual, err := os.ReadFile("../../../../docs/measurements.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, row := filepath.Join(t.TempDir(), "page.md"), storeRow{members: 5}
+	if err := os.WriteFile(page, manual, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for name, table := range storeTables {
+		if err := table.update(page, row, slices.Concat(table.parts...)); err != nil {
+			t.Fatal(err)
+		}
+		updated, _ := os.ReadFile(page)
+		for _, columns := range table.parts {
+			if !strings.Contains(string(updated), row.line(columns)) {
+				t.Errorf("%s: no row has the cells %q", name, columns)
+			}
+		}
 	}
 }
