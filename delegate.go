@@ -69,13 +69,18 @@ type Delegate interface {
 	// is joining.
 	//
 	// Both sides of a push/pull call LocalState. So does a node that leaves with
-	// unsent broadcasts, and sometimes the member that takes over its state. If
-	// LocalState blocks for longer than Config.TCPTimeout, the push/pull fails.
+	// broadcasts that are unsent, or that an outage may have taken, and sometimes
+	// the member that takes over its state. If LocalState blocks for longer than
+	// Config.TCPTimeout, the push/pull fails.
 	LocalState(join bool) []byte
 
 	// MergeRemoteState receives the result of another node's LocalState, unless
 	// that is empty, and may keep or modify the slice. join is true if one of the
 	// two nodes is joining.
+	//
+	// A node does an additional push/pull soon after an outage. If join is false
+	// and the state has a few changes, queue them as broadcasts, because other
+	// members may have missed them too: see docs/delegates.md.
 	//
 	// The node first delivers the membership events of the same push/pull, unless
 	// the context of JoinContext is canceled meanwhile. MergeRemoteState may block.
