@@ -3,7 +3,30 @@ package broadcast
 // This file connects a TransmitLimitedQueue to the nodes that send its messages.
 // The API does not: a node calls a Delegate, which calls the queue. All they have
 // in common is the goroutine of that call, so the queue finds the node by the ID
-// of that goroutine. docs/architecture.md says what depends on this.
+// of that goroutine.
+//
+// Go offers the ID only as text, in the first line of a stack trace. These
+// things depend on it:
+//
+//   - A queue wakes its node, which therefore sends at once, and need not poll.
+//   - A queue says which messages are new, so they go on the ring. It also says
+//     what remains, so the node can send a backlog faster, and Leave knows
+//     whether to hand the state over.
+//   - The node asks a queue for the same messages again, so that each reaches
+//     several members at once.
+//   - A queue takes its missing settings from the node, which also warns of
+//     wrong ones, and of a message that fits no packet.
+//   - The node sees when GetBroadcasts itself queues a broadcast or calls
+//     Leave, and does not wake or wait for itself.
+//
+// A node could instead poll, and recognize new messages by their hash. That
+// takes five to ten times as long, and four times the bytes if a Delegate
+// stamps each copy.
+//
+// If a later Go changes the text, no queue finds its node, and each counts as
+// an application's own queue: it is polled, and its broadcasts go to random
+// members. One without settings warns, and sends each broadcast once.
+// TestQueueWakesOnlyItsNodes then fails; adapt goroutineID.
 
 import (
 	"bytes"
