@@ -526,3 +526,22 @@ func TestReturnBesideVisitor(t *testing.T) {
 		}
 	}
 }
+
+func TestReturnBesideVisitorAwaitsRestartingReplica(t *testing.T) {
+	g := newForgetfulGroup(t, 3, 1)
+	g.options.Visitor = true
+	g.start(1, nil)
+	g.options.Visitor = false
+	g.put(0, "deleted", "v")
+	g.run(time.Minute)
+	outdated := g.stop(0)
+	g.delete(2, "deleted")
+	g.run(tooLong)
+	current := g.stop(2)
+	g.create(0)
+	g.join(0, outdated)
+	g.run(answerTimeout / 2)
+	g.start(2, current)
+	g.settle(0)
+	g.want("deleted", "")
+}
