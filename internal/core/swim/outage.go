@@ -27,6 +27,9 @@ const (
 	// has restarted.
 	repairSpread    = 200 * time.Millisecond
 	maxRepairSpread = 4 * time.Second
+	// A member that has been alive for maxReturnAge was not on the other side of the
+	// latest outage. All may have suspected it, and would send it their states.
+	maxReturnAge = 2 * (minRepairDelay + maxRepairSpread)
 	// An accusation comes up to accusationDelay probe intervals after the beginning
 	// of an outage that is too short for our own probes.
 	accusationDelay = 2
@@ -166,8 +169,12 @@ func (m *Machine) repairPartner() *member {
 	fits := func(x *member) bool {
 		return x != nil && x != m.self && x.Name != s.reconnected && m.isSelected(x) && m.takesPushPull(x)
 	}
+	accused := m.named(s.accused)
+	if accused != nil && m.clock.since(accused.since) > maxReturnAge {
+		accused = nil
+	}
 	active := m.link.lastActive(&m.table, nil, m.clock.now, m.params.intervals(recentlyActive))
-	for _, x := range append([]*member{m.named(s.accused), m.named(s.accuser), active}, m.samplePreferred(1, fits)...) {
+	for _, x := range append([]*member{accused, m.named(s.accuser), active}, m.samplePreferred(1, fits)...) {
 		if fits(x) {
 			return x
 		}
