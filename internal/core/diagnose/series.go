@@ -18,6 +18,9 @@ const (
 	// backoffFactor is how much a sender's pause may grow from one retry to the
 	// next: it doubles, and has a random part of up to a half.
 	backoffFactor = 3
+	// minRetries is the number of retries that show such a backoff. Fewer may be a
+	// person who repeats a command.
+	minRetries = 3
 )
 
 // A series is the refusals with one code that follow each other within its TTL.
@@ -26,6 +29,7 @@ type series struct {
 	first, last time.Time
 	host        netip.Addr    // of the last one
 	pause       time.Duration // the longest between two; 0 after a member has joined from host
+	retries     int           // the pauses of at least attemptTime
 }
 
 // add returns the series after another refusal.
@@ -34,11 +38,20 @@ func (s series) add(now time.Time, host netip.Addr) series {
 	if pause >= s.ttl() {
 		return series{first: now, last: now, host: host}
 	}
-	return series{s.first, now, host, max(s.pause, pause)}
+	if pause >= attemptTime {
+		s.retries++
+	}
+	s.last, s.host, s.pause = now, host, max(s.pause, pause)
+	return s
 }
 
 // ttl returns how long a refusal is listed as a problem.
-func (s series) ttl() time.Duration { return min(max(recently, backoffFactor*s.pause), maxPingGap) }
+func (s series) ttl() time.Duration {
+	if s.retries < minRetries {
+		return recently
+	}
+	return min(max(recently, backoffFactor*s.pause), maxPingGap)
+}
 
 // wasSingle reports whether the series is one attempt that nobody has retried.
 func (s series) wasSingle(now time.Time) bool {
