@@ -310,7 +310,7 @@ func TestRefusalLastsUntilRetryIsOverdue(t *testing.T) {
 		"one command":    {[]time.Duration{1, 8}, false, 90, 300},
 		"one retry":      {[]time.Duration{10}, false, 300, 300},
 		"quick retries":  {[]time.Duration{45, 45, 45}, false, 300, 300},
-		"three commands": {[]time.Duration{240, 240}, false, 300, 300},
+		"three commands": {[]time.Duration{60, 240}, false, 300, 300},
 		"backoff":        {backoff, false, 1350, 1350},
 		"corrected":      {backoff, true, 300, 300},
 	} {
