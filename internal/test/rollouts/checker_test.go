@@ -16,6 +16,7 @@ const (
 	keepsWrites invariant = "stable writes are lost"
 	starts      invariant = "a member does not start"
 	handsOver   invariant = "Leave loses writes without a warning"
+	isFrugal    invariant = "a change exceeds its budget"
 )
 
 // An outcome is the result of a history.
@@ -30,7 +31,8 @@ type checker struct {
 	fleet *fleet
 
 	mu       sync.Mutex
-	change   change // in progress
+	change   change    // in progress
+	begun    time.Time // of that change
 	stable   writeSet
 	required map[*process]writeSet // what each keeper must have when it is ready
 	shared   writeSet              // writes that two keepers have had when one began to leave
@@ -51,16 +53,22 @@ func newChecker(f *fleet) *checker {
 func (c *checker) begin(next change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.change = next
-	c.fleet.localStates.Store(0)
+	c.change, c.begun = next, time.Now()
+	c.fleet.meter.reset()
 	c.fleet.trace.printf("the %s begins", next)
 }
 
-// end ends the change in progress.
+// end ends the change in progress, and checks invariant 5.
 func (c *checker) end() {
+	members := max(len(c.fleet.processes()), c.fleet.plan.size+c.fleet.plan.others)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.outcome.costs[c.change] = cost{c.outcome.costs[c.change].waits, int(c.fleet.localStates.Load())}
+	spent, budget := c.fleet.meter.spent(), c.fleet.meter.budget(c.change, members, time.Since(c.begun))
+	c.outcome.costs[c.change] = cost{c.outcome.costs[c.change].waits, spent}
+	if spent.copies > budget.copies || spent.connections > budget.connections {
+		c.record(isFrugal, fmt.Sprintf("the %s takes %d copies of the state and %d connections, but its budget is %d and %d",
+			c.change, spent.copies, spent.connections, budget.copies, budget.connections), none)
+	}
 }
 
 // settle updates and returns the stable writes. Call it before the set of

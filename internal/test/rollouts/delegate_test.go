@@ -55,9 +55,11 @@ func (d *delegateReplica) start(ctx context.Context) (err error) {
 // join calls Join, and reports whether it has found a member.
 func (d *delegateReplica) join() bool {
 	seeds, err := d.seeds(d.joins)
-	if err == nil {
-		_, err = d.list.JoinContext(d.joins, seeds)
+	if err != nil {
+		return false
 	}
+	joined, err := d.list.JoinContext(d.joins, seeds)
+	d.meter.joins.Add(int64(joined))
 	return err == nil && d.list.NumMembers() > 1
 }
 
@@ -122,7 +124,7 @@ func (d *delegateReplica) NotifyMsg(msg []byte) {
 
 // LocalState returns the writes. Padding follows for the bulk.
 func (d *delegateReplica) LocalState(join bool) []byte {
-	d.localStates.Add(1)
+	d.meter.localStates.Add(1)
 	s := d.writes()
 	if s.isEmpty() && d.nilIfEmpty {
 		return nil
@@ -142,6 +144,7 @@ func (d *delegateReplica) LocalState(join bool) []byte {
 }
 
 func (d *delegateReplica) MergeRemoteState(state []byte, join bool) {
+	d.meter.copies.Add(1)
 	if d.role != keeper || d.onlyJoins && !join {
 		return
 	}

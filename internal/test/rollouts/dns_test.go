@@ -77,6 +77,9 @@ func (d *dns) records(addrs []string) (ips []netip.Addr) {
 		if d.plan.ipv6 != "" {
 			ips = append(ips, ipv6Of(ip))
 		}
+		if d.plan.nat {
+			ip = natOf(ip)
+		}
 		ips = append(ips, ip)
 	}
 	return ips

@@ -14,12 +14,13 @@
 //     finishes.
 //  4. Writes that Leave has handed over reach a keeper that stays, or a Leave
 //     warns.
+//  5. A change stays within a budget for copies of the state and for connections.
 //
 // exceptions_test.go lists the exceptions.
 //
 // A seed selects a plan: the program, the other members, the seeds and their
 // names, the network and the orchestrator. This plays 1,000 of them, and prints
-// the time until ready and the calls of LocalState per start:
+// the time until ready and the traffic per start:
 //
 //	go test -C internal/test/rollouts -run 'Random/^delegate$' -histories 1000 -first 1 -timeout 0 -v | grep summary
 //

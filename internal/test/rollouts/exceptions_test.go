@@ -6,8 +6,6 @@ package rollouts
 import (
 	"slices"
 	"time"
-
-	"github.com/memberlist/memberlist"
 )
 
 // An exception is a reason why a history may break a promise.
@@ -43,10 +41,6 @@ const (
 	outlived exception = "members without a label outlive all keepers, and do not call Join again"
 	// Neither side has an address of the other.
 	leftBehind exception = "members that are no seeds outlive all addresses of their only Join"
-
-	// Members also join each other's second address, with the whole state. No write
-	// may be lost.
-	congested exception = "the seeds have IPv4 and IPv6, and the state takes over half of TCPTimeout"
 
 	// Only a member that has taken a handover passes it on.
 	bothLeave exception = "a push/pull has shared a handover, and all members that have it leave before the next one"
@@ -87,9 +81,6 @@ func excuseHang(plan plan, p *process, holders, running []*process) exception {
 	}
 	if plan.strict && len(holders) > 0 && !leadsTo(plan, p, holders) && !isSought(plan, p, holders) {
 		return stopped
-	}
-	if plan.ipv6 == routed && plan.Link.transferTime(plan.bytes) > memberlist.DefaultLANConfig().TCPTimeout/2 {
-		return congested
 	}
 	return none
 }

@@ -85,6 +85,10 @@ var strictHazards = map[string]func(*plan){
 	"a name resolves after Join": func(p *plan) {
 		p.joinLoop, p.naming = true, naming{byName: true, Late: 20 * time.Second}
 	},
+	"the state is on a slow link with IPv4 and IPv6": func(p *plan) {
+		p.size, p.bytes, p.Link = 2, 4_000_000, oneMbit
+		p.naming = naming{byName: true, ipv6: routed}
+	},
 	"most seeds have no process": func(p *plan) { p.size, p.spares = 3, 28 },
 }
 

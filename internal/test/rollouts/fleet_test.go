@@ -26,7 +26,7 @@ type fleet struct {
 	dns         *dns
 	trace       *trace
 	answersJoin func(*process)
-	localStates atomic.Int64
+	meter       *meter
 	visits      atomic.Int64
 
 	mu       sync.Mutex
@@ -37,10 +37,10 @@ type fleet struct {
 
 func newFleet(t *testing.T, p plan, answersJoin func(*process)) *fleet {
 	testbed.SleepToPresent()
-	random := longtest.Rand(t)
+	random, m := longtest.Rand(t), new(meter)
 	f := &fleet{
-		plan: p, rand: random, hosts: newHosts(t, p.network, p.ipv6), registry: &registry{plan: p.seeding, rand: random},
-		trace: &trace{begun: time.Now()}, answersJoin: answersJoin, latest: make(map[int]*process),
+		plan: p, rand: random, hosts: newHosts(t, p.network, p.ipv6, m), registry: &registry{plan: p.seeding, rand: random},
+		meter: m, trace: &trace{begun: time.Now()}, answersJoin: answersJoin, latest: make(map[int]*process),
 	}
 	f.dns = &dns{plan: p.naming, rand: random, hosts: f.hosts, registry: f.registry}
 	t.Cleanup(f.close)
@@ -125,7 +125,7 @@ func (f *fleet) environment(ctx context.Context, p *process) environment {
 	conf := f.config(ctx, p.host, p.name, &p.log)
 	conf.StrictBootstrap, conf.Events = f.plan.strict, &nodetest.App{Join: p.noteMember}
 	return environment{
-		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), localStates: &f.localStates,
+		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), meter: f.meter,
 		created: func(list *memberlist.Memberlist) {
 			nodetest.Parts(list).Resolver.System = f.dns.resolverOf(p.host)
 			p.list.Store(list)
@@ -137,6 +137,7 @@ func (f *fleet) environment(ctx context.Context, p *process) environment {
 
 // config returns the settings that all nodes share.
 func (f *fleet) config(ctx context.Context, host, name string, logs *logWatch) *memberlist.Config {
+	f.meter.starts.Add(1)
 	conf := f.hosts.config(ctx, host)
 	conf.Name = name
 	conf.LogOutput, conf.Logger = nil, log.New(logs, fmt.Sprint("    ", name, " "), 0)

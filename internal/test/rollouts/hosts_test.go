@@ -15,9 +15,10 @@ import (
 // hosts is the network of a history. Each host has its own IP address, because
 // a DNS answer has no ports.
 type hosts struct {
-	bed  *testbed.Bed
-	plan network
-	ipv6 reach
+	bed   *testbed.Bed
+	plan  network
+	ipv6  reach
+	meter *meter
 
 	mu        sync.Mutex
 	all       []string             // the hosts that have an address
@@ -27,8 +28,8 @@ type hosts struct {
 	sidecarAt map[string]time.Time // when a host's sidecar has started, by the inner address
 }
 
-func newHosts(t *testing.T, plan network, ipv6 reach) *hosts {
-	h := &hosts{bed: testbed.New(t), plan: plan, ipv6: ipv6, sidecarAt: make(map[string]time.Time)}
+func newHosts(t *testing.T, plan network, ipv6 reach, m *meter) *hosts {
+	h := &hosts{bed: testbed.New(t), plan: plan, ipv6: ipv6, meter: m, sidecarAt: make(map[string]time.Time)}
 	h.bed.SetAll(memberlisttest.Conditions{Latency: plan.Link.Latency, Jitter: plan.Link.Latency / 4, Loss: plan.loss})
 	return h
 }

@@ -91,6 +91,7 @@ type naming struct {
 	debian bool          // byName: a host's own name is 127.0.1.1, where no node listens
 	Late   time.Duration // byName: unless 0, a name exists only from up to this long after its process has started
 	ipv6   reach         // unless empty, each name also has its hosts' IPv6 addresses
+	nat    bool          // each name has its hosts' addresses at a NAT instead of the advertised ones
 }
 
 // reach is what becomes of traffic to an IPv6 address.

@@ -86,7 +86,7 @@ type environment struct {
 
 	created     func(*memberlist.Memberlist) // called before the node joins
 	answersJoin func()                       // called when a join is in progress
-	localStates *atomic.Int64                // counts the calls of LocalState
+	meter       *meter
 	tracef      func(format string, args ...any)
 }
 

@@ -31,7 +31,7 @@ func (s *summary) add(o outcome) {
 	}
 	for change, c := range o.costs {
 		sum := s.costs[change]
-		s.costs[change] = cost{append(sum.waits, c.waits...), sum.localStates + c.localStates}
+		s.costs[change] = cost{append(sum.waits, c.waits...), sum.plus(c.traffic)}
 	}
 }
 
@@ -39,7 +39,7 @@ func (s *summary) add(o outcome) {
 // and diff compare two versions of the library.
 func (s *summary) String() string {
 	lines := []string{fmt.Sprint(s.histories, " histories")}
-	for _, broken := range []invariant{isComplete, keepsWrites, starts, handsOver} {
+	for _, broken := range []invariant{isComplete, keepsWrites, starts, handsOver, isFrugal} {
 		lines = append(lines, fmt.Sprintf("fault in %d: %s", s.faults[broken], broken))
 	}
 	for _, e := range slices.Sorted(maps.Keys(s.exceptions)) {
@@ -55,8 +55,8 @@ func (s *summary) String() string {
 
 // A cost is what the starts of keepers take.
 type cost struct {
-	waits       []time.Duration // from each start until ready
-	localStates int             // calls of LocalState
+	waits []time.Duration // from each start until ready
+	traffic
 }
 
 // wait returns a percentile of the time until ready.
@@ -69,6 +69,8 @@ func (c cost) wait(percent int) time.Duration {
 }
 
 func (c cost) String() string {
-	return fmt.Sprintf("%d starts, ready after %v (median), %v (p90), %v (p99), %v (worst); %.2f calls of LocalState per start",
-		len(c.waits), c.wait(50), c.wait(90), c.wait(99), c.wait(100), float64(c.localStates)/float64(len(c.waits)))
+	perStart := func(n int) float64 { return float64(n) / float64(len(c.waits)) }
+	return fmt.Sprintf("%d starts, ready after %v (median), %v (p90), %v (p99), %v (worst); "+
+		"%.2f calls of LocalState, %.2f copies and %.1f connections per start",
+		len(c.waits), c.wait(50), c.wait(90), c.wait(99), c.wait(100), perStart(c.localStates), perStart(c.copies), perStart(c.connections))
 }

@@ -34,6 +34,9 @@ func outerAddr(inner string) netip.AddrPort {
 // ipv6Of returns the IPv6 address of a host, which ends with its IPv4 address.
 func ipv6Of(ip netip.Addr) netip.Addr { return netip.MustParseAddr("2001:db8::" + ip.String()) }
 
+// natOf returns a second IPv4 address that leads to a host.
+func natOf(ip netip.Addr) netip.Addr { return ip.Next() }
+
 // route returns the inner address for an outer one, or the error of a dial.
 func (t transport) route(outer string) (inner string, err error) {
 	to := netip.MustParseAddrPort(outer)
@@ -93,7 +96,11 @@ func (t transport) DialTimeout(to string, timeout time.Duration) (net.Conn, erro
 	case t.hosts.sidecarRefuses(t.own), t.hosts.sidecarRefuses(inner):
 		err = syscall.ECONNREFUSED
 	case err == nil:
-		return t.Transport.DialTimeout(inner, timeout)
+		conn, err := t.Transport.DialTimeout(inner, timeout)
+		if err == nil {
+			t.hosts.meter.connections.Add(1)
+		}
+		return conn, err
 	case err == os.ErrDeadlineExceeded:
 		time.Sleep(timeout)
 	}
