@@ -110,7 +110,8 @@ func (m *Machine) noteAccusation(incarnation uint32, accuser string) {
 // noteReconnect is called when a reconnect begins. A process that has restarted has
 // no writes of another side.
 func (o *outage) noteReconnect(r *record) {
-	if o.sides.reconnected = ""; r.mayBeCutOff() {
+	o.sides.reconnected = ""
+	if r.mayBeCutOff() {
 		o.sides.reconnected = r.Name
 	}
 }
