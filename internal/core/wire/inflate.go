@@ -47,7 +47,7 @@ func (f *inflater) appendAll(dst []byte, limit int, budget func(int) error) ([]b
 		case size == limit:
 			return dst, errInflateTooMuch
 		case len(dst) == cap(dst):
-			if dst, err = extend(dst, min(f.growth(size), limit+1-size), budget); err != nil {
+			if dst, err = extend(dst, min(f.growth(size)-1, limit-size)+1, budget); err != nil { // limit+1 may overflow
 				return dst, err
 			}
 		}
