@@ -143,7 +143,7 @@ func TestRandomDelegates(t *testing.T) {
 	skipWithRaceDetector(t)
 	longtest.Require(t)
 	cells := 4
-	if os.Getenv(longtest.ExploreEnv) != "" {
+	if longtest.Exploring() {
 		cells = 200
 	}
 	longtest.ForEachSeed(t, cells, func(t *testing.T, seed uint64) {

@@ -47,14 +47,15 @@ func TestTCPHistories(t *testing.T) { testHistories(t, overTCP, 0) }
 // A historyKind is a source of random histories.
 type historyKind struct {
 	random   func(seed uint64) *history.History
-	count    int // unless -histories is set
-	maxWorse int // percentage that may be worse in the first run
-	credit   int // number of worse runs that a good one makes up for: see repeat
+	count    func() int // unless -histories is set
+	maxWorse int        // percentage that may be worse in the first run
+	credit   int        // number of worse runs that a good one makes up for: see repeat
 }
 
 var (
-	overUDP = historyKind{history.Random, 200, 1, 1}
-	overTCP = historyKind{history.RandomOverTCP, 40, 10, 3} // the reference is worse than itself in about 30 %
+	overUDP = historyKind{history.Random, func() int { return longtest.Runs(10, 200) }, 1, 1}
+	// Here the reference is worse than itself in about 30 % of the histories.
+	overTCP = historyKind{history.RandomOverTCP, func() int { return longtest.Pick(5, 40) }, 10, 3}
 )
 
 // testHistories plays the histories that the flags select.
@@ -63,7 +64,7 @@ func testHistories(t *testing.T, kind historyKind, hostTimeout time.Duration) {
 		t.Skip("the reference has data races")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
-	count := cmp.Or(*histories, kind.count)
+	count := cmp.Or(*histories, kind.count())
 	numWorse, numWorseLists := 0, 0
 	for _, seed := range historySeeds(t, count) {
 		h := kind.random(seed)
