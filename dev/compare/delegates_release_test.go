@@ -51,9 +51,7 @@ var unsteady = figures{
 
 // setbacks are the figures that are known to be worse than in the release. Empty
 // this list when you record a release.
-var setbacks = figures{
-	{"forwarding/outage-*/*", "states"}, // the repair, which each member may do after a partition
-}
+var setbacks = figures{}
 
 func (f figures) has(cell, figure string) bool {
 	for _, patterns := range f {
