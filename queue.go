@@ -147,11 +147,14 @@ func (q *TransmitLimitedQueue) take(r *broadcast.Report, prefer broadcast.Prefer
 type measuredQueue struct{ q *TransmitLimitedQueue }
 
 // Contents implements broadcast.Queue.
-func (m measuredQueue) Contents() broadcast.Contents {
+func (m measuredQueue) Contents(longest int) broadcast.Contents {
 	q := m.q
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return broadcast.Contents{Len: q.queue.Len(), Sent: q.queue.Sent(), LongestUnsent: q.queue.LongestFresh()}
+	return broadcast.Contents{
+		Len: q.queue.Len(), Oversized: q.queue.NumFreshOver(longest),
+		Sent: q.queue.Sent(), LongestUnsent: q.queue.LongestFresh(),
+	}
 }
 
 // NumQueued returns the number of queued broadcasts.

@@ -15,15 +15,28 @@ const (
 
 // A Queue is a TransmitLimitedQueue, as far as a node measures it.
 type Queue interface {
-	// Contents is safe for concurrent use.
-	Contents() Contents
+	// Contents takes the length of the longest message that can be sent. It is
+	// safe for concurrent use.
+	Contents(longest int) Contents
 }
 
 // Contents describes the broadcasts in a Queue.
 type Contents struct {
 	Len           int
+	Oversized     int // how many of them are too long to be sent
 	Sent          int // the transmissions that they have had
 	LongestUnsent int // as in Report
+}
+
+// waiting returns the queue's share of Load.Waiting, if each broadcast is sent so many
+// times. Oversized broadcasts pile up without any overload, so they do not count.
+func (c Contents) waiting(transmissions int) int64 {
+	broadcasts := int64(c.Len - c.Oversized)
+	if broadcasts < minBacklog {
+		return 0
+	}
+	needed := broadcasts * int64(min(transmissions, maxTransmissions))
+	return max(needed-int64(c.Sent), broadcasts)
 }
 
 // Load sums up the queues that the application's GetBroadcasts calls.
@@ -83,14 +96,12 @@ func (l *Loop) Load() Load {
 	reports, sent := l.port.latestReports()
 	load := Load{Sent: sent}
 	for _, r := range reports {
-		c := r.Queue.Contents() // without port.mu, which the queue takes under its own lock
+		limit := l.port.options.longestBroadcast(r.Overhead)
+		c := r.Queue.Contents(max(0, limit)) // without port.mu, which the queue takes under its own lock
 		load.Broadcasts += c.Len
-		switch limit := l.port.options.longestBroadcast(r.Overhead); {
-		case c.LongestUnsent > max(0, limit): // such broadcasts pile up without any overload
+		load.Waiting += c.waiting(r.Transmissions)
+		if c.Oversized > 0 {
 			load.Oversized, load.Limit = c.LongestUnsent, limit
-		case c.Len >= minBacklog:
-			needed := int64(c.Len) * int64(min(r.Transmissions, maxTransmissions))
-			load.Waiting += max(needed-int64(c.Sent), int64(c.Len))
 		}
 	}
 	return load

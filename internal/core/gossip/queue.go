@@ -165,6 +165,21 @@ func (q *Queue[T]) LongestFresh() int {
 	return first.size()
 }
 
+// NumFreshOver returns the number of messages that have never been sent, and are
+// longer than size. All messages must have the same priority.
+func (q *Queue[T]) NumFreshOver(size int) (n int) {
+	if q.Len() == 0 {
+		return 0
+	}
+	for s := range q.order.Ascend {
+		if s.sent() > 0 || s.size() <= size {
+			break
+		}
+		n++
+	}
+	return n
+}
+
 // ListSize returns the size of the queued messages, with overhead bytes for each.
 func (q *Queue[T]) ListSize(overhead int) int { return q.load.Bytes + q.Len()*(overhead-partHeader) }
 

@@ -138,6 +138,16 @@ func TestOversizedBroadcastIsAProblem(t *testing.T) {
 	})
 }
 
+func TestOversizedBroadcastHidesNoBacklog(t *testing.T) {
+	inPair(t, 0, func(p pair) {
+		p.write(1000, time.Second/10)
+		p.writer.write(0, 2000)
+		p.write(300, time.Second/10)
+		p.wantAfter(0, "+send_backlog")
+		p.wantAfter(10*time.Minute, "+send_backlog -send_backlog")
+	})
+}
+
 // GetBroadcasts also queues a status in each call, so it never runs dry.
 func TestReplacedQueueIsForgotten(t *testing.T) {
 	InVirtualTime(t, func(t *testing.T, env *Env) {
