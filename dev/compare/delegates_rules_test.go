@@ -118,9 +118,9 @@ func (r result) maySplit() bool {
 	return r.Situation.Outage > 4*time.Second && r.Situation.Fault.Name != w.Rebooted.Name
 }
 
-// replays leaves out a member that has lost all others. In both libraries it keeps
-// its unsent broadcasts, but only here does it return: see docs/migration.md.
-func (r result) replays() bool { return r.ours.Stale > 0 && !r.maySplit() }
+// replays leaves out the queue of a member that has lost all others. Both libraries
+// keep it, and send it when the member is back: see docs/migration.md.
+func (r result) replays() bool { return r.ours.Replayed > 0 }
 
 func (r result) losesInSilence() bool {
 	return !r.Kind.Has(w.Drops|w.HoldsBack|w.MergesOnJoin) && r.ours.Unwarned > 0

@@ -83,6 +83,7 @@ var fullTable = []block{
 	}, []int{5}},
 	{kinds{w.Plain, w.Unversioned}, situations{shortOutage}, []int{5}},
 	{kinds{w.ShortMemory, w.Commands}, situations{w.Rebooted.For(4 * time.Second)}, []int{5}},
+	{kinds{w.Unversioned, w.ShortMemory}, situations{w.Deaf.For(55 * time.Second)}, []int{3}},
 }
 
 // shortTable has a cell for most rules.
@@ -250,7 +251,7 @@ func columnsOf(f w.Figures) []column {
 		{"p50ms", ms(f.Delay(50))}, {"p99ms", ms(f.Delay(99))},
 		{"packets", twoDigits(f.Packets)}, {"bytes", twoDigits(f.Bytes)},
 		{"damaged", float64(f.Damaged)}, {"heard", float64(f.Heard)},
-		{"repairms", ms(f.Repair())}, {"stale", float64(f.Stale)},
+		{"repairms", ms(f.Repair())}, {"stale", float64(f.Stale)}, {"replayed", float64(f.Replayed)},
 		{"starts", float64(f.Starts)}, {"incomplete", float64(f.Incomplete)}, {"states", float64(f.StateCalls)},
 		{"leavems", ms(f.LeaveTime)}, {"handovers", float64(f.Handovers)},
 		{"lost", float64(f.Lost)}, {"warnings", float64(f.Warnings)},

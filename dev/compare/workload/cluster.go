@@ -40,7 +40,6 @@ type cluster struct {
 	stateCalls     atomic.Int64 // of LocalState, except at a member that leaves
 
 	damaged atomic.Int64 // messages that nobody has sent in this form
-	stale   atomic.Int64 // see Figures.Stale
 	joins   atomic.Int64 // calls of Join that are in progress, or have just returned
 
 	// mu also guards the records of the members. It is never held while time
@@ -61,6 +60,9 @@ type write struct {
 	// interrupted is true if a member has shut down so soon after it that it may not
 	// have passed it on.
 	interrupted bool
+	// stranded is true if it was in the queue of a member that had lost all others.
+	stranded bool
+	harms    int // see Figures.Stale
 }
 
 // form starts the members, and waits until the gossip about that has ended.

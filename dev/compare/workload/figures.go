@@ -24,8 +24,11 @@ type Figures struct {
 	// shutdown has interrupted it.
 	Missed  int
 	Damaged int // received messages that nobody has sent in this form
-	Stale   int // messages that have done harm because they came late: see replay.go
 	Heard   int // pairs of a member and another one whose status it has got
+
+	// Stale counts the messages that have done harm because they came late: see
+	// replay.go. Replayed leaves out those that have waited in a lone member's queue.
+	Stale, Replayed int
 
 	// Starts counts the members that joined the running cluster, and Stalls
 	// those that were paused. Incomplete counts those of both that lacked a
@@ -105,7 +108,12 @@ func (c *cluster) addTo(f *Figures) {
 }
 
 func (c *cluster) addOutage(f *Figures, survivors []*member) {
-	f.Stale += int(c.stale.Load())
+	for _, w := range c.writes {
+		f.Stale += w.harms
+		if !w.stranded {
+			f.Replayed += w.harms
+		}
+	}
 	if !c.Kind.Has(LacksState) {
 		f.repairs = append(f.repairs, c.repairTime(survivors))
 		slices.Sort(f.repairs)

@@ -1,10 +1,11 @@
 package workload
 
 // This file has the kinds that a late copy of a broadcast would harm. They have no
-// state, and count such harm in Figures.Stale.
+// state, and count such harm in Figures.Stale and Figures.Replayed.
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 	"time"
 )
@@ -16,10 +17,28 @@ var (
 	Commands    = Kind{"commands", LacksState, commands}
 )
 
+// onlyBroadcasts is what these kinds share. It removes the state, and marks the writes
+// that are in the queue while the member is alone.
+func onlyBroadcasts(m *member) {
+	stateOnFirst(0)(m)
+	var queued sync.Map // the messages, by their addresses
+	m.enqueue = func(msg []byte) {
+		queued.Store(&msg, msg)
+		m.queue.Add(msg, func() { queued.Delete(&msg) })
+	}
+	go m.repeat(spreadTime/10, func() {
+		for _, msg := range queued.Range {
+			if m.isAlone() {
+				m.cluster.update(msg.([]byte), func(w *write) { w.stranded = true })
+			}
+		}
+	})
+}
+
 // unversioned has one value, which each message overwrites. It tolerates that writes
 // at about the same time arrive in any order.
 func unversioned(m *member) {
-	stateOnFirst(0)(m)
+	onlyBroadcasts(m)
 	var mu sync.Mutex
 	var current time.Time // when the value was written
 	overwrite := func(msg []byte) {
@@ -27,7 +46,7 @@ func unversioned(m *member) {
 		defer mu.Unlock()
 		written := m.cluster.writtenAt(msg)
 		if current.Sub(written) > spreadTime/2 {
-			m.cluster.stale.Add(1)
+			m.cluster.update(msg, func(w *write) { w.harms++ })
 		}
 		current = written
 	}
@@ -45,7 +64,7 @@ func unversioned(m *member) {
 // passes it on.
 func shortMemory(m *member) {
 	const memory = 2 * time.Second
-	stateOnFirst(0)(m)
+	onlyBroadcasts(m)
 	var seen sync.Map // the time, by number
 	m.publish = func(msg []byte) {
 		seen.Store(numberOf(msg), time.Now())
@@ -56,7 +75,7 @@ func shortMemory(m *member) {
 			return
 		}
 		if !m.learn(numberOf(msg), false) {
-			m.cluster.stale.Add(1)
+			m.cluster.update(msg, func(w *write) { w.harms++ })
 		}
 		m.publish(bytes.Clone(msg))
 	}
@@ -65,14 +84,26 @@ func shortMemory(m *member) {
 // commands runs each new message. One from before the start of the process, such as
 // "restart", is not meant for it.
 func commands(m *member) {
-	stateOnFirst(0)(m)
+	onlyBroadcasts(m)
 	started := time.Now()
 	m.onNews = func(msg []byte) {
 		if started.Sub(m.cluster.writtenAt(msg)) > spreadTime/2 {
-			m.cluster.stale.Add(1)
+			m.cluster.update(msg, func(w *write) { w.harms++ })
 		}
 		m.enqueue(msg)
 	}
+}
+
+// isAlone reports whether the member has joined, and lists no other member now.
+func (m *member) isAlone() bool {
+	return slices.Contains(m.cluster.serving(), m) && m.node.NumMembers() == 1
+}
+
+// update changes the record of a write.
+func (c *cluster) update(msg []byte, change func(*write)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change(c.writes[numberOf(msg)])
 }
 
 // writtenAt returns the time of a write.
