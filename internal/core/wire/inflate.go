@@ -60,19 +60,12 @@ func (f *inflater) appendAll(dst []byte, limit int, budget func(int) error) ([]b
 
 // growth returns the number of bytes by which to grow a buffer that is full with
 // size decompressed bytes. The buffer starts with about twice the compressed size
-// and then doubles. One that is too long for a Pool grows to the expected size
-// instead, which saves copies.
+// and then doubles. An estimate from the ratio so far would save copies, but one that
+// is too high takes the budget of other streams.
 func (f *inflater) growth(size int) int {
 	const (
-		least    = 512     // saves tiny steps
-		most     = 1 << 20 // long input with an invalid start costs no more
-		maxRatio = 10      // above that of usual text; a higher one may not last
+		least = 512     // saves tiny steps
+		most  = 1 << 20 // long input that turns out to be invalid costs no more
 	)
-	total, unread := int(f.src.Size()), f.src.Len()
-	if size >= MaxPooled {
-		if rest := expectedRest(size, total-unread, total); rest <= maxRatio*unread {
-			return max(rest, size/2) // few steps, even if all estimates are too low
-		}
-	}
-	return max(least, min(2*total, most), size)
+	return max(least, min(2*int(f.src.Size()), most), size)
 }

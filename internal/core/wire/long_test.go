@@ -44,21 +44,34 @@ func TestLongMessagesArrive(t *testing.T) {
 	}
 }
 
-func TestLongMessagesNeedLittleMemory(t *testing.T) {
+func TestCompressionNeedsLittleMemory(t *testing.T) {
 	longtest.Require(t)
 	body := records(12<<20, nil)
 	for _, algorithm := range []Algorithm{LZW, Snappy} {
-		f, m := Frame{Compress: &Compressor{Algorithm: algorithm}}, Compressed{Algo: algorithm}
+		f := Frame{Compress: &Compressor{Algorithm: algorithm}}
 		wantMaxAllocated(t, func() int {
-			_, m.Buf, _ = f.AppendStreamHead(nil, nil, user(""), body)
-			return len(body) * 3 / 4
-		})
-		wantMaxAllocated(t, func() int {
-			if _, err := m.appendContent(nil, new(inflater), maxStreamInflated, nil); err != nil {
+			if _, _, err := f.AppendStreamHead(nil, nil, user(""), body); err != nil {
 				t.Fatal(err)
 			}
-			return len(body) * 3 / 2
+			return len(body) * 3 / 4
 		})
+	}
+}
+
+// All streams share one budget. This message is like an index that is followed by images.
+func TestDecompressionReservesAtMostTwiceTheContent(t *testing.T) {
+	longtest.Require(t)
+	body := slices.Concat(records(9<<19, nil), randomBytes(3<<20))
+	for _, algorithm := range []Algorithm{LZW, Snappy} {
+		m, _ := (&Compressor{Algorithm: algorithm}).compress(body)
+		reserved := 0
+		_, err := m.appendContent(nil, new(inflater), maxStreamInflated, func(n int) error {
+			reserved += n
+			return nil
+		})
+		if err != nil || reserved > 2*len(body) {
+			t.Errorf("algorithm %d: %d bytes are reserved for %d: %v", algorithm, reserved, len(body), err)
+		}
 	}
 }
 
@@ -92,8 +105,8 @@ func TestSnappyFindsDistantRepetitions(t *testing.T) {
 	}
 }
 
-// FuzzInflateLong reaches the sizes from which the buffer grows by an estimate. It
-// damages a long message, and varies the limit and the budget, both in KiB.
+// FuzzInflateLong damages a message for which the buffer grows several times, and
+// varies the limit and the budget, both in KiB.
 func FuzzInflateLong(f *testing.F) {
 	m, _ := new(Compressor).compress(records(MaxPooled*5/4, nil), make([]byte, MaxPooled))
 	f.Add(uint32(0), []byte{}, uint16(2500), uint16(9000))
