@@ -36,6 +36,17 @@ func TestWatchPrintsEachChangeOnce(t *testing.T) {
 	}
 }
 
+func TestWatchPrintsTheAddressOfANewProcess(t *testing.T) {
+	last, now := []row{{Name: "b", State: "alive", Address: "old"}}, []row{{Name: "b", State: "dead", Address: "new"}}
+	var got []string
+	for _, m := range changedRows(last, now, map[string][]string{"b": {"suspect", "alive", "left", "alive"}}) {
+		got = append(got, m.Address)
+	}
+	if want := "old old old new new"; strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestPageHasPassedStates(t *testing.T) {
 	t.Parallel()
 	a, b, _ := startCluster(t)

@@ -102,6 +102,9 @@ func changedRows(last, rows []row, passed map[string][]string) (changed []row) {
 	for _, m := range rows {
 		old := before[m.Name]
 		for _, state := range passed[m.Name] {
+			if state == "alive" && old.State != "alive" && old.State != "suspect" {
+				old.Address = m.Address // a new process may have another one, which the history lacks
+			}
 			if state != old.State {
 				old = row{Name: m.Name, State: state, Address: cmp.Or(old.Address, m.Address), Meta: m.Meta, MetaText: m.MetaText, Tags: m.Tags}
 				changed = append(changed, old)
