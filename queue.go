@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/core/broadcast"
 	"github.com/memberlist/memberlist/internal/core/gossip"
@@ -64,10 +65,14 @@ type TransmitLimitedQueue struct {
 
 	links         broadcast.Links // to the nodes that send the broadcasts of this queue
 	noNodeWarning sync.Once
+	lazyStore     atomic.Pointer[queueStore] // nil until the first call of store
+}
 
-	mu    sync.Mutex
-	queue gossip.Queue[Broadcast]
-	plain plainList // exactly the plain broadcasts in queue
+func (q *TransmitLimitedQueue) store() *queueStore {
+	if q.lazyStore.Load() == nil {
+		q.lazyStore.CompareAndSwap(nil, new(queueStore))
+	}
+	return q.lazyStore.Load()
 }
 
 // QueueBroadcast adds b, and removes the broadcasts that b replaces. A
@@ -107,7 +112,7 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 		return nil
 	}
 	node := q.links.Caller()
-	r := broadcast.Report{Queue: measuredQueue{q}, Overhead: overhead, Limit: limit}
+	r := broadcast.Report{Queue: q.store(), Overhead: overhead, Limit: limit}
 	if q.NumQueued() == 0 { // avoids a needless call of NumNodes
 		node.Report(r)
 		return nil
@@ -115,46 +120,10 @@ func (q *TransmitLimitedQueue) GetBroadcasts(overhead, limit int) [][]byte {
 	r.RetransmitMult, r.NumNodes = q.settings(node)
 	r.Transmissions = gossip.TransmitLimit(r.RetransmitMult, r.NumNodes)
 	var buf [16]Broadcast // avoids an allocation
-	msgs, removed := q.take(&r, node.Preference(r.Transmissions), buf[:0])
+	msgs, removed := q.store().take(&r, node.Preference(r.Transmissions), buf[:0])
 	node.Report(r)
 	finishAll(removed)
 	return msgs
-}
-
-// take returns the messages for a call of GetBroadcasts, and completes its
-// report. It appends the broadcasts that have left the queue to removed.
-func (q *TransmitLimitedQueue) take(r *broadcast.Report, prefer broadcast.Preference, removed []Broadcast) (msgs [][]byte, _ []Broadcast) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	room, fresh := gossip.ListRoom(r.Overhead, r.Limit), q.queue.Load().Fresh
-	if prefer&broadcast.PreferNew != 0 {
-		msgs, removed = q.queue.TakeFresh(nil, removed, &room, 1, r.Transmissions)
-	}
-	if len(msgs) == 0 && prefer&broadcast.PreferLatest != 0 {
-		msgs, removed = q.queue.TakeAgain(nil, removed, &room, r.Transmissions)
-	}
-	if len(msgs) == 0 {
-		msgs, removed = q.queue.Take(nil, removed, &room, r.Transmissions)
-	}
-	q.plain.remove(removed)
-	r.Returned, r.NewBytes = len(msgs), fresh-q.queue.Load().Fresh
-	r.Remaining = q.queue.ListSize(max(1, r.Overhead))
-	r.FewestSent, r.LongestUnsent = q.queue.FewestSent(), q.queue.LongestFresh()
-	return msgs, removed
-}
-
-// measuredQueue implements broadcast.Queue.
-type measuredQueue struct{ q *TransmitLimitedQueue }
-
-// Contents implements broadcast.Queue.
-func (m measuredQueue) Contents(longest int) broadcast.Contents {
-	q := m.q
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return broadcast.Contents{
-		Len: q.queue.Len(), Oversized: q.queue.NumFreshOver(longest),
-		Sent: q.queue.Sent(), LongestUnsent: q.queue.LongestFresh(),
-	}
 }
 
 // NumQueued returns the number of queued broadcasts.
@@ -162,35 +131,34 @@ func (q *TransmitLimitedQueue) NumQueued() int {
 	if q == nil {
 		return 0
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.queue.Len()
+	return q.store().len()
 }
 
 // Prune removes the broadcasts that would be sent last, until at most maxRetain
 // are queued. Call it regularly if the node may be alone, because a node without
 // other members sends nothing, and its queue only grows.
 func (q *TransmitLimitedQueue) Prune(maxRetain int) {
-	q.discard(func() []Broadcast { return q.queue.Prune(maxRetain, nil) })
+	q.discard(func(s *queueStore) []Broadcast { return s.queue.Prune(maxRetain, nil) })
 }
 
 // Reset removes all broadcasts.
 func (q *TransmitLimitedQueue) Reset() {
-	q.discard(func() []Broadcast { return q.queue.Reset(nil) })
+	q.discard(func(s *queueStore) []Broadcast { return s.queue.Reset(nil) })
 }
 
 // discard calls remove with the lock, and finishes the broadcasts that it returns.
-func (q *TransmitLimitedQueue) discard(remove func() []Broadcast) {
+func (q *TransmitLimitedQueue) discard(remove func(*queueStore) []Broadcast) {
 	if q == nil {
 		return
 	}
-	q.mu.Lock()
-	removed := remove()
-	q.plain.remove(removed)
-	if q.queue.Len() == 0 {
+	s := q.store()
+	s.mu.Lock()
+	removed := remove(s)
+	s.plain.remove(removed)
+	if s.queue.Len() == 0 {
 		q.links.Emptied() // under the lock, so that the next broadcast's Notify comes later
 	}
-	q.mu.Unlock()
+	s.mu.Unlock()
 	finishAll(removed)
 }
 
@@ -208,50 +176,10 @@ func (q *TransmitLimitedQueue) add(b Broadcast, msg []byte) {
 		m.Name = named.Name()
 	}
 	if _, unique := b.(UniqueBroadcast); !unique && m.Name == "" {
-		q.addPlain(b, m.Body)
+		q.store().addPlain(b, m.Body)
 		return
 	}
-	var buf [1]Broadcast // avoids an allocation
-	q.mu.Lock()
-	removed := q.queue.Add(m, buf[:0])
-	q.mu.Unlock()
-	finishAll(removed)
-}
-
-// addPlain adds a broadcast that is neither named nor unique, and removes those
-// that it invalidates. It calls Invalidates without the lock, because the
-// application may use the queue in it.
-//
-// It adds the broadcast only after it has checked all others. So if two
-// broadcasts that invalidate each other are added concurrently, exactly one
-// remains.
-func (q *TransmitLimitedQueue) addPlain(b Broadcast, body []byte) {
-	var (
-		added       = &plainBroadcast{Broadcast: b}
-		checked     *plainBroadcast // the newest so far
-		invalidated []gossip.Ref
-		removed     []Broadcast
-	)
-	q.mu.Lock()
-	for other := q.plain.first; other != nil; other = q.plain.after(checked) {
-		q.mu.Unlock()
-		for ; other != nil; other = other.next.Load() {
-			if b.Invalidates(other.Broadcast) {
-				invalidated = append(invalidated, other.ref)
-			}
-			checked = other
-		}
-		q.mu.Lock()
-	}
-	for _, r := range invalidated {
-		removed = q.queue.Remove(r, removed)
-	}
-	q.plain.remove(removed)
-	q.queue.Add(gossip.Message[Broadcast]{Body: body, Owner: added}, nil)
-	added.ref = q.queue.Newest()
-	q.plain.add(added)
-	q.mu.Unlock()
-	finishAll(removed)
+	q.store().add(m)
 }
 
 // settings returns the queue's RetransmitMult and number of nodes. Without

@@ -3,6 +3,7 @@ package apitest
 import (
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -163,6 +164,32 @@ func TestReplacedQueueIsForgotten(t *testing.T) {
 		queue.Store(new(TransmitLimitedQueue))
 		if time.Sleep(2 * time.Minute); problemCourse(log) != "-broadcast_too_large" {
 			t.Errorf("the problems have taken the course %q", problemCourse(log))
+		}
+	})
+}
+
+// The program uses its queue only under a lock of its own, so it may overwrite it.
+// The race detector reports a node that reads the queue outside GetBroadcasts.
+func TestQueueMayBeOverwritten(t *testing.T) {
+	InVirtualTime(t, func(t *testing.T, env *Env) {
+		var mu sync.Mutex
+		var queue TransmitLimitedQueue
+		a := env.Create("a", (&App{Broadcasts: func(overhead, limit int) [][]byte {
+			mu.Lock()
+			defer mu.Unlock()
+			return queue.GetBroadcasts(overhead, limit)
+		}}).Install)
+		env.Join(env.Create("b", new(App).Install), a)
+		for range 5 {
+			go a.Stats()
+			mu.Lock()
+			queue = TransmitLimitedQueue{}
+			queue.QueueBroadcast(make(numbered, 2000)) // stays queued
+			mu.Unlock()
+			time.Sleep(2 * time.Minute)
+			if n := a.Stats().Queued["user_broadcasts"]; n != 1 {
+				t.Errorf("Stats shows %d broadcasts, want 1", n)
+			}
 		}
 	})
 }
