@@ -46,14 +46,14 @@ func (l *History) latestFailedJoins() (all map[string]failedJoin, met bool) {
 }
 
 // joinProblems returns the failed joins. For a node that has never met another
-// one, they are the reason, however old they are. So are the refusals since a node
-// has lost all members. Otherwise they are normal: seeds restart, and lists of
-// addresses grow old.
+// one, they are the reason, however old they are. So are the refusals of a node whose
+// start is stuck, and those since a node has lost all members. Otherwise they are
+// normal: seeds restart, and lists of addresses grow old.
 func (l *History) joinProblems(n *Node) (all []Problem) {
 	failed, met := l.latestFailedJoins()
 	for text, f := range failed {
 		addr, _ := address.Parse(text)
-		keepsOut := f.code != JoinFailed && n.hasLostAll() && f.time.After(n.Answered)
+		keepsOut := f.code != JoinFailed && (n.IsStuck || n.hasLostAll() && f.time.After(n.Answered))
 		if met && !keepsOut && time.Since(f.time) >= recently || n.IsMember(addr) {
 			continue
 		}

@@ -104,7 +104,7 @@ func (s *survey) seedsReason(isLate bool) error {
 	} else if len(texts) > 0 {
 		return fmt.Errorf("is resolving the seeds %s", list(texts))
 	}
-	if awaited := s.where((*peer).isAwaitedSeed); len(awaited) > 0 {
+	if awaited := s.blamedSeeds(); len(awaited) > 0 {
 		cure := s.cure(func(seed Seed) bool {
 			return slices.ContainsFunc(seed.Addrs, func(addr netip.AddrPort) bool { return s.byAddr[addr].isAwaitedSeed() })
 		})
@@ -118,6 +118,15 @@ func (s *survey) seedsReason(isLate bool) error {
 		return fmt.Errorf("waits for the seeds %s, which answer pings but refuse connections: check the sidecars and firewalls on both sides", listPeers(running))
 	}
 	return nil
+}
+
+// blamedSeeds returns the awaited seeds that are silent, or else all awaited ones. A seed
+// that expects the state may only be waiting for a silent one, too.
+func (s *survey) blamedSeeds() []*peer {
+	if silent := s.where((*peer).isSilentSeed); len(silent) > 0 {
+		return silent
+	}
+	return s.where((*peer).isAwaitedSeed)
 }
 
 // cure says what to do about awaited seeds that are gone. The program may have
@@ -164,8 +173,10 @@ func (s *survey) unresolved() (texts []string, err error) {
 // isAwaitedSeed reports whether the peer is a seed that may have or get the state.
 func (p *peer) isAwaitedSeed() bool {
 	h := p.holding()
-	return p.isNeeded && h == Silent || p.isSeed && (h == Expects || h == Holds)
+	return p.isSilentSeed() || p.isSeed && (h == Expects || h == Holds)
 }
+
+func (p *peer) isSilentSeed() bool { return p.isNeeded && p.holding() == Silent }
 
 // isPinged reports whether pings must show that no process runs at the peer.
 func (p *peer) isPinged() bool { return p.isNeeded && p.holding() == Refuses }

@@ -422,3 +422,38 @@ func TestWaitingIsCheap(t *testing.T) {
 		}
 	})
 }
+
+// The two good seeds keep retrying the third, so each often says that it still searches.
+func TestStuckNodeNamesOnlyTheSilentSeed(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		silent := b.Transport("silent") // nobody reads from it
+		defer silent.Shutdown()
+		m := b.create("a", new(nodetest.App), strictly)
+		b.discover(m, "a", "b", "silent")
+		b.discover(b.create("b", new(nodetest.App), strictly), "a", "b", "silent")
+		time.Sleep(15 * time.Second)
+		for range 600 {
+			if text := warningOf(m, memberlist.CodeNotReady); !strings.Contains(text, "the seeds "+b.Addr("silent")+":") {
+				t.Fatalf("the problem is %q", text)
+			}
+			time.Sleep(time.Second / 2)
+		}
+	})
+}
+
+func TestRefusalLastsWhileItBlocksTheStart(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		stranger := b.create("stranger", new(nodetest.App), func(c *memberlist.Config) { c.Label = "other" })
+		m := b.create("a", new(nodetest.App), strictly)
+		b.discover(m, "a", "b", "stranger")
+		time.Sleep(time.Second)
+		b.discover(b.create("b", new(nodetest.App), strictly), "a", "b", "stranger")
+		if readyWithin(m, 10*time.Minute) == nil || warningOf(m, memberlist.CodeJoinRefused) == "" {
+			t.Errorf("while the stranger runs, the problems are %v", m.Problems())
+		}
+		_ = stranger.Shutdown()
+		if b.wantReady(m, time.Minute); warningOf(m, memberlist.CodeJoinRefused) != "" {
+			t.Errorf("after the start, the problems are %v", m.Problems())
+		}
+	})
+}
