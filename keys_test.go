@@ -153,18 +153,23 @@ func TestParseKeyringKeepsPathInBase64(t *testing.T) {
 	}
 }
 
-// Such passphrases and keys come from "openssl rand -base64".
+// Such passphrases and keys come from "openssl rand -base64". One in millions is a
+// path by chance, such as /etc/1TkJ5b58hfztGr4ihgV: see keyPath.
 func TestParseKeyringRandomTextWithSlash(t *testing.T) {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+	var refused []string
 	for i := range 3000 {
 		text := []byte("/")
 		for len(text) < 16+i%3*8 {
 			text = append(text, alphabet[random.IntN(len(alphabet))])
 		}
 		if _, err := ParseKeyring(text); err != nil {
-			t.Errorf("%s: %v", text, err)
+			refused = append(refused, string(text))
 		}
+	}
+	if len(refused) > 1 {
+		t.Errorf("these texts are refused: %q", refused)
 	}
 }
 

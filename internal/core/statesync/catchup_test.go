@@ -25,12 +25,16 @@ type catchUpScene struct {
 	size     atomic.Int64 // of the members' state; a write increases it
 	encoding atomic.Int64 // the time.Duration that the members' LocalState takes
 	asked    atomic.Int64 // number of calls of LocalState at the members
+	pulled   atomic.Int64 // those of them that were for no join
 	received atomic.Int64 // size of the latest state that the newcomer has merged
 	pushed   atomic.Int64 // number of calls of LocalState at the newcomer
 }
 
-func (s *catchUpScene) memberState(bool) []byte {
+func (s *catchUpScene) memberState(join bool) []byte {
 	s.asked.Add(1)
+	if !join {
+		s.pulled.Add(1)
+	}
 	state := RandomBytes(int(s.size.Load()))
 	time.Sleep(time.Duration(s.encoding.Load()))
 	return state
@@ -239,7 +243,12 @@ func TestPullLeavesRestartedSeedAlone(t *testing.T) {
 		if seed.CheckReady() == nil {
 			t.Error("the seed is ready without a state")
 		}
-		s.want(t, true, 2) // from another member
+		if time.Sleep(3 * time.Second); s.received.Load() != s.size.Load() {
+			t.Error("the newcomer has not got the write from another member")
+		}
+		if time.Sleep(time.Minute); s.pulled.Load() != 1 { // if a member finds the seed, that loads the state by a join
+			t.Errorf("the members have answered %d pulls, want 1", s.pulled.Load())
+		}
 	})
 }
 
