@@ -24,7 +24,7 @@ func TestSpread(t *testing.T) {
 		during: crashLoop(newNames),
 		others: limits{p99: 50 * ms}, bytes: 6 * kB, heap: mB,
 	}, row{
-		name:    "topic, zone cut off",
+		name: "topic, zone cut off", varies: true,
 		service: &feed{topic: true, size: 100}, pods: 6, rate: 20,
 		during: inOrder(cutOff(20*time.Second, "w0", "w3"), wait(20*time.Second)),
 		others: limits{p99: 50 * ms}, troubled: limits{failed: 40, p99: feedTimeout}, bytes: 5 * kB, heap: mB,
