@@ -213,7 +213,7 @@ func (m *Machine) broadcast(x *member, body []byte, done chan struct{}) {
 	b := gossip.Message[chan struct{}]{Name: x.Name, Body: body, Owner: done}
 	if m.params.enabled(Forward) {
 		b.Priority = priorityOf(wire.Type(body[0]), x == m.self)
-		if done == nil && m.params.ProbeInterval > 0 && !m.params.ProbeByStream { // piggybacks would delay done, and they need the packets of probes
+		if done == nil && m.params.probesByPacket() { // piggybacks would delay done
 			b.Piggybacks = extraPiggybacks
 			b.Eager = uint8(min(eagerTransmissions(b.Priority, x, m.params.GossipNodes, m.Len(), m.table.present), math.MaxUint8))
 		}
@@ -346,7 +346,8 @@ func (m *Machine) gossipTo(x *member) {
 // transmitLimit returns how often each broadcast is sent.
 func (m *Machine) transmitLimit() int { return m.dissemination.limit(&m.params, m.Len()) }
 
-// needsGossip reports whether something is queued for gossip rounds.
+// needsGossip reports whether something is queued for gossip rounds. A broadcast can
+// be over a limit that has fallen since, and leaves the queue with its next packet.
 func (m *Machine) needsGossip() bool {
-	return m.Queued() > 0 && m.dissemination.queue.NeedsPacket(m.transmitLimit())
+	return m.Queued() > 0 && (!m.params.probesByPacket() || m.dissemination.queue.NeedsPacket(m.transmitLimit()))
 }

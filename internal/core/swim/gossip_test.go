@@ -146,6 +146,18 @@ func TestGossipToAnotherZoneCarriesBroadcasts(t *testing.T) {
 	}
 }
 
+// The transmit limit falls when dead members leave the table. No probe carries what is
+// over the limit then.
+func TestQueueEmptiesAfterTableShrinks(t *testing.T) {
+	m := newQuietMachine(t, func(p *Params) { p.ReconcileTimeout = 0 }) // its pings would carry it, too
+	m.fail("c", "d", "e", "f", "g", "h")
+	m.run(m.params.GossipToTheDeadTime-2*m.params.GossipInterval, func(*Output) {})
+	m.Alive(m.now, aliveOf("b", 2, 2))
+	if m.run(time.Minute, func(*Output) {}); m.Len() != 2 || m.Queued() != 0 {
+		t.Errorf("%d rows and %d broadcasts, want 2 and 0", m.Len(), m.Queued())
+	}
+}
+
 func TestNodeWithoutMembersSleeps(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.PushPullInterval = 0, 0 })
 	m.run(time.Second, func(*Output) {})
