@@ -62,6 +62,23 @@ func TestPausedNodeJudgesNobody(t *testing.T) {
 	})
 }
 
+// A stopped process finds the request in its host's backlog when it continues.
+func TestPausedNodeServesAJoinThatHasTimedOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := testbed.Network(t)
+		lists := startMembers(t, network, "a")
+		lists["b"] = startMembers(t, network, "b")["b"]
+		network.Pause("a")
+		if _, err := lists["b"].Join([]string{network.Addr("a")}); err == nil {
+			t.Fatal("the paused node has answered")
+		}
+		time.Sleep(time.Minute)
+		network.Resume("a")
+		time.Sleep(5 * time.Second)
+		wantMembers(t, "after the pause", lists, map[string]int{"a": 2, "b": 2})
+	})
+}
+
 func TestPausedNodeShutsDownAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := testbed.Network(t)

@@ -49,9 +49,10 @@ type Settings struct {
 	// Pausable lets a pause of an in-memory network also stop the timers of
 	// the node. The reference ignores it.
 	Pausable bool
-	// PauseBlocksSends lets each send of the node wait for the end of a pause.
-	// That stops the probes and the gossip of the reference.
-	PauseBlocksSends bool
+	// PauseBlocksTransport lets each send of the node, and each new stream to it,
+	// wait for the end of a pause. That stops the probes and the gossip of the
+	// reference.
+	PauseBlocksTransport bool
 
 	Timers
 }

@@ -149,7 +149,7 @@ func (r *run) start(p *Process) {
 	n := &node{Process: p, ended: make(chan struct{}), known: make(map[listing]*Process)}
 	create, settings := ours.NewInMemory, r.settings(p)
 	if r.Reference || p.Reference {
-		create, settings.PauseBlocksSends = reference.NewInMemory, true
+		create, settings.PauseBlocksTransport = reference.NewInMemory, true
 	}
 	if r.history.LastBroadcasts {
 		settings.Hook = n.gossipHook()

@@ -38,7 +38,7 @@ func (t *Transport) String() string {
 // configure makes a node use the transport.
 func (t *Transport) configure(s *harness.Settings, isSilent func(addr string) bool) {
 	s.OverTCP, s.NoStreamPings = harness.NewTCPSender(t.TCPDesign, isSilent), t.NoStreamPings
-	s.PauseBlocksSends = true // a custom transport cannot stop the node's timers
+	s.PauseBlocksTransport = true // a custom transport cannot stop the node's timers
 	if t.SlowProbes {
 		s.ProbeInterval, s.ProbeTimeout = 5*time.Second, 2*time.Second
 	}

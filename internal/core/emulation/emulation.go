@@ -19,7 +19,7 @@ type Host struct {
 // Gate blocks while a node is paused, at most until stop is closed.
 type Gate func(stop <-chan struct{})
 
-// Pausable returns a Host that holds the timers of its node at a Gate.
+// Pausable returns a Host that holds the loops of its node at a Gate.
 func Pausable(awaitResume Gate) Host { return Host{awaitResume: &awaitResume} }
 
 func (h *Host) host() *Host { return h }

@@ -3,9 +3,13 @@ package memnet
 // A paused node imitates a stopped process whose host runs on. The host keeps
 // datagrams and stream data for the process, and accepts new streams until the
 // backlog is full. A goroutine cannot be stopped from outside, so what the node
-// sends is held back, and it stops its own timers: see AwaitResume.
+// sends is held back, and it stops its own timers and its accept loop: see
+// AwaitResume.
 
-import "time"
+import (
+	"net"
+	"time"
+)
 
 // Pause pauses the nodes with that name until Resume is called.
 func (n *Network) Pause(name string) {
@@ -66,6 +70,32 @@ func (n *Node) AwaitResume(stop <-chan struct{}) {
 		case <-stop:
 			return
 		}
+	}
+}
+
+// StreamsAfterPause replaces Streams for an accept loop that does not call
+// AwaitResume. It delivers no stream during a pause.
+func (n *Node) StreamsAfterPause() <-chan net.Conn {
+	accepted := make(chan net.Conn)
+	go func() {
+		for {
+			select {
+			case conn := <-n.streams:
+				n.passAfterPause(conn, accepted)
+			case <-n.done:
+				return
+			}
+		}
+	}()
+	return accepted
+}
+
+func (n *Node) passAfterPause(conn net.Conn, to chan<- net.Conn) {
+	n.AwaitResume(n.done)
+	select {
+	case to <- conn:
+	case <-n.done:
+		_ = conn.Close() // the stream was never used
 	}
 }
 

@@ -21,7 +21,10 @@ func NewInMemory(s harness.Settings, attach func(harness.Receive) *memnet.Node) 
 	if s.Pausable {
 		t.Host = emulation.Pausable(t.node.AwaitResume)
 	}
-	t.pauseBlocksSends = s.PauseBlocksSends
+	t.pauseBlocks, t.streams = s.PauseBlocksTransport, t.node.Streams()
+	if t.pauseBlocks {
+		t.streams = t.node.StreamsAfterPause()
+	}
 	emulation.SetSeed(t, t.node.Seed())
 	conf := configOf(s)
 	conf.Transport = t
@@ -39,13 +42,14 @@ type inMemoryTransport struct {
 	port    int
 	node    *memnet.Node
 	packets chan *memberlist.Packet
+	streams <-chan net.Conn
 
-	pauseBlocksSends bool
+	pauseBlocks bool
 }
 
-// beforeSend implements harness.Settings.PauseBlocksSends.
+// beforeSend implements harness.Settings.PauseBlocksTransport.
 func (t *inMemoryTransport) beforeSend() {
-	if t.pauseBlocksSends {
+	if t.pauseBlocks {
 		t.node.AwaitResume(nil) // Shutdown ends the pause
 	}
 }
@@ -78,7 +82,7 @@ func (t *inMemoryTransport) DialTimeout(addr string, timeout time.Duration) (net
 }
 
 func (t *inMemoryTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
-func (t *inMemoryTransport) StreamCh() <-chan net.Conn           { return t.node.Streams() }
+func (t *inMemoryTransport) StreamCh() <-chan net.Conn           { return t.streams }
 
 func (t *inMemoryTransport) Shutdown() error {
 	t.node.Shutdown()
