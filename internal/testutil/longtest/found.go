@@ -10,6 +10,9 @@ import (
 // seeds. Seed and Rand return the first, so a test with several needs
 // ForEachSeed.
 var found = map[string][]uint64{
+	"TestHistories": {
+		866803842, // the model let a paused node meet the successor of a member that had left
+	},
 	"TestHistoriesWithHostTimeout": {
 		240788436, // the model let a paused node of the reference declare its members dead
 		1199,      // the model missed a process that left within a second of its start
