@@ -97,10 +97,12 @@ func (s *Syncer) mergeMembers(ctx context.Context, theirs *wire.State, joining b
 			return 0, err
 		}
 	}
+	wasAlone := false
 	for chunk := range slices.Chunk(rows, MergeSize) {
 		s.Engine.Step(func(m *swim.Machine, now time.Time) {
 			if joining {
-				joined += m.MergeJoinReply(now, chunk)
+				wasAlone = wasAlone || m.NumAlive() <= 1
+				joined += m.MergeJoinReply(now, chunk, wasAlone)
 			} else {
 				joined += m.Merge(now, chunk)
 			}

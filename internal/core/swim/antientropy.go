@@ -129,7 +129,6 @@ func (m *Machine) countChurn() {
 // preferred member (see Selection) if there is one, the others are with random
 // members. With zones, these are mostly in our own while nothing new is learned.
 func (m *Machine) continueSeries() {
-	m.firstJoin = false
 	a := &m.antiEntropy
 	with, first := a.next()
 	var to []*member

@@ -25,7 +25,7 @@ func (m *testMachine) mergeJoinResponse(n int) {
 	for i := range n {
 		rows = append(rows, m.rowOf(fmt.Sprint("n", i), i+2, 1))
 	}
-	m.MergeJoinReply(m.now, rows)
+	m.MergeJoinReply(m.now, rows, m.NumAlive() == 1)
 	m.takeOutput()
 }
 
@@ -200,10 +200,10 @@ func TestNoPushPullsAfterLeave(t *testing.T) {
 func TestFirstJoinIsNotBroadcast(t *testing.T) {
 	// mergeNew merges a row about a new member, from the response to a join
 	// or from another push/pull. It returns the number of broadcasts.
-	mergeNew := func(m *testMachine, join bool) int {
+	mergeNew := func(m *testMachine, join, first bool) int {
 		rows := []wire.Row{m.rowOf("new", 900, 1)}
 		if join {
-			m.MergeJoinReply(m.now, rows)
+			m.MergeJoinReply(m.now, rows, first)
 		} else {
 			m.Merge(m.now, rows)
 		}
@@ -222,19 +222,20 @@ func TestFirstJoinIsNotBroadcast(t *testing.T) {
 	for desc, c := range map[string]struct {
 		before func(m *testMachine)
 		join   bool // the row is in the response to a join
+		first  bool // this node was alone before that response
 		want   int  // number of broadcasts
 	}{
-		"the first join of this node":                    {func(*testMachine) {}, true, 0},
-		"a later part of the response to the first join": {func(m *testMachine) { m.mergeJoinResponse(3) }, true, 0},
-		"another node joins through this one":            {func(*testMachine) {}, false, 1},
-		"the row comes from another push/pull":           {func(m *testMachine) { m.mergeJoinResponse(3) }, false, 1},
-		"a later join of this node":                      {func(m *testMachine) { m.mergeJoinResponse(3); m.runPushPulls(time.Minute, noNewMembers) }, true, 1},
-		"this node knew a member before its first join":  {func(m *testMachine) { m.addMembers("b") }, true, 1},
-		"the rule is disabled":                           {func(m *testMachine) { m.params.Without = JoinExchanges }, true, 1},
+		"the first join of this node":                    {func(*testMachine) {}, true, true, 0},
+		"a later part of the response to the first join": {func(m *testMachine) { m.mergeJoinResponse(3) }, true, true, 0},
+		"another node joins through this one":            {func(*testMachine) {}, false, false, 1},
+		"the row comes from another push/pull":           {func(m *testMachine) { m.mergeJoinResponse(3) }, false, false, 1},
+		"a later join of this node":                      {func(m *testMachine) { m.mergeJoinResponse(3) }, true, false, 1},
+		"this node knew a member before its first join":  {func(m *testMachine) { m.addMembers("b") }, true, false, 1},
+		"the rule is disabled":                           {func(m *testMachine) { m.params.Without = JoinExchanges }, true, true, 1},
 	} {
 		m := newAntiEntropyMachine(t)
 		c.before(m)
-		if got := mergeNew(m, c.join); got != c.want {
+		if got := mergeNew(m, c.join, c.first); got != c.want {
 			t.Errorf("%s: %d broadcasts, want %d", desc, got, c.want)
 		}
 	}
@@ -274,7 +275,7 @@ func TestRoundEndsWhenIdle(t *testing.T) {
 // seriesAfterJoin returns the members with which a series has its push/pulls.
 // Each of them brings so many new members.
 func (m *testMachine) seriesAfterJoin(learned int) (with []string) {
-	m.MergeJoinReply(m.now, nil)
+	m.MergeJoinReply(m.now, nil, false)
 	for m.antiEntropy.isSet() {
 		m.run(time.Second, func(out *Output) {
 			for _, p := range out.PushPulls {

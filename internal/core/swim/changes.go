@@ -101,7 +101,7 @@ func (m *Machine) markAlive(x *member, c *claim) {
 	}
 	x.incarnation = c.incarnation
 	m.table.setZone(x, c.zone)
-	known := m.inReply && !was.present()
+	known := m.inFirstReply && !was.present()
 	if !known {
 		m.announce(x, nil) // before the change, because the number of transmissions depends on the previous state
 	}

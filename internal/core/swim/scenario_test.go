@@ -218,13 +218,13 @@ func (s *scenario) doClaim(w *command) bool {
 		m.Suspect(m.now, &wire.Suspect{Node: w.word(1), Incarnation: w.number(2), From: w.word(4), Ended: w.has("ended")})
 	case "dead": // dead b 2 from c [crashed] [silent]
 		m.Dead(m.now, &wire.Dead{Node: w.word(1), Incarnation: w.number(2), From: w.word(4), Crashed: w.has("crashed"), Silent: w.has("silent")})
-	case "row": // row alive b 2 [addr=…] [joining]: a push/pull, or the response to a join, brings this row
+	case "row": // row alive b 2 [addr=…] [joining]: a push/pull, or the response to the first join, brings this row
 		state := slices.Index([]string{"alive", "suspect", "dead", "left"}, w.word(1))
 		w.words = w.words[1:] // the rest is like the command alive
 		a := w.alive()
 		row := wire.Row{Name: a.Node, Addr: a.Addr, Port: a.Port, Meta: a.Meta, Incarnation: a.Incarnation, State: state, Vsn: a.Vsn, Zone: a.Zone}
 		if w.has("joining") {
-			m.MergeJoinReply(m.now, []wire.Row{row})
+			m.MergeJoinReply(m.now, []wire.Row{row}, true)
 		} else {
 			m.Merge(m.now, []wire.Row{row})
 		}

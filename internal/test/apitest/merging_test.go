@@ -403,3 +403,25 @@ func TestScaleDownMergesNothing(t *testing.T) {
 		}
 	})
 }
+
+// Both requests list only the visitor, and it leaves before its first anti-entropy.
+// So only its gossip can tell the clusters of each other.
+func TestShortVisitMergesTwoClusters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		s.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+		s.start("a", lan)
+		s.start("b", lan)
+		s.create("x", lan)
+		time.Sleep(time.Minute)
+		visitor := s.create("visitor", lan)
+		if n, err := visitor.Join([]string{s.Addr("a"), s.Addr("x")}); n != 2 {
+			t.Fatalf("joined %d of 2: %v", n, err)
+		}
+		time.Sleep(100 * time.Millisecond)
+		if err := errors.Join(visitor.Leave(time.Second), visitor.Shutdown()); err != nil {
+			t.Fatal(err)
+		}
+		s.waitForMembers("a b x", "a", "b", "x")
+	})
+}

@@ -382,7 +382,7 @@ func (n *Node) merge(rows []wire.Row, join bool) (learned int) {
 		s.hooks.rows(n, rows)
 	}
 	if join {
-		learned = n.machine.MergeJoinReply(s.time(), rows)
+		learned = n.machine.MergeJoinReply(s.time(), rows, n.machine.NumAlive() <= 1)
 	} else {
 		learned = n.machine.Merge(s.time(), rows)
 	}
