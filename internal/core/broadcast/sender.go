@@ -49,6 +49,7 @@ type Options struct {
 	RetransmitMult int  // for queues without settings
 	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
 	GossipsRarely  bool // gossip rounds are disabled, or rarer than probes
+	OverUDP        bool // a packet to a dead member neither delays others nor waits in the transport
 	HasZone        bool // broadcasts are kept for Loop.Repeat
 
 	Members Members
@@ -72,6 +73,7 @@ type Sender struct {
 	pacer    pacer
 	meter    meter
 	demand   demand    // of the most urgent source
+	isBehind bool      // the latest send has left a backlog
 	sentAt   time.Time // of the latest send, even an empty one
 	sent     volume    // of the current send
 	sharedAt time.Time // when new messages of Options.Shared are due; zero if there are none
@@ -140,6 +142,7 @@ func (s *Sender) send(leaves bool) bool {
 	s.sentAt, s.sent, s.demand, s.sharedAt = s.Now(), volume{}, none, time.Time{}
 	if len(to.Members) == 0 {
 		s.demand = poll
+		s.drainIfMute(to)
 		return false
 	}
 	if s.shared != nil && s.shared.Waiting() {
@@ -149,10 +152,11 @@ func (s *Sender) send(leaves bool) bool {
 	if s.app != nil {
 		s.demand = max(s.demand, s.sendFromApp(to, leaves))
 	}
+	s.isBehind = s.demand == backlog
 	if leaves {
 		s.pacer.spendBytes(s.sentAt, s.sent.bytes)
 	} else {
-		s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
+		s.pacer.spend(s.sentAt, s.sent, s.isBehind)
 	}
 	if s.meter.add(s.sentAt, s.sent.bytes) && s.Busy != nil {
 		s.Busy()
@@ -209,6 +213,9 @@ func (s *Sender) sendFrom(src source, to swim.Receivers) {
 		if len(c.msgs) > 0 {
 			receiver := s.write(c, to.Ring, left[0])
 			got, left = append(got, receiver), without(left, receiver)
+			if first && src == s.app {
+				s.copyToDead(to.Dead, c.msgs)
+			}
 			if c.filled && c.newBytes() > 0 { // each call may queue its status anew, and the successor would get all
 				to.Ring = nil
 			}

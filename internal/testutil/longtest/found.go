@@ -18,6 +18,9 @@ var found = map[string][]uint64{
 		240788436, // the model let a paused node of the reference declare its members dead
 		1199,      // the model missed a process that left within a second of its start
 	},
+	"TestRandomDelegates": {
+		8770360595359369077, // a member that could not send got no user broadcasts once it was declared dead
+	},
 	"TestRandomRollouts/strict_delegate": {
 		1242, // seeds that had never joined each other started two clusters at once
 	},
