@@ -114,5 +114,8 @@ func (all refusals) latest(interruption bool) error {
 			latest, latestAddr = *r, addr
 		}
 	}
+	if latest.outdated && !interruption {
+		return fmt.Errorf("%w; no seed leads to that node now, but it may be restarting, so its refusal counts for %v", latest.err, RefusalKept)
+	}
 	return latest.err
 }
