@@ -77,7 +77,8 @@ func (m *Memberlist) SendReliable(to *Node, msg []byte) error {
 // the message may still be delivered. A member that runs hashicorp/memberlist
 // sends no acknowledgement, so such a member may drop a message although the
 // result is nil. To recognize such a member, the node may open a second
-// connection for a ping.
+// connection for a ping. Until a member has acknowledged a first message, it may
+// be taken for such a member if it answers that ping sooner than the message.
 //
 // Errors: ErrShutdown, ErrMessageTooLarge, ErrNameRequired, *RemoteError, those
 // of the transport, and the error of ctx.

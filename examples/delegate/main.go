@@ -60,7 +60,7 @@ func main() {
 	conf := memberlist.DefaultLANConfig()
 	flag.StringVar(&conf.Name, "name", conf.Name, "unique `name` of this member")
 	flag.StringVar(&conf.Label, "label", "delegate", "`name` of the cluster; members with another one cannot join")
-	flag.BoolVar(&conf.StrictBootstrap, "strict", true, "never start an empty cluster while a seed is unreachable")
+	flag.BoolVar(&conf.StrictBootstrap, "strict", true, "never start an empty cluster while a seed's host is silent")
 	bind := flag.String("bind", "", "IP `address` for gossip (default: loopback if all seeds are, else 0.0.0.0)")
 	flag.IntVar(&conf.BindPort, "port", conf.BindPort, "UDP and TCP `port` for gossip")
 	httpAddr := flag.String("http", "", "`address` of the HTTP API (default: :8080 if gossip uses all addresses, else 127.0.0.1:8080)")
