@@ -73,7 +73,6 @@ type Sender struct {
 	pacer    pacer
 	meter    meter
 	demand   demand    // of the most urgent source
-	isBehind bool      // the latest send has left a backlog
 	sentAt   time.Time // of the latest send, even an empty one
 	sent     volume    // of the current send
 	sharedAt time.Time // when new messages of Options.Shared are due; zero if there are none
@@ -142,7 +141,6 @@ func (s *Sender) send(leaves bool) bool {
 	s.sentAt, s.sent, s.demand, s.sharedAt = s.Now(), volume{}, none, time.Time{}
 	if len(to.Members) == 0 {
 		s.demand = poll
-		s.drainIfMute(to)
 		return false
 	}
 	if s.shared != nil && s.shared.Waiting() {
@@ -152,11 +150,10 @@ func (s *Sender) send(leaves bool) bool {
 	if s.app != nil {
 		s.demand = max(s.demand, s.sendFromApp(to, leaves))
 	}
-	s.isBehind = s.demand == backlog
 	if leaves {
 		s.pacer.spendBytes(s.sentAt, s.sent.bytes)
 	} else {
-		s.pacer.spend(s.sentAt, s.sent, s.isBehind)
+		s.pacer.spend(s.sentAt, s.sent, s.demand == backlog)
 	}
 	if s.meter.add(s.sentAt, s.sent.bytes) && s.Busy != nil {
 		s.Busy()
@@ -213,7 +210,7 @@ func (s *Sender) sendFrom(src source, to swim.Receivers) {
 		if len(c.msgs) > 0 {
 			receiver := s.write(c, to.Ring, left[0])
 			got, left = append(got, receiver), without(left, receiver)
-			if first && src == s.app {
+			if first && src == s.app { // package cluster repairs its own losses
 				s.copyToDead(to.Dead, c.msgs)
 			}
 			if c.filled && c.newBytes() > 0 { // each call may queue its status anew, and the successor would get all
@@ -271,6 +268,14 @@ func (s *Sender) write(c *call, ring []swim.Target, member swim.Target) swim.Tar
 		s.recent.add(msgs, s.Now())
 	}
 	return ring[len(ring)-1]
+}
+
+// copyToDead gives one dead member a copy of the application's first packet of a send.
+// The living lose no transmission by that, and no bandwidth that they need.
+func (s *Sender) copyToDead(dead []swim.Target, msgs [][]byte) {
+	if len(dead) > 0 && s.OverUDP && s.pacer.hasSpareBytes(s.sentAt) {
+		s.writeTo(dead[0], slices.DeleteFunc(slices.Clone(msgs), s.isLarge))
+	}
 }
 
 // writeTo sends messages to a member, and counts them.

@@ -16,8 +16,7 @@ const numRecent = 16
 type Receivers struct {
 	Ring    []Target // they get the first transmission of a broadcast: see successor.go
 	Members []Target // each gets one packet; the ring's takes the place of one
-	Dead    []Target // they were declared dead, but may still receive
-	IsMute  bool     // there are no Members, because this node can only receive
+	Dead    []Target // they were declared dead, but may still listen
 	Few     bool     // there are no others to choose, so retransmissions go to the same members
 	Spare   int      // transmissions to leave out for each broadcast that all Members have received
 }
@@ -43,33 +42,33 @@ func (m *Machine) Receivers(now time.Time, count int) (r Receivers) {
 	if m.params.enabled(Forward) {
 		r.Ring = targetsOf(m.withoutBlocking(m.successors()))
 	}
-	if dead := m.sampleDead(count); len(dead) > 0 {
-		r.Dead, r.IsMute = targetsOf(dead), m.isMuteSince(dead[0].since)
-	}
+	r.Dead = targetsOf(m.sampleDead(count))
 	return r
 }
 
-// sampleDead returns the dead members that may still receive, among count random
+// sampleDead returns the dead members that may still listen, among count random
 // members. So each is chosen about as often as a living one.
 func (m *Machine) sampleDead(count int) []*member {
 	if m.table.present == m.Len() {
 		return nil
 	}
 	return slices.DeleteFunc(m.sampleSelected(count, nil, receivesGossip), func(x *member) bool {
-		return x.state != Dead || !m.records.find(x.Name).mayStillReceive()
+		return x.state != Dead || !m.mayStillListen(m.records.find(x.Name))
 	})
 }
 
-// isMuteSince reports whether this node has lost all members and gets no acks, but
-// still hears them after that time.
-func (m *Machine) isMuteSince(t instant) bool {
-	return m.table.present == 1 && m.outage.lasts && m.link.received > t && !m.silent()
-}
-
-// mayStillReceive reports whether nothing shows that the process of a failed member
-// has ended. It may have stalled, or be unable to send. r may be nil.
-func (r *record) mayStillReceive() bool {
-	return r != nil && r.mayBeCutOff() && r.search.outcome != Refused && r.search.outcome != OtherNode
+// mayStillListen reports whether a failed member may only have stalled, or be unable
+// to send. r may be nil.
+//
+// That ends with the longest suspicion, because a member without answers is then
+// isolated. It would queue the broadcasts that it passes on, and replay them on its
+// return.
+func (n *node) mayStillListen(r *record) bool {
+	if r == nil || !r.mayBeCutOff() || r.search.outcome == Refused || r.search.outcome == OtherNode {
+		return false
+	}
+	_, longest, _ := n.params.suspicionBounds(len(n.table.order))
+	return n.clock.since(r.missedAt) < longest
 }
 
 // Received records which members have got a packet of user broadcasts.

@@ -62,12 +62,12 @@ func TestDeadMemberReceivesWhileItMayRun(t *testing.T) {
 		history func(*testMachine)
 		want    int
 	}{
-		"its host is silent":           {pinged(25*time.Second, NoAnswer), 1},
-		"its process has stalled":      {pinged(25*time.Second, Accepted), 1},
+		"its host is silent":           {pinged(20*time.Second, NoAnswer), 1},
+		"its process has stalled":      {pinged(20*time.Second, Accepted), 1},
 		"two have failed":              {func(m *testMachine) { m.fail("b", "c") }, 2},
-		"after GossipToTheDeadTime":    {pinged(35*time.Second, NoAnswer), 0},
-		"its port is closed":           {pinged(25*time.Second, Refused), 0},
-		"another node has its address": {pinged(25*time.Second, OtherNode), 0},
+		"after the longest suspicion":  {pinged(25*time.Second, NoAnswer), 0},
+		"its port is closed":           {pinged(20*time.Second, Refused), 0},
+		"another node has its address": {pinged(20*time.Second, OtherNode), 0},
 		"it has crashed":               {func(m *testMachine) { m.crash("b") }, 0},
 		"it was removed":               {func(m *testMachine) { m.fail("b"); m.ForceRemove(m.now, "b") }, 0},
 		"it is not selected":           {func(m *testMachine) { m.fail("b"); m.Select(m.now, Selection{Members: []string{"c"}}) }, 0},

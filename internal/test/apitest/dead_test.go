@@ -3,25 +3,23 @@ package apitest
 // This file tests the broadcasts to and from a member that was declared dead, but runs.
 
 import (
-	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/memberlist/memberlist"
-	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// startThreeGossipers starts the members a, b and c.
-func (s *virtualCluster) startThreeGossipers(log io.Writer) (all []*gossiper) {
-	for _, name := range []string{"a", "b", "c"} {
+// startGossipers starts members that forward. The first must be a.
+func (s *virtualCluster) startGossipers(names ...string) (all []*gossiper) {
+	for _, name := range names {
 		g := &gossiper{forwards: true, copies: make(map[uint32]int)}
-		g.node = s.start(name, lan, func(c *memberlist.Config) { c.Delegate, c.Logger, c.LogOutput = g, nil, log })
+		g.node = s.start(name, lan, func(c *memberlist.Config) { c.Delegate = g })
 		all = append(all, g)
 	}
-	s.waitForMembers("a b c", "a", "b", "c")
+	s.waitForMembers(strings.Join(names, " "), names...)
 	time.Sleep(10 * time.Second)
 	return all
 }
@@ -29,49 +27,36 @@ func (s *virtualCluster) startThreeGossipers(log io.Writer) (all []*gossiper) {
 func TestStalledMemberGetsBroadcastsAfterItsDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newVirtualCluster(t)
-		all := s.startThreeGossipers(t.Output())
-		s.Pause("c")
-		s.waitForMembers("a b", "a", "b")
-		writeAtRate(all[:2], 50, 10, 100)
+		all := s.startGossipers("a", "b", "c", "d")
+		s.Pause("a")
+		s.waitForMembers("b c d", "b", "c", "d")
+		writeAtRate(all[1:], 50, 10, 100)
 		time.Sleep(time.Second)
-		s.Resume("c")
+		s.Resume("a")
 		time.Sleep(time.Second)
 		wantReceived(t, all, 50)
 	})
 }
 
-// It would replay them on its return. Its own write is lost too, and Leave says so.
-func TestMuteMemberCollectsNoBroadcasts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, log := newVirtualCluster(t), new(SafeBuffer)
-		all := s.startThreeGossipers(log)
-		mute := all[2]
-		s.Link("c", "a").Set(memberlisttest.Conditions{Cut: true})
-		s.Link("c", "b").Set(memberlisttest.Conditions{Cut: true})
-		s.waitForMembers("c", "c")
-		writeAtRate(all[:2], 50, 10, 100)
-		time.Sleep(time.Second)
-		wantReceived(t, all, 50)
-		mute.write(50, 100)
-		time.Sleep(time.Second)
-		if queued := mute.queue.NumQueued(); queued > 0 {
-			t.Errorf("%d broadcasts are queued", queued)
-		}
-		if err := mute.node.Leave(time.Second); !strings.Contains(log.String(), "may be lost") {
-			t.Errorf("Leave has returned %v without a warning", err)
-		}
-	})
-}
-
-func TestUnpluggedMemberKeepsItsBroadcasts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newVirtualCluster(t)
-		all := s.startThreeGossipers(t.Output())
-		s.Partition([]string{"c"})
-		s.waitForMembers("c", "c")
-		writeAtRate(all[2:], 50, 10, 100)
-		s.Heal()
-		time.Sleep(10 * time.Second)
-		wantReceived(t, all, 50)
-	})
+// A member that cannot send loses all others in the end, and then keeps its queue.
+func TestMuteMemberKeepsOnlyItsOwnBroadcasts(t *testing.T) {
+	for _, members := range []string{"a b c", "a b c d", "a b c d e f g h"} {
+		synctest.Test(t, func(t *testing.T) {
+			const writes = 1200
+			s, names := newVirtualCluster(t), strings.Fields(members)
+			all := s.startGossipers(names...)
+			for _, name := range names[1:] {
+				s.Link("a", name).Set(memberlisttest.Conditions{Cut: true})
+			}
+			writeAtRate(all[1:], writes, 30, 100)
+			if queued := all[0].queue.NumQueued(); queued > 0 {
+				t.Errorf("among %s, it would replay %d broadcasts", members, queued)
+			}
+			all[0].write(writes, 100)
+			time.Sleep(time.Second)
+			s.SetAll(memberlisttest.Conditions{})
+			time.Sleep(10 * time.Second)
+			wantReceived(t, all[1:], writes+1)
+		})
+	}
 }
