@@ -122,6 +122,11 @@ func (m *Machine) identifyRequester(from *Arrival, addr []byte, port uint16, nam
 	return to
 }
 
+// isSelf reports whether a ping states this node as its source.
+func (n *node) isSelf(name string, addr []byte, port uint16) bool {
+	return name == n.self.Name && address.FromBytes(addr, port) == n.self.Addr
+}
+
 // sendAck sends an ack. If it is too long, it is sent without the coordinate,
 // and then without the payload. If it is still too long, it is not sent.
 func (m *Machine) sendAck(to *requester, a wire.Ack) {

@@ -15,8 +15,9 @@ var found = map[string][]uint64{
 		944122179, // a node joined two clusters, and left before it had told them of each other
 	},
 	"TestHistoriesWithHostTimeout": {
-		240788436, // the model let a paused node of the reference declare its members dead
-		1199,      // the model missed a process that left within a second of its start
+		240788436,  // the model let a paused node of the reference declare its members dead
+		1199,       // the model missed a process that left within a second of its start
+		3047816513, // a node that was cut off asked its predecessor at its own address for indirect pings, and answered them
 	},
 	"TestRandomDelegates": {
 		8770360595359369077, // a member that could not send got no user broadcasts once it was declared dead
