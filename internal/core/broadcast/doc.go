@@ -21,8 +21,7 @@
 //
 // To whom? See swim.Machine.Receivers. What a queue reports as new goes first to
 // the successor on a ring of all members, and so reaches each of them in turn.
-// All other packets go to random members that have had none recently. A member
-// that was just declared dead gets copies, because it may only have stalled.
+// All other packets go to random members that have had none recently.
 //
 // [Sender.Send] in sender.go puts the answers together, and has no goroutine, so
 // the simulator runs it too. [Loop] in loop.go calls it for a real node, and

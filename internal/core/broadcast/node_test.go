@@ -117,7 +117,6 @@ type network struct {
 	mu     sync.Mutex
 	others int           // the members 1 to others are chosen in this order
 	ring   []swim.Target // the successors
-	dead   []swim.Target
 	spare  int
 	slow   string   // the name of a slow member
 	sent   []string // "1:a,b" is a packet to member 1 with the messages a and b
@@ -127,7 +126,7 @@ type network struct {
 func (n *network) Receivers(count int) swim.Receivers {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	r := swim.Receivers{Ring: slices.Clone(n.ring), Dead: n.dead, Few: n.others <= count, Spare: n.spare}
+	r := swim.Receivers{Ring: slices.Clone(n.ring), Few: n.others <= count, Spare: n.spare}
 	for i := range min(count, n.others) {
 		r.Members = append(r.Members, member(i+1))
 	}

@@ -96,9 +96,6 @@ func (p *pacer) savingTime() time.Duration {
 	return time.Duration(float64(burstTime) * min(1, p.rates.bytes/defaultRate))
 }
 
-// hasSpareBytes reports whether the bucket of bytes is at least half full.
-func (p *pacer) hasSpareBytes(now time.Time) bool { return now.Sub(p.bytes.paidAt) >= p.savingTime()/2 }
-
 // spend pays for a send. One that found no messages is free.
 func (p *pacer) spend(now time.Time, sent volume, isBacklog bool) {
 	if sent.packets == 0 {

@@ -49,7 +49,6 @@ type Options struct {
 	RetransmitMult int  // for queues without settings
 	PollsAtProbes  bool // probes are frequent enough to replace the polls of a queue
 	GossipsRarely  bool // gossip rounds are disabled, or rarer than probes
-	OverUDP        bool // a packet to a dead member neither delays others nor waits in the transport
 	HasZone        bool // broadcasts are kept for Loop.Repeat
 
 	Members Members
@@ -210,9 +209,6 @@ func (s *Sender) sendFrom(src source, to swim.Receivers) {
 		if len(c.msgs) > 0 {
 			receiver := s.write(c, to.Ring, left[0])
 			got, left = append(got, receiver), without(left, receiver)
-			if first && src == s.app { // package cluster repairs its own losses
-				s.copyToDead(to.Dead, c.msgs)
-			}
 			if c.filled && c.newBytes() > 0 { // each call may queue its status anew, and the successor would get all
 				to.Ring = nil
 			}
@@ -268,14 +264,6 @@ func (s *Sender) write(c *call, ring []swim.Target, member swim.Target) swim.Tar
 		s.recent.add(msgs, s.Now())
 	}
 	return ring[len(ring)-1]
-}
-
-// copyToDead gives one dead member a copy of the application's first packet of a send.
-// The living lose no transmission by that, and no bandwidth that they need.
-func (s *Sender) copyToDead(dead []swim.Target, msgs [][]byte) {
-	if len(dead) > 0 && s.OverUDP && s.pacer.hasSpareBytes(s.sentAt) {
-		s.writeTo(dead[0], slices.DeleteFunc(slices.Clone(msgs), s.isLarge))
-	}
 }
 
 // writeTo sends messages to a member, and counts them.

@@ -2,6 +2,10 @@ package swim
 
 // This file chooses who receives the broadcasts of the application. Package
 // broadcast decides when they are sent, and fills the packets.
+//
+// Unlike membership gossip, they do not go to dead members. A node of another
+// cluster may have the address, and a member that has stalled or lost all others
+// would pass them on when they are old.
 
 import (
 	"slices"
@@ -16,7 +20,6 @@ const numRecent = 16
 type Receivers struct {
 	Ring    []Target // they get the first transmission of a broadcast: see successor.go
 	Members []Target // each gets one packet; the ring's takes the place of one
-	Dead    []Target // they were declared dead, but may still listen
 	Few     bool     // there are no others to choose, so retransmissions go to the same members
 	Spare   int      // transmissions to leave out for each broadcast that all Members have received
 }
@@ -42,33 +45,7 @@ func (m *Machine) Receivers(now time.Time, count int) (r Receivers) {
 	if m.params.enabled(Forward) {
 		r.Ring = targetsOf(m.withoutBlocking(m.successors()))
 	}
-	r.Dead = targetsOf(m.sampleDead(count))
 	return r
-}
-
-// sampleDead returns the dead members that may still listen, among count random
-// members. So each is chosen about as often as a living one.
-func (m *Machine) sampleDead(count int) []*member {
-	if m.table.present == m.Len() {
-		return nil
-	}
-	return slices.DeleteFunc(m.sampleSelected(count, nil, receivesGossip), func(x *member) bool {
-		return x.state != Dead || !m.mayStillListen(m.records.find(x.Name))
-	})
-}
-
-// mayStillListen reports whether a failed member may only have stalled, or be unable
-// to send. r may be nil.
-//
-// That ends with the longest suspicion, because a member without answers is then
-// isolated. It would queue the broadcasts that it passes on, and replay them on its
-// return.
-func (n *node) mayStillListen(r *record) bool {
-	if r == nil || !r.mayBeCutOff() || r.search.outcome == Refused || r.search.outcome == OtherNode {
-		return false
-	}
-	_, longest, _ := n.params.suspicionBounds(len(n.table.order))
-	return n.clock.since(r.missedAt) < longest
 }
 
 // Received records which members have got a packet of user broadcasts.

@@ -3,7 +3,6 @@ package swim
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -51,33 +50,6 @@ func TestFormerReceiversAreSkipped(t *testing.T) {
 	}
 	if m.Select(m.now, Selection{}); len(m.sendUser()) > 0 {
 		t.Error("there are receivers, although none is selected")
-	}
-}
-
-func TestDeadMemberReceivesWhileItMayRun(t *testing.T) {
-	pinged := func(d time.Duration, outcome Outcome) func(*testMachine) {
-		return func(m *testMachine) { m.fail("b"); m.countMessages(d, outcome) }
-	}
-	for name, c := range map[string]struct {
-		history func(*testMachine)
-		want    int
-	}{
-		"its host is silent":           {pinged(20*time.Second, NoAnswer), 1},
-		"its process has stalled":      {pinged(20*time.Second, Accepted), 1},
-		"two have failed":              {func(m *testMachine) { m.fail("b", "c") }, 2},
-		"after the longest suspicion":  {pinged(25*time.Second, NoAnswer), 0},
-		"its port is closed":           {pinged(20*time.Second, Refused), 0},
-		"another node has its address": {pinged(20*time.Second, OtherNode), 0},
-		"it has crashed":               {func(m *testMachine) { m.crash("b") }, 0},
-		"it was removed":               {func(m *testMachine) { m.fail("b"); m.ForceRemove(m.now, "b") }, 0},
-		"it is not selected":           {func(m *testMachine) { m.fail("b"); m.Select(m.now, Selection{Members: []string{"c"}}) }, 0},
-	} {
-		m := newTestMachine(t, func(p *Params) { p.ProbeInterval = 0 })
-		m.addMembers("b", "c", "d")
-		c.history(m)
-		if dead := m.Receivers(m.now, 4).Dead; len(dead) != c.want {
-			t.Errorf("%s: the dead receivers are %q, want %d", name, namesOfTargets(dead), c.want)
-		}
 	}
 }
 

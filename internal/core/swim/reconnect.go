@@ -277,7 +277,6 @@ func (rs *records) chooseFailed(now instant, fullPace time.Duration, random *ran
 // missedAt is when this node first missed the member.
 func (m *Machine) beginSearch(x *member, r *record, missedAt instant) {
 	m.records.setFailed(r, true, m.clock.now)
-	r.missedAt = missedAt
 	r.search.mayBeForged = !x.answered && x.proof == noProof
 	r.search.passive = r.mayBeCutOff() && x.sendsNoCoordinate()
 	if m.halfMayBeCutOff() || x.proof == aliveForLong && m.lostHalfWithoutNewcomers(missedAt) {

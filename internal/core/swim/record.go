@@ -38,7 +38,6 @@ type record struct {
 	incarnation uint32 // the latest known one
 
 	failed   bool    // it was declared dead, and has neither returned nor left
-	missedAt instant // when its suspicion began, or failedAt
 	failedAt instant // when it was declared dead
 	crashed  bool    // it has failed, and a member has seen its process end; so it is not behind a partition
 	search   search  // valid while failed is true

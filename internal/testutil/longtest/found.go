@@ -19,9 +19,6 @@ var found = map[string][]uint64{
 		1199,       // the model missed a process that left within a second of its start
 		3047816513, // a node that was cut off asked its predecessor at its own address for indirect pings, and answered them
 	},
-	"TestRandomDelegates": {
-		8770360595359369077, // a member that could not send got no user broadcasts once it was declared dead
-	},
 	"TestRandomRollouts/strict_delegate": {
 		1242, // seeds that had never joined each other started two clusters at once
 	},
