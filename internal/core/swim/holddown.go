@@ -33,7 +33,6 @@ type holdDown struct {
 	until   instant       // end of the hold-down
 
 	pending bool   // a refutation waits for the end of the hold-down
-	isDeath bool   // it refutes a death, and not only a suspicion
 	accused uint32 // the incarnation at which this node was declared dead
 	from    string // the accuser
 }
@@ -83,9 +82,6 @@ func (h *holdDown) listedAlive() {
 // lasts reports whether the refutation of a death must wait.
 func (h *holdDown) lasts(now instant) bool { return now < h.until }
 
-// keepsDead reports whether members list this node as dead until the hold-down ends.
-func (h *holdDown) keepsDead() bool { return h.pending && h.isDeath }
-
 // coversSuspicions reports whether a suspicion is treated like a death. It is if
 // the latest silence was longer than the shortest suspicion: other members may
 // have declared this node dead during the silence, and a member that receives
@@ -108,7 +104,6 @@ func (m *Machine) holdsDown(accused uint32, accuser string, suspected bool) bool
 	if !h.lasts(m.clock.now) || suspected && !h.coversSuspicions(shortest) {
 		return false
 	}
-	h.isDeath = h.keepsDead() || !suspected
 	if h.postpone(accused, m.nameOf(accuser)) {
 		m.timers.set(&h.timer, h, m.clock.now.after(m.params.unit()))
 	}

@@ -143,7 +143,7 @@ func (m *Machine) repairDue() {
 	case o.lasts: // its end schedules the repair again
 	case o.isRepaired, m.HasLeft():
 		o.sides = sides{}
-	case m.lacksAck(m.asks.probe), m.holdDown.keepsDead(): // it hears the others, but they may not hear or list it
+	case m.lacksAck(m.asks.probe), m.HeldDown(): // it hears the others, but they may not hear or list it
 		m.scheduleRepair()
 	default:
 		if x := m.repairPartner(); x != nil {
