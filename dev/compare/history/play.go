@@ -253,14 +253,11 @@ func (r *run) listedBy(n *node) (listed []*Process) {
 	return listed
 }
 
-// viewOf reads the list of n, and adds it to what n has known. A paused process
-// meets nobody: its list still means a member's old process after a restart.
+// viewOf reads the list of n, and adds it to what n has known.
 func (r *run) viewOf(n *node) *view {
 	v := &view{Process: n.Process, listed: r.listedBy(n), joins: n.joining.Load()}
 	for _, p := range v.listed {
-		if l := (listing{p.Name, p.Host.addr().String()}); n.known[l] == nil || !r.network.paused[n.Host] {
-			n.known[l] = p
-		}
+		n.known[listing{p.Name, p.Host.addr().String()}] = p
 	}
 	for l, p := range n.known {
 		if p.Ending == Leaves && !p.runs(r.now()) {

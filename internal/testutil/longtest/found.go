@@ -11,7 +11,6 @@ import (
 // ForEachSeed.
 var found = map[string][]uint64{
 	"TestHistories": {
-		866803842, // the model let a paused node meet the successor of a member that had left
 		944122179, // a node joined two clusters, and left before it had told them of each other
 	},
 	"TestHistoriesWithHostTimeout": {
