@@ -177,6 +177,29 @@ func TestMistakesAreReportedOnce(t *testing.T) {
 	}
 }
 
+// A node that stays alone has a further warning, which must only repeat an invalid
+// address if another one fails, too.
+func TestLoneNodeReportsInvalidAddressOnce(t *testing.T) {
+	for name, test := range map[string]struct {
+		other string // the node at the second address
+		want  int
+	}{
+		"beside its own address":     {"a", 0},
+		"beside a seed that is down": {"b", 1},
+	} {
+		var log bytes.Buffer
+		run(t, func(c *cluster) {
+			c.log = slog.New(slog.NewTextHandler(&log, nil))
+			c.start("a", Static("10.0.0.7:http", c.Addr(test.other)))
+			time.Sleep(20 * time.Minute)
+		})
+		invalid, alone := strings.Count(log.String(), "an address cannot be used"), strings.Count(log.String(), "no other member found yet")
+		if invalid != 1 || alone != test.want {
+			t.Errorf("%s: %d warnings of the address and %d of being alone, want 1 and %d:\n%s", name, invalid, alone, test.want, log.String())
+		}
+	}
+}
+
 // TestUselessSources checks that the log names the cause, once, if the source
 // returns no address of another node, and if it fails: at first, or when the node
 // already knows another member.

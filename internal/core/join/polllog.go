@@ -33,7 +33,7 @@ type pollLog struct {
 func (r *pollLog) add(ctx context.Context, latest *pollResult) {
 	err := latest.err()
 	r.incomplete = countIf(r.incomplete, err != nil || latest.alone)
-	r.useless = countIf(r.useless, latest.sourceErr != nil || err != nil && latest.alone) // the addresses of a member may be old
+	r.useless = countIf(r.useless, latest.sourceErr != nil || latest.validFailed && latest.alone) // the addresses of a member may be old
 	switch {
 	case r.useless == attemptsUntilWarning && latest.alone:
 		r.log.WarnContext(ctx, "no other member found yet", "error", err)

@@ -136,13 +136,14 @@ func (s *source) call() *pollResult {
 
 // pollResult is the result of a regular attempt of a polled source.
 type pollResult struct {
-	sourceErr error           // the error of the source; then nothing was joined
-	texts     []string        // the addresses that it has returned
-	valid     []string        // those with a valid form
-	invalid   []*AddressError // the errors of the others
-	joinErr   error           // the errors of all addresses, including the invalid ones
-	found     findings
-	alone     bool // the node knows no other member afterwards
+	sourceErr   error           // the error of the source; then nothing was joined
+	texts       []string        // the addresses that it has returned
+	valid       []string        // those with a valid form
+	invalid     []*AddressError // the errors of the others
+	joinErr     error           // the errors of all addresses, including the invalid ones
+	validFailed bool            // joinErr has the error of a valid address
+	found       findings
+	alone       bool // the node knows no other member afterwards
 }
 
 // err returns the error of the attempt, or nil if all addresses belong to members.
