@@ -136,7 +136,7 @@ func TestStrictNodeLooksUpSeedsOfJoinAgain(t *testing.T) {
 	t.Run("a name resolves late", func(t *testing.T) {
 		withStrictJoiner(t, func(j *Joiner, n *fakeNode, dns *nameServer) {
 			n.answerJoin(j, nil, "own", "late")
-			wantStateAfter(t, j, 3*time.Second, "cannot resolve the seeds late")
+			wantStateAfter(t, j, 3*time.Second, "cannot use the seeds late")
 			dns.set("late", self.Addr().String())
 			wantStateAfter(t, j, 10*time.Second, ready)
 		})

@@ -100,7 +100,7 @@ func (m *Machine) strictReason() error {
 func (s *survey) seedsReason(isLate bool) error {
 	if texts, err := s.unresolved(); err != nil {
 		cure := s.cure(func(seed Seed) bool { return len(seed.Addrs) == 0 })
-		return fmt.Errorf("cannot resolve the seeds %s: check their names, and %s (%w)", list(texts), cure, err)
+		return fmt.Errorf("cannot use the seeds %s (%w): check them, and %s", list(texts), err, cure)
 	} else if len(texts) > 0 {
 		return fmt.Errorf("is resolving the seeds %s", list(texts))
 	}
