@@ -10,9 +10,11 @@ package statesync
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 
 	"github.com/memberlist/memberlist/internal/core/readiness"
+	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/address"
@@ -28,23 +30,28 @@ func (s *Syncer) Discover(ctx context.Context, with swim.Peer) error {
 	switch {
 	case errors.Is(err, errSuperfluous):
 		return nil
-	case err == nil && o.outsider != nil:
-		s.joinOutsider(ctx, *o.outsider)
+	case o.outsider == nil, stream.IsInterrupted(err): // a state that breaks off may be too large for the link
+		return err
+	case s.joinOutsider(ctx, *o.outsider):
+		return nil
 	}
 	return err
 }
 
 // joinOutsider joins a node at its advertised address, because a load balancer has led
-// the preview to its cluster, and the join to another one. With round-robin, that can
-// happen each time. A failure is not the seed's, so it is only logged.
-func (s *Syncer) joinOutsider(ctx context.Context, row wire.Row) {
+// the preview to its cluster, and the join to another one or to a backend that is down.
+// With round-robin, that can happen each time. A failure is not the seed's, so it is
+// only logged.
+func (s *Syncer) joinOutsider(ctx context.Context, row wire.Row) (joined bool) {
 	if admitted, _ := s.admit(ctx, []wire.Row{row}); len(admitted) == 0 {
-		return
+		return false
 	}
 	node := swim.Peer{Name: row.Name, Addr: address.FromBytes(row.Addr, row.Port)}
-	if err := s.PushPull(ctx, node, swim.Discovery); err != nil {
+	err := s.PushPull(ctx, node, swim.Discovery)
+	if err != nil {
 		s.Log.Debug("a node behind a load balancer could not be joined", "address", node.Addr.String(), logging.Error(err))
 	}
+	return err == nil
 }
 
 // preview requests the members that another node knows, and sends none to it. It
@@ -60,12 +67,24 @@ func (s *Syncer) preview(ctx context.Context, with swim.Peer, o *outbound) error
 		return err
 	}
 	var isMember bool
-	s.Engine.View(func(m *swim.Machine) { isMember, o.outsider = m.CompareTable(theirs.Rows) })
+	var outsider *wire.Row // points into theirs, which is therefore not reused
+	s.Engine.View(func(m *swim.Machine) { isMember, outsider = m.CompareTable(theirs.Rows) })
 	if mayBeSuperfluous && isMember && !s.needsStateOf(theirs) {
 		s.Streams.Pool.PutState(theirs)
 		return errSuperfluous
 	}
-	return s.approve(ctx, theirs, true) // o.outsider points into theirs, so it is not reused
+	if err := s.approve(ctx, theirs, true); err != nil {
+		return err
+	}
+	if !isAdvertised(with.Addr, theirs.Rows) {
+		o.outsider = outsider
+	}
+	return nil
+}
+
+// isAdvertised reports whether an address is a node's own, and so no load balancer's.
+func isAdvertised(addr netip.AddrPort, rows []wire.Row) bool {
+	return slices.ContainsFunc(rows, func(r wire.Row) bool { return address.FromBytes(r.Addr, r.Port) == addr })
 }
 
 // needsStateOf reports whether the sender of a preview has the state, and this node

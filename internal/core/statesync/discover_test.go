@@ -14,13 +14,22 @@ import (
 // states in turn.
 func (r *rig) front(states ...*wire.State) *peer {
 	p := r.newPeer("")
+	p.rotates(states...)
+	return p
+}
+
+// rotates makes the peer answer with the given states in turn. For nil, it closes
+// the stream, like a proxy whose backend is down. After a state, the node retries
+// that once, because it may have used a feature that the other side lacks.
+func (p *peer) rotates(states ...*wire.State) {
 	p.does(func(conn net.Conn) {
 		p.mu.Lock()
 		state := states[(len(p.requests)-1)%len(states)]
 		p.mu.Unlock()
-		conn.Write(state.Append(nil))
+		if state != nil {
+			conn.Write(state.Append(nil))
+		}
 	})
-	return p
 }
 
 // addMembers gives the node two members, and returns their table.
@@ -100,4 +109,52 @@ func TestDiscoverThroughLoadBalancer(t *testing.T) {
 		r.app.Set(func() { r.app.Alive = func(*Node) error { return errUnwanted } })
 		r.wantDiscovery(r.front(other.state("", 0), own), other, 0)
 	}, aliveDelegate)
+}
+
+// wantFailedDiscovery calls Discover, which must fail without a request to a peer.
+func (r *rig) wantFailedDiscovery(seed, spared *peer) {
+	r.t.Helper()
+	if err := r.Discover(r.t.Context(), seed.Peer); err == nil {
+		r.t.Error("Discover has succeeded")
+	}
+	if n := len(spared.got()); n > 0 {
+		r.t.Errorf("%d requests to %s, want none", n, spared.Peer.Name)
+	}
+}
+
+func TestDiscoverFailsAfterPreview(t *testing.T) {
+	withRig(t, "a backend is down, so the node of the preview is joined", func(t *testing.T, r *rig) {
+		other := r.newPeer("other")
+		r.addMembers(0)
+		r.wantDiscovery(r.front(other.state("", 0), nil, nil), other, 1)
+	})
+	withRig(t, "that node is down, too", func(t *testing.T, r *rig) {
+		other := r.newPeer("other")
+		other.rotates(nil)
+		r.addMembers(0)
+		r.wantFailedDiscovery(r.front(other.state("", 0), nil, nil), r.peer)
+	})
+	withRig(t, "the Merge delegate has refused its cluster", func(t *testing.T, r *rig) {
+		other := r.newPeer("other")
+		r.addMembers(0)
+		r.refuseMerges()
+		r.wantFailedDiscovery(r.front(other.state("", 0), nil, nil), other)
+	}, mergeDelegate)
+	withRig(t, "the seed is a node of that cluster", func(t *testing.T, r *rig) {
+		seed, other := r.newPeer("seed"), r.newPeer("other")
+		table := seed.state("", 0)
+		table.Rows = append(table.Rows, other.Row(1))
+		seed.rotates(table, nil, nil)
+		r.addMembers(0)
+		r.wantFailedDiscovery(seed, other)
+	})
+	withRig(t, "a state that breaks off is not sent twice", func(t *testing.T, r *rig) {
+		seed, other := r.newPeer(""), r.newPeer("other")
+		seed.does(func(conn net.Conn) {
+			seed.breaksOff()
+			conn.Write(other.state("", 0).Append(nil))
+		})
+		r.addMembers(0)
+		r.wantFailedDiscovery(seed, other)
+	})
 }
