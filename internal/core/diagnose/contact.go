@@ -292,25 +292,29 @@ func (l *History) RecordConflict(member string, other netip.AddrPort) {
 
 // HasRival reports whether another node has the name of the local one, so that
 // the members know only the other one.
-func (l *History) HasRival() bool {
+func (l *History) HasRival(n *Node) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.hasRival()
+	return l.hasRival(n)
 }
 
 // hasRival is HasRival. After a restart at another address, the rival is the
 // ended process of the local node, until the members ping the new address. The
 // lock must be held.
-func (l *History) hasRival() bool {
+func (l *History) hasRival(n *Node) bool {
 	c := l.contacts.peek(truncateName(l.self))
-	return c != nil && c.rival.IsValid() && time.Since(c.rivalAt) < recently && !l.lastPing.After(c.rivalAt)
+	if c == nil || !c.rival.IsValid() || time.Since(c.rivalAt) >= recently {
+		return false
+	}
+	holdsName := l.lastPing.After(c.rivalAt) || time.Since(l.lastPing) < maxUnpinged*n.ProbeInterval
+	return !holdsName
 }
 
 const rivalText = "The node at %s is not a member, because another one has the same name, %s. Config.Name must be unique."
 
 // nameConflicts returns the nodes that are not members, because another one has
 // their name.
-func (l *History) nameConflicts(isMember func(netip.AddrPort) bool) (all []Problem) {
+func (l *History) nameConflicts(n *Node) (all []Problem) {
 	rivals := make(map[netip.AddrPort]Problem)
 	l.mu.Lock()
 	for name, c := range l.contacts.all {
@@ -318,14 +322,14 @@ func (l *History) nameConflicts(isMember func(netip.AddrPort) bool) (all []Probl
 		case !c.rival.IsValid() || time.Since(c.rivalAt) >= recently:
 		case name != truncateName(l.self):
 			rivals[c.rival] = newProblem(NameConflict, c.rivalAt, rivalText, c.rival, name)
-		case l.hasRival():
+		case l.hasRival(n):
 			all = append(all, newProblem(NameConflict, c.rivalAt,
 				"Another node, at %s, has the name of this one, so the cluster sees only one of them. Config.Name must be unique.", c.rival))
 		}
 	}
 	l.mu.Unlock()
 	for addr, p := range rivals {
-		if !isMember(addr) {
+		if !n.IsMember(addr) {
 			all = append(all, p)
 		}
 	}

@@ -67,9 +67,27 @@ func TestRestartIsNoRival(t *testing.T) {
 				l.RecordReached()
 			}
 			problems := l.Problems(lonely())
-			if l.HasRival() == pinged || len(problems) > 0 == pinged {
-				t.Errorf("pinged %v: %v, %v", pinged, l.HasRival(), problems)
+			if l.HasRival(lonely()) == pinged || len(problems) > 0 == pinged {
+				t.Errorf("pinged %v: %v, %v", pinged, l.HasRival(lonely()), problems)
 			}
+		}
+	})
+}
+
+// A second process claims the name in each of its push/pulls. That must not be a
+// problem of the holder until its next ping, but only if the pings stay away.
+func TestHolderOfNameHasNoRival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewHistory("a")
+		l.RecordReached()
+		time.Sleep(time.Second)
+		l.RecordConflict("a", testAddr)
+		if problems := l.Problems(lonely()); len(problems) > 0 {
+			t.Errorf("between two pings, the holder has the problems %v", problems)
+		}
+		time.Sleep(time.Minute)
+		if problems := l.Problems(lonely()); !hasCode(problems, NameConflict) {
+			t.Errorf("after the loss of its name, it has the problems %v", problems)
 		}
 	})
 }

@@ -64,7 +64,7 @@ const (
 
 // Problems returns all problems of the local node, the most severe first.
 func (l *History) Problems(n *Node) []Problem {
-	all := append(l.refusalProblems(n), l.nameConflicts(n.IsMember)...)
+	all := append(l.refusalProblems(n), l.nameConflicts(n)...)
 	if p := l.linkProblem(n, all); p.Code != "" {
 		all = append(all, p)
 	}
@@ -105,7 +105,7 @@ func (l *History) linkProblem(n *Node, known []Problem) Problem {
 		return newProblem(NotMember, n.Self.Since, "This node is not a member, because it has left or was not admitted.")
 	case n.Stopped:
 		return newProblem(NotMember, later(n.Received, n.Self.Since), "This node has shut down.")
-	case n.ProbeInterval <= 0, n.Others+n.Failed == 0, hasCode(known, CertificateRefused), l.HasRival(), n.hasResumed():
+	case n.ProbeInterval <= 0, n.Others+n.Failed == 0, hasCode(known, CertificateRefused), l.HasRival(n), n.hasResumed():
 	case since(n.Answered) >= silence && n.isUnheard():
 		return newProblem(NotHeard, n.Answered, "This node receives messages from other members, but none answers it. "+
 			"Probable cause: a firewall or a wrong route blocks what it sends.")
@@ -156,7 +156,7 @@ func (n *Node) hasResumed() bool {
 func (l *History) ExplainNode(n *Node) string {
 	problems, text := l.Problems(n), []string{l.self + " is this node."}
 	switch {
-	case l.HasRival(), hasCode(problems, NotMember, NotHeard, CutOff, NotReached, UDPBlocked, CertificateRefused):
+	case l.HasRival(n), hasCode(problems, NotMember, NotHeard, CutOff, NotReached, UDPBlocked, CertificateRefused):
 	case n.Others == 0 && n.Failed > 1:
 		text = append(text, "All other members have failed.")
 	case n.Others == 0 && n.Failed > 0:
