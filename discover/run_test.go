@@ -211,7 +211,7 @@ func TestUselessSources(t *testing.T) {
 		joined        bool  // the node knows another member
 		want          string
 	}{
-		{"no address", nil, nil, false, `level=INFO msg="no other member found yet: the source returns no address of another node"`},
+		{"no address", nil, nil, false, `level=INFO msg="no other member found yet: no address of the source leads to one"`},
 		{"always fails", failed, failed, false, `level=WARN msg="no other member found yet" error="permission denied"`},
 		{"fails later", nil, failed, false, `level=WARN msg="no other member found yet" error="permission denied"`},
 		{"member", nil, failed, true, `level=WARN msg="the source of addresses fails" error="permission denied"`},

@@ -40,7 +40,7 @@ func (r *pollLog) add(ctx context.Context, latest *pollResult) {
 	case r.useless == attemptsUntilWarning:
 		r.log.WarnContext(ctx, "the source of addresses fails", "error", err)
 	case r.incomplete == attemptsUntilWarning && err == nil: // normal for the first node of a cluster
-		r.log.InfoContext(ctx, "no other member found yet: the source returns no address of another node")
+		r.log.InfoContext(ctx, "no other member found yet: no address of the source leads to one")
 	default:
 		r.addMistakes(ctx, latest)
 	}
