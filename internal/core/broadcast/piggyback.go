@@ -32,8 +32,9 @@ func (s *Sender) piggyback(carrier Carrier) {
 		carrier.Send(nil)
 		return
 	}
+	hadQueued := !s.app.port.queuesAreEmpty()
 	s.writeWith(carrier, s.app.takeFor(carrier))
-	if !s.app.mayHaveLonger() {
+	if !s.app.mayHaveLonger(hadQueued) {
 		return
 	}
 	if c := s.app.take(s.Packets.UserRoom(), 0); len(c.msgs) > 0 {
@@ -70,10 +71,11 @@ func (s *Sender) writeWith(carrier Carrier, c *call) {
 }
 
 // mayHaveLonger reports whether the latest take may have left a message because it
-// was too long for that room.
-func (a *appSource) mayHaveLonger() bool {
-	if len(a.latest.msgs) == 0 {
-		return a.kind() != queued || !a.port.queuesAreEmpty()
+// was too long for that room. hadQueued says whether a queue had messages before that
+// take: a later one waits for the next carrier.
+func (a *appSource) mayHaveLonger(hadQueued bool) bool {
+	if len(a.latest.msgs) == 0 && (hadQueued || a.kind() != queued) {
+		return true
 	}
 	return slices.ContainsFunc(a.latest.reports, Report.hasOversized)
 }

@@ -50,6 +50,25 @@ func TestFullCarrierIsFollowedByAPacket(t *testing.T) {
 	n.wantSent("1:ping", "1:ab")
 }
 
+// overtaken is a carrier during whose Send the application queues a message.
+type overtaken struct {
+	carrier
+	queue *testQueue
+}
+
+func (c overtaken) Send(msgs [][]byte) {
+	c.queue.add("a")
+	c.carrier.Send(msgs)
+}
+
+func TestLateMessageWaitsForNextCarrier(t *testing.T) {
+	queue := queueOf(1)
+	n := newTestNode(t, 5, queue.get, noGossip)
+	n.piggyback(overtaken{carrier{n.network, 1}, queue})
+	n.piggyback(carrier{n.network, 2})
+	n.wantSent("1:ping", "2:ping,a")
+}
+
 // The state leaves room in a packet of its own, but fills a carrier.
 func TestCarriersKeepAStateEndless(t *testing.T) {
 	n := newTestNode(t, 5, always(long[:600]))
