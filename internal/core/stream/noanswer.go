@@ -15,11 +15,31 @@ import (
 // noAnswer puts the probable cause before an error of wire.StreamReader.Next. kind
 // is its other result.
 func noAnswer(kind wire.Type, err error) error {
-	if cause := causeOfNoAnswer(kind, err); cause != "" {
+	switch cause := causeOfNoAnswer(kind, err); cause {
+	case "":
+		return err
+	case otherKey, noOwnKey, noOtherKey:
+		return &keyError{cause, err}
+	default:
 		return fmt.Errorf("%s (%w)", cause, err)
 	}
-	return err
 }
+
+// The causes of a keyError.
+const (
+	otherKey   = "the other side uses another encryption key"
+	noOwnKey   = "this node has no encryption key, but the other side encrypts"
+	noOtherKey = "the other side uses no encryption key, but this node requires one"
+)
+
+// A keyError leaves out the text of the error that it wraps, which says the same.
+type keyError struct {
+	cause string
+	err   error
+}
+
+func (e *keyError) Error() string { return e.cause }
+func (e *keyError) Unwrap() error { return e.err }
 
 // causeOfNoAnswer returns "" if the error says all that is known.
 func causeOfNoAnswer(kind wire.Type, err error) string {
@@ -37,11 +57,11 @@ func causeOfNoAnswer(kind wire.Type, err error) string {
 	case errors.Is(err, wire.ErrSealTooLarge):
 		return fmt.Sprintf("the other side's state is too large: the maximum is %d bytes", wire.MaxStreamBytes)
 	case wire.IsWrongKey(err):
-		return "the other side uses another encryption key"
+		return otherKey
 	case errors.Is(err, wire.ErrNoKeys):
-		return "this node has no encryption key, but the other side encrypts"
+		return noOwnKey
 	case errors.Is(err, wire.ErrNotSealed):
-		return "the other side uses no encryption key, but this node requires one"
+		return noOtherKey
 	}
 	return "the answer is invalid"
 }

@@ -142,9 +142,9 @@ func TestFailedJoinNamesItsCauseFirst(t *testing.T) {
 		own   func(*Config)
 		cause string
 	}{
-		{node(keyOf(1)), keyOf(2), "the other side uses another encryption key"},
-		{node(keyOf(1)), plain, "this node has no encryption key"},
-		{node(), keyOf(2), "the other side uses no encryption key"},
+		{node(keyOf(1)), keyOf(2), "the other side uses another encryption key (no installed keys could decrypt the message)"},
+		{node(keyOf(1)), plain, "this node has no encryption key, but the other side encrypts (remote state is encrypted"},
+		{node(), keyOf(2), "the other side uses no encryption key, but this node requires one (encryption is configured"},
 		{service("HTTP/1.1 400 Bad Request\r\n"), plain, "the other side is an HTTP server"},
 		{service("HTTP/1.1 400 Bad Request\r\n"), keyOf(2), "the other side is an HTTP server"},
 		{service("SSH-2.0-server\r\n"), keyOf(2), "the other side is another service"},
