@@ -24,7 +24,7 @@ func TestOnlyAnAnswerWithoutFeaturesIgnoresThem(t *testing.T) {
 	var s Server
 	unknown, ours, reference := peerNumber(0), peerNumber(1), peerNumber(2)
 	s.features.set(ours, wire.FeatureAck, time.Now())
-	s.features.set(reference, 0, time.Now())
+	s.features.setNone(reference, 1, time.Now())
 	if u, o, r := s.IgnoresFeatures(unknown), s.IgnoresFeatures(ours), s.IgnoresFeatures(reference); u || o || !r {
 		t.Errorf("an unknown node: %v, one with features: %v, one without: %v", u, o, r)
 	}

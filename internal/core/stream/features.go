@@ -1,11 +1,13 @@
 package stream
 
 import (
+	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 const (
@@ -41,10 +43,27 @@ type knownFeatures struct {
 	name     string // of the member; "" if the name is not known
 	features wire.Features
 	until    time.Time // when the entry expires
+	// maxIncarnation is set for a node without features. With a higher one, the
+	// member may be a new process that has them.
+	maxIncarnation uint32
 }
 
-// set stores the features of a node. supported is 0 if the node has none.
+// set stores the features of a node that has some.
 func (f *features) set(peer swim.Peer, supported wire.Features, now time.Time) {
+	f.store(peer, knownFeatures{features: supported}, now)
+}
+
+// setNone stores that the process with the given incarnation has no features. No
+// message would fail after its upgrade, so only the incarnation can show that. A
+// process of this library begins with the seconds on its clock. The updates of
+// hashicorp/memberlist count from 1, and stay far below half of that.
+func (f *features) setNone(peer swim.Peer, incarnation uint32, now time.Time) {
+	f.store(peer, knownFeatures{maxIncarnation: max(incarnation, swim.IncarnationAt(now)/2)}, now)
+}
+
+// store completes an entry, and stores it.
+func (f *features) store(peer swim.Peer, entry knownFeatures, now time.Time) {
+	entry.name, entry.until = peer.Name, now.Add(featuresKept)
 	key := addressKey(peer)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -57,19 +76,19 @@ func (f *features) set(peer swim.Peer, supported wire.Features, now time.Time) {
 			break
 		}
 	}
-	f.known[key] = knownFeatures{peer.Name, supported, now.Add(featuresKept)}
+	f.known[key] = entry
 }
 
-// get returns the features of a node and reports whether they are known.
-func (f *features) get(peer swim.Peer, now time.Time) (supported wire.Features, known bool) {
+// get returns the entry of a node, and reports whether there is one.
+func (f *features) get(peer swim.Peer, now time.Time) (knownFeatures, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	entry, ok := f.known[addressKey(peer)]
 	otherName := entry.name != "" && peer.Name != "" && entry.name != peer.Name
 	if !ok || now.After(entry.until) || otherName {
-		return 0, false
+		return knownFeatures{}, false
 	}
-	return entry.features, true
+	return entry, true
 }
 
 // forget removes the entry of an address.
@@ -82,6 +101,29 @@ func (f *features) forget(peer swim.Peer) {
 // IgnoresFeatures reports whether the latest response of a node has had no
 // features, like those of hashicorp/memberlist.
 func (s *Server) IgnoresFeatures(node swim.Peer) bool {
-	features, known := s.features.get(node, time.Now())
-	return known && features == 0
+	entry, known := s.features.get(node, time.Now())
+	return known && entry.features == 0
+}
+
+// featuresOf returns the features of a node, and reports whether they are known.
+func (s *Server) featuresOf(node swim.Peer) (supported wire.Features, known bool) {
+	entry, known := s.features.get(node, time.Now())
+	return entry.features, known && (entry.features != 0 || s.incarnationOf(node) <= entry.maxIncarnation)
+}
+
+// incarnationOf returns the incarnation of a member, or 0 for another node.
+func (s *Server) incarnationOf(node swim.Peer) uint32 {
+	var member swim.Member
+	s.Engine.View(func(m *swim.Machine) { member, _ = m.Lookup(node.Name) })
+	return member.Incarnation
+}
+
+// incarnationAt returns the incarnation of the live member at an address, or 0.
+func incarnationAt(addr netip.AddrPort, rows []wire.Row) uint32 {
+	for i := range rows {
+		if row := &rows[i]; row.State == int(swim.Alive) && address.FromBytes(row.Addr, row.Port) == addr {
+			return row.Incarnation
+		}
+	}
+	return 0
 }

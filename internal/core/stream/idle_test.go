@@ -88,11 +88,11 @@ func TestFeaturesAreForgotten(t *testing.T) {
 		},
 	} {
 		f.set(peerNumber(1), wire.FeatureAck, now)
-		if supported, known := f.get(peerNumber(1), now); supported != wire.FeatureAck || !known {
-			t.Errorf("%s: %b, %v before", name, supported, known)
+		if entry, known := f.get(peerNumber(1), now); entry.features != wire.FeatureAck || !known {
+			t.Errorf("%s: %b, %v before", name, entry.features, known)
 		}
-		if supported, known := f.get(query()); supported != 0 || known {
-			t.Errorf("%s: %b, %v", name, supported, known)
+		if entry, known := f.get(query()); entry.features != 0 || known {
+			t.Errorf("%s: %b, %v", name, entry.features, known)
 		}
 	}
 

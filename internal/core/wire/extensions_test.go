@@ -15,9 +15,9 @@ func dropExtensions(m message) {
 	case *Row:
 		m.Zone = ""
 	case *Ack:
-		m.Coordinate, m.Watch = nil, false
+		m.Coordinate, m.Watch, m.AcksMessages = nil, false, false
 	case *Ping:
-		m.Watch = false
+		m.Watch, m.AcksMessages = false, false
 	case *Dead:
 		m.Crashed, m.Silent = false, false
 	case *Suspect:
@@ -48,6 +48,8 @@ func TestOthersSkipExtensions(t *testing.T) {
 		{&Ack{SeqNo: 1, Coordinate: []byte{1, 2}, Payload: []byte{3}, Watch: true}, 1},
 		{&Ping{SeqNo: 1, Node: "a", Watch: true}, 1},
 		{&Ping{SeqNo: 1, Node: "a", SourceAddr: addr, SourcePort: 1, SourceNode: "b", Watch: true}, 1},
+		{&Ping{SeqNo: 1, SourceAddr: addr, SourcePort: 1, SourceNode: "b", AcksMessages: true}, 1},
+		{&Ack{SeqNo: 1, AcksMessages: true}, 1},
 		{&Dead{Incarnation: 1, Node: "a", From: "b", Crashed: true}, 1},
 		{&Dead{Incarnation: 1, Node: "a", From: "b", Silent: true}, 1},
 		{&Suspect{Incarnation: 1, Node: "a", From: "b", Ended: true}, 1},

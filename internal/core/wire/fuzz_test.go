@@ -22,12 +22,13 @@ var referenceHandle = &codec.MsgpackHandle{}
 // fields if they are empty.
 type (
 	referencePing struct {
-		SeqNo      uint32
-		Node       string
-		SourceAddr []byte `codec:",omitempty"`
-		SourcePort uint16 `codec:",omitempty"`
-		SourceNode string `codec:",omitempty"`
-		Watch      bool   `codec:"-"`
+		SeqNo        uint32
+		Node         string
+		SourceAddr   []byte `codec:",omitempty"`
+		SourcePort   uint16 `codec:",omitempty"`
+		SourceNode   string `codec:",omitempty"`
+		Watch        bool   `codec:"-"`
+		AcksMessages bool   `codec:"-"`
 	}
 	referenceIndirectPing struct {
 		SeqNo      uint32

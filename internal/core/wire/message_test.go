@@ -34,6 +34,8 @@ var benchMessages = []struct {
 	{"row with a zone", &Row{Name: "node-0042", Addr: []byte{10, 0, 0, 2}, Port: 7946, Incarnation: 12, Vsn: usualVersions, Zone: "eu-1a"}, 0},
 	{"ack with a coordinate", &Ack{SeqNo: 7, Coordinate: make([]byte, 13)}, 1},
 	{"ack that agrees to a watch", &Ack{SeqNo: 7, Watch: true}, 1},
+	{"ping that asks about acknowledgements", &Ping{SeqNo: 7, AcksMessages: true}, 1},
+	{"ack that promises acknowledgements", &Ack{SeqNo: 7, AcksMessages: true}, 1},
 	{"ping that asks for a watch", &Ping{SeqNo: 7, Node: "node-0042", Watch: true}, 1},
 	{"dead after a crash", &Dead{Incarnation: 12, Node: "node-0042", From: "node-0007", Crashed: true}, 1},
 	{"header", &PushPullHeader{Nodes: 10000, UserStateLen: 300, Join: true}, 1},

@@ -36,6 +36,7 @@ const (
 // Encoded field names, each with its length prefix. In a message, the fields
 // that hashicorp/memberlist knows are sorted by these names.
 const (
+	keyAcksMessages = "\xa1A"
 	keyAddr         = "\xa4Addr"
 	keyAlgo         = "\xa4Algo"
 	keyBuf          = "\xa3Buf"
