@@ -20,6 +20,8 @@ const (
 	CodeJoinRefused   Code = "join_refused"    // a seed runs, but the join was refused
 	CodeStartedAlone  Code = "started_alone"   // the node has started a new cluster without an answer from a seed or their source
 	CodeStateTooLarge Code = "state_too_large" // the result of Delegate.LocalState is too large for a push/pull
+
+	CodePushPullTimeout Code = "push_pull_timeout" // push/pulls keep taking longer than Config.TCPTimeout
 )
 
 // Problems of the application's delegates and broadcasts.

@@ -15,6 +15,7 @@ const (
 	JoinRefused        Code = "join_refused"
 	StartedAlone       Code = "started_alone"
 	StateTooLarge      Code = "state_too_large"
+	PushPullTimeout    Code = "push_pull_timeout"
 	SendBacklog        Code = "send_backlog"
 	ReceiveBacklog     Code = "receive_backlog"
 	DelegateBlocked    Code = "delegate_blocked"

@@ -48,4 +48,7 @@ func (g *gate) isNewcomer() bool {
 func (s *Syncer) DelayMessages() (release func()) { return s.gate.beginJoin() }
 
 // Alone records that this node has left, or has lost all other members.
-func (s *Syncer) Alone() { s.gate.setNewcomer(true) }
+func (s *Syncer) Alone() {
+	s.gate.setNewcomer(true)
+	s.addTimeouts(-maxTimeouts, 0) // no push/pull would end the problem
+}
