@@ -1,6 +1,8 @@
 package apitest
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,6 +85,17 @@ func TestNamesakeDoesNotDisplaceMember(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNamesakeSaysWhyItIsNotReady(t *testing.T) {
+	withNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, _ <-chan memberlist.NodeEvent) {
+		for range 30 {
+			time.Sleep(5 * time.Second)
+			if reason := fmt.Sprint(second.CheckReady()); !strings.Contains(reason, "name, at "+s.Addr("a")) {
+				s.t.Fatalf("the reason is %q, want the duplicate name and its holder", reason)
+			}
+		}
+	})
 }
 
 // An orchestrator starts the new process before it stops the old one.
