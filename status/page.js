@@ -7,6 +7,7 @@ const collate = new Intl.Collator(undefined, {numeric: true}).compare;
 const order = {dead: 0, suspect: 1, unhealthy: 2, draining: 3, starting: 4, left: 5, alive: 6, visiting: 7};
 const manyMembers = 8; // from this number on, members are also shown as squares
 const batch = 100; // rows are added when the table is scrolled
+const recentFailure = 3600e3; // ms for which a failure is in the headline, as for the alert: see metrics.go
 let data = null, sort = {key: "state", up: true}, limit = batch, matching = 0;
 
 // An element changes only if its text does. Otherwise the user could not select
@@ -61,9 +62,10 @@ function announce(level, sentence) {
 }
 
 function summary(d) {
-  const n = d.counts, dead = n.dead || 0, suspect = n.suspect || 0, here = (n.alive || 0) + suspect;
+  const current = d.members.filter(m => m.state !== "dead" || Date.parse(d.time) - Date.parse(m.since) < recentFailure);
+  const n = d.counts, dead = current.filter(m => m.state === "dead").length, suspect = n.suspect || 0, here = (n.alive || 0) + suspect;
   const about = (what, one, many) => {
-    const names = d.members.filter(m => condition(m) === what).map(m => m.name).sort(collate);
+    const names = current.filter(m => condition(m) === what).map(m => m.name).sort(collate);
     return !names.length ? "" : ` ${names.length > 3 ? names.length + " members" : list(names)} ${names.length > 1 ? many : one}.`;
   };
   let s = "";

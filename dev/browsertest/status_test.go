@@ -130,6 +130,27 @@ func TestPageOfEndedNode(t *testing.T) {
 	b.wantNoErrors()
 }
 
+// TestHeadlineFollowsTheAlert shows a member that was replaced without Leave.
+func TestHeadlineFollowsTheAlert(t *testing.T) {
+	t.Parallel()
+	b := open(t, serve(t, status.Handler(startWeb(t)[0]))+"/")
+	b.awaitText("#summary", "All 3 members are alive.")
+	for minutes, want := range map[int]string{
+		59: "dot dead: 3 of 4 members are alive. old has failed.",
+		61: "dot alive: All 3 members are alive.",
+	} {
+		got := b.eval(fmt.Sprintf(`(() => {
+			const old = {name: "old", state: "dead", since: new Date(Date.parse(data.time) - %d * 60e3).toISOString()};
+			summary({...data, ready: true, health: 0, problems: [], counts: {alive: 3, dead: 1}, members: [old]});
+			return $("summary").firstChild.className + ": " + $("summary").textContent;
+		})()`, minutes))
+		if got != want {
+			t.Errorf("%d minutes after the failure, the headline is %q, want %q", minutes, got, want)
+		}
+	}
+	b.wantNoErrors()
+}
+
 // TestPageBehindProxies opens the page at paths that a proxy or a router has
 // changed, with and without a slash at the end.
 func TestPageBehindProxies(t *testing.T) {
