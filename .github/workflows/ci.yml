@@ -62,6 +62,26 @@ jobs:
         if: failure()
         run: git ls-files -z --others -- '*/testdata/fuzz/*' 'testdata/fuzz/*' | xargs -0 -r tail -v -n +1
 
+  # This is no step of .ci/run, because it needs the internet.
+  vulnerabilities:
+    name: govulncheck in ${{ matrix.module }}
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        module: [., dropin, promcollector]
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
+        working-directory: ${{ matrix.module }}
+
   other-systems:
     name: go test on ${{ matrix.os }}
     strategy:
