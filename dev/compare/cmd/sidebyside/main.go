@@ -48,8 +48,8 @@
 //   - join with state: two nodes send each other 15 MB. The peak memory is that
 //     of the node that uses more.
 //   - join of an empty node: only the seed has 15 MB, and both compress, which is
-//     the default. Each benchmark of a join ends when the state has arrived. So it
-//     omits the pull that a new node of this library makes half a second later.
+//     the default. Each benchmark of a join includes the pull that a new node of
+//     this library makes half a second later.
 //
 // # A network namespace for each process
 //

@@ -41,7 +41,7 @@ func processBenchmarks() []benchmark {
 	}
 	return append(all, benchmark{
 		name: "join of an empty node with 15 MB of state", run: joinEmptyNode, quantities: []quantity{
-			{name: ": CPU of both nodes", unit: "ms CPU", maxVsReference: 0.4},
+			{name: ": CPU of both nodes", unit: "ms CPU", maxVsReference: 0.8}, // 0.4 for each of our two copies
 			{name: ": peak memory of the seed", unit: "MB", maxVsReference: 0.7},
 			{name: ": peak memory of the new node", unit: "MB"},
 		},
@@ -244,7 +244,7 @@ func joinWithState(library harness.Kind, s Setup) ([]float64, error) {
 		return nil, err
 	}
 	defer stop()
-	cost, err := measureJoin(nodes[0], nodes[1], nodes[1])
+	cost, err := measureJoin(library, nodes[0], nodes[1], nodes[1])
 	return []float64{cost.cpu, max(cost.seedPeak, cost.joinerPeak)}, err
 }
 
@@ -262,7 +262,7 @@ func joinEmptyNode(library harness.Kind) ([]float64, error) {
 		return nil, err
 	}
 	defer joiner.stop()
-	cost, err := measureJoin(joiner, seed, joiner)
+	cost, err := measureJoin(library, joiner, seed, joiner)
 	return []float64{cost.cpu, cost.seedPeak, cost.joinerPeak}, err
 }
 
@@ -273,18 +273,22 @@ type joinCost struct {
 }
 
 // measureJoin measures a call of Join, until receiver has the other node's state.
-func measureJoin(joiner, seed, receiver *process) (joinCost, error) {
-	both := []*process{joiner, seed}
-	for _, p := range both {
-		if err := p.callWorker("ResetPeakMemory", Nothing{}); err != nil {
-			return joinCost{}, err
-		}
+// With this library, it lasts until the joiner has that of the pull that follows.
+func measureJoin(library harness.Kind, joiner, seed, receiver *process) (joinCost, error) {
+	states := 1
+	if library == harness.Ours {
+		receiver, states = joiner, 2
 	}
-	cpu, err := measureTotalCPU(both, func() error {
+	err := errors.Join(receiver.callWorker("ExpectStates", states),
+		joiner.callWorker("ResetPeakMemory", Nothing{}), seed.callWorker("ResetPeakMemory", Nothing{}))
+	if err != nil {
+		return joinCost{}, err
+	}
+	cpu, err := measureTotalCPU([]*process{joiner, seed}, func() error {
 		if err := joiner.callWorker("Join", seed.addr); err != nil {
 			return err
 		}
-		return receiver.callWorker("WaitForState", Nothing{})
+		return receiver.callWorker("WaitForStates", Nothing{})
 	})
 	ofSeed, seedErr := seed.usage()
 	ofJoiner, joinerErr := joiner.usage()

@@ -97,7 +97,6 @@ type Nothing struct{}
 
 // Start starts the node and returns its address.
 func (w *Worker) Start(s Setup, addr *string) error {
-	w.states.Expect(1)
 	nodes, _, err := startNodes(s.Library, 1, func(c *harness.Settings) {
 		c.Name, c.Key, c.Compress = s.Name, s.Key, s.Compress
 		c.Bind = cmp.Or(s.Bind, c.Bind)
@@ -224,9 +223,14 @@ func (w *Worker) ExpectMessages(n int, _ *Nothing) error {
 // WaitForMessages waits until the node has received the expected messages.
 func (w *Worker) WaitForMessages(Nothing, *Nothing) error { return w.messages.Wait(clusterTimeout) }
 
-// WaitForState waits until the node has received the application state of
-// another node for the first time.
-func (w *Worker) WaitForState(Nothing, *Nothing) error { return w.states.Wait(clusterTimeout) }
+// ExpectStates sets the number of application states that WaitForStates waits for.
+func (w *Worker) ExpectStates(n int, _ *Nothing) error {
+	w.states.Expect(n)
+	return nil
+}
+
+// WaitForStates waits until the node has received the expected states.
+func (w *Worker) WaitForStates(Nothing, *Nothing) error { return w.states.Wait(clusterTimeout) }
 
 // Write writes the key with a number to the store.
 func (w *Worker) Write(number int, _ *Nothing) error {
