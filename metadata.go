@@ -27,8 +27,14 @@ type metadata struct {
 	updates  updates // orders concurrent changes
 }
 
-// UpdateNode is UpdateNodeContext with a timeout. 0 and negative values mean no
-// timeout.
+// UpdateNode announces this node's metadata, which it gets from
+// Delegate.NodeMeta. Call it after the metadata has changed: the members then get
+// NotifyUpdate. Without a Delegate, use [Memberlist.UpdateMeta].
+//
+// UpdateNode waits until the announcement has been sent to enough members. After
+// the timeout it returns an error, but the update continues to spread. 0 and
+// negative values mean no timeout. [Memberlist.UpdateNodeContext] has the details
+// and the errors.
 func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 	ctx, cancel := withTimeout(timeout)
 	defer cancel()

@@ -88,7 +88,7 @@ func (t *MockTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.at.Addr().AsSlice(), int(t.at.Port()), nil
 }
 
-// WriteTo is WriteToAddress without a node name.
+// WriteTo sends a copy of b to the node at addr: see WriteToAddress.
 func (t *MockTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.node.Write(b, addr, "")
 }
@@ -102,7 +102,7 @@ func (t *MockTransport) WriteToAddress(b []byte, addr Address) (time.Time, error
 // PacketCh implements Transport. The channel is never closed.
 func (t *MockTransport) PacketCh() <-chan *Packet { return t.packets }
 
-// DialTimeout is DialAddressTimeout without a node name.
+// DialTimeout opens a stream to the node at addr: see DialAddressTimeout.
 func (t *MockTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return t.node.Dial(addr, "", timeout)
 }

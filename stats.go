@@ -35,7 +35,17 @@ type Stats struct {
 	//	"events"           events that wait for a delegate
 	Queued map[string]int
 
-	Dropped map[string]uint64 // discarded items, for example "messages: queue full"
+	// Dropped counts discarded items by queue and reason, for example "messages:
+	// queue full". In place of a queue, these layers refuse received data:
+	//
+	//	"label"                    a wrong Config.Label
+	//	"seal"                     data that cannot be decrypted
+	//	"checksum", "compression"  corrupt data
+	//	"compound", "message"      a batch of messages; a single one
+	//	"stream"                   a stream, as when it ended too early or this node was busy
+	//	"policy"                   an unencrypted stream if this node requires encryption,
+	//	                           or an encrypted one if it has no key
+	Dropped map[string]uint64
 }
 
 // TrafficStats counts packets or streams, and their bytes.

@@ -39,7 +39,7 @@ func LogAddress(addr net.Addr) string {
 	return LogStringAddress(addr.String())
 }
 
-// LogConn is LogAddress for the remote address of a connection.
+// LogConn returns a connection's remote address in the format of LogAddress.
 func LogConn(conn net.Conn) string {
 	if conn == nil {
 		return LogStringAddress("")
@@ -47,7 +47,8 @@ func LogConn(conn net.Conn) string {
 	return LogAddress(conn.RemoteAddr())
 }
 
-// LogStringAddress is LogAddress for a string, with "" in place of nil.
+// LogStringAddress returns "from=" and addr, or "from=<unknown address>" if addr
+// is empty.
 func LogStringAddress(addr string) string {
 	if addr == "" {
 		addr = "<unknown address>"

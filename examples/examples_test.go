@@ -43,6 +43,7 @@ func TestExamples(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("ends programs by signals")
 	}
+	t.Parallel()
 	dir := programDir(proctest.Build(t, ".", "./..."))
 	tests := map[string]func(*testing.T, programDir){
 		"an invalid script is rejected":                                         clusterRejectsScript,

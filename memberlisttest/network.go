@@ -240,7 +240,8 @@ type Conditions struct {
 	// Datagrams and streams wait in one queue. Datagrams are dropped while it
 	// is full. Streams behave as with TCP: they lose nothing, block their
 	// writers, and share equally what the datagrams leave. Busy streams keep the
-	// queue half full, which delays datagrams and dials.
+	// queue half full, which delays datagrams and dials. Slow start and
+	// retransmission are not simulated, so Loss does not slow a stream down.
 	Bandwidth int64
 
 	// Queue is the size of that queue, as the time that the link needs to empty

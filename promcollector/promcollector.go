@@ -8,7 +8,8 @@
 //
 // If the program has configured go-metrics without a prefix, its Prometheus
 // sink exports memberlist_health_score, too. The series of this package then
-// has the label source="promcollector".
+// has the label source="promcollector". Do not list this gauge in the sink's
+// GaugeDefinitions, or scrapes fail.
 //
 // The directory alerts has alerting rules and a Grafana dashboard for these
 // metrics.

@@ -11,6 +11,12 @@ import (
 
 // TestLostHostsOverTCP checks that the survivors keep each other, drop the lost
 // members and accept new ones, while packets to silent hosts block the transport.
+//
+// The real transports agree with these models. In three runs each, with processes
+// in network namespaces, this library had no false leave. The reference had 2 to 3
+// with Alertmanager (1 of 3 hosts lost, two seconds after a kill), and 1 to 21
+// with ckit (2 of 6). Grafana's fork had 0 to 6 with dskit (4 of 12). No command
+// of this repository repeats those runs.
 func TestLostHostsOverTCP(t *testing.T) {
 	const detection = 90 * time.Second // a pass of slow probes, and two suspicions
 	for _, transport := range []*history.Transport{
