@@ -23,12 +23,13 @@ type message struct {
 // types in package wire.
 type (
 	mPing struct {
-		SeqNo      uint32
-		Node       string
-		SourceAddr []byte `codec:",omitempty"`
-		SourcePort uint16 `codec:",omitempty"`
-		SourceNode string `codec:",omitempty"`
-		Watch      bool   `codec:"-"`
+		SeqNo        uint32
+		Node         string
+		SourceAddr   []byte `codec:",omitempty"`
+		SourcePort   uint16 `codec:",omitempty"`
+		SourceNode   string `codec:",omitempty"`
+		Watch        bool   `codec:"-"`
+		AcksMessages bool   `codec:"-"`
 	}
 	mIndirectPing struct {
 		SeqNo      uint32
@@ -41,10 +42,11 @@ type (
 		SourceNode string `codec:",omitempty"`
 	}
 	mAck struct {
-		SeqNo      uint32
-		Payload    []byte
-		Coordinate []byte `codec:"-"`
-		Watch      bool   `codec:"-"`
+		SeqNo        uint32
+		Payload      []byte
+		Coordinate   []byte `codec:"-"`
+		Watch        bool   `codec:"-"`
+		AcksMessages bool   `codec:"-"`
 	}
 	mNack    struct{ SeqNo uint32 }
 	mSuspect struct {
