@@ -91,7 +91,8 @@ func newRoute(t *testing.T, hasProxy bool, link memberlisttest.Conditions) *rout
 	r := &route{virtualCluster: newVirtualCluster(t)}
 	r.SetAll(link)
 	r.sender = r.start("a", lan, uncompressed, func(c *memberlist.Config) {
-		if c.PushPullInterval = 0; hasProxy {
+		c.PushPullInterval = 0
+		if hasProxy {
 			r.proxy.Transport, c.Transport = c.Transport, &r.proxy
 		}
 	})
