@@ -421,3 +421,22 @@ func TestSourceBesideQueueIsPolled(t *testing.T) {
 		})
 	}
 }
+
+func TestStalledMemberGetsLargeBroadcasts(t *testing.T) {
+	withSets(t, "a b c", func(t *testing.T, c *setCluster) {
+		const count = 15
+		large := func(i int) string { return fmt.Sprintf("%03000d", i) }
+		c.Pause("b")
+		for i := range count {
+			c.sets["a"].queue.QueueBroadcast(numbered(large(i)))
+			time.Sleep(200 * time.Millisecond)
+		}
+		c.Resume("b")
+		time.Sleep(20 * time.Second)
+		for i := range count {
+			if !c.sets["b"].has(large(i)) {
+				t.Errorf("a stall of 3 s has cost the member broadcast %d", i)
+			}
+		}
+	}, func(s *keySet, c *Config) { s.onlyJoins, c.LargeBroadcastSize = true, 1<<20 })
+}

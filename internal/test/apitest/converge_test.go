@@ -10,6 +10,7 @@ import (
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // A divergence is a partition during which each member writes.
@@ -119,3 +120,82 @@ func bridged(_ *keySet, c *memberlist.Config) {
 }
 
 func inThreeZones(_ *keySet, c *memberlist.Config) { c.Zone = fmt.Sprint("zone", c.Name[0]%3) }
+
+// The lines are too slow for the state when the partition ends. If the members
+// came back without it, no reconnect would follow, and these programs have no other
+// push/pull that carries it.
+func TestJammedPartitionHealsWithTheData(t *testing.T) {
+	for name, program := range map[string]setOption{
+		"state only in joins":    func(s *keySet, _ *memberlist.Config) { s.onlyJoins = true },
+		"no periodic push/pulls": func(_ *keySet, c *memberlist.Config) { c.PushPullInterval = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSets(t, "a b", func(t *testing.T, c *setCluster) {
+				c.split("b")
+				time.Sleep(2 * time.Minute)
+				c.writeEverywhere()
+				c.pad(500_000)
+				c.limitLines("a b", 256*memberlisttest.Kbit)
+				c.Heal()
+				time.Sleep(30 * time.Second)
+				c.limitLines("a b", 0)
+				c.WantComplete(time.Minute)
+				if !holdsWithin(time.Minute, c.hasConverged) {
+					t.Error("the partition has healed without the data: the members list each other, but lack each other's writes")
+				}
+			}, program)
+		})
+	}
+}
+
+// The seed has left, so only the pings to failed members can end the partition.
+func TestCutOffMemberIsFoundAmongManyFailed(t *testing.T) {
+	longtest.Require(t)
+	withSets(t, "a b c d", func(t *testing.T, c *setCluster) {
+		_ = c.Nodes["a"].Leave(5 * time.Second)
+		c.Stop("a")
+		for batch := range 20 {
+			c.runJobs(batch)
+		}
+		time.Sleep(15 * time.Minute)
+		c.split("d")
+		time.Sleep(10 * time.Minute)
+		c.Heal()
+		if !holdsWithin(30*time.Second, c.IsComplete) {
+			t.Error("the cluster stays split after the partition: members that failed long ago crowd out the one that is back")
+		}
+	})
+}
+
+// runJobs lets six members join b, and end without Leave.
+func (c *setCluster) runJobs(batch int) {
+	var jobs []string
+	for i := range 6 {
+		jobs = append(jobs, fmt.Sprintf("job%d-%d", batch, i))
+		c.Join(c.create(jobs[i]), "b")
+	}
+	time.Sleep(3 * time.Second)
+	for _, job := range jobs {
+		c.Stop(job)
+	}
+	time.Sleep(20 * time.Second)
+}
+
+// The member can open streams, but nothing reaches its address. So it is accused
+// again and again, and each time that looks like an outage.
+func TestUnreachableMemberCausesFewCopies(t *testing.T) {
+	withSets(t, "a b c", func(t *testing.T, c *setCluster) {
+		healthy := c.copiesDuring(5 * time.Minute)
+		_ = c.Nodes["c"].Leave(5 * time.Second)
+		c.Stop("c")
+		c.dropDials("a b", "deaf")
+		for _, from := range []string{"a", "b"} {
+			c.Link(from, "deaf").Set(memberlisttest.Conditions{NoUDP: true})
+		}
+		c.discover(c.create("deaf"), "a")
+		got := c.copiesDuring(5 * time.Minute)
+		if got > 2*healthy {
+			t.Errorf("one unreachable member makes the cluster copy its state %d times instead of %d", got, healthy)
+		}
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -121,4 +122,75 @@ func TestPartitionOverTCPHeals(t *testing.T) {
 			}
 		})
 	}
+}
+
+// oneWriter sends one packet at a time. A packet to the lost host occupies it until
+// a timeout, and all others wait.
+type oneWriter struct {
+	memberlist.Transport
+	*lostHost
+	hasQueue bool // otherwise the caller waits, too
+	turn     chan struct{}
+}
+
+// lostHost counts the packets to an address, once that is set.
+type lostHost struct {
+	addr    atomic.Value
+	packets atomic.Int64
+}
+
+func (w oneWriter) WriteTo(b []byte, addr string) (time.Time, error) {
+	if w.hasQueue {
+		go w.write(slices.Clone(b), addr)
+		return time.Now(), nil
+	}
+	return w.write(b, addr)
+}
+
+func (w oneWriter) write(b []byte, addr string) (time.Time, error) {
+	w.turn <- struct{}{}
+	defer func() { <-w.turn }()
+	if w.addr.Load() == addr {
+		w.packets.Add(1)
+		time.Sleep(5 * time.Second)
+		return time.Now(), os.ErrDeadlineExceeded
+	}
+	return w.Transport.WriteTo(b, addr)
+}
+
+// The members are so far apart that a new connection hardly fits into ProbeTimeout.
+// That is no reason to send packets to a host that may be lost.
+func TestLostHostBlocksTCPTransportBriefly(t *testing.T) {
+	for name, test := range map[string]struct {
+		hasQueue bool
+		most     int // packets, in the mean
+	}{"one queue": {true, 13}, "one lock": {false, 8}} {
+		t.Run(name, func(t *testing.T) {
+			runs, packets := 0, 0
+			longtest.ForEachSeed(t, longtest.Pick(5, 20), func(t *testing.T, _ uint64) {
+				runs++
+				packets += packetsToLostHost(t, test.hasQueue)
+			})
+			if packets > runs*test.most {
+				t.Errorf("a lost host gets %d packets in the mean, want at most %d: each blocks all gossip of its sender for 5 s", packets/runs, test.most)
+			}
+		})
+	}
+}
+
+func packetsToLostHost(t *testing.T, hasQueue bool) int {
+	const roundTrip = 150 * time.Millisecond
+	var lost lostHost
+	withSets(t, "", func(t *testing.T, c *setCluster) {
+		c.SetAll(memberlisttest.Conditions{Latency: roundTrip / 2})
+		c.options = append(c.options, func(_ *keySet, conf *memberlist.Config) {
+			overTCP := tcpPackets{conf.Transport, t.Context().Done(), roundTrip, new(atomic.Bool)}
+			conf.Transport = oneWriter{overTCP, &lost, hasQueue, make(chan struct{}, 1)}
+		})
+		c.form("a b c d e")
+		lost.addr.Store(c.Addr("e"))
+		c.lose("e")
+		time.Sleep(time.Minute)
+	})
+	return int(lost.packets.Load())
 }
