@@ -50,5 +50,5 @@ func (s *Syncer) DelayMessages() (release func()) { return s.gate.beginJoin() }
 // Alone records that this node has left, or has lost all other members.
 func (s *Syncer) Alone() {
 	s.gate.setNewcomer(true)
-	s.addTimeouts(-maxTimeouts, 0) // no push/pull would end the problem
+	s.addTimeouts(-maxTimeouts, "") // no push/pull would end the problem
 }

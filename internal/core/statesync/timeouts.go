@@ -9,11 +9,15 @@ import (
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 	"github.com/memberlist/memberlist/internal/core/stream"
 	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // maxTimeouts is the score at which the problem begins. A stalled member or an
 // outage causes one or two timeouts.
 const maxTimeouts = 3
+
+const timeoutText = "Push/pulls keep timing out, most recently with %s, so lost broadcasts are repaired late or never. " +
+	"Within Config.TCPTimeout (%v), both members must call Delegate.LocalState and send the result, which has %d bytes on this node."
 
 // timeouts has a score that rises with each timeout, and falls with each success.
 // The problem ends only at 0, so it does not flap if a few push/pulls succeed.
@@ -27,15 +31,14 @@ type timeouts struct {
 func (s *Syncer) noteTimeout(with swim.Peer, o *outbound, err error) {
 	switch {
 	case err == nil:
-		s.addTimeouts(-1, 0)
+		s.addTimeouts(-1, "")
 	case stream.IsTimeout(err) && o.took > 0 && s.isMember(with.Name):
-		s.addTimeouts(1, len(o.user))
+		s.addTimeouts(1, fmt.Sprintf(timeoutText, logging.Name(with.Name), s.Timeout, len(o.user)))
 	}
 }
 
-// addTimeouts changes the score, and begins or ends the problem. size is that of
-// the application's state.
-func (s *Syncer) addTimeouts(n, size int) {
+// addTimeouts changes the score, and begins or ends the problem with that text.
+func (s *Syncer) addTimeouts(n int, text string) {
 	t := &s.timeouts
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -44,10 +47,7 @@ func (s *Syncer) addTimeouts(n, size int) {
 	case 0:
 		s.Problems.Clear(diagnose.PushPullTimeout, "")
 	case maxTimeouts:
-		s.Problems.Set(diagnose.PushPullTimeout, "", fmt.Sprintf(
-			"Push/pulls keep timing out, so lost broadcasts are repaired late or never. "+
-				"Within Config.TCPTimeout (%v), both members must call Delegate.LocalState and send the result, which has %d bytes on this node.",
-			s.Timeout, size))
+		s.Problems.Set(diagnose.PushPullTimeout, "", text)
 	}
 }
 

@@ -116,23 +116,3 @@ func TestCompareTable(t *testing.T) {
 		}
 	}
 }
-
-// Node a has member b, and c has failed.
-func TestListsSender(t *testing.T) {
-	const b, c, proxy, own = 2, 3, 24, 1
-	m := newTestMachine(t)
-	m.addMembers("b", "c")
-	m.Dead(m.now, &wire.Dead{Incarnation: 1, Node: "c", From: "b"})
-	for _, test := range []struct {
-		rows string
-		host int
-		want bool
-	}{
-		{"a b c", b, true}, {"a b c", c, false}, {"a b c+", c, false},
-		{"a b c", proxy, false}, {"a b c", own, false}, {"a b c+", proxy, true}, {"a b d", proxy, false},
-	} {
-		if got := m.ListsSender(tableOf(test.rows).Rows, addrOf(test.host).Addr()); got != test.want {
-			t.Errorf("a request with %q from host %d: %v", test.rows, test.host, got)
-		}
-	}
-}

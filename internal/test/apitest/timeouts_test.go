@@ -54,7 +54,9 @@ func TestArrivedStateIsMerged(t *testing.T) {
 		meanwhile func(*virtualCluster)
 		want      int64
 	}{
-		"the sender stays": {func(*virtualCluster) {}, 1},
+		"the sender stays":    {func(*virtualCluster) {}, 1},
+		"the stream is reset": {func(s *virtualCluster) { s.Break("a", "b") }, 1},
+		"the sender crashes":  {func(s *virtualCluster) { s.Crash("b") }, 0},
 		"the sender is replaced": {func(s *virtualCluster) {
 			s.create("d", lan).Join([]string{s.Addr("c")})
 			s.Nodes["b"].Leave(time.Second)
@@ -68,6 +70,7 @@ func TestArrivedStateIsMerged(t *testing.T) {
 				time.Sleep(time.Minute)
 				<-a.asked // b's request has arrived
 				a.merged.Store(0)
+				time.Sleep(100 * time.Millisecond)
 				c.meanwhile(s)
 				if time.Sleep(5 * time.Second); a.merged.Load() != c.want {
 					t.Errorf("a has merged %d states, want %d", a.merged.Load(), c.want)
