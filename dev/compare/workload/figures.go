@@ -39,6 +39,7 @@ type Figures struct {
 	// or without writes in each second.
 	Packets, Bytes float64
 	StateCalls     int // of LocalState, except at members that leave
+	Busiest        int // those of them at the member with the most in each run
 
 	Leaves    int
 	LeaveTime time.Duration // the longest
@@ -100,11 +101,21 @@ func (c *cluster) addTo(f *Figures) {
 		}
 	}
 	f.Damaged += int(c.damaged.Load())
-	f.StateCalls += int(c.stateCalls.Load())
+	c.addStateCalls(f)
 	c.addTraffic(f)
 	if c.Situation.Outage > 0 {
 		c.addOutage(f, survivors)
 	}
+}
+
+func (c *cluster) addStateCalls(f *Figures) {
+	most := 0
+	for _, m := range c.members {
+		calls := int(m.stateCalls.Load())
+		f.StateCalls += calls
+		most = max(most, calls)
+	}
+	f.Busiest += most
 }
 
 func (c *cluster) addOutage(f *Figures, survivors []*member) {
@@ -125,7 +136,7 @@ func (c *cluster) addTraffic(f *Figures) {
 	if units == 0 {
 		units = time.Since(c.since).Seconds()
 	}
-	units *= float64(c.Members * max(c.Situation.runs, 1))
+	units *= float64(c.Members * c.Situation.Runs())
 	f.Packets += float64(c.packets.Load()) / units
 	f.Bytes += float64(c.bytes.Load()) / units
 }

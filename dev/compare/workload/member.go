@@ -62,6 +62,7 @@ type member struct {
 	silent      atomic.Bool // it makes no writes
 	leaving     atomic.Bool // Leave has been called
 	leaveTime   time.Duration
+	stateCalls  atomic.Int64  // calls of LocalState since resetTotals, and before Leave
 	leaveStates atomic.Int64  // calls of LocalState during Leave
 	warned      atomic.Bool   // it has logged that writes may be lost
 	complained  atomic.Bool   // require has failed
@@ -122,7 +123,7 @@ func (m *member) LocalState(join bool) []byte {
 	if m.leaving.Load() {
 		m.leaveStates.Add(1)
 	} else {
-		m.cluster.stateCalls.Add(1)
+		m.stateCalls.Add(1)
 	}
 	return m.state()
 }

@@ -28,7 +28,7 @@ type Cell struct {
 // network and the choices of this library, but not those of the reference, nor
 // the order of goroutines.
 func (cell Cell) Play(t *testing.T, library harness.Kind, seed uint64) (f Figures) {
-	for run := range uint64(max(cell.Situation.runs, 1)) {
+	for run := range uint64(cell.Situation.Runs()) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &cluster{Cell: cell, t: t, library: library, random: rand.New(rand.NewPCG(seed, run))}
 			defer c.close()
