@@ -117,6 +117,7 @@ func (f *fleet) successor(slot int) *process {
 	if f.plan.newAddress {
 		p.host += fmt.Sprint("-", f.launched)
 	}
+	p.isReplacement = true
 	p.isExpected = p.name == before.name && p.host == before.host && before.exited.Load() != leave
 	return p
 }

@@ -28,14 +28,14 @@ type history struct {
 
 // play runs a script for a plan in virtual time, and adds the outcome to a
 // summary. The test fails if the history breaks a promise.
-func play(t *testing.T, p plan, script func(*history), all *summary) {
+func play(t *testing.T, seed uint64, p plan, script func(*history), all *summary) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &history{t: t, plan: p, claims: new(claims)}
 		h.fleet = newFleet(t, p, h.endSender)
 		h.checker = newChecker(h.fleet)
 		script(h)
 		o := h.checker.finish()
-		all.add(o)
+		all.add(seed, o)
 		for _, fault := range o.faults {
 			t.Error(fault)
 		}

@@ -23,6 +23,9 @@ func (p plan) String() string {
 		p.program, p.company, p.seeding, p.naming, p.network, p.firstStart, p.schedule)
 }
 
+// copyTime returns about how long one copy of the bulk takes on an idle link.
+func (p plan) copyTime() time.Duration { return p.Encoding + p.Link.transferTime(p.bytes) }
+
 // program is what the members run. The fields of plans that have a String method
 // are exported, because fmt calls it only then.
 type program struct {

@@ -20,7 +20,9 @@ type process struct {
 	addr       string
 	seeds      []string // the hosts, if they are fixed
 	started    time.Time
-	isExpected bool // its predecessor had this name and address, and has not left
+
+	isReplacement bool // it has a predecessor in its slot
+	isExpected    bool // its predecessor had this name and address, and has not left
 
 	list      atomic.Pointer[memberlist.Memberlist]
 	cancel    context.CancelFunc

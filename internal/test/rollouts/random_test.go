@@ -18,7 +18,7 @@ var (
 // others, and logs their summary.
 func playSeeds(t *testing.T, n int, planOf func(seed uint64) plan, script func(*history)) *summary {
 	all := newSummary()
-	playSeed := func(t *testing.T, seed uint64) { play(t, planOf(seed), script, all) }
+	playSeed := func(t *testing.T, seed uint64) { play(t, seed, planOf(seed), script, all) }
 	n = cmp.Or(*numHistories, n)
 	if *firstHistory == 0 {
 		longtest.ForEachSeed(t, n, playSeed)
@@ -47,7 +47,7 @@ func TestRandomRollouts(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			planOf := func(seed uint64) plan { return drawPlan(seed, test.store, test.strict) }
-			playSeeds(t, test.histories, planOf, (*history).deployAndChange)
+			playSeeds(t, test.histories, planOf, (*history).deployAndChange).checkShares(t)
 		})
 	}
 }

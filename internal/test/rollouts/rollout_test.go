@@ -107,7 +107,7 @@ func (h *history) endSender(p *process) {
 	if h.plan.senderExit == "" || !h.claims.claimSender(p, h.fleet.serving()) {
 		return
 	}
-	transfer := min(h.plan.Encoding+h.plan.Link.transferTime(h.plan.bytes), 5*time.Second)
+	transfer := min(h.plan.copyTime(), 5*time.Second)
 	go func() {
 		defer h.claims.repaired()
 		time.Sleep(upTo(h.fleet.rand, transfer))

@@ -13,20 +13,25 @@ type summary struct {
 	histories  int
 	faults     map[invariant]int
 	exceptions map[exception]int
-	costs      map[change]cost // of the histories in which no exception has applied
+	seeds      map[exception][]uint64 // of those histories
+	costs      map[change]cost        // of the histories in which no exception has applied
 }
 
 func newSummary() *summary {
-	return &summary{faults: make(map[invariant]int), exceptions: make(map[exception]int), costs: make(map[change]cost)}
+	return &summary{
+		faults: make(map[invariant]int), costs: make(map[change]cost),
+		exceptions: make(map[exception]int), seeds: make(map[exception][]uint64),
+	}
 }
 
-func (s *summary) add(o outcome) {
+func (s *summary) add(seed uint64, o outcome) {
 	s.histories++
 	for broken := range o.faults {
 		s.faults[broken]++
 	}
 	if o.exception != none {
 		s.exceptions[o.exception]++
+		s.seeds[o.exception] = append(s.seeds[o.exception], seed)
 		return
 	}
 	for change, c := range o.costs {
