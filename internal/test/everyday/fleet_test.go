@@ -147,6 +147,13 @@ func (f *fleet) crash(p *pod) {
 	f.crashed.Go(func() { _ = p.Close() }) // it reaches nobody
 }
 
+// hasCrashed reports whether a pod that was in trouble does not run any more.
+func (f *fleet) hasCrashed(name string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.inTrouble[name] && !slices.ContainsFunc(f.pods, func(p *pod) bool { return p.name == name })
+}
+
 func (f *fleet) remove(p *pod) {
 	p.exit()
 	f.mu.Lock()

@@ -79,6 +79,14 @@ func (c *counter) open(f *fleet, p *pod) handler {
 		i := f.rand.IntN(customers)
 		owner, _ := c.ranOn[shards.Index(customer(i))].Load().(string)
 		needs(owner)
+		// The request may go to the shard's next owner. docs/cluster/messages.md lets it
+		// fail if that "left, failed or restarted during the call".
+		next, _ := shards.Owner(customer(i))
+		defer func() {
+			if f.hasCrashed(next.Name) {
+				needs(next.Name)
+			}
+		}()
 		if c.reads {
 			_, err := get.Call(ctx, shards, customer(i), struct{}{})
 			return err

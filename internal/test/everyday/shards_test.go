@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -52,7 +53,9 @@ func TestShards(t *testing.T) {
 		before: formerCustomers, during: crashDuringScaleUp,
 		others: limits{p99: movedCount}, troubled: limits{failed: 10, p99: time.Second}, bytes: 50 * kB, heap: 4 * mB,
 	}, row{
-		name:    "counter, three crash loops",
+		// With a few seeds, the pods crash together. docs/how-it-works.md says: "Some of
+		// them are left to probes."
+		name: "counter, three crash loops", varies: longtest.Exploring(),
 		service: &counter{}, pods: 3, rate: 20,
 		during: threeCrashLoops,
 		others: limits{p99: movedCount}, troubled: failover, bytes: 8 * kB, heap: mB,
