@@ -28,6 +28,9 @@ var rules = []struct {
 	{"damage", result.sendsDamaged, "a message was sent after Finished had changed it"},
 	{"catch-up", result.staysIncomplete, "a member lacks a write 3 s after its join or stall"},
 	{"repair", result.repairsLate, "a member lacks a write for too long after an outage"},
+	{"convergence", result.neverRepairs, "a member still lacks a write a minute after an outage"},
+	{"repair-calls", result.repairsTooOften, "an outage causes more calls of LocalState than a reconnect and a repair need"},
+	{"repair-spread", result.repairsAtOneMember, "the repairs after an outage meet at one member, which must send its state many times at once"},
 	{"replay", result.replays, "a broadcast has arrived so late that it did harm"},
 	{"leave-limit", result.leavesLate, "Leave takes longer than its last broadcasts and a handover need"},
 	{"silent-loss", result.losesInSilence, "Leave has lost writes without a warning"},
@@ -58,13 +61,15 @@ func (r result) idlesLouder() bool {
 	return r.isIdle() && (r.ours.Packets > 2*r.reference.Packets || r.ours.Bytes > 2*r.reference.Bytes)
 }
 
+// exchange is the calls of LocalState in a push/pull: one on each side.
+const exchange = 2
+
 func (r result) asksMore() bool {
-	const exchange = 2 // one call on each side
 	limit := r.reference.StateCalls + exchange*(r.ours.Starts+r.ours.Stalls+r.ours.Handovers)
 	if r.Kind.Has(w.LacksState) { // each member may be asked, and find that it has none
 		limit += r.Members * r.ours.Handovers
 	}
-	if r.Situation.Outage > 0 { // the reference does not reconnect, which saves its push/pulls
+	if r.Situation.Outage > 0 { // the reference does not reconnect, so repairsTooOften judges a split
 		return !r.maySplit() && r.ours.StateCalls > 2*limit
 	}
 	if r.Situation.Periodic { // their number is random
@@ -103,14 +108,41 @@ func (r result) staysIncomplete() bool {
 	return r.gossipReachesAll() && !r.Kind.Has(w.HoldsBack|w.LacksState|w.MergesOnJoin) && r.ours.Incomplete > 0
 }
 
+// repairTime is ample for the delay of a repair among nine members, and for gossip.
+const repairTime = 5 * time.Second
+
 // repairsLate leaves an outage to the next periodic push/pull if it is too short to
 // be noticed, or follows another one.
 func (r result) repairsLate() bool {
-	limit := 5 * time.Second
+	limit := repairTime
 	if r.Situation.Outage < 1500*time.Millisecond || r.Situation.Fault.Repeats {
 		limit += harness.LANTimers().PushPullInterval
 	}
 	return r.Kind.Name == w.Forwarding.Name && r.ours.Repair() > limit
+}
+
+// neverRepairs judges each run, whereas repairsLate judges their median.
+func (r result) neverRepairs() bool {
+	return r.Kind.Name == w.Forwarding.Name && r.Situation.Outage > 0 && r.ours.Delivered < r.ours.Due
+}
+
+// repairsTooOften allows each member its periodic push/pulls, and four more for
+// each outage: for a reconnect, the series that follows it, and the repair.
+func (r result) repairsTooOften() bool {
+	pushPulls := 4.0
+	if r.Situation.Fault.Repeats {
+		pushPulls *= (w.FlapPhases + 1) / 2
+	}
+	if r.Situation.Periodic {
+		pushPulls += float64(r.Situation.Outage+w.ObserveTime) / float64(harness.LANTimers().PushPullInterval)
+	}
+	return r.maySplit() && float64(r.ours.StateCalls) > pushPulls*float64(exchange*r.Members*r.Situation.Runs())
+}
+
+// repairsAtOneMember limits the mean of the runs. Among 40 members, the busiest
+// has about 6 calls, but 14 if each prefers its accuser for the repair.
+func (r result) repairsAtOneMember() bool {
+	return r.Situation.Name == w.RackReturns.Name && r.ours.Busiest > 9*r.Situation.Runs()
 }
 
 // maySplit reports whether running members may declare each other dead.

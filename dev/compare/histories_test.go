@@ -32,6 +32,9 @@ var (
 // A history is worse if for some pair that takes over 20 s longer than in the
 // slowest of three runs of the reference. Without a label, splits that
 // docs/protocol.md demands do not count.
+//
+// With fixed seeds, no history may be worse in most of its runs. With fresh ones a
+// few may, if their members agree in the end: see allowanceOf.
 func TestHistories(t *testing.T) { testHistories(t, overUDP, 0) }
 
 func TestHistoriesWithHostTimeout(t *testing.T) { testHistories(t, overUDP, time.Second) }
@@ -65,7 +68,7 @@ func testHistories(t *testing.T, kind historyKind, hostTimeout time.Duration) {
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the reference leaves much garbage
 	count := cmp.Or(*histories, kind.count())
-	numWorse, numWorseLists := 0, 0
+	numWorse, numWorseLists, tally := 0, 0, longtest.Tally{}
 	for _, seed := range historySeeds(t, count) {
 		h := kind.random(seed)
 		t.Run(fmt.Sprint(h.Seed), func(t *testing.T) {
@@ -79,10 +82,13 @@ func testHistories(t *testing.T, kind historyKind, hostTimeout time.Duration) {
 				if *control || *once {
 					t.Skipf("worse than the reference:\n%v", worse)
 				}
-				repeat(t, h, hostTimeout, worse, kind.credit)
+				if usual, run := repeat(t, h, hostTimeout, worse, kind.credit); usual != nil {
+					judgeWorse(t, h, usual, run, tally)
+				}
 			}
 		})
 	}
+	tally.Check(t, count)
 	t.Logf("of %d histories, %d were worse in their first run, %d of them in their member lists", count, numWorse, numWorseLists)
 	if count >= 1000 && numWorse > count*kind.maxWorse/100 { // in a smaller sample, this happens by chance
 		t.Errorf("that is more than %d %%", kind.maxWorse)
@@ -113,13 +119,14 @@ func worseThanReference(t *testing.T, h *history.History, hostTimeout time.Durat
 	return worse
 }
 
-// repeat fails if a history that was worse once is worse in most runs.
+// repeat returns the errors and the number of the last run if a history that was
+// worse once is worse in most runs, and otherwise nil.
 //
 // It is played until its worse runs are behind, or ahead by failingLead. As in
 // the gambler's ruin, a history that is worse in two fifths of its runs fails in one
 // of 10,000 tests, and one that is worse in nine tenths in 89 %. That is for a
 // credit of 1. With 3, it must be worse in over three quarters of its runs.
-func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse history.Errors, credit int) {
+func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse history.Errors, credit int) (_ history.Errors, run int) {
 	const failingLead = 20
 	lead, runs, numWorse := 1, 1, 1
 	for ; lead >= 0 && lead < failingLead; runs++ {
@@ -130,7 +137,39 @@ func repeat(t *testing.T, h *history.History, hostTimeout time.Duration, worse h
 		}
 	}
 	t.Logf("worse than the reference in %d of %d runs:\n%v", numWorse, runs, worse)
-	if lead == failingLead {
-		t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours -log-run %d", h, path.Dir(t.Name()), h.Seed, runs-1)
+	if lead < failingLead {
+		return nil, 0
 	}
+	return worse, runs - 1
+}
+
+// judgeWorse counts a history that is worse in most runs, or fails the test.
+func judgeWorse(t *testing.T, h *history.History, worse history.Errors, run int, tally longtest.Tally) {
+	if allowance, ok := allowanceOf(h, worse); ok && longtest.Exploring() {
+		tally.Add(allowance, h.Seed)
+		return
+	}
+	t.Errorf("%vlogs: go test -run '%s$' -v -histories 1 -first %d -log ours -log-run %d", h, path.Dir(t.Name()), h.Seed, run)
+}
+
+var (
+	worseHistory   = longtest.Allowance{Reason: "worse than the reference", Percent: 0.3}
+	restartInPause = longtest.Allowance{Reason: "A member that has left has not failed, so nobody looks for its next process.", Percent: 0.05}
+)
+
+// allowanceOf returns what lets a history with a fresh seed be worse. Lists that stay
+// wrong break the guarantee "Members agree", which only restartInPause limits.
+func allowanceOf(h *history.History, worse history.Errors) (_ longtest.Allowance, ok bool) {
+	lasting := worse.Lasting()
+	if len(lasting) == 0 {
+		return worseHistory, true
+	}
+	for pair := range lasting {
+		isMissed := pair.Subject.End == history.Never
+		hasRestarted := h.RestartsInPause(pair.Observer) || h.RestartsInPause(pair.Subject)
+		if h.Label || !isMissed || !hasRestarted {
+			return longtest.Allowance{}, false
+		}
+	}
+	return restartInPause, true
 }

@@ -89,6 +89,17 @@ type Outage struct {
 	Pause      bool // their processes are stopped, and their traffic is held back; see memnet.Network.Pause
 }
 
+// RestartsInPause reports whether the predecessor of p leaves, and p starts, while
+// another host is paused.
+func (h *History) RestartsInPause(p *Process) bool {
+	return slices.ContainsFunc(h.Outages, func(o Outage) bool {
+		leavesBefore := func(old *Process) bool {
+			return old.Name == p.Name && old.Host == p.Host && old.Ending == Leaves && o.Start <= old.End && old.End <= p.Start
+		}
+		return o.Pause && !slices.Contains(o.Hosts, p.Host) && p.Start < o.End && slices.ContainsFunc(h.Processes, leavesBefore)
+	})
+}
+
 // Defect is a permanent oddity of the network of one host.
 type Defect struct {
 	Kind       DefectKind // "" if there is none

@@ -9,8 +9,10 @@ import (
 
 const (
 	outageRate = 3 // writes per second; the writes of each side fit into maxNews
-	// observeTime is how long the members run after an outage.
-	observeTime = time.Minute
+	// ObserveTime is how long the members run after an outage.
+	ObserveTime = time.Minute
+	// FlapPhases is the number of outages of Flapping, plus the pauses between them.
+	FlapPhases = 7
 )
 
 // A Fault is a way in which the network fails. Most concern the last member.
@@ -45,9 +47,21 @@ func (f Fault) For(length time.Duration) Situation {
 		c.outage.ended = time.Now()
 		time.Sleep(2 * CatchUpTime)
 		stop()
-		time.Sleep(observeTime - time.Since(c.outage.ended))
+		time.Sleep(ObserveTime - time.Since(c.outage.ended))
 	}
 	return s
+}
+
+// RackReturns cuts three members off for so long that they suspect many others. Its
+// figures cover only the seconds after their return, in which the repairs are due.
+var RackReturns = Situation{Name: "rack-returns", Lossy: true, Outage: 6 * time.Second, runs: 10, play: returnRack}
+
+func returnRack(c *cluster) {
+	heal := c.separate(c.members[c.Members-3:]...)
+	time.Sleep(c.Situation.Outage)
+	heal()
+	c.resetTotals()
+	time.Sleep(2 * CatchUpTime)
 }
 
 // An outage is the time of a fault. It is zero if there was none.
@@ -60,7 +74,7 @@ func (o outage) affects(w *write) bool {
 }
 
 // repairTime returns the time from the end of the outage until the members had each
-// write that it affects, or observeTime. It needs cluster.mu.
+// write that it affects, or ObserveTime. It needs cluster.mu.
 func (c *cluster) repairTime(members []*member) (longest time.Duration) {
 	for number, w := range c.writes {
 		if !c.outage.affects(w) {
@@ -69,7 +83,7 @@ func (c *cluster) repairTime(members []*member) (longest time.Duration) {
 		for _, m := range members {
 			at := m.arrival(number).at
 			if at.IsZero() {
-				return observeTime
+				return ObserveTime
 			}
 			longest = max(longest, min(at.Sub(c.outage.ended), at.Sub(w.at)))
 		}
@@ -125,12 +139,11 @@ func cutOneWay(direction func(last, other string) (from, to string)) func(*clust
 
 // flap unplugs a member four times.
 func flap(c *cluster, length time.Duration) {
-	const phases = 7
-	for phase := range phases {
+	for phase := range FlapPhases {
 		if phase%2 == 0 {
-			unplug(c, length/phases)
+			unplug(c, length/FlapPhases)
 		} else {
-			time.Sleep(length / phases)
+			time.Sleep(length / FlapPhases)
 		}
 	}
 }

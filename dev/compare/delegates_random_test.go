@@ -1,0 +1,108 @@
+package compare
+
+// This file plays random cells, and says which broken rules a fresh seed may have.
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist/dev/compare/harness"
+	w "github.com/memberlist/memberlist/dev/compare/workload"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
+)
+
+// TestRandomDelegates draws the sizes and times of kinds, so that a threshold
+// cannot hide between the cells of the table. Fixed seeds are judged like the table.
+// Of fresh ones, a few may meet a documented limit, or lose a comparison.
+func TestRandomDelegates(t *testing.T) {
+	skipWithRaceDetector(t)
+	longtest.Require(t)
+	cells, tally := 4, longtest.Tally{}
+	if longtest.Exploring() {
+		cells = 200
+	}
+	longtest.ForEachSeed(t, cells, func(t *testing.T, seed uint64) {
+		r := play(t, w.RandomCell(seed), seed)
+		if !longtest.Exploring() {
+			judge(t, r, r.hasException)
+			return
+		}
+		judge(t, r, func(rule string) bool {
+			allowance, ok := r.allowanceFor(rule)
+			if ok {
+				tally.Add(allowance, seed)
+			}
+			return ok
+		})
+	})
+	tally.Check(t, cells)
+}
+
+// comparisons are the rules that compare times or deliveries with the reference.
+var comparisons = []string{"deliveries", "latency", "status", "leave-time"}
+
+var worseCell = longtest.Allowance{Reason: "worse than the reference", Percent: 0.3}
+
+// limits are the limits of the manual that random cells meet. Each excuses one
+// rule in one situation.
+var limits = []struct {
+	rule        string
+	applies     func(result) bool
+	percent     float64 // of all random cells
+	page, quote string
+}{
+	{"deliveries", result.losesInBriefOutage, 1, "migration.md", losesInShortOutage},
+	{"deliveries", result.losesWhileDead, 0.3, "migration.md",
+		"A member that is listed as dead gets none of your broadcasts, so a program without state loses them."},
+	{"repair", result.awaitsHoldDown, 0.5, "guarantees.md",
+		"A member that could send but not receive first waits until its link has worked for about as long as it had failed, at most 30 seconds."},
+	{"repair", result.awaitsPeriodic, 0.2, "guarantees.md",
+		"if nobody has noticed the outage, which may happen if it is shorter than 1.5 s, or in a partition of a few seconds"},
+	{"repair", result.awaitsReconnect, 0.2, "guarantees.md",
+		"does an additional push/pull within seconds after it is back"},
+}
+
+func TestManualNamesLimits(t *testing.T) {
+	for _, l := range limits {
+		textfile.WantQuote(t, "../../docs/"+l.page, l.quote)
+	}
+	textfile.WantQuote(t, "../../docs/protocol.md", restartInPause.Reason)
+}
+
+// allowanceFor returns what lets a cell with a fresh seed break a rule.
+func (r result) allowanceFor(rule string) (_ longtest.Allowance, ok bool) {
+	for _, l := range limits {
+		if l.rule == rule && l.applies(r) {
+			return longtest.Allowance{Reason: l.quote, Percent: l.percent}, true
+		}
+	}
+	return worseCell, slices.Contains(comparisons, rule)
+}
+
+func (r result) hasFault(f w.Fault) bool { return r.Situation.Fault.Name == f.Name }
+
+func (r result) losesInBriefOutage() bool {
+	length := r.Situation.Outage
+	if r.hasFault(w.Flapping) {
+		length /= w.FlapPhases
+	}
+	return r.Kind.Has(w.LacksState) && 0 < length && length < time.Second
+}
+
+// losesWhileDead needs a member that is declared dead, but still receives.
+func (r result) losesWhileDead() bool {
+	return r.Kind.Has(w.LacksState) && r.hasFault(w.Mute) && r.maySplit()
+}
+
+func (r result) awaitsHoldDown() bool {
+	return r.hasFault(w.Deaf) && r.ours.Repair() <= repairTime+min(r.Situation.Outage, 30*time.Second)
+}
+
+func (r result) awaitsPeriodic() bool {
+	return r.hasFault(w.Halves) && !r.maySplit() && r.ours.Repair() <= repairTime+harness.LANTimers().PushPullInterval
+}
+
+// awaitsReconnect allows for the search for failed members, which precedes the repair.
+func (r result) awaitsReconnect() bool { return r.maySplit() && r.ours.Repair() <= 2*repairTime }
