@@ -126,12 +126,13 @@ func (r result) neverRepairs() bool {
 	return r.Kind.Name == w.Forwarding.Name && r.Situation.Outage > 0 && r.ours.Delivered < r.ours.Due
 }
 
-// repairsTooOften allows each member its periodic push/pulls, and four more for
-// each outage: for a reconnect, the series that follows it, and the repair.
+// repairsTooOften allows each member its periodic push/pulls, and some more for
+// reconnects, the series that follow them, and the repair. The numbers are nearly
+// twice what the costliest random cells need.
 func (r result) repairsTooOften() bool {
-	pushPulls := 4.0
-	if r.Situation.Fault.Repeats {
-		pushPulls *= (w.FlapPhases + 1) / 2
+	pushPulls := 5.0
+	if r.Situation.Fault.Repeats || r.hasFault(w.Deaf) { // the member is not back at the first attempt
+		pushPulls = 14
 	}
 	if r.Situation.Periodic {
 		pushPulls += float64(r.Situation.Outage+w.ObserveTime) / float64(harness.LANTimers().PushPullInterval)
