@@ -33,8 +33,8 @@ func TestWritesSpreadAfterSecondOutage(t *testing.T) {
 			}
 		}, gossiping, rarePushPulls)
 	})
-	if most := mostByChance(runs, lateShare); late > most {
-		t.Errorf("members still lack writes %v after the second outage in %d of %d runs, want at most %d", limit, late, runs, most)
+	if usual := (longtest.Allowance{Percent: 100 * lateShare}); usual.IsExceeded(late, runs) {
+		t.Errorf("members still lack writes %v after the second outage in %d of %d runs, instead of %.2g %%", limit, late, runs, usual.Percent)
 	}
 }
 

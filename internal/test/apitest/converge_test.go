@@ -2,7 +2,6 @@ package apitest
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"testing"
 	"time"
@@ -63,8 +62,8 @@ func TestDataConvergesSoonAfterPartition(t *testing.T) {
 				}
 			})
 			t.Logf("%d of %d runs are late", late, runs)
-			if most := mostByChance(runs, d.lateShare); late > most {
-				t.Errorf("members still lack writes %v after the partition in %d of %d runs, want at most %d: %s", limit, late, runs, most, d.cause)
+			if usual := (longtest.Allowance{Percent: 100 * d.lateShare}); usual.IsExceeded(late, runs) {
+				t.Errorf("members still lack writes %v after the partition in %d of %d runs, instead of %.2g %%: %s", limit, late, runs, usual.Percent, d.cause)
 			}
 		})
 	}
@@ -82,16 +81,6 @@ func (d divergence) convergesWithin(t *testing.T, limit time.Duration) (ok bool)
 		ok = holdsWithin(limit, c.hasConverged)
 	}, append(d.options, rarePushPulls)...)
 	return ok
-}
-
-// mostByChance returns the 99.999th percentile of the binomial distribution.
-func mostByChance(trials int, p float64) (k int) {
-	term := math.Pow(1-p, float64(trials))
-	for sum := term; sum < 0.99999; sum += term {
-		term *= float64(trials-k) / float64(k+1) * p / (1 - p)
-		k++
-	}
-	return k
 }
 
 // pingWithinHalves lets each member hear mostly from its own half.
