@@ -232,3 +232,18 @@ func TestReliableMessageToABlockedReceiver(t *testing.T) {
 		})
 	}
 }
+
+// Package cluster gives a long message more time, but SendReliable has a documented
+// limit.
+func TestLongReliableMessageEndsInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRoute(t, false, memberlisttest.Conditions{Bandwidth: memberlisttest.Mbit})
+		to, limit := r.Nodes["b"].LocalNode(), nodetest.Conf(r.sender).TCPTimeout
+		for _, size := range []int{2 << 20, 100, 2 << 20} { // a first message, and one to a known receiver
+			begun := time.Now()
+			if err := r.send(to, size); time.Since(begun) > limit+time.Second {
+				t.Errorf("SendReliable holds its caller for %v, although TCPTimeout is %v: %v", time.Since(begun), limit, err)
+			}
+		}
+	})
+}
