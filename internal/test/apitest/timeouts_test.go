@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -33,14 +34,11 @@ func (b *bulky) MergeRemoteState([]byte, bool) { b.merged.Add(1) }
 const bytesPerSecond = memberlisttest.Mbit / 8
 
 // startBulky starts a and b, each with a state whose copy takes so many seconds.
-// Only b begins push/pulls, and writes to the log.
-func (s *virtualCluster) startBulky(seconds int64) (a *bulky, log *nodetest.LogRecorder) {
+// Only b begins push/pulls, writes to the log, and has the tweaks.
+func (s *virtualCluster) startBulky(seconds int64, tweaks ...func(*memberlist.Config)) (a *bulky, log *nodetest.LogRecorder) {
 	a, b, log := &bulky{asked: make(chan struct{})}, new(bulky), new(nodetest.LogRecorder)
 	s.start("a", lan, uncompressed, func(c *memberlist.Config) { c.Delegate, c.PushPullInterval = a, 0 })
-	s.start("b", lan, uncompressed, func(c *memberlist.Config) {
-		c.Delegate = b
-		log.Install(c)
-	})
+	s.start("b", append(tweaks, lan, uncompressed, log.Install, func(c *memberlist.Config) { c.Delegate = b })...)
 	time.Sleep(10 * time.Second)
 	s.SetAll(memberlisttest.Conditions{Bandwidth: 8 * bytesPerSecond})
 	a.size.Store(seconds * bytesPerSecond)
@@ -57,6 +55,10 @@ func TestArrivedStateIsMerged(t *testing.T) {
 		"the sender stays":    {func(*virtualCluster) {}, 1},
 		"the stream is reset": {func(s *virtualCluster) { s.Break("a", "b") }, 1},
 		"the sender crashes":  {func(s *virtualCluster) { s.Crash("b") }, 0},
+		"the sender crashes just before the timeout": {func(s *virtualCluster) {
+			time.Sleep(2870 * time.Millisecond) // the request began 7.1 s ago
+			s.Crash("b")
+		}, 0},
 		"the sender is replaced": {func(s *virtualCluster) {
 			s.create("d", lan).Join([]string{s.Addr("c")})
 			s.Nodes["b"].Leave(time.Second)
@@ -78,6 +80,36 @@ func TestArrivedStateIsMerged(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A program without versions keeps the last value that it has heard from the owner.
+func TestBrokenPushPullBringsNoOldStateLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		var latest atomic.Value
+		var breaks atomic.Bool
+		keep := func(value []byte) { latest.Store(string(value)) }
+		replica := &nodetest.App{Msg: keep, MergeState: func(state []byte, _ bool) { keep(state) }, State: func(bool) []byte {
+			if breaks.Swap(false) {
+				s.Break("a", "b")
+			}
+			return nil
+		}}
+		owner := &nodetest.App{State: func(bool) []byte { return []byte("old") }}
+		a := s.start("a", lan, func(c *memberlist.Config) { c.Delegate, c.PushPullInterval = replica, 0 })
+		b := s.start("b", lan, func(c *memberlist.Config) { c.Delegate = owner })
+		time.Sleep(10 * time.Second)
+		for breaks.Store(true); breaks.Load(); {
+			time.Sleep(100 * time.Millisecond)
+		}
+		time.Sleep(100 * time.Millisecond) // for the retry
+		if err := b.SendReliable(a.LocalNode(), []byte("new")); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(12 * time.Second); latest.Load() != "new" { // before the next periodic push/pull
+			t.Error("the state of the broken push/pull has replaced a newer value")
+		}
+	})
 }
 
 func TestPushPullsThatTimeOutAreAProblem(t *testing.T) {
@@ -102,21 +134,42 @@ func TestPushPullsThatTimeOutAreAProblem(t *testing.T) {
 	}
 }
 
+// The problem would send the user to the state's size, which is fine here.
 func TestOtherFailuresAreNoPushPullTimeouts(t *testing.T) {
-	for name, fault := range map[string]func(*virtualCluster){
-		"the states just fit": func(*virtualCluster) {},
-		"a member hangs":      func(s *virtualCluster) { s.Pause("a") },
-		"a partition":         func(s *virtualCluster) { s.Partition([]string{"a"}) },
+	type pair struct {
+		*virtualCluster
+		a         *bulky
+		lostDials atomic.Int32 // of b
+	}
+	for name, fault := range map[string]func(*pair){
+		"the states just fit":      func(*pair) {},
+		"streams are reset":        func(p *pair) { p.SetAll(memberlisttest.Conditions{Latency: time.Millisecond, BreakAfter: 1000}) },
+		"a firewall drops streams": func(p *pair) { p.lostDials.Store(math.MaxInt32) },
+		"a member hangs in a push/pull": func(p *pair) {
+			<-p.a.asked
+			p.Pause("a")
+		},
+		"one response is too large": func(p *pair) {
+			usual := p.a.size.Swap(8 * bytesPerSecond)
+			<-p.a.asked
+			time.Sleep(time.Second)
+			p.a.size.Store(usual)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newVirtualCluster(t)
-				_, log := s.startBulky(4)
-				fault(s)
+				p := &pair{virtualCluster: newVirtualCluster(t)}
+				a, log := p.startBulky(4, func(c *memberlist.Config) {
+					c.Transport = lossyTransport{c.Transport.(*memberlisttest.Transport), &p.lostDials}
+				})
+				p.a = a
+				fault(p)
 				if time.Sleep(3 * time.Minute); strings.Contains(problemCourse(log), memberlist.CodePushPullTimeout) {
 					t.Errorf("the log has the problems %q", problemCourse(log))
 				}
-				s.Resume("a")
+				p.lostDials.Store(0)
+				p.Resume("a")
+				time.Sleep(time.Minute) // for a dial in progress
 			})
 		})
 	}
