@@ -153,6 +153,7 @@ func TestJoinThroughReferenceOnSlowLine(t *testing.T) {
 }
 
 func TestPartitionFromSlowReferenceHeals(t *testing.T) {
+	skipWithRaceDetector(t) // as a whole, because it judges the best of its runs
 	for name, test := range map[string]struct {
 		bandwidth       int64
 		encoding, limit time.Duration
