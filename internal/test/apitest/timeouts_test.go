@@ -149,6 +149,10 @@ func TestOtherFailuresAreNoPushPullTimeouts(t *testing.T) {
 			<-p.a.asked
 			p.Pause("a")
 		},
+		"a partition in a push/pull": func(p *pair) {
+			<-p.a.asked
+			p.Partition([]string{"a"})
+		},
 		"one response is too large": func(p *pair) {
 			usual := p.a.size.Swap(8 * bytesPerSecond)
 			<-p.a.asked
