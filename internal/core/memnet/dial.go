@@ -135,6 +135,13 @@ func (n *Node) sleep(d time.Duration, timeoutCh <-chan time.Time) error {
 // waits while the backlog is full.
 func (n *Node) addToBacklog(end *conn, timeoutCh <-chan time.Time) error {
 	server := end.node
+	server.backlogMu.RLock()
+	defer server.backlogMu.RUnlock()
+	select {
+	case <-server.done: // checked first: the select below chooses among its ready cases at random
+		return ErrRefused
+	default:
+	}
 	select {
 	case <-server.done:
 		return ErrRefused
@@ -143,12 +150,6 @@ func (n *Node) addToBacklog(end *conn, timeoutCh <-chan time.Time) error {
 	case <-timeoutCh:
 		return os.ErrDeadlineExceeded
 	case server.streams <- end:
-	}
-	select {
-	case <-server.done: // Shutdown may have closed the backlog before the stream was added
-		server.closeBacklog()
-		return ErrRefused
-	default:
 		return nil
 	}
 }
