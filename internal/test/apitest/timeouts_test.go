@@ -82,6 +82,23 @@ func TestArrivedStateIsMerged(t *testing.T) {
 	}
 }
 
+// The sender restarts and joins before its crash is known.
+func TestArrivedStateOfEarlierProcessIsNotMerged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		a, _ := s.startBulky(7)
+		<-a.asked // b's request has arrived
+		time.Sleep(100 * time.Millisecond)
+		a.size.Store(0) // for a quick join
+		s.Crash("b")
+		time.Sleep(200 * time.Millisecond)
+		s.start("b", lan)
+		if time.Sleep(5 * time.Second); a.merged.Load() > 0 {
+			t.Error("a has merged the state of b's earlier process")
+		}
+	})
+}
+
 // A program without versions keeps the last value that it has heard from the owner.
 func TestBrokenPushPullBringsNoOldStateLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
