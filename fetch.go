@@ -78,7 +78,6 @@ func fetchFrom(ctx context.Context, conf *Config, to Address) ([]*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
 	frame := wire.Frame{}
 	if len(keys) > 0 && conf.GossipVerifyOutgoing {
 		frame.Key = keys[0]

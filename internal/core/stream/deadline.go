@@ -7,6 +7,13 @@ import "time"
 // message.
 const deadlineSlack = time.Millisecond
 
+// isDeadline reports whether err is the timeout of a deadline. The type of err does
+// not show that: a transport may have its own, and a connection that breaks
+// earlier may report a timeout as well.
+func isDeadline(err error, at time.Time) bool {
+	return IsTimeout(err) && time.Until(at) < deadlineSlack
+}
+
 // deadline is the read or write deadline that a connection has.
 type deadline struct{ at time.Time }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
 	"time"
@@ -101,7 +100,6 @@ func overloaded(err error) bool {
 // series.
 func classify(err error) (layer, reason string) {
 	var invalid *wire.Error
-	var network net.Error
 	switch {
 	case errors.Is(err, ErrBacklog): // may be wrapped in a wire.Error
 		return "stream", "application busy"
@@ -117,7 +115,7 @@ func classify(err error) (layer, reason string) {
 		return "label", "not ours"
 	case errors.Is(err, errUnexpected):
 		return "stream", "unexpected message"
-	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &network) && network.Timeout():
+	case IsTimeout(err):
 		return "stream", "timeout"
 	default:
 		return "stream", "broken"
@@ -131,7 +129,7 @@ func ContextError(ctx context.Context, err error) error {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()
-	case limited && errors.Is(err, os.ErrDeadlineExceeded) && time.Until(deadline) < deadlineSlack:
+	case limited && isDeadline(err, deadline):
 		// The connection has the same deadline as ctx, and has timed out a
 		// moment before ctx.
 		return context.DeadlineExceeded

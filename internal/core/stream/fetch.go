@@ -13,8 +13,9 @@ import (
 // Fetch requests the member table of the node at the other end of a connection.
 // It sends no members itself. frame determines how the request is encrypted and
 // compressed; frame.Label is ignored. If verify is set and there are keys, a
-// response that is not encrypted is an error.
+// response that is not encrypted is an error. Fetch closes the connection.
 func Fetch(ctx context.Context, nc net.Conn, label string, frame wire.Frame, keys []*wire.Key, verify bool) ([]wire.Row, error) {
+	defer awaitClose(ctx, func() { closeStream(nc) })
 	stop := context.AfterFunc(ctx, func() { nc.SetDeadline(longAgo) }) // ends reads and writes
 	defer stop()
 	rows, err := fetch(nc, label, frame, keys, verify)

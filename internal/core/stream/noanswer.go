@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -44,7 +43,7 @@ func (e *keyError) Unwrap() error { return e.err }
 // causeOfNoAnswer returns "" if the error says all that is known.
 func causeOfNoAnswer(kind wire.Type, err error) string {
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	case IsTimeout(err):
 		return "the other side accepted the connection, but did not answer in time: it is stalled, or another service has the port"
 	case errors.Is(err, io.EOF), errors.As(err, new(*net.OpError)): // as a node of another cluster does
 		return "the other side closed the connection without an answer: do label, keys and transport match? Or is it too busy, or another service?"

@@ -57,7 +57,7 @@ func (s *Server) awaitsRequest(ctx context.Context, to swim.Peer, wait time.Dura
 	if err != nil {
 		return IsTimeout(err) // no evidence against the refusal
 	}
-	defer conn.Close()
+	defer awaitClose(ctx, func() { closeStream(conn) })
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(longAgo) })()
 	if !overTCP {
 		_, _ = conn.Write([]byte{byte(wire.TypeLabel)}) // Read meets the same error

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"os"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
@@ -214,7 +213,7 @@ func (c *served) isPortCheck(err error) bool {
 	if c.received == 1 {
 		return errors.Is(err, io.ErrUnexpectedEOF)
 	}
-	return c.received == 0 && !errors.Is(err, os.ErrDeadlineExceeded)
+	return c.received == 0 && !IsTimeout(err)
 }
 
 // readLabel reads and checks the label at the start of the stream.

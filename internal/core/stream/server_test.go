@@ -48,10 +48,12 @@ func TestDialIgnoresTimeout(t *testing.T) {
 		env.Join(z, m) // now m starts periodic push/pulls with z
 		time.Sleep(3 * Conf(m).PushPullInterval)
 		env.Eventually(Conf(m).TCPTimeout+time.Second, "the periodic push/pull ends", func() bool { return !Syncer(m).InProgress(swim.Routine) })
-		for range task.MaxAbandoned {
-			go m.SendReliable(z.LocalNode(), nil)
+		for range 2 { // stream.MaxSending is below task.MaxAbandoned
+			for range task.MaxAbandoned / 2 {
+				go m.SendReliable(z.LocalNode(), nil)
+			}
+			time.Sleep(Conf(m).TCPTimeout)
 		}
-		time.Sleep(Conf(m).TCPTimeout)
 		synctest.Wait()
 		begun = time.Now()
 		if err := m.SendReliable(z.LocalNode(), nil); !errors.Is(err, stream.ErrDialsHang) || time.Since(begun) != 0 {
@@ -91,8 +93,9 @@ func TestFullBacklogDelaysNoPing(t *testing.T) {
 		// All slots are used by messages that wait for the backlog: these small
 		// ones, and the last large one, although its sender has timed out.
 		const smallMessages = stream.MaxStreams - 1
-		for range smallMessages {
-			go z.SendReliable(m.LocalNode(), RandomBytes(100)) // waits for the acknowledgement
+		senders := []*Memberlist{z, env.Create("y", plain)} // one does not use all slots
+		for i := range smallMessages {
+			go senders[i%2].SendReliable(m.LocalNode(), RandomBytes(100)) // waits for the acknowledgement
 			synctest.Wait()
 		}
 		time.Sleep(2 * Conf(m).TCPTimeout)

@@ -1,0 +1,137 @@
+package stream
+
+// This file makes a burst of user messages wait at the sender, so that it stays
+// within the receiver's limits. A retry after "busy" would not do: it sends a
+// blocked receiver the same bytes many times.
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/task"
+)
+
+const (
+	// MaxSending is the number of user messages that are in flight to one node.
+	// The rest of its MaxStreams is for push/pulls and other senders. A lower
+	// limit would slow down the messages to a distant node.
+	MaxSending = MaxStreams - MaxStreams/8
+	// maxSendingBytes is the total length of the long ones among them. The receiver
+	// may need three times as much of its MaxServedBytes, to decrypt and
+	// decompress them.
+	maxSendingBytes = 2 * wire.MaxStreamBytes
+	// maxShort is the length up to which a message does not wait for long ones.
+	maxShort = 16 << 10
+)
+
+var errWindowFull = fmt.Errorf("too many earlier messages to the node are in flight: %w", errTimeout)
+
+// windows limits the units, such as messages or bytes, that are in flight to each
+// node. Callers get them in the order of their calls.
+type windows struct {
+	size  int         // of each window
+	tasks *task.Group // its Close ends all waits
+
+	mu   sync.Mutex           // no other lock is taken while it is held
+	open map[swim.Peer]window // those with units in flight; the keys are results of addressKey
+}
+
+// window is the state of one node.
+type window struct {
+	inFlight int
+	queue    []*waiter // the oldest first; that one does not fit, and has not given up
+}
+
+// A waiter is a call of windows.acquire that waits.
+type waiter struct {
+	units    int
+	admitted chan struct{} // closed when the units count as in flight
+	gaveUp   bool
+}
+
+func newWindows(size int, tasks *task.Group) *windows {
+	return &windows{size: size, tasks: tasks, open: make(map[swim.Peer]window)}
+}
+
+// acquire waits until so many units fit into the window of a node, at most until
+// the deadline. Unless it returns an error, the caller must call release.
+func (ws *windows) acquire(ctx context.Context, to swim.Peer, units int, deadline time.Time) (err error) {
+	w := ws.enter(addressKey(to), units)
+	if w == nil {
+		return nil
+	}
+	limit := time.NewTimer(time.Until(deadline))
+	defer limit.Stop()
+	select {
+	case <-w.admitted:
+		return nil
+	case <-limit.C:
+		err = errWindowFull
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-ws.tasks.Closed():
+		err = ErrClosed
+	}
+	ws.giveUp(addressKey(to), w)
+	return err
+}
+
+// enter counts the units as in flight and returns nil, or queues a waiter.
+func (ws *windows) enter(key swim.Peer, units int) (w *waiter) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	win := ws.open[key]
+	if len(win.queue) == 0 && win.inFlight+units <= ws.size {
+		win.inFlight += units
+	} else {
+		w = &waiter{units: units, admitted: make(chan struct{})}
+		win.queue = append(win.queue, w)
+	}
+	ws.open[key] = win
+	return w
+}
+
+// giveUp withdraws a waiter, which may just have been admitted.
+func (ws *windows) giveUp(key swim.Peer, w *waiter) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	select {
+	case <-w.admitted:
+		ws.advance(key, w.units)
+	default:
+		w.gaveUp = true
+		ws.advance(key, 0)
+	}
+}
+
+// release returns the units of a call of acquire.
+func (ws *windows) release(to swim.Peer, units int) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.advance(addressKey(to), units)
+}
+
+// advance frees units, and admits the waiters that fit. The lock must be held.
+func (ws *windows) advance(key swim.Peer, freed int) {
+	win := ws.open[key]
+	for win.inFlight -= freed; len(win.queue) > 0; win.queue = win.queue[1:] {
+		w := win.queue[0]
+		if w.gaveUp {
+			continue
+		}
+		if win.inFlight+w.units > ws.size {
+			break
+		}
+		win.inFlight += w.units
+		close(w.admitted)
+	}
+	if win.inFlight == 0 {
+		delete(ws.open, key)
+	} else {
+		ws.open[key] = win
+	}
+}

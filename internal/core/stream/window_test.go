@@ -1,0 +1,61 @@
+package stream
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/util/task"
+)
+
+// A long message must not starve, and must not hold up others after its caller has
+// given up.
+func TestWindowKeepsTheOrderOfCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ws, begun := newWindows(10, task.NewGroup()), time.Now()
+		acquire := func(units int, patience time.Duration) error {
+			return ws.acquire(t.Context(), swim.Peer{}, units, begun.Add(patience))
+		}
+		if err := acquire(5, 0); err != nil {
+			t.Fatal(err)
+		}
+		go acquire(10, time.Second)
+		synctest.Wait()
+		if err := acquire(5, time.Minute); err != nil || time.Since(begun) != time.Second {
+			t.Errorf("the third call returns %v after %v, want nil when the second gives up", err, time.Since(begun))
+		}
+	})
+}
+
+// The coarse times make callers give up just as they are admitted.
+func TestWindowLosesNoUnits(t *testing.T) {
+	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
+	synctest.Test(t, func(t *testing.T) {
+		ws := newWindows(10, task.NewGroup())
+		var calls sync.WaitGroup
+		var inFlight atomic.Int64
+		for range 1000 {
+			units, deadline := 1+random.IntN(ws.size), time.Now().Add(time.Duration(random.IntN(200))*time.Second)
+			calls.Go(func() {
+				if ws.acquire(context.Background(), swim.Peer{}, units, deadline) != nil {
+					return
+				}
+				if n := inFlight.Add(int64(units)); n > int64(ws.size) {
+					t.Errorf("%d units are in flight, the limit is %d", n, ws.size)
+				}
+				time.Sleep(time.Second)
+				inFlight.Add(int64(-units))
+				ws.release(swim.Peer{}, units)
+			})
+		}
+		if calls.Wait(); len(ws.open) > 0 {
+			t.Errorf("after all calls, the windows are %v", ws.open)
+		}
+	})
+}
