@@ -151,15 +151,14 @@ var (
 )
 
 // decodeKeys decodes all keys in a text.
-func decodeKeys(text string) (keys [][]byte, err error) {
+func decodeKeys(typed string) (keys [][]byte, err error) {
 	// Spaces, line ends and the punctuation of a JSON list ("Example Keyring
 	// File" in the documentation of Serf) are no part of a key.
 	isSeparator := func(r rune) bool {
 		return r == ' ' || !unicode.IsPrint(r) || strings.ContainsRune(`[],;"'“”‘’`, r)
 	}
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
+	for i, line := range text.Lines(typed) {
+		number := i + 1
 		line, _, _ = strings.Cut(line, "#")
 		for word := range strings.FieldsFuncSeq(unescape(line), isSeparator) {
 			key := decodeKey(word)

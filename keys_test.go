@@ -188,10 +188,11 @@ func TestParseKeyringSeveralKeys(t *testing.T) {
 	a, b, c := hex.EncodeToString(keyA), base64.StdEncoding.EncodeToString(keyB), base64.StdEncoding.EncodeToString(keyC)
 	for _, text := range []string{
 		a + "\n" + b + "\n" + c + "\n", a + " " + b + "," + c, fmt.Sprintf(`["%s", "%s", "%s"]`, a, b, c),
+		a + " # new\r" + b + " # old\r" + c, "# shop\r\n" + a + " # new\u2028" + b + " # old\u0085" + c,
 	} {
 		ring, err := ParseKeyring([]byte(text))
 		if err != nil || keyLetters(ring) != "ABC" {
-			t.Errorf("%s: got %s, %v", text, keyLetters(ring), err)
+			t.Errorf("%q: got %s, %v", text, keyLetters(ring), err)
 		}
 	}
 }
@@ -208,6 +209,7 @@ func TestParseKeyringErrors(t *testing.T) {
 		{"a digit is missing in hex", good[:31], "line 1: text of 31 characters"},
 		{"a wrong character in base64", "QUFBQUFBQUFBQUFBQUFB!Q==", "line 1: text of 24 characters"},
 		{"an invalid second key", good + "\n\nsecret\n", "line 3: text of 6 characters"},
+		{"the same with CRLF and CR", good + "\r\n\rsecret\r", "line 3: text of 6 characters"},
 		{"a key of 20 bytes", hex.EncodeToString(make([]byte, 20)), "32, 48 or 64 hexadecimal digits"},
 		{"JSON object", `{"key": "` + good + `"}`, "line 1"},
 		{"20 raw bytes", strings.Repeat("\xff", 20), "not text"},

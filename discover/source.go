@@ -70,12 +70,12 @@ func File(path string) Source {
 		if err != nil {
 			return nil, err
 		}
-		text, err := text.Decode(content)
+		decoded, err := text.Decode(content)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		var addrs []string
-		for _, line := range strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		for _, line := range text.Lines(decoded) {
 			line, _, _ = strings.Cut(line, "#")
 			if line = strings.TrimSpace(line); line != "" {
 				addrs = append(addrs, line)

@@ -27,6 +27,7 @@ func TestFile(t *testing.T) {
 	for content, want := range map[string][]string{
 		"":                                       nil,
 		"a:1\nb\n":                               {"a:1", "b"},
+		"a:1 # old\u2028b":                       {"a:1", "b"},
 		"# members\ra:1\rb\r":                    {"a:1", "b"},
 		"\ufeff# members\r\n\r\n a:1 # old\r\nb": {"a:1", "b"},
 		"\xff\xfea\x00\r\x00\n\x00b\x00\r\x00\n\x00": {"a", "b"}, // UTF-16, as Notepad and PowerShell save it

@@ -24,11 +24,11 @@ func readConfig(path string) (nameServers, error) {
 	if err != nil {
 		return nameServers{}, err
 	}
-	text, err := text.Decode(content) // without a byte order mark, which would hide the first line
+	decoded, err := text.Decode(content) // without a byte order mark, which would hide the first line
 	if err != nil {
 		return nameServers{}, fmt.Errorf("%s: %w", path, err)
 	}
-	config, err := dns.ClientConfigFromReader(strings.NewReader(text))
+	config, err := dns.ClientConfigFromReader(strings.NewReader(strings.Join(text.Lines(decoded), "\n")))
 	if err != nil {
 		return nameServers{}, fmt.Errorf("%s: %w", path, err)
 	}

@@ -69,3 +69,10 @@ func Decode(content []byte) (string, error) {
 	}
 	return text, nil
 }
+
+// Lines splits a text at the line ends of all systems: LF, CRLF, CR, NEL and the
+// separators of lines and paragraphs (Unicode Standard, section 5.8). A reader
+// that misses one takes the following lines for a part of a comment.
+func Lines(text string) []string { return strings.Split(toLF.Replace(text), "\n") }
+
+var toLF = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u0085", "\n", "\u2028", "\n", "\u2029", "\n")
