@@ -47,9 +47,10 @@ type outbound struct {
 
 	// The application is asked for its state only once. For a retry, it would
 	// return all that other seeds have sent meanwhile.
-	user    []byte
-	holding wire.Features // before that call
-	hasUser bool
+	user       []byte
+	holding    wire.Features // before that call
+	hasUser    bool
+	isUserLate bool // the time ended during that call
 }
 
 // outdate is called before a retry. Another process may answer it, which must not
@@ -206,7 +207,7 @@ func (s *Syncer) askApplication(ctx context.Context, x *swim.Exchange, o *outbou
 	if !o.hasUser {
 		o.holding = s.holding()
 		o.user, err = s.userState(ctx, x.Request.Join, x.Request.Features)
-		o.hasUser = err == nil
+		o.hasUser, o.isUserLate = err == nil, stream.IsTimeout(err)
 	}
 	return err
 }

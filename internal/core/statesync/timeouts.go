@@ -19,6 +19,9 @@ const maxTimeouts = 3
 const timeoutText = "Push/pulls keep timing out, most recently with %s, so lost broadcasts are repaired late or never. " +
 	"Within Config.TCPTimeout (%v), both members must call Delegate.LocalState and send the result, which has %d bytes on this node."
 
+const slowStateText = "Push/pulls keep timing out, so lost broadcasts are repaired late or never. " +
+	"Delegate.LocalState takes longer than Config.TCPTimeout (%v) on this node."
+
 // timeouts has a score that rises with each timeout, and falls with each success.
 // The problem ends only at 0, so it does not flap if a few push/pulls succeed.
 type timeouts struct {
@@ -32,6 +35,8 @@ func (s *Syncer) noteTimeout(with swim.Peer, o *outbound, err error) {
 	switch {
 	case err == nil:
 		s.addTimeouts(-1, "")
+	case o.isUserLate:
+		s.addTimeouts(1, fmt.Sprintf(slowStateText, s.Timeout))
 	case stream.IsTimeout(err) && o.took > 0 && s.isMember(with.Name):
 		s.addTimeouts(1, fmt.Sprintf(timeoutText, logging.Name(with.Name), s.Timeout, len(o.user)))
 	}

@@ -17,6 +17,7 @@ import (
 type bulky struct {
 	nodetest.App
 	size, merged atomic.Int64
+	delay        atomic.Int64  // of LocalState, in seconds
 	asked        chan struct{} // gets an element for a call of LocalState, if a test waits
 }
 
@@ -25,6 +26,7 @@ func (b *bulky) LocalState(bool) []byte {
 	case b.asked <- struct{}{}:
 	default:
 	}
+	time.Sleep(time.Duration(b.delay.Load()) * time.Second)
 	return make([]byte, b.size.Load())
 }
 
@@ -145,6 +147,40 @@ func TestPushPullsThatTimeOutAreAProblem(t *testing.T) {
 				cure(s)
 				if time.Sleep(2 * time.Minute); problemCourse(log) != "+push_pull_timeout -push_pull_timeout" {
 					t.Errorf("the log has the problems %q", problemCourse(log))
+				}
+			})
+		})
+	}
+}
+
+// A slow LocalState uses up the time before the dial, or before the response.
+func TestSlowLocalStateIsAPushPullTimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, other int64 // the seconds that LocalState takes
+		want       string
+	}{
+		"on this node":        {own: 12, want: "LocalState takes longer than Config.TCPTimeout (10s) on this node"},
+		"on the other member": {other: 12, want: "most recently with a"},
+		"on both together":    {own: 6, other: 6, want: "most recently with a"},
+		"just fast enough":    {own: 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, a, b := newVirtualCluster(t), new(bulky), new(bulky)
+				s.start("a", lan, func(c *memberlist.Config) { c.Delegate = a })
+				list := s.start("b", lan, func(c *memberlist.Config) { c.Delegate = b })
+				time.Sleep(10 * time.Second)
+				a.delay.Store(c.other)
+				b.delay.Store(c.own)
+				time.Sleep(3 * time.Minute)
+				if text := warningOf(list, memberlist.CodePushPullTimeout); !strings.Contains(text, c.want) || c.want == "" && text != "" {
+					t.Errorf("the problem is %q, want %q", text, c.want)
+				}
+				a.delay.Store(0)
+				b.delay.Store(0)
+				time.Sleep(3 * time.Minute)
+				if text := warningOf(list, memberlist.CodePushPullTimeout); text != "" {
+					t.Errorf("the problem %q has outlasted its cause", text)
 				}
 			})
 		})
