@@ -145,8 +145,11 @@ func (l *History) Record(e *swim.Event) {
 		return
 	}
 	kind, ok := kinds[e.Kind]
-	if e.Kind == swim.Conflict || e.Kind == swim.NameClaimed {
+	switch e.Kind {
+	case swim.Conflict:
 		l.RecordConflict(e.Member.Name, e.Other.Addr)
+	case swim.NameClaimed:
+		l.recordClaim(e.Other.Addr)
 	}
 	if !ok || e.Member.Identity == nil {
 		return

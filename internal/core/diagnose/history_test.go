@@ -54,10 +54,9 @@ func TestNextCountsMissedEntries(t *testing.T) {
 	}
 }
 
-// A node restarts at another address before the other members have noticed that
-// its old process has ended. This looks like another node with the same name,
-// until they ping the new address.
-func TestRestartIsNoRival(t *testing.T) {
+// A node starts at another address while its old process still answers. That is a
+// conflict until the members ping the new address.
+func TestSuccessorHasNoRival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewHistory("a")
 		l.RecordConflict("a", testAddr)

@@ -179,7 +179,7 @@ func (l *History) ExplainAddress(text string, host netip.Addr) string {
 		says = append(says, r.explain(host))
 	}
 	for name, c := range l.contacts.all {
-		if c.rival.IsValid() && c.rival.Addr() == host {
+		if c.rival.IsValid() && !c.rivalIsSilent && c.rival.Addr() == host {
 			says = append(says, fmt.Sprintf(rivalText, c.rival, name))
 			break
 		}

@@ -94,8 +94,37 @@ func TestNamesakeSaysWhyItIsNotReady(t *testing.T) {
 			if reason := fmt.Sprint(second.CheckReady()); !strings.Contains(reason, "name, at "+s.Addr("a")) {
 				s.t.Fatalf("the reason is %q, want the duplicate name and its holder", reason)
 			}
+			if warningOf(second, memberlist.CodeNameConflict) == "" {
+				s.t.Fatalf("the problems are %v, want the duplicate name", second.Problems())
+			}
 		}
 	})
+}
+
+// A member restarts at another address, as a pod of a StatefulSet does. Until the
+// others have noticed, they list its name at the former address.
+func TestMovedMemberIsNoNamesake(t *testing.T) {
+	for name, end := range map[string]func(*virtualCluster){
+		"crash":     crash,
+		"lost host": func(s *virtualCluster) { s.Partition([]string{"a"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLoneNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, _ <-chan memberlist.NodeEvent) {
+				end(s)
+				s.Join(second, "b")
+				for range 100 {
+					said := fmt.Sprint(second.CheckReady(), second.Problems(), second.Explain("a"), second.Explain(s.Addr("a")), s.Nodes["b"].Problems())
+					if strings.Contains(said, "must be unique") {
+						s.t.Fatalf("the name is blamed: %s", said)
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				if err := second.CheckReady(); err != nil {
+					s.t.Error(err)
+				}
+			})
+		})
+	}
 }
 
 // An orchestrator starts the new process before it stops the old one.
