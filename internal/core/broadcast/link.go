@@ -26,17 +26,15 @@ package broadcast
 // If a later Go changes the text, no queue finds its node, and each counts as
 // an application's own queue: it is polled, and its broadcasts go to random
 // members. One without settings warns, and sends each broadcast once.
-// TestQueueWakesOnlyItsNodes then fails; adapt goroutineID.
+// TestQueueWakesOnlyItsNodes then fails; adapt task.GoroutineID.
 
 import (
-	"bytes"
-	"runtime"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // Links are the links of one queue. The zero value is ready for use. Links is
@@ -208,14 +206,14 @@ func (p *port) close() {
 // portOf is goroutine-local storage. A goroutine reads only the entry with its
 // own ID, so nothing passes from one node to another.
 var portOf struct {
-	goroutine sync.Map     // of *port, by goroutineID
-	entries   atomic.Int64 // without any, goroutineID need not be called
+	goroutine sync.Map     // of *port, by task.GoroutineID
+	entries   atomic.Int64 // without any, task.GoroutineID need not be called
 }
 
 // attach links p to the queues that are called on this goroutine, until detach is
 // called.
 func (p *port) attach() (detach func()) {
-	id, ok := goroutineID()
+	id, ok := task.GoroutineID()
 	if !ok {
 		return p.close
 	}
@@ -234,18 +232,8 @@ func currentPort() *port {
 	if portOf.entries.Load() == 0 {
 		return nil
 	}
-	id, _ := goroutineID() // attach stores no entry without an ID
+	id, _ := task.GoroutineID() // attach stores no entry without an ID
 	entry, _ := portOf.goroutine.Load(id)
 	p, _ := entry.(*port)
 	return p
-}
-
-// goroutineID returns the number in the first line of a stack trace, such as
-// "goroutine 18 [running]:". The runtime offers no other way to get it.
-func goroutineID() (id uint64, ok bool) {
-	var buf [32]byte
-	line := bytes.TrimPrefix(buf[:runtime.Stack(buf[:], false)], []byte("goroutine "))
-	number, _, _ := bytes.Cut(line, []byte(" "))
-	id, err := strconv.ParseUint(string(number), 10, 64)
-	return id, err == nil
 }
