@@ -11,14 +11,14 @@ import (
 // short a copy costs less than a new buffer.
 const maxCopied = 1 << 10
 
-// A delivery is a user message or a state that another node has sent for the
-// application. The zero value is none.
+// A delivery is a user message, a bundle or a state that another node has sent for
+// the application. The zero value is none.
 type delivery struct {
 	data    []byte
 	size    int  // bytes reserved in Server.Backlog
 	exceeds bool // it has the element of Server.exceeding
 
-	merge func([]byte) // for a state; nil for a user message
+	handle func([]byte) // for a bundle or a state; nil for a user message
 
 	app   App          // for a user message; may be nil
 	place engine.Place // of a user message in Options.Inbox
@@ -49,8 +49,8 @@ func (c *served) detach(d delivery) {
 // deliver passes d to the application, and then releases its memory.
 func (s *Server) deliver(d delivery) {
 	defer s.release(&d)
-	if d.merge != nil {
-		d.merge(d.data)
+	if d.handle != nil {
+		d.handle(d.data)
 		return
 	}
 	defer s.Inbox.Finish(d.place)

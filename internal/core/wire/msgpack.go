@@ -40,6 +40,7 @@ const (
 	keyAddr         = "\xa4Addr"
 	keyAlgo         = "\xa4Algo"
 	keyBuf          = "\xa3Buf"
+	keyBundles      = "\xa1B"
 	keyCoordinate   = "\xa1C"
 	keyCrashed      = "\xa1K"
 	keyEnded        = "\xa1E"

@@ -150,9 +150,10 @@ func (s *StreamReader) Wait() error {
 }
 
 // Next begins to read the next message and returns its type: TypePing, TypeAck,
-// TypePushPull, TypeUser, TypeAckedUser or TypeError. sealed reports whether
-// the message was encrypted. The caller then reads the message with the method
-// for its type. At the end of the stream the error is io.EOF.
+// TypePushPull, TypeUser, TypeAckedUser, TypeBundle, TypeBundleAck or TypeError.
+// sealed reports whether the message was encrypted. The caller then reads the
+// message with the method for its type. At the end of the stream the error is
+// io.EOF.
 func (s *StreamReader) Next(f StreamFrame) (t Type, sealed bool, err error) {
 	s.msg = &s.in
 	if err := s.Wait(); err != nil {
@@ -178,7 +179,7 @@ func (s *StreamReader) Next(f StreamFrame) (t Type, sealed bool, err error) {
 		t = s.nextType()
 	}
 	switch t {
-	case TypePing, TypeAck, TypePushPull, TypeUser, TypeAckedUser, TypeError:
+	case TypePing, TypeAck, TypePushPull, TypeUser, TypeAckedUser, TypeBundle, TypeBundleAck, TypeError:
 		return t, sealed, nil
 	default:
 		return t, sealed, errStreamType

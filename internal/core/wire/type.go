@@ -26,6 +26,8 @@ const (
 	// high because future versions of hashicorp/memberlist may use the
 	// numbers after TypeError.
 	TypeAckedUser Type = 200
+	TypeBundle    Type = 202 // 201 is Goodbye
+	TypeBundleAck Type = 203
 	TypeLabel     Type = 244
 )
 
@@ -54,6 +56,10 @@ func (t Type) String() string {
 		return typeNames[t]
 	case t == TypeAckedUser:
 		return "acknowledged user"
+	case t == TypeBundle:
+		return "bundle"
+	case t == TypeBundleAck:
+		return "bundle ack"
 	case t == TypeLabel:
 		return "label"
 	default:
