@@ -129,7 +129,7 @@ func (m *Memberlist) setDelegates() (start bool) {
 	}
 	app := adopt(&d.app, &conf.Delegate)
 	if app {
-		d.app = watchedDelegate{d.app, &m.watchdogs}
+		d.app = watchedDelegate{d.app, &m.watchdogs, m.outbox}
 	}
 	start = app || alive || conflict || ping
 	if start || events || merge {

@@ -26,7 +26,7 @@ const (
 
 // Problems of the application's delegates and broadcasts.
 const (
-	CodeSendBacklog       Code = "send_backlog"        // a TransmitLimitedQueue keeps getting more broadcasts than gossip carries
+	CodeSendBacklog       Code = "send_backlog"        // a TransmitLimitedQueue keeps getting more broadcasts than gossip carries, or an Outbox drops messages
 	CodeReceiveBacklog    Code = "receive_backlog"     // messages keep arriving faster than Delegate.NotifyMsg handles them
 	CodeDelegateBlocked   Code = "delegate_blocked"    // a method of a delegate has not returned for a minute
 	CodeBroadcastTooLarge Code = "broadcast_too_large" // a queued broadcast is too long to be sent

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/diagnose"
+	"github.com/memberlist/memberlist/internal/util/logging"
 )
 
 // watchApplication checks the delegates and both backlogs, until the node shuts
@@ -15,6 +16,7 @@ import (
 func (m *Memberlist) watchApplication() {
 	defer m.clearApplicationProblems()
 	var sending, receiving diagnose.Backlog
+	var outboxDrops int64
 	var clock time.Time // stands still while the process is paused, which is no delegate's fault
 	ticker := time.NewTicker(diagnose.SampleInterval)
 	defer ticker.Stop()
@@ -25,6 +27,7 @@ func (m *Memberlist) watchApplication() {
 			clock = clock.Add(diagnose.SampleInterval)
 			m.checkDelegates(clock)
 			m.checkSending(&sending)
+			outboxDrops = m.checkOutbox(outboxDrops)
 			m.checkReceiving(&receiving)
 		case <-m.calls.Closed():
 			return
@@ -36,6 +39,7 @@ func (m *Memberlist) clearApplicationProblems() {
 	for _, code := range []diagnose.Code{diagnose.DelegateBlocked, diagnose.SendBacklog, diagnose.BroadcastTooLarge, diagnose.ReceiveBacklog} {
 		m.board.Clear(code, "")
 	}
+	m.board.Clear(diagnose.SendBacklog, outboxQueue)
 }
 
 // checkSending reports the problems of the application's queues.
@@ -51,6 +55,22 @@ func (m *Memberlist) checkSending(backlog *diagnose.Backlog) {
 	m.reportIf(load.Oversized > 0, diagnose.BroadcastTooLarge,
 		"A broadcast of %d bytes exceeds the limit of %d, so it stays queued and is never sent. "+
 			"Shorten it, use SendReliable, or raise Config.LargeBroadcastSize.", load.Oversized, load.Limit)
+}
+
+// checkOutbox reports a problem for a minute if the Outbox has dropped messages
+// since the previous check. Its backlog does not last, because messages expire.
+func (m *Memberlist) checkOutbox(previous int64) (dropped int64) {
+	s, receiver := m.outbox.status(), "a member"
+	if s.dropped == previous {
+		return previous
+	}
+	if s.slowest != "" {
+		receiver = "member " + logging.Name(s.slowest)
+	}
+	m.board.SetFor(time.Minute, diagnose.SendBacklog, outboxQueue, fmt.Sprintf(
+		"The Outbox waits for %s: %d messages wait, and %d have expired or found no room since the start. "+
+			"Check that member's NotifyMsg, its link and its TCP port, or write less.", receiver, s.waiting, s.dropped))
+	return s.dropped
 }
 
 // checkReceiving reports a backlog of messages for the application.

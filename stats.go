@@ -31,12 +31,14 @@ type Stats struct {
 	//
 	//	"broadcasts"       news about members that this node still gossips
 	//	"user_broadcasts"  the Delegate's TransmitLimitedQueues, once the node has had a member
+	//	"outbox"           messages of the Outbox that wait for an acknowledgement; only with one
 	//	"messages"         received messages from packets that NotifyMsg has not handled yet
 	//	"events"           events that wait for a delegate
 	Queued map[string]int
 
 	// Dropped counts discarded items by queue and reason, for example "messages:
-	// queue full". In place of a queue, these layers refuse received data:
+	// queue full" or "outbox: expired". In place of a queue, these layers refuse
+	// received data:
 	//
 	//	"label"                    a wrong Config.Label
 	//	"seal"                     data that cannot be decrypted
@@ -102,6 +104,9 @@ func (m *Memberlist) Stats() Stats {
 			"messages": int(m.engine.Inbox.Flow().Waiting), "events": m.engine.Inbox.Len(),
 		},
 	}
+	if m.outbox != nil {
+		s.Queued[outboxQueue] = m.outbox.status().waiting
+	}
 	for _, n := range t.RTT {
 		s.RTT.Count += n
 	}
@@ -133,6 +138,9 @@ func (m *Memberlist) gauges() func(now time.Time) {
 		m.metrics.QueuedUserBroadcasts(m.broadcasts.Load().Broadcasts)
 		m.metrics.QueuedMessages(int(m.engine.Inbox.Flow().Waiting))
 		m.metrics.QueuedEvents(m.engine.Inbox.Len())
+		if m.outbox != nil {
+			m.metrics.QueuedOutbox(m.outbox.status().waiting)
+		}
 		var counts [4]int  // number of members in each state
 		var suppressed int // number of members suppressed by flap damping
 		var health int

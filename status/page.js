@@ -335,8 +335,9 @@ function store(s) {
 }
 
 // backlog shows the lengths of the application's queues.
-function backlog({user_broadcasts = 0, messages = 0, events = 0}) {
-  text($("backlog"), `broadcasts to send: ${user_broadcasts} · messages to handle: ${messages} · events to handle: ${events}`);
+function backlog({user_broadcasts = 0, outbox, messages = 0, events = 0}) {
+  const inOutbox = outbox === undefined ? "" : `messages in the Outbox: ${outbox} · `;
+  text($("backlog"), `${inOutbox}broadcasts to send: ${user_broadcasts} · messages to handle: ${messages} · events to handle: ${events}`);
 }
 
 function sections(d) {

@@ -123,6 +123,9 @@ func (s *snapshot) writeTable(w io.Writer) {
 	if out, in := s.Stats.Queued["user_broadcasts"], s.Stats.Queued["messages"]; out+in > 0 {
 		fmt.Fprintf(table, "\nbroadcasts to send: %d, messages to handle: %d\n", out, in)
 	}
+	if waiting := s.Stats.Queued["outbox"]; waiting > 0 {
+		fmt.Fprintf(table, "\nmessages in the Outbox: %d\n", waiting)
+	}
 	for _, p := range s.Problems {
 		fmt.Fprintf(table, "\n%s  %s %s: %s\n", p.Time.Format(time.DateTime), p.Severity, p.Code, text.Printable(p.Text))
 	}

@@ -195,6 +195,16 @@ func (e *Engine) NumAlive() (n int) {
 	return n
 }
 
+// NumOthers is NumAlive without this node.
+func (e *Engine) NumOthers() (n int) {
+	e.View(func(m *swim.Machine) {
+		if n = m.NumAlive(); !m.HasLeft() {
+			n--
+		}
+	})
+	return n
+}
+
 // Len returns the number of rows in the member table, including dead members.
 func (e *Engine) Len() int { return int(e.tableSize.Load()) }
 

@@ -26,6 +26,9 @@ type selection struct {
 
 	successors []*member // the result of findSuccessors, as of version
 	version    uint64    // of the table
+
+	ring        []*member // the result of node.ring, as of ringVersion
+	ringVersion uint64
 }
 
 // choose replaces the selection. A member that joins later is not selected until

@@ -75,3 +75,44 @@ func compareOnRing(a, b *member) int {
 	seat := func(x *member) zone.Placement { return zone.Placement{Zone: x.zone(), Name: x.Name, Alive: true} }
 	return seat(a).Compare(seat(b))
 }
+
+// A Ring has the other members that are alive or suspect, for an Outbox.
+type Ring struct {
+	Seats     []Seat // the selected ones, as they follow this node
+	Preferred []Seat // Selection.Preferred, if there is one
+}
+
+// A Seat is a member of a Ring.
+type Seat struct {
+	*Identity
+	Incarnation uint32
+	IsSuspect   bool
+}
+
+// Peer returns the destination of streams to the member.
+func (s Seat) Peer() Peer { return s.target().Peer }
+
+// Ring overwrites r with the current ring, and reuses its memory.
+func (n *node) Ring(r *Ring) {
+	seatOf := func(x *member) Seat { return Seat{x.Identity, x.incarnation, x.state == Suspect} }
+	r.Seats, r.Preferred = r.Seats[:0], r.Preferred[:0]
+	for _, x := range n.ring() {
+		r.Seats = append(r.Seats, seatOf(x))
+	}
+	if x := n.named(n.selection.preferred); x != nil && x != n.self && isPresent(x) {
+		r.Preferred = append(r.Preferred, seatOf(x))
+	}
+}
+
+// ring returns the members of Ring.Seats. It sorts them only after a change.
+func (n *node) ring() []*member {
+	s := &n.selection
+	if n.self != nil && s.ringVersion != n.table.version {
+		s.ring = slices.DeleteFunc(slices.Clone(n.table.order), func(x *member) bool {
+			return x == n.self || !isPresent(x) || s.enabled && !x.selected
+		})
+		slices.SortFunc(s.ring, n.compareDistance)
+		s.ringVersion = n.table.version
+	}
+	return s.ring
+}

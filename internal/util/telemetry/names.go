@@ -60,6 +60,7 @@ var (
 	sizeRemoteKey = []string{"memberlist", "size", "remote"}
 	queueKey      = []string{"memberlist", "queue", "broadcasts"}
 	userQueueKey  = []string{"memberlist", "queue", "user_broadcasts"}
+	outboxKey     = []string{"memberlist", "queue", "outbox"}
 	messagesKey   = []string{"memberlist", "queue", "messages"}
 	eventsKey     = []string{"memberlist", "queue", "events"}
 	probeKey      = []string{"memberlist", "probeNode"}
@@ -133,6 +134,9 @@ func (r *Recorder) QueuedBroadcasts(n int) { r.sample(queueKey, float32(n)) }
 
 // QueuedUserBroadcasts records the number of broadcasts in the application's queues.
 func (r *Recorder) QueuedUserBroadcasts(n int) { r.gauge(userQueueKey, float32(n), nil) }
+
+// QueuedOutbox records the number of messages that wait in the Outbox.
+func (r *Recorder) QueuedOutbox(n int) { r.gauge(outboxKey, float32(n), nil) }
 
 // QueuedMessages records the number of messages that wait for NotifyMsg.
 func (r *Recorder) QueuedMessages(n int) { r.gauge(messagesKey, float32(n), nil) }

@@ -1,0 +1,92 @@
+// Package outbox decides when the messages of a memberlist.Outbox are sent, and to
+// whom. [Machine] has no clock, lock or I/O: outbox_sender.go in the root package
+// drives it, and stream/bundle.go carries its bundles.
+//
+// The messages have versions, so they may arrive late, twice and in any order, and
+// each member forwards those that were new to it. That allows what a
+// TransmitLimitedQueue must never do: to send a message again.
+//
+// # Rules
+//
+// Each rule says what users would lose without it, and names the test that shows
+// the loss.
+//
+// To whom (receivers.go):
+//
+//   - Ring: each message goes in an acknowledged bundle to the next member on the
+//     ring. Without it, a write that gossip has missed waits for a push/pull
+//     (outboxtest.TestWritesArriveAfterOutage).
+//
+//   - Shortcut: it also goes to the member √n places ahead, so each member has two
+//     sources. Without it, one lost or slow member holds up all behind it
+//     (outboxtest.TestOneMemberHoldsUpNobody).
+//
+//   - Preferred member: it also goes to that of a NodeSelection. Without it, a
+//     large message never leaves its zone (outboxtest.TestMessagesCrossZones).
+//
+//   - Suspects do not count: a suspect gets the message, and so does the member
+//     behind it. Without it, two lost hosts can cut a member off until they are
+//     declared dead (outboxtest.TestSuspectsDoNotCount).
+//
+//   - Only forwarders count: the same holds for a member that is Stateless, leaves
+//     or has no Outbox. Without it, the members behind such members get nothing
+//     (outboxtest.TestOnlyForwardersCount).
+//
+// For how long (machine.go):
+//
+//   - Retry: a message waits until all receivers have acknowledged it, and no
+//     longer, or it would bring expired entries back to later receivers. Without
+//     it, a write during an outage waits for a push/pull
+//     (outboxtest.TestWritesArriveAfterOutage).
+//
+//   - Expiry: it waits for at most two TCPTimeouts. Without it, a message that is
+//     too large for a link holds up all later ones, and is sent forever
+//     (outboxtest.TestUndeliverableMessageExpires).
+//
+// When (machine.go):
+//
+//   - Gossip: it also carries each message that fits into a packet, while few are
+//     queued for it. Without it, a small write waits behind an import
+//     (outboxtest.TestSmallWritesOvertakeImport).
+//
+//   - Lazy bundles: a gossiped message waits for others to share its bundle.
+//     Without it, steady writes cost more bytes than with a TransmitLimitedQueue
+//     (outboxtest.TestSteadyWritesCostNoMoreBytes).
+//
+//   - Half the transmissions: bundles replace the other half of gossip's. Without
+//     it, steady writes cost more bytes, too
+//     (outboxtest.TestSteadyWritesCostNoMoreBytes).
+//
+//   - Pause: a bundle that is not full is followed by a short pause. Without it,
+//     each message of a busy writer costs a round trip
+//     (outboxtest.TestBusyWriterSharesBundles).
+//
+//   - Older members: while a receiver cannot read bundles, gossip carries all that
+//     fits, with all transmissions. Without it, such members get bursts only by
+//     push/pull (outboxtest.TestOlderMembersGetBursts).
+//
+// What is not forwarded:
+//
+//   - Echo (recent.go): a message that equals a recent one. Without it, a program
+//     that takes everything for new sends its messages in circles
+//     (outboxtest.TestEchoIsNotForwarded).
+//
+//   - First state (outbox_load.go in the root package): what MergeRemoteState
+//     forwards before the node is ready. Without it, a new member's first writes
+//     wait behind the state that it has loaded
+//     (outboxtest.TestLoadedStateIsNotForwarded).
+//
+// To leave (leave.go):
+//
+//   - Flush: Leave sends all messages at once, and waits for their
+//     acknowledgements. Without it, each Leave after a large write hands the whole
+//     state over (outboxtest.TestLeaveFlushes).
+//
+//   - Handover: if no forwarder has acknowledged a message, even an expired one,
+//     Leave hands the state over or warns. Without it, a write is lost silently
+//     (outboxtest.TestLeaveSavesOrWarns).
+//
+//   - Last pause: Leave waits until the other members have forwarded this node's
+//     writes. Without it, entries that they delete in NotifyLeave return
+//     (outboxtest.TestWritesArriveBeforeLeave).
+package outbox

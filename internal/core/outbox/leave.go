@@ -1,0 +1,88 @@
+package outbox
+
+// This file knows which messages would be lost with this node. A message is saved
+// once a forwarder has acknowledged it: that member then has the same duty. If all
+// members have acknowledged it, it needs no forwarder.
+
+import "time"
+
+// safety follows the messages that are not saved.
+type safety struct {
+	saved   Seq       // a forwarder has acknowledged all waiting messages up to this one
+	lostAt  time.Time // when the latest message was added that has been given up unsaved
+	lastPut Seq       // the latest message from Put
+
+	putAckedAt time.Time // when the receivers last acknowledged a message from Put
+}
+
+func (s *safety) added(e *entry) {
+	if e.IsOwn {
+		s.lastPut = e.seq
+	}
+}
+
+func (s *safety) forwarded(last Seq) { s.saved = max(s.saved, last) }
+
+// refused records a message for which there was no room. The caller of Put knows
+// of that, but the sender of a forwarded message relies on this node.
+func (s *safety) refused(now time.Time, msg *Message) {
+	if !msg.IsOwn {
+		s.lostAt = now
+	}
+}
+
+// acked records that no receiver needs a message any more. mayLack is true if one
+// of them has not really acknowledged it, because it cannot read bundles.
+func (s *safety) acked(now time.Time, e *entry, mayLack bool) {
+	if e.IsOwn {
+		s.putAckedAt = now
+	}
+	if mayLack {
+		s.abandoned(e)
+	}
+}
+
+// abandoned records that a message is removed although a receiver may lack it.
+func (s *safety) abandoned(e *entry) {
+	if e.seq > s.saved && e.addedAt.After(s.lostAt) {
+		s.lostAt = e.addedAt
+	}
+}
+
+// Flush makes all messages due at once, and returns the latest one.
+func (m *Machine) Flush() Seq {
+	m.release()
+	return m.log.latest
+}
+
+// IsAcked reports whether no receiver needs a message up to last any more.
+func (m *Machine) IsAcked(last Seq) bool {
+	oldest := m.log.oldest()
+	return oldest == nil || oldest.seq > last || m.isAlone
+}
+
+// IsSaved reports whether waiting would save no further message up to last.
+func (m *Machine) IsSaved(last Seq) bool { return m.safety.saved >= last || m.IsAcked(last) }
+
+// UnsavedAt returns when the latest message was added that may be lost with this
+// node, or the zero time. Of those after last, only the messages from Put count:
+// a leaving node has told the senders of the others not to rely on it.
+func (m *Machine) UnsavedAt(last Seq) time.Time {
+	at, last := m.safety.lostAt, max(last, m.safety.lastPut)
+	for _, e := range m.log.after(m.safety.saved) {
+		if e.seq <= last && e.addedAt.After(at) {
+			at = e.addedAt
+		}
+	}
+	return at
+}
+
+// SpreadTime returns how long the members need to forward a message, given their
+// GossipInterval.
+func SpreadTime(gossipInterval time.Duration) time.Duration {
+	return lazyDelay + min(max(gossipInterval, 0), time.Hour)
+}
+
+// PutAckedAt returns when the receivers last acknowledged a message from Put, or
+// the zero time.
+func (m *Machine) PutAckedAt() time.Time { return m.safety.putAckedAt }

@@ -1,0 +1,278 @@
+package outbox
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+const (
+	// MaxSize limits the memory of the waiting messages. Three of the maximum
+	// length fit.
+	MaxSize = 64 << 20
+	// bundleSize is the size of a full bundle. Over a link of 1 Mbit/s it takes half
+	// a second, which is how long a probe can wait behind it.
+	bundleSize = 64 << 10
+	// maxGossiped is the number of messages in the gossip queue from which bundles
+	// alone carry further ones. Gossip sends so many within one GossipInterval.
+	maxGossiped = 50
+
+	// lazyDelay is how long a gossiped message waits for others to share its bundle.
+	// A member that gossip has missed still gets it within a second.
+	lazyDelay = 250 * time.Millisecond
+	// bundlePause follows a bundle that is not full. Among 100 members, a message
+	// passes at most 18, so the pauses add up to less than 0.4 s.
+	bundlePause = 20 * time.Millisecond
+	// retryPause follows a bundle that has failed.
+	retryPause = 200 * time.Millisecond
+
+	// minTTL outlasts a short outage, however short the timeout of streams is.
+	minTTL = 2 * time.Second
+	// expirySlack is how much too early a message may expire, so that many share a
+	// timer.
+	expirySlack = 100 * time.Millisecond
+)
+
+// ErrFull is the error for a message above MaxSize.
+var ErrFull = errors.New("the Outbox is full")
+
+// A Machine has the waiting messages of one node. After each call that changes
+// it, the caller must see to a call of Tick at the Deadline. It is not safe for
+// concurrent use.
+type Machine struct {
+	ttl         time.Duration // how long a message may wait
+	maxInPacket int           // length of the longest message that fits into a packet
+
+	log    log
+	recent recent
+
+	receivers  []*receiver
+	isOutdated bool // the ring may have changed since the receivers were chosen
+	isAlone    bool // there is no other member
+
+	released  Seq       // a receiver that lacks a message up to this one needs a bundle
+	releaseAt time.Time // when the later messages are released; zero if there are none
+
+	safety safety
+}
+
+// New returns a Machine without messages and members. timeout is that of a stream,
+// and maxInPacket the length of the longest message that fits into a packet.
+func New(timeout time.Duration, maxInPacket int) *Machine {
+	ttl := max(2*min(timeout, time.Hour), minTTL) // min prevents an overflow
+	return &Machine{ttl: ttl, maxInPacket: maxInPacket, isAlone: true}
+}
+
+// MembersChanged is called when the ring may have changed. others is the number of
+// other members that are alive or suspect.
+func (m *Machine) MembersChanged(others int) { m.isOutdated, m.isAlone = true, others == 0 }
+
+// Add adds a message, and reports whether the caller must also gossip it. queued
+// is the length of the gossip queue. The only error is ErrFull.
+func (m *Machine) Add(now time.Time, msg Message, queued int) (gossip bool, err error) {
+	hash, isRecent := m.recent.find(now, msg.Body)
+	if isRecent && !msg.IsOwn {
+		return false, nil
+	}
+	e := m.log.add(now, msg, MaxSize)
+	if e == nil {
+		m.safety.refused(now, &msg)
+		return false, ErrFull
+	}
+	m.recent.add(hash)
+	m.safety.added(e)
+	// A lone node would keep the message queued, and might send it hours later.
+	e.isGossiped = m.fitsPacket(e) && queued < maxGossiped && !m.isAlone
+	switch {
+	case !e.isGossiped:
+		m.release()
+	case m.releaseAt.IsZero():
+		m.releaseAt = now.Add(lazyDelay)
+	}
+	return e.isGossiped, nil
+}
+
+func (m *Machine) fitsPacket(e *entry) bool { return len(e.Body) <= m.maxInPacket }
+
+// release makes all messages due.
+func (m *Machine) release() { m.released, m.releaseAt = m.log.latest, time.Time{} }
+
+// RetransmitMult returns the setting for the gossip queue, given that of the node.
+func (m *Machine) RetransmitMult(configured int) int {
+	mayNeedAll := func(r *receiver) bool { return r.role == Older || r.role == Unknown }
+	if len(m.receivers) == 0 || slices.ContainsFunc(m.receivers, mayNeedAll) {
+		return configured
+	}
+	return configured - configured/2
+}
+
+// Deadline returns when Tick must be called, which may be in the past. ok is false
+// if no message waits.
+func (m *Machine) Deadline() (at time.Time, ok bool) {
+	oldest := m.log.oldest()
+	switch {
+	case oldest == nil:
+		return time.Time{}, false
+	case m.isOutdated:
+		return time.Time{}, true
+	}
+	at = oldest.addedAt.Add(m.ttl)
+	if !m.releaseAt.IsZero() && m.releaseAt.Before(at) {
+		at = m.releaseAt
+	}
+	for _, r := range m.receivers {
+		if m.needsBundle(r) && r.pausedUntil.Before(at) {
+			at = r.pausedUntil
+		}
+	}
+	return at, true
+}
+
+func (m *Machine) needsBundle(r *receiver) bool {
+	return !r.isBusy && r.acked < m.released && m.log.len() > 0
+}
+
+// Output is what the caller of Tick must do.
+type Output struct {
+	Bundles []Bundle  // to send; each needs a call of Answered or Failed
+	Gossip  []Message // to queue, for members that cannot read bundles
+	Expired int       // to count: the messages that a receiver will not get
+}
+
+// A Bundle has messages for one member.
+type Bundle struct {
+	To     swim.Peer
+	Bodies [][]byte
+
+	receiver *receiver
+	last     Seq  // of its last message
+	isFull   bool // further messages did not fit
+}
+
+// Tick chooses the receivers, removes the messages that need not wait any more,
+// and returns what is due.
+func (m *Machine) Tick(now time.Time, ring swim.Ring) (out Output) {
+	m.receivers, m.isOutdated = chooseReceivers(ring, m.receivers), false
+	if !m.releaseAt.IsZero() && !now.Before(m.releaseAt) {
+		m.release()
+	}
+	isDue := func(r *receiver) bool { return m.needsBundle(r) && !now.Before(r.pausedUntil) }
+	for _, r := range m.receivers {
+		if r.role == Older && isDue(r) {
+			out.Gossip = append(out.Gossip, m.gossipAfter(r.acked)...)
+			r.acked, r.pausedUntil = m.log.latest, now.Add(bundlePause)
+		}
+	}
+	m.removeAcked(now)
+	out.Expired = m.removeExpired(now)
+	for _, r := range m.receivers {
+		if isDue(r) {
+			out.Bundles, r.isBusy = append(out.Bundles, m.bundleFor(r)), true
+		}
+	}
+	return out
+}
+
+// gossipAfter returns the messages after seq that gossip can still take over.
+func (m *Machine) gossipAfter(seq Seq) (msgs []Message) {
+	entries := m.log.after(seq)
+	for i := range entries {
+		if e := &entries[i]; !e.isGap && !e.isGossiped && m.fitsPacket(e) {
+			msgs, e.isGossiped = append(msgs, e.Message), true
+		}
+	}
+	return msgs
+}
+
+// removeAcked removes the messages that no receiver needs. Without receivers, they
+// wait for a member to join.
+func (m *Machine) removeAcked(now time.Time) {
+	if len(m.receivers) == 0 {
+		return
+	}
+	acked := m.slowest().acked
+	mayLack := slices.ContainsFunc(m.receivers, func(r *receiver) bool { return r.role == Older })
+	for e := m.log.oldest(); e != nil && e.seq <= acked; e = m.log.oldest() {
+		m.safety.acked(now, e, mayLack)
+		m.log.remove(e)
+	}
+}
+
+// removeExpired removes the messages that have waited too long. It returns their
+// number, unless there is nobody to miss them.
+func (m *Machine) removeExpired(now time.Time) (missed int) {
+	addedBy := now.Add(expirySlack - m.ttl)
+	for e := m.log.oldest(); e != nil && !e.addedAt.After(addedBy); e = m.log.oldest() {
+		m.safety.abandoned(e)
+		m.log.remove(e)
+		if len(m.receivers) > 0 {
+			missed++
+		}
+	}
+	return missed
+}
+
+// slowest returns the receiver that is furthest behind. There must be one.
+func (m *Machine) slowest() *receiver {
+	return slices.MinFunc(m.receivers, func(a, b *receiver) int { return cmp.Compare(a.acked, b.acked) })
+}
+
+// bundleFor returns the next messages for r. One above bundleSize is alone.
+func (m *Machine) bundleFor(r *receiver) Bundle {
+	b, size := Bundle{To: r.peer, receiver: r}, 0
+	entries := m.log.after(r.acked)
+	for i := range entries {
+		e := &entries[i]
+		if e.isGap {
+			continue
+		}
+		size += wire.BundledOverhead + len(e.Body)
+		if size > bundleSize && len(b.Bodies) > 0 {
+			b.isFull = true
+			break
+		}
+		b.Bodies, b.last = append(b.Bodies, e.Body), e.seq
+	}
+	return b
+}
+
+// Answered is called when a member has answered a bundle. Unless its role is Older,
+// its Delegate has handled the messages.
+func (m *Machine) Answered(now time.Time, b Bundle, role Role) {
+	r := b.receiver
+	r.isBusy, r.role, m.isOutdated = false, role, true // the role decides who else is a receiver
+	if role == Older {
+		return
+	}
+	r.acked = b.last
+	if role == Forwards {
+		m.safety.forwarded(b.last)
+	}
+	if !b.isFull {
+		r.pausedUntil = now.Add(bundlePause)
+	}
+}
+
+// Failed is called when a member has not answered a bundle.
+func (m *Machine) Failed(now time.Time, b Bundle) {
+	b.receiver.isBusy, b.receiver.pausedUntil = false, now.Add(retryPause)
+}
+
+// Len returns the number of waiting messages.
+func (m *Machine) Len() int { return m.log.len() }
+
+// OwnBytes returns the total length of the waiting messages from Put.
+func (m *Machine) OwnBytes() int { return m.log.ownBytes }
+
+// Slowest returns the name of the receiver for which the oldest message waits, or
+// "" if there is none.
+func (m *Machine) Slowest() string {
+	if m.log.len() == 0 || len(m.receivers) == 0 {
+		return ""
+	}
+	return m.slowest().peer.Name
+}

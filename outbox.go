@@ -1,0 +1,81 @@
+package memberlist
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/memberlist/memberlist/internal/core/outbox"
+)
+
+// An Outbox sends the changes of a [Delegate]'s state to all members, and retries
+// until they are acknowledged. The zero value is ready for use: set
+// [Config.Outbox] before [Create]. Then call [Outbox.Put] for each local write, and
+// [Outbox.Forward] for each change that was new to NotifyMsg or MergeRemoteState.
+//
+// A message can arrive late, twice and in any order. So it needs a version, by
+// which the Delegate keeps the newer entry. Call both methods under the lock that
+// guards the entry, so that an older version cannot replace a newer one here.
+// LocalState must contain each change: new members load it, and push/pulls repair
+// what a long outage has taken.
+//
+// In a LAN, a write reaches all members within about a second, under the
+// conditions in docs/guarantees.md. A message waits for at most twice
+// [Config.TCPTimeout]. Members on hashicorp/memberlist, or on a release before
+// 0.12.0, get only the messages that fit into a packet, and the others by
+// push/pull.
+//
+// All methods are safe for concurrent use. They do not block, call no delegate,
+// and do not keep the slice. An Outbox serves one node at a time, and is empty
+// after its [Memberlist.Shutdown]. It must not be copied.
+type Outbox struct {
+	sender atomic.Pointer[outboxSender] // nil unless a running node uses the Outbox
+}
+
+var (
+	errOutboxUnused = fmt.Errorf("no running node has this Outbox in its Config: %w", ErrShutdown)
+	errOutboxInUse  = errors.New("another running node uses Config.Outbox")
+)
+
+// Put sends a local write to all other members, whose NotifyMsg gets exactly msg.
+// It replaces the waiting message with the same key, unless key is empty. The key
+// is not sent.
+//
+// [Memberlist.Leave] has each earlier Put acknowledged by a member, hands the state
+// over, or logs a warning.
+//
+// Errors: [ErrMessageTooLarge] above the limit of [Memberlist.SendReliable],
+// [ErrOutboxFull], and [ErrShutdown] before Create or after Shutdown. After an
+// error, msg is not sent, and has replaced nothing.
+func (b *Outbox) Put(key string, msg []byte) error {
+	if err := b.running().add(outbox.Message{Key: key, Body: msg, IsOwn: true}); err != nil {
+		return fmt.Errorf("put %d bytes: %w", len(msg), err)
+	}
+	return nil
+}
+
+// Forward passes on a change that NotifyMsg or MergeRemoteState has found new. The
+// other members rely on that, so a member that forwards nothing must be
+// [Config.Stateless]. The arguments are those of [Outbox.Put].
+//
+// Forward ignores a message that equals a recent one, and the state that
+// MergeRemoteState loads before the node is ready. What Put would refuse, it drops
+// and counts in [Stats.Dropped].
+func (b *Outbox) Forward(key string, msg []byte) {
+	if s := b.running(); s != nil && !s.loaders.hasCaller() {
+		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it
+	}
+}
+
+// Buffered returns the total length of the messages from [Outbox.Put] that wait for
+// an acknowledgement, in bytes. A writer can slow down while it is high. On a node
+// without other members, messages wait until they expire.
+func (b *Outbox) Buffered() int { return b.running().status().ownBytes }
+
+// running returns the sender of the node that uses b, or nil. b may be nil.
+func (b *Outbox) running() *outboxSender {
+	if b == nil {
+		return nil
+	}
+	return b.sender.Load()
+}

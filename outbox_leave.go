@@ -1,0 +1,83 @@
+package memberlist
+
+// This file sends the messages of an Outbox before its node leaves.
+
+import (
+	"context"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/outbox"
+)
+
+// An outboxFlush follows the messages that waited when Leave began. The zero value
+// is that of a node without an Outbox.
+type outboxFlush struct {
+	sender *outboxSender
+	last   outbox.Seq
+}
+
+// flush sends all waiting messages at once. The node must already say that it does
+// not forward, so that no member relies on it for later ones.
+func (s *outboxSender) flush() outboxFlush {
+	f := outboxFlush{sender: s}
+	if s != nil {
+		s.update(func(time.Time) { f.last = s.machine.Flush() })
+	}
+	return f
+}
+
+// wait returns when the messages are saved and have had time to spread, at the
+// latest at the deadline. A receiver that is lost or stalled gets only that time.
+func (f outboxFlush) wait(ctx context.Context, deadline time.Time) {
+	s := f.sender
+	if s == nil {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	spreadTime := outbox.SpreadTime(s.node.conf.GossipInterval)
+	f.await(ctx, s.machine.IsSaved)
+	ctx, cancel = context.WithTimeout(ctx, spreadTime)
+	defer cancel()
+	f.await(ctx, s.machine.IsAcked)
+	s.mu.Lock()
+	spreadAt := s.machine.PutAckedAt().Add(spreadTime)
+	s.mu.Unlock()
+	select {
+	case <-time.After(time.Until(spreadAt)):
+	case <-ctx.Done():
+	case <-s.node.calls.Closed():
+	}
+}
+
+// await waits until a method of the machine returns true, or ctx is done.
+func (f outboxFlush) await(ctx context.Context, holds func(last outbox.Seq) bool) {
+	for s := f.sender; ; {
+		s.mu.Lock()
+		isDone := holds(f.last)
+		s.mu.Unlock()
+		if isDone {
+			return
+		}
+		select {
+		case <-s.ticked:
+		case <-ctx.Done():
+			return
+		case <-s.node.calls.Closed():
+			return
+		}
+	}
+}
+
+// isAtRisk reports whether a message would be lost with this node: no member has
+// acknowledged it, and no push/pull has brought the state to one since.
+func (f outboxFlush) isAtRisk() bool {
+	s := f.sender
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	unsavedAt := s.machine.UnsavedAt(f.last)
+	s.mu.Unlock()
+	return s.node.syncer.IsUnsaved(unsavedAt) && s.node.leavesOthersBehind()
+}

@@ -1,0 +1,236 @@
+package memberlist
+
+// This file drives the state machine of an Outbox: it has the lock and the timer,
+// and carries out what the machine decides. Package outbox has the rules.
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/engine"
+	"github.com/memberlist/memberlist/internal/core/outbox"
+	"github.com/memberlist/memberlist/internal/core/statesync"
+	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/swim"
+	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/logging"
+)
+
+// maxOutboxGossip limits the gossip queue, which is long only for members that
+// cannot read bundles. It holds at most about as much memory as the Outbox.
+const maxOutboxGossip = 50_000
+
+// An outboxSender sends the messages of an Outbox for one node. A nil
+// *outboxSender stands for a node without an Outbox, or an Outbox without a node.
+type outboxSender struct {
+	node       *Memberlist
+	maxMessage int
+	gossip     TransmitLimitedQueue
+	loaders    loaders
+	ticked     chan struct{} // holds a token after each tick, for Leave
+
+	mu      sync.Mutex // taken before the locks of the engine and of gossip
+	machine *outbox.Machine
+	ring    swim.Ring // memory for tick
+	timer   *time.Timer
+	isArmed bool // timer will call tick at dueAt
+	dueAt   time.Time
+	dropped int64 // messages since the start
+}
+
+// attachOutbox makes this node the one that uses the Outbox of its Config, if any.
+func (m *Memberlist) attachOutbox() error {
+	if m.conf.Outbox == nil {
+		return nil
+	}
+	m.outbox = &outboxSender{
+		node: m, maxMessage: maxUserMessage, ticked: make(chan struct{}, 1),
+		machine: outbox.New(m.conf.TCPTimeout, m.packets.MaxUserMessage()),
+	}
+	if m.conf.Keyring != nil {
+		m.outbox.maxMessage = wire.MaxSealedBundled
+	}
+	if !m.conf.Outbox.sender.CompareAndSwap(nil, m.outbox) {
+		return errOutboxInUse
+	}
+	return nil
+}
+
+// detach frees the Outbox for another node. This one must be shutting down.
+func (s *outboxSender) detach() {
+	if s == nil {
+		return
+	}
+	s.node.conf.Outbox.sender.CompareAndSwap(s, nil)
+	s.update(func(time.Time) {}) // stops the timer
+}
+
+// forwardsBundles reports whether other members may rely on this node to pass the
+// messages of their bundles on.
+func (m *Memberlist) forwardsBundles() bool {
+	return m.outbox != nil && m.role() == statesync.Keeper && len(m.leaving) == 0 && !m.hasLeft()
+}
+
+// update calls change with the lock, and then sets the timer for the machine.
+func (s *outboxSender) update(change func(now time.Time)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(time.Now())
+	at, isDue := s.machine.Deadline()
+	isDue = isDue && !s.node.isShutdown()
+	switch {
+	case isDue == s.isArmed && at.Equal(s.dueAt):
+	case isDue && s.timer == nil:
+		s.timer = time.AfterFunc(time.Until(at), s.onTimer)
+	case isDue:
+		s.timer.Reset(time.Until(at))
+	case s.isArmed:
+		s.timer.Stop()
+	}
+	s.isArmed, s.dueAt = isDue, at
+}
+
+// add implements Put and Forward.
+func (s *outboxSender) add(msg outbox.Message) (err error) {
+	switch {
+	case s == nil || s.node.isShutdown():
+		return errOutboxUnused
+	case len(msg.Body) > s.maxMessage:
+		s.node.metrics.Drop(outboxQueue, "too large")
+		return fmt.Errorf("%w: the maximum is %d", ErrMessageTooLarge, s.maxMessage)
+	}
+	msg.Body = bytes.Clone(msg.Body)
+	s.update(func(now time.Time) {
+		var isGossiped bool
+		if isGossiped, err = s.machine.Add(now, msg, s.gossip.NumQueued()); isGossiped {
+			s.gossip.QueueBroadcast(&gossiped{msg.Key, msg.Body})
+		}
+		if err != nil {
+			s.drop(1, "queue full")
+		}
+	})
+	return err
+}
+
+// outboxQueue is the name of the Outbox in Stats and metrics.
+const outboxQueue = "outbox"
+
+// drop counts n messages that a member may miss. The lock must be held.
+func (s *outboxSender) drop(n int, reason string) {
+	s.dropped += int64(n)
+	for range n {
+		s.node.metrics.Drop(outboxQueue, reason)
+	}
+}
+
+// membersChanged is called after each membership event.
+func (s *outboxSender) membersChanged() {
+	if s != nil {
+		s.update(func(time.Time) { s.machine.MembersChanged(s.node.engine.NumOthers()) })
+	}
+}
+
+func (s *outboxSender) onTimer() {
+	s.node.loops.Do(func() {
+		s.node.awaitResume(s.node.loops.Closed())
+		s.update(func(now time.Time) {
+			s.isArmed = false
+			s.tick(now)
+		})
+	})
+}
+
+// tick carries out what is due. The lock must be held.
+func (s *outboxSender) tick(now time.Time) {
+	s.node.engine.View(func(c *swim.Machine) { c.Ring(&s.ring) })
+	out := s.machine.Tick(now, s.ring)
+	for _, b := range out.Bundles {
+		s.node.loops.Go(func() { s.send(b) })
+	}
+	room := min(len(out.Gossip), max(0, maxOutboxGossip-s.gossip.NumQueued()))
+	for _, msg := range out.Gossip[:room] {
+		s.gossip.QueueBroadcast(&gossiped{msg.Key, msg.Body})
+	}
+	s.drop(len(out.Gossip)-room, "gossip queue full")
+	s.drop(out.Expired, "expired")
+	engine.Wake(s.ticked)
+}
+
+// send sends a bundle, and passes the result to the machine.
+func (s *outboxSender) send(b outbox.Bundle) {
+	ack, err := s.node.streams.SendBundle(b.To, b.Bodies)
+	if err != nil {
+		s.node.log.Debug("bundle not delivered", "member", b.To.Name, logging.Error(err))
+	}
+	s.update(func(now time.Time) {
+		switch {
+		case errors.Is(err, stream.ErrNoBundles):
+			s.machine.Answered(now, b, outbox.Older)
+		case err != nil:
+			s.machine.Failed(now, b)
+		case ack.Forwards:
+			s.machine.Answered(now, b, outbox.Forwards)
+		default:
+			s.machine.Answered(now, b, outbox.Receives)
+		}
+		s.tick(now)
+	})
+}
+
+// gossiped is a message of an Outbox in its gossip queue.
+type gossiped struct {
+	key string
+	msg []byte
+}
+
+func (g *gossiped) Name() string               { return g.key }
+func (g *gossiped) UniqueBroadcast()           {} // the empty key replaces nothing
+func (g *gossiped) Message() []byte            { return g.msg }
+func (g *gossiped) Invalidates(Broadcast) bool { return false }
+func (g *gossiped) Finished()                  {}
+
+// appendBroadcasts fills the room that the Delegate's own broadcasts have left in a
+// packet. They come first, because no bundle carries them. Calls must not overlap.
+func (s *outboxSender) appendBroadcasts(msgs [][]byte, overhead, limit int) [][]byte {
+	if s == nil {
+		return msgs
+	}
+	for _, msg := range msgs {
+		limit -= overhead + len(msg)
+	}
+	if limit <= overhead {
+		return msgs
+	}
+	s.mu.Lock()
+	s.gossip.RetransmitMult = s.machine.RetransmitMult(s.node.conf.RetransmitMult) // only GetBroadcasts reads it
+	s.mu.Unlock()
+	return append(slices.Clip(msgs), s.gossip.GetBroadcasts(overhead, limit)...)
+}
+
+// beginMerge is called on the goroutine of MergeRemoteState, and end after it.
+func (s *outboxSender) beginMerge() (end func()) {
+	if s == nil || s.node.CheckReady() == nil {
+		return func() {}
+	}
+	return s.loaders.addCaller()
+}
+
+// outboxStatus is what users see of an Outbox.
+type outboxStatus struct {
+	waiting, ownBytes int
+	dropped           int64
+	slowest           string // see outbox.Machine.Slowest
+}
+
+func (s *outboxSender) status() outboxStatus {
+	if s == nil {
+		return outboxStatus{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return outboxStatus{s.machine.Len(), s.machine.OwnBytes(), s.dropped, s.machine.Slowest()}
+}
