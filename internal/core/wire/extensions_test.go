@@ -17,7 +17,7 @@ func dropExtensions(m message) {
 	case *Ack:
 		m.Coordinate, m.Watch, m.AcksMessages = nil, false, false
 	case *Ping:
-		m.Watch, m.AcksMessages = false, false
+		m.Watch, m.AcksMessages, m.OffersBundles = false, false, false
 	case *Dead:
 		m.Crashed, m.Silent = false, false
 	case *Suspect:
@@ -50,6 +50,7 @@ func TestOthersSkipExtensions(t *testing.T) {
 		{&Ping{SeqNo: 1, Node: "a", SourceAddr: addr, SourcePort: 1, SourceNode: "b", Watch: true}, 1},
 		{&Ping{SeqNo: 1, SourceAddr: addr, SourcePort: 1, SourceNode: "b", AcksMessages: true}, 1},
 		{&Ack{SeqNo: 1, AcksMessages: true}, 1},
+		{&Ping{Node: "a", SourceNode: "b", OffersBundles: true}, 1},
 		{&Dead{Incarnation: 1, Node: "a", From: "b", Crashed: true}, 1},
 		{&Dead{Incarnation: 1, Node: "a", From: "b", Silent: true}, 1},
 		{&Suspect{Incarnation: 1, Node: "a", From: "b", Ended: true}, 1},

@@ -349,6 +349,12 @@ func readMessage(s *StreamReader, typ Type) ([]byte, error) {
 		encoded := append((&UserHeader{UserMsgLen: len(b)}).Append(nil), b...)
 		encoded[0] = byte(typ)
 		return encoded, err
+	case TypeBundle:
+		b, err := s.Bundle()
+		return onStream(b), err
+	case TypeBundleAck:
+		ack, err := s.BundleAck()
+		return ack.Append(nil), err
 	case TypePushPull:
 		x, err := s.PushPull()
 		if err != nil {

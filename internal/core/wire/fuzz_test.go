@@ -22,13 +22,14 @@ var referenceHandle = &codec.MsgpackHandle{}
 // fields if they are empty.
 type (
 	referencePing struct {
-		SeqNo        uint32
-		Node         string
-		SourceAddr   []byte `codec:",omitempty"`
-		SourcePort   uint16 `codec:",omitempty"`
-		SourceNode   string `codec:",omitempty"`
-		Watch        bool   `codec:"-"`
-		AcksMessages bool   `codec:"-"`
+		SeqNo         uint32
+		Node          string
+		SourceAddr    []byte `codec:",omitempty"`
+		SourcePort    uint16 `codec:",omitempty"`
+		SourceNode    string `codec:",omitempty"`
+		Watch         bool   `codec:"-"`
+		AcksMessages  bool   `codec:"-"`
+		OffersBundles bool   `codec:"-"`
 	}
 	referenceIndirectPing struct {
 		SeqNo      uint32
@@ -418,6 +419,8 @@ func FuzzStream(f *testing.F) {
 	acked := (&UserHeader{UserMsgLen: 5, ID: 1 << 63}).Append(nil)
 	acked[0] = byte(TypeAckedUser)
 	f.Add(append(acked, "hello"...), byte(0))
+	f.Add(onStream(bundleOf([]byte("hello"), nil)), byte(3))
+	f.Add(BundleAck{Forwards: true}.Append(nil), byte(0))
 	f.Add((&State{Features: FeaturePart, User: []byte("state")}).Append(nil), byte(1))
 	f.Add(snappyMessage(f, append((&UserHeader{UserMsgLen: 500}).Append(nil), make([]byte, 500)...)), byte(0))
 	key := mustKey(f, make([]byte, 16))
