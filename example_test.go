@@ -122,52 +122,6 @@ func ExampleKeyring() {
 	// a node with only the old key is refused: true
 }
 
-// messages is a Delegate that passes received messages to a channel.
-type messages chan string
-
-func (m messages) NotifyMsg(msg []byte)          { m <- string(msg) }
-func (messages) NodeMeta(int) []byte             { return []byte("accepts messages") }
-func (messages) GetBroadcasts(int, int) [][]byte { return nil }
-func (messages) LocalState(bool) []byte          { return nil }
-func (messages) MergeRemoteState([]byte, bool)   {}
-
-// A Delegate returns metadata, which other members see as Node.Meta, and
-// receives messages. The program examples/delegate also replicates state.
-func ExampleDelegate() {
-	network := new(memberlist.MockNetwork)
-	received := make(messages, 1)
-	conf := memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport, conf.Delegate = "receiver", network.NewTransport("receiver"), received
-	conf.LogOutput = io.Discard
-	receiver, err := memberlist.Create(conf)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer receiver.Shutdown()
-
-	conf = memberlist.DefaultLANConfig()
-	conf.Name, conf.Transport = "sender", network.NewTransport("sender")
-	conf.LogOutput = io.Discard
-	sender, err := memberlist.Create(conf)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer sender.Shutdown()
-	if _, err := sender.Join([]string{receiver.LocalNode().Address()}); err != nil {
-		log.Fatal(err)
-	}
-	for _, member := range sender.Members() {
-		if string(member.Meta) != "accepts messages" {
-			continue
-		}
-		if err := sender.SendReliable(member, []byte("hello, "+member.Name)); err != nil {
-			log.Fatal(err)
-		}
-	}
-	fmt.Println(<-received)
-	// Output: hello, receiver
-}
-
 // word is a broadcast. It replaces a queued broadcast with the same text.
 type word string
 
@@ -185,7 +139,7 @@ func ExampleTransmitLimitedQueue() {
 		NumNodes:       func() int { return 3 },
 		RetransmitMult: 2,
 	}
-	queue.QueueBroadcast(word("news"))
+	queue.QueueBroadcast(word("note"))
 	queue.QueueBroadcast(word("a longer story"))
 	const overhead, limit = 2, 20 // the packet has 20 bytes left; each message needs 2 in addition to its length
 	for packet := 1; queue.NumQueued() > 0; packet++ {
@@ -195,11 +149,11 @@ func ExampleTransmitLimitedQueue() {
 	}
 	// Output:
 	// packet 1: a longer story
-	// packet 2: news
+	// packet 2: note
 	// finished: a longer story
 	// packet 3: a longer story
-	// finished: news
-	// packet 4: news
+	// finished: note
+	// packet 4: note
 }
 
 // zoneSelection keeps gossip inside a zone. The metadata of a member is the
@@ -391,7 +345,16 @@ func ExampleMemberlist_UpdateMeta() {
 	// Output: web-1 is draining
 }
 
-// The type messages is that of the example of Delegate.
+// messages is a Delegate that passes received messages to a channel.
+type messages chan string
+
+func (m messages) NotifyMsg(msg []byte)          { m <- string(msg) }
+func (messages) NodeMeta(int) []byte             { return []byte("accepts messages") }
+func (messages) GetBroadcasts(int, int) [][]byte { return nil }
+func (messages) LocalState(bool) []byte          { return nil }
+func (messages) MergeRemoteState([]byte, bool)   {}
+
+// The type messages is a Delegate whose NotifyMsg sends to a channel.
 func ExampleMemberlist_SendReliable() {
 	received := make(messages, 1)
 	conf := exampleConfig("db-1")

@@ -29,7 +29,7 @@ type Stats struct {
 
 	// Queued has the current lengths of these queues:
 	//
-	//	"broadcasts"       news about members that this node still gossips
+	//	"broadcasts"       membership changes that this node still gossips
 	//	"user_broadcasts"  the Delegate's TransmitLimitedQueues, once the node has had a member
 	//	"outbox"           messages of the Outbox that wait for an acknowledgement; only with one
 	//	"messages"         received messages from packets that NotifyMsg has not handled yet
