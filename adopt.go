@@ -53,7 +53,7 @@ func (p currentPing) NotifyPingComplete(other *Node, rtt time.Duration, payload 
 // app returns the Delegate, or nil if there is none.
 func (m *Memberlist) app() Delegate { return m.delegates.Load().app }
 
-// Delegate returns the Config.Delegate that this node uses, or nil.
+// Delegate returns the [Config.Delegate] that this node uses, or nil.
 func (m *Memberlist) Delegate() Delegate {
 	if !m.created() {
 		return nil

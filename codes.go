@@ -63,7 +63,7 @@ const (
 	CodeNoQuorum       Code = "no_quorum"       // no majority allows this node to run shards
 )
 
-// Causes of the failure of a member. CodeCutOff, CodeNameConflict and the
+// Causes of the failure of a member. [CodeCutOff], [CodeNameConflict] and the
 // reasons for a refusal can be causes, too.
 const (
 	CodeProcessEnded  Code = "process_ended"  // the member's host refuses connections

@@ -14,13 +14,13 @@ import (
 
 // FetchMembers returns the members that the node at addr knows, including dead
 // ones. The caller does not join the cluster. The node may run
-// hashicorp/memberlist. addr has the same form as for Join.
+// hashicorp/memberlist. addr has the same form as for [Memberlist.Join].
 //
 // FetchMembers uses the encryption keys, the label, TCPTimeout and the
-// Transport of conf. Without a Transport it opens a TCP connection. It never
-// listens on a port. A nil conf means DefaultLANConfig.
+// [Transport] of conf. Without a Transport it opens a TCP connection. It never
+// listens on a port. A nil conf means [DefaultLANConfig].
 //
-// Errors: *AddressError, *RemoteError, network errors and the error of ctx.
+// Errors: [*AddressError], [*RemoteError], network errors and the error of ctx.
 // While a custom Transport opens a connection, canceling ctx has no effect, but
 // its deadline applies.
 func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, error) {
@@ -49,7 +49,7 @@ func FetchMembers(ctx context.Context, conf *Config, addr string) ([]*Node, erro
 }
 
 // MembersOf returns the members that another member knows, including dead ones.
-// It is [FetchMembers] with the encryption keys, the label and the Transport of
+// It is [FetchMembers] with the encryption keys, the label and the [Transport] of
 // this node.
 func (m *Memberlist) MembersOf(ctx context.Context, member *Node) ([]*Node, error) {
 	if member == nil {

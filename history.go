@@ -9,7 +9,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/diagnose"
 )
 
-// HistoryKind is the kind of a HistoryEntry.
+// HistoryKind is the kind of a [HistoryEntry].
 type HistoryKind uint8
 
 // The kinds of history entries.
@@ -92,7 +92,7 @@ func (m *Memberlist) History(member string) []HistoryEntry {
 // WatchHistory returns the entries that are added to the history after the
 // call. The loop over them ends when ctx is done or the node shuts down.
 // Entries are skipped only if the loop is more than 4,096 entries behind; see
-// HistoryEntry.Missed.
+// [HistoryEntry.Missed].
 func (m *Memberlist) WatchHistory(ctx context.Context) iter.Seq[HistoryEntry] {
 	begin := m.notifier.history.Position()
 	return func(yield func(HistoryEntry) bool) {

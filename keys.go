@@ -16,7 +16,7 @@ import (
 	"github.com/memberlist/memberlist/internal/util/text"
 )
 
-// ParseKeyring returns a Keyring with the keys in the content of a file, an
+// ParseKeyring returns a [Keyring] with the keys in the content of a file, an
 // environment variable or a flag. The first key is the primary one. These forms
 // are accepted:
 //

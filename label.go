@@ -19,7 +19,7 @@ var errNoConn = errors.New("no connection")
 
 // AddLabelHeaderToPacket returns a copy of the packet with a label header
 // before it, or buf if the label is empty. It is for custom transports: a
-// Memberlist adds the header itself. A label above LabelMaxSize is an error.
+// [Memberlist] adds the header itself. A label above [LabelMaxSize] is an error.
 func AddLabelHeaderToPacket(buf []byte, label string) ([]byte, error) {
 	if err := checkLabel(label); err != nil || label == "" {
 		return buf, err
@@ -30,7 +30,7 @@ func AddLabelHeaderToPacket(buf []byte, label string) ([]byte, error) {
 
 // AddLabelHeaderToStream writes a label header to a connection, or nothing if
 // the label is empty. It must be called before all other writes. It returns an
-// error if the label has more than LabelMaxSize bytes.
+// error if the label has more than [LabelMaxSize] bytes.
 func AddLabelHeaderToStream(conn net.Conn, label string) error {
 	header, err := AddLabelHeaderToPacket(nil, label)
 	if err != nil || header == nil {

@@ -28,8 +28,8 @@ type metadata struct {
 }
 
 // UpdateNode announces this node's metadata, which it gets from
-// Delegate.NodeMeta. Call it after the metadata has changed: the members then get
-// NotifyUpdate. Without a Delegate, use [Memberlist.UpdateMeta].
+// [Delegate.NodeMeta]. Call it after the metadata has changed: the members then get
+// NotifyUpdate. Without a [Delegate], use [Memberlist.UpdateMeta].
 //
 // UpdateNode waits until the announcement has been sent to enough members. After
 // the timeout it returns an error, but the update continues to spread. 0 and
@@ -41,14 +41,14 @@ func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 	return text.ExplainTimeout(m.UpdateNodeContext(ctx), timeout)
 }
 
-// UpdateNodeContext calls Delegate.NodeMeta, announces the result, and waits
+// UpdateNodeContext calls [Delegate.NodeMeta], announces the result, and waits
 // until the announcement has been sent to enough members, or a newer
 // announcement replaces it. If ctx is done first, the update continues to
 // spread. If NodeMeta returns nothing, the node announces the value that the
 // program has assigned to LocalNode().Meta.
 //
-// Errors: ErrShutdown, ErrLeft, ErrMetaTooLarge, *VetoError, and the error of
-// ctx.
+// Errors: [ErrShutdown], [ErrLeft], [ErrMetaTooLarge], [*VetoError], and the
+// error of ctx.
 func (m *Memberlist) UpdateNodeContext(ctx context.Context) error {
 	m.adoptDelegates()
 	number := m.meta.updates.begun.Add(1)
@@ -75,8 +75,8 @@ func (m *Memberlist) UpdateNodeContext(ctx context.Context) error {
 }
 
 // UpdateMeta sets the metadata of this node and announces it like
-// UpdateNodeContext. Afterwards, Delegate.NodeMeta is not called any more. The
-// slice is copied.
+// [Memberlist.UpdateNodeContext]. Afterwards, [Delegate.NodeMeta] is not called
+// any more. The slice is copied.
 func (m *Memberlist) UpdateMeta(ctx context.Context, meta []byte) error {
 	if len(meta) > MetaMaxSize {
 		return fmt.Errorf("update: %w: %d bytes exceed %d", ErrMetaTooLarge, len(meta), MetaMaxSize)

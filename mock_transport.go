@@ -36,7 +36,7 @@ func (n *MockNetwork) NewTransport(name string) *MockTransport {
 	return t
 }
 
-// MockAddress is the address of a MockTransport.
+// MockAddress is the address of a [MockTransport].
 type MockAddress struct {
 	addr, name string
 }
@@ -48,7 +48,7 @@ func (a *MockAddress) Network() string { return "mock" }
 // DialTimeout accept.
 func (a *MockAddress) String() string { return a.addr }
 
-// MockTransport is the Transport of a node in a MockNetwork. It is safe for
+// MockTransport is the [Transport] of a node in a [MockNetwork]. It is safe for
 // concurrent use.
 type MockTransport struct {
 	//lint:ignore U1000 its method marks the type
@@ -88,36 +88,39 @@ func (t *MockTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.at.Addr().AsSlice(), int(t.at.Port()), nil
 }
 
-// WriteTo sends a copy of b to the node at addr: see WriteToAddress.
+// WriteTo sends a copy of b to the node at addr: see
+// [MockTransport.WriteToAddress].
 func (t *MockTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return t.node.Write(b, addr, "")
 }
 
-// WriteToAddress implements NodeAwareTransport. It sends a copy of b, of any
+// WriteToAddress implements [NodeAwareTransport]. It sends a copy of b, of any
 // size, and returns an error if there is no such node.
 func (t *MockTransport) WriteToAddress(b []byte, addr Address) (time.Time, error) {
 	return t.node.Write(b, addr.Addr, addr.Name)
 }
 
-// PacketCh implements Transport. The channel is never closed.
+// PacketCh implements [Transport]. The channel is never closed.
 func (t *MockTransport) PacketCh() <-chan *Packet { return t.packets }
 
-// DialTimeout opens a stream to the node at addr: see DialAddressTimeout.
+// DialTimeout opens a stream to the node at addr: see
+// [MockTransport.DialAddressTimeout].
 func (t *MockTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return t.node.Dial(addr, "", timeout)
 }
 
-// DialAddressTimeout implements NodeAwareTransport. While the other node's
-// StreamCh is full, it blocks for at most timeout; 0 means no limit.
+// DialAddressTimeout implements [NodeAwareTransport]. While the other node's
+// [MockTransport.StreamCh] is full, it blocks for at most timeout; 0 means no
+// limit.
 func (t *MockTransport) DialAddressTimeout(addr Address, timeout time.Duration) (net.Conn, error) {
 	return t.node.Dial(addr.Addr, addr.Name, timeout)
 }
 
-// StreamCh implements Transport. The channel is never closed.
+// StreamCh implements [Transport]. The channel is never closed.
 func (t *MockTransport) StreamCh() <-chan net.Conn { return t.node.Streams() }
 
-// IngestPacket implements IngestionAwareTransport. It returns an error if the
-// packet is empty or longer than 64 KiB, or if PacketCh is full.
+// IngestPacket implements [IngestionAwareTransport]. It returns an error if the
+// packet is empty or longer than 64 KiB, or if [MockTransport.PacketCh] is full.
 func (t *MockTransport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time, shouldClose bool) error {
 	err := t.node.IngestPacket(conn, addr, now, shouldClose)
 	if errors.Is(err, memnet.ErrTooLarge) {
@@ -126,8 +129,8 @@ func (t *MockTransport) IngestPacket(conn net.Conn, addr net.Addr, now time.Time
 	return err
 }
 
-// IngestStream implements IngestionAwareTransport. It returns an error if
-// StreamCh is full.
+// IngestStream implements [IngestionAwareTransport]. It returns an error if
+// [MockTransport.StreamCh] is full.
 func (t *MockTransport) IngestStream(conn net.Conn) error { return t.node.IngestStream(conn) }
 
 // Shutdown removes the transport from the network. Streams that were already

@@ -23,8 +23,8 @@ type MemberStatus struct {
 	// of MemberTable.
 	RTT time.Duration
 
-	// Zone and Distance are the results of Memberlist.Zone and of
-	// Memberlist.Distance from this node. They are zero if they are not known.
+	// Zone and Distance are the results of [Memberlist.Zone] and of
+	// [Memberlist.Distance] from this node. They are zero if they are not known.
 	Zone     string
 	Distance time.Duration
 
@@ -32,13 +32,13 @@ type MemberStatus struct {
 	// just refuted a suspicion, such as "the process has ended". Cause is "" if it
 	// is not known. Explain may then find the cause.
 	Cause string
-	// CauseCode is the Code of the Cause, such as CodeProcessEnded.
+	// CauseCode is the [Code] of the Cause, such as [CodeProcessEnded].
 	CauseCode string
 }
 
 // MemberTable returns the current members, the members that have just left, and
 // the failed members that this node still tries to reach, in no particular
-// order. It is for status pages; Members costs less.
+// order. It is for status pages; [Memberlist.Members] costs less.
 func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 	rttOf := m.notifier.history.RTTs()
 	m.engine.View(func(c *swim.Machine) {
@@ -67,7 +67,7 @@ func (m *Memberlist) MemberTable() (rows []MemberStatus) {
 // the probable cause if it has failed. Given an address, "ip" or "ip:port",
 // Explain describes the member that has or had that address, or says why the
 // node at that address is not a member. Explain may open a connection to a
-// failed member, which takes at most twice Config.ProbeTimeout.
+// failed member, which takes at most twice [Config.ProbeTimeout].
 func (m *Memberlist) Explain(memberOrAddr string) string {
 	if !m.subject(memberOrAddr).Known {
 		memberOrAddr = strings.TrimSpace(memberOrAddr)

@@ -8,16 +8,17 @@ import (
 	"github.com/memberlist/memberlist/internal/core/outbox"
 )
 
-// An Outbox sends the changes of a [Delegate]'s state to all members, and retries
-// until they are acknowledged. The zero value is ready for use: set
-// [Config.Outbox] before [Create]. Then call [Outbox.Put] for each local write, and
-// [Outbox.Forward] for each change that was new to NotifyMsg or MergeRemoteState.
+// An Outbox sends the changes of a [Delegate]'s state to all members, and
+// retries until they are acknowledged. The zero value is ready for use: set
+// [Config.Outbox] before [Create]. Then call [Outbox.Put] for each local write,
+// and [Outbox.Forward] for each change that was new to [Delegate.NotifyMsg] or
+// [Delegate.MergeRemoteState].
 //
 // A message can arrive late, twice and in any order. So it needs a version, by
-// which the Delegate keeps the newer entry. Call both methods under the lock that
-// guards the entry, so that an older version cannot replace a newer one here.
-// LocalState must contain each change: new members load it, and push/pulls repair
-// what a long outage has taken.
+// which the Delegate keeps the newer entry. Call both methods under the lock
+// that guards the entry, so that an older version cannot replace a newer one
+// here. [Delegate.LocalState] must contain each change: new members load it,
+// and push/pulls repair what a long outage has taken.
 //
 // In a LAN, a write reaches all members within about a second, under the
 // conditions in docs/guarantees.md. A message waits for at most twice
@@ -37,16 +38,17 @@ var (
 	errOutboxInUse  = errors.New("another running node uses Config.Outbox")
 )
 
-// Put sends a local write to all other members, whose NotifyMsg gets exactly msg.
-// It replaces the waiting message with the same key, unless key is empty. The key
-// is not sent.
+// Put sends a local write to all other members, whose [Delegate.NotifyMsg] gets
+// exactly msg. It replaces the waiting message with the same key, unless key is
+// empty. The key is not sent.
 //
 // [Memberlist.Leave] has each earlier Put acknowledged by a member, hands the state
 // over, or logs a warning.
 //
 // Errors: [ErrMessageTooLarge] above the limit of [Memberlist.SendReliable],
-// [ErrOutboxFull], and [ErrShutdown] before Create or after Shutdown. After an
-// error, msg is not sent, and has replaced nothing.
+// [ErrOutboxFull], and [ErrShutdown] before [Create] or after
+// [Memberlist.Shutdown]. After an error, msg is not sent, and has replaced
+// nothing.
 func (b *Outbox) Put(key string, msg []byte) error {
 	if err := b.running().add(outbox.Message{Key: key, Body: msg, IsOwn: true}); err != nil {
 		return fmt.Errorf("put %d bytes: %w", len(msg), err)
@@ -54,9 +56,10 @@ func (b *Outbox) Put(key string, msg []byte) error {
 	return nil
 }
 
-// Forward passes on a change that NotifyMsg or MergeRemoteState has found new. The
-// other members rely on that, so a member that forwards nothing must be
-// [Config.Stateless]. The arguments are those of [Outbox.Put].
+// Forward passes on a change that [Delegate.NotifyMsg] or
+// [Delegate.MergeRemoteState] has found new. The other members rely on that, so
+// a member that forwards nothing must be [Config.Stateless]. The arguments are
+// those of [Outbox.Put].
 //
 // Forward ignores a message that equals a recent one, and the state that
 // MergeRemoteState loads before the node is ready. What Put would refuse, it drops

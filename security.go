@@ -13,8 +13,8 @@ import (
 
 // Keyring holds encryption keys. Messages are encrypted with the primary key.
 // Received messages may be encrypted with any key of the Keyring. To change
-// keys while the cluster runs, call AddKey on all nodes, then UseKey on all,
-// then RemoveKey on all.
+// keys while the cluster runs, call [Keyring.AddKey] on all nodes, then
+// [Keyring.UseKey] on all, then [Keyring.RemoveKey] on all.
 //
 // The zero value has no keys. All methods are safe for concurrent use. Changes
 // take effect on the next packet. Keys are copied.
@@ -30,7 +30,7 @@ type Keyring struct {
 // errNoPrimary is returned by NewKeyring for keys without a primary key.
 var errNoPrimary = withWords(errors.New("keyring: no primary key"), wordsNoPrimary)
 
-// NewKeyring returns a Keyring that contains primaryKey and the given keys.
+// NewKeyring returns a [Keyring] that contains primaryKey and the given keys.
 // keys may contain the primary key too. NewKeyring returns an error if a key is
 // invalid, or if there are keys but no primary key.
 func NewKeyring(keys [][]byte, primaryKey []byte) (*Keyring, error) {
@@ -89,7 +89,7 @@ func isKeyLen(bytes int) bool { return bytes == 16 || bytes == 24 || bytes == 32
 //
 // The key is raw bytes, as in hashicorp/memberlist. If it is text in hexadecimal
 // or base64, the text itself becomes the key, and the node logs a warning:
-// ParseKeyring decodes such text.
+// [ParseKeyring] decodes such text.
 func (k *Keyring) AddKey(key []byte) error {
 	err := k.change(func(ring []*wire.Key) ([]*wire.Key, error) { return appendKey(slices.Clip(ring), key) })
 	if err == nil && isEncodedKey(key) {

@@ -14,7 +14,7 @@ import (
 // Packet is a received packet.
 type Packet struct {
 	// Buf is the content. A transport must not use Buf after putting the Packet
-	// into its channel. The Memberlist does not modify Buf.
+	// into its channel. The [Memberlist] does not modify Buf.
 	Buf []byte
 
 	// From is the address of the sender. Replies are sent to From.String(),
@@ -23,8 +23,8 @@ type Packet struct {
 	// A transport that sends packets over TCP should give an address whose Network
 	// is "tcp". If all packets have one, the node assumes that a packet to a silent
 	// host delays the others. It then pings suspect and failed members by stream,
-	// and does not gossip to them. This does not apply to a WatchableTransport, or
-	// with Config.ProbeByStream or Config.DisableTcpPingsForNode.
+	// and does not gossip to them. This does not apply to a [WatchableTransport], or
+	// with [Config.ProbeByStream] or [Config.DisableTcpPingsForNode].
 	From net.Addr
 
 	// Timestamp is the time at which the packet arrived. Take it early:
@@ -38,7 +38,7 @@ type Address struct {
 	Addr string
 
 	// Name is the name of the node that is expected at Addr. It may be empty,
-	// unless Config.RequireNodeNames is set.
+	// unless [Config.RequireNodeNames] is set.
 	Name string
 }
 
@@ -52,7 +52,7 @@ func (a *Address) String() string {
 }
 
 // Transport sends and receives packets and streams. Packets may be lost,
-// duplicated or reordered; streams are reliable. NetTransport is the default
+// duplicated or reordered; streams are reliable. [NetTransport] is the default
 // Transport.
 //
 // All methods must be safe for concurrent use. Package memberlisttest tests a
@@ -60,14 +60,14 @@ func (a *Address) String() string {
 // [BoundTransport] and [RejectingTransport], if the transport has them.
 type Transport interface {
 	// FinalAdvertiseAddr returns the address to advertise to other members.
-	// Create calls it once, with Config.AdvertiseAddr, which may be empty, and
-	// Config.AdvertisePort. The returned IP address has 4 or 16 bytes, and is
+	// [Create] calls it once, with [Config.AdvertiseAddr], which may be empty, and
+	// [Config.AdvertisePort]. The returned IP address has 4 or 16 bytes, and is
 	// sent to other members in this length.
 	FinalAdvertiseAddr(ip string, port int) (net.IP, int, error)
 
 	// WriteTo sends the packet b and returns the time of sending. addr is
 	// "host:port", or the text of an address that this transport has returned, such
-	// as Packet.From. The packet may be lost without an error. The transport may
+	// as [Packet.From]. The packet may be lost without an error. The transport may
 	// retain b.
 	//
 	// While a call blocks, further packets to that address wait, and the oldest
@@ -76,18 +76,18 @@ type Transport interface {
 	// packets to all members. If they do, see Packet.From.
 	WriteTo(b []byte, addr string) (time.Time, error)
 
-	// PacketCh returns the channel of received packets. The Memberlist
+	// PacketCh returns the channel of received packets. The [Memberlist]
 	// calls it once.
 	PacketCh() <-chan *Packet
 
-	// DialTimeout opens a stream. The Memberlist sets the deadlines of the
+	// DialTimeout opens a stream. The [Memberlist] sets the deadlines of the
 	// stream and closes it. An error may wrap syscall.ECONNREFUSED only if the
 	// host of addr is up and no process listens on the port. The member is then
 	// declared dead sooner.
 	DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 
 	// StreamCh returns the channel of streams that other nodes have opened.
-	// The Memberlist calls it once, and closes the streams.
+	// The [Memberlist] calls it once, and closes the streams.
 	StreamCh() <-chan net.Conn
 
 	// Shutdown stops the transport. Afterwards, the transport must not deliver
@@ -95,8 +95,8 @@ type Transport interface {
 	Shutdown() error
 }
 
-// NodeAwareTransport is a Transport that also receives the name of the
-// destination node, for example to check it in a certificate. The Memberlist
+// NodeAwareTransport is a [Transport] that also receives the name of the
+// destination node, for example to check it in a certificate. The [Memberlist]
 // then calls WriteToAddress and DialAddressTimeout instead of WriteTo and
 // DialTimeout.
 type NodeAwareTransport interface {
@@ -122,19 +122,19 @@ type BoundTransport interface {
 	BindAddr() netip.Addr
 }
 
-// RejectingTransport is a Transport that rejects some connections itself, for
-// example because of their certificates. Memberlist.Problems and
-// Memberlist.Explain then show the reasons.
+// RejectingTransport is a [Transport] that rejects some connections itself, for
+// example because of their certificates. [Memberlist.Problems] and
+// [Memberlist.Explain] then show the reasons.
 type RejectingTransport interface {
 	Transport
 
-	// OnRejected is called once, by Create. The transport calls report for each
+	// OnRejected is called once, by [Create]. The transport calls report for each
 	// connection that it rejects, from any goroutine. report does not block. It
 	// ignores an address that is not a *net.TCPAddr.
 	OnRejected(report func(from net.Addr, err error))
 }
 
-// IngestionAwareTransport is a Transport that accepts packets and streams from
+// IngestionAwareTransport is a [Transport] that accepts packets and streams from
 // another listener, for programs that use one port for several protocols.
 type IngestionAwareTransport interface {
 	// IngestPacket reads conn until its end, and handles the data as a packet
@@ -227,8 +227,8 @@ func (n *Node) peer() swim.Peer {
 	return peerAt(n.FullAddress())
 }
 
-// WatchableTransport is a Transport on which members may keep idle streams to
-// each other, to notice a crash sooner: see Config.DisableFastCrashDetection.
+// WatchableTransport is a [Transport] on which members may keep idle streams to
+// each other, to notice a crash sooner: see [Config.DisableFastCrashDetection].
 // The Transport of package tcptransport implements this interface. Custom
 // transports that do not implement it get no such streams.
 //
@@ -239,7 +239,7 @@ type WatchableTransport interface {
 	Transport
 
 	// AllowsWatches reports whether a few streams may stay idle for minutes, and
-	// are closed at once when the process at their other end exits. Create calls it
+	// are closed at once when the process at their other end exits. [Create] calls it
 	// once.
 	AllowsWatches() bool
 }

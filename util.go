@@ -39,7 +39,7 @@ func LogAddress(addr net.Addr) string {
 	return LogStringAddress(addr.String())
 }
 
-// LogConn returns a connection's remote address in the format of LogAddress.
+// LogConn returns a connection's remote address in the format of [LogAddress].
 func LogConn(conn net.Conn) string {
 	if conn == nil {
 		return LogStringAddress("")

@@ -21,7 +21,7 @@ import (
 
 var errNoConfig = errors.New("no configuration is given: start from DefaultLANConfig")
 
-// Validate returns all problems of a configuration, joined with errors.Join, or
+// Validate returns all problems of a configuration, joined with [errors.Join], or
 // nil if there are none. [Create] returns an error only for the problems that
 // prevent the node from working.
 func Validate(c *Config) error {
@@ -31,7 +31,7 @@ func Validate(c *Config) error {
 	return errors.Join(c.checkRequired(), errors.Join(c.checkText()...), c.checkIdentity(), c.checkTimes(), c.checkProbing(), c.checkHostTimeout(), c.checkGossip(), c.checkSecurity())
 }
 
-// Validate returns only the problems for which Create returns an error, and nil
+// Validate returns only the problems for which [Create] returns an error, and nil
 // if c is nil.
 //
 // Deprecated: use the function Validate, which returns all problems.
