@@ -51,6 +51,7 @@ func (m *Memberlist) attachOutbox() error {
 		node: m, maxMessage: maxUserMessage, ticked: make(chan struct{}, 1),
 		machine: outbox.New(m.conf.TCPTimeout, m.packets.MaxUserMessage()),
 	}
+	m.metrics.ExpectDrops(outboxQueue, "expired", "queue full")
 	if m.conf.Keyring != nil {
 		m.outbox.maxMessage = wire.MaxSealedBundled
 	}

@@ -21,18 +21,23 @@ func TestEachPingReasonNamesItsTest(t *testing.T) {
 	}
 }
 
-func TestEachPushPullCauseNamesItsTest(t *testing.T) {
-	f, err := parse(root + "/internal/core/statesync/doc.go")
+func TestEachPushPullCauseNamesItsTest(t *testing.T) { wantTestsInList(t, "statesync") }
+
+func TestEachOutboxRuleNamesItsTest(t *testing.T) { wantTestsInList(t, "outbox") }
+
+// wantTestsInList checks each item of the lists in a package's comment.
+func wantTestsInList(t *testing.T, pkg string) {
+	f, err := parse(root + "/internal/core/" + pkg + "/doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	causes := strings.Split(f.tree.Doc.Text(), "\n  - ")[1:]
-	if len(causes) == 0 {
-		t.Errorf("%s has no list of causes", f.path)
+	items := strings.Split(f.tree.Doc.Text(), "\n  - ")[1:]
+	if len(items) == 0 {
+		t.Errorf("%s has no list", f.path)
 	}
-	for _, cause := range causes {
-		name, _, _ := strings.Cut(cause, ":")
-		wantNamedTests(t, f.path+": "+name, cause)
+	for _, item := range items {
+		name, _, _ := strings.Cut(item, ":")
+		wantNamedTests(t, f.path+": "+name, item)
 	}
 }
 

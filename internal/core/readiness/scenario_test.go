@@ -2,71 +2,28 @@ package readiness
 
 import (
 	"errors"
-	"flag"
 	"fmt"
+	"io"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/testutil/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/script"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
-
-// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
-// some commands, a line "----", the resulting output, and an empty line. Lines
-// that begin with # are comments. The nodes are letters, and the machine is that
-// of node a. A capital letter is a node's IPv6 address. The output has the time, and what the machine asks for or changes.
+// TestScenarios runs the scenarios in testdata. The nodes are letters, and the
+// machine is that of node a. A capital letter is a node's IPv6 address. The output
+// has the time, and what the machine asks for or changes.
 func TestScenarios(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d scenarios, %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := textfile.Read(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := play(t, string(text))
-			if *rewrite {
-				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if got != string(text) {
-				t.Errorf("the output differs (go test -run Scenarios -rewrite, and read the difference):\n%s", got)
-			}
-		})
-	}
-}
-
-// play runs a scenario and returns it with the actual output.
-func play(t *testing.T, text string) string {
-	s := &scenario{T: t}
-	var steps []string
-	for step := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
-		commands, _, _ := strings.Cut(step+"\n", "----\n")
-		separator := ""
-		for line := range strings.Lines(commands) {
-			if !strings.HasPrefix(line, "#") {
-				s.do(strings.Fields(line))
-				separator = "----\n"
-			}
-		}
-		steps = append(steps, commands+separator+s.output.String())
-		s.output.Reset()
-	}
-	return strings.Join(steps, "\n")
+	script.Run(t, func(t *testing.T, output io.Writer) script.Player { return (&scenario{T: t, output: output}).do })
 }
 
 // scenario is a machine that is controlled by text commands.
 type scenario struct {
 	*testing.T
-	output strings.Builder
+	output io.Writer
 	process
 }
 
@@ -125,7 +82,7 @@ func (s *scenario) print(format string, args ...any) {
 			line = strings.ReplaceAll(line, peerOf(name).Addr.String(), name)
 		}
 	}
-	fmt.Fprintf(&s.output, "%v: %s\n", s.now.Sub(s.begun), line)
+	fmt.Fprintf(s.output, "%v: %s\n", s.now.Sub(s.begun), line)
 }
 
 func (s *scenario) duration(text string) time.Duration {

@@ -142,6 +142,13 @@ func (r *Recorder) Drop(queue, reason string) {
 	}
 }
 
+// ExpectDrops makes further counters exist from now on, like commonDrops.
+func (r *Recorder) ExpectDrops(queue string, reasons ...string) {
+	for _, reason := range reasons {
+		r.dropCounter(drop{queue, reason})
+	}
+}
+
 // dropCounter returns the counter of a pair of queue and reason.
 func (r *Recorder) dropCounter(d drop) *total {
 	r.mu.RLock()

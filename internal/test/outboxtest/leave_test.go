@@ -1,0 +1,137 @@
+package outboxtest
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+func TestLeaveFlushes(t *testing.T) {
+	for name, fault := range map[string]func(*cluster){
+		"healthy":             func(*cluster) {},
+		"one receiver lost":   func(c *cluster) { c.Partition([]string{"m01"}) },
+		"one receiver slowed": func(c *cluster) { c.t.Cleanup(c.stores[1].block()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(5)
+				fault(c)
+				writer, merges := c.stores[0], c.merges()
+				writes := c.put(writer, 20, large)
+				if took := c.leave(writer); took > time.Second || writer.hasWarned() || c.merges() > merges {
+					t.Errorf("Leave has taken %v and %d handovers, and logged:\n%s", took, c.merges()-merges, writer.log.String())
+				}
+				c.wantWithin(aboutASecond, writes, c.stores[2:])
+			})
+		})
+	}
+}
+
+func TestIdleOutboxDoesNotDelayLeave(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(3)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), c.stores)
+		if took := c.leave(c.stores[0]); took > 10*time.Millisecond {
+			t.Errorf("Leave has taken %v", took)
+		}
+	})
+}
+
+// The network looks healthy in each case, and gossip has nothing to send.
+func TestLeaveSavesOrWarns(t *testing.T) {
+	refuseStreams := func(c *cluster) {
+		for _, s := range c.stores[1:] {
+			c.Link("m00", s.name).Set(memberlisttest.Conditions{Refuse: 1})
+		}
+	}
+	blockOthers := func(c *cluster) {
+		for _, s := range c.stores[1:] {
+			c.t.Cleanup(s.block())
+		}
+	}
+	makeOthersOlder := func(c *cluster) {
+		for _, s := range c.stores[1:] {
+			c.isOlder.Store(s.name, true)
+		}
+	}
+	for name, test := range map[string]struct {
+		fault  func(*cluster)
+		pause  time.Duration // between Put and Leave
+		heals  bool          // before Leave
+		isLost bool
+	}{
+		"waiting, and handed over": {fault: blockOthers},
+		"waiting, and lost":        {fault: refuseStreams, isLost: true},
+		"expired, and handed over": {fault: refuseStreams, pause: time.Minute, heals: true},
+		"expired, and lost":        {fault: refuseStreams, pause: time.Minute, isLost: true},
+		"only older members":       {fault: makeOthersOlder, pause: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(3)
+				test.fault(c)
+				writer := c.stores[0]
+				key := c.put(writer, 1, large)[0].key
+				if time.Sleep(test.pause); test.heals {
+					c.SetAll(lan)
+				}
+				c.leave(writer)
+				_, first := c.stores[1].get(key)
+				_, second := c.stores[2].get(key)
+				if isLost := !first && !second; isLost != test.isLost || writer.hasWarned() != test.isLost {
+					t.Errorf("the write is lost: %t, want %t; the log:\n%s", isLost, test.isLost, writer.log.String())
+				}
+			})
+		})
+	}
+}
+
+// Each receiver of the writers is about to leave, too.
+func TestMostMembersLeaveAtOnce(t *testing.T) {
+	for _, leaving := range []int{7, 8} {
+		play(t, func(c *cluster) {
+			c.grow(8)
+			var writes []write
+			var all sync.WaitGroup
+			for _, s := range c.stores[:leaving] {
+				writes = append(writes, c.put(s, 1, large)...)
+				all.Go(func() { c.leave(s) })
+			}
+			all.Wait()
+			c.wantWithin(aboutASecond, writes, c.stores[leaving:])
+			for _, s := range c.stores {
+				if s.hasWarned() {
+					t.Errorf("%d leave, and %s logs:\n%s", leaving, s.name, s.log.String())
+				}
+			}
+		})
+	}
+}
+
+type onLeave func(*memberlist.Node)
+
+func (onLeave) NotifyJoin(*memberlist.Node)      {}
+func (onLeave) NotifyUpdate(*memberlist.Node)    {}
+func (f onLeave) NotifyLeave(n *memberlist.Node) { f(n) }
+
+func TestWritesArriveBeforeLeave(t *testing.T) {
+	for _, size := range []int{small, large} {
+		play(t, func(c *cluster) {
+			c.setup = func(_ int, conf *memberlist.Config, s *store) {
+				conf.Events = onLeave(func(n *memberlist.Node) { s.deleteOf(n.Name) })
+			}
+			c.grow(10)
+			c.put(c.stores[0], 20, size)
+			c.leave(c.stores[0])
+			time.Sleep(5 * time.Second)
+			for _, s := range c.stores[1:] {
+				if s.len() > 0 {
+					t.Errorf("%s has %d entries of %d bytes from a member that has left", s.name, s.len(), size)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,123 @@
+package outboxtest
+
+import (
+	"errors"
+	"io"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/status"
+)
+
+// backlogOf returns the text of a member's problem send_backlog, or "".
+func backlogOf(s *store) string {
+	for _, p := range s.node.Problems() {
+		if p.Code == memberlist.CodeSendBacklog {
+			return p.Text
+		}
+	}
+	return ""
+}
+
+func pageOf(s *store, path string) string {
+	response := httptest.NewRecorder()
+	status.Handler(s.node).ServeHTTP(response, httptest.NewRequest("GET", path, nil))
+	body, _ := io.ReadAll(response.Body)
+	return string(body)
+}
+
+func TestOperatorsSeeBlockedReceiver(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(3)
+		writer, release := c.stores[0], c.stores[1].block()
+		defer release()
+		c.put(writer, 3, large)
+		time.Sleep(15 * time.Second)
+		if buffered, problem := writer.outbox.Buffered(), backlogOf(writer); buffered != 3*large || problem != "" {
+			t.Errorf("before the expiry, %d bytes are buffered, and the problem is %q", buffered, problem)
+		}
+		c.put(writer, 2, large)
+		time.Sleep(16 * time.Second)
+		for path, want := range map[string]string{
+			"/json":     `"outbox":2`,
+			"/json?":    `"outbox: expired":3`,
+			"/metrics":  `memberlist_queue_length{queue="outbox"} 2`,
+			"/metrics?": `{queue="outbox",reason="expired"} 3`,
+			"/":         "messages in the Outbox: 2",
+			"/?":        "The Outbox waits for member m01",
+		} {
+			if page := pageOf(writer, path); !strings.Contains(page, want) {
+				t.Errorf("%s lacks %s:\n%s", path, want, page)
+			}
+		}
+		release()
+		time.Sleep(90 * time.Second)
+		if buffered, problem := writer.outbox.Buffered(), backlogOf(writer); buffered != 0 || problem != "" {
+			t.Errorf("afterwards, %d bytes are buffered, and the problem is %q", buffered, problem)
+		}
+	})
+}
+
+// The member is declared dead before a message expires.
+func TestLostHostIsNoBacklog(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(5)
+		c.Partition([]string{"m01"})
+		for range 60 {
+			c.put(c.stores[0], 1, small)
+			if time.Sleep(time.Second); backlogOf(c.stores[0]) != "" {
+				t.Fatal(backlogOf(c.stores[0]))
+			}
+		}
+	})
+}
+
+func TestFullOutbox(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		writer, release := c.stores[0], c.stores[1].block()
+		defer release()
+		const mib = 1 << 20
+		writes := c.put(writer, 63, mib)
+		if err := writer.put("more", mib); !errors.Is(err, memberlist.ErrOutboxFull) {
+			t.Errorf("the 64th MiB: %v", err)
+		}
+		writer.outbox.Forward("more", encode("more", mib))
+		if err := writer.put(writes[62].key, mib); err != nil {
+			t.Errorf("a replacement: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		if drops := writer.node.Stats().Dropped["outbox: queue full"]; drops != 2 || backlogOf(writer) == "" {
+			t.Errorf("%d drops are counted, and the problem is %q", drops, backlogOf(writer))
+		}
+		release()
+		c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+		c.put(writer, 1, mib)
+	})
+}
+
+// Each retry opens another stream, and each call of NotifyMsg blocks.
+func TestBlockedReceiverKeepsItsSlots(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		streams := nodetest.Streams(c.stores[1].node)
+		slots, open, release := streams.StreamSlots.Len(), streams.Open(), c.stores[1].block()
+		defer release()
+		for range 30 {
+			c.put(c.stores[0], 1, large)
+			time.Sleep(10 * time.Second)
+		}
+		if streams.StreamSlots.Len() > slots+2 || streams.Open() > open+2 {
+			t.Errorf("%d slots are in use, and %d streams open", streams.StreamSlots.Len(), streams.Open())
+		}
+		release()
+		time.Sleep(time.Minute)
+		if streams.Backlog.Held() != 0 || streams.ServedBytes.Held() > 1<<14 {
+			t.Errorf("%d and %d bytes are still counted", streams.Backlog.Held(), streams.ServedBytes.Held())
+		}
+	})
+}

@@ -1,0 +1,176 @@
+package outboxtest
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+func TestWritesArriveAfterOutage(t *testing.T) {
+	for _, length := range []time.Duration{150 * time.Millisecond, 1500 * time.Millisecond} {
+		play(t, func(c *cluster) {
+			c.grow(6) // the shortcuts alone would only connect pairs
+			c.Partition([]string{"m00"})
+			writes := slices.Concat(c.put(c.stores[0], 1, small), c.put(c.stores[0], 1, large), c.put(c.stores[4], 1, small))
+			time.Sleep(length / 2)
+			for _, s := range c.without(c.stores[0]) {
+				c.Break("m00", s.name)
+			}
+			time.Sleep(length / 2)
+			c.Heal()
+			c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+		})
+	}
+}
+
+func TestRefusedBundleIsRetried(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		c.Link("m00", "m01").Set(memberlisttest.Conditions{Refuse: 1})
+		writes := c.put(c.stores[0], 1, large)
+		time.Sleep(time.Second)
+		c.SetAll(lan)
+		c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+	})
+}
+
+func TestOneMemberHoldsUpNobody(t *testing.T) {
+	for name, fault := range map[string]func(*cluster, *store){
+		"lost":    func(c *cluster, s *store) { c.Partition([]string{s.name}) },
+		"stalled": func(c *cluster, s *store) { c.Pause(s.name) },
+		"slow":    func(c *cluster, s *store) { c.t.Cleanup(s.block()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(8)
+				fault(c, c.stores[3])
+				var writes []write
+				for _, s := range c.without(c.stores[3]) {
+					writes = append(writes, c.put(s, 1, large)...)
+				}
+				c.wantWithin(aboutASecond, writes, c.without(c.stores[3]))
+			})
+		})
+	}
+}
+
+// Both receivers of m00 are lost.
+func TestSuspectsDoNotCount(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(_ int, conf *memberlist.Config, _ *store) { conf.SuspicionMult = 60 }
+		c.grow(8)
+		c.Partition([]string{"m01"}, []string{"m03"})
+		time.Sleep(15 * time.Second)
+		if states := c.stores[0].node.Stats().Members; states[memberlist.StateSuspect] != 2 {
+			t.Fatalf("the members are %v, want two suspects", states)
+		}
+		writes := c.put(c.stores[0], 1, large)
+		c.wantWithin(aboutASecond, writes, c.without(c.stores[1], c.stores[3]))
+		c.Heal()
+		c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+	})
+}
+
+// Neither of the first receivers of m00 forwards large messages.
+func TestOnlyForwardersCount(t *testing.T) {
+	for name, change := range map[string]func(*cluster, *memberlist.Config, *store){
+		"Stateless":   func(_ *cluster, conf *memberlist.Config, s *store) { conf.Stateless, s.isGateway = true, true },
+		"no Delegate": func(_ *cluster, conf *memberlist.Config, _ *store) { conf.Delegate = nil },
+		"no Outbox":   func(_ *cluster, _ *memberlist.Config, s *store) { s.usesQueue = true },
+		"older":       func(c *cluster, _ *memberlist.Config, s *store) { s.usesQueue = true; c.isOlder.Store(s.name, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.setup = func(i int, conf *memberlist.Config, s *store) {
+					if i == 1 || i == 3 {
+						change(c, conf, s)
+					}
+				}
+				c.grow(8)
+				readers := c.without(c.stores[1], c.stores[3])
+				if name == "no Outbox" {
+					readers = c.stores
+				}
+				c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), readers)
+			})
+		})
+	}
+}
+
+// twoZones selects the members whose number is even, or those whose number is odd.
+// Only m00 and m01 prefer a member of the other zone: each other.
+type twoZones int
+
+func (z twoZones) SelectNodes(nodes []*memberlist.NodeState) (selected []*memberlist.NodeState, preferred *memberlist.NodeState) {
+	for _, n := range nodes {
+		switch number := twoZones(n.Name[2] - '0'); {
+		case number%2 == z%2:
+			selected = append(selected, n)
+		case number+z == 1:
+			preferred = n
+		}
+	}
+	return selected, preferred
+}
+
+func TestMessagesCrossZones(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(i int, conf *memberlist.Config, _ *store) { conf.NodeSelection = twoZones(i) }
+		c.grow(6)
+		c.wantWithin(aboutASecond, append(c.put(c.stores[2], 1, large), c.put(c.stores[5], 1, large)...), c.stores)
+	})
+}
+
+// Gossip is all that such members get, so they need as much of it as without an
+// Outbox. The first burst comes before the writer knows of them.
+func TestOlderMembersGetBursts(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(i int, _ *memberlist.Config, s *store) {
+			if i > 0 {
+				s.usesQueue = true
+				c.isOlder.Store(s.name, true)
+			}
+		}
+		c.grow(5)
+		for range 2 {
+			c.wantWithin(3*time.Second, c.put(c.stores[0], 500, small), c.stores)
+		}
+	})
+}
+
+func TestUpgradeAndRollback(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(_ int, _ *memberlist.Config, s *store) { _, s.usesQueue = c.isOlder.Load(s.name) }
+		restart := func() {
+			c.Stop("m01")
+			c.Join(c.create(1).node, "m00")
+			time.Sleep(100 * time.Millisecond)
+		}
+		c.isOlder.Store("m01", true)
+		c.grow(2)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, small), c.stores)
+
+		c.isOlder.Delete("m01")
+		restart()
+		c.wantWithin(100*time.Millisecond, c.put(c.stores[0], 1, large), c.stores)
+
+		c.isOlder.Store("m01", true) // conn.Write now fails the test for each bundle
+		restart()
+		c.put(c.stores[0], 1, large)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 200, small), c.stores)
+	})
+}
+
+func TestWritesBeforeJoinArrive(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(5)
+		newcomer := c.create(5)
+		writes := c.put(newcomer, 1, large)
+		time.Sleep(time.Second)
+		c.Join(newcomer.node, "m00")
+		c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+	})
+}

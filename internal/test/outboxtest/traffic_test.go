@@ -1,0 +1,195 @@
+package outboxtest
+
+import (
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// trickle writes on one member after another.
+func (c *cluster) trickle(count, size int, pause time.Duration) (writes []write) {
+	for i := range count {
+		writes = append(writes, c.put(c.stores[i%len(c.stores)], 1, size)...)
+		time.Sleep(pause)
+	}
+	return writes
+}
+
+// sentDuring returns the bytes that all members send during a call.
+func (c *cluster) sentDuring(f func()) int64 {
+	before := c.bytes.Load()
+	f()
+	return c.bytes.Load() - before
+}
+
+func TestSteadyWritesCostNoMoreBytes(t *testing.T) {
+	cost := func(usesQueue bool) (bytes int64) {
+		play(t, func(c *cluster) {
+			c.setup = func(_ int, _ *memberlist.Config, s *store) { s.usesQueue = usesQueue }
+			c.grow(5)
+			bytes = c.sentDuring(func() { c.wantWithin(aboutASecond, c.trickle(200, small, 50*time.Millisecond), c.stores) })
+		})
+		return bytes
+	}
+	if outbox, queue := cost(false), cost(true); outbox > queue {
+		t.Errorf("20 writes per second cost %d bytes, but only %d with a TransmitLimitedQueue", outbox, queue)
+	}
+}
+
+func TestIdleOutboxSendsNothing(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(3)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 100, small), c.stores)
+		bundles, streams := c.bundles.Load(), c.stores[0].node.Stats().Streams.OutBytes
+		time.Sleep(time.Minute)
+		if more := c.stores[0].node.Stats().Streams.OutBytes - streams; more > 0 || c.bundles.Load() > bundles {
+			t.Errorf("the writer has sent %d more bytes by stream, and all members %d more bundles", more, c.bundles.Load()-bundles)
+		}
+	})
+}
+
+func TestBusyWriterSharesBundles(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		var writes []write
+		for range 500 {
+			writes = append(writes, c.put(c.stores[0], 1, 2000)...)
+			time.Sleep(time.Millisecond)
+		}
+		c.wantWithin(100*time.Millisecond, writes, c.stores)
+		if bundles := c.bundles.Load(); bundles > 100 {
+			t.Errorf("500 messages within half a second have taken %d bundles", bundles)
+		}
+	})
+}
+
+func TestSmallWritesOvertakeImport(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(3)
+		for _, s := range c.stores {
+			c.SetLine(s.name, memberlisttest.Line{Up: 10 * memberlisttest.Mbit, Down: 10 * memberlisttest.Mbit})
+		}
+		imported := c.put(c.stores[0], 2000, 1000)
+		time.Sleep(time.Second)
+		c.wantWithin(300*time.Millisecond, c.put(c.stores[0], 1, small), c.stores)
+		c.wantWithin(10*time.Second, imported, c.stores)
+	})
+}
+
+func TestImportArrivesWithinSecond(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(5)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], longtest.Pick(5000, 50_000), small), c.stores)
+	})
+}
+
+// The link would need 16 seconds for the message, and TCPTimeout is 10.
+func TestUndeliverableMessageExpires(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		c.SetLine("m01", memberlisttest.Line{Down: memberlisttest.Mbit})
+		c.put(c.stores[0], 1, 2_000_000)
+		time.Sleep(35 * time.Second)
+		sent := c.sentDuring(func() {
+			c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), c.stores)
+			time.Sleep(20 * time.Second)
+		})
+		if expired := c.stores[0].node.Stats().Dropped["outbox: expired"]; sent > 10*large || expired != 1 {
+			t.Errorf("%d bytes were sent later, and %d messages have expired", sent, expired)
+		}
+	})
+}
+
+// The members delete the entries, as when those expire.
+func TestAcknowledgedMessageIsNotSentAgain(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(4)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 10, small), c.stores)
+		for _, s := range c.stores {
+			s.deleteOf("m00")
+		}
+		c.leave(c.stores[1])
+		c.Join(c.create(4).node, "m00")
+		time.Sleep(10 * time.Second)
+		for _, s := range c.stores {
+			if s.len() > 0 {
+				t.Errorf("%s has %d entries again", s.name, s.len())
+			}
+		}
+	})
+}
+
+func TestLoneNodeSendsNoOldMessage(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(1)
+		c.put(c.stores[0], 1, small)
+		time.Sleep(time.Minute)
+		c.stores[0].deleteOf("m00")
+		c.Join(c.create(1).node, "m00")
+		time.Sleep(10 * time.Second)
+		expired, isCounted := c.stores[0].node.Stats().Dropped["outbox: expired"]
+		if c.stores[1].len() > 0 || expired > 0 || !isCounted {
+			t.Errorf("the new member has %d entries; the first counts expired messages: %t, and has %d", c.stores[1].len(), isCounted, expired)
+		}
+	})
+}
+
+func TestEchoIsNotForwarded(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(_ int, _ *memberlist.Config, s *store) { s.forwardAll = true }
+		c.grow(3)
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), c.stores)
+		if calls := c.stores[1].calls.Load(); calls > 2 {
+			t.Errorf("a member has got one message %d times", calls)
+		}
+	})
+}
+
+func TestLoadedStateIsNotForwarded(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		for _, s := range c.stores {
+			s.load(2000, small)
+		}
+		newcomer := c.create(2)
+		c.SetLine(newcomer.name, memberlisttest.Line{Up: memberlisttest.Mbit})
+		c.Join(newcomer.node, "m00")
+		if waiting := newcomer.node.Stats().Queued["outbox"]; newcomer.len() != 2000 || waiting > 0 {
+			t.Errorf("the new member has %d entries, and forwards %d", newcomer.len(), waiting)
+		}
+	})
+}
+
+// The members m00 and m01 cannot open streams to each other, so a message of one
+// reaches the other only through the new member.
+func TestMessageIsForwardedDuringLoad(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		c.stores[0].load(1, small)
+		c.Link("m00", "m01").Set(memberlisttest.Conditions{Refuse: 1})
+		loaded := make(chan struct{})
+		defer close(loaded)
+		c.setup = func(_ int, _ *memberlist.Config, s *store) { s.afterMerge = func() { <-loaded } }
+		newcomer := c.create(2)
+		go newcomer.node.Join([]string{c.Addr("m00")})
+		time.Sleep(time.Second)
+		if newcomer.merges.Load() == 0 || newcomer.node.CheckReady() == nil {
+			t.Fatal("the new member is not loading the state")
+		}
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), c.stores)
+	})
+}
+
+// The Delegate's own broadcasts have no bundle to fall back on.
+func TestOwnBroadcastsComeFirst(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		writer := c.stores[0]
+		c.put(writer, 2000, 1000)
+		writer.queue.QueueBroadcast(broadcast(encode("event", 1000)))
+		c.wantWithin(10*time.Millisecond, []write{{"event", time.Now()}}, c.stores[1:])
+	})
+}
