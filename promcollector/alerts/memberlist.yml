@@ -221,6 +221,7 @@ groups:
           summary: "{{ $labels.instance }} drops items of the queue {{ $labels.queue }}"
           description: >-
             Causes by queue: "messages" means that Delegate.NotifyMsg is too
-            slow, "alive" that AliveDelegate.NotifyAlive is too slow, and
-            "packet" that the network does not accept packets as fast as they
-            are sent.
+            slow, "alive" that AliveDelegate.NotifyAlive is too slow,
+            "outbox" that the application writes faster than a member receives,
+            and "packet" that the network does not accept packets as fast as
+            they are sent.
