@@ -22,7 +22,7 @@ func TestRequiredGoMetricsHasCompat(t *testing.T) {
 	}
 }
 
-// TestProgramsWithOldGoMetricsCompile follows the steps of docs/migration.md
+// TestProgramsWithOldGoMetricsCompile follows the steps of README.md
 // for programs that import the package compat of go-metrics.
 func TestProgramsWithOldGoMetricsCompile(t *testing.T) {
 	if os.Getenv("DROPIN_CONSUMERS") != "all" {
