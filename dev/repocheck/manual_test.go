@@ -231,11 +231,12 @@ func TestManualNamesEachExample(t *testing.T) {
 	}
 }
 
-// The guide's declarations are those of the example, which tests run.
+// The guide's declarations are those of the example and of the registry, which
+// tests run.
 func TestDelegateGuideShowsTheExample(t *testing.T) {
 	var source []byte
-	for _, name := range []string{"store.go", "limits.go", "store_test.go"} {
-		text, err := os.ReadFile(filepath.Join(root, "examples", "delegate", name))
+	for _, name := range []string{"examples/delegate/store.go", "internal/test/manualtest/registry_page_test.go"} {
+		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -244,7 +245,7 @@ func TestDelegateGuideShowsTheExample(t *testing.T) {
 	declaration := regexp.MustCompile(`(?m)^(func|type) .*(\n+\t.*)*`)
 	for _, shown := range declaration.FindAllString(pages(t)[delegateGuide], -1) {
 		if !strings.Contains(string(source), shown) {
-			t.Errorf("examples/delegate does not have this code of the guide:\n%s", shown)
+			t.Errorf("no test runs this code of the guide:\n%s", shown)
 		}
 	}
 }

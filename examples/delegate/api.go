@@ -3,17 +3,12 @@ package main
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"unicode/utf8"
 
 	"github.com/memberlist/memberlist"
 )
-
-// maxValue is the size limit of a value. In base64 and with a key of about 100
-// bytes, it still fits into a gossip packet.
-const maxValue = 800
 
 // handler returns the HTTP API.
 func (s *store) handler() http.Handler {
@@ -42,7 +37,7 @@ func (s *store) serveWrite(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the key is empty or not UTF-8", http.StatusBadRequest)
 		return
 	}
-	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue))
+	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSize))
 	e := entry{Key: key, Value: value}
 	if r.Method == http.MethodDelete {
 		e = entry{Key: key, Deleted: true}
@@ -51,13 +46,11 @@ func (s *store) serveWrite(w http.ResponseWriter, r *http.Request) {
 		err = s.write(e)
 	}
 	switch {
-	case errors.As(err, new(*http.MaxBytesError)):
-		http.Error(w, fmt.Sprintf("the value is too large: the limit is %d bytes", maxValue), http.StatusRequestEntityTooLarge)
-	case errors.Is(err, memberlist.ErrMessageTooLarge):
-		http.Error(w, "key and value do not fit into a gossip packet: "+err.Error(), http.StatusRequestEntityTooLarge)
+	case errors.As(err, new(*http.MaxBytesError)), errors.Is(err, errTooLarge):
+		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
 	case errors.Is(err, errFull):
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)
-	case errors.Is(err, errBusy):
+	case errors.Is(err, errBusy), errors.Is(err, memberlist.ErrOutboxFull):
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case err != nil:

@@ -3,7 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"time"
 )
 
 // A push/pull carries at most 20 MiB. With a larger map no member can join, and
@@ -12,32 +12,34 @@ import (
 // may fill the map, so together they may exceed it.
 const (
 	maxSize   = 8 << 20  // bytes in this replica
-	maxUnsent = 10 << 20 // bytes that all members together have accepted, and still queue
+	maxUnsent = 10 << 20 // bytes that all members together have accepted, and others may lack
 )
+
+// spreadTime is how long a write may take to reach all members while all write at
+// full speed. Outbox.Buffered counts it only until a few of them have it.
+const spreadTime = 5 * time.Second
 
 var (
-	errFull = fmt.Errorf("the map is full: the limit is %d MiB, including tombstones", maxSize>>20)
-	errBusy = errors.New("writes arrive faster than gossip spreads them")
+	errFull     = fmt.Errorf("the map is full: the limit is %d MiB, including tombstones", maxSize>>20)
+	errTooLarge = errors.New("the entry is too large")
+	errBusy     = errors.New("writes arrive faster than they spread")
 )
 
-// checkRoom returns an error unless the map may grow by so many bytes. s.mu must
-// be held.
-func (s *store) checkRoom(growth int) error {
+// reserve returns an error unless the map may grow by so many bytes. Each member
+// has an equal share of maxUnsent. s.mu must be held.
+func (s *store) reserve(growth int) error {
+	share := maxUnsent / max(1, s.list.NumMembers())
 	switch {
 	case growth <= 0:
 		return nil
 	case s.size+growth > maxSize:
 		return errFull
-	case s.unsent.Load()*int64(s.list.NumMembers()) > maxUnsent:
+	case growth > share:
+		return fmt.Errorf("%w: among so many members, a write may add %d bytes of JSON", errTooLarge, share)
+	case max(s.outbox.Buffered(), int(s.reserved.Load()))+growth > share:
 		return errBusy
 	}
+	s.reserved.Add(int64(growth))
+	time.AfterFunc(spreadTime, func() { s.reserved.Add(-int64(growth)) })
 	return nil
 }
-
-// ownUpdate is an update that counts as unsent while it is queued.
-type ownUpdate struct {
-	update
-	unsent *atomic.Int64
-}
-
-func (u ownUpdate) Finished() { u.unsent.Add(-int64(len(u.msg))) }

@@ -1,5 +1,5 @@
 // Package manualtest runs the manual's functions for maps and shards through
 // the faults against which it recommends them, and checks the times in
-// docs/cluster/recipes.md, the README's time to readiness, and the sizes of the
-// state in docs/delegates.md.
+// docs/cluster/recipes.md, the README's time to readiness, and the registry and
+// the sizes of the state in docs/delegates.md.
 package manualtest

@@ -18,7 +18,7 @@ func TestWritesDuringOutage(t *testing.T) {
 		return
 	}
 	d := newDeployment(t, 5)
-	d.client.Verify() // ends the writes, which are more than the example passes on
+	d.client.Verify() // ends the writes
 	others, last := d.hosts[:4], d.hosts[4]
 
 	last.whileUnplugged(func() {
