@@ -23,13 +23,14 @@ type message struct {
 // types in package wire.
 type (
 	mPing struct {
-		SeqNo        uint32
-		Node         string
-		SourceAddr   []byte `codec:",omitempty"`
-		SourcePort   uint16 `codec:",omitempty"`
-		SourceNode   string `codec:",omitempty"`
-		Watch        bool   `codec:"-"`
-		AcksMessages bool   `codec:"-"`
+		SeqNo         uint32
+		Node          string
+		SourceAddr    []byte `codec:",omitempty"`
+		SourcePort    uint16 `codec:",omitempty"`
+		SourceNode    string `codec:",omitempty"`
+		Watch         bool   `codec:"-"`
+		AcksMessages  bool   `codec:"-"`
+		OffersBundles bool   `codec:"-"`
 	}
 	mIndirectPing struct {
 		SeqNo      uint32
