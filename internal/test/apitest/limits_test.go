@@ -77,6 +77,8 @@ func (c hostedConn) Read(b []byte) (int, error) {
 // A streamKind returns the functions that wrap dialed and accepted streams.
 type streamKind func(*testing.T, *fragileHost) (dialed, accepted func(net.Conn) net.Conn)
 
+var streamKinds = map[string]streamKind{"TLS": overTLS, "multiplexed": overMux}
+
 func overTLS(t *testing.T, _ *fragileHost) (dialed, accepted func(net.Conn) net.Conn) {
 	public, private, _ := ed25519.GenerateKey(nil)
 	cert, err := x509.CreateCertificate(rand.Reader, new(x509.Certificate), new(x509.Certificate), public, private)
@@ -94,6 +96,7 @@ func overMux(_ *testing.T, host *fragileHost) (dialed, accepted func(net.Conn) n
 // A lostPair is a node, and a member whose host is lost.
 type lostPair struct {
 	node *memberlist.Memberlist
+	app  *nodetest.App // of node
 	lost *memberlist.Node
 }
 
@@ -115,7 +118,7 @@ func newLostPair(t *testing.T, kind streamKind, blocksClose bool) lostPair {
 	}
 	synctest.Wait()
 	host.isLost.Store(true)
-	return lostPair{node, member.LocalNode()}
+	return lostPair{node, app, member.LocalNode()}
 }
 
 // stranger returns the lost member under a name whose features are not known.
@@ -141,10 +144,10 @@ var callsWithContext = map[string]func(context.Context, lostPair) error{
 	},
 }
 
-// forEachCall runs a test in virtual time for each of callsWithContext, on each kind
-// of stream.
+// forEachCall runs a test in virtual time for each of callsWithContext, on each of
+// streamKinds.
 func forEachCall(t *testing.T, blocksClose bool, test func(t *testing.T, p lostPair, call func(context.Context) error)) {
-	for kindName, kind := range map[string]streamKind{"TLS": overTLS, "multiplexed": overMux} {
+	for kindName, kind := range streamKinds {
 		for callName, call := range callsWithContext {
 			t.Run(kindName+"/"+callName, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -203,6 +206,25 @@ func TestShutdownEndsCallsAtOnce(t *testing.T) {
 	})
 }
 
+// The broadcasts never end, so Leave hands the state over.
+func TestLeaveEndsInTimeDuringAHandover(t *testing.T) {
+	for name, kind := range streamKinds {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const blocksClose, timeout = true, 2 * time.Second
+				p := newLostPair(t, kind, blocksClose)
+				p.app.Set(func() { p.app.Broadcasts = func(int, int) [][]byte { return [][]byte{[]byte("change")} } })
+				p.app.Reset()
+				begun := time.Now()
+				err := p.node.Leave(timeout)
+				if took, states := time.Since(begun), p.app.RecordedCalls("LocalState"); took > timeout || states == "" {
+					t.Errorf("Leave returns %v after %v and the calls %q, want a handover within %v", err, took, states, timeout)
+				}
+			})
+		})
+	}
+}
+
 func TestFetchMembersEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const blocksClose = true
@@ -215,12 +237,13 @@ func TestFetchMembersEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// A brokenConn fails each read with an error, after a delay or at its deadline.
+// A brokenConn discards what arrives while it has a fault.
 type brokenConn struct {
 	net.Conn
 	fault *atomic.Pointer[readFault] // nil: it works
 }
 
+// A readFault makes reads fail with err after a delay, unless their deadline is earlier.
 type readFault struct {
 	delay time.Duration
 	err   error
