@@ -22,12 +22,17 @@ type burster struct {
 	*virtualCluster
 	sender, receiver *memberlist.Memberlist
 	dials, received  atomic.Int64
+	isBlocked        atomic.Bool // the receiver's NotifyMsg
 }
 
 func newBurster(t *testing.T) *burster {
 	b := &burster{virtualCluster: newVirtualCluster(t)}
 	b.receiver = b.start("a", lan, nodetest.NoTimers, func(c *memberlist.Config) {
-		c.Delegate = &nodetest.App{Msg: func([]byte) { b.received.Add(1) }}
+		c.Delegate = &nodetest.App{Msg: func([]byte) {
+			if b.received.Add(1); b.isBlocked.Load() {
+				<-t.Context().Done()
+			}
+		}}
 	})
 	b.sender = b.start("b", lan, nodetest.NoTimers, uncompressed, wrapStreams(t, func(c net.Conn) net.Conn { b.dials.Add(1); return c }))
 	b.dials.Store(0)
@@ -69,11 +74,14 @@ func TestBurstOfReliableMessagesArrives(t *testing.T) {
 	}
 }
 
-func TestBurstToAStalledMemberEndsInTime(t *testing.T) {
+// The receiver reads no message, because its backlog is full.
+func TestBurstToABlockedMemberEndsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBurster(t)
-		b.Pause("a")
-		defer b.Resume("a")
+		nodetest.Streams(b.receiver).Backlog.Take(stream.MaxBacklog, true)
+		b.isBlocked.Store(true)
+		b.begin(1, 100, nil)() // the last that fits
+		b.dials.Store(0)
 		begun, limit := time.Now(), 2*nodetest.Conf(b.sender).TCPTimeout
 		b.begin(2*stream.MaxStreams, 100, os.ErrDeadlineExceeded)()
 		if took, dials := time.Since(begun), b.dials.Load(); took > limit || dials > stream.MaxSending {
