@@ -17,8 +17,8 @@ import (
 
 const (
 	// MaxSending is the number of user messages that are in flight to one node.
-	// The rest of its MaxStreams is for push/pulls and other senders. A lower
-	// limit would slow down the messages to a distant node.
+	// The rest of its MaxStreams is for pings, push/pulls and other senders. A
+	// lower limit would slow down the messages to a distant node.
 	MaxSending = MaxStreams - MaxStreams/8
 	// maxSendingBytes is the total length of the long ones among them. The receiver
 	// may need three times as much of its MaxServedBytes, to decrypt and
@@ -26,9 +26,39 @@ const (
 	maxSendingBytes = 2 * wire.MaxStreamBytes
 	// maxShort is the length up to which a message does not wait for long ones.
 	maxShort = 16 << 10
+	// maxAsking is the number of pings that run beside first messages to one node:
+	// half of what MaxSending leaves.
+	maxAsking = (MaxStreams - MaxSending) / 2
+	// maxUncounted short messages, to all nodes together, bypass the windows. That
+	// saves a program without bursts 1 % of a message's CPU time.
+	maxUncounted = 8
 )
 
 var errWindowFull = fmt.Errorf("too many earlier messages to the node are in flight: %w", errTimeout)
+
+// withinWindow waits until the receiver has room for a message, at most until the
+// deadline, and then calls send.
+func (s *Server) withinWindow(ctx context.Context, m *outgoing, deadline time.Time, send func() error) error {
+	isShort := len(m.body) <= maxShort
+	if isShort && s.uncounted.Take(1, false) {
+		defer s.uncounted.Release(1)
+		return send()
+	}
+	if features, known := s.featuresOf(m.to); known && features == 0 { // hashicorp/memberlist accepts any number
+		return send()
+	}
+	if !isShort {
+		if err := s.sendingBytes.acquire(ctx, m.to, len(m.body), deadline); err != nil {
+			return err
+		}
+		defer s.sendingBytes.release(m.to, len(m.body))
+	}
+	if err := s.sending.acquire(ctx, m.to, 1, deadline); err != nil {
+		return err
+	}
+	defer s.sending.release(m.to, 1)
+	return send()
+}
 
 // windows limits the units, such as messages or bytes, that are in flight to each
 // node. Callers get them in the order of their calls.

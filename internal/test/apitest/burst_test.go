@@ -57,14 +57,19 @@ func (b *burster) begin(calls, size int, want error) (wait func()) {
 }
 
 func TestBurstOfReliableMessagesArrives(t *testing.T) {
-	for name, c := range map[string]struct{ calls, size int }{
-		"more than the receiver's streams": {2 * stream.MaxStreams, 100},
-		"more than the receiver's memory":  {stream.MaxServedBytes>>20 + 32, 1 << 20},
+	for name, c := range map[string]struct {
+		calls, size int
+		after       time.Duration // since the join
+	}{
+		"more than the receiver's streams": {2 * stream.MaxStreams, 100, 0},
+		"more than the receiver's memory":  {stream.MaxServedBytes>>20 + 32, 1 << 20, 0},
+		"first messages, with their pings": {stream.MaxStreams, 10_000, time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newBurster(t)
-				b.SetLine("a", memberlisttest.Line{Down: 1000 * memberlisttest.Mbit})
+				time.Sleep(c.after)
+				b.SetLine("a", memberlisttest.Line{Down: 500 * memberlisttest.Mbit})
 				b.begin(c.calls, c.size, nil)()
 				if synctest.Wait(); b.received.Load() != int64(c.calls) {
 					t.Errorf("%d of %d messages have arrived", b.received.Load(), c.calls)
