@@ -15,7 +15,7 @@ const falseAlarm = 1e-4
 
 // An Allowance lets a random test accept a bad result in a share of its runs.
 // It stands for a limit that the manual states, or for a comparison that chance
-// can decide.
+// can decide. The test must still limit how bad each such result is.
 type Allowance struct {
 	Reason  string
 	Percent float64 // of the runs that usually need it; above 0, and below 100
@@ -32,6 +32,30 @@ func (a Allowance) IsExceeded(count, runs int) bool {
 		logTerm += math.Log(float64(runs-k) / float64(k+1) * p / (1 - p))
 	}
 	return 1-fewer < falseAlarm
+}
+
+// IsInDoubt reports whether count of so many runs are too many to pass a test,
+// but too few to fail it: their odds are over twice the usual ones. A test that
+// stopped now could pass although most of its runs are bad.
+func (a Allowance) IsInDoubt(count, runs int) bool {
+	usualOdds := a.Percent / (100 - a.Percent)
+	return float64(count) > 2*usualOdds*float64(runs-count) && !a.IsExceeded(count, runs)
+}
+
+// ForEachSeed calls f for n seeds, and for more while the result is in doubt. f
+// reports whether its run has needed the allowance. The test fails if that is
+// exceeded.
+func (a Allowance) ForEachSeed(t *testing.T, n int, f func(t *testing.T) (isNeeded bool)) {
+	t.Helper()
+	runs, tally := 0, Tally{}
+	isInDoubt := func() bool { return a.IsInDoubt(len(tally[a]), runs) }
+	ForEachSeedWhile(t, n, isInDoubt, func(t *testing.T, seed uint64) {
+		runs++
+		if f(t) {
+			tally.Add(a, seed)
+		}
+	})
+	tally.Check(t, runs)
 }
 
 // A Tally has the seeds of the runs that have needed each allowance.

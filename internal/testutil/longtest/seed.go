@@ -37,9 +37,22 @@ func Seed(t testing.TB) uint64 {
 // failed.
 func ForEachSeed(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
 	t.Helper()
-	const maxFailures = 5 // the logs of more would only hide the first ones
-	failures := 0
-	for _, seed := range seeds(t, n) {
+	ForEachSeedWhile(t, n, func() bool { return false }, f)
+}
+
+// ForEachSeedWhile is ForEachSeed, but then goes on with up to 50 further seeds
+// while isInDoubt returns true: see Allowance.IsInDoubt.
+func ForEachSeedWhile(t *testing.T, n int, isInDoubt func() bool, f func(t *testing.T, seed uint64)) {
+	t.Helper()
+	const (
+		maxFailures = 5  // the logs of more would only hide the first ones
+		maxFurther  = 50 // enough to tell a share of 3 % from one of 20 %
+	)
+	failures, required := 0, len(seeds(t, n))
+	for i, seed := range seeds(t, n+maxFurther) {
+		if i >= required && !isInDoubt() {
+			return
+		}
 		passed := t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			logSeed(t, seed)
 			f(t, seed)
