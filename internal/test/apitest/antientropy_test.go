@@ -21,21 +21,14 @@ func TestWriteWithoutBroadcastSpreads(t *testing.T) {
 // repairs. The second ends with reconnects, whose writes the application does not
 // pass on.
 func TestWritesSpreadAfterSecondOutage(t *testing.T) {
-	const limit = 10 * time.Second
-	const lateShare = 0.03 // see divergence
-	runs, late := 0, 0
-	longtest.ForEachSeed(t, 10, func(t *testing.T, _ uint64) {
+	late := longtest.Allowance{Reason: "members lack writes until a periodic push/pull", Percent: 3} // see divergence
+	late.ForEachSeed(t, 10, func(t *testing.T) (isLate bool) {
 		withSets(t, "a b c d", func(_ *testing.T, c *setCluster) {
 			writeInSecondOutage(c, "a | b | c | d")
-			runs++
-			if !holdsWithin(limit, c.hasConverged) {
-				late++
-			}
-		}, gossiping, rarePushPulls)
+			isLate = c.awaitConvergence() > repairTime
+		}, gossiping, latePushPulls)
+		return isLate
 	})
-	if usual := (longtest.Allowance{Percent: 100 * lateShare}); usual.IsExceeded(late, runs) {
-		t.Errorf("members still lack writes %v after the second outage in %d of %d runs, instead of %.2g %%", limit, late, runs, usual.Percent)
-	}
 }
 
 func writeInSecondOutage(c *setCluster, sides string) {

@@ -19,57 +19,52 @@ type divergence struct {
 	options      []setOption
 	afterward    func(*setCluster) // may be nil
 
-	// Partners are partly random, so up to this share of the runs needs a
-	// periodic push/pull.
-	lateShare float64
-	cause     string // the likely one, if more runs do
+	// Partners are partly random, so this share of the runs needs a periodic
+	// push/pull.
+	latePercent float64
+	cause       string // the likely one, if more runs do
 }
 
 var divergences = map[string]divergence{
 	"halves with local traffic": {
 		hosts: "a b c d", sides: "c d", lasts: 3 * time.Second, options: []setOption{gossiping},
-		afterward: pingWithinHalves,
-		lateShare: 0.03, cause: "the repairs stay on their own side, which lacks the same writes",
+		afterward:   pingWithinHalves,
+		latePercent: 3, cause: "the repairs stay on their own side, which lacks the same writes",
 	},
 	"zones joined by NodeSelection": {
 		hosts: "a b c d", sides: "b d", lasts: 4 * time.Second, options: []setOption{gossiping, bridged},
-		lateShare: 0.08, cause: "no repair crosses the bridge between the zones",
+		latePercent: 8, cause: "no repair crosses the bridge between the zones",
 	},
 	"return beside lost hosts": {
 		hosts: "a b c d", sides: "b", lasts: 2 * time.Second, options: []setOption{gossiping},
-		afterward: func(c *setCluster) { c.lose("c d") },
-		lateShare: 0.015, cause: "the repair goes to a host that has failed unnoticed",
+		afterward:   func(c *setCluster) { c.lose("c d") },
+		latePercent: 1.5, cause: "the repair goes to a host that has failed unnoticed",
 	},
 	"halves across zones": {
 		hosts: "a b c d e f", sides: "a b c", lasts: 6 * time.Second, options: []setOption{gossiping, inThreeZones},
-		lateShare: 0.02, cause: "the repairs, or the gossip of their changes, do not reach all zones",
+		latePercent: 2, cause: "the repairs, or the gossip of their changes, do not reach all zones",
+	},
+	// Each side suspects most of one zone, which looks like the loss of that zone.
+	"halves with most of a zone": {
+		hosts: "a b c d e f g h i", sides: "a b c d", lasts: 6 * time.Second, options: []setOption{gossiping, inThreeZones},
+		latePercent: 2, cause: "the repairs choose their partners by zone, and so stay on their own side",
 	},
 	"a switch is down": {
 		hosts: "a b c d e f", sides: "a | b | c | d | e", lasts: time.Minute,
-		lateShare: 0.03, cause: "too few push/pulls after a reconnect carry the state",
+		latePercent: 3, cause: "too few push/pulls after a reconnect carry the state",
 	},
 }
 
 func TestDataConvergesSoonAfterPartition(t *testing.T) {
-	const limit = 10 * time.Second
 	for name, d := range divergences {
 		t.Run(name, func(t *testing.T) {
-			runs, late := 0, 0
-			longtest.ForEachSeed(t, longtest.Pick(8, 60), func(t *testing.T, _ uint64) {
-				runs++
-				if !d.convergesWithin(t, limit) {
-					late++
-				}
-			})
-			t.Logf("%d of %d runs are late", late, runs)
-			if usual := (longtest.Allowance{Percent: 100 * d.lateShare}); usual.IsExceeded(late, runs) {
-				t.Errorf("members still lack writes %v after the partition in %d of %d runs, instead of %.2g %%: %s", limit, late, runs, usual.Percent, d.cause)
-			}
+			late := longtest.Allowance{Reason: "members lack writes until a periodic push/pull; if often, " + d.cause, Percent: d.latePercent}
+			late.ForEachSeed(t, longtest.Pick(8, 40), d.convergesLate)
 		})
 	}
 }
 
-func (d divergence) convergesWithin(t *testing.T, limit time.Duration) (ok bool) {
+func (d divergence) convergesLate(t *testing.T) (isLate bool) {
 	withSets(t, d.hosts, func(_ *testing.T, c *setCluster) {
 		c.split(d.sides)
 		c.writeEverywhere()
@@ -78,9 +73,31 @@ func (d divergence) convergesWithin(t *testing.T, limit time.Duration) (ok bool)
 		if d.afterward != nil {
 			d.afterward(c)
 		}
-		ok = holdsWithin(limit, c.hasConverged)
-	}, append(d.options, rarePushPulls)...)
-	return ok
+		isLate = c.awaitConvergence() > repairTime
+	}, append(d.options, latePushPulls)...)
+	return isLate
+}
+
+const (
+	// repairTime is ample for the push/pulls that follow an outage, and for gossip.
+	repairTime = 10 * time.Second
+	// lateInterval is longer than each outage here together with its repairTime.
+	lateInterval = 2 * time.Minute
+)
+
+// latePushPulls keeps periodic push/pulls from hiding that a repair is missing: a
+// member's first one comes after a whole interval.
+func latePushPulls(_ *keySet, c *memberlist.Config) { c.PushPullInterval = lateInterval }
+
+// awaitConvergence returns the time until hasConverged. The test fails if not
+// even the periodic push/pulls achieve that.
+func (c *setCluster) awaitConvergence() time.Duration {
+	const limit = 10 * lateInterval // their partners are random, too
+	begun := time.Now()
+	if !holdsWithin(limit, c.hasConverged) {
+		c.t.Errorf("the data does not converge: members still lack writes after %v", limit)
+	}
+	return time.Since(begun)
 }
 
 // pingWithinHalves lets each member hear mostly from its own half.
