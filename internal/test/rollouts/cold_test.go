@@ -37,6 +37,7 @@ func testColdStart(t *testing.T, p plan) {
 		limit += 10 * time.Second // in which an old cluster would find the node
 	}
 	all := playSeeds(t, histories, func(uint64) plan { return p }, (*history).deploy)
+	all.wantNoExceptions(t) // the summary would lack the waits of such a history
 	if worst := all.costs[deploy].wait(100); worst > limit {
 		t.Errorf("the last member is ready after %v, want at most %v", worst, limit)
 	}

@@ -105,7 +105,7 @@ func TestHeirPassesStateOn(t *testing.T) {
 	t.Parallel()
 	p := ordinary()
 	p.change, p.company = shrink, company{others: 3, role: monitor}
-	playSeeds(t, longtest.Runs(3, 15), func(uint64) plan { return p }, (*history).deployAndChange)
+	playSeeds(t, longtest.Runs(3, 15), func(uint64) plan { return p }, (*history).deployAndChange).wantNoExceptions(t)
 }
 
 // TestStrictBootstrapStopsRollout replaces members whose seeds are the old
@@ -134,9 +134,7 @@ func TestStrictBootstrapWaitsBehindFirewall(t *testing.T) {
 			p := ordinary()
 			p.store, p.strict = store, true
 			behindFirewall(&p)
-			if all := playPlan(t, p); len(all.exceptions) > 0 {
-				t.Errorf("the plan needs exceptions: %v", all.exceptions)
-			}
+			playPlan(t, p).wantNoExceptions(t)
 		})
 	}
 }
@@ -153,9 +151,7 @@ func playHazards(t *testing.T, base plan, hazards map[string]func(*plan)) {
 			t.Parallel()
 			p := base
 			hazard(&p)
-			if all := playPlan(t, p); len(all.exceptions) > 0 {
-				t.Errorf("the plan needs exceptions: %v", all.exceptions)
-			}
+			playPlan(t, p).wantNoExceptions(t)
 		})
 	}
 }

@@ -17,11 +17,16 @@ var (
 // playSeeds runs a script for the plans of n seeds, unless the flags select
 // others, and logs their summary.
 func playSeeds(t *testing.T, n int, planOf func(seed uint64) plan, script func(*history)) *summary {
+	return playSeedsWhile(t, n, func(*summary) bool { return false }, planOf, script)
+}
+
+// playSeedsWhile is playSeeds, but adds seeds as longtest.ForEachSeedWhile does.
+func playSeedsWhile(t *testing.T, n int, isInDoubt func(*summary) bool, planOf func(seed uint64) plan, script func(*history)) *summary {
 	all := newSummary()
 	playSeed := func(t *testing.T, seed uint64) { play(t, seed, planOf(seed), script, all) }
 	n = cmp.Or(*numHistories, n)
 	if *firstHistory == 0 {
-		longtest.ForEachSeed(t, n, playSeed)
+		longtest.ForEachSeedWhile(t, n, func() bool { return isInDoubt(all) }, playSeed)
 	} else {
 		for seed := *firstHistory; seed < *firstHistory+uint64(n); seed++ {
 			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playSeed(t, seed) })
@@ -38,16 +43,19 @@ func TestRandomRollouts(t *testing.T) {
 		store     storeKind
 		strict    bool
 		histories int
+		excused   float64 // percentage of them that usually need any exception
 	}{
-		{"delegate", delegateStore, false, longtest.Runs(10, 130)},
-		{"map", clusterMap, false, longtest.Runs(3, 20)},
-		{"strict delegate", delegateStore, true, longtest.Runs(7, 80)},
-		{"strict map", clusterMap, true, longtest.Runs(2, 15)},
+		{"delegate", delegateStore, false, longtest.Runs(10, 130), 11},
+		{"map", clusterMap, false, longtest.Runs(3, 20), 18},
+		{"strict delegate", delegateStore, true, longtest.Runs(7, 80), 3},
+		{"strict map", clusterMap, true, longtest.Runs(2, 15), 4},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			planOf := func(seed uint64) plan { return drawPlan(seed, test.store, test.strict) }
-			playSeeds(t, test.histories, planOf, (*history).deployAndChange).checkShares(t)
+			usual := longtest.Allowance{Reason: "any exception", Percent: test.excused}
+			isInDoubt := func(s *summary) bool { return usual.IsInDoubt(len(s.excused), s.histories) }
+			playSeedsWhile(t, test.histories, isInDoubt, planOf, (*history).deployAndChange).checkShares(t, usual)
 		})
 	}
 }

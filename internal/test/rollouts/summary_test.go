@@ -11,6 +11,7 @@ import (
 // A summary adds up the outcomes of several histories.
 type summary struct {
 	histories  int
+	excused    []uint64 // the seeds of those that have needed any exception
 	faults     map[invariant]int
 	exceptions map[exception]int
 	seeds      map[exception][]uint64 // of those histories
@@ -29,9 +30,12 @@ func (s *summary) add(seed uint64, o outcome) {
 	for broken := range o.faults {
 		s.faults[broken]++
 	}
-	if o.exception != none {
-		s.exceptions[o.exception]++
-		s.seeds[o.exception] = append(s.seeds[o.exception], seed)
+	for e := range o.exceptions {
+		s.exceptions[e]++
+		s.seeds[e] = append(s.seeds[e], seed)
+	}
+	if len(o.exceptions) > 0 {
+		s.excused = append(s.excused, seed)
 		return
 	}
 	for change, c := range o.costs {
@@ -43,7 +47,7 @@ func (s *summary) add(seed uint64, o outcome) {
 // String returns lines that begin with "summary", in a fixed order, so that grep
 // and diff compare two versions of the library.
 func (s *summary) String() string {
-	lines := []string{fmt.Sprint(s.histories, " histories")}
+	lines := []string{fmt.Sprintf("%d histories, %d of them with exceptions", s.histories, len(s.excused))}
 	for _, broken := range []invariant{isComplete, keepsWrites, starts, handsOver, isFrugal} {
 		lines = append(lines, fmt.Sprintf("fault in %d: %s", s.faults[broken], broken))
 	}
