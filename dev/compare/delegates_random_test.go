@@ -3,7 +3,6 @@ package compare
 // This file plays random cells, and says which broken rules a fresh seed may have.
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -14,8 +13,9 @@ import (
 )
 
 // TestRandomDelegates draws the sizes and times of kinds, so that a threshold
-// cannot hide between the cells of the table. Fixed seeds are judged like the table.
-// Of fresh ones, a few may meet a documented limit, or lose a comparison.
+// cannot hide between the cells of the table. A few cells may meet a documented
+// limit, or narrowly lose a comparison. With fixed seeds, that must also be an
+// exception of the table.
 func TestRandomDelegates(t *testing.T) {
 	skipWithRaceDetector(t)
 	longtest.Require(t)
@@ -25,28 +25,22 @@ func TestRandomDelegates(t *testing.T) {
 	}
 	longtest.ForEachSeed(t, cells, func(t *testing.T, seed uint64) {
 		r := play(t, w.RandomCell(seed), seed)
-		if !longtest.Exploring() {
-			judge(t, r, r.hasException)
-			return
-		}
 		judge(t, r, func(rule string) bool {
 			allowance, ok := r.allowanceFor(rule)
-			if ok {
-				tally.Add(allowance, seed)
+			if !ok || !longtest.Exploring() && !r.hasException(rule) {
+				return false
 			}
-			return ok
+			tally.Add(allowance, seed)
+			return true
 		})
 	})
 	tally.Check(t, cells)
 }
 
-// comparisons are the rules that compare times or deliveries with the reference.
-var comparisons = []string{"deliveries", "latency", "status", "leave-time"}
-
 var worseCell = longtest.Allowance{Reason: "worse than the reference", Percent: 0.3}
 
 // limits are the limits of the manual that random cells meet. Each excuses one
-// rule in one situation.
+// rule in one situation, and only as far as the limit explains.
 var limits = []struct {
 	rule        string
 	applies     func(result) bool
@@ -71,29 +65,46 @@ func TestManualNamesLimits(t *testing.T) {
 	textfile.WantQuote(t, "../../docs/protocol.md", restartInPause.Reason)
 }
 
-// allowanceFor returns what lets a cell with a fresh seed break a rule.
+// allowanceFor returns what lets a cell break a rule.
 func (r result) allowanceFor(rule string) (_ longtest.Allowance, ok bool) {
 	for _, l := range limits {
 		if l.rule == rule && l.applies(r) {
 			return longtest.Allowance{Reason: l.quote, Percent: l.percent}, true
 		}
 	}
-	return worseCell, slices.Contains(comparisons, rule)
+	return worseCell, r.losesNarrowly(rule)
+}
+
+// losesNarrowly reports whether a rule compares with the reference, and the cell
+// is within twice its margin. Chance explains no more.
+func (r result) losesNarrowly(rule string) bool {
+	switch rule {
+	case "deliveries":
+		return r.shortfall() <= 2*r.shortfallMargin()
+	case "latency":
+		return r.ours.Delay(50) <= 2*r.delayLimit()
+	case "status":
+		return r.ours.Heard > r.reference.Heard-r.Members // as if one member were not heard
+	}
+	return false
 }
 
 func (r result) hasFault(f w.Fault) bool { return r.Situation.Fault.Name == f.Name }
 
+// losesInBriefOutage allows for the writes of the outage, but for no others.
 func (r result) losesInBriefOutage() bool {
 	length := r.Situation.Outage
 	if r.hasFault(w.Flapping) {
 		length /= w.FlapPhases
 	}
-	return r.Kind.Has(w.LacksState) && 0 < length && length < time.Second
+	atRisk := 100 * float64(r.ours.InOutage) / float64(max(r.ours.Writes, 1))
+	return r.Kind.Has(w.LacksState) && 0 < length && length < time.Second && r.shortfall() <= atRisk
 }
 
-// losesWhileDead needs a member that is declared dead, but still receives.
+// losesWhileDead needs a member that is declared dead, but still receives. It
+// allows for that member's share of the deliveries.
 func (r result) losesWhileDead() bool {
-	return r.Kind.Has(w.LacksState) && r.hasFault(w.Mute) && r.maySplit()
+	return r.Kind.Has(w.LacksState) && r.hasFault(w.Mute) && r.maySplit() && r.shortfall() <= 100/float64(r.Members)
 }
 
 func (r result) awaitsHoldDown() bool {

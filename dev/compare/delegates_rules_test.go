@@ -38,18 +38,24 @@ var rules = []struct {
 	{"needless-handover", result.handsOverNeedlessly, "Leave has called LocalState at a member that never wrote"},
 }
 
-// deliversLess allows five percentage points, and three standard deviations of
+func (r result) deliversLess() bool { return r.shortfall() > r.shortfallMargin() }
+
+// shortfall returns how many percentage points fewer arrive than with the reference.
+func (r result) shortfall() float64 { return r.reference.Share() - r.ours.Share() }
+
+// shortfallMargin allows five percentage points, and three standard deviations of
 // a share of that many writes.
-func (r result) deliversLess() bool {
+func (r result) shortfallMargin() float64 {
 	share := r.reference.Share()
-	deviation := math.Sqrt(share * (100 - share) / float64(max(r.reference.Writes, 1)))
-	return r.ours.Share() < share-5-3*deviation
+	return 5 + 3*math.Sqrt(share*(100-share)/float64(max(r.reference.Writes, 1)))
 }
 
 // deliversLater excuses a library that takes longer because it delivers more.
 func (r result) deliversLater() bool {
-	return r.ours.Delay(50) > 2*r.reference.Delay(50)+100*time.Millisecond && r.ours.Share() < r.reference.Share()+5
+	return r.ours.Delay(50) > r.delayLimit() && r.ours.Share() < r.reference.Share()+5
 }
+
+func (r result) delayLimit() time.Duration { return 2*r.reference.Delay(50) + 100*time.Millisecond }
 
 func (r result) isIdle() bool {
 	return r.Situation.Name == w.Idle.Name || r.Situation.Name == w.LongIdle.Name

@@ -16,7 +16,8 @@ const (
 
 // Figures are the results of a cell with one library, summed over its runs.
 type Figures struct {
-	Writes int
+	Writes   int
+	InOutage int // those of them that were made during an outage
 	// Due counts for each write the other members that were in the cluster
 	// from before it until the end. Delivered counts those that got it.
 	Due, Delivered int
@@ -120,6 +121,9 @@ func (c *cluster) addStateCalls(f *Figures) {
 
 func (c *cluster) addOutage(f *Figures, survivors []*member) {
 	for _, w := range c.writes {
+		if !w.at.Before(c.outage.began) && w.at.Before(c.outage.ended) {
+			f.InOutage++
+		}
 		f.Stale += w.harms
 		if !w.stranded {
 			f.Replayed += w.harms
