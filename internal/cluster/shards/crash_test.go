@@ -258,6 +258,12 @@ func TestWrongSuspicionEnds(t *testing.T) {
 		if stillWaits {
 			unlucky++
 		}
+		for minutes := 0; stillWaits; minutes++ {
+			if minutes == 30 {
+				return fmt.Errorf("the pod lives for %v and is down for %v: shards wait for good", life, down)
+			}
+			stillWaits = w.delayedFor(time.Minute) > 0
+		}
 		return nil
 	})
 	if unlucky > 1+histories/10 {

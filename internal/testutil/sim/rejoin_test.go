@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -44,7 +45,10 @@ func (o *outage) measureRejoins(s *Sim, n *Node, times int, pause time.Duration)
 		}
 		o.end(n)
 		begun := s.now
-		for !s.allKnowEachOther() && s.now-begun < time.Minute {
+		for !s.allKnowEachOther() {
+			if s.now-begun >= time.Minute {
+				return nil, errors.New("the nodes do not all know each other a minute after the outage")
+			}
 			if err := s.RunUntil(s.now + 50*time.Millisecond); err != nil {
 				return nil, err
 			}
