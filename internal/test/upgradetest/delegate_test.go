@@ -14,8 +14,9 @@ import (
 )
 
 // TestDelegateUpgradeAndBack replaces the members of examples/delegate one by one
-// by the current version, and then by the latest release, under writes. Their map
-// lives only in memory, and no acknowledged write may be lost.
+// by the current version, and then by the latest release, under small and large
+// writes. A member of each version is killed. Their map lives only in memory, and
+// no acknowledged write may be lost.
 func TestDelegateUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
@@ -47,10 +48,14 @@ func upgradeDelegateAndBack(t *testing.T, old, current string, strict bool) {
 	for _, name := range names {
 		client.Add(members[name])
 	}
-	for _, program := range []string{current, old} {
+	for _, step := range []struct{ program, killed string }{{current, names[1]}, {old, names[0]}} {
 		for _, name := range names {
-			client.Terminate(members[name])
-			start(program, name)
+			if name == step.killed {
+				client.Kill(members[name])
+			} else {
+				client.Terminate(members[name])
+			}
+			start(step.program, name)
 			client.Add(members[name])
 		}
 	}

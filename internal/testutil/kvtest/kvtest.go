@@ -21,6 +21,12 @@ import (
 // writeInterval lets several writes fall into each step of a rolling deploy.
 const writeInterval = 10 * time.Millisecond
 
+// Every largeEvery-th write has largeValue, which exceeds a packet. The example of
+// 0.11.0 refuses it, and gets a small one instead.
+const largeEvery = 11
+
+var largeValue = strings.Repeat("x", 3000)
+
 // Client writes a new key to each member in turn, until Verify or the test ends.
 // Only the test's goroutine may call its methods.
 type Client struct {
@@ -29,12 +35,13 @@ type Client struct {
 
 	mu      sync.Mutex // is held during a write
 	urls    map[*proctest.Process]string
-	written []string // the acknowledged keys
+	written []string                       // the acknowledged keys
+	byOne   map[*proctest.Process][]string // the same, by the member that took them
 }
 
 // NewClient returns a client without members.
 func NewClient(t testing.TB) *Client {
-	c := &Client{t: t, urls: make(map[*proctest.Process]string)}
+	c := &Client{t: t, urls: make(map[*proctest.Process]string), byOne: make(map[*proctest.Process][]string)}
 	done := make(chan struct{})
 	var writer sync.WaitGroup
 	writer.Go(func() {
@@ -60,13 +67,22 @@ func (c *Client) write() {
 	defer c.mu.Unlock()
 	for p, url := range c.urls {
 		key := fmt.Sprint("k", len(c.written))
-		if status, body := Request(http.MethodPut, url+"/"+key); status != http.StatusNoContent {
+		if status, body := put(url+"/"+key, len(c.written)%largeEvery == 0); status != http.StatusNoContent {
 			c.t.Errorf("%s rejects a write: %d %s", p.Name, status, body)
 			delete(c.urls, p)
 			continue
 		}
-		c.written = append(c.written, key)
+		c.written, c.byOne[p] = append(c.written, key), append(c.byOne[p], key)
 	}
+}
+
+func put(url string, isLarge bool) (status int, body string) {
+	if isLarge {
+		if status, body = send(http.MethodPut, url, largeValue); status != http.StatusRequestEntityTooLarge {
+			return status, body
+		}
+	}
+	return Request(http.MethodPut, url)
 }
 
 // Add waits until a process says that it serves, and begins to write to it.
@@ -90,6 +106,19 @@ func (c *Client) Terminate(p *proctest.Process) {
 	p.WantExit(0)
 }
 
+// Kill kills a member as soon as the others have its writes. Their own writes go on.
+func (c *Client) Kill(p *proctest.Process) {
+	c.t.Helper()
+	c.write()
+	c.mu.Lock()
+	delete(c.urls, p)
+	keys, urls := c.byOne[p], maps.Clone(c.urls)
+	c.mu.Unlock()
+	c.await(urls, keys)
+	p.Signal(syscall.SIGKILL)
+	p.WantExit(-1)
+}
+
 // Replicated waits until all members have the keys written so far, and returns
 // these.
 func (c *Client) Replicated() []string {
@@ -97,6 +126,13 @@ func (c *Client) Replicated() []string {
 	c.mu.Lock()
 	keys, urls := slices.Clone(c.written), maps.Clone(c.urls)
 	c.mu.Unlock()
+	c.await(urls, keys)
+	return keys
+}
+
+// await waits until the given members have the keys.
+func (c *Client) await(urls map[*proctest.Process]string, keys []string) {
+	c.t.Helper()
 	for p, url := range urls {
 		for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 			err := HasKeys(url, keys)
@@ -108,7 +144,6 @@ func (c *Client) Replicated() []string {
 			}
 		}
 	}
-	return keys
 }
 
 // Verify ends the writes, and waits until all members have each of them.
@@ -136,8 +171,10 @@ func HasKeys(url string, keys []string) error {
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: proctest.Patience}
 
 // Request returns the status and the body of a response, or 0 and an error's text.
-func Request(method, url string) (status int, body string) {
-	request, err := http.NewRequest(method, url, strings.NewReader("value"))
+func Request(method, url string) (status int, body string) { return send(method, url, "value") }
+
+func send(method, url, value string) (status int, body string) {
+	request, err := http.NewRequest(method, url, strings.NewReader(value))
 	if err != nil {
 		return 0, err.Error()
 	}
