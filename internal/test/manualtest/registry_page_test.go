@@ -51,7 +51,7 @@ func (g *registry) register(key string, value []byte) error {
 	return nil
 }
 
-// visible returns the records of running processes. Readers skip withdrawn ones.
+// visible returns the records of running processes, including withdrawn ones.
 func (g *registry) visible() (records []record) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
