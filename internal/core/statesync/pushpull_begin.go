@@ -77,7 +77,11 @@ func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbou
 		return result{}, err
 	}
 	r = result{isHolder: isHolder(theirs), mayInherit: mayInherit(theirs), user: theirs.User, transfer: o.transfer}
-	r.joined, err = s.mergeMembers(ctx, theirs, p.Purpose.Joins())
+	var seed *swim.Peer
+	if p.Purpose.Joins() {
+		seed = &p.Peer
+	}
+	r.joined, err = s.mergeMembers(ctx, theirs, seed)
 	if err != nil {
 		return result{}, err
 	}

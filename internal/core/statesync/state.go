@@ -87,10 +87,10 @@ func (s *Syncer) approve(ctx context.Context, theirs *wire.State, join bool) err
 }
 
 // mergeMembers merges the members of another node's state and returns how many
-// were not present before. If it returns an error, it has merged none. joining
-// is set if the state is the response to a join or a reconnect of this node: see
+// were not present before. If it returns an error, it has merged none. seed is
+// nil unless the state is its response to a join or a reconnect of this node: see
 // swim.Machine.MergeJoinReply.
-func (s *Syncer) mergeMembers(ctx context.Context, theirs *wire.State, joining bool) (joined int, err error) {
+func (s *Syncer) mergeMembers(ctx context.Context, theirs *wire.State, seed *swim.Peer) (joined int, err error) {
 	rows := theirs.Rows
 	if s.Admission.Enabled() {
 		if rows, err = s.admit(ctx, rows); err != nil {
@@ -100,9 +100,9 @@ func (s *Syncer) mergeMembers(ctx context.Context, theirs *wire.State, joining b
 	wasAlone := false
 	for chunk := range slices.Chunk(rows, MergeSize) {
 		s.Engine.Step(func(m *swim.Machine, now time.Time) {
-			if joining {
+			if seed != nil {
 				wasAlone = wasAlone || m.NumAlive() <= 1
-				joined += m.MergeJoinReply(now, chunk, wasAlone)
+				joined += m.MergeJoinReply(now, seed.Addr, chunk, wasAlone)
 			} else {
 				joined += m.Merge(now, chunk)
 			}

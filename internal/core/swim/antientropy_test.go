@@ -25,7 +25,7 @@ func (m *testMachine) mergeJoinResponse(n int) {
 	for i := range n {
 		rows = append(rows, m.rowOf(fmt.Sprint("n", i), i+2, 1))
 	}
-	m.MergeJoinReply(m.now, rows, m.NumAlive() == 1)
+	m.MergeJoinReply(m.now, addrOf(2), rows, m.NumAlive() == 1)
 	m.takeOutput()
 }
 
@@ -203,7 +203,7 @@ func TestFirstJoinIsNotBroadcast(t *testing.T) {
 	mergeNew := func(m *testMachine, join, first bool) int {
 		rows := []wire.Row{m.rowOf("new", 900, 1)}
 		if join {
-			m.MergeJoinReply(m.now, rows, first)
+			m.MergeJoinReply(m.now, addrOf(2), rows, first)
 		} else {
 			m.Merge(m.now, rows)
 		}
@@ -275,7 +275,7 @@ func TestRoundEndsWhenIdle(t *testing.T) {
 // seriesAfterJoin returns the members with which a series has its push/pulls.
 // Each of them brings so many new members.
 func (m *testMachine) seriesAfterJoin(learned int) (with []string) {
-	m.MergeJoinReply(m.now, nil, false)
+	m.MergeJoinReply(m.now, addrOf(2), nil, false)
 	for m.antiEntropy.isSet() {
 		m.run(time.Second, func(out *Output) {
 			for _, p := range out.PushPulls {

@@ -88,7 +88,7 @@ func TestIsolatedNode(t *testing.T) {
 		a := aliveOf(name, i+2, 1)
 		rows = append(rows, wire.Row{Name: a.Node, Addr: a.Addr, Port: a.Port, Incarnation: 1, Vsn: a.Vsn})
 	}
-	if learned := m.MergeJoinReply(m.now, rows, true); learned != 4 || m.NumAlive() != 5 {
+	if learned := m.MergeJoinReply(m.now, addrOf(2), rows, true); learned != 4 || m.NumAlive() != 5 {
 		t.Errorf("%d members are back, want 4", learned)
 	}
 }

@@ -76,7 +76,7 @@ func TestInputsBeforeStart(t *testing.T) {
 	m.UserPing(noon, Peer{}, nil)
 	m.Ping(noon, Arrival{}, &wire.Ping{Node: "a"}, nil)
 	m.StreamPinged(noon, Peer{Name: "b"})
-	m.MergeJoinReply(noon, tableOf("b").Rows, true)
+	m.MergeJoinReply(noon, addrOf(2), tableOf("b").Rows, true)
 	m.PushPullDone(noon, PushPull{Purpose: Reconnect}, 0, nil)
 	m.Move(noon, addrOf(9))
 	if m.Leave(noon, nil, nil) || m.Update(noon, nil, nil) || m.ForceRemove(noon, "b") || m.HasLeft() || m.SayGoodbye(noon) {

@@ -199,7 +199,7 @@ func TestOldFailuresDoNotSlowHealing(t *testing.T) {
 func TestJoinProvesMember(t *testing.T) {
 	m := newTestMachine(t, func(p *Params) { p.ProbeInterval, p.GossipInterval, p.PushPullInterval = 0, 0, 0 })
 	b := aliveOf("b", 2, 1)
-	m.MergeJoinReply(m.now, []wire.Row{{Name: "b", Addr: b.Addr, Port: b.Port, Incarnation: 1, Vsn: b.Vsn}}, true)
+	m.MergeJoinReply(m.now, addrOf(2), []wire.Row{{Name: "b", Addr: b.Addr, Port: b.Port, Incarnation: 1, Vsn: b.Vsn}}, true)
 	m.fail("b")
 	m.countPings(20 * time.Minute)
 	if got := m.countPings(time.Minute)["b"]; got < 25 {

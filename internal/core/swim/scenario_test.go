@@ -224,7 +224,7 @@ func (s *scenario) doClaim(w *command) bool {
 		a := w.alive()
 		row := wire.Row{Name: a.Node, Addr: a.Addr, Port: a.Port, Meta: a.Meta, Incarnation: a.Incarnation, State: state, Vsn: a.Vsn, Zone: a.Zone}
 		if w.has("joining") {
-			m.MergeJoinReply(m.now, []wire.Row{row}, true)
+			m.MergeJoinReply(m.now, addrOf(numberOf(row.Name)), []wire.Row{row}, true)
 		} else {
 			m.Merge(m.now, []wire.Row{row})
 		}

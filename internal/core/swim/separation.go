@@ -35,8 +35,9 @@ const (
 
 // merging is what this node knows about the cluster to which it belongs.
 type merging struct {
-	merged    bool // it has merged the table of another node
-	announced bool // it has announced itself since then, see Machine.MergeJoinReply
+	merged    bool           // it has merged the table of another node
+	announced bool           // it has announced itself since then, see Machine.MergeJoinReply
+	seed      netip.AddrPort // of the join that it has announced
 }
 
 // belongs reports whether this node may merge with the sender of a push/pull.
@@ -99,9 +100,8 @@ func (n *node) knows(r *wire.Row) bool {
 func (n *node) isAlone() bool { return n.table.present <= 1 && n.records.failed == 0 }
 
 // appendVia appends the field Via of an alive message about x: the address of
-// this node, or of another member if x is this node. It prefers members that
-// have been alive for long, because the receivers know them. Before its first
-// push/pull, this node belongs to no cluster, and sends no address.
+// this node, or of another member if x is this node. Before its first push/pull,
+// this node belongs to no cluster, and sends no address.
 func (n *node) appendVia(b []byte, x *member) []byte {
 	if !n.merging.merged || !n.params.enabled(Separation) {
 		return nil
@@ -109,7 +109,7 @@ func (n *node) appendVia(b []byte, x *member) []byte {
 	other := n.self
 	if x == n.self {
 		for _, y := range n.table.order { // a node that is left alone uses a failed member
-			if y != x && (other == x || y.state < other.state || y.state == other.state && y.since < other.since) {
+			if y != x && (other == x || n.isBetterKnown(y, other)) {
 				other = y
 			}
 		}
@@ -118,6 +118,21 @@ func (n *node) appendVia(b []byte, x *member) []byte {
 		return nil
 	}
 	return binary.BigEndian.AppendUint16(append(b, other.Addr.Addr().AsSlice()...), other.Addr.Port())
+}
+
+// isBetterKnown reports whether more members probably know a than b. Of the living
+// members, that is the seed: a node that has joined a moment earlier may know no
+// other, and would ignore this node and all its gossip
+// (apitest.TestFirstMemberOfZoneHearsOfLaterJoins). Otherwise it is the one that
+// has been alive for longer.
+func (n *node) isBetterKnown(a, b *member) bool {
+	switch seed := n.merging.seed; {
+	case a.state != b.state:
+		return a.state < b.state
+	case a.Addr == seed || b.Addr == seed:
+		return a.Addr == seed
+	}
+	return a.since < b.since
 }
 
 // parseVia returns the address in the field Via of an alive message: an IP

@@ -71,6 +71,8 @@ func TestViaNamesAnEstablishedMember(t *testing.T) {
 		want          netip.AddrPort
 	}{
 		{"the member that has been alive longest", joined + "update new", addrOf(4)},
+		{"rather the seed", "start no-probes; know d; after 1s; row alive b 1 joining; update new", addrOf(2)},
+		{"rather another one than a failed seed", "start no-probes; row alive b 1 joining; know d; dead b 1 from d; update new", addrOf(4)},
 		{"rather a newer one than a failed one", joined + "dead d 1 from b; after 1s; alive d 2; dead b 1 from c; dead c 1 from e; dead e 1 from d; after 1s; update new", addrOf(4)},
 		{"a failed one if no other is left", "row alive b 1; dead b 1 from c; update new", addrOf(2)},
 		{"this node, in a message about another one", joined + "alive x 1", addrOf(1)},

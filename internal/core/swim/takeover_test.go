@@ -258,7 +258,7 @@ func TestHighestIncarnation(t *testing.T) {
 // announce updates any more.
 func TestHighestIncarnationOfOurs(t *testing.T) {
 	m := newTestMachine(t)
-	m.MergeJoinReply(m.now, []wire.Row{m.rowOf("a", 1, math.MaxUint32-1)}, true)
+	m.MergeJoinReply(m.now, addrOf(2), []wire.Row{m.rowOf("a", 1, math.MaxUint32-1)}, true)
 	if got := m.Self().Incarnation; got != 1 {
 		t.Errorf("incarnation %d, want 1", got)
 	}

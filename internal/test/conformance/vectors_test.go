@@ -1324,7 +1324,7 @@ func (r *vectorNode) addRow(row wire.Row) {
 	alive := row
 	alive.State = int(swim.Alive)
 	Engine(r.m).Step(func(m *swim.Machine, now time.Time) {
-		m.MergeJoinReply(now, []wire.Row{alive}, true)
+		m.MergeJoinReply(now, netip.AddrPort{}, []wire.Row{alive}, true)
 		switch NodeStateType(row.State) {
 		case StateSuspect:
 			m.Suspect(now, &wire.Suspect{Incarnation: row.Incarnation, Node: row.Name, From: "zulu"})
