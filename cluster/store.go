@@ -177,12 +177,14 @@ func (n *Node) runTimers() {
 	}
 }
 
-// untilTick returns the time until the next call of Tick.
+// untilTick returns the time until the next call of Tick. The Memberlist does not
+// report a failed probe, so the store asks in each replica.OutageInterval.
 func (n *Node) untilTick() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tickAt, _ = n.store.Next()
-	return max(time.Millisecond, n.tickAt-n.clock.now().Now) // a time in the past must not cause a busy loop
+	wait := min(n.tickAt-n.clock.now().Now, replica.OutageInterval)
+	return max(time.Millisecond, wait) // a time in the past must not cause a busy loop
 }
 
 // drop counts something that was discarded. Stats of the Memberlist, the status

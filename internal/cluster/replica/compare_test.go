@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,4 +33,99 @@ func TestRepairWithoutLongPackets(t *testing.T) {
 	if _, ok := g.spaces[1].Get("key"); !ok {
 		t.Error("the change has not arrived")
 	}
+}
+
+// m0 makes changes that are lost, and then m1 compares its space with it.
+func TestGossipOfRepairs(t *testing.T) {
+	for _, c := range []struct {
+		name         string
+		kind         Kind
+		small, large int // numbers of changes
+		outsiders    int // further members, without the space
+		want         bool
+	}{
+		{name: "small values", kind: Map, small: 50, want: true},
+		{name: "beside large ones", kind: Map, small: 1, large: 10, want: true},
+		{name: "too many", kind: Map, small: 100},
+		{name: "topic", kind: Topic, small: 2},
+		{name: "one broadcast, few holders", kind: Map, small: 3, outsiders: 3, want: true},
+		{name: "more, few holders", kind: Map, small: 20, outsiders: 3},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			g := newGroup(t, 3, c.kind)
+			for i := range c.outsiders {
+				g.members[1].roster.Join(name(3+i), 0)
+				g.members[1].roster.Update(g.members[1].roster.Alive[name(3+i)], format.Announcement{}, true)
+			}
+			g.unnoticed(5*time.Second, func() {
+				for i := range c.small {
+					g.change(0, fmt.Sprint("small", i), strings.Repeat("x", 100))
+				}
+				for i := range c.large {
+					g.change(0, fmt.Sprint("large", i), strings.Repeat("x", 3000))
+				}
+			})
+			g.compare(1, "m0")
+			g.run(0)
+			if got := g.spaces[1].Count(); got != c.small+c.large {
+				t.Fatalf("the comparison has brought %d entries", got)
+			}
+			if got := g.spaces[2].Count(); c.want && got != c.small || !c.want && got > 0 {
+				t.Errorf("gossip has brought %d of %d small entries; want gossip: %v", got, c.small, c.want)
+			}
+		})
+	}
+}
+
+// change is put for a map, and publishes the value in a topic.
+func (g *group) change(i int, key, value string) {
+	g.t.Helper()
+	if g.kind != Topic {
+		g.put(i, key, value)
+		return
+	}
+	_, err := g.members[i].Publish(g.time(i), g.spaces[i], value)
+	g.must(err)
+}
+
+func TestNewMemberDoesNotGossipWhatItLoads(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.put(0, "loaded", "v")
+	g.run(time.Minute)
+	g.lose = func(_, _ int, msg []byte) bool {
+		if kindOf(msg) == format.Broadcast && bytes.Contains(msg, []byte("loaded")) {
+			t.Error("the entry is gossiped again")
+		}
+		return false
+	}
+	g.start(2, nil)
+	g.want("loaded", "v")
+}
+
+// m0 is cut off and misses a change, which the others then take for delivered.
+func TestMemberComparesAfterOutage(t *testing.T) {
+	for seed := range uint64(10) {
+		g := newGroup(t, 5, Map, withSeed(seed))
+		g.cutOff(0, 20*time.Second, func() { g.put(1, "key", "v") })
+		g.run(OutageInterval)
+		g.want("key", "v")
+	}
+}
+
+// Summaries go to a holder of a random space, who may not have the changed one.
+func TestOutageUsesUpNoComparisons(t *testing.T) {
+	g := newGroup(t, 2, Map)
+	g.cutOff(0, 20*time.Second, func() { g.put(0, "key", "v") })
+	g.lose = func(_, _ int, msg []byte) bool { return kindOf(msg) == format.Summary }
+	g.run(2 * changedInterval)
+	g.want("key", "v")
+}
+
+// cutOff runs f, and leaves a member without contact for d. It stays listed.
+func (g *group) cutOff(i int, d time.Duration, f func()) {
+	g.members[i].Link = contactLink{has: false}
+	g.lose = func(from, to int, _ []byte) bool { return from == i || to == i }
+	f()
+	g.run(d)
+	g.members[i].Link, g.lose = idealLink{}, nil
 }

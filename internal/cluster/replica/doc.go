@@ -26,8 +26,9 @@
 // change.go stores a change. A small one is then gossiped, and large or many
 // ones go over streams along a tree (spread.go). Both may lose it. The
 // comparison repairs that: schedule.go decides when it begins, and compare.go
-// finds the spaces that differ. All messages pass through message.go. The
-// folder testdata shows each of them for a change, a join and a Sync.
+// finds the spaces that differ. A few small entries that it finds are gossiped
+// again. All messages pass through message.go. The folder testdata shows each
+// of them for a change, a join and a Sync.
 //
 // # A new member
 //

@@ -90,6 +90,42 @@ func (m *Member) forward(sp *Space, e *entries.Entry) {
 	}
 }
 
+// maxRepairGossip limits the size of the gossip queue with the entries that a
+// comparison has found. All of them may be in vain: a member that was cut off
+// repeats what the others have. It allows for about 70 values of 100 bytes.
+const maxRepairGossip = 12 << 10
+
+// gossipsRepairs reports whether the entries that a comparison finds in a space
+// are worth gossiping. The others have what a new member loads, and are about to
+// get a burst. Gossip would shuffle the messages of a topic.
+func (m *Member) gossipsRepairs(sp *Space) bool {
+	return sp.Kind != Topic && !sp.isDirectory && !sp.LacksData() && !sp.Burst.Lasts(m.now)
+}
+
+// forwardRepaired gossips the small entries that a comparison has found in one
+// space, unless they are many. Their gossip has failed, so other members may
+// lack them too, and comparisons alone need over ten seconds to reach them all.
+//
+// Gossip also passes through the members without the space. If those are the
+// majority, it gets only one broadcast: they have not seen the entries of a
+// burst, and would all repeat them.
+func (m *Member) forwardRepaired(list []requested) {
+	size := 0
+	for _, r := range list {
+		if n := (spread.Item{Space: r.space.Ref, Entry: r.entry}).Length(); n <= m.MaxBroadcast {
+			size += n
+		}
+	}
+	if m.gossip.Size()+size > maxRepairGossip {
+		return
+	}
+	for _, r := range list {
+		if size <= m.MaxBroadcast || m.roster.MostMayHave(r.space.ID) {
+			m.forward(r.space, r.entry)
+		}
+	}
+}
+
 // tickBurst sends the next portion of the burst when it is due.
 func (m *Member) tickBurst() {
 	if m.now < m.burst.Next() {

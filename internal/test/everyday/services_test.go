@@ -260,19 +260,21 @@ const feedTimeout = 10 * time.Second
 
 func values(p *pod) *cluster.Map[[]byte] { return cluster.OpenMap[[]byte](p.Node, "values") }
 
+func news(p *pod) *cluster.Topic[[]byte] { return cluster.OpenTopic[[]byte](p.Node, "news") }
+
 func (d *feed) open(f *fleet, p *pod) handler {
-	openWriter := d.openMap
 	if d.topic {
-		openWriter = d.openTopic
+		d.readTopic(p)
+	} else {
+		d.readMap(p)
 	}
-	write := openWriter(p)
 	return func(_ context.Context, needs func(string)) error {
 		reader, release := f.pick()
 		defer release()
 		needs(reader.name)
-		key, arrived := recordKey(d.last.Add(1)), make(chan struct{})
-		d.waiting.Store(delivery{key, reader.name}, arrived)
-		if err := write(key, f.payload(d.size)); err != nil {
+		key := recordKey(d.last.Add(1))
+		arrived := d.expect(key, reader)
+		if err := d.write(p, key, f.payload(d.size)); err != nil {
 			return err
 		}
 		select {
@@ -284,25 +286,36 @@ func (d *feed) open(f *fleet, p *pod) handler {
 	}
 }
 
-func (d *feed) openMap(p *pod) (write func(key string, value []byte) error) {
+func (d *feed) write(p *pod, key string, value []byte) error {
+	if d.topic {
+		return news(p).Publish(append([]byte(key), value...))
+	}
+	return values(p).Put(key, value)
+}
+
+func (d *feed) readMap(p *pod) {
 	changes := values(p).Watch(p.ctx)
 	go func() {
 		for c := range changes {
 			d.deliver(c.Key, p)
 		}
 	}()
-	return values(p).Put
 }
 
-func (d *feed) openTopic(p *pod) (write func(key string, value []byte) error) {
-	topic := cluster.OpenTopic[[]byte](p.Node, "news")
-	messages := topic.Subscribe(p.ctx)
+func (d *feed) readTopic(p *pod) {
+	messages := news(p).Subscribe(p.ctx)
 	go func() {
 		for m := range messages {
 			d.deliver(string(m.Value[:len(m.Value)-d.size]), p)
 		}
 	}()
-	return func(key string, value []byte) error { return topic.Publish(append([]byte(key), value...)) }
+}
+
+// expect returns a channel that is closed when a pod has read a value.
+func (d *feed) expect(key string, p *pod) <-chan struct{} {
+	arrived := make(chan struct{})
+	d.waiting.Store(delivery{key, p.name}, arrived)
+	return arrived
 }
 
 func (d *feed) deliver(key string, p *pod) {
