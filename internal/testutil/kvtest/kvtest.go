@@ -22,10 +22,10 @@ import (
 const writeInterval = 10 * time.Millisecond
 
 // Every largeEvery-th write has largeValue, which exceeds a packet. The example of
-// 0.11.0 refuses it, and gets a small one instead.
-const largeEvery = 11
+// 0.11.0 refuses it, and gets a small one instead. More of them could fill the map.
+const largeEvery = 31
 
-var largeValue = strings.Repeat("x", 3000)
+var largeValue = strings.Repeat("x", 1500)
 
 // Client writes a new key to each member in turn, until Verify or the test ends.
 // Only the test's goroutine may call its methods.
