@@ -117,19 +117,27 @@ func (r result) staysIncomplete() bool {
 // repairTime is ample for the delay of a repair among nine members, and for gossip.
 const repairTime = 5 * time.Second
 
+// forwardsRepairs reports whether the kind passes on what a push/pull brings.
+func (r result) forwardsRepairs() bool {
+	return r.Kind.Name == w.Forwarding.Name || r.Kind.Name == w.Outbox.Name
+}
+
 // repairsLate leaves an outage to the next periodic push/pull if it is too short to
-// be noticed, or follows another one.
+// be noticed, or follows another one. An Outbox needs none, unless a member dies.
 func (r result) repairsLate() bool {
 	limit := repairTime
-	if r.Situation.Outage < 1500*time.Millisecond || r.Situation.Fault.Repeats {
+	switch {
+	case r.Kind.Name == w.Outbox.Name && !r.maySplit():
+		limit = time.Second
+	case r.Situation.Outage < 1500*time.Millisecond || r.Situation.Fault.Repeats:
 		limit += harness.LANTimers().PushPullInterval
 	}
-	return r.Kind.Name == w.Forwarding.Name && r.ours.Repair() > limit
+	return r.forwardsRepairs() && r.ours.Repair() > limit
 }
 
 // neverRepairs judges each run, whereas repairsLate judges their median.
 func (r result) neverRepairs() bool {
-	return r.Kind.Name == w.Forwarding.Name && r.Situation.Outage > 0 && r.ours.Delivered < r.ours.Due
+	return r.forwardsRepairs() && r.Situation.Outage > 0 && r.ours.Delivered < r.ours.Due
 }
 
 // repairsTooOften allows each member its periodic push/pulls, and some more for

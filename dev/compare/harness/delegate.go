@@ -9,6 +9,13 @@ type Delegate interface {
 	MergeRemoteState(state []byte, join bool)
 }
 
+// Outbox is the Outbox of this library.
+type Outbox interface {
+	Put(key string, msg []byte) error
+	Forward(key string, msg []byte)
+	Buffered() int
+}
+
 // DelegateQueue is a TransmitLimitedQueue of either library that belongs to a
 // Delegate.
 type DelegateQueue interface {

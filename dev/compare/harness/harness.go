@@ -22,6 +22,7 @@ type Settings struct {
 	Hook *Hook  // implements only some delegates, for benchmarks
 
 	Delegate Delegate // the only delegate, if there is no App and no Hook
+	Outbox   Outbox   // may be nil; the reference has none
 
 	Logger *log.Logger // nil discards the log
 

@@ -45,7 +45,9 @@ func numberOf(write []byte) int { return int(binary.BigEndian.Uint32(write[1:]))
 type member struct {
 	cluster  *cluster
 	index    int
+	library  harness.Kind
 	node     harness.Node
+	outbox   harness.Outbox // may be nil
 	newQueue func() harness.DelegateQueue
 	queue    harness.DelegateQueue
 	ended    chan struct{}
@@ -80,8 +82,8 @@ type arrival struct {
 	merged bool // from a push/pull
 }
 
-func newMember(c *cluster, index int, newQueue func() harness.DelegateQueue) *member {
-	m := &member{cluster: c, index: index, newQueue: newQueue, queue: newQueue(), ended: make(chan struct{})}
+func newMember(c *cluster, index int, library harness.Kind, newQueue func() harness.DelegateQueue) *member {
+	m := &member{cluster: c, index: index, library: library, newQueue: newQueue, queue: newQueue(), ended: make(chan struct{})}
 	m.publish = func(msg []byte) { m.enqueue(msg) }
 	m.enqueue = func(msg []byte) { m.queue.Add(msg, nil) }
 	m.onNews = func(msg []byte) { m.enqueue(msg) }

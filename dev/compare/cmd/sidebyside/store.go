@@ -17,7 +17,7 @@ import (
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
-// storeArg is the subcommand that measures the store of examples/delegate.
+// storeArg is the subcommand that measures a store like that of examples/delegate.
 const storeArg = "store"
 
 // Writes per second in the whole cluster.
@@ -33,6 +33,8 @@ var bothLibraries = [2]harness.Kind{harness.Ours, harness.Reference}
 type storeRow struct {
 	members int
 	loss    int // of datagrams, in percent
+
+	hasOutbox bool // the store of this library uses one, instead of a TransmitLimitedQueue
 }
 
 // start returns the first cells of the row.
@@ -54,8 +56,13 @@ var storeTables = map[string]storeTable{
 		{"reach all at 10/s, %", "p50, ms", "p99, ms"},
 		{"highest rate, writes/s", "reach all at half of it, %", "bytes per write at 20/s", "packets per write at 20/s"},
 	}, gossipCells},
-	"outage": {[][]string{outageColumns()}, outageCells},
-	"cpu":    {[][]string{{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}}, cpuCells},
+	"outage":        {[][]string{outageColumns("")}, outageCells},
+	"outbox-outage": {[][]string{outageColumns("Outbox ")}, outboxOutageCells},
+	"outbox": {[][]string{{
+		"p50 at 20/s, ms, beside the queue", "bytes per write, beside the queue", "CPU per write, µs, beside theirs",
+		"highest rate, beside theirs tuned", "CPU per write at it, µs",
+	}}, outboxCells},
+	"cpu": {[][]string{{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}}, cpuCells},
 	"rate": {[][]string{{
 		"highest rate, writes/s", "CPU per write at it, µs", "highest rate without compression", "CPU per write at it, µs",
 		"highest rate with snappy", "CPU per write at it, µs",
@@ -84,7 +91,7 @@ func runStore(args []string) {
 	flags := flag.NewFlagSet(storeArg, flag.ExitOnError)
 	members := flags.String("members", "3,5,9,30,99", "`sizes` of the cluster")
 	loss := flags.String("loss", "0,5", "`percentages` of lost datagrams")
-	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu, outage, rate or latency")
+	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu, outage, rate, latency, outbox or outbox-outage")
 	page := flags.String("update", "", "write the measured rows into the tables of this `page`")
 	_ = flags.Parse(args) // exits after an error
 	if flags.NArg() > 0 {
@@ -136,7 +143,7 @@ func printStoreTables(t *testing.T, out io.Writer, names []string, rows []storeR
 	for _, name := range names {
 		table, ok := storeTables[strings.TrimSpace(name)]
 		if !ok {
-			return fmt.Errorf("-tables: %q is not gossip, cpu, outage, rate or latency", name)
+			return fmt.Errorf("-tables: %q is not gossip, cpu, outage, rate, latency, outbox or outbox-outage", name)
 		}
 		fmt.Fprint(out, "\n", tableHead(slices.Concat(table.parts...)))
 		for _, r := range rows {

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/dev/compare/harness"
 	"github.com/memberlist/memberlist/internal/testutil/cputime"
 )
@@ -44,10 +45,11 @@ func runWorker() error {
 // process, and calls the exported methods with net/rpc.
 type Worker struct {
 	node       harness.Node
-	messages   *harness.Counter // counts received messages, including broadcasts
-	states     *harness.Counter // counts application states received from other nodes
-	broadcasts bool             // all messages are entries of the store
-	lastSent   []byte           // the last message sent by Send
+	outbox     *memberlist.Outbox // nil if the store uses the node's queue
+	messages   *harness.Counter   // counts received messages, including broadcasts
+	states     *harness.Counter   // counts application states received from other nodes
+	broadcasts bool               // all messages are entries of the store
+	lastSent   []byte             // the last message sent by Send
 
 	mu       sync.Mutex
 	entries  map[string]entry         // the store
@@ -65,6 +67,7 @@ type Setup struct {
 	StateSize   int     // size of the application state in bytes
 	ClusterSize int     // number of nodes in the cluster; 0 disables broadcasts
 	Loss        float64 // probability that a datagram is lost
+	Outbox      bool    // the store uses one; only this library has it
 	Departures  bool    // record them, for WaitForDepartures
 
 	Tuning
@@ -103,6 +106,10 @@ func (w *Worker) Start(s Setup, addr *string) error {
 		s.apply(c)
 		c.Hook = &harness.Hook{
 			Message: w.receive, Merged: w.states.Count, State: sampleText(s.StateSize), ClusterSize: s.ClusterSize,
+		}
+		if s.Outbox {
+			w.outbox = new(memberlist.Outbox)
+			c.Outbox = w.outbox
 		}
 		if s.Loss > 0 {
 			c.Links = &harness.Links{Loss: s.Loss}
@@ -234,8 +241,8 @@ func (w *Worker) WaitForStates(Nothing, *Nothing) error { return w.states.Wait(c
 
 // Write writes the key with a number to the store.
 func (w *Worker) Write(number int, _ *Nothing) error {
-	w.receive(newEntry(number, w.node.Name()).encode())
-	return nil
+	e := newEntry(number, w.node.Name())
+	return w.merge(e, e.encode())
 }
 
 // Writes describes the writes with consecutive numbers.
@@ -248,20 +255,22 @@ type Writes struct {
 func (w *Worker) WriteMany(writes Writes, _ *Nothing) error {
 	random := rand.New(rand.NewPCG(1, uint64(writes.First)))
 	for i := range atRandomMoments(random, writes.Rate, writes.Count) {
-		e := newEntry(writes.First+i, w.node.Name())
-		w.merge(e, e.encode())
+		if w.Write(writes.First+i, nil) != nil {
+			break // the Outbox is full, and the trial fails for lack of writes
+		}
 	}
 	return nil
 }
 
-// StoreSize is the number of keys in the store, and of queued broadcasts.
+// StoreSize is the number of keys in the store, and of queued broadcasts or bytes
+// in the Outbox.
 type StoreSize struct{ Keys, Queued int }
 
 // Size returns the size of the store.
 func (w *Worker) Size(_ Nothing, size *StoreSize) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*size = StoreSize{len(w.entries), w.node.Queued()}
+	*size = StoreSize{len(w.entries), w.node.Queued() + w.outbox.Buffered()}
 	return nil
 }
 
@@ -271,19 +280,28 @@ func (w *Worker) receive(msg []byte) {
 	w.messages.Count()
 	var e entry
 	if w.broadcasts && json.Unmarshal(msg, &e) == nil {
-		w.merge(e, msg)
+		_ = w.merge(e, msg) // only a write of this member can fail
 	}
 }
 
 // merge stores an entry and queues its message, if it is news.
-func (w *Worker) merge(e entry, msg []byte) {
+func (w *Worker) merge(e entry, msg []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if e.Time > w.entries[e.Key].Time {
-		w.entries[e.Key] = e
-		w.delays[e.Key] = time.Since(time.Unix(0, e.Time)) // all processes have the same clock
-		w.node.Queue().Add(e.Key, bytes.Clone(msg))        // the reference may reuse msg
+	if e.Time <= w.entries[e.Key].Time {
+		return nil
 	}
+	w.entries[e.Key] = e
+	w.delays[e.Key] = time.Since(time.Unix(0, e.Time)) // all processes have the same clock
+	switch {
+	case w.outbox == nil:
+		w.node.Queue().Add(e.Key, bytes.Clone(msg)) // the reference may reuse msg
+	case e.Writer == w.node.Name():
+		return w.outbox.Put(e.Key, msg)
+	default:
+		w.outbox.Forward(e.Key, msg)
+	}
+	return nil
 }
 
 // Delays returns for each key of the store how long it took to arrive.
