@@ -35,9 +35,9 @@
 // For how long (machine.go):
 //
 //   - Retry: a message waits until all receivers have acknowledged it, and no
-//     longer, or it would bring expired entries back to later receivers. Without
-//     it, a write during an outage waits for a push/pull
-//     (outboxtest.TestWritesArriveAfterOutage).
+//     longer. Without it, a write whose bundle fails waits for a push/pull
+//     (outboxtest.TestRefusedBundleIsRetried), or a later receiver gets entries
+//     that have expired (outboxtest.TestAcknowledgedMessageIsNotSentAgain).
 //
 //   - Expiry: it waits for at most two TCPTimeouts. Without it, a message that is
 //     too large for a link holds up all later ones, and is sent forever
@@ -45,9 +45,12 @@
 //
 // When (machine.go):
 //
-//   - Gossip: it also carries each message that fits into a packet, while few are
-//     queued for it. Without it, a small write waits behind an import
-//     (outboxtest.TestSmallWritesOvertakeImport).
+//   - Gossip: it also carries each message that fits into a packet. Without it, a
+//     small write waits behind an import (outboxtest.TestSmallWritesOvertakeImport).
+//
+//   - Short queue: gossip takes no more while many are queued for it. Without it,
+//     gossip repeats an import long after all members have it
+//     (outboxtest.TestImportIsOverWithinSecond).
 //
 //   - Lazy bundles: a gossiped message waits for others to share its bundle.
 //     Without it, steady writes cost more bytes than with a TransmitLimitedQueue

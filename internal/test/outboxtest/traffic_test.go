@@ -79,10 +79,13 @@ func TestSmallWritesOvertakeImport(t *testing.T) {
 	})
 }
 
-func TestImportArrivesWithinSecond(t *testing.T) {
+func TestImportIsOverWithinSecond(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(5)
 		c.wantWithin(aboutASecond, c.put(c.stores[0], longtest.Pick(5000, 50_000), small), c.stores)
+		if queued := c.stores[0].node.Stats().Queued; queued["outbox"]+queued["user_broadcasts"] > 0 {
+			t.Errorf("the writer's queues are %v", queued)
+		}
 	})
 }
 
