@@ -131,7 +131,7 @@ func (s *outboxSender) drop(n int, reason string) {
 // membersChanged is called after each membership event.
 func (s *outboxSender) membersChanged() {
 	if s != nil {
-		s.update(func(time.Time) { s.machine.MembersChanged(s.node.engine.NumOthers()) })
+		s.update(func(now time.Time) { s.machine.MembersChanged(now, s.node.engine.NumOthers()) })
 	}
 }
 

@@ -30,7 +30,7 @@
 //
 //   - Only forwarders count: the same holds for a member that is Stateless, leaves
 //     or has no Outbox. Without it, the members behind such members get nothing
-//     (outboxtest.TestOnlyForwardersCount).
+//     (outboxtest.TestOnlyForwardersCount, outboxtest.TestLeavingMembersDoNotCount).
 //
 // For how long (machine.go):
 //
@@ -38,6 +38,10 @@
 //     longer. Without it, a write whose bundle fails waits for a push/pull
 //     (outboxtest.TestRefusedBundleIsRetried), or a later receiver gets entries
 //     that have expired (outboxtest.TestAcknowledgedMessageIsNotSentAgain).
+//
+//   - Settling: just after the node has found its first member, acknowledged
+//     messages wait, too. Without it, members that start together miss some of each
+//     other's first writes (outboxtest.TestFirstWritesReachLaterReceivers).
 //
 //   - Expiry: it waits for at most two TCPTimeouts. Without it, a message that is
 //     too large for a link holds up all later ones, and is sent forever
@@ -66,7 +70,8 @@
 //
 //   - Older members: while a receiver cannot read bundles, gossip carries all that
 //     fits, with all transmissions. Without it, such members get bursts only by
-//     push/pull (outboxtest.TestOlderMembersGetBursts).
+//     push/pull (outboxtest.TestOlderMembersGetBursts), and miss more single writes
+//     (outboxtest.TestOlderMembersGetAllTransmissions).
 //
 // What is not forwarded:
 //

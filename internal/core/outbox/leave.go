@@ -52,6 +52,7 @@ func (s *safety) abandoned(e *entry) {
 // Flush makes all messages due at once, and returns the latest one.
 func (m *Machine) Flush() Seq {
 	m.release()
+	m.settlesAt, m.isOutdated = time.Time{}, true // a Tick removes what waits only for that
 	return m.log.latest
 }
 

@@ -30,6 +30,9 @@ const (
 	// retryPause follows a bundle that has failed.
 	retryPause = 200 * time.Millisecond
 
+	// settleTime is how long the members need to learn of each other if they join
+	// at the same time, even between continents.
+	settleTime = 500 * time.Millisecond
 	// minTTL outlasts a short outage, however short the timeout of streams is.
 	minTTL = 2 * time.Second
 	// expirySlack is how much too early a message may expire, so that many share a
@@ -51,8 +54,9 @@ type Machine struct {
 	recent recent
 
 	receivers  []*receiver
-	isOutdated bool // the ring may have changed since the receivers were chosen
-	isAlone    bool // there is no other member
+	isOutdated bool      // the ring may have changed since the receivers were chosen
+	isAlone    bool      // there is no other member
+	settlesAt  time.Time // settleTime after the node was last alone; zero afterwards
 
 	released  Seq       // a receiver that lacks a message up to this one needs a bundle
 	releaseAt time.Time // when the later messages are released; zero if there are none
@@ -69,7 +73,12 @@ func New(timeout time.Duration, maxInPacket int) *Machine {
 
 // MembersChanged is called when the ring may have changed. others is the number of
 // other members that are alive or suspect.
-func (m *Machine) MembersChanged(others int) { m.isOutdated, m.isAlone = true, others == 0 }
+func (m *Machine) MembersChanged(now time.Time, others int) {
+	if m.isAlone && others > 0 {
+		m.settlesAt = now.Add(settleTime)
+	}
+	m.isOutdated, m.isAlone = true, others == 0
+}
 
 // Add adds a message, and reports whether the caller must also gossip it. queued
 // is the length of the gossip queue. The only error is ErrFull.
@@ -121,8 +130,10 @@ func (m *Machine) Deadline() (at time.Time, ok bool) {
 		return time.Time{}, true
 	}
 	at = oldest.addedAt.Add(m.ttl)
-	if !m.releaseAt.IsZero() && m.releaseAt.Before(at) {
-		at = m.releaseAt
+	for _, timer := range [...]time.Time{m.releaseAt, m.settlesAt} {
+		if !timer.IsZero() && timer.Before(at) {
+			at = timer
+		}
 	}
 	for _, r := range m.receivers {
 		if m.needsBundle(r) && r.pausedUntil.Before(at) {
@@ -160,6 +171,9 @@ func (m *Machine) Tick(now time.Time, ring swim.Ring) (out Output) {
 	if !m.releaseAt.IsZero() && !now.Before(m.releaseAt) {
 		m.release()
 	}
+	if !now.Before(m.settlesAt) {
+		m.settlesAt = time.Time{}
+	}
 	isDue := func(r *receiver) bool { return m.needsBundle(r) && !now.Before(r.pausedUntil) }
 	for _, r := range m.receivers {
 		if r.role == Older && isDue(r) {
@@ -188,10 +202,10 @@ func (m *Machine) gossipAfter(seq Seq) (msgs []Message) {
 	return msgs
 }
 
-// removeAcked removes the messages that no receiver needs. Without receivers, they
-// wait for a member to join.
+// removeAcked removes the messages that no receiver needs, unless the node may not
+// know its receivers yet.
 func (m *Machine) removeAcked(now time.Time) {
-	if len(m.receivers) == 0 {
+	if len(m.receivers) == 0 || !m.settlesAt.IsZero() {
 		return
 	}
 	acked := m.slowest().acked

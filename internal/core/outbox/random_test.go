@@ -78,7 +78,7 @@ func TestUnsavedWritesAreKnown(t *testing.T) {
 			switch action := r.IntN(10); {
 			case action == 0:
 				ring.Seats = slices.DeleteFunc(seatsOf([]string{"b", "c?", "d", "e"}), func(swim.Seat) bool { return r.IntN(3) == 0 })
-				m.MembersChanged(len(ring.Seats))
+				m.MembersChanged(now, len(ring.Seats))
 			case action < 4:
 				key := strconv.Itoa(r.IntN(5))
 				latest[key] = fmt.Sprint(key, "=", step)
@@ -142,7 +142,7 @@ func BenchmarkBacklog(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
-				for m.MembersChanged(2); m.Len() > 0; {
+				for m.MembersChanged(now.Add(-settleTime), 2); m.Len() > 0; {
 					for _, bundle := range tickIfDue(b, m, now, ring) {
 						m.Answered(now, bundle, Forwards)
 					}

@@ -49,17 +49,21 @@ func (s *scenario) do(words []string) {
 // changeNode runs the commands that change the time or the members.
 func (s *scenario) changeNode(verb string, args []string) bool {
 	switch verb {
-	case "start": // TIMEOUT
+	case "start": // TIMEOUT [MEMBER...]: the node has known these for long
 		now := time.Unix(1e9, 0)
 		s.process = process{m: New(s.duration(args[0]), 1000), begun: now, now: now, inFlight: make(map[string]Bundle)}
+		if len(args) > 1 {
+			s.ring.Seats = seatsOf(args[1:])
+			s.m.MembersChanged(now.Add(-time.Hour), len(s.ring.Seats))
+		}
 	case "wait": // DURATION
 		s.runUntil(s.now.Add(s.duration(args[0])))
 	case "ring": // MEMBER...: a suspect ends with ?, and each ' is a new incarnation
 		s.ring.Seats = seatsOf(args)
-		s.m.MembersChanged(len(args))
+		s.m.MembersChanged(s.now, len(args))
 	case "prefer": // MEMBER
 		s.ring.Preferred = seatsOf(args)
-		s.m.MembersChanged(len(s.ring.Seats) + 1)
+		s.m.MembersChanged(s.now, len(s.ring.Seats)+1)
 	case "queued": // NUMBER: of messages in the gossip queue
 		s.queued = s.number(args[0])
 	case "flush":

@@ -89,6 +89,23 @@ func TestLeaveSavesOrWarns(t *testing.T) {
 	}
 }
 
+// Both receivers of m00 wait in Leave, and will not get its write out any more.
+func TestLeavingMembersDoNotCount(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(8)
+		leavers := []*store{c.stores[1], c.stores[3]}
+		var all sync.WaitGroup
+		defer all.Wait()
+		for _, s := range leavers {
+			c.put(s, 1, large)
+			all.Go(func() { c.leave(s) })
+		}
+		time.Sleep(100 * time.Millisecond)
+		c.Partition([]string{"m00", "m01", "m03"}, []string{"m00", "m02", "m04", "m05", "m06", "m07"})
+		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), c.without(leavers...))
+	})
+}
+
 // Each receiver of the writers is about to leave, too.
 func TestMostMembersLeaveAtOnce(t *testing.T) {
 	for _, leaving := range []int{7, 8} {

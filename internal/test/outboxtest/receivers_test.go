@@ -124,8 +124,7 @@ func TestMessagesCrossZones(t *testing.T) {
 	})
 }
 
-// Gossip is all that such members get, so they need as much of it as without an
-// Outbox. The first burst comes before the writer knows of them.
+// The first burst comes before the writer knows that they cannot read bundles.
 func TestOlderMembersGetBursts(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.setup = func(i int, _ *memberlist.Config, s *store) {
@@ -137,6 +136,29 @@ func TestOlderMembersGetBursts(t *testing.T) {
 		c.grow(5)
 		for range 2 {
 			c.wantWithin(3*time.Second, c.put(c.stores[0], 500, small), c.stores)
+		}
+	})
+}
+
+// Among five, a queue sends each broadcast four times.
+func TestOlderMembersGetAllTransmissions(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(i int, _ *memberlist.Config, s *store) {
+			if i > 0 {
+				s.usesQueue, s.isGateway = true, true
+				c.isOlder.Store(s.name, true)
+			}
+		}
+		c.grow(5)
+		const writes = 3
+		for range writes {
+			c.put(c.stores[0], 1, small)
+			time.Sleep(time.Second)
+		}
+		for _, s := range c.stores[1:] {
+			if calls := s.calls.Load(); calls != writes {
+				t.Errorf("%s has got %d messages, want %d", s.name, calls, writes)
+			}
 		}
 	})
 }
@@ -164,13 +186,19 @@ func TestUpgradeAndRollback(t *testing.T) {
 	})
 }
 
-func TestWritesBeforeJoinArrive(t *testing.T) {
+// As when members start together, m02 joins just after the write has been
+// acknowledged, through a member that cannot give it the write.
+func TestFirstWritesReachLaterReceivers(t *testing.T) {
 	play(t, func(c *cluster) {
-		c.grow(5)
-		newcomer := c.create(5)
-		writes := c.put(newcomer, 1, large)
-		time.Sleep(time.Second)
-		c.Join(newcomer.node, "m00")
-		c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+		c.setup = func(i int, conf *memberlist.Config, s *store) { conf.Stateless, s.isGateway = i == 1, i == 1 }
+		writer, gateway, later := c.create(0), c.create(1), c.create(2)
+		writes := c.put(writer, 1, large)
+		c.Join(writer.node, gateway.name)
+		time.Sleep(20 * time.Millisecond)
+		c.Join(later.node, gateway.name)
+		c.wantWithin(aboutASecond, writes, []*store{later})
+		if later.calls.Load() == 0 {
+			t.Error("only a push/pull has brought the write")
+		}
 	})
 }
