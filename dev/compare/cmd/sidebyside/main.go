@@ -4,7 +4,8 @@
 //	go run ./cmd/sidebyside -o table.md
 //
 // It takes about 90 minutes. Use -only to run some of the benchmarks. No
-// other programs should run at the same time.
+// other programs should run at the same time. -update writes their medians into
+// docs/measurements.md.
 //
 // The table shows the median of both libraries, the median of the ratios of all
 // pairs (higher is better for this library), the lowest and the highest ratio,
@@ -63,7 +64,7 @@
 //   - a process stops: it gets SIGSTOP, and SIGCONT later. The result is the
 //     number of members for which any node has called NotifyLeave.
 //
-// # The store of examples/delegate
+// # A key-value store
 //
 // The subcommand store prints tables of its own, with a row for each size of
 // the cluster and each loss. It needs several minutes of CPU time, most of them
@@ -73,10 +74,10 @@
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
 //	go run ./cmd/sidebyside store -members 5 -loss 0 -tables rate,latency
 //
-// Members write new keys at random moments, with values of 32 bytes, in the
-// example's encoding. They queue each one again that is news to them. Push/pulls
-// carry no entries, so all that arrives has come by gossip. Other settings have
-// their defaults.
+// Members write new keys at random moments, with values of 32 bytes, in the encoding
+// of examples/delegate. They put each one that is new to them into a
+// TransmitLimitedQueue. Push/pulls carry no entries, so all that arrives has come by
+// gossip. Other settings have their defaults.
 //
 //   - gossip: runs in virtual time, on a network with a delay of 0.2 to 0.5 ms.
 //     p50 and p99 are the time until all members have a write, at 10 writes per
@@ -107,6 +108,14 @@
 //     with snappy, beside the reference without compression. A row takes about 7
 //     minutes.
 //   - latency: one such trial at 3,000 writes per second. A row takes a minute.
+//
+// In the last two tables, our store has an Outbox instead, and default settings.
+//
+//   - outbox: the first three cells are means of three runs as in the table cpu. The
+//     bytes are those on the loopback interface, so nothing else may use it. The other
+//     cells are as in the table rate, where the reference is tuned and does not
+//     compress. A row takes about 7 minutes, and needs Linux.
+//   - outbox-outage: as the table outage.
 package main
 
 import (
@@ -141,18 +150,19 @@ func main() {
 	out := flag.String("o", "", "write the table to this `file` as Markdown")
 	pairs := flag.Int("pairs", 0, "`number` of measurements per library; the default is 5, 9 where runs vary widely, and fewer for large clusters")
 	only := flag.String("only", "", "run only benchmarks whose name matches this `regexp`")
+	page := flag.String("update", "", "write the medians into the table of this `page`")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		log.Fatalf("unexpected argument %q", flag.Arg(0))
 	}
-	if err := run(*out, *pairs, *only); err != nil {
+	if err := run(*out, *page, *pairs, *only); err != nil {
 		log.Fatal(err)
 	}
 }
 
 // run runs the selected benchmarks and prints the results. If a benchmark
 // fails, run continues with the next one.
-func run(out string, pairs int, only string) (failed error) {
+func run(out, page string, pairs int, only string) (failed error) {
 	if err := checkReference(); err != nil {
 		return err
 	}
@@ -171,6 +181,9 @@ func run(out string, pairs int, only string) (failed error) {
 		}
 		for _, r := range measured {
 			fmt.Println(r.line())
+			if page != "" {
+				failed = errors.Join(failed, r.update(page))
+			}
 		}
 		rows = append(rows, measured...)
 		if out == "" {

@@ -75,6 +75,13 @@ func (r result) cells() []string {
 
 func (r result) line() string { return strings.Join(r.cells(), " | ") }
 
+// update writes the medians into their table on a page.
+func (r result) update(page string) error {
+	const head = "| what | unit | ours | `hashicorp/memberlist` |\n|---|---|--:|--:|\n"
+	start := "| " + r.name + " |"
+	return updatePage(page, head, start, fmt.Sprintf("%s %s |\n", start, strings.Join(r.cells()[1:4], " | ")))
+}
+
 // table returns the results as a Markdown table.
 func table(rows []result) string {
 	var b strings.Builder
