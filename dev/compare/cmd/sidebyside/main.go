@@ -113,8 +113,8 @@
 //
 //   - outbox: the first three cells are means of three runs as in the table cpu. The
 //     bytes are those on the loopback interface, so nothing else may use it. The other
-//     cells are as in the table rate, where the reference is tuned and does not
-//     compress. A row takes about 7 minutes, and needs Linux.
+//     cells are as in the table rate, but only the reference is tuned. A row takes
+//     about 8 minutes, and needs Linux.
 //   - outbox-outage: as the table outage.
 package main
 

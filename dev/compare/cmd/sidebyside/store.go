@@ -60,7 +60,8 @@ var storeTables = map[string]storeTable{
 	"outbox-outage": {[][]string{outageColumns("Outbox ")}, outboxOutageCells},
 	"outbox": {[][]string{{
 		"p50 at 20/s, ms, beside the queue", "bytes per write, beside the queue", "CPU per write, µs, beside theirs",
-		"highest rate, beside theirs tuned", "CPU per write at it, µs",
+	}, {
+		"highest rate, beside theirs tuned", "CPU per write at it, µs", "beside theirs tuned, without compression", "CPU per write at it, µs",
 	}}, outboxCells},
 	"cpu": {[][]string{{"p50 at 20/s, ms", "p99 at 20/s, ms", "CPU per write at 20/s, µs", "idle CPU per second, µs"}}, cpuCells},
 	"rate": {[][]string{{

@@ -20,7 +20,7 @@ func outboxOutageCells(t *testing.T, r storeRow) ([]string, error) {
 }
 
 // outboxCells measures a row of the table outbox. For its highest rate, the
-// reference gets its best tuning, and no compression.
+// reference gets its best tuning.
 func outboxCells(_ *testing.T, r storeRow) ([]string, error) {
 	queue := Setup{Library: harness.Ours, Compress: true, ClusterSize: r.members, Loss: float64(r.loss) / 100}
 	outbox, reference := queue, queue
@@ -33,15 +33,18 @@ func outboxCells(_ *testing.T, r storeRow) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the Outbox: %w", err)
 	}
-	const compress = false
-	theirs, err := highestTrial(r.setups(forRate, harness.Reference, compress))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", harness.Reference, err)
-	}
-	return append([]string{
+	cells := []string{
 		delayCell(costs[0].p50, costs[1].p50), ratioCell(costs[0].bytes, costs[1].bytes),
 		ratioCell(microseconds(costs[0].cpu), microseconds(costs[2].cpu)),
-	}, trialCells(ours, theirs)...), nil
+	}
+	for _, compress := range []bool{true, false} {
+		theirs, err := highestTrial(r.setups(forRate, harness.Reference, compress))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", harness.Reference, err)
+		}
+		cells = append(cells, trialCells(ours, theirs)...)
+	}
+	return cells, nil
 }
 
 // steadyCost is the mean of some calls of measureWrites.
