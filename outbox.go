@@ -33,10 +33,16 @@ type Outbox struct {
 	sender atomic.Pointer[outboxSender] // nil unless a running node uses the Outbox
 }
 
-var (
-	errOutboxUnused = fmt.Errorf("no running node has this Outbox in its Config: %w", ErrShutdown)
-	errOutboxInUse  = errors.New("another running node uses Config.Outbox")
-)
+var errOutboxInUse = errors.New("another running node uses Config.Outbox")
+
+// unusedOutboxError is an ErrShutdown whose text also fits before Create.
+type unusedOutboxError struct{}
+
+func (unusedOutboxError) Error() string {
+	return "no running node has this Outbox: set Config.Outbox, and call Put between Create and Shutdown"
+}
+
+func (unusedOutboxError) Unwrap() error { return ErrShutdown }
 
 // Put sends a local write to all other members, whose [Delegate.NotifyMsg] gets
 // exactly msg. It replaces the waiting message with the same key, unless key is

@@ -99,7 +99,7 @@ func (s *outboxSender) update(change func(now time.Time)) {
 func (s *outboxSender) add(msg outbox.Message) (err error) {
 	switch {
 	case s == nil || s.node.isShutdown():
-		return errOutboxUnused
+		return unusedOutboxError{}
 	case len(msg.Body) > s.maxMessage:
 		s.node.metrics.Drop(outboxQueue, "too large")
 		return fmt.Errorf("%w: the maximum is %d", ErrMessageTooLarge, s.maxMessage)
