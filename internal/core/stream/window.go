@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
-	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
@@ -23,7 +22,7 @@ const (
 	// maxSendingBytes is the total length of the long ones among them. The receiver
 	// may need three times as much of its MaxServedBytes, to decrypt and
 	// decompress them.
-	maxSendingBytes = 2 * wire.MaxStreamBytes
+	maxSendingBytes = MaxServedBytes/3 - 1<<20
 	// maxShort is the length up to which a message does not wait for long ones.
 	maxShort = 16 << 10
 	// maxAsking is the number of pings that run beside first messages to one node:
@@ -48,10 +47,13 @@ func (s *Server) withinWindow(ctx context.Context, m *outgoing, deadline time.Ti
 		return send()
 	}
 	if !isShort {
-		if err := s.sendingBytes.acquire(ctx, m.to, len(m.body), deadline); err != nil {
+		switch err := s.sendingBytes.acquire(ctx, m.to, len(m.body), deadline); err {
+		case nil:
+			defer s.sendingBytes.release(m.to, len(m.body))
+		case errWindowFull: // the limit assumes the worst, so the receiver may well have room
+		default:
 			return err
 		}
-		defer s.sendingBytes.release(m.to, len(m.body))
 	}
 	if err := s.sending.acquire(ctx, m.to, 1, deadline); err != nil {
 		return err
@@ -61,7 +63,7 @@ func (s *Server) withinWindow(ctx context.Context, m *outgoing, deadline time.Ti
 }
 
 // windows limits the units, such as messages or bytes, that are in flight to each
-// node. Callers get them in the order of their calls.
+// node. A call whose units fit does not wait. The others take turns.
 type windows struct {
 	size  int         // of each window
 	tasks *task.Group // its Close ends all waits
@@ -115,7 +117,7 @@ func (ws *windows) enter(key swim.Peer, units int) (w *waiter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	win := ws.open[key]
-	if len(win.queue) == 0 && win.inFlight+units <= ws.size {
+	if win.inFlight+units <= ws.size {
 		win.inFlight += units
 	} else {
 		w = &waiter{units: units, admitted: make(chan struct{})}

@@ -14,9 +14,9 @@ import (
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
-// A long message must not starve, and must not hold up others after its caller has
-// given up.
-func TestWindowKeepsTheOrderOfCalls(t *testing.T) {
+// A long message that waits holds up only those that must wait as well, and only
+// until its caller gives up.
+func TestWindowAdmitsWhatFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ws, begun := newWindows(10, task.NewGroup()), time.Now()
 		acquire := func(units int, patience time.Duration) error {
@@ -27,8 +27,12 @@ func TestWindowKeepsTheOrderOfCalls(t *testing.T) {
 		}
 		go acquire(10, time.Second)
 		synctest.Wait()
+		if err := acquire(5, 0); err != nil {
+			t.Errorf("the third call fits, but returns %v", err)
+		}
+		time.AfterFunc(time.Millisecond, func() { ws.release(swim.Peer{}, 5) })
 		if err := acquire(5, time.Minute); err != nil || time.Since(begun) != time.Second {
-			t.Errorf("the third call returns %v after %v, want nil when the second gives up", err, time.Since(begun))
+			t.Errorf("the fourth call returns %v after %v, want nil when the second gives up", err, time.Since(begun))
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -79,6 +80,17 @@ func TestBurstOfReliableMessagesArrives(t *testing.T) {
 	}
 }
 
+// The round trips limit each stream, so that a message takes over half of TCPTimeout.
+// The receiver has room for all seven, but the sender cannot know that.
+func TestLongMessagesToADistantMemberArrive(t *testing.T) {
+	longtest.Require(t)
+	synctest.Test(t, func(t *testing.T) {
+		b := newBurster(t)
+		b.SetAll(memberlisttest.Conditions{Latency: 80 * time.Millisecond})
+		b.begin(7, 20<<20, nil)()
+	})
+}
+
 // The receiver reads no message, because its backlog is full.
 func TestBurstToABlockedMemberEndsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -115,10 +127,12 @@ func TestWaitingMessagesEndWithContextAndShutdown(t *testing.T) {
 func TestBurstDelaysNoOtherMessage(t *testing.T) {
 	for name, c := range map[string]struct {
 		calls, size int
-		other       string // the member that gets a short message
+		other       string // the member that gets a shorter message
+		otherSize   int
 	}{
-		"to another member":    {stream.MaxStreams, 100, "c"},
-		"beside long messages": {3, 16 << 20, "a"},
+		"to another member":            {stream.MaxStreams, 100, "c", 0},
+		"beside long messages":         {4, 20 << 20, "a", 0},
+		"a longer one that still fits": {4, 20 << 20, "a", 20_000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -128,7 +142,7 @@ func TestBurstDelaysNoOtherMessage(t *testing.T) {
 				defer b.begin(c.calls, c.size, nil)()
 				ctx, cancel := context.WithTimeout(t.Context(), 3*b.Link("b", c.other).Conditions().Latency+10*time.Millisecond)
 				defer cancel()
-				if err := b.sender.SendReliableContext(ctx, b.Nodes[c.other].LocalNode(), nil); err != nil {
+				if err := b.sender.SendReliableContext(ctx, b.Nodes[c.other].LocalNode(), make([]byte, c.otherSize)); err != nil {
 					t.Errorf("a short message waits: %v", err)
 				}
 			})
