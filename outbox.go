@@ -71,7 +71,7 @@ func (b *Outbox) Put(key string, msg []byte) error {
 // MergeRemoteState loads before the node is ready. What Put would refuse, it drops
 // and counts in [Stats.Dropped].
 func (b *Outbox) Forward(key string, msg []byte) {
-	if s := b.running(); s != nil && !s.loaders.hasCaller() {
+	if s := b.running(); s != nil && !s.load.ignoresCaller() {
 		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it
 	}
 }

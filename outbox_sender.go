@@ -30,7 +30,7 @@ type outboxSender struct {
 	node       *Memberlist
 	maxMessage int
 	gossip     TransmitLimitedQueue
-	loaders    loaders
+	load       stateLoad
 	ticked     chan struct{} // holds a token after each tick, for Leave
 
 	mu      sync.Mutex // taken before the locks of the engine and of gossip
@@ -210,14 +210,6 @@ func (s *outboxSender) appendBroadcasts(msgs [][]byte, overhead, limit int) [][]
 	s.gossip.RetransmitMult = s.machine.RetransmitMult(s.node.conf.RetransmitMult) // only GetBroadcasts reads it
 	s.mu.Unlock()
 	return append(slices.Clip(msgs), s.gossip.GetBroadcasts(overhead, limit)...)
-}
-
-// beginMerge is called on the goroutine of MergeRemoteState, and end after it.
-func (s *outboxSender) beginMerge() (end func()) {
-	if s == nil || s.node.CheckReady() == nil {
-		return func() {}
-	}
-	return s.loaders.addCaller()
 }
 
 // outboxStatus is what users see of an Outbox.

@@ -32,6 +32,10 @@
 //     or has no Outbox. Without it, the members behind such members get nothing
 //     (outboxtest.TestOnlyForwardersCount, outboxtest.TestLeavingMembersDoNotCount).
 //
+//   - Late members do not count: nor does one that lacks a message for long, while
+//     another keeps up. Without it, one slow member holds up the next one, if that
+//     one's other source does not forward (outboxtest.TestLateMemberDoesNotCount).
+//
 // For how long (machine.go):
 //
 //   - Retry: a message waits until all receivers have acknowledged it, and no
@@ -46,6 +50,10 @@
 //   - Expiry: it waits for at most two TCPTimeouts. Without it, a message that is
 //     too large for a link holds up all later ones, and is sent forever
 //     (outboxtest.TestUndeliverableMessageExpires).
+//
+//   - Room: what only late receivers lack expires early if it fills half of the
+//     Outbox. Without it, a blocked member makes its sources drop the messages for
+//     healthy ones (outboxtest.TestBlockedMemberFillsNoOutbox).
 //
 // When (machine.go):
 //
@@ -73,16 +81,20 @@
 //     push/pull (outboxtest.TestOlderMembersGetBursts), and miss more single writes
 //     (outboxtest.TestOlderMembersGetAllTransmissions).
 //
-// What is not forwarded:
+// What is forwarded:
 //
-//   - Echo (recent.go): a message that equals a recent one. Without it, a program
+//   - Echo (recent.go): no message that equals a recent one. Without it, a program
 //     that takes everything for new sends its messages in circles
 //     (outboxtest.TestEchoIsNotForwarded).
 //
-//   - First state (outbox_load.go in the root package): what MergeRemoteState
+//   - First state (outbox_load.go in the root package): nothing that MergeRemoteState
 //     forwards before the node is ready. Without it, a new member's first writes
 //     wait behind the state that it has loaded
 //     (outboxtest.TestLoadedStateIsNotForwarded).
+//
+//   - Relay (outbox_load.go): just after that, the node forwards all bundles itself.
+//     Without it, a write that new members have loaded stops at them
+//     (outboxtest.TestLoadedWriteStillSpreads).
 //
 // To leave (leave.go):
 //

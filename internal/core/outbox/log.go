@@ -60,6 +60,16 @@ func (l *log) after(seq Seq) []entry {
 	return l.entries[i:]
 }
 
+// firstAddedAfter returns when the first message after seq was added, if there is one.
+func (l *log) firstAddedAfter(seq Seq) (at time.Time, ok bool) {
+	for _, e := range l.after(seq) {
+		if !e.isGap {
+			return e.addedAt, true
+		}
+	}
+	return time.Time{}, false
+}
+
 // add appends a message, and removes the one with the same key. If the size would
 // then exceed limit, it changes nothing and returns nil.
 func (l *log) add(now time.Time, msg Message, limit int) *entry {

@@ -57,6 +57,7 @@ type Machine struct {
 	isOutdated bool      // the ring may have changed since the receivers were chosen
 	isAlone    bool      // there is no other member
 	settlesAt  time.Time // settleTime after the node was last alone; zero afterwards
+	lateAt     time.Time // when the next receiver would be late; zero if none lacks a message
 
 	released  Seq       // a receiver that lacks a message up to this one needs a bundle
 	releaseAt time.Time // when the later messages are released; zero if there are none
@@ -130,7 +131,7 @@ func (m *Machine) Deadline() (at time.Time, ok bool) {
 		return time.Time{}, true
 	}
 	at = oldest.addedAt.Add(m.ttl)
-	for _, timer := range [...]time.Time{m.releaseAt, m.settlesAt} {
+	for _, timer := range [...]time.Time{m.releaseAt, m.settlesAt, m.lateAt} {
 		if !timer.IsZero() && timer.Before(at) {
 			at = timer
 		}
@@ -167,7 +168,9 @@ type Bundle struct {
 // Tick chooses the receivers, removes the messages that need not wait any more,
 // and returns what is due.
 func (m *Machine) Tick(now time.Time, ring swim.Ring) (out Output) {
+	m.markLate(now)
 	m.receivers, m.isOutdated = chooseReceivers(ring, m.receivers), false
+	m.markLate(now) // also the new ones
 	if !m.releaseAt.IsZero() && !now.Before(m.releaseAt) {
 		m.release()
 	}
@@ -216,11 +219,13 @@ func (m *Machine) removeAcked(now time.Time) {
 	}
 }
 
-// removeExpired removes the messages that have waited too long. It returns their
-// number, unless there is nobody to miss them.
+// removeExpired removes the messages that have waited too long, or for which late
+// receivers take more than half of the room. It returns their number, unless there is
+// nobody to miss them.
 func (m *Machine) removeExpired(now time.Time) (missed int) {
-	addedBy := now.Add(expirySlack - m.ttl)
-	for e := m.log.oldest(); e != nil && !e.addedAt.After(addedBy); e = m.log.oldest() {
+	addedBy, acked := now.Add(expirySlack-m.ttl), m.ackedByPrompt()
+	expires := func(e *entry) bool { return !e.addedAt.After(addedBy) || e.seq <= acked && m.log.size > MaxSize/2 }
+	for e := m.log.oldest(); e != nil && expires(e); e = m.log.oldest() {
 		m.safety.abandoned(e)
 		m.log.remove(e)
 		if len(m.receivers) > 0 {

@@ -13,6 +13,10 @@ import (
 // forwarder. It limits the copies while many members are suspected.
 const maxSuspects = 3
 
+// lateAfter is lazyDelay, and the three round trips of a first bundle between
+// regions. A message that then goes around a receiver still arrives within a second.
+const lateAfter = 600 * time.Millisecond
+
 // A Role is what a member does with bundles, according to its latest answer.
 type Role uint8
 
@@ -30,6 +34,7 @@ type receiver struct {
 	incarnation uint32
 	role        Role
 	acked       Seq       // it needs no message up to this one
+	isLate      bool      // as of the latest Tick; see Machine.markLate
 	isBusy      bool      // a bundle is on its way; there is at most one
 	pausedUntil time.Time // it gets no bundle before
 }
@@ -54,9 +59,10 @@ type choice struct {
 	chosen    []*receiver
 }
 
-// walk chooses further members, up to a forwarder that is not suspected.
+// walk chooses further members, up to a forwarder that is not suspected. It passes
+// only one that is late: the next one begins with the same backlog.
 func (c *choice) walk(seats []swim.Seat) {
-	suspects := 0
+	suspects, passedLate := 0, false
 	for _, seat := range seats {
 		if seat.IsSuspect {
 			suspects++
@@ -64,7 +70,11 @@ func (c *choice) walk(seats []swim.Seat) {
 		if seat.IsSuspect && suspects > maxSuspects {
 			continue
 		}
-		if r := c.choose(seat); r != nil && !seat.IsSuspect && (r.role == Forwards || r.role == Unknown) {
+		switch r := c.choose(seat); {
+		case r == nil, seat.IsSuspect, r.role == Receives, r.role == Older:
+		case r.isLate && !passedLate:
+			passedLate = true
+		default:
 			return
 		}
 	}
@@ -87,4 +97,36 @@ func (c *choice) choose(seat swim.Seat) *receiver {
 	}
 	c.receivers[peer], c.chosen = nil, append(c.chosen, r)
 	return r
+}
+
+// markLate finds the receivers that have lacked a message for lateAfter, and sets
+// m.lateAt. If that holds for all, none is late: the cause may be this node's link,
+// which further copies would fill.
+func (m *Machine) markLate(now time.Time) {
+	m.lateAt = time.Time{}
+	late := 0
+	for _, r := range m.receivers {
+		at, lacks := m.log.firstAddedAfter(r.acked)
+		at = at.Add(lateAfter)
+		r.isLate = lacks && !now.Before(at)
+		if r.isLate {
+			late++
+		} else if lacks && (m.lateAt.IsZero() || at.Before(m.lateAt)) {
+			m.lateAt = at
+		}
+	}
+	for _, r := range m.receivers {
+		r.isLate = r.isLate && late < len(m.receivers)
+	}
+}
+
+// ackedByPrompt returns the latest message that only late receivers may still need.
+func (m *Machine) ackedByPrompt() Seq {
+	acked := m.safety.saved
+	for _, r := range m.receivers {
+		if !r.isLate {
+			acked = min(acked, r.acked)
+		}
+	}
+	return acked
 }

@@ -156,4 +156,5 @@ func (s *Server) notifyAll(bundle []byte) {
 	for msg := range wire.Bundle(bundle).All {
 		s.Calls.Do(func() { app.NotifyMsg(bytes.Clone(msg)) })
 	}
+	s.Delivered(bundle)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -98,6 +99,31 @@ func TestOnlyForwardersCount(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The gateways m03 and m04 are the other source of m02, and the shortcut of m00.
+func TestLateMemberDoesNotCount(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.setup = func(i int, conf *memberlist.Config, s *store) { conf.Stateless, s.isGateway = i > 2, i > 2 }
+		c.grow(5)
+		defer c.stores[1].block()()
+		c.wantWithin(aboutASecond, append(c.put(c.stores[0], 500, small), c.put(c.stores[0], 1, large)...), c.stores[2:3])
+	})
+}
+
+// The sources of m03 are also those of the blocked m00.
+func TestBlockedMemberFillsNoOutbox(t *testing.T) {
+	longtest.Require(t)
+	play(t, func(c *cluster) {
+		c.grow(5)
+		defer c.stores[0].block()()
+		var writes []write
+		for range 80 {
+			writes = append(writes, c.put(c.stores[1], 1, 1<<20)...)
+			time.Sleep(100 * time.Millisecond)
+		}
+		c.wantWithin(aboutASecond, writes, c.stores[1:])
+	})
 }
 
 // twoZones selects the members whose number is even, or those whose number is odd.

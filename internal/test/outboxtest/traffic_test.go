@@ -186,6 +186,17 @@ func TestMessageIsForwardedDuringLoad(t *testing.T) {
 	})
 }
 
+// The write cannot reach m01 directly, and waits for it when m02 loads it.
+func TestLoadedWriteStillSpreads(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		c.Link("m00", "m01").Set(memberlisttest.Conditions{Refuse: 1})
+		writes := c.put(c.stores[0], 1, large)
+		c.Join(c.create(2).node, "m00")
+		c.wantWithin(aboutASecond, writes, c.stores)
+	})
+}
+
 // The Delegate's own broadcasts have no bundle to fall back on.
 func TestOwnBroadcastsComeFirst(t *testing.T) {
 	play(t, func(c *cluster) {
