@@ -4,6 +4,7 @@ package memberlist
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/outbox"
@@ -80,4 +81,13 @@ func (f outboxFlush) isAtRisk() bool {
 	unsavedAt := s.machine.UnsavedAt(f.last)
 	s.mu.Unlock()
 	return s.node.syncer.IsUnsaved(unsavedAt) && s.node.leavesOthersBehind()
+}
+
+// lastUnacked takes the time of the node's latest broadcast, and returns that of the
+// latest one for which no acknowledgement exists, because it is the Delegate's own.
+func (f outboxFlush) lastUnacked(lastAt time.Time) time.Time {
+	if f.sender == nil {
+		return lastAt
+	}
+	return slices.MinFunc([]time.Time{lastAt, f.sender.ownBroadcastAt.Time()}, time.Time.Compare)
 }

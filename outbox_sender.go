@@ -18,6 +18,7 @@ import (
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/logging"
+	"github.com/memberlist/memberlist/internal/util/task"
 )
 
 // maxOutboxGossip limits the gossip queue, which is long only for members that
@@ -32,6 +33,8 @@ type outboxSender struct {
 	gossip     TransmitLimitedQueue
 	load       stateLoad
 	ticked     chan struct{} // holds a token after each tick, for Leave
+
+	ownBroadcastAt task.Latest // when the Delegate's GetBroadcasts last returned a message
 
 	mu      sync.Mutex // taken before the locks of the engine and of gossip
 	machine *outbox.Machine
@@ -199,6 +202,9 @@ func (g *gossiped) Finished()                  {}
 func (s *outboxSender) appendBroadcasts(msgs [][]byte, overhead, limit int) [][]byte {
 	if s == nil {
 		return msgs
+	}
+	if len(msgs) > 0 {
+		s.ownBroadcastAt.Note(time.Now())
 	}
 	for _, msg := range msgs {
 		limit -= overhead + len(msg)

@@ -128,6 +128,24 @@ func TestMostMembersLeaveAtOnce(t *testing.T) {
 	}
 }
 
+// Nobody answers the leave message, as when a whole cluster stops. Only a broadcast
+// of the Delegate's own is then in doubt.
+func TestUnansweredLeaveWarnsOnlyOfOwnBroadcasts(t *testing.T) {
+	for _, usesQueue := range []bool{false, true} {
+		play(t, func(c *cluster) {
+			c.grow(3)
+			writer := c.stores[0]
+			if c.put(writer, 1, small); usesQueue {
+				writer.queue.QueueBroadcast(broadcast(encode("event", small)))
+			}
+			time.AfterFunc(5*time.Millisecond, func() { c.Partition([]string{writer.name}) })
+			if c.leave(writer); writer.hasWarned() != usesQueue {
+				t.Errorf("with a broadcast of its own: %t, it logs:\n%s", usesQueue, writer.log.String())
+			}
+		})
+	}
+}
+
 type onLeave func(*memberlist.Node)
 
 func (onLeave) NotifyJoin(*memberlist.Node)      {}
