@@ -155,6 +155,9 @@ func (s *outboxSender) tick(now time.Time) {
 	for _, b := range out.Bundles {
 		s.node.loops.Go(func() { s.send(b) })
 	}
+	for _, b := range out.Packets {
+		s.node.loops.Go(func() { s.node.packets.SendBroadcasts(swim.Target{Peer: b.To}, b.Bodies) })
+	}
 	room := min(len(out.Gossip), max(0, maxOutboxGossip-s.gossip.NumQueued()))
 	for _, msg := range out.Gossip[:room] {
 		s.gossip.QueueBroadcast(&gossiped{msg.Key, msg.Body})

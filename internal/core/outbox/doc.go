@@ -81,6 +81,10 @@
 //     push/pull (outboxtest.TestOlderMembersGetBursts), and miss more single writes
 //     (outboxtest.TestOlderMembersGetAllTransmissions).
 //
+//   - Packets for older members: the first few get each lazy message directly, too.
+//     Without it, the second of two in a row depends on the halved gossip of other
+//     members (outboxtest.TestOlderMembersInARowGetEachWrite).
+//
 // What is forwarded:
 //
 //   - Echo (recent.go): no message that equals a recent one. Without it, a program

@@ -27,7 +27,8 @@ type entry struct {
 	Message
 	seq        Seq
 	addedAt    time.Time
-	isGossiped bool
+	isLazy     bool // gossip has carried it from the start, so its bundle could wait
+	isGossiped bool // then or later
 	isGap      bool
 }
 

@@ -20,6 +20,9 @@ const (
 	// maxGossiped is the number of messages in the gossip queue from which bundles
 	// alone carry further ones. Gossip sends so many within one GossipInterval.
 	maxGossiped = 50
+	// maxDirect is the number of older members that get packets directly. With more in
+	// a row, most members are older, and gossip with all transmissions.
+	maxDirect = 4
 
 	// lazyDelay is how long a gossiped message waits for others to share its bundle.
 	// A member that gossip has missed still gets it within a second.
@@ -96,14 +99,15 @@ func (m *Machine) Add(now time.Time, msg Message, queued int) (gossip bool, err 
 	m.recent.add(hash)
 	m.safety.added(e)
 	// A lone node would keep the message queued, and might send it hours later.
-	e.isGossiped = m.fitsPacket(e) && queued < maxGossiped && !m.isAlone
+	e.isLazy = m.fitsPacket(e) && queued < maxGossiped && !m.isAlone
+	e.isGossiped = e.isLazy
 	switch {
-	case !e.isGossiped:
+	case !e.isLazy:
 		m.release()
 	case m.releaseAt.IsZero():
 		m.releaseAt = now.Add(lazyDelay)
 	}
-	return e.isGossiped, nil
+	return e.isLazy, nil
 }
 
 func (m *Machine) fitsPacket(e *entry) bool { return len(e.Body) <= m.maxInPacket }
@@ -151,7 +155,8 @@ func (m *Machine) needsBundle(r *receiver) bool {
 // Output is what the caller of Tick must do.
 type Output struct {
 	Bundles []Bundle  // to send; each needs a call of Answered or Failed
-	Gossip  []Message // to queue, for members that cannot read bundles
+	Packets []Bundle  // to send in packets, to members that cannot read bundles
+	Gossip  []Message // to queue, for the same members
 	Expired int       // to count: the messages that a receiver will not get
 }
 
@@ -180,8 +185,7 @@ func (m *Machine) Tick(now time.Time, ring swim.Ring) (out Output) {
 	isDue := func(r *receiver) bool { return m.needsBundle(r) && !now.Before(r.pausedUntil) }
 	for _, r := range m.receivers {
 		if r.role == Older && isDue(r) {
-			out.Gossip = append(out.Gossip, m.gossipAfter(r.acked)...)
-			r.acked, r.pausedUntil = m.log.latest, now.Add(bundlePause)
+			m.serveOlder(now, r, &out)
 		}
 	}
 	m.removeAcked(now)
@@ -194,15 +198,22 @@ func (m *Machine) Tick(now time.Time, ring swim.Ring) (out Output) {
 	return out
 }
 
-// gossipAfter returns the messages after seq that gossip can still take over.
-func (m *Machine) gossipAfter(seq Seq) (msgs []Message) {
-	entries := m.log.after(seq)
+// serveOlder takes the place of a bundle for a member that cannot read one. The lazy
+// messages go to it in packets. The others may be a burst, which gossip must pace.
+func (m *Machine) serveOlder(now time.Time, r *receiver, out *Output) {
+	direct, entries := Bundle{To: r.peer}, m.log.after(r.acked)
 	for i := range entries {
-		if e := &entries[i]; !e.isGap && !e.isGossiped && m.fitsPacket(e) {
-			msgs, e.isGossiped = append(msgs, e.Message), true
+		switch e := &entries[i]; {
+		case e.isLazy:
+			direct.Bodies = append(direct.Bodies, e.Body)
+		case !e.isGap && !e.isGossiped && m.fitsPacket(e):
+			out.Gossip, e.isGossiped = append(out.Gossip, e.Message), true
 		}
 	}
-	return msgs
+	if len(direct.Bodies) > 0 && len(out.Packets) < maxDirect {
+		out.Packets = append(out.Packets, direct)
+	}
+	r.acked, r.pausedUntil = m.log.latest, now.Add(bundlePause)
 }
 
 // removeAcked removes the messages that no receiver needs, unless the node may not

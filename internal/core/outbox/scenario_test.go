@@ -160,14 +160,21 @@ func (s *scenario) tick() {
 	if out.Expired > 0 {
 		s.print("%d expired", out.Expired)
 	}
-	for _, b := range out.Bundles {
-		var texts []string
-		for _, body := range b.Bodies {
-			texts = append(texts, textOf(body))
-		}
-		s.inFlight[b.To.Name] = b
-		s.print("to %s: %s", b.To.Name, strings.Join(texts, " "))
+	for _, b := range out.Packets {
+		s.print("in packets to %s: %s", b.To.Name, textsOf(b))
 	}
+	for _, b := range out.Bundles {
+		s.inFlight[b.To.Name] = b
+		s.print("to %s: %s", b.To.Name, textsOf(b))
+	}
+}
+
+func textsOf(b Bundle) string {
+	var texts []string
+	for _, body := range b.Bodies {
+		texts = append(texts, textOf(body))
+	}
+	return strings.Join(texts, " ")
 }
 
 func textOf(body []byte) string {

@@ -166,8 +166,9 @@ func TestOlderMembersGetBursts(t *testing.T) {
 	})
 }
 
-// Among five, a queue sends each broadcast four times.
-func TestOlderMembersGetAllTransmissions(t *testing.T) {
+// callsOfOlder returns the calls of NotifyMsg on the older members of a cluster in
+// which only m00 writes and forwards.
+func callsOfOlder(t *testing.T, size int, write func(*cluster)) (calls []int64) {
 	play(t, func(c *cluster) {
 		c.setup = func(i int, _ *memberlist.Config, s *store) {
 			if i > 0 {
@@ -175,18 +176,38 @@ func TestOlderMembersGetAllTransmissions(t *testing.T) {
 				c.isOlder.Store(s.name, true)
 			}
 		}
-		c.grow(5)
-		const writes = 3
+		c.grow(size)
+		write(c)
+		time.Sleep(3 * time.Second)
+		for _, s := range c.stores[1:] {
+			calls = append(calls, s.calls.Load())
+		}
+	})
+	return calls
+}
+
+// Among five, a queue sends each broadcast four times.
+func TestOlderMembersGetAllTransmissions(t *testing.T) {
+	const writes = 500
+	calls := callsOfOlder(t, 5, func(c *cluster) { c.put(c.stores[0], writes, small) })
+	if sum := calls[0] + calls[1] + calls[2] + calls[3]; sum < 4*writes {
+		t.Errorf("the members have got %v messages, want %d in all", calls, 4*writes)
+	}
+}
+
+// Gossip reaches only four of the eight. But the first upgraded member of a large
+// cluster must not send each write to all.
+func TestOlderMembersInARowGetEachWrite(t *testing.T) {
+	const writes = 20
+	calls := callsOfOlder(t, 9, func(c *cluster) {
 		for range writes {
 			c.put(c.stores[0], 1, small)
 			time.Sleep(time.Second)
 		}
-		for _, s := range c.stores[1:] {
-			if calls := s.calls.Load(); calls != writes {
-				t.Errorf("%s has got %d messages, want %d", s.name, calls, writes)
-			}
-		}
 	})
+	if slices.Min(calls[:4]) < writes || calls[7] >= writes {
+		t.Errorf("of %d writes, the members have got %v", writes, calls)
+	}
 }
 
 func TestUpgradeAndRollback(t *testing.T) {
