@@ -51,7 +51,7 @@ var limits = []struct {
 	{"deliveries", result.losesWhileDead, 0.3, "migration.md",
 		"A member that is listed as dead gets none of your broadcasts, so a program without state loses them."},
 	{"repair", result.awaitsHoldDown, 0.5, "guarantees.md",
-		"A member that could send but not receive first waits until its link has worked for about as long as it had failed, at most 30 seconds."},
+		"If the member could send but not receive, that push/pull comes later. The link must first work for about as long as it was broken, at most 30 seconds."},
 	{"repair", result.awaitsPeriodic, 0.2, "guarantees.md",
 		"if nobody has noticed the outage, which may happen if it is shorter than 1.5 s, or in a partition of a few seconds"},
 	{"repair", result.awaitsReconnect, 0.2, "guarantees.md",

@@ -51,8 +51,8 @@ func (g *registry) register(key string, value []byte) error {
 	return nil
 }
 
-// visible returns the records of running processes. LocalState needs the withdrawn
-// ones, too, so skip those in lookups. Member also works while list is nil.
+// visible returns the records of running processes. A lookup must skip the withdrawn
+// ones, which only LocalState needs. Member also works while list is nil.
 func (g *registry) visible() (records []record) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
