@@ -48,7 +48,7 @@ type HistoryEntry struct {
 	// indirect pings without an ack, tcp: connection refused".
 	Detail string
 
-	// Missed is the number of entries before this one that WatchHistory has
+	// Missed is the number of entries before this one that [Memberlist.WatchHistory] has
 	// skipped, because the loop was too slow.
 	Missed int
 }

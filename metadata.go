@@ -29,7 +29,7 @@ type metadata struct {
 
 // UpdateNode announces this node's metadata, which it gets from
 // [Delegate.NodeMeta]. Call it after the metadata has changed: the members then get
-// NotifyUpdate. Without a [Delegate], use [Memberlist.UpdateMeta].
+// [EventDelegate.NotifyUpdate]. Without a [Delegate], use [Memberlist.UpdateMeta].
 //
 // UpdateNode waits until the announcement has been sent to enough members. After
 // the timeout it returns an error, but the update continues to spread. 0 and

@@ -20,7 +20,7 @@ type MemberStatus struct {
 
 	// RTT is the round-trip time of the latest direct ping of this node to the
 	// member. It is 0 until the member has answered a ping after the first call
-	// of MemberTable.
+	// of [Memberlist.MemberTable].
 	RTT time.Duration
 
 	// Zone and Distance are the results of [Memberlist.Zone] and of

@@ -73,7 +73,7 @@ type Transport interface {
 	// While a call blocks, further packets to that address wait, and the oldest
 	// is dropped if there are too many. Calls for other addresses continue, and
 	// should not wait for the same queue or lock: a silent host would delay the
-	// packets to all members. If they do, see Packet.From.
+	// packets to all members. If they do, see [Packet.From].
 	WriteTo(b []byte, addr string) (time.Time, error)
 
 	// PacketCh returns the channel of received packets. The [Memberlist]

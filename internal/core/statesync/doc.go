@@ -36,7 +36,8 @@
 //     join. Without it, a seed at a member's second address costs needless
 //     copies of the state (rollouts.TestSeedsAtSecondAddresses), and a
 //     reconnect merges clusters that NotifyMerge refuses
-//     (apitest.TestReconnectAsksMergeDelegates).
+//     (apitest.TestReconnectAsksMergeDelegates). A seed on hashicorp/memberlist
+//     answers with its state, too.
 //
 //   - Join with an outsider (discover.go): with a node of another cluster that
 //     only the preview has reached. Without it, two clusters behind a load
