@@ -51,13 +51,14 @@ func (g *registry) register(key string, value []byte) error {
 	return nil
 }
 
-// visible returns the records of running processes. A lookup must skip the withdrawn
-// ones, which only LocalState needs. Member also works while list is nil.
+// visible returns the records of the processes that are members. A lookup must skip
+// the withdrawn ones, which only LocalState needs.
 func (g *registry) visible() (records []record) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, r := range g.records {
-		if m, ok := g.list.Load().Member(r.Member); ok && string(m.Meta) == r.Started {
+		m, ok := g.list.Load().Member(r.Member) // a nil list has no members
+		if ok && string(m.Meta) == r.Started {
 			records = append(records, r)
 		}
 	}
