@@ -63,7 +63,7 @@ func (s *Server) withinWindow(ctx context.Context, m *outgoing, deadline time.Ti
 }
 
 // windows limits the units, such as messages or bytes, that are in flight to each
-// node. A call whose units fit does not wait. The others take turns.
+// node. A call whose units fit does not wait. The others take turns: see next.
 type windows struct {
 	size  int         // of each window
 	tasks *task.Group // its Close ends all waits
@@ -75,12 +75,13 @@ type windows struct {
 // window is the state of one node.
 type window struct {
 	inFlight int
-	queue    []*waiter // the oldest first; that one does not fit, and has not given up
+	queue    []*waiter // the oldest first
 }
 
 // A waiter is a call of windows.acquire that waits.
 type waiter struct {
 	units    int
+	lateAt   time.Time     // when half of the time of its context has passed; zero without a deadline
 	admitted chan struct{} // closed when the units count as in flight
 	gaveUp   bool
 }
@@ -92,7 +93,7 @@ func newWindows(size int, tasks *task.Group) *windows {
 // acquire waits until so many units fit into the window of a node, at most until
 // the deadline. Unless it returns an error, the caller must call release.
 func (ws *windows) acquire(ctx context.Context, to swim.Peer, units int, deadline time.Time) (err error) {
-	w := ws.enter(addressKey(to), units)
+	w := ws.enter(ctx, addressKey(to), units)
 	if w == nil {
 		return nil
 	}
@@ -113,7 +114,7 @@ func (ws *windows) acquire(ctx context.Context, to swim.Peer, units int, deadlin
 }
 
 // enter counts the units as in flight and returns nil, or queues a waiter.
-func (ws *windows) enter(key swim.Peer, units int) (w *waiter) {
+func (ws *windows) enter(ctx context.Context, key swim.Peer, units int) (w *waiter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	win := ws.open[key]
@@ -121,6 +122,9 @@ func (ws *windows) enter(key swim.Peer, units int) (w *waiter) {
 		win.inFlight += units
 	} else {
 		w = &waiter{units: units, admitted: make(chan struct{})}
+		if end, ok := ctx.Deadline(); ok {
+			w.lateAt = time.Now().Add(time.Until(end) / 2)
+		}
 		win.queue = append(win.queue, w)
 	}
 	ws.open[key] = win
@@ -150,20 +154,32 @@ func (ws *windows) release(to swim.Peer, units int) {
 // advance frees units, and admits the waiters that fit. The lock must be held.
 func (ws *windows) advance(key swim.Peer, freed int) {
 	win := ws.open[key]
-	for win.inFlight -= freed; len(win.queue) > 0; win.queue = win.queue[1:] {
-		w := win.queue[0]
-		if w.gaveUp {
-			continue
+	win.inFlight -= freed
+	for len(win.queue) > 0 {
+		w, rest := win.next()
+		if !w.gaveUp {
+			if win.inFlight+w.units > ws.size {
+				break
+			}
+			win.inFlight += w.units
+			close(w.admitted)
 		}
-		if win.inFlight+w.units > ws.size {
-			break
-		}
-		win.inFlight += w.units
-		close(w.admitted)
+		win.queue = rest
 	}
 	if win.inFlight == 0 {
 		delete(ws.open, key)
 	} else {
 		ws.open[key] = win
 	}
+}
+
+// next returns the waiter whose turn it is, and the others. That is the oldest, or the
+// newest while the oldest is late (adaptive LIFO). Under lasting overload, each call
+// would otherwise begin just before its context ends, fail, and lose a connection.
+func (win window) next() (w *waiter, rest []*waiter) {
+	oldest, last := win.queue[0], len(win.queue)-1
+	if !oldest.gaveUp && !oldest.lateAt.IsZero() && time.Now().After(oldest.lateAt) {
+		return win.queue[last], win.queue[:last]
+	}
+	return oldest, win.queue[1:]
 }

@@ -37,6 +37,47 @@ func TestWindowAdmitsWhatFits(t *testing.T) {
 	})
 }
 
+// Each call needs 300 ms of its second, so the window carries 100 calls in 3 s.
+func TestWindowKeepsItsThroughputWithDeadlines(t *testing.T) {
+	for name, c := range map[string]struct {
+		calls int
+		gap   time.Duration
+		want  int64
+	}{
+		"a burst whose last calls are late, but in time": {30, 0, 30},
+		"just below the capacity":                        {1000, 31 * time.Millisecond, 1000},
+		"30 s a little above it":                         {1200, 25 * time.Millisecond, 950},
+		"30 s at three times the capacity":               {3000, 10 * time.Millisecond, 950},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ws := newWindows(10, task.NewGroup())
+				var calls sync.WaitGroup
+				var succeeded atomic.Int64
+				for range c.calls {
+					calls.Go(func() {
+						ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+						defer cancel()
+						if ws.acquire(ctx, swim.Peer{}, 1, time.Now().Add(time.Minute)) != nil {
+							return
+						}
+						defer ws.release(swim.Peer{}, 1)
+						select {
+						case <-time.After(300 * time.Millisecond):
+							succeeded.Add(1)
+						case <-ctx.Done():
+						}
+					})
+					time.Sleep(c.gap)
+				}
+				if calls.Wait(); succeeded.Load() < c.want {
+					t.Errorf("%d of %d calls succeed, want at least %d", succeeded.Load(), c.calls, c.want)
+				}
+			})
+		})
+	}
+}
+
 // The coarse times make callers give up just as they are admitted.
 func TestWindowLosesNoUnits(t *testing.T) {
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
@@ -46,8 +87,10 @@ func TestWindowLosesNoUnits(t *testing.T) {
 		var inFlight atomic.Int64
 		for range 1000 {
 			units, deadline := 1+random.IntN(ws.size), time.Now().Add(time.Duration(random.IntN(200))*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(random.IntN(400))*time.Second)
 			calls.Go(func() {
-				if ws.acquire(context.Background(), swim.Peer{}, units, deadline) != nil {
+				defer cancel()
+				if ws.acquire(ctx, swim.Peer{}, units, deadline) != nil {
 					return
 				}
 				if n := inFlight.Add(int64(units)); n > int64(ws.size) {
