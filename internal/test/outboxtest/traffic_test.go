@@ -197,13 +197,15 @@ func TestLoadedWriteStillSpreads(t *testing.T) {
 	})
 }
 
-// The Delegate's own broadcasts have no bundle to fall back on.
+// The Delegate's own broadcasts have no bundle to fall back on. If gossip has begun
+// during the import, its pace delays the event by up to 20 ms. Behind the gossip of
+// the import, it would wait for about 200 ms.
 func TestOwnBroadcastsComeFirst(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(2)
 		writer := c.stores[0]
 		c.put(writer, 2000, 1000)
 		writer.queue.QueueBroadcast(broadcast(encode("event", 1000)))
-		c.wantWithin(10*time.Millisecond, []write{{"event", time.Now()}}, c.stores[1:])
+		c.wantWithin(50*time.Millisecond, []write{{"event", time.Now()}}, c.stores[1:])
 	})
 }
