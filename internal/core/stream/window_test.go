@@ -37,6 +37,31 @@ func TestWindowAdmitsWhatFits(t *testing.T) {
 	})
 }
 
+// If the newest always went first, a loop of workers would starve the others.
+func TestWindowAdmitsTheOldestUntilItIsLate(t *testing.T) {
+	for after, want := range map[time.Duration]string{499 * time.Millisecond: "oldest", 501 * time.Millisecond: "newest"} {
+		synctest.Test(t, func(t *testing.T) {
+			ws, admitted := newWindows(1, task.NewGroup()), make(chan string, 3)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			for _, name := range []string{"in flight", "oldest", "newest"} {
+				go func() {
+					if ws.acquire(ctx, swim.Peer{}, 1, time.Now().Add(time.Minute)) == nil {
+						admitted <- name
+					}
+				}()
+				synctest.Wait()
+			}
+			<-admitted
+			time.Sleep(after)
+			ws.release(swim.Peer{}, 1)
+			if got := <-admitted; got != want {
+				t.Errorf("after %v of a second, the %s is admitted, want the %s", after, got, want)
+			}
+		})
+	}
+}
+
 // Each call needs 300 ms of its second, so the window carries 100 calls in 3 s.
 func TestWindowKeepsItsThroughputWithDeadlines(t *testing.T) {
 	for name, c := range map[string]struct {
