@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -497,9 +498,8 @@ type vectorNode struct {
 	delegate  *callRecorder
 	opener    wire.Opener // decodes the sent packets
 
-	startBroadcasts [][]byte      // the broadcasts that the node has queued at its start
-	dialedStream    *bytes.Buffer // the data that the node has sent on the last stream that it has opened
-	keepDialsOpen   bool          // see answerDials
+	startBroadcasts [][]byte // the broadcasts that the node has queued at its start
+	keepDialsOpen   bool     // see answerDials
 }
 
 // vectorTimeout is the stream timeout of the recorded nodes.
@@ -639,10 +639,18 @@ func (r *vectorNode) streamWithoutWait(b []byte, halfClose bool) (reply []byte, 
 
 // answerDials makes b the reply on all streams that the node opens. The peer
 // closes its side of the stream after b, unless keepDialsOpen is set.
-func (r *vectorNode) answerDials(b []byte) {
+//
+// The result receives what the node sends on the first stream. Read it after
+// synctest.Wait.
+func (r *vectorNode) answerDials(b []byte) *bytes.Buffer {
+	firstStream := new(bytes.Buffer)
+	var dials atomic.Int32
 	r.transport.dial = func(string) (net.Conn, error) {
 		nodeEnd, peerEnd := memnet.Pipe(vectorPeer, vectorPeer)
-		r.dialedStream = new(bytes.Buffer)
+		sent := io.Discard
+		if dials.Add(1) == 1 {
+			sent = firstStream
+		}
 		go func() {
 			if len(b) > 0 {
 				peerEnd.Write(b)
@@ -650,11 +658,12 @@ func (r *vectorNode) answerDials(b []byte) {
 			if !r.keepDialsOpen {
 				closeWrite(peerEnd)
 			}
-			io.Copy(r.dialedStream, peerEnd)
+			io.Copy(sent, peerEnd)
 			peerEnd.Close()
 		}()
 		return nodeEnd, nil
 	}
+	return firstStream
 }
 
 // closeWrite closes the sending direction of a stream.
@@ -1194,7 +1203,7 @@ func answerPing(string) (net.Conn, error) {
 func sendStream(t *testing.T, v *vector, captured []byte) []byte {
 	t.Helper()
 	r := newVectorNode(t, v, "alpha")
-	r.answerDials(nil)
+	sent := r.answerDials(nil)
 	switch {
 	case strings.HasPrefix(v.Name, "stream_user_"):
 		s := wire.NewStreamReader(bytes.NewReader(captured), nil)
@@ -1227,7 +1236,7 @@ func sendStream(t *testing.T, v *vector, captured []byte) []byte {
 		return reply
 	}
 	synctest.Wait()
-	return r.dialedStream.Bytes()
+	return sent.Bytes()
 }
 
 func TestSentPushPullsMatchReference(t *testing.T) {
@@ -1305,7 +1314,7 @@ func sendPushPull(t *testing.T, v *vector, captured []byte) []byte {
 		reply, _ := r.openStream((&wire.State{Join: state.Join}).Append(nil))
 		return reply
 	}
-	r.answerDials((&wire.State{}).Append(nil))
+	sent := r.answerDials((&wire.State{}).Append(nil))
 	reason := swim.Routine
 	if state.Join {
 		reason = swim.Join
@@ -1314,7 +1323,7 @@ func sendPushPull(t *testing.T, v *vector, captured []byte) []byte {
 		t.Error(err)
 	}
 	synctest.Wait()
-	return r.dialedStream.Bytes()
+	return sent.Bytes()
 }
 
 // addRow adds the member of a row to the member table. If the member is not
