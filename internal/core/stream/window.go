@@ -47,23 +47,24 @@ func (s *Server) withinWindow(ctx context.Context, m *outgoing, deadline time.Ti
 		return send()
 	}
 	if !isShort {
-		switch err := s.sendingBytes.acquire(ctx, m.to, len(m.body), deadline); err {
+		switch release, err := s.sendingBytes.acquire(ctx, m.to, len(m.body), deadline); err {
 		case nil:
-			defer s.sendingBytes.release(m.to, len(m.body))
+			defer release()
 		case errWindowFull: // the limit assumes the worst, so the receiver may well have room
 		default:
 			return err
 		}
 	}
-	if err := s.sending.acquire(ctx, m.to, 1, deadline); err != nil {
+	release, err := s.sending.acquire(ctx, m.to, 1, deadline)
+	if err != nil {
 		return err
 	}
-	defer s.sending.release(m.to, 1)
+	defer release()
 	return send()
 }
 
 // windows limits the units, such as messages or bytes, that are in flight to each
-// node. A call whose units fit does not wait. The others take turns: see next.
+// node. A call whose units fit does not wait. The others take turns: see waitQueue.
 type windows struct {
 	size  int         // of each window
 	tasks *task.Group // its Close ends all waits
@@ -75,15 +76,7 @@ type windows struct {
 // window is the state of one node.
 type window struct {
 	inFlight int
-	queue    []*waiter // the oldest first
-}
-
-// A waiter is a call of windows.acquire that waits.
-type waiter struct {
-	units    int
-	lateAt   time.Time     // when half of the time of its context has passed; zero without a deadline
-	admitted chan struct{} // closed when the units count as in flight
-	gaveUp   bool
+	waiting  waitQueue
 }
 
 func newWindows(size int, tasks *task.Group) *windows {
@@ -92,94 +85,88 @@ func newWindows(size int, tasks *task.Group) *windows {
 
 // acquire waits until so many units fit into the window of a node, at most until
 // the deadline. Unless it returns an error, the caller must call release.
-func (ws *windows) acquire(ctx context.Context, to swim.Peer, units int, deadline time.Time) (err error) {
-	w := ws.enter(ctx, addressKey(to), units)
-	if w == nil {
-		return nil
+func (ws *windows) acquire(ctx context.Context, to swim.Peer, units int, deadline time.Time) (release func(), err error) {
+	key := addressKey(to)
+	due, _ := ctx.Deadline()
+	if w := ws.enter(key, units, due); w != nil {
+		if err := ws.await(ctx, w, deadline); err != nil {
+			ws.giveUp(key, w)
+			return nil, err
+		}
 	}
-	limit := time.NewTimer(time.Until(deadline))
-	defer limit.Stop()
-	select {
-	case <-w.admitted:
-		return nil
-	case <-limit.C:
-		err = errWindowFull
-	case <-ctx.Done():
-		err = ctx.Err()
-	case <-ws.tasks.Closed():
-		err = ErrClosed
-	}
-	ws.giveUp(addressKey(to), w)
-	return err
+	begun := time.Now()
+	return func() { ws.release(key, units, begun, due) }, nil
 }
 
 // enter counts the units as in flight and returns nil, or queues a waiter.
-func (ws *windows) enter(ctx context.Context, key swim.Peer, units int) (w *waiter) {
+func (ws *windows) enter(key swim.Peer, units int, due time.Time) (w *waiter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	win := ws.open[key]
 	if win.inFlight+units <= ws.size {
 		win.inFlight += units
 	} else {
-		w = &waiter{units: units, admitted: make(chan struct{})}
-		if end, ok := ctx.Deadline(); ok {
-			w.lateAt = time.Now().Add(time.Until(end) / 2)
-		}
-		win.queue = append(win.queue, w)
+		w = &waiter{units: units, due: due, admitted: make(chan struct{})}
+		win.waiting.push(w)
 	}
 	ws.open[key] = win
 	return w
+}
+
+// await waits until a waiter is admitted, at most until the deadline.
+func (ws *windows) await(ctx context.Context, w *waiter, deadline time.Time) error {
+	limit := time.NewTimer(time.Until(deadline))
+	defer limit.Stop()
+	select {
+	case <-w.admitted:
+		return nil
+	case <-limit.C:
+		return errWindowFull
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-ws.tasks.Closed():
+		return ErrClosed
+	}
 }
 
 // giveUp withdraws a waiter, which may just have been admitted.
 func (ws *windows) giveUp(key swim.Peer, w *waiter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+	win := ws.open[key]
 	select {
 	case <-w.admitted:
-		ws.advance(key, w.units)
+		win.inFlight -= w.units
 	default:
 		w.gaveUp = true
-		ws.advance(key, 0)
 	}
+	ws.advance(key, win)
 }
 
-// release returns the units of a call of acquire.
-func (ws *windows) release(to swim.Peer, units int) {
+// release returns the units of a call that was admitted at the time begun.
+func (ws *windows) release(key swim.Peer, units int, begun, due time.Time) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.advance(addressKey(to), units)
+	win := ws.open[key]
+	win.inFlight -= units
+	win.waiting.callEnded(time.Now(), begun, due)
+	ws.advance(key, win)
 }
 
-// advance frees units, and admits the waiters that fit. The lock must be held.
-func (ws *windows) advance(key swim.Peer, freed int) {
-	win := ws.open[key]
-	win.inFlight -= freed
-	for len(win.queue) > 0 {
-		w, rest := win.next()
-		if !w.gaveUp {
-			if win.inFlight+w.units > ws.size {
-				break
-			}
-			win.inFlight += w.units
-			close(w.admitted)
+// advance admits the waiters that fit, and stores the window. The lock must be
+// held.
+func (ws *windows) advance(key swim.Peer, win window) {
+	for {
+		w := win.waiting.pop(ws.size - win.inFlight)
+		if w == nil {
+			break
 		}
-		win.queue = rest
+		win.inFlight += w.units
+		close(w.admitted)
 	}
 	if win.inFlight == 0 {
 		delete(ws.open, key)
 	} else {
 		ws.open[key] = win
 	}
-}
-
-// next returns the waiter whose turn it is, and the others. That is the oldest, or the
-// newest while the oldest is late (adaptive LIFO). Under lasting overload, each call
-// would otherwise begin just before its context ends, fail, and lose a connection.
-func (win window) next() (w *waiter, rest []*waiter) {
-	oldest, last := win.queue[0], len(win.queue)-1
-	if !oldest.gaveUp && !oldest.lateAt.IsZero() && time.Now().After(oldest.lateAt) {
-		return win.queue[last], win.queue[:last]
-	}
-	return oldest, win.queue[1:]
 }

@@ -19,50 +19,81 @@ import (
 func TestWindowAdmitsWhatFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ws, begun := newWindows(10, task.NewGroup()), time.Now()
-		acquire := func(units int, patience time.Duration) error {
+		acquire := func(units int, patience time.Duration) (release func(), err error) {
 			return ws.acquire(t.Context(), swim.Peer{}, units, begun.Add(patience))
 		}
-		if err := acquire(5, 0); err != nil {
+		release, err := acquire(5, 0)
+		if err != nil {
 			t.Fatal(err)
 		}
 		go acquire(10, time.Second)
 		synctest.Wait()
-		if err := acquire(5, 0); err != nil {
+		if _, err := acquire(5, 0); err != nil {
 			t.Errorf("the third call fits, but returns %v", err)
 		}
-		time.AfterFunc(time.Millisecond, func() { ws.release(swim.Peer{}, 5) })
-		if err := acquire(5, time.Minute); err != nil || time.Since(begun) != time.Second {
+		time.AfterFunc(time.Millisecond, release)
+		if _, err := acquire(5, time.Minute); err != nil || time.Since(begun) != time.Second {
 			t.Errorf("the fourth call returns %v after %v, want nil when the second gives up", err, time.Since(begun))
 		}
 	})
 }
 
-// If the newest always went first, a loop of workers would starve the others.
-func TestWindowAdmitsTheOldestUntilItIsLate(t *testing.T) {
-	for after, want := range map[time.Duration]string{499 * time.Millisecond: "oldest", 501 * time.Millisecond: "newest"} {
-		synctest.Test(t, func(t *testing.T) {
-			ws, admitted := newWindows(1, task.NewGroup()), make(chan string, 3)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			for _, name := range []string{"in flight", "oldest", "newest"} {
-				go func() {
-					if ws.acquire(ctx, swim.Peer{}, 1, time.Now().Add(time.Minute)) == nil {
-						admitted <- name
-					}
-				}()
-				synctest.Wait()
-			}
-			<-admitted
-			time.Sleep(after)
-			ws.release(swim.Peer{}, 1)
-			if got := <-admitted; got != want {
-				t.Errorf("after %v of a second, the %s is admitted, want the %s", after, got, want)
-			}
-		})
+// distantNode is a window of 10 calls with a round trip of 300 ms, so it carries
+// 100 calls in 3 s. A call that times out costs the next one a second round trip.
+type distantNode struct {
+	*windows
+	lostConns         chan struct{}
+	succeeded, failed atomic.Int64
+}
+
+func newDistantNode() *distantNode {
+	return &distantNode{windows: newWindows(10, task.NewGroup()), lostConns: make(chan struct{}, 10)}
+}
+
+// call sends a message with a timeout of a second.
+func (n *distantNode) call() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	release, err := n.acquire(ctx, swim.Peer{}, 1, time.Now().Add(time.Minute))
+	if err != nil {
+		n.failed.Add(1)
+		return
+	}
+	defer release()
+	takes := 300 * time.Millisecond
+	select {
+	case <-n.lostConns:
+		takes *= 2
+	default:
+	}
+	select {
+	case <-time.After(takes):
+		n.succeeded.Add(1)
+	case <-ctx.Done():
+		n.failed.Add(1)
+		n.lostConns <- struct{}{}
 	}
 }
 
-// Each call needs 300 ms of its second, so the window carries 100 calls in 3 s.
+// Each call waits for more than half of its time, and still needs no more than 900 ms.
+func TestWindowStarvesNoWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := newDistantNode()
+		var workers sync.WaitGroup
+		for range 30 {
+			workers.Go(func() {
+				for range 20 {
+					node.call()
+				}
+			})
+			time.Sleep(time.Millisecond)
+		}
+		if workers.Wait(); node.failed.Load() > 0 {
+			t.Errorf("%d calls fail, although all can be in time", node.failed.Load())
+		}
+	})
+}
+
 func TestWindowKeepsItsThroughputWithDeadlines(t *testing.T) {
 	for name, c := range map[string]struct {
 		calls int
@@ -76,27 +107,14 @@ func TestWindowKeepsItsThroughputWithDeadlines(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				ws := newWindows(10, task.NewGroup())
+				node := newDistantNode()
 				var calls sync.WaitGroup
-				var succeeded atomic.Int64
 				for range c.calls {
-					calls.Go(func() {
-						ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-						defer cancel()
-						if ws.acquire(ctx, swim.Peer{}, 1, time.Now().Add(time.Minute)) != nil {
-							return
-						}
-						defer ws.release(swim.Peer{}, 1)
-						select {
-						case <-time.After(300 * time.Millisecond):
-							succeeded.Add(1)
-						case <-ctx.Done():
-						}
-					})
+					calls.Go(node.call)
 					time.Sleep(c.gap)
 				}
-				if calls.Wait(); succeeded.Load() < c.want {
-					t.Errorf("%d of %d calls succeed, want at least %d", succeeded.Load(), c.calls, c.want)
+				if calls.Wait(); node.succeeded.Load() < c.want {
+					t.Errorf("%d of %d calls succeed, want at least %d", node.succeeded.Load(), c.calls, c.want)
 				}
 			})
 		})
@@ -115,7 +133,8 @@ func TestWindowLosesNoUnits(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(random.IntN(400))*time.Second)
 			calls.Go(func() {
 				defer cancel()
-				if ws.acquire(ctx, swim.Peer{}, units, deadline) != nil {
+				release, err := ws.acquire(ctx, swim.Peer{}, units, deadline)
+				if err != nil {
 					return
 				}
 				if n := inFlight.Add(int64(units)); n > int64(ws.size) {
@@ -123,7 +142,7 @@ func TestWindowLosesNoUnits(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				inFlight.Add(int64(-units))
-				ws.release(swim.Peer{}, units)
+				release()
 			})
 		}
 		if calls.Wait(); len(ws.open) > 0 {
