@@ -87,26 +87,33 @@ func newWindows(size int, tasks *task.Group) *windows {
 // the deadline. Unless it returns an error, the caller must call release.
 func (ws *windows) acquire(ctx context.Context, to swim.Peer, units int, deadline time.Time) (release func(), err error) {
 	key := addressKey(to)
-	due, _ := ctx.Deadline()
-	if w := ws.enter(key, units, due); w != nil {
+	w := ws.enter(key, units)
+	waits := w != nil
+	if waits {
 		if err := ws.await(ctx, w, deadline); err != nil {
 			ws.giveUp(key, w)
 			return nil, err
 		}
 	}
-	begun := time.Now()
-	return func() { ws.release(key, units, begun, due) }, nil
+	return func() { ws.release(key, units, waits && hasExpired(ctx)) }, nil
+}
+
+// hasExpired reports whether ctx is canceled, or its deadline has passed. A
+// connection with the same deadline can time out a moment before ctx.
+func hasExpired(ctx context.Context) bool {
+	deadline, limited := ctx.Deadline()
+	return ctx.Err() != nil || limited && !time.Now().Before(deadline)
 }
 
 // enter counts the units as in flight and returns nil, or queues a waiter.
-func (ws *windows) enter(key swim.Peer, units int, due time.Time) (w *waiter) {
+func (ws *windows) enter(key swim.Peer, units int) (w *waiter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	win := ws.open[key]
 	if win.inFlight+units <= ws.size {
 		win.inFlight += units
 	} else {
-		w = &waiter{units: units, due: due, admitted: make(chan struct{})}
+		w = &waiter{units: units, admitted: make(chan struct{})}
 		win.waiting.push(w)
 	}
 	ws.open[key] = win
@@ -143,13 +150,15 @@ func (ws *windows) giveUp(key swim.Peer, w *waiter) {
 	ws.advance(key, win)
 }
 
-// release returns the units of a call that was admitted at the time begun.
-func (ws *windows) release(key swim.Peer, units int, begun, due time.Time) {
+// release returns the units of a call of acquire.
+func (ws *windows) release(key swim.Peer, units int, turnWasted bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	win := ws.open[key]
 	win.inFlight -= units
-	win.waiting.callEnded(time.Now(), begun, due)
+	if turnWasted {
+		win.waiting.turnWasted(ws.size)
+	}
 	ws.advance(key, win)
 }
 

@@ -38,25 +38,61 @@ func TestWindowAdmitsWhatFits(t *testing.T) {
 	})
 }
 
-// distantNode is a window of 10 calls with a round trip of 300 ms, so it carries
-// 100 calls in 3 s. A call that times out costs the next one a second round trip.
+// pastDeadline is a context in the moment between its deadline and its cancellation.
+type pastDeadline struct{ context.Context }
+
+func (pastDeadline) Deadline() (time.Time, bool) { return time.Now(), true }
+
+// A call that fails without having waited says nothing about the queue.
+func TestWindowChangesItsOrderOnlyForAWastedTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ws, admitted := newWindows(100, task.NewGroup()), make(chan string, 4)
+		for _, name := range []string{"a", "b", "c", "d"} {
+			go func() {
+				if release, err := ws.acquire(pastDeadline{t.Context()}, swim.Peer{}, ws.size, time.Now().Add(time.Minute)); err == nil {
+					defer release()
+					time.Sleep(time.Second)
+					admitted <- name
+				}
+			}()
+			synctest.Wait()
+		}
+		if order := <-admitted + <-admitted + <-admitted + <-admitted; order != "abdc" {
+			t.Errorf("the order is %s, want abdc", order)
+		}
+	})
+}
+
+// distantNode is a window of 300 calls with a round trip of 300 ms, so it carries
+// 1,000 calls a second. A canceled call costs the next one a second round trip.
 type distantNode struct {
 	*windows
-	lostConns         chan struct{}
-	succeeded, failed atomic.Int64
+	lostConns chan struct{}
+	succeeded atomic.Int64
 }
 
 func newDistantNode() *distantNode {
-	return &distantNode{windows: newWindows(10, task.NewGroup()), lostConns: make(chan struct{}, 10)}
+	return &distantNode{windows: newWindows(300, task.NewGroup()), lostConns: make(chan struct{}, 300)}
 }
 
-// call sends a message with a timeout of a second.
-func (n *distantNode) call() {
+// callWithDeadline sends a message with a timeout of a second.
+func (n *distantNode) callWithDeadline() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
+	n.call(ctx)
+}
+
+// callAndCancel gives up after a second without a deadline, like an HTTP client.
+func (n *distantNode) callAndCancel() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer time.AfterFunc(time.Second, cancel).Stop()
+	n.call(ctx)
+}
+
+func (n *distantNode) call(ctx context.Context) {
 	release, err := n.acquire(ctx, swim.Peer{}, 1, time.Now().Add(time.Minute))
 	if err != nil {
-		n.failed.Add(1)
 		return
 	}
 	defer release()
@@ -70,47 +106,51 @@ func (n *distantNode) call() {
 	case <-time.After(takes):
 		n.succeeded.Add(1)
 	case <-ctx.Done():
-		n.failed.Add(1)
 		n.lostConns <- struct{}{}
 	}
 }
 
-// Each call waits for more than half of its time, and still needs no more than 900 ms.
+// Each call waits for more than half of its time, but needs only 900 ms.
 func TestWindowStarvesNoWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const workers, rounds = 900, 5
 		node := newDistantNode()
-		var workers sync.WaitGroup
-		for range 30 {
-			workers.Go(func() {
-				for range 20 {
-					node.call()
+		var pool sync.WaitGroup
+		for range workers {
+			pool.Go(func() {
+				for range rounds {
+					node.callWithDeadline()
 				}
 			})
-			time.Sleep(time.Millisecond)
+			time.Sleep(time.Microsecond)
 		}
-		if workers.Wait(); node.failed.Load() > 0 {
-			t.Errorf("%d calls fail, although all can be in time", node.failed.Load())
+		if pool.Wait(); node.succeeded.Load() < workers*rounds {
+			t.Errorf("%d of %d calls succeed, although all can be in time", node.succeeded.Load(), workers*rounds)
 		}
 	})
 }
 
-func TestWindowKeepsItsThroughputWithDeadlines(t *testing.T) {
+// Under overload, the wasted turns cost up to a fifth of the capacity.
+func TestWindowKeepsItsThroughput(t *testing.T) {
+	withDeadline, canceled := (*distantNode).callWithDeadline, (*distantNode).callAndCancel
 	for name, c := range map[string]struct {
+		call  func(*distantNode)
 		calls int
 		gap   time.Duration
 		want  int64
 	}{
-		"a burst whose last calls are late, but in time": {30, 0, 30},
-		"just below the capacity":                        {1000, 31 * time.Millisecond, 1000},
-		"30 s a little above it":                         {1200, 25 * time.Millisecond, 950},
-		"30 s at three times the capacity":               {3000, 10 * time.Millisecond, 950},
+		"a burst whose last calls are just in time": {withDeadline, 900, 0, 900},
+		"just below the capacity":                   {withDeadline, 5000, 1030 * time.Microsecond, 5000},
+		"10 s a little above it":                    {withDeadline, 12_000, time.Second / 1200, 8000},
+		"10 s at three times the capacity":          {withDeadline, 30_000, time.Second / 3000, 9000},
+		"10 s above it, without deadlines":          {canceled, 12_000, time.Second / 1200, 8000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node := newDistantNode()
 				var calls sync.WaitGroup
 				for range c.calls {
-					calls.Go(node.call)
+					calls.Go(func() { c.call(node) })
 					time.Sleep(c.gap)
 				}
 				if calls.Wait(); node.succeeded.Load() < c.want {
@@ -125,7 +165,7 @@ func TestWindowKeepsItsThroughputWithDeadlines(t *testing.T) {
 func TestWindowLosesNoUnits(t *testing.T) {
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWindows(10, task.NewGroup())
+		ws := newWindows(100, task.NewGroup())
 		var calls sync.WaitGroup
 		var inFlight atomic.Int64
 		for range 1000 {
