@@ -64,9 +64,10 @@ func (s *Server) withinWindow(ctx context.Context, m *outgoing, deadline time.Ti
 }
 
 // windows limits the units, such as messages or bytes, that are in flight to each
-// node. A call whose units fit does not wait. The others take turns: see waitQueue.
+// node. A call whose units fit does not wait. The others take turns.
 type windows struct {
 	size  int         // of each window
+	order order       // of the turns
 	tasks *task.Group // its Close ends all waits
 
 	mu   sync.Mutex           // no other lock is taken while it is held
@@ -79,8 +80,8 @@ type window struct {
 	waiting  waitQueue
 }
 
-func newWindows(size int, tasks *task.Group) *windows {
-	return &windows{size: size, tasks: tasks, open: make(map[swim.Peer]window)}
+func newWindows(size int, order order, tasks *task.Group) *windows {
+	return &windows{size: size, order: order, tasks: tasks, open: make(map[swim.Peer]window)}
 }
 
 // acquire waits until so many units fit into the window of a node, at most until
@@ -156,7 +157,7 @@ func (ws *windows) release(key swim.Peer, units int, turnWasted bool) {
 	defer ws.mu.Unlock()
 	win := ws.open[key]
 	win.inFlight -= units
-	if turnWasted {
+	if turnWasted && ws.order == adaptiveLIFO {
 		win.waiting.turnWasted(ws.size)
 	}
 	ws.advance(key, win)

@@ -1,8 +1,22 @@
 package stream
 
+// order says which waiter goes first in a full window.
+type order int
+
+const (
+	// fifo admits the oldest waiter, so that no worker of a pool starves.
+	fifo order = iota
+	// adaptiveLIFO is fifo until a turn is wasted: a call has waited, and its context
+	// is canceled in flight. That also costs a connection, and under overload it
+	// would happen to each call. So a wasted turn gives a few turns to the newest
+	// waiters. This does not suit long messages: each of their turns takes so long
+	// that the oldest would waste theirs, too.
+	adaptiveLIFO
+)
+
 // lifoShare is the part of a window that one wasted turn gives to the newest
-// waiters: 27 messages, so that little is wasted, but only 2 MiB, so that long
-// messages hardly wait longer.
+// waiters. That is 27 messages: enough to outweigh the waste, but hardly a delay
+// for the others.
 const lifoShare = 32
 
 // A waiter is a call of windows.acquire that waits.
@@ -12,12 +26,7 @@ type waiter struct {
 	gaveUp   bool
 }
 
-// waitQueue decides whose turn it is in a full window. The oldest waiter goes
-// first, so that no worker of a pool starves.
-//
-// Under overload, each call would then begin just before its context is canceled,
-// fail, and lose a connection. So each turn that is wasted in this way gives a few
-// turns to the newest waiters (adaptive LIFO).
+// waitQueue holds the waiters of one window.
 type waitQueue struct {
 	waiters   []*waiter // the oldest first
 	lifoUnits int       // so many units go to the newest waiters; 0 if none waits
@@ -25,8 +34,8 @@ type waitQueue struct {
 
 func (q *waitQueue) push(w *waiter) { q.waiters = append(q.waiters, w) }
 
-// turnWasted records that a waiter's context was canceled after its admission. The
-// newest get at most one window, or the oldest would fail in turn, without end.
+// turnWasted gives turns to the newest waiters. They get at most one window, so
+// that the oldest do not starve after a pause of the receiver.
 func (q *waitQueue) turnWasted(windowSize int) {
 	q.lifoUnits = min(q.lifoUnits+windowSize/lifoShare, windowSize)
 }

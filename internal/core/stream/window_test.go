@@ -18,7 +18,7 @@ import (
 // until its caller gives up.
 func TestWindowAdmitsWhatFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws, begun := newWindows(10, task.NewGroup()), time.Now()
+		ws, begun := newWindows(10, fifo, task.NewGroup()), time.Now()
 		acquire := func(units int, patience time.Duration) (release func(), err error) {
 			return ws.acquire(t.Context(), swim.Peer{}, units, begun.Add(patience))
 		}
@@ -43,22 +43,28 @@ type pastDeadline struct{ context.Context }
 
 func (pastDeadline) Deadline() (time.Time, bool) { return time.Now(), true }
 
-// A call that fails without having waited says nothing about the queue.
-func TestWindowChangesItsOrderOnlyForAWastedTurn(t *testing.T) {
+// All calls fail. But a has not waited, so b is the first to waste its turn.
+func TestWindowOrderAfterAWastedTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws, admitted := newWindows(100, task.NewGroup()), make(chan string, 4)
-		for _, name := range []string{"a", "b", "c", "d"} {
-			go func() {
-				if release, err := ws.acquire(pastDeadline{t.Context()}, swim.Peer{}, ws.size, time.Now().Add(time.Minute)); err == nil {
-					defer release()
-					time.Sleep(time.Second)
-					admitted <- name
-				}
-			}()
-			synctest.Wait()
+		orderOf := func(ws *windows) string {
+			admitted := make(chan string)
+			for _, name := range []string{"a", "b", "c", "d"} {
+				go func() {
+					if release, err := ws.acquire(pastDeadline{t.Context()}, swim.Peer{}, ws.size, time.Now().Add(time.Minute)); err == nil {
+						admitted <- name
+						release()
+					}
+				}()
+				synctest.Wait()
+			}
+			return <-admitted + <-admitted + <-admitted + <-admitted
 		}
-		if order := <-admitted + <-admitted + <-admitted + <-admitted; order != "abdc" {
-			t.Errorf("the order is %s, want abdc", order)
+		s := NewServer(Options{Tasks: task.NewGroup()})
+		if got := orderOf(s.sending); got != "abdc" {
+			t.Errorf("messages have the order %s, want abdc", got)
+		}
+		if got := orderOf(s.sendingBytes); got != "abcd" {
+			t.Errorf("long messages have the order %s, want abcd: a pool of workers may never recover from a pause", got)
 		}
 	})
 }
@@ -72,7 +78,7 @@ type distantNode struct {
 }
 
 func newDistantNode() *distantNode {
-	return &distantNode{windows: newWindows(300, task.NewGroup()), lostConns: make(chan struct{}, 300)}
+	return &distantNode{windows: newWindows(300, adaptiveLIFO, task.NewGroup()), lostConns: make(chan struct{}, 300)}
 }
 
 // callWithDeadline sends a message with a timeout of a second.
@@ -165,7 +171,7 @@ func TestWindowKeepsItsThroughput(t *testing.T) {
 func TestWindowLosesNoUnits(t *testing.T) {
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWindows(100, task.NewGroup())
+		ws := newWindows(100, adaptiveLIFO, task.NewGroup())
 		var calls sync.WaitGroup
 		var inFlight atomic.Int64
 		for range 1000 {
