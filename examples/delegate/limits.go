@@ -19,6 +19,16 @@ const (
 // full speed. Outbox.Buffered counts it only until a few of them have it.
 const spreadTime = 5 * time.Second
 
+// tombstoneTTL is how long a deleted key keeps its tombstone. A member that is cut
+// off for longer still has the old value, and brings it back to all members.
+var tombstoneTTL = 24 * time.Hour
+
+// minTombstoneTTL lets a tombstone outlast late messages and a push/pull.
+const minTombstoneTTL = time.Minute
+
+// sweepInterval spares most writes the cost of looking at the whole map.
+const sweepInterval = 10 * time.Second
+
 var (
 	errFull     = fmt.Errorf("the map is full: the limit is %d MiB, including tombstones", maxSize>>20)
 	errTooLarge = errors.New("the entry is too large")
@@ -42,4 +52,24 @@ func (s *store) reserve(growth int) error {
 	s.reserved.Add(int64(growth))
 	time.AfterFunc(spreadTime, func() { s.reserved.Add(-int64(growth)) })
 	return nil
+}
+
+// expired reports whether e is a tombstone that is no longer needed. Its age counts
+// from the delete, not from its arrival, so all members agree.
+func (e entry) expired() bool {
+	return e.Deleted && time.Since(time.Unix(0, e.Time)) > tombstoneTTL
+}
+
+// sweep removes the expired tombstones, unless it has just done so. s.mu must be held.
+func (s *store) sweep() {
+	if time.Since(s.swept) < sweepInterval {
+		return
+	}
+	s.swept = time.Now()
+	for key, e := range s.entries {
+		if e.expired() {
+			s.size -= e.size
+			delete(s.entries, key)
+		}
+	}
 }
