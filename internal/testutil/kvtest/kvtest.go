@@ -21,8 +21,8 @@ import (
 // writeInterval lets several writes fall into each step of a rolling deploy.
 const writeInterval = 10 * time.Millisecond
 
-// Every largeEvery-th write has largeValue, which exceeds a packet. The example of
-// 0.11.0 refuses it, and gets a small one instead. More of them could fill the map.
+// Every largeEvery-th write has largeValue, which exceeds a packet. More of them
+// could fill the map.
 const largeEvery = 31
 
 var largeValue = strings.Repeat("x", 1500)
@@ -78,9 +78,7 @@ func (c *Client) write() {
 
 func put(url string, isLarge bool) (status int, body string) {
 	if isLarge {
-		if status, body = send(http.MethodPut, url, largeValue); status != http.StatusRequestEntityTooLarge {
-			return status, body
-		}
+		return send(http.MethodPut, url, largeValue)
 	}
 	return Request(http.MethodPut, url)
 }
