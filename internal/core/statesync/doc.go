@@ -88,7 +88,9 @@
 //
 //   - Repair (swim/outage.go): with one member, after an outage. Without it,
 //     the writes of a short outage wait for a periodic push/pull
-//     (apitest.TestDataConvergesSoonAfterPartition).
+//     (apitest.TestDataConvergesSoonAfterPartition). With an Outbox, each
+//     return from the dead has one, while they are cheap. Otherwise the writes of
+//     a second outage wait (outboxtest.TestEachDeathIsRepaired).
 //
 // To leave:
 //

@@ -40,6 +40,7 @@ type outbound struct {
 	transfer *transfer
 	meter    *stream.Meter // may be nil
 	took     time.Duration // the latest request and its response
+	dialTime time.Duration // in connect, for all requests
 
 	// See Syncer.Discover:
 	mayBeMember bool      // the address may be a member's second one
@@ -161,7 +162,7 @@ func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (ca
 	if rejoins || mayFill || !left && s.Address.WouldChange(with) {
 		call, err = s.connectFirst(ctx, x, o, rejoins)
 	} else if err = s.askApplication(ctx, x, o); err == nil {
-		call, err = s.connect(ctx, with)
+		call, err = s.connect(ctx, with, o)
 	}
 	if err != nil {
 		return nil, ours, err
@@ -171,8 +172,10 @@ func (s *Syncer) prepare(ctx context.Context, x *swim.Exchange, o *outbound) (ca
 }
 
 // connect opens the stream for a request with members.
-func (s *Syncer) connect(ctx context.Context, to swim.Peer) (*stream.Call, error) {
+func (s *Syncer) connect(ctx context.Context, to swim.Peer, o *outbound) (*stream.Call, error) {
+	begun := time.Now()
 	call, err := s.Streams.Call(ctx, to)
+	o.dialTime += time.Since(begun)
 	if err == nil {
 		s.Address.Connected(call.Conn())
 	}
@@ -187,7 +190,7 @@ const maxIdleShare = 10
 // call of Delegate.LocalState, it connects again, and assumes that the same process
 // answers.
 func (s *Syncer) connectFirst(ctx context.Context, x *swim.Exchange, o *outbound, rejoins bool) (*stream.Call, error) {
-	call, err := s.connect(ctx, x.Peer)
+	call, err := s.connect(ctx, x.Peer, o)
 	if err != nil {
 		return nil, err
 	}

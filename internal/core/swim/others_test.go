@@ -3,6 +3,7 @@ package swim
 import (
 	"io"
 	"slices"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -45,6 +46,12 @@ func (s *scenario) doOthers(w *command) bool {
 		m.StreamPinged(m.now, Peer{Name: w.word(1), Addr: addrOf(numberOf(w.word(1)))})
 	case "periodic": // periodic ok|failed: a periodic push/pull has ended
 		m.PushPullDone(m.now, PushPull{Purpose: Routine}, 0, map[string]error{"failed": io.EOF}[w.word(1)])
+	case "repaired": // repaired 100ms: a repair has ended, at that cost
+		cost, err := time.ParseDuration(w.word(1))
+		if err != nil {
+			w.Fatal(err)
+		}
+		m.RepairDone(m.now, cost)
 	case "reconnected": // reconnected b [failed|other-cluster]: the push/pull of a reconnect has ended
 		err := map[string]error{"failed": io.EOF, "other-cluster": ErrOtherCluster}[w.words[len(w.words)-1]]
 		m.PushPullDone(m.now, PushPull{Peer: Peer{Name: w.word(1), Addr: addrOf(numberOf(w.word(1)))}, Purpose: Reconnect}, 0, err)

@@ -187,6 +187,7 @@ func (s *scenario) start(w *command) {
 			p.ProbeTimeout = d
 		}
 		p.LastBroadcast = func() time.Time { return s.lastBroadcast }
+		p.RepairsEachDeath = w.has("outbox")
 		p.Zone = w.set["zone"]
 		p.DisableStreamPings = w.has("no-stream-pings")
 		p.Without |= rulesByName[w.set["without"]]

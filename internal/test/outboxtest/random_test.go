@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -24,6 +25,22 @@ func TestRandomFaults(t *testing.T) {
 			}
 			h.leaveOne()
 			h.loseOne()
+		}, memberlisttest.WithSeed(seed))
+	})
+}
+
+// TestRandomDeaths checks that each of several long outages in a row is repaired,
+// although there are no periodic push/pulls. Members write until each outage ends.
+func TestRandomDeaths(t *testing.T) {
+	longtest.ForEachSeed(t, longtest.Runs(2, 100), func(t *testing.T, seed uint64) {
+		play(t, func(c *cluster) {
+			h := history{c, rand.New(rand.NewPCG(seed, 0))}
+			c.setup = func(_ int, conf *memberlist.Config, _ *store) { conf.PushPullInterval = onlyRepairs }
+			c.grow(3 + h.IntN(longtest.Pick(8, 18)))
+			for range 4 {
+				h.outageWithDeaths([]int{1, 1 + h.IntN(len(h.stores)-1)}[h.IntN(2)])
+				time.Sleep(h.upTo(5 * time.Second))
+			}
 		}, memberlisttest.WithSeed(seed))
 	})
 }
@@ -85,13 +102,36 @@ func (h history) stallOne() {
 	h.besideOne(victim, func() { h.Resume(victim.name) })
 }
 
-// outage cuts some members off for up to 1.5 seconds.
-func (h history) outage(count int) {
-	var names []string
+// namesOf returns the names of so many random members.
+func (h history) namesOf(count int) (names []string) {
 	for _, i := range h.Perm(len(h.stores))[:count] {
 		names = append(names, h.stores[i].name)
 	}
-	length := h.upTo(1500 * time.Millisecond)
+	return names
+}
+
+// outageWithDeaths cuts some members off, until up to 10 seconds after the first death.
+func (h history) outageWithDeaths(count int) {
+	names, begun := h.namesOf(count), time.Now()
+	h.Partition(names)
+	var writes []write
+	for h.IsComplete() {
+		writes = append(writes, h.put(h.oneOf(h.stores), 1, small)...)
+		time.Sleep(time.Second)
+	}
+	for range 1 + h.IntN(10) {
+		writes = append(writes, h.put(h.oneOf(h.stores), 1, []int{small, large}[h.IntN(2)])...)
+		time.Sleep(time.Second)
+	}
+	h.t.Logf("%v of %d were cut off for %v", names, len(h.stores), time.Since(begun))
+	h.Heal()
+	h.wantWithin(afterDeath, asOfNow(writes), h.stores)
+	h.WantComplete(time.Minute)
+}
+
+// outage cuts some members off for up to 1.5 seconds.
+func (h history) outage(count int) {
+	names, length := h.namesOf(count), h.upTo(1500*time.Millisecond)
 	h.t.Logf("%v are cut off for %v", names, length)
 	h.Partition(names)
 	writes := h.writeFor(length, h.stores)
