@@ -19,9 +19,10 @@ const (
 	// The rest of its MaxStreams is for pings, push/pulls and other senders. A
 	// lower limit would slow down the messages to a distant node.
 	MaxSending = MaxStreams - MaxStreams/8
-	// maxSendingBytes is the total length of the long ones among them. The receiver
-	// may need three times as much of its MaxServedBytes, to decrypt and
-	// decompress them.
+	// maxSendingBytes limits the total length of the messages in flight to one node,
+	// without those of up to maxShort bytes. It is less than a third of the
+	// receiver's MaxServedBytes, because the receiver may hold each message three
+	// times: encrypted, compressed and plain.
 	maxSendingBytes = MaxServedBytes/3 - 1<<20
 	// maxShort is the length up to which a message does not wait for long ones.
 	maxShort = 16 << 10
