@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +56,35 @@ func TestTransmissionsReachDifferentMembers(t *testing.T) {
 		defer mu.Unlock()
 		if copies < 8*changes || wasted > 0 {
 			t.Errorf("%d changes are sent %d times, %d times in the packet of another copy", changes, copies, wasted)
+		}
+	})
+}
+
+// n3 finds each change in a comparison, although gossip has brought it to all others.
+func TestMemberWithoutPacketsGossipsNoRepairs(t *testing.T) {
+	t.Parallel()
+	run(t, 3, func(t *testing.T, c *testCluster) {
+		var gossiped atomic.Int64
+		c.add(c.newWith("n3", func(conf *memberlist.Config) {
+			conf.EnableCompression = false
+			conf.Transport = observedTransport{conf.Transport.(*memberlisttest.Transport), func(b []byte) {
+				gossiped.Add(int64(bytes.Count(b, []byte("unheard"))))
+			}}
+		}))
+		maps := openMaps(c.nodes)
+		for _, from := range []string{"n0", "n1", "n2"} {
+			c.net.Link(from, "n3").Set(memberlisttest.Conditions{NoUDP: true})
+		}
+		time.Sleep(10 * time.Second)
+		for i := range 20 {
+			if err := maps[i%3].Put(fmt.Sprint("unheard", i), price{i}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+		c.eventually(time.Minute, "all have the keys", func() bool { return sameData(maps) })
+		if n := gossiped.Load(); n > 0 {
+			t.Errorf("n3 has sent the keys %d times in packets", n)
 		}
 	})
 }

@@ -159,10 +159,13 @@ func (l *Link) packetsPass(p *peer) bool {
 	if p.noPackets {
 		l.askAfter(p, packetsPause)
 	}
-	own := l.core.Contact()
-	onlyStreamsWork := own.PacketsFail && !own.ProbeFailed
-	return !p.noPackets && !onlyStreamsWork
+	return !p.noPackets && !onlyStreamsWork(l.core.Contact())
 }
+
+// GetsPackets returns false while all members answer this node only over streams.
+func (l *Link) GetsPackets() bool { return !onlyStreamsWork(l.Contact()) }
+
+func onlyStreamsWork(own extension.Contact) bool { return own.PacketsFail && !own.ProbeFailed }
 
 // watchProgress is called before a stream begins. l.mu is held.
 func (l *Link) watchProgress(p *peer) {

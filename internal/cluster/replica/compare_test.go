@@ -129,3 +129,41 @@ func (g *group) cutOff(i int, d time.Duration, f func()) {
 	g.run(d)
 	g.members[i].Link, g.lose = idealLink{}, nil
 }
+
+// streamsOnlyLink is the Link of a member that receives no packets.
+type streamsOnlyLink struct{ idealLink }
+
+func (streamsOnlyLink) PacketsPass(string) bool { return false }
+func (streamsOnlyLink) GetsPackets() bool       { return false }
+
+// mutePeerLink is the Link of a member that gets no packets from m0.
+type mutePeerLink struct{ idealLink }
+
+func (mutePeerLink) PacketsPass(name string) bool { return name != "m0" }
+
+// m1 finds a change of m0 in a comparison. That shows a failure of its gossip only
+// if m1 would have received that.
+func TestGossipOfRepairsWithoutPackets(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		link Link // of m1
+		want bool
+	}{
+		{"m1 receives none", streamsOnlyLink{}, false},
+		{"m0 sends none", mutePeerLink{}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			g := newGroup(t, 3, Map)
+			g.members[1].Link = c.link
+			g.unnoticed(5*time.Second, func() { g.put(0, "key", "v") })
+			g.compare(1, "m0")
+			g.run(0)
+			if g.get(1, "key") != "v" {
+				t.Fatal("the comparison has not brought the entry")
+			}
+			if got := g.get(2, "key") == "v"; got != c.want {
+				t.Errorf("m1 gossips the entry: %v, want %v", got, c.want)
+			}
+		})
+	}
+}

@@ -97,9 +97,10 @@ const maxRepairGossip = 12 << 10
 
 // gossipsRepairs reports whether the entries that a comparison finds in a space
 // are worth gossiping. The others have what a new member loads, and are about to
-// get a burst. Gossip would shuffle the messages of a topic.
+// get a burst. Gossip would shuffle the messages of a topic. A member that gets no
+// packets finds each entry in a comparison, also if its gossip has reached all others.
 func (m *Member) gossipsRepairs(sp *Space) bool {
-	return sp.Kind != Topic && !sp.isDirectory && !sp.LacksData() && !sp.Burst.Lasts(m.now)
+	return sp.Kind != Topic && !sp.isDirectory && !sp.LacksData() && !sp.Burst.Lasts(m.now) && m.Link.GetsPackets()
 }
 
 // forwardRepaired gossips the small entries that a comparison has found in one
