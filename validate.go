@@ -74,7 +74,7 @@ func (c *Config) checkRequired() error {
 // checkText returns names, addresses, keys and paths that do not have the effect that
 // their text suggests. Create logs them.
 func (c *Config) checkText() (p problems) {
-	p.addIf(c.Name != strings.TrimSpace(c.Name), "Name %q has spaces or line ends around it, which are removed", c.Name)
+	p.addIf(c.Name != swim.CleanName(c.Name), "Name %q has spaces or line ends around it, which are removed", c.Name)
 	p.addIf(c.Zone != zone.Clean(c.Zone), "Zone has spaces or line ends around it, or more than %d bytes, so %q is used", zone.MaxName, zone.Clean(c.Zone))
 	p.addIf(c.Label != strings.TrimSpace(c.Label),
 		"Label %q has spaces or line ends around it, which the labels of all other members must have, too", c.Label)

@@ -133,3 +133,16 @@ func TestSeedDoesNotRepeatIdentity(t *testing.T) {
 		t.Errorf("two nodes are the process %d", first)
 	}
 }
+
+// A voter is a member's name, so both must be trimmed alike.
+func TestOnlyNamesThatAreTextAreTrimmed(t *testing.T) {
+	for given, want := range map[string]string{" a\n": "a", " \x00\x8c\n": " \x00\x8c\n"} {
+		conf := testbed.Network(t).Config("a")
+		conf.Name = given
+		n := New(conf, Options{})
+		defer n.Close()
+		if name, voter := n.Self().Name, WithQuorum([]string{given}, 0).voters[0]; name != want || voter != want {
+			t.Errorf("%q is %q as a member and %q as a voter, want %q", given, name, voter, want)
+		}
+	}
+}

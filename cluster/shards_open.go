@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/memberlist/memberlist/internal/cluster/replica"
 	"github.com/memberlist/memberlist/internal/cluster/shards"
+	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/util/text"
 )
 
@@ -49,7 +49,7 @@ func WithFewestMoves() ShardOption { return ShardOption{fewestMoves: true} }
 func WithQuorum(voters []string, lease time.Duration) ShardOption {
 	names := []string{}
 	for _, name := range voters {
-		names = append(names, strings.TrimSpace(name)) // as for Config.Name
+		names = append(names, swim.CleanName(name)) // as for Config.Name
 	}
 	slices.Sort(names)
 	return ShardOption{voters: slices.Compact(names), lease: lease}
