@@ -12,6 +12,7 @@ import (
 	"go/printer"
 	"go/token"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -220,12 +221,16 @@ func (w *writer) finish() ([]byte, error) {
 	return source, nil
 }
 
+// memberLink matches a link to a method or field. It must lead to the root package,
+// because go/doc finds neither behind an alias.
+var memberLink = regexp.MustCompile(`\[([A-Z]\w*\.[A-Z]\w*)\]`)
+
 // comment returns a comment with only the first sentence of text. So most
 // changes of the documentation in the root package do not change the generated
 // file.
 func comment(text *ast.CommentGroup) string {
 	if sentence := new(doc.Package).Synopsis(text.Text()); sentence != "" {
-		return "// " + sentence + "\n"
+		return "// " + memberLink.ReplaceAllString(sentence, "[root.$1]") + "\n"
 	}
 	return ""
 }

@@ -2,6 +2,10 @@ package main
 
 import (
 	"bytes"
+	"go/ast"
+	"go/doc"
+	"go/parser"
+	"go/token"
 	"os"
 	"path/filepath"
 	"strings"
@@ -85,6 +89,34 @@ func quiet() {}
 	}
 	if t.Failed() {
 		t.Logf("got:\n%s", got)
+	}
+}
+
+// go/doc shows a link that it cannot resolve with its brackets.
+func TestLinksResolve(t *testing.T) {
+	source, err := generateFrom(t, `package any
+
+// Thing is no [Other], and has [Thing.Method] and [Other.Field].
+type Thing struct{}
+
+func (Thing) Method() {}
+
+type Other struct{ Field int }
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fset := token.NewFileSet()
+	tree, err := parser.ParseFile(fset, "any.go", source, parser.ParseComments)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pkg, err := doc.NewFromFiles(fset, []*ast.File{tree}, "any")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := pkg.Text(pkg.Types[1].Doc); !bytes.Contains(text, []byte("Thing.Method")) || bytes.ContainsAny(text, "[]") {
+		t.Errorf("the comment of Thing is shown as %q", text)
 	}
 }
 
