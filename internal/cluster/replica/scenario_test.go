@@ -1,10 +1,8 @@
 package replica
 
 import (
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,68 +11,22 @@ import (
 
 	"github.com/memberlist/memberlist/internal/cluster/entries"
 	"github.com/memberlist/memberlist/internal/cluster/format"
-	"github.com/memberlist/memberlist/internal/testutil/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/script"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
-
-// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
-// some commands, a line "----", each message that is sent then, and an empty
-// line. Lines that begin with # are comments. The commands are those of
-// scenario.do.
+// TestScenarios runs the scenarios in testdata. The commands are those of
+// scenario.do, and the output has each message that is sent.
 func TestScenarios(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d scenarios, %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := textfile.Read(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := (&scenario{test: t}).play(string(text))
-			if *rewrite {
-				err = os.WriteFile(file, []byte(got), 0o644)
-			} else if got != string(text) {
-				err = fmt.Errorf("the output differs (go test -run Scenarios -rewrite, and read the difference):\n%s", got)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		})
-	}
+	script.Run(t, func(t *testing.T, output io.Writer) script.Player { return (&scenario{test: t, output: output}).do })
 }
 
 // scenario is a group that writes down its messages.
 type scenario struct {
 	*group
 	test   *testing.T
-	output strings.Builder
-	begun  time.Duration // of the current step
+	output io.Writer
+	begun  time.Duration // times are relative to this
 	lost   []string      // the kinds of messages that are lost
-}
-
-// play returns a scenario with the actual output.
-func (s *scenario) play(text string) string {
-	var steps []string
-	for step := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n\n") {
-		commands, _, hasOutput := strings.Cut(step+"\n", "----\n")
-		s.output.Reset()
-		if s.group != nil {
-			s.begun = s.now
-		}
-		for line := range strings.Lines(commands) {
-			if !strings.HasPrefix(line, "#") {
-				s.do(strings.Fields(line))
-			}
-		}
-		if hasOutput {
-			commands += "----\n" + s.output.String()
-		}
-		steps = append(steps, commands)
-	}
-	return strings.Join(steps, "\n")
 }
 
 // do carries out a command. Members are named m0, m1 and so on.
@@ -88,6 +40,7 @@ func (s *scenario) play(text string) string {
 //	sync MEMBER        waits until another member has its changes
 //	lose KIND…         loses these kinds of messages from now on
 //	sleep DURATION     lets time pass
+//	skip DURATION      does so without output or losses, and counts the time anew
 //	show               lists the keys of each member
 func (s *scenario) do(words []string) {
 	number := func(i int) int {
@@ -100,7 +53,7 @@ func (s *scenario) do(words []string) {
 	switch words[0] {
 	case "members":
 		s.group = newGroup(s.test, number(1), Map)
-		s.lose = s.note
+		s.lose, s.begun = s.note, s.now
 	case "stop":
 		s.stop(number(1))
 	case "create":
@@ -124,9 +77,11 @@ func (s *scenario) do(words []string) {
 	case "lose":
 		s.lost = words[1:]
 	case "sleep":
-		d, err := time.ParseDuration(words[1])
-		s.must(err)
-		s.run(d)
+		s.run(s.duration(words[1]))
+	case "skip":
+		s.lose = nil
+		s.run(s.duration(words[1]))
+		s.lose, s.begun = s.note, s.now
 	case "show":
 		for i, sp := range s.spaces {
 			s.printf("%s has %v", name(i), sp.FirstKeys(10))
@@ -136,8 +91,14 @@ func (s *scenario) do(words []string) {
 	}
 }
 
+func (s *scenario) duration(word string) time.Duration {
+	d, err := time.ParseDuration(word)
+	s.must(err)
+	return d
+}
+
 func (s *scenario) printf(text string, args ...any) {
-	fmt.Fprintf(&s.output, "%7.3fs  %s\n", (s.now - s.begun).Seconds(), fmt.Sprintf(text, args...))
+	fmt.Fprintf(s.output, "%7.3fs  %s\n", (s.now - s.begun).Seconds(), fmt.Sprintf(text, args...))
 }
 
 var kindNames = [...]string{"broadcast", "burst", "requested", "summary", "digests", "buckets", "hashes", "want", "receipt"}

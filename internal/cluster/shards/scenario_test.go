@@ -1,73 +1,30 @@
 package shards
 
 import (
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/memberlist/memberlist/internal/testutil/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/script"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
-
-// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
-// some commands, a line "----", all that happens then, and an empty line. Lines
-// that begin with # are comments. The commands are those of scenario.do.
+// TestScenarios runs the scenarios in testdata. The commands are those of
+// scenario.do, and the output is all that happens after the warm-up.
 func TestScenarios(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d scenarios, %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := textfile.Read(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := (&scenario{t: t}).play(string(text))
-			if *rewrite {
-				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if got != string(text) {
-				t.Errorf("the output differs (go test -run Scenarios -rewrite, and read the difference):\n%s", got)
-			}
-		})
-	}
+	script.Run(t, func(t *testing.T, output io.Writer) script.Player { return (&scenario{t: t, output: output}).do })
 }
 
 // scenario is a world that writes down what happens.
 type scenario struct {
 	*world
 	t      *testing.T
-	output strings.Builder
+	output io.Writer
 	begun  time.Duration // times are relative to this
 	hidden []string      // lines that contain one of these are left out
-}
-
-// play returns a scenario with the actual output.
-func (s *scenario) play(text string) string {
-	var steps []string
-	for step := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n\n") {
-		commands, _, hasOutput := strings.Cut(step+"\n", "----\n")
-		s.output.Reset()
-		for line := range strings.Lines(commands) {
-			if !strings.HasPrefix(line, "#") {
-				s.do(strings.Fields(line))
-			}
-		}
-		if hasOutput {
-			commands += "----\n" + s.output.String()
-		}
-		steps = append(steps, commands)
-	}
-	return strings.Join(steps, "\n")
 }
 
 // do runs a command.
@@ -76,7 +33,6 @@ func (s *scenario) do(words []string) {
 	case "shards": // their number
 		count, _ := strconv.Atoi(args[0])
 		s.world = newWorld(1, count)
-		s.trace = s.write
 	case "voters":
 		s.voters = args
 	case "maps": // the functions of shards write when they end
@@ -93,8 +49,7 @@ func (s *scenario) do(words []string) {
 		s.start(args[0], 0, asObserver)
 	case "warm-up": // lets the cluster come to rest, and shows where the shards run
 		s.sleep(15 * time.Second)
-		s.output.Reset()
-		s.begun = s.now
+		s.trace, s.begun = s.write, s.now
 		for _, m := range s.members {
 			s.write("%s runs %v", m.Name, formatSet(m.machine.runs))
 		}
@@ -124,7 +79,7 @@ func (s *scenario) do(words []string) {
 func (s *scenario) write(format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	if !slices.ContainsFunc(s.hidden, func(word string) bool { return strings.Contains(line, word) }) {
-		fmt.Fprintf(&s.output, "%7.3fs  %s\n", (s.now - s.begun).Seconds(), line)
+		fmt.Fprintf(s.output, "%7.3fs  %s\n", (s.now - s.begun).Seconds(), line)
 	}
 }
 

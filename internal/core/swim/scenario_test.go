@@ -2,11 +2,9 @@ package swim
 
 import (
 	"encoding/binary"
-	"flag"
 	"fmt"
+	"io"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,58 +12,20 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
-	"github.com/memberlist/memberlist/internal/testutil/textfile"
+	"github.com/memberlist/memberlist/internal/testutil/script"
 )
 
-var rewrite = flag.Bool("rewrite", false, "update the expected outputs of the scenarios")
-
-// TestScenarios runs the scenarios in testdata. A scenario is a list of steps:
-// some commands, a line "----", the resulting output, and an empty line. Lines
-// that begin with # are comments. The machine is always that of node a.
+// TestScenarios runs the scenarios in testdata. The machine is always that of
+// node a.
 func TestScenarios(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) < 12 {
-		t.Fatalf("%d scenarios, %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			text, err := textfile.Read(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := play(t, string(text))
-			if *rewrite {
-				if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if got != string(text) {
-				t.Errorf("the output differs (go test -run Scenarios -rewrite, and read the difference):\n%s", got)
-			}
-		})
-	}
-}
-
-// play runs a scenario and returns it with the actual output.
-func play(t *testing.T, text string) string {
-	s := &scenario{TB: t}
-	var out strings.Builder
-	for step := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n\n") {
-		commands, _, _ := strings.Cut(strings.TrimRight(step, "\n")+"\n", "----\n")
-		out.WriteString(commands)
-		lines := 0 // number of commands
-		for line := range strings.Lines(commands) {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
-				s.do(line)
-				lines++
-			}
+	script.Run(t, func(t *testing.T, output io.Writer) script.Player {
+		s := &scenario{TB: t}
+		return func(words []string) {
+			s.do(strings.Join(words, " "))
+			fmt.Fprint(output, &s.output)
+			s.output.Reset()
 		}
-		if lines > 0 {
-			out.WriteString("----\n" + s.output.String())
-		}
-		s.output.Reset()
-		out.WriteString("\n")
-	}
-	return strings.TrimRight(out.String(), "\n") + "\n"
+	})
 }
 
 // scenario is a machine that is controlled by text commands.
