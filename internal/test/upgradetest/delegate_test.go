@@ -15,8 +15,8 @@ import (
 
 // TestDelegateUpgradeAndBack replaces the members of examples/delegate one by one
 // by the current version, and then by the latest release, under small and large
-// writes. A member of each version is killed. Their map lives only in memory, and
-// no acknowledged write may be lost.
+// writes. A member of each version is killed, and the others delete a key before
+// they stop. Their map lives only in memory, and no acknowledged change may be lost.
 func TestDelegateUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
@@ -53,6 +53,7 @@ func upgradeDelegateAndBack(t *testing.T, old, current string, strict bool) {
 			if name == step.killed {
 				client.Kill(members[name])
 			} else {
+				client.Delete(members[name])
 				client.Terminate(members[name])
 			}
 			start(step.program, name)

@@ -30,8 +30,9 @@ var largeValue = strings.Repeat("x", 1500)
 // Client writes a new key to each member in turn, until Verify or the test ends.
 // Only the test's goroutine may call its methods.
 type Client struct {
-	t    testing.TB
-	stop func()
+	t       testing.TB
+	stop    func()
+	deleted []string // keys that Delete has removed
 
 	mu      sync.Mutex // is held during a write
 	urls    map[*proctest.Process]string
@@ -93,6 +94,24 @@ func (c *Client) Add(p *proctest.Process) {
 	c.urls[p] = url
 }
 
+// Delete writes a new key to a member, and deletes it there once all members have it.
+func (c *Client) Delete(p *proctest.Process) {
+	c.t.Helper()
+	c.mu.Lock()
+	urls := maps.Clone(c.urls)
+	c.mu.Unlock()
+	key := fmt.Sprint("d", len(c.deleted))
+	change := func(method string) {
+		if status, body := Request(method, urls[p]+"/"+key); status != http.StatusNoContent {
+			c.t.Fatalf("%s rejects a %s: %d %s", p.Name, method, status, body)
+		}
+	}
+	change(http.MethodPut)
+	c.await(urls, HasKeys, []string{key})
+	change(http.MethodDelete)
+	c.deleted = append(c.deleted, key)
+}
+
 // Terminate stops a member gracefully, directly after its last write.
 func (c *Client) Terminate(p *proctest.Process) {
 	c.t.Helper()
@@ -112,7 +131,7 @@ func (c *Client) Kill(p *proctest.Process) {
 	delete(c.urls, p)
 	keys, urls := c.byOne[p], maps.Clone(c.urls)
 	c.mu.Unlock()
-	c.await(urls, keys)
+	c.await(urls, HasKeys, keys)
 	p.Signal(syscall.SIGKILL)
 	p.WantExit(-1)
 }
@@ -124,16 +143,16 @@ func (c *Client) Replicated() []string {
 	c.mu.Lock()
 	keys, urls := slices.Clone(c.written), maps.Clone(c.urls)
 	c.mu.Unlock()
-	c.await(urls, keys)
+	c.await(urls, HasKeys, keys)
 	return keys
 }
 
-// await waits until the given members have the keys.
-func (c *Client) await(urls map[*proctest.Process]string, keys []string) {
+// await waits until the given members pass a check of the keys.
+func (c *Client) await(urls map[*proctest.Process]string, check func(url string, keys []string) error, keys []string) {
 	c.t.Helper()
 	for p, url := range urls {
 		for begun := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-			err := HasKeys(url, keys)
+			err := check(url, keys)
 			if err == nil {
 				break
 			}
@@ -144,10 +163,12 @@ func (c *Client) await(urls map[*proctest.Process]string, keys []string) {
 	}
 }
 
-// Verify ends the writes, and waits until all members have each of them.
+// Verify ends the writes, and waits until all members have each of them, and none
+// has a deleted key.
 func (c *Client) Verify() {
 	c.t.Helper()
 	c.stop()
+	c.await(c.urls, lacksKeys, c.deleted)
 	c.t.Logf("all members have the %d acknowledged writes", len(c.Replicated()))
 }
 
@@ -161,6 +182,16 @@ func HasKeys(url string, keys []string) error {
 	missing := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return values[key] != "" })
 	if len(missing) > 0 {
 		return fmt.Errorf("%d of %d keys are missing, first %s", len(missing), len(keys), missing[0])
+	}
+	return nil
+}
+
+// lacksKeys returns an error if the map at url has one of the keys.
+func lacksKeys(url string, keys []string) error {
+	for _, key := range keys {
+		if status, body := Request(http.MethodGet, url+"/"+key); status != http.StatusNotFound {
+			return fmt.Errorf("GET of the deleted key %s: %d %s", key, status, body)
+		}
 	}
 	return nil
 }
