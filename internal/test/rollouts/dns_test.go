@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -41,8 +42,11 @@ func (d *dns) seed(host string) string {
 	return d.hosts.addr(host)
 }
 
+// A resolver is like net.Resolver.LookupNetIP.
+type resolver = func(ctx context.Context, network, name string) ([]netip.Addr, error)
+
 // resolverOf returns the system resolver of a host.
-func (d *dns) resolverOf(own string) func(context.Context, string, string) ([]netip.Addr, error) {
+func (d *dns) resolverOf(own string) resolver {
 	return func(_ context.Context, _, name string) ([]netip.Addr, error) {
 		if d.plan.debian && name == own+domain {
 			return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 1, 1})}, nil
@@ -84,3 +88,22 @@ func (d *dns) records(addrs []string) (ips []netip.Addr) {
 	}
 	return ips
 }
+
+// lookups counts the results of a process's lookups.
+type lookups struct{ failed, resolved atomic.Int64 }
+
+// record returns a resolver that counts the results of r. The name of the own host
+// does not count as resolved, because it leads to no other member.
+func (l *lookups) record(own string, r resolver) resolver {
+	return func(ctx context.Context, network, name string) ([]netip.Addr, error) {
+		addrs, err := r(ctx, network, name)
+		if err != nil {
+			l.failed.Add(1)
+		} else if name != own+domain {
+			l.resolved.Add(1)
+		}
+		return addrs, err
+	}
+}
+
+func (l *lookups) haveAllFailed() bool { return l.failed.Load() > 0 && l.resolved.Load() == 0 }

@@ -128,7 +128,7 @@ func (f *fleet) environment(ctx context.Context, p *process) environment {
 	return environment{
 		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), meter: f.meter,
 		created: func(list *memberlist.Memberlist) {
-			nodetest.Parts(list).Resolver.System = f.dns.resolverOf(p.host)
+			nodetest.Parts(list).Resolver.System = p.lookups.record(p.host, f.dns.resolverOf(p.host))
 			p.list.Store(list)
 		},
 		answersJoin: func() { f.answersJoin(p) },

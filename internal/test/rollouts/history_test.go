@@ -61,6 +61,9 @@ func (h *history) deployAndChange() {
 	case shrink:
 		h.scaleDown()
 	}
+	if !await(patience, h.checker.hasCaughtUp) {
+		h.t.Error("a process that has started empty does not catch up")
+	}
 }
 
 // fill writes the bulk, and waits until it is stable.

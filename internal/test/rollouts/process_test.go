@@ -27,6 +27,7 @@ type process struct {
 	list      atomic.Pointer[memberlist.Memberlist]
 	cancel    context.CancelFunc
 	log       logWatch
+	lookups   lookups
 	isReady   atomic.Bool
 	isVisited atomic.Bool
 	firstMet  atomic.Pointer[string]   // the name of its first other member
