@@ -67,14 +67,11 @@ func (b *Outbox) Put(key string, msg []byte) error {
 // a member that forwards nothing must be [Config.Stateless]. The arguments are
 // those of [Outbox.Put].
 //
-// Forward ignores a message that equals a recent one, and the state that
-// MergeRemoteState loads before the node is ready. What Put would refuse, it drops
-// and counts in [Stats.Dropped].
-func (b *Outbox) Forward(key string, msg []byte) {
-	if s := b.running(); s != nil && !s.load.ignoresCaller() {
-		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it
-	}
-}
+// Forward ignores a message that equals a recent one. It also ignores all calls while
+// MergeRemoteState loads the state before the node is ready: the node then passes on
+// the messages of other Outboxes itself. What Put would refuse, Forward drops and
+// counts in [Stats.Dropped].
+func (b *Outbox) Forward(key string, msg []byte) { b.running().forward(key, msg) }
 
 // Buffered returns the total length of the messages from [Outbox.Put] that wait for
 // an acknowledgement, in bytes. A writer can slow down while it is high. On a node

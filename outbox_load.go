@@ -3,71 +3,61 @@ package memberlist
 // This file keeps a new member from forwarding the state that it loads, which the
 // other members have already.
 //
-// Forward cannot see who calls it, and must not ignore a NotifyMsg that runs at the
-// same time. So it looks at the goroutine. If MergeRemoteState forwards on another
-// one, that only costs traffic.
-//
-// The latest writes in that state are still on their way. When their bundles arrive,
-// they are not new to the Delegate, so the node must pass them on itself.
+// Forward ignores all calls during a load, also those from NotifyMsg. And the
+// latest writes in the state are still on their way: when their bundles arrive,
+// they are not new to the Delegate. Either would stop a write at this node. So it
+// relays all bundled messages itself, during a load and just after it.
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/outbox"
-	"github.com/memberlist/memberlist/internal/core/wire"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
-// relayTime is how long after a load the writes in its state may be on their way,
-// even after a short outage. For so long, a missing Forward would go unnoticed.
+// relayTime is how long the relay continues after a load. By then, the bundles with
+// the latest writes in the state have arrived, even after a short outage.
 const relayTime = 3 * time.Second
 
-// stateLoad follows the calls of MergeRemoteState before the node is ready.
+// stateLoad follows the loads: the calls of MergeRemoteState before the node is ready.
 type stateLoad struct {
-	calls      atomic.Int64 // without any, the goroutine's ID is not needed
-	goroutines sync.Map     // the IDs of theirs
-	ignoredAt  task.Latest  // when they last called Forward
+	running    atomic.Int64
+	endedAt    task.Latest
+	hasIgnored atomic.Bool // Forward has ignored a call; otherwise the relay ends with the load
 }
 
-// beginMerge is called on the goroutine of MergeRemoteState, and end after it.
+// beginMerge is called before MergeRemoteState, and end after it.
 func (s *outboxSender) beginMerge() (end func()) {
 	if s == nil || s.node.CheckReady() == nil {
 		return func() {}
 	}
-	id, ok := task.GoroutineID()
-	if !ok {
-		return func() {}
-	}
-	s.load.goroutines.Store(id, nil)
-	s.load.calls.Add(1)
+	s.load.running.Add(1)
 	return func() {
-		s.load.calls.Add(-1)
-		s.load.goroutines.Delete(id)
+		s.load.endedAt.Note(time.Now())
+		s.load.running.Add(-1)
 	}
 }
 
-// ignoresCaller reports whether a call of Forward is part of a load, and records that.
-func (l *stateLoad) ignoresCaller() bool {
-	if l.calls.Load() == 0 {
-		return false
+// forward implements Forward.
+func (s *outboxSender) forward(key string, msg []byte) {
+	switch {
+	case s == nil:
+	case s.load.running.Load() > 0:
+		s.load.hasIgnored.Store(true)
+	default:
+		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it
 	}
-	id, _ := task.GoroutineID() // beginMerge stores nothing without an ID
-	_, isLoading := l.goroutines.Load(id)
-	if isLoading {
-		l.ignoredAt.Note(time.Now())
-	}
-	return isLoading
 }
 
-// relayAfterLoad forwards all messages of a bundle that follows a load. Those that
-// the Delegate has just forwarded are recent, and so are not sent twice.
-func (s *outboxSender) relayAfterLoad(b wire.Bundle) {
-	if s == nil || time.Since(s.load.ignoredAt.Time()) > relayTime {
-		return
-	}
-	for msg := range b.All {
+// relay is called after NotifyMsg for each bundled message. One that the Delegate
+// has just forwarded is recent, and so is not sent twice.
+func (s *outboxSender) relay(msg []byte) {
+	if s != nil && s.load.needsRelay() {
 		_ = s.add(outbox.Message{Body: msg}) // add counts it
 	}
+}
+
+func (l *stateLoad) needsRelay() bool {
+	return l.running.Load() > 0 || l.hasIgnored.Load() && time.Since(l.endedAt.Time()) <= relayTime
 }

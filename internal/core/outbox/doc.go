@@ -91,14 +91,14 @@
 //     that takes everything for new sends its messages in circles
 //     (outboxtest.TestEchoIsNotForwarded).
 //
-//   - First state (outbox_load.go in the root package): nothing that MergeRemoteState
-//     forwards before the node is ready. Without it, a new member's first writes
+//   - First state (outbox_load.go in the root package): nothing while MergeRemoteState
+//     runs before the node is ready. Without it, a new member's first writes
 //     wait behind the state that it has loaded
 //     (outboxtest.TestLoadedStateIsNotForwarded).
 //
-//   - Relay (outbox_load.go): just after that, the node forwards all bundles itself.
+//   - Relay (outbox_load.go): then and just after, the node forwards all bundles itself.
 //     Without it, a write that new members have loaded stops at them
-//     (outboxtest.TestLoadedWriteStillSpreads).
+//     (outboxtest.TestLoadedWriteStillSpreads, outboxtest.TestMessageIsForwardedDuringLoad).
 //
 // To leave (leave.go):
 //

@@ -1,6 +1,7 @@
 package outboxtest
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -166,6 +167,26 @@ func TestLoadedStateIsNotForwarded(t *testing.T) {
 	})
 }
 
+// MergeRemoteState may hand the entries to other goroutines.
+func TestLoadIsNotForwardedByOtherGoroutine(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(1)
+		c.stores[0].load(1, small)
+		c.setup = func(_ int, _ *memberlist.Config, s *store) {
+			s.afterMerge = func() {
+				var worker sync.WaitGroup
+				worker.Go(func() { s.outbox.Forward("loaded", encode("loaded", large)) })
+				worker.Wait()
+			}
+		}
+		newcomer := c.create(1)
+		c.Join(newcomer.node, "m00")
+		if merges, waiting := newcomer.merges.Load(), newcomer.node.Stats().Queued["outbox"]; merges == 0 || waiting > 0 {
+			t.Errorf("the new member has merged %d states, and forwards %d entries", merges, waiting)
+		}
+	})
+}
+
 // The members m00 and m01 cannot open streams to each other, so a message of one
 // reaches the other only through the new member.
 func TestMessageIsForwardedDuringLoad(t *testing.T) {
@@ -178,7 +199,7 @@ func TestMessageIsForwardedDuringLoad(t *testing.T) {
 		c.setup = func(_ int, _ *memberlist.Config, s *store) { s.afterMerge = func() { <-loaded } }
 		newcomer := c.create(2)
 		go newcomer.node.Join([]string{c.Addr("m00")})
-		time.Sleep(time.Second)
+		time.Sleep(5 * time.Second) // the relay lasts as long as the load
 		if newcomer.merges.Load() == 0 || newcomer.node.CheckReady() == nil {
 			t.Fatal("the new member is not loading the state")
 		}
