@@ -54,23 +54,31 @@ func (m *Memberlist) checkSending(backlog *diagnose.Backlog) {
 			"Write less, shorten the messages, or raise Config.BroadcastRate on all members.", load.Broadcasts)
 	m.reportIf(load.Oversized > 0, diagnose.BroadcastTooLarge,
 		"A broadcast of %d bytes exceeds the limit of %d, so it stays queued and is never sent. "+
-			"Shorten it, use SendReliable, or raise Config.LargeBroadcastSize.", load.Oversized, load.Limit)
+			"Shorten it, use an Outbox or SendReliable, or raise Config.LargeBroadcastSize.", load.Oversized, load.Limit)
 }
 
 // checkOutbox reports a problem for a minute if the Outbox has dropped messages
-// since the previous check. Its backlog does not last, because messages expire.
+// since the previous check, or if rewritten keys do not reach a member. Any other
+// backlog ends by itself, because messages expire.
 func (m *Memberlist) checkOutbox(previous int64) (dropped int64) {
-	s, receiver := m.outbox.status(), "a member"
-	if s.dropped == previous {
-		return previous
+	s := m.outbox.status()
+	if s.dropped > previous {
+		m.reportOutbox(s.slowest, s.waiting, fmt.Sprintf("%d have expired or found no room since the start", s.dropped))
+	} else if member := m.outbox.starved(); member != "" {
+		m.reportOutbox(member, s.waiting, "keys are rewritten before it gets them, so its values are out of date")
 	}
-	if s.slowest != "" {
-		receiver = "member " + logging.Name(s.slowest)
+	return s.dropped
+}
+
+// reportOutbox reports the Outbox's backlog. member is "" if it is not known.
+func (m *Memberlist) reportOutbox(member string, waiting int, effect string) {
+	receiver := "a member"
+	if member != "" {
+		receiver = "member " + logging.Name(member)
 	}
 	m.board.SetFor(time.Minute, diagnose.SendBacklog, outboxQueue, fmt.Sprintf(
-		"The Outbox waits for %s: %d messages wait, and %d have expired or found no room since the start. "+
-			"Check that member's NotifyMsg, its link and its TCP port, or write less.", receiver, s.waiting, s.dropped))
-	return s.dropped
+		"The Outbox waits for %s: %d messages wait, and %s. "+
+			"Check that member's NotifyMsg, its link and its TCP port, or write less.", receiver, waiting, effect))
 }
 
 // checkReceiving reports a backlog of messages for the application.

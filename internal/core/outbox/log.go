@@ -27,10 +27,14 @@ type entry struct {
 	Message
 	seq        Seq
 	addedAt    time.Time
-	isLazy     bool // gossip has carried it from the start, so its bundle could wait
-	isGossiped bool // then or later
+	keyWaited  time.Duration // before addedAt, in the messages that this one has replaced
+	isLazy     bool          // gossip has carried it from the start, so its bundle could wait
+	isGossiped bool          // then or later
 	isGap      bool
 }
+
+// keyAge returns for how long a message with the key of e has been waiting.
+func (e *entry) keyAge(now time.Time) time.Duration { return e.keyWaited + now.Sub(e.addedAt) }
 
 // A log has the waiting messages. They are added at the end, and removed from the
 // front or by their key. The zero value is empty.
@@ -83,11 +87,13 @@ func (l *log) add(now time.Time, msg Message, limit int) *entry {
 	if size > limit {
 		return nil
 	}
+	var keyWaited time.Duration
 	if replaced != nil {
+		keyWaited = replaced.keyAge(now)
 		l.remove(replaced)
 	}
 	l.latest++
-	l.entries = append(l.entries, entry{Message: msg, seq: l.latest, addedAt: now})
+	l.entries = append(l.entries, entry{Message: msg, seq: l.latest, addedAt: now, keyWaited: keyWaited})
 	l.count(&msg, +1)
 	if msg.Key != "" {
 		if l.byKey == nil {

@@ -37,6 +37,7 @@ type receiver struct {
 	isLate      bool      // as of the latest Tick; see Machine.markLate
 	isBusy      bool      // a bundle is on its way; there is at most one
 	pausedUntil time.Time // it gets no bundle before
+	behindSince time.Time // when it got its first bundle since it last caught up; zero before that
 }
 
 // chooseReceivers returns the receivers on a ring. Those in former keep their

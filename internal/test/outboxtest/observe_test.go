@@ -2,6 +2,7 @@ package outboxtest
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http/httptest"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/memberlisttest"
 	"github.com/memberlist/memberlist/status"
 )
 
@@ -59,6 +61,68 @@ func TestOperatorsSeeBlockedReceiver(t *testing.T) {
 		if buffered, problem := writer.outbox.Buffered(), backlogOf(writer); buffered != 0 || problem != "" {
 			t.Errorf("afterwards, %d bytes are buffered, and the problem is %q", buffered, problem)
 		}
+	})
+}
+
+// rewrite puts the same keys again and again, for 45 seconds.
+func (c *cluster) rewrite(s *store, keys, size int, interval time.Duration) {
+	c.t.Helper()
+	for range 45 * time.Second / interval {
+		for key := range keys {
+			if err := s.put(fmt.Sprint("key", key), size); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+		time.Sleep(interval)
+	}
+}
+
+// The messages replace each other before they can expire.
+func TestStarvedKeysAreReported(t *testing.T) {
+	for name, fault := range map[string]func(*cluster){
+		"slow link":         func(c *cluster) { c.SetLine("m01", memberlisttest.Line{Down: memberlisttest.Mbit}) },
+		"blocked NotifyMsg": func(c *cluster) { c.t.Cleanup(c.stores[1].block()) },
+		"refused streams":   func(c *cluster) { c.Link("m00", "m01").Set(memberlisttest.Conditions{Refuse: 1}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(2)
+				fault(c)
+				c.rewrite(c.stores[0], 100, 3000, time.Second)
+				if problem := backlogOf(c.stores[0]); !strings.Contains(problem, "member m01") || !strings.Contains(problem, "rewritten") {
+					t.Errorf("the problem is %q", problem)
+				}
+			})
+		})
+	}
+}
+
+// A message with the key always waits, but each bundle has the latest one.
+func TestHotKeyIsNoBacklog(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		c.SetAll(memberlisttest.Conditions{Latency: 40 * time.Millisecond})
+		c.rewrite(c.stores[0], 1, 2000, 20*time.Millisecond)
+		if calls, problem := c.stores[1].calls.Load(), backlogOf(c.stores[0]); calls < 400 || problem != "" {
+			t.Errorf("the other member has got %d versions, and the problem is %q", calls, problem)
+		}
+	})
+}
+
+// All bundles are full, but no message waits for long.
+func TestPacedImportIsNoBacklog(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		c.SetLine("m01", memberlisttest.Line{Down: memberlisttest.Mbit})
+		writer, writes := c.stores[0], []write(nil)
+		for range 45 {
+			writes = append(writes, c.put(writer, 40-writer.outbox.Buffered()/large, large)...)
+			time.Sleep(time.Second)
+		}
+		if buffered, problem := writer.outbox.Buffered(), backlogOf(writer); buffered == 0 || problem != "" {
+			t.Errorf("%d bytes are buffered, and the problem is %q", buffered, problem)
+		}
+		c.wantWithin(10*time.Second, writes, c.stores)
 	})
 }
 
