@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/outbox"
+	"github.com/memberlist/memberlist/internal/core/swim"
 )
 
 // An outboxFlush follows the messages that waited when Leave began. The zero value
@@ -71,20 +72,31 @@ func (f outboxFlush) await(ctx context.Context, holds func(last outbox.Seq) bool
 }
 
 // isAtRisk reports whether a message would be lost with this node: no member has
-// acknowledged it, and no push/pull has brought the state to one since.
+// acknowledged it, and no push/pull has brought it to one since.
 func (f outboxFlush) isAtRisk() bool {
 	s := f.sender
-	if s == nil {
+	if s == nil || !s.node.leavesOthersBehind() {
 		return false
 	}
 	s.mu.Lock()
-	unsavedAt := s.machine.UnsavedAt(f.last)
+	unsavedAt, needsState := s.machine.UnsavedAt(f.last), s.machine.NeedsState(f.last)
 	s.mu.Unlock()
-	return s.node.syncer.IsUnsaved(unsavedAt) && s.node.leavesOthersBehind()
+	if s.node.syncer.IsUnsaved(unsavedAt) {
+		return true
+	}
+	// The push/pulls of a Stateless node carry none of its messages.
+	return s.node.conf.Stateless && (needsState || !unsavedAt.IsZero() && s.node.hasGossipedInOutage())
 }
 
-// lastUnacked takes the time of the node's latest broadcast, and returns that of the
-// latest one for which no acknowledgement exists, because it is the Delegate's own.
+// hasGossipedInOutage reports whether an outage may ever have taken a broadcast.
+func (m *Memberlist) hasGossipedInOutage() (has bool) {
+	m.engine.View(func(c *swim.Machine) { has = !c.BroadcastAtRisk().IsZero() })
+	return has
+}
+
+// lastUnacked returns the time of the latest broadcast that nobody acknowledges. The
+// Outbox's gossip does not count, because bundles carry the same messages. lastAt is
+// the time of the node's latest broadcast of any kind.
 func (f outboxFlush) lastUnacked(lastAt time.Time) time.Time {
 	if f.sender == nil {
 		return lastAt

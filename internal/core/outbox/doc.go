@@ -41,7 +41,9 @@
 //   - Retry: a message waits until all receivers have acknowledged it, and no
 //     longer. Without it, a write whose bundle fails waits for a push/pull
 //     (outboxtest.TestRefusedBundleIsRetried), or a later receiver gets entries
-//     that have expired (outboxtest.TestAcknowledgedMessageIsNotSentAgain).
+//     that have expired (outboxtest.TestAcknowledgedMessageIsNotSentAgain). A
+//     Stateless node that is cut off from the state also needs a forwarder's
+//     acknowledgement (outboxtest.TestGatewayWriteOutlastsOutage).
 //
 //   - Settling: just after the node has found its first member, acknowledged
 //     messages wait, too. Without it, members that start together miss some of each
@@ -108,7 +110,7 @@
 //
 //   - Handover: if no forwarder has acknowledged a message, even an expired one,
 //     Leave hands the state over or warns. Without it, a write is lost silently
-//     (outboxtest.TestLeaveSavesOrWarns).
+//     (outboxtest.TestLeaveSavesOrWarns, outboxtest.TestGatewayWarnsOfLostWrite).
 //
 //   - Last pause: Leave waits until the other members have forwarded this node's
 //     writes. Without it, entries that they delete in NotifyLeave return

@@ -2,7 +2,7 @@ package outbox
 
 // This file knows which messages would be lost with this node. A message is saved
 // once a forwarder has acknowledged it: that member then has the same duty. If all
-// members have acknowledged it, it needs no forwarder.
+// members have acknowledged it, it needs no forwarder, unless Machine.IsCutOff.
 
 import "time"
 
@@ -10,6 +10,7 @@ import "time"
 type safety struct {
 	saved   Seq       // a forwarder has acknowledged all waiting messages up to this one
 	lostAt  time.Time // when the latest message was added that has been given up unsaved
+	isLost  bool      // one of those has expired, or gossip could not carry it either
 	lastPut Seq       // the latest message from Put
 
 	putAckedAt time.Time // when the receivers last acknowledged a message from Put
@@ -38,15 +39,23 @@ func (s *safety) acked(now time.Time, e *entry, mayLack bool) {
 		s.putAckedAt = now
 	}
 	if mayLack {
-		s.abandoned(e)
+		s.abandoned(e, e.isGossiped)
 	}
 }
 
 // abandoned records that a message is removed although a receiver may lack it.
-func (s *safety) abandoned(e *entry) {
-	if e.seq > s.saved && e.addedAt.After(s.lostAt) {
-		s.lostAt = e.addedAt
+// mayArrive is true if gossip takes the place of its bundle.
+func (s *safety) abandoned(e *entry, mayArrive bool) {
+	if e.seq > s.saved {
+		s.lostAt, s.isLost = later(s.lostAt, e.addedAt), s.isLost || !mayArrive
 	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 // Flush makes all messages due at once, and returns the latest one.
@@ -68,11 +77,18 @@ func (m *Machine) IsSaved(last Seq) bool { return m.safety.saved >= last || m.Is
 // UnsavedAt returns when the latest message was added that may be lost with this
 // node, or the zero time. Of those after last, only the messages from Put count:
 // a leaving node has told the senders of the others not to rely on it.
-func (m *Machine) UnsavedAt(last Seq) time.Time {
-	at, last := m.safety.lostAt, max(last, m.safety.lastPut)
+func (m *Machine) UnsavedAt(last Seq) time.Time { return later(m.safety.lostAt, m.waitingAt(last)) }
+
+// NeedsState reports whether only this node's state can still bring a message to the
+// members: it is unsaved, and was not left to gossip. last is that of UnsavedAt.
+func (m *Machine) NeedsState(last Seq) bool { return m.safety.isLost || !m.waitingAt(last).IsZero() }
+
+// waitingAt is UnsavedAt for the messages that still wait.
+func (m *Machine) waitingAt(last Seq) (at time.Time) {
+	last = max(last, m.safety.lastPut)
 	for _, e := range m.log.after(m.safety.saved) {
-		if e.seq <= last && e.addedAt.After(at) {
-			at = e.addedAt
+		if e.seq <= last {
+			at = later(at, e.addedAt)
 		}
 	}
 	return at

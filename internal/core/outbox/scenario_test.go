@@ -66,6 +66,8 @@ func (s *scenario) changeNode(verb string, args []string) bool {
 		s.m.MembersChanged(s.now, len(s.ring.Seats)+1)
 	case "queued": // NUMBER: of messages in the gossip queue
 		s.queued = s.number(args[0])
+	case "cut-off":
+		s.m.IsCutOff = true
 	case "flush":
 		s.flushed = s.m.Flush()
 	default:
@@ -135,6 +137,8 @@ func (s *scenario) show(verb string) bool {
 	case "safety":
 		s.print("saved: %t, acked: %t, unsaved write: %s, Put acked: %s",
 			s.m.IsSaved(s.flushed), s.m.IsAcked(s.flushed), s.time(s.m.UnsavedAt(s.flushed)), s.time(s.m.PutAckedAt()))
+	case "needs-state":
+		s.print("needs the state: %t", s.m.NeedsState(s.flushed))
 	default:
 		return false
 	}

@@ -1,0 +1,109 @@
+package outboxtest
+
+import (
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+)
+
+// What the members that keep the state use.
+const withOutbox, withQueue, withOlderRelease = "Outbox", "queue", "older release"
+
+// growWithGateways starts five members, which do periodic push/pulls. The gateways m00
+// and m01 keep no state, and m00 is the seed.
+func (c *cluster) growWithGateways(keepers string) {
+	c.t.Helper()
+	c.setup = func(i int, conf *memberlist.Config, s *store) {
+		conf.PushPullInterval = 30 * time.Second
+		conf.Stateless, s.isGateway, s.usesQueue = i < 2, i < 2, i >= 2 && keepers != withOutbox
+		if i >= 2 && keepers == withOlderRelease {
+			c.isOlder.Store(s.name, true)
+		}
+	}
+	c.grow(5)
+}
+
+// writeInOutage lets m00 write once per second while some gateways are cut off.
+func (c *cluster) writeInOutage(gateways []string, length time.Duration) (writes []write) {
+	c.Partition(gateways)
+	for range length / time.Second {
+		writes = append(writes, c.put(c.stores[0], 1, small)...)
+		time.Sleep(time.Second)
+	}
+	c.Heal()
+	return writes
+}
+
+// The other gateway acknowledges each write, while all others are dead.
+func TestGatewayWriteOutlastsOutage(t *testing.T) {
+	for _, keepers := range []string{withOutbox, withQueue} {
+		t.Run(keepers, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.growWithGateways(keepers)
+				writes := c.writeInOutage([]string{"m00", "m01"}, 14*time.Second)
+				c.wantWithin(afterDeath, asOfNow(writes), c.stores[2:])
+				time.Sleep(2 * time.Minute)
+				if c.leave(c.stores[0]); c.stores[0].hasWarned() {
+					t.Errorf("the writer logs:\n%s", c.stores[0].log.String())
+				}
+			})
+		})
+	}
+}
+
+// Several push/pulls follow each loss.
+func TestGatewayWarnsOfLostWrite(t *testing.T) {
+	for name, test := range map[string]struct {
+		keepers string
+		write   func(*cluster) []write
+	}{
+		"expired":                 {withOutbox, func(c *cluster) []write { return c.writeInOutage([]string{"m00"}, time.Minute) }},
+		"expired beside gateways": {withOutbox, func(c *cluster) []write { return c.writeInOutage([]string{"m00", "m01"}, time.Minute)[30:] }},
+		"too large for gossip":    {withOlderRelease, func(c *cluster) []write { return c.put(c.stores[0], 1, large) }},
+		"gossiped in an outage": {withOlderRelease, func(c *cluster) []write {
+			c.wantWithin(aboutASecond, c.put(c.stores[0], 1, small), c.stores[2:])
+			return c.writeInOutage([]string{"m00"}, 4*time.Second)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.growWithGateways(test.keepers)
+				key := test.write(c)[0].key
+				time.Sleep(2 * time.Minute)
+				c.leave(c.stores[0])
+				if _, has := c.stores[2].get(key); has || !c.stores[0].hasWarned() {
+					t.Errorf("the write has arrived: %t; the writer logs:\n%s", has, c.stores[0].log.String())
+				}
+			})
+		})
+	}
+}
+
+// A member has failed, but the gateway still reaches all others.
+func TestGatewayBesideFailedMemberIsQuiet(t *testing.T) {
+	for name, grow := range map[string]func(*cluster){
+		withOutbox:       func(c *cluster) { c.growWithGateways(withOutbox) },
+		withQueue:        func(c *cluster) { c.growWithGateways(withQueue) },
+		withOlderRelease: func(c *cluster) { c.growWithGateways(withOlderRelease) },
+		"only gateways": func(c *cluster) {
+			c.setup = func(_ int, conf *memberlist.Config, _ *store) { conf.Stateless = true }
+			c.grow(5)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				grow(c)
+				c.Partition([]string{"m04"})
+				time.Sleep(15 * time.Second) // until it is dead
+				writer := c.stores[0]
+				c.wantWithin(aboutASecond, c.put(writer, 1, small), c.stores[2:4])
+				time.Sleep(time.Minute)
+				problem := backlogOf(writer)
+				if c.leave(writer); problem != "" || writer.hasWarned() {
+					t.Errorf("the problem is %q, and the writer logs:\n%s", problem, writer.log.String())
+				}
+			})
+		})
+	}
+}
