@@ -66,14 +66,15 @@ func describeModel(msgs []Message) (text string) {
 	return fmt.Sprint(text, len(msgs), size, ownBytes)
 }
 
-// Members come, go and fail at random. Whenever the machine says that nothing is at
-// risk, a forwarder has the latest version of each key.
+// Members come, go and fail at random. The machine reports the latest write that no
+// forwarder has. It may report a later one only if that can have expired.
 func TestUnsavedWritesAreKnown(t *testing.T) {
 	longtest.ForEachSeed(t, longtest.Runs(50, 5000), func(t *testing.T, seed uint64) {
 		r, m, now := rand.New(rand.NewPCG(seed, 0)), New(time.Second, 1000), time.Unix(1e9, 0)
 		var ring swim.Ring
 		var inFlight []Bundle
-		latest, saved := map[string]string{}, map[string]bool{}
+		latest, saved, putAt := map[string]string{}, map[string]bool{}, map[string]time.Time{}
+		var mayBeLostAt time.Time
 		for step := range 300 {
 			switch action := r.IntN(10); {
 			case action == 0:
@@ -82,6 +83,7 @@ func TestUnsavedWritesAreKnown(t *testing.T) {
 			case action < 4:
 				key := strconv.Itoa(r.IntN(5))
 				latest[key] = fmt.Sprint(key, "=", step)
+				putAt[latest[key]] = now
 				body := append([]byte(latest[key]), make([]byte, []int{10, 2000, 40_000}[r.IntN(3)])...)
 				if _, err := m.Add(now, Message{Key: key, Body: body, IsOwn: true}, r.IntN(2*maxGossiped)); err != nil {
 					t.Fatal(err)
@@ -101,10 +103,17 @@ func TestUnsavedWritesAreKnown(t *testing.T) {
 				inFlight = slices.Delete(inFlight, i, i+1)
 			}
 			inFlight = append(inFlight, tickIfDue(t, m, now, ring)...)
+			var want time.Time
 			for _, text := range latest {
-				if !saved[text] && m.UnsavedAt(0).IsZero() {
-					t.Fatalf("step %d: nobody has %s, but nothing is at risk", step, text)
+				if !saved[text] {
+					want = later(want, putAt[text])
 				}
+				if !saved[text] && now.Sub(putAt[text]) >= minTTL-expirySlack {
+					mayBeLostAt = later(mayBeLostAt, putAt[text])
+				}
+			}
+			if got := m.UnsavedAt(0); got.Before(want) || got.After(later(want, mayBeLostAt)) {
+				t.Fatalf("step %d: the latest unsaved write is from %v, want %v", step, got, want)
 			}
 		}
 	})

@@ -153,13 +153,19 @@ func (onLeave) NotifyUpdate(*memberlist.Node)    {}
 func (f onLeave) NotifyLeave(n *memberlist.Node) { f(n) }
 
 func TestWritesArriveBeforeLeave(t *testing.T) {
+	const count = 20
 	for _, size := range []int{small, large} {
 		play(t, func(c *cluster) {
 			c.setup = func(_ int, conf *memberlist.Config, s *store) {
-				conf.Events = onLeave(func(n *memberlist.Node) { s.deleteOf(n.Name) })
+				conf.Events = onLeave(func(n *memberlist.Node) {
+					if s.len() != count {
+						c.t.Errorf("%s has %d of %d entries of %d bytes in NotifyLeave", s.name, s.len(), count, size)
+					}
+					s.deleteOf(n.Name)
+				})
 			}
 			c.grow(10)
-			c.put(c.stores[0], 20, size)
+			c.put(c.stores[0], count, size)
 			c.leave(c.stores[0])
 			time.Sleep(5 * time.Second)
 			for _, s := range c.stores[1:] {

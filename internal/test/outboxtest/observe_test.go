@@ -131,11 +131,16 @@ func TestLostHostIsNoBacklog(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(5)
 		c.Partition([]string{"m01"})
+		writer, peak := c.stores[0], 0
 		for range 60 {
-			c.put(c.stores[0], 1, small)
-			if time.Sleep(time.Second); backlogOf(c.stores[0]) != "" {
-				t.Fatal(backlogOf(c.stores[0]))
+			c.put(writer, 1, small)
+			if time.Sleep(time.Second); backlogOf(writer) != "" {
+				t.Fatal(backlogOf(writer))
 			}
+			peak = max(peak, writer.outbox.Buffered())
+		}
+		if buffered := writer.outbox.Buffered(); peak < 3*small || buffered > 0 {
+			t.Errorf("up to %d bytes have waited for the lost member, and %d still do", peak, buffered)
 		}
 	})
 }
@@ -174,6 +179,9 @@ func TestBlockedReceiverKeepsItsSlots(t *testing.T) {
 		for range 30 {
 			c.put(c.stores[0], 1, large)
 			time.Sleep(10 * time.Second)
+		}
+		if calls := c.stores[1].calls.Load(); calls < 20 {
+			t.Errorf("only %d calls of NotifyMsg block", calls)
 		}
 		if streams.StreamSlots.Len() > slots+2 || streams.Open() > open+2 {
 			t.Errorf("%d slots are in use, and %d streams open", streams.StreamSlots.Len(), streams.Open())

@@ -152,6 +152,34 @@ func TestEchoIsNotForwarded(t *testing.T) {
 	})
 }
 
+// Programs repeat messages on purpose, as to renew an entry with a TTL. Only Forward
+// may ignore a recent message.
+func TestNotifyMsgGetsRepeatedMessage(t *testing.T) {
+	for name, test := range map[string]struct {
+		size   int
+		repeat func(from, to *store, msg []byte) error
+	}{
+		"Put":            {small, func(from, _ *store, msg []byte) error { return from.outbox.Put("", msg) }},
+		"large Put":      {large, func(from, _ *store, msg []byte) error { return from.outbox.Put("", msg) }},
+		"SendReliable":   {small, func(from, to *store, msg []byte) error { return from.node.SendReliable(to.node.LocalNode(), msg) }},
+		"SendBestEffort": {small, func(from, to *store, msg []byte) error { return from.node.SendBestEffort(to.node.LocalNode(), msg) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(2)
+				writer, reader := c.stores[0], c.stores[1]
+				writes := c.put(writer, 1, test.size)
+				c.wantWithin(aboutASecond, writes, c.stores)
+				reader.deleteOf(writer.name)
+				if err := test.repeat(writer, reader, encode(writes[0].key, test.size)); err != nil {
+					t.Fatal(err)
+				}
+				c.wantWithin(aboutASecond, asOfNow(writes), c.stores)
+			})
+		})
+	}
+}
+
 func TestLoadedStateIsNotForwarded(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(2)
