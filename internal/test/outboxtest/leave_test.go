@@ -135,13 +135,15 @@ func TestUnansweredLeaveWarnsOnlyOfOwnBroadcasts(t *testing.T) {
 		play(t, func(c *cluster) {
 			c.grow(3)
 			writer := c.stores[0]
-			if c.put(writer, 1, small); usesQueue {
+			writes := c.put(writer, 1, small)
+			if usesQueue {
 				writer.queue.QueueBroadcast(broadcast(encode("event", small)))
 			}
 			time.AfterFunc(5*time.Millisecond, func() { c.Partition([]string{writer.name}) })
 			if c.leave(writer); writer.hasWarned() != usesQueue {
 				t.Errorf("with a broadcast of its own: %t, it logs:\n%s", usesQueue, writer.log.String())
 			}
+			c.wantWithin(aboutASecond, writes, c.stores)
 		})
 	}
 }

@@ -129,7 +129,9 @@ func TestAcknowledgedMessageIsNotSentAgain(t *testing.T) {
 func TestLoneNodeSendsNoOldMessage(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(1)
-		c.put(c.stores[0], 1, small)
+		if c.put(c.stores[0], 1, small); c.stores[0].outbox.Buffered() != small {
+			t.Error("the message does not wait for a member")
+		}
 		time.Sleep(time.Minute)
 		c.stores[0].deleteOf("m00")
 		c.Join(c.create(1).node, "m00")
@@ -253,8 +255,9 @@ func TestOwnBroadcastsComeFirst(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(2)
 		writer := c.stores[0]
-		c.put(writer, 2000, 1000)
+		imported := c.put(writer, 2000, 1000)
 		writer.queue.QueueBroadcast(broadcast(encode("event", 1000)))
 		c.wantWithin(50*time.Millisecond, []write{{"event", time.Now()}}, c.stores[1:])
+		c.wantWithin(aboutASecond, imported, c.stores)
 	})
 }
