@@ -116,6 +116,12 @@
 //     cells are as in the table rate, but only the reference is tuned. A row takes
 //     about 8 minutes, and needs Linux.
 //   - outbox-outage: as the table outage.
+//
+// -release compares the costs of the Outbox with those of an earlier release, from
+// 0.12.0 on, and of the reference. Its argument is this command, built from that
+// release. The three take turns, and a row takes about five minutes.
+//
+//	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.12.0
 package main
 
 import (

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -74,7 +75,7 @@ func startProcess(s Setup, wrapper ...string) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := slices.Concat(wrapper, []string{self, workerArg})
+	args := slices.Concat(wrapper, []string{cmp.Or(s.program, self), workerArg})
 	p := &process{command: exec.Command(args[0], args[1:]...)}
 	p.command.Stderr = os.Stderr
 	stdin, err := p.command.StdinPipe()

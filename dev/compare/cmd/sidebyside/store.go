@@ -94,6 +94,7 @@ func runStore(args []string) {
 	loss := flags.String("loss", "0,5", "`percentages` of lost datagrams")
 	tables := flags.String("tables", "gossip,cpu", "`names` of the tables: gossip, cpu, outage, rate, latency, outbox or outbox-outage")
 	page := flags.String("update", "", "write the measured rows into the tables of this `page`")
+	release := flags.String("release", "", "instead of the tables, compare the Outbox with that of this `program`: sidebyside of an earlier release")
 	_ = flags.Parse(args) // exits after an error
 	if flags.NArg() > 0 {
 		log.Fatalf("unexpected argument %q", flags.Arg(0))
@@ -105,6 +106,9 @@ func runStore(args []string) {
 	runtime.GOMAXPROCS(1) // both save CPU time in virtual time, and do not affect the workers
 	debug.SetGCPercent(400)
 	asTest(func(t *testing.T) error {
+		if *release != "" {
+			return printBesideRelease(os.Stdout, *release, rows)
+		}
 		return printStoreTables(t, os.Stdout, strings.Split(*tables, ","), rows, *page)
 	})
 }

@@ -73,6 +73,8 @@ type Setup struct {
 	Tuning
 	Bind string // IP address; "" for loopback
 	lan  *lan   // if not nil, startProcesses adds a host for each process; not sent to the Worker
+
+	program string // the build of this command that runs the Worker; "" for this one
 }
 
 // Tuning has the settings that make a node faster. 0 means the default.
