@@ -6,12 +6,30 @@
 // each member forwards those that were new to it. That allows what a
 // TransmitLimitedQueue must never do: to send a message again.
 //
-// # Rules
+// # The ring
 //
-// Each rule says what users would lose without it, and names the test that shows
-// the loss.
+// The members form a ring, in the order of swim/successor.go. Each sends its
+// messages to two receivers, in acknowledged bundles over TCP. These are nine
+// members, with two of their nine shortcuts:
 //
-// To whom (receivers.go):
+//	    +----- shortcut -----+
+//	    |                    v
+//	+-> a ---> b ---> c ---> d ---> e ---+
+//	|                        |           |
+//	|                        | shortcut  |
+//	|                        v           |
+//	+--------- i <--- h <--- g <--- f <--+
+//
+// The sources of d are c and a, and its receivers are e and g. A message stops at
+// each member that has it already. A forwarder is a member that has an Outbox, keeps
+// the state, and is not leaving.
+//
+// The rules below follow from six ideas, one in each heading. Each rule says what
+// users would lose without it, and names the test that shows the loss.
+//
+// # Each member has two working sources
+//
+// Three rules choose the receivers (receivers.go):
 //
 //   - Ring: each message goes in an acknowledged bundle to the next member on the
 //     ring. Without it, a write that gossip has missed waits for a push/pull
@@ -24,19 +42,23 @@
 //   - Preferred member: it also goes to that of a NodeSelection. Without it, a
 //     large message never leaves its zone (outboxtest.TestMessagesCrossZones).
 //
-//   - Suspects do not count: a suspect gets the message, and so does the member
-//     behind it. Without it, two lost hosts can cut a member off until they are
-//     declared dead (outboxtest.TestSuspectsDoNotCount).
+// A receiver that may not pass the message on still gets it, but so does the member
+// behind it. If that holds for b, then a also sends to c. There are three cases:
 //
-//   - Only forwarders count: the same holds for a member that is Stateless, leaves
-//     or has no Outbox. Without it, the members behind such members get nothing
-//     (outboxtest.TestOnlyForwardersCount, outboxtest.TestLeavingMembersDoNotCount).
+//   - Suspect: the receiver is suspected. Without it, two lost hosts can cut a member
+//     off until they are declared dead (outboxtest.TestSuspectsDoNotCount).
 //
-//   - Late members do not count: nor does one that lacks a message for long, while
-//     another keeps up. Without it, one slow member holds up the next one, if that
-//     one's other source does not forward (outboxtest.TestLateMemberDoesNotCount).
+//   - No forwarder: it is Stateless, leaves, or has no Outbox. Without it, the
+//     members behind such members get nothing (outboxtest.TestOnlyForwardersCount,
+//     outboxtest.TestLeavingMembersDoNotCount).
 //
-// For how long (machine.go):
+//   - Late: it has lacked a message for lateAfter, while another receiver keeps up.
+//     Without it, a member waits whenever one of its sources is slow and the other
+//     is no forwarder (outboxtest.TestLateMemberDoesNotCount).
+//
+// # A message waits for its acknowledgements, within limits
+//
+// These rules are in machine.go. What the limits give up, a push/pull repairs.
 //
 //   - Retry: a message waits until all receivers have acknowledged it, and no
 //     longer. Without it, a write whose bundle fails waits for a push/pull
@@ -57,7 +79,9 @@
 //     Outbox. Without it, a blocked member makes its sources drop the messages for
 //     healthy ones (outboxtest.TestBlockedMemberFillsNoOutbox).
 //
-// When (machine.go):
+// # Gossip is quick, so bundles can be few
+//
+// Bundles guarantee the delivery, and gossip only shortens it (machine.go).
 //
 //   - Gossip: it also carries each message that fits into a packet. Without it, a
 //     small write waits behind an import (outboxtest.TestSmallWritesOvertakeImport).
@@ -78,6 +102,10 @@
 //     each message of a busy writer costs a round trip
 //     (outboxtest.TestBusyWriterSharesBundles).
 //
+// # Older members get packets instead
+//
+// They run hashicorp/memberlist or a release before 0.12.0 (machine.go).
+//
 //   - Older members: while a receiver cannot read bundles, gossip carries all that
 //     fits, with all transmissions. Without it, such members get bursts only by
 //     push/pull (outboxtest.TestOlderMembersGetBursts), and miss more single writes
@@ -87,7 +115,9 @@
 //     Without it, the second of two in a row depends on the halved gossip of other
 //     members (outboxtest.TestOlderMembersInARowGetEachWrite).
 //
-// What is forwarded:
+// # Only news is forwarded
+//
+// The Delegate decides what is new. Three rules correct it where it cannot know.
 //
 //   - Echo (recent.go): no message that equals a recent one. Without it, a program
 //     that takes everything for new sends its messages in circles
@@ -100,9 +130,13 @@
 //
 //   - Relay (outbox_load.go): then and just after, the node forwards all bundles itself.
 //     Without it, a write that new members have loaded stops at them
-//     (outboxtest.TestLoadedWriteStillSpreads, outboxtest.TestMessageIsForwardedDuringLoad).
+//     (outboxtest.TestLoadedWriteStillSpreads,
+//     outboxtest.TestMessageIsForwardedDuringLoad).
 //
-// To leave (leave.go):
+// # Leave passes the duty on
+//
+// A forwarder that acknowledges a message takes over the duty to deliver it
+// (leave.go).
 //
 //   - Flush: Leave sends all messages at once, and waits for their
 //     acknowledgements. Without it, each Leave after a large write hands the whole
