@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 const (
@@ -54,6 +55,10 @@ type Target struct {
 func SplitList(texts []string) []string {
 	addrs := make([]string, 0, len(texts))
 	for _, text := range texts {
+		if hasBinaryName(text) {
+			addrs = append(addrs, trim(text))
+			continue
+		}
 		parts := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == '\r' || r == '\n' })
 		if len(parts) > 1 && isOneName(text, parts) {
 			parts = []string{text}
@@ -65,6 +70,22 @@ func SplitList(texts []string) []string {
 		}
 	}
 	return addrs
+}
+
+// hasBinaryName reports whether text begins with a node name that is not text, such
+// as the bytes of an ID. Its spaces and separators belong to the name.
+func hasBinaryName(text string) bool {
+	name := text[:max(0, strings.LastIndexByte(text, '/'))]
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\r\n", r) }
+	return !utf8.ValidString(name) || strings.ContainsFunc(name, isBinary)
+}
+
+// trim removes the spaces around an address, except those of a binary name.
+func trim(text string) string {
+	if hasBinaryName(text) {
+		return strings.TrimRightFunc(text, unicode.IsSpace)
+	}
+	return strings.TrimSpace(text)
 }
 
 // isOneName reports whether the separators between the parts of text belong to
@@ -109,7 +130,7 @@ func ParseTarget(text string, port uint16) (Target, error) {
 
 // parseTarget is ParseTarget. It returns why the text is invalid, or "".
 func parseTarget(text string, port uint16) (t Target, reason string) {
-	hostPort := strings.TrimSpace(text)
+	hostPort := trim(text)
 	if i := strings.LastIndexByte(hostPort, '/'); i >= 0 {
 		t.Name, hostPort = hostPort[:i], hostPort[i+1:]
 		if reason := checkSlash(t.Name, hostPort); reason != "" {

@@ -186,3 +186,13 @@ func FuzzParseTarget(f *testing.F) {
 		}
 	})
 }
+
+// Programs use the bytes of an ID as a name, and pass it to Join before the address.
+func TestBinaryNameStaysWhole(t *testing.T) {
+	for _, name := range []string{" \x8cA", "\x8c\nA", "\x00\x01\n", "a.b,\x01"} {
+		list := SplitList([]string{name + "/10.0.0.7:80\n"})
+		if got, err := ParseTarget(list[0], 1); len(list) != 1 || err != nil || got != (Target{name, "10.0.0.7", 80}) {
+			t.Errorf("%q: the list is %q, and its first target %q, %v", name, list, got, err)
+		}
+	}
+}
