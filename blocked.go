@@ -54,11 +54,10 @@ func (m *Memberlist) checkDelegates(now time.Time) {
 		"A goroutine dump shows what it waits for: release that, or move the work to another goroutine.", strings.Join(stuck, ", "))
 }
 
-// watchedDelegate is a Delegate whose calls are watched, together with its Outbox.
+// watchedDelegate is a Delegate whose calls are watched.
 type watchedDelegate struct {
 	app Delegate
 	*watchdogs
-	outbox *outboxSender // may be nil
 }
 
 // NodeMeta implements Delegate.
@@ -78,7 +77,7 @@ func (d watchedDelegate) NotifyMsg(msg []byte) {
 // GetBroadcasts implements Delegate.
 func (d watchedDelegate) GetBroadcasts(overhead, limit int) [][]byte {
 	defer d.getBroadcasts.Begin().End()
-	return d.outbox.appendBroadcasts(d.app.GetBroadcasts(overhead, limit), overhead, limit)
+	return d.app.GetBroadcasts(overhead, limit)
 }
 
 // LocalState implements Delegate.
@@ -90,6 +89,5 @@ func (d watchedDelegate) LocalState(join bool) []byte {
 // MergeRemoteState implements Delegate.
 func (d watchedDelegate) MergeRemoteState(state []byte, join bool) {
 	defer d.mergeRemoteState.Begin().End()
-	defer d.outbox.beginMerge()()
 	d.app.MergeRemoteState(state, join)
 }

@@ -206,7 +206,7 @@ func (m *Memberlist) nodeMeta() (meta []byte, err error) {
 	if set := m.meta.fixed.Load(); set != nil {
 		return *set, nil
 	}
-	if d := m.delegates.Load().app; d != nil {
+	if d := m.app(); d != nil {
 		if !m.calls.Do(func() { meta = bytes.Clone(d.NodeMeta(MetaMaxSize)) }) {
 			return nil, ErrShutdown
 		}

@@ -101,7 +101,7 @@ var allowedImports = map[string][]string{
 	"core/stream":      {"util/address", "core/diagnose", "core/engine", "util/errno", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/statesync":   {"util/address", "core/diagnose", "core/engine", "util/logging", "core/readiness", "core/stream", "core/swim", "util/task", "util/telemetry", "core/wire"},
 	"core/extension":   {"core/diagnose", "core/gossip", "core/join", "core/swim", "util/telemetry", "core/wire"},
-	"core/inspect":     {"core/bulk", "core/engine", "core/join", "core/statesync", "core/stream", "util/telemetry"},
+	"core/inspect":     {"core/bulk", "core/engine", "core/join", "core/packet", "core/statesync", "core/stream", "core/tap", "util/telemetry"},
 	"core/diagnose":    {"util/address", "util/logging", "core/swim", "util/telemetry", "util/text", "core/wire"},
 	"core/swim":        {"util/address", "core/gossip", "util/hashing", "core/vivaldi", "core/wire", "core/zone"},
 	"core/sockets":     {"util/address", "util/errno", "util/logging", "util/telemetry"},

@@ -1,6 +1,6 @@
-// Package inspect gives the tests of internal packages the parts of a running
-// node, without a name in the API. Some of their promises cannot be seen from
-// outside, such as that a stream releases its memory.
+// Package inspect gives tests and package memberlisttest the parts of a running
+// node, without a name in the API. Some promises cannot be seen from outside,
+// such as that a stream releases its memory.
 package inspect
 
 import (
@@ -9,8 +9,10 @@ import (
 	"github.com/memberlist/memberlist/internal/core/bulk"
 	"github.com/memberlist/memberlist/internal/core/engine"
 	"github.com/memberlist/memberlist/internal/core/join"
+	"github.com/memberlist/memberlist/internal/core/packet"
 	"github.com/memberlist/memberlist/internal/core/statesync"
 	"github.com/memberlist/memberlist/internal/core/stream"
+	"github.com/memberlist/memberlist/internal/core/tap"
 	"github.com/memberlist/memberlist/internal/util/telemetry"
 )
 
@@ -18,10 +20,12 @@ import (
 type Parts[C any] struct {
 	Config   *C // with defaults
 	Engine   *engine.Engine
+	Packets  *packet.Endpoint
 	Streams  *stream.Server
 	Syncer   *statesync.Syncer
 	Bulk     *bulk.Broadcaster // nil if large broadcasts are disabled
 	Resolver *join.Resolver
+	Tap      *tap.Tap
 	Metrics  *telemetry.Recorder
 	Log      *slog.Logger
 }
