@@ -26,6 +26,8 @@
 // Create the network inside the bubble, and shut down every node before the
 // bubble ends.
 //
+// TestDelegate finds the likely mistakes in a memberlist.Delegate, in one call.
+//
 // TestTransport and TestCluster test implementations of memberlist.Transport.
 // TestTransport calls their methods directly. TestCluster runs real nodes on
 // them.

@@ -1,7 +1,11 @@
 package memberlisttest_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -14,57 +18,71 @@ import (
 )
 
 // notes is the code under test: a memberlist.Delegate that replicates a set of
-// words. New words are sent as broadcasts. A member that misses a broadcast
-// receives the word in the next push/pull.
+// words.
 type notes struct {
-	mu    sync.Mutex
-	words map[string]bool
-	queue memberlist.TransmitLimitedQueue
+	mu     sync.Mutex
+	words  map[string]bool
+	outbox memberlist.Outbox
 }
 
-func newNotes() *notes {
-	return &notes{words: make(map[string]bool)}
+// startNotes starts one process of the program.
+func startNotes(t *testing.T, conf *memberlist.Config) (*notes, *memberlist.Memberlist) {
+	n := &notes{words: make(map[string]bool)}
+	conf.Delegate, conf.Outbox = n, &n.outbox
+	list, err := memberlist.Create(conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { list.Shutdown() })
+	return n, list
 }
 
-// Write adds a word and broadcasts it.
-func (n *notes) Write(word string) {
+// Write adds a word and sends it.
+func (n *notes) Write(word string) error {
 	n.add(word)
-	n.queue.QueueBroadcast(note(word))
+	return n.outbox.Put(word, []byte(word))
 }
 
-func (n *notes) add(words ...string) {
+// add reports whether the word is new.
+func (n *notes) add(word string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, w := range words {
-		n.words[w] = true
-	}
+	isNew := !n.words[word]
+	n.words[word] = true
+	return isNew
 }
 
 // String returns all words, sorted and separated by spaces.
 func (n *notes) String() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var all []string
-	for w := range n.words {
-		all = append(all, w)
+	return strings.Join(slices.Sorted(maps.Keys(n.words)), " ")
+}
+
+func (n *notes) NotifyMsg(word []byte) {
+	if n.add(string(word)) {
+		n.outbox.Forward(string(word), word)
 	}
-	slices.Sort(all)
-	return strings.Join(all, " ")
 }
 
-func (n *notes) NodeMeta(int) []byte  { return nil }
-func (n *notes) NotifyMsg(msg []byte) { n.add(string(msg)) }
-func (n *notes) GetBroadcasts(overhead, limit int) [][]byte {
-	return n.queue.GetBroadcasts(overhead, limit)
+func (n *notes) MergeRemoteState(state []byte, _ bool) {
+	for word := range bytes.FieldsSeq(state) {
+		n.NotifyMsg(word)
+	}
 }
-func (n *notes) LocalState(bool) []byte                { return []byte(n.String()) }
-func (n *notes) MergeRemoteState(state []byte, _ bool) { n.add(strings.Fields(string(state))...) }
 
-type note string
+func (n *notes) LocalState(bool) []byte          { return []byte(n.String()) }
+func (n *notes) NodeMeta(int) []byte             { return nil }
+func (n *notes) GetBroadcasts(int, int) [][]byte { return nil }
 
-func (n note) Message() []byte                         { return []byte(n) }
-func (n note) Invalidates(b memberlist.Broadcast) bool { return false }
-func (n note) Finished()                               {}
+// testNotes looks for the likely mistakes in the delegate.
+func testNotes(t *testing.T) {
+	memberlisttest.TestDelegate(t, func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
+		n, list := startNotes(t, conf)
+		write := func(r *rand.Rand) error { return n.Write(fmt.Sprint(r.IntN(1000))) }
+		return memberlisttest.Replica{List: list, Write: write, Read: n.String}
+	})
+}
 
 // testNotesAfterPartition writes one word on each side of a partition. After
 // the partition, all members must have both words. In a real test file, the
@@ -77,23 +95,16 @@ func testNotesAfterPartition(t *testing.T) {
 		nodes := make(map[string]*memberlist.Memberlist)
 		delegates := make(map[string]*notes)
 		for _, name := range []string{"a", "b", "c"} {
-			delegates[name] = newNotes()
-			conf := network.Config(name)
-			conf.Delegate = delegates[name]
-			node, err := memberlist.Create(conf)
-			if err != nil {
+			delegates[name], nodes[name] = startNotes(t, network.Config(name))
+			if _, err := nodes[name].Join([]string{network.Addr("a")}); err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { node.Shutdown() })
-			if _, err := node.Join([]string{network.Addr("a")}); err != nil {
-				t.Fatal(err)
-			}
-			nodes[name] = node
 		}
 
 		network.Partition([]string{"a", "b"}, []string{"c"})
-		delegates["a"].Write("hello")
-		delegates["c"].Write("world")
+		if err := errors.Join(delegates["a"].Write("hello"), delegates["c"].Write("world")); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(10 * time.Second) // uses the fake clock
 		if got := delegates["b"].String(); got != "hello" {
 			t.Errorf("b has %q, want only the word from a", got)
@@ -115,10 +126,10 @@ func testNotesAfterPartition(t *testing.T) {
 	})
 }
 
-// This test runs three members through a partition of ten seconds. It takes a
-// few milliseconds.
+// One call tests a Delegate. A second test runs three members through a
+// partition of ten seconds, which takes a few milliseconds.
 func Example() {
-	_ = testNotesAfterPartition // named Test… in a real test file
+	_, _ = testNotes, testNotesAfterPartition // named Test… in a real test file
 }
 
 // The other members know of a crash at once. After Shutdown alone, they would

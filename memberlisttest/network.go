@@ -33,7 +33,7 @@ type Network struct {
 	nodes map[string]*Transport     // the attached nodes, without those that have shut down
 }
 
-// Option is an option of NewNetwork.
+// Option is an option of NewNetwork and TestDelegate.
 type Option func(*Network)
 
 // WithSeed sets the seed for random faults, and for the random choices of the
@@ -55,12 +55,7 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 		addrs: make(map[string]netip.AddrPort),
 		nodes: make(map[string]*Transport),
 	}
-	n.net.Seed = defaultSeed(t)
-	for _, o := range options {
-		if o != nil {
-			o(n)
-		}
-	}
+	n.applyOptions(t, options)
 	if t != nil {
 		t.Cleanup(func() {
 			n.Close()
@@ -72,6 +67,15 @@ func NewNetwork(t testing.TB, options ...Option) *Network {
 		})
 	}
 	return n
+}
+
+func (n *Network) applyOptions(t testing.TB, options []Option) {
+	n.net.Seed = defaultSeed(t)
+	for _, o := range options {
+		if o != nil {
+			o(n)
+		}
+	}
 }
 
 // Seed returns the seed for random faults and choices. A Network that is created

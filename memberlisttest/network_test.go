@@ -32,6 +32,8 @@ func TestMain(m *testing.M) {
 // shows that file as an example, so it must not contain a test function itself.
 func TestNotesAfterPartition(t *testing.T) { testNotesAfterPartition(t) }
 
+func TestNotes(t *testing.T) { testNotes(t) }
+
 // testNetwork is a network with the nodes a, b and c. It is used in a synctest
 // bubble, in which time is simulated.
 type testNetwork struct {

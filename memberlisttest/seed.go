@@ -23,3 +23,10 @@ func defaultSeed(t testing.TB) uint64 {
 	}
 	return seed
 }
+
+// seedOf returns the seed that a Network with these options would have.
+func seedOf(t testing.TB, options []Option) uint64 {
+	var n Network
+	n.applyOptions(t, options)
+	return n.Seed()
+}

@@ -1,0 +1,71 @@
+package delegatetest
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// deadlines are keys that expire. With the trait "TTL", a message has the remaining time.
+type deadlines struct {
+	traits
+	outbox memberlist.Outbox
+
+	mu    sync.Mutex
+	until map[string]int64
+}
+
+func expiring(names ...string) starter {
+	return func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
+		d := &deadlines{traits: names, until: map[string]int64{}}
+		conf.Delegate, conf.Outbox = d, &d.outbox
+		write := func(r *rand.Rand) error {
+			d.NotifyMsg(encode(map[string]int64{fmt.Sprint(r.IntN(100)): time.Now().Add(5*time.Second).UnixNano() - d.origin()}))
+			return nil
+		}
+		return memberlisttest.Replica{List: create(t, conf), Write: write, Read: func() string { return string(d.LocalState(false)) }}
+	}
+}
+
+// origin returns the time from which the numbers in a message count.
+func (d *deadlines) origin() int64 {
+	if d.has("TTL") {
+		return time.Now().UnixNano()
+	}
+	return 0
+}
+
+func (d *deadlines) NotifyMsg(msg []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var all map[string]int64
+	_ = json.Unmarshal(msg, &all)
+	for key, n := range all {
+		if until := d.origin() + n; until > max(d.until[key], time.Now().UnixNano()) {
+			d.until[key] = until
+			d.outbox.Forward(key, encode(map[string]int64{key: n}))
+		}
+	}
+}
+
+func (d *deadlines) LocalState(bool) []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	state := map[string]int64{}
+	for key, until := range d.until {
+		if until > time.Now().UnixNano() {
+			state[key] = until - d.origin()
+		}
+	}
+	return encode(state)
+}
+
+func (d *deadlines) MergeRemoteState(state []byte, _ bool) { d.NotifyMsg(state) }
+func (d *deadlines) NodeMeta(int) []byte                   { return nil }
+func (d *deadlines) GetBroadcasts(int, int) [][]byte       { return nil }

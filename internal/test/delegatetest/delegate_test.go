@@ -1,0 +1,162 @@
+package delegatetest
+
+import (
+	"fmt"
+	"go/ast"
+	"go/constant"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+const (
+	programEnv = "DELEGATETEST_PROGRAM" // the program that TestProgram tests
+	dirEnv     = "DELEGATETEST_DIR"     // for its files
+)
+
+// TestProgram is what the other tests run in a process.
+func TestProgram(t *testing.T) {
+	name := os.Getenv(programEnv)
+	if name == "" {
+		t.Skip("only other tests run this one")
+	}
+	start, ok := correct[name]
+	if !ok {
+		start = allWrong()[name].start
+	}
+	memberlisttest.TestDelegate(t, start)
+}
+
+func allWrong() map[string]program {
+	all := maps.Clone(wrongPrograms)
+	maps.Copy(all, standstills)
+	return all
+}
+
+// run returns the output of TestDelegate for a program, and its exit code. Without a
+// seed, the test chooses one.
+func run(t *testing.T, name string, seed ...uint64) (output string, code int) {
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProgram$")
+	cmd.Env = append(os.Environ(), programEnv+"="+name, dirEnv+"="+t.TempDir(), longtest.SeedEnv+"=")
+	for _, n := range seed {
+		cmd.Env = append(cmd.Env, fmt.Sprint(longtest.SeedEnv, "=", n))
+	}
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+// The library must not warn either, as a queue would that the test called itself.
+func TestCorrectProgramsPass(t *testing.T) {
+	t.Parallel()
+	for name := range correct {
+		t.Run(strings.TrimPrefix(name, "*"), func(t *testing.T) {
+			if !strings.HasPrefix(name, "*") {
+				longtest.Require(t)
+			}
+			t.Parallel()
+			if out, code := run(t, name, longtest.Seed(t)); code != 0 || !strings.HasPrefix(out, "PASS\n") {
+				t.Errorf("exit code %d:\n%s", code, out)
+			}
+		})
+	}
+}
+
+func TestWrongProgramsGetTheirAdvice(t *testing.T) {
+	t.Parallel()
+	for name, p := range allWrong() {
+		t.Run(name, func(t *testing.T) {
+			if _, waits := standstills[name]; waits {
+				longtest.Require(t)
+			}
+			t.Parallel()
+			seed := longtest.Seed(t)
+			out, code := run(t, name, seed)
+			for _, want := range append(p.want, fmt.Sprint("MEMBERLIST_SEED=", seed)) {
+				if code != 1 || !regexp.MustCompile(want).MatchString(out) {
+					t.Fatalf("got exit code %d, want 1 and %q:\n%s", code, want, out)
+				}
+			}
+		})
+	}
+}
+
+func TestSeedRepeatsFailure(t *testing.T) {
+	t.Parallel()
+	withoutTimes := func(out string, _ int) string { return regexp.MustCompile(`\(\d+\.\d+s\)`).ReplaceAllString(out, "") }
+	first := withoutTimes(run(t, "no Forward"))
+	var seed uint64
+	_, logged, _ := strings.Cut(first, longtest.SeedEnv+"=")
+	if _, err := fmt.Sscan(logged, &seed); err != nil {
+		t.Fatalf("there is no seed: %v\n%s", err, first)
+	}
+	if again := withoutTimes(run(t, "no Forward", seed)); again != first {
+		t.Errorf("the first run printed\n%s\nand the second one\n%s", first, again)
+	}
+	if other := withoutTimes(run(t, "no Forward", seed+1)); strings.Contains(first, other[:strings.Index(other, "to repeat")]) {
+		t.Errorf("another seed gives the same failure:\n%s", other)
+	}
+}
+
+func TestWithSeedSelectsTheWrites(t *testing.T) {
+	t.Parallel()
+	firstNumber := func(seed uint64) (first uint64) {
+		memberlisttest.TestDelegate(t, recordingFirst(&first), memberlisttest.WithSeed(seed))
+		return first
+	}
+	if a, again, b := firstNumber(1), firstNumber(1), firstNumber(2); a != again || a == b {
+		t.Errorf("the seed 1 gives %d and %d, and the seed 2 gives %d", a, again, b)
+	}
+}
+
+// An advice without a program that gets it may be false, or never appear.
+func TestEachAdviceHasAProgram(t *testing.T) {
+	var wants []*regexp.Regexp
+	for _, p := range allWrong() {
+		wants = append(wants, regexp.MustCompile(p.want[0]))
+	}
+	for name, text := range advice(t) {
+		isWanted := func(want *regexp.Regexp) bool {
+			return want.MatchString(strings.Replace(text, "%v", "true", 1)) || want.MatchString(strings.Replace(text, "%v", "false", 1))
+		}
+		if !slices.ContainsFunc(wants, isWanted) {
+			t.Errorf("no program expects the advice %s first: %s", name, text)
+		}
+	}
+}
+
+// advice returns the texts of TestDelegate, by the names of their constants.
+func advice(t *testing.T) map[string]string {
+	files := token.NewFileSet()
+	file, err := parser.ParseFile(files, "../../../memberlisttest/delegate_advice.go", nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	texts := make(map[string]string)
+	for n := range ast.Preorder(file) {
+		if spec, ok := n.(*ast.ValueSpec); ok && spec.Type != nil && types.ExprString(spec.Type) == "advice" {
+			var info types.Info
+			info.Types = make(map[ast.Expr]types.TypeAndValue)
+			if err := types.CheckExpr(files, nil, token.NoPos, spec.Values[0], &info); err != nil {
+				t.Fatal(err)
+			}
+			texts[spec.Names[0].Name] = constant.StringVal(info.Types[spec.Values[0]].Value)
+		}
+	}
+	if len(texts) == 0 {
+		t.Fatal("there is no advice")
+	}
+	return texts
+}

@@ -1,0 +1,257 @@
+package delegatetest
+
+import (
+	"errors"
+	"io"
+	"log"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// A program is correct if it needs no advice. Each of want is a regular expression.
+type program struct {
+	start starter
+	want  []string
+}
+
+func wrong(start starter, want ...string) program { return program{start, want} }
+
+// correct are the shapes that programs have. The short tests run those marked with *.
+var correct = map[string]starter{
+	"*store":                  lww(),
+	"*store with a queue":     lww("queue"),
+	"*locked file":            lockingFile(lww()),
+	"batches":                 lww("batches"),
+	"heartbeats":              lww("heartbeats"),
+	"own entry at the start":  lww("own entry"),
+	"counters":                counting(),
+	"counters with a queue":   counting("queue"),
+	"entries of members":      counting("owned"),
+	"entries that expire":     expiring(),
+	"large broadcasts":        with(func(c *memberlist.Config) { c.LargeBroadcastSize = 1 << 20 }, lww("queue", "large")),
+	"copied Config":           copyingConfig(lww()),
+	"refuses writes":          wrapped(lww(), refuseEveryOther),
+	"WAN timers":              with(useWANTimers, lww("queue")),
+	"key, label and a logger": with(secure, lww()),
+	"wrapped transport": with(func(c *memberlist.Config) {
+		c.Transport = struct{ memberlist.Transport }{c.Transport}
+	}, lww()),
+}
+
+var wrongPrograms = map[string]program{
+	// The test's own functions
+	"no Read":         wrong(wrapped(lww(), func(r *memberlisttest.Replica) { r.Read = nil }), "with List, Write and Read"),
+	"other transport": wrong(with(useOtherTransport, lww()), "not on the test's network"),
+	"no delegate":     wrong(lww("no delegate"), "Set Config.Delegate"),
+	"different labels": wrong(with(func(c *memberlist.Config) { c.Label = c.Name }, lww()),
+		"same Label", "b cannot join a"),
+	"Write fails": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Write = func(*rand.Rand) error { return errors.New("no\x1b[2J such key") }
+	}), "let Write return nil", `"no\\x1b\[2J such key"`),
+	"idle Write": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Write = func(*rand.Rand) error { return nil }
+	}), "would prove nothing", "0 of 200"),
+	"constant Read": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Read = func() string { return "ok" }
+	}), "would prove nothing", "reads `ok`"),
+	"Read shows the clock": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Read = func() string { return time.Now().String() }
+	}), "would prove nothing"),
+	"Read shows the name": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Read = r.List.LocalNode().String
+	}), "differ before the first write", "a reads `a`"),
+	"unsorted Read": wrong(lww("unsorted"), "Sort what it takes from a map"),
+	"shared data":   wrong(sharingData(lww()), "its own data"),
+
+	// Programs that cannot be tested
+	"stateless":          wrong(with(func(c *memberlist.Config) { c.Stateless = true }, lww()), "A Stateless member keeps no data"),
+	"no gossip":          wrong(with(func(c *memberlist.Config) { c.GossipInterval = 0 }, lww("queue")), "gossip, which is off"),
+	"endless broadcasts": wrong(lww("endless"), "never runs out", "returned `status`"),
+	"direct messages":    wrong(lww("direct"), "in direct messages"),
+	"delayed heartbeats": wrong(lww("heartbeats", "batches"), "Leave heartbeats"),
+
+	// Changes that are not sent
+	"no Put":                wrong(lww("no put"), "call Put for each write", "sent nothing"),
+	"no Put of deletes":     wrong(lww("no put of deletes"), "call Put for each write"),
+	"nothing queued":        wrong(lww("queue", "no put"), "Set Config.Outbox", "periodic push/pull"),
+	"oversized broadcast":   wrong(lww("queue", "large"), "does not fit into a packet", "limit of 1394"),
+	"no Forward":            wrong(lww("no forward in NotifyMsg"), "NotifyMsg did not forward"),
+	"no Forward in a queue": wrong(lww("queue", "no forward in NotifyMsg"), "NotifyMsg did not forward", "QueueBroadcast stands for"),
+	"no Forward in a join":  wrong(copyingConfig(lww("no forward in merge true")), "MergeRemoteState did not forward a change, with join = true"),
+	"no Forward in a merge": wrong(lww("queue", "no forward in merge false"), "with join = false", "periodic push/pull"),
+	"own entry not queued":  wrong(lww("queue", "own entry", "no forward in merge true"), "Put them after Create"),
+
+	// Messages that lack a change
+	"version is not raised":      wrong(lww("same version"), "version that is higher"),
+	"Forward lacks the value":    wrong(lww("forwards only the key in NotifyMsg"), "What NotifyMsg forwarded lacks"),
+	"merge forwards no value":    wrong(lww("forwards only the key in merge false"), "What MergeRemoteState forwarded lacks"),
+	"one key":                    wrong(lww("one key"), "Give each entry its own key", "under the key `entry`"),
+	"one name in a queue":        wrong(lww("queue", "one key"), "key of its own", "a broadcast's name for the key"),
+	"forwards the message":       wrong(counting("forwards the message"), "replaced a waiting one", "Forward the merged entry"),
+	"queues the message":         wrong(counting("queue", "forwards the message"), "only one was forwarded", "Forward the merged entry"),
+	"drops messages when loaded": wrong(lww("drops in large clusters"), "written at once", "t reads"),
+
+	// Needless messages
+	"forwards all":          wrong(lww("forwards all in NotifyMsg"), "NotifyMsg forwarded a message that it had"),
+	"forwards all of merge": wrong(lww("forwards all in merge false"), "MergeRemoteState forwarded entries that it had"),
+	"restamps":              wrong(lww("restamps"), "A write circulates"),
+
+	// Merges that depend on the arrival
+	"operations":                    wrong(counting("operations"), "not operations", "twice"),
+	"TTL in the message":            wrong(expiring("TTL"), "a deadline instead of a TTL"),
+	"no version":                    wrong(lww("no version"), "Give each entry a version"),
+	"no tombstones":                 wrong(lww("no tombstones"), "as a tombstone"),
+	"no tombstone for unknown keys": wrong(lww("no tombstone for unknown keys"), "reverse order", "even for an unknown key"),
+	"no tie-break":                  wrong(lww("no tie-break"), "break the tie", "the writes: "),
+	"echo changes the data":         wrong(lww("takes echo for conflict"), "when it came back"),
+	"message after state":           wrong(lww("adds a message to the state"), "in one, in the other or in both"),
+
+	// Push/pulls
+	"state omits tombstones": wrong(lww("omits tombstones"), "all entries, including tombstones"),
+	"merges only joins":      wrong(lww("merges only joins"), "join = false", "whatever join is"),
+	"replaces the state":     wrong(lww("replaces at join"), "join = true", "never replace"),
+	"merge adds":             wrong(counting("merge adds"), "state that arrived twice"),
+	"reused buffer":          wrong(lww("reuses buffer"), "a new slice in each call"),
+
+	// Membership
+	"only some hide entries":  wrong(counting("owned", "only some hide"), "differ after one has left"),
+	"deletes in NotifyLeave":  wrong(counting("deletes in NotifyLeave"), "Do not delete them in NotifyLeave"),
+	"misses a quick restart":  wrong(counting("owned", "ignores NotifyUpdate"), "quick restart"),
+	"restart reuses numbers":  wrong(counting("name as ID"), "its own ID", "before its restart"),
+	"never takes a peer back": wrong(counting("owned", "never takes back"), "differ after an outage"),
+	"state omits hidden":      wrong(counting("owned", "omits hidden"), "hidden at the moment", "was cut off while new"),
+
+	// Programs that do not go on
+	"panic": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Write = func(*rand.Rand) error { panic("boom") }
+	}), "The program panicked", "Write on .: `boom`", "programs_test.go"),
+	"blocked call": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Write = func(*rand.Rand) error { return <-make(chan error) }
+	}), "has not returned", "the call: Write on", "programs_test.go"),
+	"blocked cleanup": wrong(func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		t.Cleanup(func() { <-make(chan int) })
+		return lww()(t, c)
+	}, "has not returned", "the call: a cleanup on"),
+	"start fails": wrong(func(t *testing.T, _ *memberlist.Config) memberlisttest.Replica {
+		t.Fatal("no database")
+		return memberlisttest.Replica{}
+	}, "no database"),
+	"Read fails its test": wrong(func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		return wrapped(lww(), func(r *memberlisttest.Replica) {
+			r.Read = func() string { t.Fatal("status 500"); return "" }
+		})(t, c)
+	}, "status 500"),
+}
+
+// standstills stop virtual time, so their tests wait in real time.
+var standstills = map[string]program{
+	"deadlock":           wrong(lww("deadlock"), "waits for a mutex", `store\)\.read at .*store_test.go`),
+	"sleep under a lock": wrong(lww("slow"), "waits for a mutex", `(?s)\[sleep \(durable\)\] is in\n[^\n]*NotifyMsg`),
+	"real socket":        wrong(listening(lww()), "waits for a real socket", "created by .*listening"),
+	"endless loop": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
+		r.Write = func(*rand.Rand) error {
+			for begun := time.Now(); time.Since(begun) < time.Second; {
+				os.Getpid()
+			}
+			return nil
+		}
+	}), "keeps running", "programs_test.go"),
+}
+
+func useWANTimers(c *memberlist.Config) {
+	wan := memberlist.DefaultWANConfig()
+	wan.Name, wan.Transport, wan.Slog = c.Name, c.Transport, c.Slog
+	*c = *wan
+}
+
+func secure(c *memberlist.Config) {
+	c.Label, c.SecretKey, c.StrictBootstrap = "prod", []byte("0123456789abcdef"), true
+	c.Logger = log.New(io.Discard, "", 0)
+}
+
+func useOtherTransport(c *memberlist.Config) {
+	c.Transport = new(memberlist.MockNetwork).NewTransport(c.Name)
+}
+
+func refuseEveryOther(r *memberlisttest.Replica) {
+	write := r.Write
+	r.Write = func(r *rand.Rand) error {
+		if r.IntN(2) == 0 {
+			return nil
+		}
+		return write(r)
+	}
+}
+
+func copyingConfig(start starter) starter {
+	return func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		own := *c
+		return start(t, &own)
+	}
+}
+
+// lockingFile holds a lock for the member's name until its cleanup, as an embedded
+// database does. The context must be canceled by then.
+func lockingFile(start starter) starter {
+	return func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		lock := filepath.Join(os.Getenv(dirEnv), c.Name)
+		if err := os.Mkdir(lock, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			<-t.Context().Done()
+			if err := os.Remove(lock); err != nil {
+				t.Error(err)
+			}
+		})
+		return start(t, c)
+	}
+}
+
+// sharingData lets all members use the first one's data.
+func sharingData(start starter) starter {
+	var first memberlisttest.Replica
+	var once sync.Once
+	return wrapped(start, func(r *memberlisttest.Replica) {
+		once.Do(func() { first = *r })
+		r.Write, r.Read = first.Write, first.Read
+	})
+}
+
+func listening(start starter) starter {
+	return func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		go l.Accept()
+		return start(t, c)
+	}
+}
+
+// recordingFirst returns a correct program that records the first random number of its
+// first write. It skips all situations after that.
+func recordingFirst(first *uint64) starter {
+	return func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		if *first != 0 {
+			t.SkipNow()
+		}
+		return wrapped(lww(), func(r *memberlisttest.Replica) {
+			write := r.Write
+			r.Write = func(r *rand.Rand) error {
+				if *first == 0 {
+					*first = r.Uint64()
+				}
+				return write(r)
+			}
+		})(t, c)
+	}
+}

@@ -1,0 +1,116 @@
+package memberlisttest
+
+// This file has the API of TestDelegate. The test plays a list of situations
+// (delegate_messages.go and delegate_members.go), each on a new cluster
+// (delegate_stage.go). The nodes keep the membership, but the test carries the data
+// (delegate_carry.go). So it chooses the order of messages and states, and a missing
+// Forward is a fact, not a guess.
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/memberlist/memberlist"
+)
+
+// A Replica is one process of the program that [TestDelegate] tests.
+type Replica struct {
+	// List is the result of [memberlist.Create]. The test joins it to the cluster.
+	List *memberlist.Memberlist
+
+	// Write makes one random local change, of any kind that the program has,
+	// including deletes. It must take all its choices from r, which repeats earlier
+	// numbers so that writes meet on a key. An error fails the test, so return nil
+	// for a write that the program rightly refuses.
+	Write func(r *rand.Rand) error
+
+	// Read returns all data that the program's users can see, such as fmt.Sprint of
+	// a map. Members with the same data must return the same text.
+	Read func() string
+}
+
+// TestDelegate tests whether a program's [memberlist.Delegate] keeps its members in
+// sync, with a [memberlist.Outbox] or a [memberlist.TransmitLimitedQueue]. A failure
+// says what happened, the likely cure, and a seed for [WithSeed] that repeats it.
+//
+// Five members get messages and states late, twice and in the wrong order, while they
+// restart, leave and are cut off. Then 20 members write at once on a lossy network.
+// That takes a few seconds, and finds more with the race detector. Later releases
+// may check more.
+//
+// The test calls start for each process. It must set the delegates, and call
+// [memberlist.Create] with the Name and Transport of conf. It may change the other
+// settings, or copy conf. The same names return after a restart, and in several
+// clusters, one after the other. Each call gets a t of its own: when the process
+// stops, the test shuts its node down, and then runs that t's cleanups.
+//
+// # What the program must do
+//
+// The test runs in the virtual time of package testing/synctest, and must not be
+// called in a bubble. So the program must not use real sockets, or sleep while it
+// holds a mutex. It must also:
+//
+//   - send each change through its Outbox or queue, within a second, instead of
+//     relying on direct messages or periodic push/pulls;
+//   - keep tombstones for at least two minutes;
+//   - not show heartbeats in Read, if it also delays its messages.
+//
+// # What the test cannot find
+//
+// It only compares what members read. So it misses a wrong result on which all agree,
+// such as the wrong one of two writes winning. It also misses the effects of clock
+// skew, tombstones that expire before a long outage ends, a state that grows without
+// a bound, and the mistakes of [memberlist.Config.Stateless] members.
+func TestDelegate(t *testing.T, start func(t *testing.T, conf *memberlist.Config) Replica, options ...Option) {
+	t.Helper()
+	seed := seedOf(t, options)
+	if name, f := playAll(t, seed, start); f != nil {
+		t.Fail() // even if -run leaves the subtest out
+		t.Run(name, func(t *testing.T) {
+			t.Helper()
+			t.Error(f)
+		})
+	}
+	if t.Failed() {
+		t.Fatalf("to repeat this test, set %s=%d or use memberlisttest.WithSeed(%[2]d)", seedEnv, seed)
+	}
+}
+
+type startFunc = func(*testing.T, *memberlist.Config) Replica
+
+// A situation is what TestDelegate does with one cluster.
+type situation struct {
+	name    string
+	members int
+	play    func(*stage)
+}
+
+// Each situation assumes that the earlier ones have passed. So a difference between
+// members has few possible causes, and the advice can name them.
+var situations = []situation{
+	{"single writes", 5, (*stage).singleWrites},
+	{"reversed writes", 5, (*stage).reversedWrites},
+	{"waiting writes", 5, (*stage).waitingWrites},
+	{"concurrent writes", 5, (*stage).concurrentWrites},
+	{"leave", 5, (*stage).leave},
+	{"restart", 5, (*stage).restart},
+	{"outage", 5, (*stage).outage},
+	{"lossy network", 20, (*stage).lossyNetwork},
+}
+
+// playAll returns the first failure, and the name of its situation. It also stops if
+// the program has failed its own t.
+func playAll(t *testing.T, seed uint64, start startFunc) (name string, f *failure) {
+	for _, sit := range situations {
+		f = supervise(t, func(w *watchdog) {
+			s := newStage(t, sit.name, w, seed, start)
+			defer s.close()
+			s.open(sit.members)
+			sit.play(s)
+		})
+		if f != nil || t.Failed() {
+			return sit.name, f
+		}
+	}
+	return "", nil
+}

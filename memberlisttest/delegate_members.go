@@ -1,0 +1,169 @@
+package memberlisttest
+
+// This file has the situations of TestDelegate in which members come and go, and the
+// one in which the nodes carry the data.
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/memberlist/memberlist/internal/core/tap"
+)
+
+// fill makes some writes on p, delivers them to all members, and returns them.
+func (s *stage) fill(p *process) (sent []tap.Message) {
+	other := without(s.members, p)[0]
+	for range 8 {
+		p.write(s.chooser.next())
+		msgs := s.carry(p, other, s.notSent(), otherEffect)
+		s.spread(msgs)
+		s.pass(moment)
+		sent = append(sent, msgs...)
+	}
+	s.agree(disagree)
+	return sent
+}
+
+// leave delivers the messages and the state of a member after it has left.
+func (s *stage) leave() {
+	for len(s.members) > 2 {
+		m := s.shuffled()
+		leaver := m[0]
+		sent, state := s.fill(leaver), leaver.localState(false)
+		leaver.call("Leave", func() { _ = leaver.List.Leave(5 * time.Second) }) // awaitMembers shows the result
+		s.stop(leaver)
+		s.awaitMembers(s.pass)
+		s.pass(time.Second)
+		s.agree(differAfterLeave)
+		m[1].receive(sent...)
+		m[1].merge(state, false)
+		s.same(m[1], m[2], deletesInLeave, fmt.Sprintf("%s has left, and %s got its writes again", leaver.name, m[1].name))
+	}
+}
+
+// restart replaces processes so quickly that nobody sees them leave. The last write of
+// each arrives together with its successor's first one, which is the same or similar.
+func (s *stage) restart() {
+	for round := range 24 {
+		m, c := s.shuffled(), s.chooser.next()
+		s.fill(m[0])
+		m[0].write(c)
+		s.awaitBatch(m[0])
+		late := m[0].take()
+		successor := s.replace(m[0], m[1])
+
+		if round%3 > 0 {
+			c = s.chooser.vary(c)
+		}
+		writtenAt := time.Now()
+		successor.write(c)
+		sent := s.carry(successor, m[1], s.notSent(), reusedNumber)
+		writes := fmt.Sprintf("%s sent %s before its restart, and %s after it", successor.name, bodies(late...), bodies(sent...))
+		m[2].receive(late...)
+		before := m[2].read()
+		m[2].receive(sent...)
+		hadEffect := m[2].read() != before
+		s.spread(slices.Concat(late, sent))
+		s.agree(reusedNumber, writes)
+		if !hadEffect && time.Since(writtenAt) == 0 && s.addsUp(c, m[3], m[4]) {
+			s.fail(reusedNumber, writes, fmt.Sprintf("%s read %s both before and after the second", m[2].name, quote(before)))
+		}
+	}
+}
+
+// replace stops a process, and returns its successor.
+func (s *stage) replace(old, seed *process) *process {
+	s.stop(old)
+	time.Sleep(time.Second) // for start times in seconds
+	successor := s.add(old.name, seed)
+	if p := s.lastingDissenter(); p != nil {
+		facts := []string{old.name + " has restarted", difference(s.members[0], p)}
+		s.pushPullAll()
+		if s.lastingDissenter() == nil {
+			s.fail(loadedNotSent, facts...)
+		}
+		s.fail(staleProcess, facts...)
+	}
+	return successor
+}
+
+// addsUp reports whether a write has an effect each time, even on two members at once,
+// as an increment has. Other writes may rightly change nothing.
+func (s *stage) addsUp(c choices, a, b *process) bool {
+	s.pass(moment)
+	a.write(c)
+	s.pass(moment)
+	if !a.write(c) || !b.write(c) {
+		return false
+	}
+	alone := []string{a.read(), b.read()}
+	a.merge(b.localState(false), false)
+	return !slices.Contains(alone, a.read())
+}
+
+// outage cuts a member off until it is declared dead. Meanwhile another one joins, and
+// both sides write. One push/pull must then repair all members, as the node's does.
+func (s *stage) outage() {
+	const renewalTime = 30 * time.Second // for owners that send their entries regularly
+	for round := range 3 {
+		m := s.shuffled()
+		absent, partner := m[0], m[1]
+		s.fill(absent)
+		s.network.Partition([]string{absent.name})
+		s.members = without(s.members, absent)
+		s.awaitMembers(s.pass)
+		if round > 0 {
+			absent.write(s.chooser.next())
+			partner.write(s.chooser.next())
+		}
+		newcomer := s.add(fmt.Sprint("new", round+1), partner)
+		absent.take() // as if they had expired
+		s.network.Heal()
+		s.members = append(s.members, absent)
+		s.awaitMembers(s.pass)
+
+		pushPull(absent, partner)
+		if !s.mustForwardState(false) {
+			s.pushPullAll()
+		}
+		s.pass(renewalTime)
+		story := fmt.Sprintf("%s was cut off while %s joined, and then did a push/pull with %s", absent.name, newcomer.name, partner.name)
+		s.same(absent, partner, differAfterOutage, story)
+		s.same(m[2], partner, differAfterOutage, story)
+		s.same(newcomer, partner, hiddenNotLoaded, story)
+		s.agree(disagree)
+	}
+}
+
+// lossyNetwork leaves the data to the nodes, and lets all members write at once. No
+// push/pull hides what an Outbox has lost.
+func (s *stage) lossyNetwork() {
+	s.release(func() {
+		s.network.SetAll(Conditions{Latency: time.Millisecond, Jitter: 5 * time.Millisecond, Loss: 0.1, Duplicate: 0.1})
+		for range 5 {
+			s.writeAtOnce()
+			time.Sleep(3 * time.Millisecond)
+		}
+	})
+	if !s.hasOutbox() { // gossip may miss a member
+		s.pushPullAll()
+	}
+	s.agree(differUnderLoad)
+}
+
+func (s *stage) writeAtOnce() {
+	errs := make([]error, len(s.members))
+	s.watchdog.call("Write", "all members", func() {
+		var writers sync.WaitGroup
+		for i, p := range s.members {
+			r := s.chooser.next().rand()
+			writers.Go(func() { errs[i] = p.Write(r) })
+		}
+		writers.Wait()
+	})
+	for i, p := range s.members {
+		p.checkWrite(errs[i])
+	}
+}
