@@ -64,6 +64,7 @@ func delegateStaysApart(t *testing.T, dir programDir) {
 	noKey.Expect(`GOSSIP_KEY is empty`)
 	noKey.Expect(` still waits: .*encrypt`)
 	start("invalid-key", "shop", "12345", seed).WantExit(1)
+	dir.start(t, "delegate", "-tombstone-ttl", "0").WantExit(1)
 }
 
 // delegateFitsManifest runs examples/delegate with the flags of the manifest of

@@ -235,7 +235,7 @@ func TestManualNamesEachExample(t *testing.T) {
 // tests run.
 func TestDelegateGuideShowsTheExample(t *testing.T) {
 	var source []byte
-	for _, name := range []string{"examples/delegate/store.go", "internal/test/manualtest/registry_page_test.go"} {
+	for _, name := range []string{"examples/delegate/store.go", "examples/delegate/store_test.go", "internal/test/manualtest/registry_page_test.go"} {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			t.Fatal(err)

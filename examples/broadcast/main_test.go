@@ -2,53 +2,35 @@ package main
 
 import (
 	"fmt"
-	"io"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
-// startCluster starts 20 members without periodic push/pulls, which would hide
-// mistakes in forwarding.
-func startCluster(t *testing.T) (sets []*set) {
-	network := memberlisttest.NewNetwork(t, memberlisttest.WithSeed(1))
-	for i := range 20 {
-		s, conf := new(set), memberlist.DefaultLANConfig()
-		conf.Name, conf.LogOutput, conf.PushPullInterval = fmt.Sprint("n", i), io.Discard, 0
-		conf.Label, conf.Delegate, conf.Transport = "words", s, network.Transport(conf.Name)
+func TestDelegate(t *testing.T) {
+	memberlisttest.TestDelegate(t, func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
+		s := new(set)
+		conf.Label, conf.Delegate = "words", s
 		list, err := memberlist.Create(conf)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { list.Shutdown() })
-		if _, err := list.Join([]string{network.Addr("n0")}); err != nil {
-			t.Fatal(err)
-		}
-		sets = append(sets, s)
-	}
-	time.Sleep(10 * time.Second)
-	return sets
-}
-
-func TestWordReachesAllMembers(t *testing.T) {
-	longest := strings.Repeat("x", maxWord)
-	synctest.Test(t, func(t *testing.T) {
-		sets := startCluster(t)
-		sets[0].NotifyMsg([]byte(longest))
-		time.Sleep(time.Second)
-		for i, s := range sets {
-			if _, ok := s.words.Load(longest); !ok {
-				t.Errorf("n%d lacks the word", i)
+		go func() { s.joined.Store(list.WaitReady(t.Context()) == nil) }()
+		write := func(r *rand.Rand) error {
+			word := fmt.Sprint(r.IntN(1000))
+			if r.IntN(50) == 0 { // the longest that fits into a packet
+				word += strings.Repeat("x", maxWord-len(word))
 			}
-			if queued := s.queue.NumQueued(); queued > 0 {
-				t.Errorf("n%d still gossips %d words", i, queued)
-			}
+			s.NotifyMsg([]byte(word))
+			return nil
 		}
-	})
+		read := func() string { return fmt.Sprint(slices.Sorted(strings.FieldsSeq(string(s.LocalState(false))))) }
+		return memberlisttest.Replica{List: list, Write: write, Read: read}
+	}, memberlisttest.WithSeed(1))
 }
 
 func TestPushPullQueuesFewChanges(t *testing.T) {

@@ -32,7 +32,7 @@ type registry struct {
 
 func newRegistry(conf *memberlist.Config) (*registry, error) {
 	g := &registry{name: conf.Name, started: fmt.Sprint(time.Now().UnixNano()), records: map[string]record{}}
-	conf.Delegate, conf.Outbox = g, &g.outbox
+	conf.Delegate, conf.Events, conf.Outbox = g, g, &g.outbox
 	list, err := memberlist.Create(conf)
 	g.list.Store(list)
 	return g, err
@@ -41,7 +41,10 @@ func newRegistry(conf *memberlist.Config) (*registry, error) {
 func (g *registry) register(key string, value []byte) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r := record{Member: g.name, Started: g.started, Key: key, Value: value}
+	return g.put(record{Member: g.name, Started: g.started, Key: key, Value: value})
+}
+
+func (g *registry) put(r record) error {
 	r.Version = g.records[r.id()].Version + 1
 	msg, _ := json.Marshal(r)
 	if err := g.outbox.Put(r.id(), msg); err != nil {
@@ -93,5 +96,22 @@ func (g *registry) LocalState(join bool) []byte {
 	return state
 }
 
+// NotifyUpdate renews this process's records when it is back from the dead. Members
+// that have joined meanwhile lack them, because they were hidden.
+func (g *registry) NotifyUpdate(n *memberlist.Node) {
+	if n.Name != g.name {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, r := range g.records {
+		if r.Member == g.name && r.Started == g.started {
+			_ = g.put(r) // after an error, a push/pull brings it
+		}
+	}
+}
+
+func (g *registry) NotifyJoin(n *memberlist.Node)   { g.NotifyUpdate(n) }
+func (g *registry) NotifyLeave(*memberlist.Node)    {}
 func (g *registry) NodeMeta(int) []byte             { return []byte(g.started) }
 func (g *registry) GetBroadcasts(int, int) [][]byte { return nil }

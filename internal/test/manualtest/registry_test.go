@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -92,6 +93,72 @@ func (c *fleet) wantAgreement(event string, after time.Duration) {
 		if !maps.Equal(got, c.want) {
 			c.t.Fatalf("%v after %s, %s has other records or values:\n got %q\nwant %q",
 				after, event, g.name, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(c.want)))
+		}
+	}
+}
+
+func TestRegistryPassesTestDelegate(t *testing.T) {
+	memberlisttest.TestDelegate(t, func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
+		g, err := newRegistry(conf)
+		check(t, err)
+		write := func(r *rand.Rand) error {
+			values := [][]byte{nil, []byte("a"), []byte("b")}
+			return g.register(fmt.Sprint(r.IntN(10)), values[r.IntN(len(values))])
+		}
+		read := func() string {
+			values := make(map[string]string)
+			for _, r := range g.visible() {
+				if r.Value != nil {
+					values[r.id()] = string(r.Value)
+				}
+			}
+			return fmt.Sprint(values)
+		}
+		return memberlisttest.Replica{List: g.list.Load(), Write: write, Read: read}
+	}, memberlisttest.WithSeed(longtest.Seed(t)))
+}
+
+// A member that joins meanwhile loads no records of the absent ones.
+func TestRegistryLeavesNoGapAfterAbsence(t *testing.T) {
+	cutOff := func(hosts ...string) func(*fleet) func() {
+		return func(c *fleet) func() {
+			c.network.Partition(hosts)
+			return c.network.Heal
+		}
+	}
+	for name, begin := range map[string]func(*fleet) (end func()){
+		"one is cut off":    cutOff("n19"),
+		"three are cut off": cutOff("n3", "n4", "n11"),
+		"one leaves and joins again": func(c *fleet) func() {
+			list := c.processes[19].list.Load()
+			check(c.t, list.Leave(5*time.Second))
+			return func() {
+				_, err := list.Join([]string{c.network.Addr("n0")})
+				check(c.t, err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			longtest.Require(t)
+			withFleet(t, func(c *fleet) {
+				end := begin(c)
+				time.Sleep(time.Minute)
+				c.stop(5, true)
+				c.start(5, "new")
+				time.Sleep(5 * time.Second)
+				end()
+				c.awaitMembers()
+				c.wantAgreement("all list each other", 5*time.Second)
+			})
+		})
+	}
+}
+
+func (c *fleet) awaitMembers() {
+	lacksOne := func(g *registry) bool { return g.list.Load().NumMembers() != len(c.processes) }
+	for begun := time.Now(); slices.ContainsFunc(c.processes[:], lacksOne); time.Sleep(100 * time.Millisecond) {
+		if time.Since(begun) > 2*time.Minute {
+			c.t.Fatal("the members do not list each other")
 		}
 	}
 }
