@@ -18,7 +18,9 @@ import (
 // which the Delegate keeps the newer entry. Call both methods under the lock
 // that guards the entry, so that an older version cannot replace a newer one
 // here. [Delegate.LocalState] must contain each change: new members load it,
-// and push/pulls repair what a long outage has taken.
+// and push/pulls repair what a long outage has taken. Most mistakes here are
+// silent, so test the program with
+// [github.com/memberlist/memberlist/memberlisttest.TestDelegate].
 //
 // In a LAN, a write reaches all members within about a second, under the
 // conditions in docs/guarantees.md. A message waits for at most twice
@@ -65,7 +67,8 @@ func (b *Outbox) Put(key string, msg []byte) error {
 // Forward passes on a change that [Delegate.NotifyMsg] or
 // [Delegate.MergeRemoteState] has found new. The other members rely on that, so
 // a member that forwards nothing must be [Config.Stateless]. The arguments are
-// those of [Outbox.Put].
+// those of [Outbox.Put]. Pass the entry as it is after the merge: msg also replaces
+// this member's own waiting write, which the received message may lack.
 //
 // Forward ignores a message that equals a recent one. It also ignores all calls while
 // MergeRemoteState loads the state before the node is ready: the node then passes on
