@@ -32,9 +32,9 @@ func TestEachDeathIsRepaired(t *testing.T) {
 	})
 }
 
-// mergesInOutages returns the calls of MergeRemoteState while one of ten members is
-// cut off again and again. A repair causes two.
-func mergesInOutages(t *testing.T, outages int, length, mergeTime time.Duration) (merges int) {
+// repairedOutages cuts one of ten members off again and again. It returns after how many
+// of the outages that member has merged a state.
+func repairedOutages(t *testing.T, outages int, length, mergeTime time.Duration) (repaired int) {
 	play(t, func(c *cluster) {
 		c.setup = func(_ int, conf *memberlist.Config, s *store) {
 			conf.PushPullInterval = onlyRepairs
@@ -43,33 +43,32 @@ func mergesInOutages(t *testing.T, outages int, length, mergeTime time.Duration)
 		}
 		c.grow(10)
 		time.Sleep(time.Minute)
-		before := c.merges()
 		for range outages {
 			c.Partition([]string{"m01"})
 			time.Sleep(length)
 			c.Heal()
+			before := c.stores[1].merges.Load()
 			time.Sleep(afterDeath)
+			if c.stores[1].merges.Load() > before {
+				repaired++
+			}
 		}
-		merges = int(c.merges() - before)
 	})
-	return merges
+	return repaired
 }
 
 // The Outbox retries for a suspect, so a flapping link needs no further push/pulls.
 func TestSuspicionsCauseNoFurtherRepairs(t *testing.T) {
 	const outages = 20
-	merges := mergesInOutages(t, outages, 3*time.Second, 0)
-	if merges == 0 || merges > outages {
-		t.Errorf("%d short outages have caused %d merges", outages, merges)
+	if repaired := repairedOutages(t, outages, 3*time.Second, 0); repaired == 0 || repaired > outages/4 {
+		t.Errorf("a push/pull has followed %d of %d short outages", repaired, outages)
 	}
 }
 
-// The network is quick. A repair for each death would cause twice as many merges as
-// there are outages.
+// Only the merges are slow, not the network. Some outages also end in a reconnect.
 func TestSlowMergesLimitRepairs(t *testing.T) {
 	const outages = 30
-	merges := mergesInOutages(t, outages, 9*time.Second, 5*time.Second)
-	if merges == 0 || merges >= 2*outages {
-		t.Errorf("%d outages have caused %d merges of 5 s each", outages, merges)
+	if repaired := repairedOutages(t, outages, 9*time.Second, 5*time.Second); repaired == 0 || repaired > outages*2/3 {
+		t.Errorf("a push/pull has followed %d of %d outages, although a merge takes 5 s", repaired, outages)
 	}
 }
