@@ -94,6 +94,7 @@ var situations = []situation{
 	{"concurrent writes", 5, (*stage).concurrentWrites},
 	{"leave", 5, (*stage).leave},
 	{"restart", 5, (*stage).restart},
+	{"repeated first write", 8, (*stage).repeatedFirstWrite},
 	{"outage", 5, (*stage).outage},
 	{"lossy network", 20, (*stage).lossyNetwork},
 }

@@ -60,10 +60,10 @@ const (
 	wrongForward        advice = "What NotifyMsg forwarded lacks the change. Forward the entry as it is after the merge, in the format that NotifyMsg reads."
 	wrongForwardInMerge advice = "What MergeRemoteState forwarded lacks the change. Forward each new entry in the format that NotifyMsg reads."
 	putReplaced         advice = "A change was lost, because a Put replaced a waiting message with the same key. " +
-		"Give each entry its own key, and a message with several entries the empty one. " +
+		"Give each entry its own key, in Put and in Forward. A message with several entries needs the empty key. " +
 		"If both messages are for the same entry, Put the whole entry, with a version that is higher than the previous one."
 	forwardReplaced advice = "A change was lost, because a forwarded message replaced a waiting one with the same key. " +
-		"Forward the merged entry instead of the received message. If the two are different entries, as of two owners, give them different keys."
+		"Forward the merged entry instead of the received message. If the two are different entries, give them different keys: add the owner, if they have one."
 	someNotSent     advice = "Of several changes, not all were sent. Call Put or Forward for each kind of change, and send each entry under a key of its own."
 	oneOfTwo        advice = "Of two concurrent writes, only one was forwarded. Forward the merged entry instead of the received message, or add the entry's owner to its key."
 	differUnderLoad advice = "The members differ after all have written at once. " +
@@ -85,7 +85,7 @@ const (
 		"Put absolute times into messages, such as a deadline instead of a TTL."
 	lateMessage advice = "A late message undid a newer write. Give each entry a version and keep the higher one, and keep a deleted entry as a tombstone."
 	reversed    advice = "Messages that arrived in reverse order gave another result. " +
-		"Keep a version for each entry, not for each sender, and raise it with each write. Keep a tombstone even for an unknown key."
+		"If a delete came first, keep its tombstone even for an unknown key. Otherwise keep a version for each entry, not for each sender, and raise it with each write."
 	tie advice = "The order in which two concurrent writes arrive decides the result. " +
 		"If their versions are equal, break the tie, for example by the writer and then by the value. " +
 		"If one is a delete, keep its tombstone even for an unknown key. If both are kept, Read must sort them."

@@ -79,7 +79,7 @@ func (s *stage) wantIncluded(from, to *process, r replacement) {
 	}
 	facts := []string{fmt.Sprintf("%s sent under the key %s: %s", from.name, quote(r.old.Key), bodies(r.old, r.new))}
 	if after != before {
-		facts = append(facts, contrast("with only the second, "+to.name+" reads", before, "and after the first", after))
+		facts = append(facts, contrast("with only the second, "+to.name+" reads", before, "and with both", after))
 	}
 	to.receive(r.new)
 	switch {

@@ -12,18 +12,24 @@ import (
 	"github.com/memberlist/memberlist/internal/core/tap"
 )
 
-// fill makes some writes on p, delivers them to all members, and returns them.
-func (s *stage) fill(p *process) (sent []tap.Message) {
-	other := without(s.members, p)[0]
+// publish makes a write on p, and delivers it to all members. The advice is for the
+// case that it has another effect there.
+func (s *stage) publish(p *process, c choices, adv advice) (sent []tap.Message, hasChanged bool) {
+	hasChanged = p.write(c)
+	sent = s.carry(p, without(s.members, p)[0], s.notSent(), adv)
+	s.spread(sent)
+	s.pass(moment)
+	return sent, hasChanged
+}
+
+// fill publishes some writes of p, and returns their messages.
+func (s *stage) fill(p *process, adv advice) (all []tap.Message) {
 	for range 8 {
-		p.write(s.chooser.next())
-		msgs := s.carry(p, other, s.notSent(), otherEffect)
-		s.spread(msgs)
-		s.pass(moment)
-		sent = append(sent, msgs...)
+		sent, _ := s.publish(p, s.chooser.next(), adv)
+		all = append(all, sent...)
 	}
-	s.agree(disagree)
-	return sent
+	s.agree(adv)
+	return all
 }
 
 // leave delivers the messages and the state of a member after it has left.
@@ -31,7 +37,7 @@ func (s *stage) leave() {
 	for len(s.members) > 2 {
 		m := s.shuffled()
 		leaver := m[0]
-		sent, state := s.fill(leaver), leaver.localState(false)
+		sent, state := s.fill(leaver, otherEffect), leaver.localState(false)
 		leaver.call("Leave", func() { _ = leaver.List.Leave(5 * time.Second) }) // awaitMembers shows the result
 		s.stop(leaver)
 		s.awaitMembers(s.pass)
@@ -48,7 +54,7 @@ func (s *stage) leave() {
 func (s *stage) restart() {
 	for round := range 24 {
 		m, c := s.shuffled(), s.chooser.next()
-		s.fill(m[0])
+		s.fill(m[0], reusedNumber)
 		m[0].write(c)
 		s.awaitBatch(m[0])
 		late := m[0].take()
@@ -71,6 +77,41 @@ func (s *stage) restart() {
 			s.fail(reusedNumber, writes, fmt.Sprintf("%s read %s both before and after the second", m[2].name, quote(before)))
 		}
 	}
+}
+
+// repeatedFirstWrite lets a process begin with the same write as its predecessor, who
+// has undone it. If both get the same number, as the tags of an observed-remove set
+// may, all members agree that the second one is undone too.
+func (s *stage) repeatedFirstWrite() {
+	for _, old := range slices.Clone(s.members) {
+		first := s.chooser.fresh()
+		earlier, _ := s.publish(old, first, reusedNumber)
+		if !s.undo(old, first) {
+			continue
+		}
+		undone := old.read()
+		successor := s.replace(old, without(s.members, old)[0])
+		isComparable := successor.read() == undone // nothing has expired, or was hidden
+		sent, hasChanged := s.publish(successor, first, reusedNumber)
+		if isComparable && !hasChanged && len(sent) > 0 {
+			s.fail(reusedNumber, fmt.Sprintf("%s sent %s before its restart, and undid that write", old.name, bodies(earlier...)),
+				fmt.Sprintf("after its restart, it sent %s, which changed nothing", bodies(sent...)))
+		}
+	}
+}
+
+// undo looks for a write that reverses c each time, and reports whether it has made one.
+func (s *stage) undo(p *process, c choices) bool {
+	for range 25 {
+		other := s.chooser.vary(c)
+		s.publish(p, other, reusedNumber)
+		undone := p.read()
+		if _, hasChanged := s.publish(p, c, reusedNumber); hasChanged {
+			s.publish(p, other, reusedNumber)
+			return p.read() == undone
+		}
+	}
+	return false
 }
 
 // replace stops a process, and returns its successor.
@@ -110,7 +151,7 @@ func (s *stage) outage() {
 	for round := range 3 {
 		m := s.shuffled()
 		absent, partner := m[0], m[1]
-		s.fill(absent)
+		s.fill(absent, otherEffect)
 		s.network.Partition([]string{absent.name})
 		s.members = without(s.members, absent)
 		s.awaitMembers(s.pass)

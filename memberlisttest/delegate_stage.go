@@ -58,9 +58,8 @@ func newStage(t *testing.T, situation string, w *watchdog, seed uint64, start st
 // situation restart, so here push/pulls may bring them.
 func (s *stage) open(n int) {
 	s.release(func() {
-		seed := s.launch("a", "a")
-		for i := 1; i < n; i++ {
-			s.launch(string(rune('a'+i)), seed.name)
+		for i := range n {
+			s.launch(fmt.Sprint("node", i+1), "node1")
 		}
 		s.awaitReady()
 	})

@@ -2,6 +2,7 @@ package delegatetest
 
 // This file has counters for the tests of TestDelegate. Each has a count for each
 // process. With the trait "owned", a count is visible only while its process is a member.
+// With the trait "set", they are an observed-remove set.
 
 import (
 	"encoding/json"
@@ -31,6 +32,7 @@ type counters struct {
 
 	mu      sync.Mutex
 	all     map[string]map[string]int64
+	tags    int               // that this process has made
 	members map[string]string // their IDs, by name
 	gone    map[string]string // likewise, of those that have failed or left
 }
@@ -56,6 +58,10 @@ func (c *counters) write(r *rand.Rand) error {
 	defer c.mu.Unlock()
 	key := fmt.Sprint("k", r.IntN(10))
 	change := counter{key, map[string]int64{c.id: c.all[key][c.id] + 1}}
+	if c.has("set") {
+		change = c.addOrRemove(fmt.Sprint("e", r.IntN(1000)), r.IntN(3) == 0)
+		key = change.Key
+	}
 	if c.has("operations") {
 		change.Counts[c.id] = 1
 		c.merge(change, true)
@@ -63,6 +69,22 @@ func (c *counters) write(r *rand.Rand) error {
 	}
 	c.merge(change, false)
 	return c.send(counter{key, c.all[key]}, true)
+}
+
+// The counts of an observed-remove set. Their IDs are the tags of an element.
+const added, removed = 1, 2
+
+func (c *counters) addOrRemove(element string, removes bool) counter {
+	change := counter{element, map[string]int64{}}
+	if !removes {
+		c.tags++
+		change.Counts[fmt.Sprint(c.id, ".", c.tags)] = added
+		return change
+	}
+	for tag := range c.all[element] {
+		change.Counts[tag] = removed
+	}
+	return change
 }
 
 func (c *counters) send(entry counter, isOwn bool) error {
@@ -88,7 +110,10 @@ func (c *counters) read() string {
 	sums := map[string]int64{}
 	for key, counts := range c.all {
 		for id, n := range counts {
-			if c.isVisible(id) {
+			switch {
+			case c.has("set") && n == added:
+				sums[key] = 1
+			case !c.has("set") && c.isVisible(id):
 				sums[key] += n
 			}
 		}
@@ -175,7 +200,7 @@ func (c *counters) NotifyUpdate(n *memberlist.Node) {
 func (c *counters) NotifyLeave(n *memberlist.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.has("only some hide") && c.name > "b" {
+	if c.has("only some hide") && c.name > "node2" {
 		return
 	}
 	c.members[n.Name], c.gone[n.Name] = "", string(n.Meta)

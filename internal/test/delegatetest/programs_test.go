@@ -34,6 +34,7 @@ var correct = map[string]starter{
 	"own entry at the start":  lww("own entry"),
 	"counters":                counting(),
 	"counters with a queue":   counting("queue"),
+	"observed-remove set":     counting("set"),
 	"entries of members":      counting("owned"),
 	"entries that expire":     expiring(),
 	"large broadcasts":        with(func(c *memberlist.Config) { c.LargeBroadcastSize = 1 << 20 }, lww("queue", "large")),
@@ -52,7 +53,7 @@ var wrongPrograms = map[string]program{
 	"other transport": wrong(with(useOtherTransport, lww()), "not on the test's network"),
 	"no delegate":     wrong(lww("no delegate"), "Set Config.Delegate"),
 	"different labels": wrong(with(func(c *memberlist.Config) { c.Label = c.Name }, lww()),
-		"same Label", "b cannot join a"),
+		"same Label", "node2 cannot join node1"),
 	"Write fails": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
 		r.Write = func(*rand.Rand) error { return errors.New("no\x1b[2J such key") }
 	}), "let Write return nil", `"no\\x1b\[2J such key"`),
@@ -67,7 +68,7 @@ var wrongPrograms = map[string]program{
 	}), "would prove nothing"),
 	"Read shows the name": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
 		r.Read = r.List.LocalNode().String
-	}), "differ before the first write", "a reads `a`"),
+	}), "differ before the first write", "node1 reads `node1`"),
 	"unsorted Read": wrong(lww("unsorted"), "Sort what it takes from a map"),
 	"shared data":   wrong(sharingData(lww()), "its own data"),
 
@@ -97,7 +98,7 @@ var wrongPrograms = map[string]program{
 	"one name in a queue":        wrong(lww("queue", "one key"), "key of its own", "a broadcast's name for the key"),
 	"forwards the message":       wrong(counting("forwards the message"), "replaced a waiting one", "Forward the merged entry"),
 	"queues the message":         wrong(counting("queue", "forwards the message"), "only one was forwarded", "Forward the merged entry"),
-	"drops messages when loaded": wrong(lww("drops in large clusters"), "written at once", "t reads"),
+	"drops messages when loaded": wrong(lww("drops in large clusters"), "written at once", "node20 reads"),
 
 	// Needless messages
 	"forwards all":          wrong(lww("forwards all in NotifyMsg"), "NotifyMsg forwarded a message that it had"),
@@ -126,13 +127,14 @@ var wrongPrograms = map[string]program{
 	"deletes in NotifyLeave":  wrong(counting("deletes in NotifyLeave"), "Do not delete them in NotifyLeave"),
 	"misses a quick restart":  wrong(counting("owned", "ignores NotifyUpdate"), "quick restart"),
 	"restart reuses numbers":  wrong(counting("name as ID"), "its own ID", "before its restart"),
+	"restart reuses tags":     wrong(counting("set", "name as ID"), "its own ID", "before its restart"),
 	"never takes a peer back": wrong(counting("owned", "never takes back"), "differ after an outage"),
 	"state omits hidden":      wrong(counting("owned", "omits hidden"), "hidden at the moment", "was cut off while new"),
 
 	// Programs that do not go on
 	"panic": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
 		r.Write = func(*rand.Rand) error { panic("boom") }
-	}), "The program panicked", "Write on .: `boom`", "programs_test.go"),
+	}), "The program panicked", "Write on node.: `boom`", "programs_test.go"),
 	"blocked call": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
 		r.Write = func(*rand.Rand) error { return <-make(chan error) }
 	}), "has not returned", "the call: Write on", "programs_test.go"),

@@ -246,7 +246,7 @@ func (s *store) NotifyMsg(msg []byte) {
 	var e entry
 	switch {
 	case json.Unmarshal(msg, &e) != nil:
-	case s.has("drops in large clusters") && s.name > "s":
+	case s.has("drops in large clusters") && s.name == "node20":
 	case s.has("takes echo for conflict") && e.Writer == s.name && e.Value != "":
 		delete(s.entries, e.Key)
 	case s.has("adds a message to the state") && e.Value != "" && s.latestMerged == e:
