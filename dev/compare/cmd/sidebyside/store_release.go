@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"log"
 	"time"
 
 	"github.com/memberlist/memberlist/dev/compare/harness"
@@ -46,16 +47,53 @@ func busyCosts(setups ...Setup) ([]time.Duration, error) {
 	costs := make([]time.Duration, len(setups))
 	for range rounds {
 		for i, s := range setups {
-			rate := float64(busyReferenceRate)
-			if s.Outbox {
-				rate = busyOutboxRate
-			}
-			trial, err := tryRate(s, rate) // logs whether the cluster has kept up
+			cost, err := busyCostOf(s)
 			if err != nil {
 				return nil, err
 			}
-			costs[i] += trial.cpu / rounds
+			costs[i] += cost / rounds
 		}
 	}
 	return costs, nil
+}
+
+// busyCostOf measures until the queues are empty, so that a cluster which falls behind
+// does not seem cheaper.
+func busyCostOf(s Setup) (time.Duration, error) {
+	const settleTime = time.Second
+	nodes, stop, err := startCluster(s.ClusterSize, s)
+	if err != nil {
+		return 0, err
+	}
+	defer stop()
+	time.Sleep(settleTime)
+	rate := busyReferenceRate / float64(len(nodes))
+	if s.Outbox {
+		rate = busyOutboxRate / float64(len(nodes))
+	}
+	each := int(rate * writeTime.Seconds())
+	var fewest int
+	cpu, err := measureTotalCPU(nodes, func() (err error) {
+		if err = writeTogether(nodes, each, rate); err == nil {
+			fewest, err = awaitDrained(nodes)
+		}
+		return err
+	})
+	writes := each * len(nodes)
+	cpu /= time.Duration(writes * len(nodes))
+	log.Printf("%s %s: CPU %v, %d of %d writes lacking", s.Library, s.program, cpu, writes-fewest, writes)
+	return cpu, err
+}
+
+// awaitDrained waits until nothing is queued and no further write arrives. It returns
+// the keys of the member that has fewest.
+func awaitDrained(nodes []*process) (fewest int, err error) {
+	for limit := time.Now().Add(clusterTimeout); time.Now().Before(limit); time.Sleep(drainTime) {
+		queued, keys, err := storeSizes(nodes)
+		if err != nil || queued == 0 && keys == fewest {
+			return keys, err
+		}
+		fewest = keys
+	}
+	return 0, fmt.Errorf("the queues are not empty after %v", clusterTimeout)
 }
