@@ -8,6 +8,7 @@ package memberlisttest
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/memberlist/memberlist"
@@ -19,9 +20,9 @@ type Replica struct {
 	List *memberlist.Memberlist
 
 	// Write makes one random local change, of any kind that the program has,
-	// including deletes. It must take all its choices from r, which repeats earlier
-	// numbers so that writes meet on a key. An error fails the test, so return nil
-	// for a write that the program rightly refuses.
+	// including deletes. It must take all its choices from r: the test gives similar
+	// numbers to different writes, so that they often have the same key. An error
+	// fails the test, so return nil for a write that the program rightly refuses.
 	Write func(r *rand.Rand) error
 
 	// Read returns all data that the program's users can see, such as fmt.Sprint of
@@ -41,38 +42,59 @@ type Replica struct {
 // The test calls start for each process. It must set the delegates, and call
 // [memberlist.Create] with the Name and Transport of conf. It may change the other
 // settings, or copy conf. The same names return after a restart, and in several
-// clusters, one after the other. Each call gets a t of its own: when the process
-// stops, the test shuts its node down, and then runs that t's cleanups.
+// clusters, one after the other.
+//
+// Each call gets a t of its own, which must not be made parallel. To stop a process,
+// the test shuts its node down, and then runs that t's cleanups. So Leave returns
+// [memberlist.ErrShutdown] in a cleanup.
 //
 // # What the program must do
 //
 // The test runs in the virtual time of package testing/synctest, and must not be
-// called in a bubble. So the program must not use real sockets, or sleep while it
-// holds a mutex. It must also:
+// called in a bubble. So the program must not use real sockets, sleep while it holds a
+// mutex, or share channels with other tests. It must also:
 //
 //   - send each change through its Outbox or queue, within a second, instead of
 //     relying on direct messages or periodic push/pulls;
 //   - keep tombstones for at least two minutes;
+//   - hide an entry from Read as soon as it has expired;
 //   - not show heartbeats in Read, if it also delays its messages.
 //
 // # What the test cannot find
 //
 // It only compares what members read. So it misses a wrong result on which all agree,
 // such as the wrong one of two writes winning. It also misses the effects of clock
-// skew, tombstones that expire before a long outage ends, a state that grows without
-// a bound, and the mistakes of [memberlist.Config.Stateless] members.
+// skew or of a member's two writes in one millisecond, tombstones that expire before a
+// long outage ends, a state that grows without a bound, and the mistakes of
+// [memberlist.Config.Stateless] members.
 func TestDelegate(t *testing.T, start func(t *testing.T, conf *memberlist.Config) Replica, options ...Option) {
 	t.Helper()
 	seed := seedOf(t, options)
-	if name, f := playAll(t, seed, start); f != nil {
+	var current atomic.Pointer[situation]
+	var hasPlayed atomic.Bool // a situation to its end
+	f := supervise(t, func(w *watchdog) {
+		for _, sit := range situations {
+			current.Store(&sit)
+			if newStage(t, sit, w, seed, start).run() {
+				hasPlayed.Store(true)
+			}
+			if w.hasFailed() || t.Failed() {
+				return
+			}
+		}
+	})
+	if f != nil {
 		t.Fail() // even if -run leaves the subtest out
-		t.Run(name, func(t *testing.T) {
+		t.Run(current.Load().name, func(t *testing.T) {
 			t.Helper()
 			t.Error(f)
 		})
 	}
 	if t.Failed() {
 		t.Fatalf("to repeat this test, set %s=%d or use memberlisttest.WithSeed(%[2]d)", seedEnv, seed)
+	}
+	if !hasPlayed.Load() {
+		t.Skip("nothing was tested: start has skipped its test, or -run has left out the processes' subtests")
 	}
 }
 
@@ -89,6 +111,7 @@ type situation struct {
 // members has few possible causes, and the advice can name them.
 var situations = []situation{
 	{"single writes", 5, (*stage).singleWrites},
+	{"expiry", 2, (*stage).expiry},
 	{"reversed writes", 5, (*stage).reversedWrites},
 	{"waiting writes", 5, (*stage).waitingWrites},
 	{"concurrent writes", 5, (*stage).concurrentWrites},
@@ -97,21 +120,4 @@ var situations = []situation{
 	{"repeated first write", 8, (*stage).repeatedFirstWrite},
 	{"outage", 5, (*stage).outage},
 	{"lossy network", 20, (*stage).lossyNetwork},
-}
-
-// playAll returns the first failure, and the name of its situation. It also stops if
-// the program has failed its own t.
-func playAll(t *testing.T, seed uint64, start startFunc) (name string, f *failure) {
-	for _, sit := range situations {
-		f = supervise(t, func(w *watchdog) {
-			s := newStage(t, sit.name, w, seed, start)
-			defer s.close()
-			s.open(sit.members)
-			sit.play(s)
-		})
-		if f != nil || t.Failed() {
-			return sit.name, f
-		}
-	}
-	return "", nil
 }

@@ -19,7 +19,7 @@ const (
 	incompleteReplica advice = "start must return a Replica with List, Write and Read."
 	otherTransport    advice = "The node is not on the test's network. Pass the Name and Transport of conf to Create."
 	noDelegate        advice = "The node has no Delegate. Set Config.Delegate before Create."
-	noCluster         advice = "The nodes do not form a cluster. Give all members the same Label and keys, and check their Alive and Merge delegates."
+	noCluster         advice = "The nodes do not form a cluster. Give each the Name of its conf, and all the same Label and encryption keys. Check their Alive and Merge delegates."
 	writeFailed       advice = "Write returned an error. If the program rightly refuses that write, let Write return nil."
 	provesNothing     advice = "Too few calls of Write changed the result of Read, so this test would prove nothing. " +
 		"Write must choose among many changes, and Read must show each as soon as Write has returned."
@@ -39,6 +39,8 @@ const (
 		"To avoid that, send each change through an Outbox, and return all entries from LocalState."
 	neverAtRest advice = "The program writes by itself and delays its messages, so the members differ at times even if it is correct. " +
 		"Leave heartbeats and the like out of Read."
+	lateExpiry advice = "The members differ for seconds while nobody writes, probably because each removes expired entries at another time. " +
+		"This test cannot compare them then. Let Read hide an entry as soon as it has expired."
 )
 
 // A change is not sent.
@@ -55,7 +57,7 @@ const (
 
 // A message lacks a change.
 const (
-	otherEffect advice = "A write had another effect on its receiver than on its writer. " +
+	otherEffect advice = "A write had another effect on its receiver than on its writer. NotifyMsg must decode each message, and drop none. " +
 		"Both must merge the whole entry by the same rule, and each write needs a version that is higher than the previous one."
 	wrongForward        advice = "What NotifyMsg forwarded lacks the change. Forward the entry as it is after the merge, in the format that NotifyMsg reads."
 	wrongForwardInMerge advice = "What MergeRemoteState forwarded lacks the change. Forward each new entry in the format that NotifyMsg reads."
@@ -110,8 +112,8 @@ const (
 	deletesInLeave   advice = "A late message or state brought back the entries of a member that has left. " +
 		"Do not delete them in NotifyLeave: keep them, and hide them when you read."
 	loadedNotSent advice = "The entries that a process starts with reached only some members. Put them after Create, or queue them after WaitReady."
-	staleProcess  advice = "The members differ after a quick restart, which causes no NotifyLeave. " +
-		"Put the process's start time into NodeMeta and into its entries, and compare the two when you read."
+	staleProcess  advice = "The members differ after a quick restart, which causes no NotifyLeave. A new process must accept the entries that bear its own name. " +
+		"If entries end with their process, put its start time into NodeMeta and into them, and compare the two when you read."
 	reusedNumber advice = "A write after a restart was taken for an earlier one, probably because it has the same number. " +
 		"Give each process its own ID, such as its name and start time, and count per ID. Break ties between equal versions by the value."
 	differAfterOutage advice = "Two members differ after an outage and a push/pull between them. " +

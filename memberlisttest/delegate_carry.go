@@ -42,6 +42,26 @@ func (s *stage) carry(from, to *process, ifNothing, ifOther advice) (sent []tap.
 	return sent
 }
 
+// publish makes a write on p, and delivers it to all members. The advice is for the
+// case that it has another effect there.
+func (s *stage) publish(p *process, c choices, adv advice) (sent []tap.Message, hasChanged bool) {
+	hasChanged = p.write(c)
+	sent = s.carry(p, without(s.members, p)[0], s.notSent(), adv)
+	s.spread(sent)
+	s.pass(moment)
+	return sent, hasChanged
+}
+
+// fill publishes some writes of p, and returns their messages.
+func (s *stage) fill(p *process, adv advice) (all []tap.Message) {
+	for range 8 {
+		sent, _ := s.publish(p, s.chooser.next(), adv)
+		all = append(all, sent...)
+	}
+	s.agree(adv)
+	return all
+}
+
 // awaitBatch waits for the message of p's latest write, unless that was sent at once.
 func (s *stage) awaitBatch(p *process) {
 	if p.mayBeLate {
@@ -221,7 +241,8 @@ func (s *stage) agree(adv advice, facts ...string) {
 	}
 }
 
-// lastingDissenter returns a dissenter that no message changes, or nil.
+// lastingDissenter returns a member that still differs when all messages have arrived,
+// or nil.
 func (s *stage) lastingDissenter() (p *process) {
 	soon(func() bool {
 		s.flood(nil)

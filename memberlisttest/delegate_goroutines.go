@@ -50,9 +50,10 @@ func parseGoroutines(dump, bubble string) (all []goroutine) {
 }
 
 // programFrames returns the program's functions in a stack trace, with their lines.
+// They include its ChannelEventDelegate, which blocks if nobody receives.
 func programFrames(stack string) (frames []string) {
 	for _, frame := range stackFrame.FindAllStringSubmatch(stack, -1) {
-		if !foreignFrame.MatchString(frame[1]) {
+		if !foreignFrame.MatchString(frame[1]) || strings.Contains(frame[1], "ChannelEventDelegate") {
 			frames = append(frames, frame[1]+" at "+frame[2])
 		}
 	}

@@ -12,26 +12,6 @@ import (
 	"github.com/memberlist/memberlist/internal/core/tap"
 )
 
-// publish makes a write on p, and delivers it to all members. The advice is for the
-// case that it has another effect there.
-func (s *stage) publish(p *process, c choices, adv advice) (sent []tap.Message, hasChanged bool) {
-	hasChanged = p.write(c)
-	sent = s.carry(p, without(s.members, p)[0], s.notSent(), adv)
-	s.spread(sent)
-	s.pass(moment)
-	return sent, hasChanged
-}
-
-// fill publishes some writes of p, and returns their messages.
-func (s *stage) fill(p *process, adv advice) (all []tap.Message) {
-	for range 8 {
-		sent, _ := s.publish(p, s.chooser.next(), adv)
-		all = append(all, sent...)
-	}
-	s.agree(adv)
-	return all
-}
-
 // leave delivers the messages and the state of a member after it has left.
 func (s *stage) leave() {
 	for len(s.members) > 2 {
@@ -63,20 +43,27 @@ func (s *stage) restart() {
 		if round%3 > 0 {
 			c = s.chooser.vary(c)
 		}
-		writtenAt := time.Now()
 		successor.write(c)
 		sent := s.carry(successor, m[1], s.notSent(), reusedNumber)
 		writes := fmt.Sprintf("%s sent %s before its restart, and %s after it", successor.name, bodies(late...), bodies(sent...))
-		m[2].receive(late...)
-		before := m[2].read()
-		m[2].receive(sent...)
-		hadEffect := m[2].read() != before
+		m[2].handle(late)
+		isIgnored := len(sent) > 0 && !m[2].handle(sent)
 		s.spread(slices.Concat(late, sent))
 		s.agree(reusedNumber, writes)
-		if !hadEffect && time.Since(writtenAt) == 0 && s.addsUp(c, m[3], m[4]) {
-			s.fail(reusedNumber, writes, fmt.Sprintf("%s read %s both before and after the second", m[2].name, quote(before)))
+		if isIgnored && s.addsUp(c, m[3], m[4]) {
+			s.fail(reusedNumber, writes, m[2].name+" got both, and ignored the second")
 		}
 	}
+}
+
+// handle gives messages to p, and waits until it has forwarded them. They are new if
+// it does, or reads a change.
+func (p *process) handle(msgs []tap.Message) (areNew bool) {
+	before := p.read()
+	collect(p)
+	p.receive(msgs...)
+	hasChanged := p.read() != before
+	return soon(func() bool { return collect(p) }) || hasChanged
 }
 
 // repeatedFirstWrite lets a process begin with the same write as its predecessor, who
@@ -84,25 +71,43 @@ func (s *stage) restart() {
 // may, all members agree that the second one is undone too.
 func (s *stage) repeatedFirstWrite() {
 	for _, old := range slices.Clone(s.members) {
+		s.pass(moment)
 		first := s.chooser.fresh()
 		earlier, _ := s.publish(old, first, reusedNumber)
 		if !s.undo(old, first) {
 			continue
 		}
-		undone := old.read()
-		successor := s.replace(old, without(s.members, old)[0])
-		isComparable := successor.read() == undone // nothing has expired, or was hidden
-		sent, hasChanged := s.publish(successor, first, reusedNumber)
-		if isComparable && !hasChanged && len(sent) > 0 {
+		undone, seed := old.read(), without(s.members, old)[0]
+		successor := s.replace(old, seed)
+		if successor.read() != undone { // entries have expired, or were hidden
+			continue
+		}
+		if successor.write(first) {
+			s.spread(s.carry(successor, seed, s.notSent(), reusedNumber))
+		} else if n := s.repeatUntilChange(successor, first); n > 0 {
 			s.fail(reusedNumber, fmt.Sprintf("%s sent %s before its restart, and undid that write", old.name, bodies(earlier...)),
-				fmt.Sprintf("after its restart, it sent %s, which changed nothing", bodies(sent...)))
+				fmt.Sprintf("after its restart, the same write changed nothing, until it was repeated %d more times", n))
 		}
 	}
 }
 
+// repeatUntilChange returns after how many calls a write has an effect. That is 0 if the
+// program keeps refusing it.
+func (s *stage) repeatUntilChange(p *process, c choices) int {
+	for n := range 2 * undoTries {
+		s.pass(moment)
+		if p.write(c) {
+			return n + 1
+		}
+	}
+	return 0
+}
+
+const undoTries = 25
+
 // undo looks for a write that reverses c each time, and reports whether it has made one.
 func (s *stage) undo(p *process, c choices) bool {
-	for range 25 {
+	for range undoTries {
 		other := s.chooser.vary(c)
 		s.publish(p, other, reusedNumber)
 		undone := p.read()

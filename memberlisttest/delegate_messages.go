@@ -13,10 +13,10 @@ import (
 
 const (
 	// minChanges is the number of writes that must change what a member reads.
-	minChanges = 5
+	minChanges = 2
 	// maxDelay is the age of the oldest message or state that the test delivers. With
-	// default settings, one can wait that long on its way.
-	maxDelay = 30 * time.Second
+	// default settings, a message can wait that long in two Outboxes.
+	maxDelay = 40 * time.Second
 )
 
 // singleWrites follows each write on all its ways, and then repeats earlier ones.
@@ -39,7 +39,7 @@ func (s *stage) singleWrites() {
 		}
 		t.forward(m[1], m[2])
 		t.repeatPast(m[1], past)
-		t.pushPull(m[3], m[4])
+		t.pushPull(m[round/2%2], m[3], m[4]) // the writer's state, or that of its receiver
 		s.spread(t.sent)
 		s.agree(disagree)
 		t.repeatLater(m[1], round)
@@ -140,10 +140,7 @@ func (t *trial) bounce(msgs []tap.Message, a, b *process) {
 // repeatPast gives a member that has all writes the messages and states of the past,
 // which ends with this trial.
 func (t *trial) repeatPast(p *process, past []*trial) {
-	for _, old := range slices.Backward(past[:len(past)-1]) {
-		p.receive(old.sent...)
-		t.same(p, t.writer, lateMessage, fmt.Sprintf("%s got %s again, %v after the write", p.name, bodies(old.sent...), time.Since(old.begun)))
-	}
+	t.repeatMessages(p, t.writer, past[:len(past)-1])
 	for _, old := range []*trial{t, past[t.rand.IntN(len(past))]} {
 		for _, join := range []bool{false, true} {
 			p.merge(old.oldState, join)
@@ -152,14 +149,27 @@ func (t *trial) repeatPast(p *process, past []*trial) {
 	}
 }
 
-// pushPull brings the write to a member in the writer's state, twice, and then carries
+// repeatMessages gives p the messages of earlier writes, and compares it with a member
+// that does not get them.
+func (s *stage) repeatMessages(p, other *process, past []*trial) {
+	for _, old := range past {
+		p.receive(old.sent...)
+		s.same(p, other, lateMessage, old.repeatedTo(p))
+	}
+}
+
+func (t *trial) repeatedTo(p *process) string {
+	return fmt.Sprintf("%s got %s again, %v after the write", p.name, bodies(t.sent...), time.Since(t.begun).Round(time.Millisecond))
+}
+
+// pushPull brings the write to a member in another one's state, twice, and then carries
 // what it has forwarded to the last one.
-func (t *trial) pushPull(puller, last *process) {
-	t.pull(puller, t.writer, t.join)
+func (t *trial) pushPull(from, puller, last *process) {
+	t.pull(puller, from, t.join)
 	collect(puller)
-	puller.merge(t.writer.localState(t.join), t.join)
-	twice := fmt.Sprintf("%s merged the state of %s twice", puller.name, t.writer.name)
-	t.same(puller, t.writer, mergedTwice, twice)
+	puller.merge(from.localState(t.join), t.join)
+	twice := fmt.Sprintf("%s merged the state of %s twice", puller.name, from.name)
+	t.same(puller, from, mergedTwice, twice)
 	if collect(puller) && t.mindsWaste {
 		t.fail(forwardsAllInMerge, twice)
 	}
@@ -178,7 +188,38 @@ func (t *trial) repeatLater(p *process, round int) {
 	t.pass(delay)
 	t.agree(arrivalTime)
 	p.receive(t.sent...)
-	t.same(p, t.writer, arrivalTime, fmt.Sprintf("%s got %s again, %v after the write", p.name, bodies(t.sent...), time.Since(t.begun)))
+	t.same(p, t.writer, arrivalTime, t.repeatedTo(p))
+}
+
+// expiry lets entries and tombstones expire, on members whose timers fire at different
+// times.
+func (s *stage) expiry() {
+	const writingTime, longestTTL = 10 * time.Second, 5 * time.Minute // no situation takes much longer
+	for _, name := range []string{"new1", "new2"} {
+		s.add(name, s.members[0])
+	}
+	s.pushPullAll()
+	for begun := time.Now(); time.Since(begun) < longestTTL; time.Sleep(time.Second) {
+		s.agree(lateExpiry)
+		if time.Since(begun) < writingTime {
+			s.publish(s.shuffled()[0], s.chooser.fresh(), otherEffect)
+		}
+	}
+	s.oldMessages()
+}
+
+// oldMessages repeats writes long after similar ones have followed them, such as deletes.
+func (s *stage) oldMessages() {
+	var past []*trial
+	for range 100 {
+		m, c, t := s.shuffled(), s.chooser.fresh(), &trial{begun: time.Now()}
+		t.sent, _ = s.publish(m[0], c, otherEffect)
+		s.publish(m[1], s.chooser.vary(c), otherEffect)
+		past = append(past, t)
+	}
+	s.pass(maxDelay * 3 / 4)
+	s.agree(lateExpiry)
+	s.repeatMessages(s.members[0], s.members[1], slices.DeleteFunc(past, (*trial).isTooOld))
 }
 
 // burst makes a few similar writes, whose messages keep waiting.

@@ -23,8 +23,8 @@ const (
 	patience = 2 * time.Second
 	// tick is the step in which the test lets time pass.
 	tick = 100 * time.Millisecond
-	// moment separates two writes, also for a clock that counts milliseconds. It is odd,
-	// so that the program's own timers do not fire at the instant of a write.
+	// moment separates two writes, also for a clock that counts milliseconds. The extra
+	// microsecond keeps the program's own timers from firing at the instant of a write.
 	moment = time.Millisecond + time.Microsecond
 	// membershipTimeout suffices to detect a failure with any sensible timers.
 	membershipTimeout = 4 * time.Minute
@@ -34,7 +34,7 @@ const (
 // hold the data.
 type stage struct {
 	t         *testing.T // outside of the bubble
-	situation string
+	situation situation
 	watchdog  *watchdog
 	start     startFunc
 	network   *Network
@@ -46,12 +46,27 @@ type stage struct {
 	conf    *memberlist.Config // as the latest node uses it
 }
 
-func newStage(t *testing.T, situation string, w *watchdog, seed uint64, start startFunc) *stage {
+func newStage(t *testing.T, sit situation, w *watchdog, seed uint64, start startFunc) *stage {
 	r := rand.New(rand.NewPCG(seed, 0))
 	return &stage{
-		t: t, situation: situation, watchdog: w, start: start,
+		t: t, situation: sit, watchdog: w, start: start,
 		network: NewNetwork(nil, WithSeed(seed)), rand: r, chooser: chooser{rand: r},
 	}
+}
+
+// run plays the situation, and reports whether it has reached its end. A failure ends
+// it early by Goexit, as does a process whose subtest is skipped.
+func (s *stage) run() (isComplete bool) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer s.close()
+		s.open(s.situation.members)
+		s.situation.play(s)
+		isComplete = true
+	}()
+	<-ended
+	return isComplete
 }
 
 // open starts n members. The entries that they start with are the subject of the
@@ -106,7 +121,7 @@ func (s *stage) launch(name, seed string) *process {
 	conf.Slog = slog.New(slog.DiscardHandler) // unlike LogOutput, it lets the program set a Logger
 	conf.PushPullInterval = time.Hour         // 0 would also turn off the push/pull that follows a join
 	conf.EnableCompression = false            // it would take most of the CPU time
-	p := startProcess(s.t, s.situation, s.watchdog, s.start, conf)
+	p := startProcess(s.t, s.situation.name, s.watchdog, s.start, conf)
 	s.running = append(s.running, p)
 	s.attach(p)
 	p.call("Join", func() {

@@ -1,6 +1,6 @@
 package memberlisttest
 
-// This file runs a situation of TestDelegate in a synctest bubble, and ends it if the
+// This file runs TestDelegate in a synctest bubble, and ends it if the
 // program hangs. That can happen in two ways. If a call waits for a channel, virtual
 // time runs on forever. If a goroutine waits for a mutex or a socket, virtual time
 // stands still, which only a watcher outside of the bubble can see.
@@ -69,6 +69,8 @@ func (w *watchdog) report(a advice, facts ...string) {
 	w.failure.CompareAndSwap(nil, &failure{a, facts})
 }
 
+func (w *watchdog) hasFailed() bool { return w.failure.Load() != nil }
+
 // fail reports a failure, and ends the calling goroutine.
 func (w *watchdog) fail(a advice, facts ...string) {
 	w.report(a, facts...)
@@ -90,7 +92,7 @@ func (w *watchdog) call(what, member string, f func()) {
 	f()
 }
 
-// watchVirtualTime runs play on a goroutine of its own, which may end by Goexit.
+// watchVirtualTime returns when play has, or when one of its calls takes too long.
 func (w *watchdog) watchVirtualTime(play func(*watchdog)) {
 	bubble := bubbleName.FindString(string(debug.Stack()))
 	w.bubble.Store(&bubble)

@@ -3,6 +3,7 @@ package delegatetest
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 )
 
 // deadlines are keys that expire. With the trait "TTL", a message has the remaining time.
+// With "sweeps", expired keys stay visible until the next sweep.
 type deadlines struct {
 	traits
 	outbox memberlist.Outbox
@@ -26,11 +28,28 @@ func expiring(names ...string) starter {
 		d := &deadlines{traits: names, until: map[string]int64{}}
 		conf.Delegate, conf.Outbox = d, &d.outbox
 		write := func(r *rand.Rand) error {
-			d.NotifyMsg(encode(map[string]int64{fmt.Sprint(r.IntN(100)): time.Now().Add(5*time.Second).UnixNano() - d.origin()}))
+			d.NotifyMsg(encode(map[string]int64{fmt.Sprint(r.IntN(100)): time.Now().Add(30*time.Second).UnixNano() - d.origin()}))
 			return nil
 		}
-		return memberlisttest.Replica{List: create(t, conf), Write: write, Read: func() string { return string(d.LocalState(false)) }}
+		read := func() string { return string(d.LocalState(false)) }
+		if d.has("sweeps") {
+			read = d.readAll
+			every(10*time.Second, d.sweep)
+		}
+		return memberlisttest.Replica{List: create(t, conf), Write: write, Read: read}
 	}
+}
+
+func (d *deadlines) readAll() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return fmt.Sprint(d.until)
+}
+
+func (d *deadlines) sweep() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.until, func(_ string, until int64) bool { return until <= time.Now().UnixNano() })
 }
 
 // origin returns the time from which the numbers in a message count.

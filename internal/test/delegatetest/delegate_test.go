@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -118,6 +119,20 @@ func TestWithSeedSelectsTheWrites(t *testing.T) {
 	}
 	if a, again, b := firstNumber(1), firstNumber(1), firstNumber(2); a != again || a == b {
 		t.Errorf("the seed 1 gives %d and %d, and the seed 2 gives %d", a, again, b)
+	}
+}
+
+func TestSkippedStartDoesNotPass(t *testing.T) {
+	isSkipped := false
+	t.Run("program", func(t *testing.T) {
+		defer func() { isSkipped = t.Skipped() }()
+		memberlisttest.TestDelegate(t, func(t *testing.T, _ *memberlist.Config) (r memberlisttest.Replica) {
+			t.Skip("there is no database")
+			return r
+		})
+	})
+	if !isSkipped {
+		t.Error("the test has passed without a process")
 	}
 }
 

@@ -31,6 +31,9 @@ var correct = map[string]starter{
 	"*locked file":            lockingFile(lww()),
 	"batches":                 lww("batches"),
 	"heartbeats":              lww("heartbeats"),
+	"toggles":                 lww("toggles"),
+	"toggles in batches":      lww("toggles", "batches"),
+	"clock never goes back":   checkingClock(lww()),
 	"own entry at the start":  lww("own entry"),
 	"counters":                counting(),
 	"counters with a queue":   counting("queue"),
@@ -77,6 +80,7 @@ var wrongPrograms = map[string]program{
 	"no gossip":          wrong(with(func(c *memberlist.Config) { c.GossipInterval = 0 }, lww("queue")), "gossip, which is off"),
 	"endless broadcasts": wrong(lww("endless"), "never runs out", "returned `status`"),
 	"direct messages":    wrong(lww("direct"), "in direct messages"),
+	"expiry by a sweep":  wrong(expiring("sweeps"), "hide an entry as soon as it has expired"),
 	"delayed heartbeats": wrong(lww("heartbeats", "batches"), "Leave heartbeats"),
 
 	// Changes that are not sent
@@ -111,16 +115,18 @@ var wrongPrograms = map[string]program{
 	"no version":                    wrong(lww("no version"), "Give each entry a version"),
 	"no tombstones":                 wrong(lww("no tombstones"), "as a tombstone"),
 	"no tombstone for unknown keys": wrong(lww("no tombstone for unknown keys"), "reverse order", "even for an unknown key"),
+	"brief tombstones":              wrong(lww("brief tombstones"), "as a tombstone", `again, 30\.\d+s after`),
 	"no tie-break":                  wrong(lww("no tie-break"), "break the tie", "the writes: "),
 	"echo changes the data":         wrong(lww("takes echo for conflict"), "when it came back"),
 	"message after state":           wrong(lww("adds a message to the state"), "in one, in the other or in both"),
 
 	// Push/pulls
-	"state omits tombstones": wrong(lww("omits tombstones"), "all entries, including tombstones"),
-	"merges only joins":      wrong(lww("merges only joins"), "join = false", "whatever join is"),
-	"replaces the state":     wrong(lww("replaces at join"), "join = true", "never replace"),
-	"merge adds":             wrong(counting("merge adds"), "state that arrived twice"),
-	"reused buffer":          wrong(lww("reuses buffer"), "a new slice in each call"),
+	"state omits tombstones":    wrong(lww("omits tombstones"), "all entries, including tombstones"),
+	"state has only own writes": wrong(lww("omits others' writes"), "LocalState must return all entries"),
+	"merges only joins":         wrong(lww("merges only joins"), "join = false", "whatever join is"),
+	"replaces the state":        wrong(lww("replaces at join"), "join = true", "never replace"),
+	"merge adds":                wrong(counting("merge adds"), "state that arrived twice"),
+	"reused buffer":             wrong(lww("reuses buffer"), "a new slice in each call"),
 
 	// Membership
 	"only some hide entries":  wrong(counting("owned", "only some hide"), "differ after one has left"),
@@ -138,6 +144,9 @@ var wrongPrograms = map[string]program{
 	"blocked call": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
 		r.Write = func(*rand.Rand) error { return <-make(chan error) }
 	}), "has not returned", "the call: Write on", "programs_test.go"),
+	"events are not read": wrong(with(func(c *memberlist.Config) {
+		c.Events = &memberlist.ChannelEventDelegate{Ch: make(chan memberlist.NodeEvent)}
+	}, lww()), "has not returned", "the call: start on", "ChannelEventDelegate"),
 	"blocked cleanup": wrong(func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
 		t.Cleanup(func() { <-make(chan int) })
 		return lww()(t, c)
@@ -214,6 +223,18 @@ func lockingFile(start starter) starter {
 				t.Error(err)
 			}
 		})
+		return start(t, c)
+	}
+}
+
+// checkingClock fails if the clock goes back, as the times in a program's files would.
+func checkingClock(start starter) starter {
+	var latest time.Time
+	return func(t *testing.T, c *memberlist.Config) memberlisttest.Replica {
+		if time.Now().Before(latest) {
+			t.Errorf("the clock has gone back from %v to %v", latest, time.Now())
+		}
+		latest = time.Now()
 		return start(t, c)
 	}
 }

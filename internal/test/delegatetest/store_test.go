@@ -95,6 +95,9 @@ func lww(names ...string) starter {
 		if s.has("heartbeats") {
 			every(700*time.Millisecond, func() { _ = s.set(s.name, fmt.Sprint(time.Now().UnixMilli())) })
 		}
+		if s.has("brief tombstones") {
+			every(time.Second, s.sweep)
+		}
 		if s.has("batches") {
 			every(250*time.Millisecond, s.sendBatch)
 		}
@@ -126,6 +129,11 @@ func (s *store) write(r *rand.Rand) error {
 	}
 	if r.IntN(3) == 0 {
 		value = ""
+	}
+	if s.has("toggles") { // its own key
+		if key, value = s.name, "on"; strings.Contains(s.read(), key+"=on") {
+			value = "off"
+		}
 	}
 	return s.set(key, value)
 }
@@ -205,6 +213,14 @@ func (s *store) send(e entry, isOwn bool) error {
 	return nil
 }
 
+func (s *store) sweep() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.entries, func(_ string, e entry) bool {
+		return e.Value == "" && time.Since(time.Unix(0, e.Time)) > 25*time.Second
+	})
+}
+
 func (s *store) sendBatch() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -278,6 +294,9 @@ func (s *store) LocalState(bool) []byte {
 	all := slices.Collect(maps.Values(s.entries))
 	if s.has("omits tombstones") {
 		all = slices.DeleteFunc(all, func(e entry) bool { return e.Value == "" })
+	}
+	if s.has("omits others' writes") {
+		all = slices.DeleteFunc(all, func(e entry) bool { return e.Writer != s.name })
 	}
 	if s.has("reuses buffer") {
 		s.buffer = append(s.buffer[:0], encode(all)...)
