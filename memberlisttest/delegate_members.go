@@ -8,8 +8,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/memberlist/memberlist/internal/core/tap"
 )
 
 // leave delivers the messages and the state of a member after it has left.
@@ -47,23 +45,13 @@ func (s *stage) restart() {
 		sent := s.carry(successor, m[1], s.notSent(), reusedNumber)
 		writes := fmt.Sprintf("%s sent %s before its restart, and %s after it", successor.name, bodies(late...), bodies(sent...))
 		m[2].handle(late)
-		isIgnored := len(sent) > 0 && !m[2].handle(sent)
+		isIgnored := m[3].observe(sent) && !m[2].handle(sent) // only the earlier write makes the difference
 		s.spread(slices.Concat(late, sent))
 		s.agree(reusedNumber, writes)
 		if isIgnored && s.addsUp(c, m[3], m[4]) {
 			s.fail(reusedNumber, writes, m[2].name+" got both, and ignored the second")
 		}
 	}
-}
-
-// handle gives messages to p, and waits until it has forwarded them. They are new if
-// it does, or reads a change.
-func (p *process) handle(msgs []tap.Message) (areNew bool) {
-	before := p.read()
-	collect(p)
-	p.receive(msgs...)
-	hasChanged := p.read() != before
-	return soon(func() bool { return collect(p) }) || hasChanged
 }
 
 // repeatedFirstWrite lets a process begin with the same write as its predecessor, who

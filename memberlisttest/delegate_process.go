@@ -101,6 +101,21 @@ func (p *process) receive(msgs ...tap.Message) {
 	synctest.Wait()
 }
 
+// observe delivers messages, and reports whether p reads a change at once.
+func (p *process) observe(msgs []tap.Message) (hasChanged bool) {
+	before := p.read()
+	p.receive(msgs...)
+	return p.read() != before
+}
+
+// handle delivers messages, and waits until p has forwarded them. They are new if it
+// does, or reads a change.
+func (p *process) handle(msgs []tap.Message) (areNew bool) {
+	collect(p)
+	hasChanged := p.observe(msgs)
+	return soon(func() bool { return collect(p) }) || hasChanged
+}
+
 func (p *process) isLarge(msg tap.Message) bool {
 	return msg.IsQueued && p.node.Bulk != nil && len(msg.Body) > p.node.Packets.MaxUserMessage()
 }

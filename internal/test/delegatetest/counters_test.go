@@ -56,7 +56,7 @@ func counting(names ...string) starter {
 func (c *counters) write(r *rand.Rand) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := fmt.Sprint("k", r.IntN(10))
+	key := fmt.Sprint("k", r.IntN(10), c.window())
 	change := counter{key, map[string]int64{c.id: c.all[key][c.id] + 1}}
 	if c.has("set") {
 		change = c.addOrRemove(fmt.Sprint("e", r.IntN(1000)), r.IntN(3) == 0)
@@ -69,6 +69,15 @@ func (c *counters) write(r *rand.Rand) error {
 	}
 	c.merge(change, false)
 	return c.send(counter{key, c.all[key]}, true)
+}
+
+// window returns the end of all keys that count now. With the trait "windows", as in a
+// rate limiter, each second has its own.
+func (c *counters) window() string {
+	if c.has("windows") {
+		return fmt.Sprint("@", time.Now().Unix())
+	}
+	return ""
 }
 
 // The counts of an observed-remove set. Their IDs are the tags of an element.
@@ -111,6 +120,7 @@ func (c *counters) read() string {
 	for key, counts := range c.all {
 		for id, n := range counts {
 			switch {
+			case !strings.HasSuffix(key, c.window()):
 			case c.has("set") && n == added:
 				sums[key] = 1
 			case !c.has("set") && c.isVisible(id):
@@ -123,6 +133,10 @@ func (c *counters) read() string {
 
 // merge reports whether the entry was new.
 func (c *counters) merge(entry counter, adds bool) (isNew bool) {
+	maps.DeleteFunc(c.all, func(key string, _ map[string]int64) bool { return !strings.HasSuffix(key, c.window()) })
+	if !strings.HasSuffix(entry.Key, c.window()) {
+		return false
+	}
 	if c.all[entry.Key] == nil {
 		c.all[entry.Key] = map[string]int64{}
 	}

@@ -123,15 +123,15 @@ func TestWithSeedSelectsTheWrites(t *testing.T) {
 }
 
 func TestSkippedStartDoesNotPass(t *testing.T) {
-	isSkipped := false
+	hasPassed := false
 	t.Run("program", func(t *testing.T) {
-		defer func() { isSkipped = t.Skipped() }()
 		memberlisttest.TestDelegate(t, func(t *testing.T, _ *memberlist.Config) (r memberlisttest.Replica) {
 			t.Skip("there is no database")
 			return r
 		})
+		hasPassed = true
 	})
-	if !isSkipped {
+	if hasPassed {
 		t.Error("the test has passed without a process")
 	}
 }

@@ -37,6 +37,7 @@ var correct = map[string]starter{
 	"own entry at the start":  lww("own entry"),
 	"counters":                counting(),
 	"counters with a queue":   counting("queue"),
+	"rate limiter":            counting("windows"),
 	"observed-remove set":     counting("set"),
 	"entries of members":      counting("owned"),
 	"entries that expire":     expiring(),
