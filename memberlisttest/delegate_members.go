@@ -27,8 +27,9 @@ func (s *stage) leave() {
 	}
 }
 
-// restart replaces processes so quickly that nobody sees them leave. The last write of
-// each arrives together with its successor's first one, which is the same or similar.
+// restart replaces processes so quickly that nobody sees them leave. Only one member
+// gets the last write of each before its successor's first one, which is the same or
+// similar.
 func (s *stage) restart() {
 	for round := range 24 {
 		m, c := s.shuffled(), s.chooser.next()
@@ -37,16 +38,20 @@ func (s *stage) restart() {
 		s.awaitBatch(m[0])
 		late := m[0].take()
 		successor := s.replace(m[0], m[1])
+		m[2].handle(late)
+		forwarded := m[2].take()
+		s.pass(moment)
 
 		if round%3 > 0 {
 			c = s.chooser.vary(c)
 		}
+		writtenAt := time.Now()
 		successor.write(c)
 		sent := s.carry(successor, m[1], s.notSent(), reusedNumber)
+		isCurrent := time.Since(writtenAt) == 0 || m[3].observe(sent) // a batch may have expired
+		isIgnored := len(sent) > 0 && isCurrent && !m[2].handle(sent)
+		s.spread(slices.Concat(late, forwarded, sent))
 		writes := fmt.Sprintf("%s sent %s before its restart, and %s after it", successor.name, bodies(late...), bodies(sent...))
-		m[2].handle(late)
-		isIgnored := m[3].observe(sent) && !m[2].handle(sent) // only the earlier write makes the difference
-		s.spread(slices.Concat(late, sent))
 		s.agree(reusedNumber, writes)
 		if isIgnored && s.addsUp(c, m[3], m[4]) {
 			s.fail(reusedNumber, writes, m[2].name+" got both, and ignored the second")

@@ -32,7 +32,7 @@ type counters struct {
 
 	mu      sync.Mutex
 	all     map[string]map[string]int64
-	tags    int               // that this process has made
+	writes  int               // that this process has made
 	members map[string]string // their IDs, by name
 	gone    map[string]string // likewise, of those that have failed or left
 }
@@ -58,6 +58,10 @@ func (c *counters) write(r *rand.Rand) error {
 	defer c.mu.Unlock()
 	key := fmt.Sprint("k", r.IntN(10), c.window())
 	change := counter{key, map[string]int64{c.id: c.all[key][c.id] + 1}}
+	if c.has("counts from zero") {
+		c.writes++
+		change.Counts[c.id] = int64(c.writes)
+	}
 	if c.has("set") {
 		change = c.addOrRemove(fmt.Sprint("e", r.IntN(1000)), r.IntN(3) == 0)
 		key = change.Key
@@ -86,8 +90,8 @@ const added, removed = 1, 2
 func (c *counters) addOrRemove(element string, removes bool) counter {
 	change := counter{element, map[string]int64{}}
 	if !removes {
-		c.tags++
-		change.Counts[fmt.Sprint(c.id, ".", c.tags)] = added
+		c.writes++
+		change.Counts[fmt.Sprint(c.id, ".", c.writes)] = added
 		return change
 	}
 	for tag := range c.all[element] {

@@ -130,13 +130,14 @@ var wrongPrograms = map[string]program{
 	"reused buffer":             wrong(lww("reuses buffer"), "a new slice in each call"),
 
 	// Membership
-	"only some hide entries":  wrong(counting("owned", "only some hide"), "differ after one has left"),
-	"deletes in NotifyLeave":  wrong(counting("deletes in NotifyLeave"), "Do not delete them in NotifyLeave"),
-	"misses a quick restart":  wrong(counting("owned", "ignores NotifyUpdate"), "quick restart"),
-	"restart reuses numbers":  wrong(counting("name as ID"), "its own ID", "before its restart"),
-	"restart reuses tags":     wrong(counting("set", "name as ID"), "its own ID", "before its restart"),
-	"never takes a peer back": wrong(counting("owned", "never takes back"), "differ after an outage"),
-	"state omits hidden":      wrong(counting("owned", "omits hidden"), "hidden at the moment", "was cut off while new"),
+	"only some hide entries":   wrong(counting("owned", "only some hide"), "differ after one has left"),
+	"deletes in NotifyLeave":   wrong(counting("deletes in NotifyLeave"), "Do not delete them in NotifyLeave"),
+	"misses a quick restart":   wrong(counting("owned", "ignores NotifyUpdate"), "quick restart"),
+	"restart reuses numbers":   wrong(counting("name as ID"), "its own ID", "before its restart"),
+	"restart counts from zero": wrong(counting("name as ID", "counts from zero"), "its own ID"),
+	"restart reuses tags":      wrong(counting("set", "name as ID"), "its own ID", "before its restart"),
+	"never takes a peer back":  wrong(counting("owned", "never takes back"), "differ after an outage"),
+	"state omits hidden":       wrong(counting("owned", "omits hidden"), "hidden at the moment", "was cut off while new"),
 
 	// Programs that do not go on
 	"panic": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
