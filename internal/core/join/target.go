@@ -55,11 +55,11 @@ type Target struct {
 func SplitList(texts []string) []string {
 	addrs := make([]string, 0, len(texts))
 	for _, text := range texts {
-		if hasBinaryName(text) {
+		parts := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == '\r' || r == '\n' })
+		if isOneBinaryName(text, parts) {
 			addrs = append(addrs, trim(text))
 			continue
 		}
-		parts := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || r == '\r' || r == '\n' })
 		if len(parts) > 1 && isOneName(text, parts) {
 			parts = []string{text}
 		}
@@ -78,6 +78,15 @@ func hasBinaryName(text string) bool {
 	name := text[:max(0, strings.LastIndexByte(text, '/'))]
 	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\r\n", r) }
 	return !utf8.ValidString(name) || strings.ContainsFunc(name, isBinary)
+}
+
+// isOneBinaryName reports whether text is a single address with a binary name. It is a
+// list if a part before the last one ends with a slash and an address.
+func isOneBinaryName(text string, parts []string) bool {
+	return hasBinaryName(text) && !slices.ContainsFunc(parts[:len(parts)-1], func(part string) bool {
+		t, reason := parseTarget(part, 1)
+		return reason == "" && t.Name != ""
+	})
 }
 
 // trim removes the spaces around an address, except those of a binary name.

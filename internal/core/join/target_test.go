@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -193,6 +194,15 @@ func TestBinaryNameStaysWhole(t *testing.T) {
 		list := SplitList([]string{name + "/10.0.0.7:80\n"})
 		if got, err := ParseTarget(list[0], 1); len(list) != 1 || err != nil || got != (Target{name, "10.0.0.7", 80}) {
 			t.Errorf("%q: the list is %q, and its first target %q, %v", name, list, got, err)
+		}
+	}
+}
+
+func TestListOfBinaryNamesIsSplit(t *testing.T) {
+	want := []string{"m\xfcnchen1/10.0.0.7:80", "m\xfcnchen2/10.0.0.8:80"}
+	for _, separator := range []string{",", "\n", "\r\n", ", "} {
+		if got := SplitList([]string{want[0] + separator + want[1]}); !slices.Equal(got, want) {
+			t.Errorf("with %q: got %q", separator, got)
 		}
 	}
 }
