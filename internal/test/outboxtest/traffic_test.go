@@ -248,6 +248,33 @@ func TestLoadedWriteStillSpreads(t *testing.T) {
 	})
 }
 
+// Only the new member gets the write. Its NotifyMsg is still busy when the load calls
+// Forward, which must not take that for a reason to forward the state.
+func TestDirectMessageIsForwardedDuringLoad(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(3)
+		for _, s := range c.stores {
+			s.load(100, large)
+		}
+		newcomer := c.create(3)
+		release := newcomer.block()
+		newcomer.afterMerge = func() {
+			release()
+			time.Sleep(2 * time.Second)
+		}
+		if err := c.stores[0].node.SendReliable(newcomer.node.LocalNode(), encode("direct", large)); err != nil {
+			t.Fatal(err)
+		}
+		before := c.stores[0].calls.Load()
+		go c.Join(newcomer.node, "m00")
+		c.wantWithin(aboutASecond, []write{{"direct", time.Now()}}, c.stores)
+		time.Sleep(5 * time.Second)
+		if calls := c.stores[0].calls.Load() - before; calls > 10 {
+			t.Errorf("the seed has got %d messages", calls)
+		}
+	})
+}
+
 // The Delegate's own broadcasts have no bundle to fall back on. If gossip has begun
 // during the import, its pace delays the event by up to 20 ms. Behind the gossip of
 // the import, it would wait for about 200 ms.
