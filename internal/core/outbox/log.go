@@ -27,7 +27,7 @@ type entry struct {
 	Message
 	seq        Seq
 	addedAt    time.Time
-	keyWaited  time.Duration // before addedAt, in the messages that this one has replaced
+	keyWaited  time.Duration // before addedAt, in replaced messages that gossip has not carried either
 	isLazy     bool          // gossip has carried it from the start, so its bundle could wait
 	isGossiped bool          // then or later
 	isGap      bool
@@ -89,7 +89,9 @@ func (l *log) add(now time.Time, msg Message, limit int) *entry {
 	}
 	var keyWaited time.Duration
 	if replaced != nil {
-		keyWaited = replaced.keyAge(now)
+		if !replaced.isGossiped {
+			keyWaited = replaced.keyAge(now)
+		}
 		l.remove(replaced)
 	}
 	l.latest++

@@ -109,7 +109,8 @@ func TestHotKeyIsNoBacklog(t *testing.T) {
 	})
 }
 
-// All bundles are full, but no message waits for long.
+// All bundles are full, but no message waits for long. The key of the progress never
+// gets into a bundle, but gossip carries it.
 func TestPacedImportIsNoBacklog(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(2)
@@ -117,6 +118,9 @@ func TestPacedImportIsNoBacklog(t *testing.T) {
 		writer, writes := c.stores[0], []write(nil)
 		for range 45 {
 			writes = append(writes, c.put(writer, 40-writer.outbox.Buffered()/large, large)...)
+			if err := writer.put("progress", small); err != nil {
+				t.Fatal(err)
+			}
 			time.Sleep(time.Second)
 		}
 		if buffered, problem := writer.outbox.Buffered(), backlogOf(writer); buffered == 0 || problem != "" {
