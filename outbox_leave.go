@@ -78,14 +78,12 @@ func (f outboxFlush) isAtRisk() bool {
 	if s == nil || !s.node.leavesOthersBehind() {
 		return false
 	}
+	gossipMayFail := s.node.hasGossipedInOutage()
 	s.mu.Lock()
-	unsavedAt, needsState := s.machine.UnsavedAt(f.last), s.machine.NeedsState(f.last)
+	unsavedAt, needsState := s.machine.UnsavedAt(f.last), s.machine.NeedsState(f.last, gossipMayFail)
 	s.mu.Unlock()
-	if s.node.syncer.IsUnsaved(unsavedAt) {
-		return true
-	}
 	// The push/pulls of a Stateless node carry none of its messages.
-	return s.node.conf.Stateless && (needsState || !unsavedAt.IsZero() && s.node.hasGossipedInOutage())
+	return s.node.syncer.IsUnsaved(unsavedAt) || s.node.conf.Stateless && needsState
 }
 
 // hasGossipedInOutage reports whether an outage may ever have taken a broadcast.

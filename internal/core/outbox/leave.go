@@ -10,13 +10,34 @@ import "time"
 type safety struct {
 	saved   Seq       // a forwarder has acknowledged all waiting messages up to this one
 	lostAt  time.Time // when the latest message was added that has been given up unsaved
-	isLost  bool      // one of those has expired, or gossip could not carry it either
+	lost    lostKeys  // of those that have expired, or that gossip could not carry either
 	lastPut Seq       // the latest message from Put
 
-	putAckedAt time.Time // when the receivers last acknowledged a message from Put
+	reliesOnGossip bool      // gossip has taken the place of such a message's bundle
+	putAckedAt     time.Time // when the receivers last acknowledged a message from Put
+}
+
+// maxLostKeys bounds the memory of lostKeys.
+const maxLostKeys = 1000
+
+// lostKeys has the keys of lost messages, until later ones replace them. The empty key
+// is never replaced, so it also stands for those beyond maxLostKeys.
+type lostKeys map[string]struct{}
+
+func (l *lostKeys) add(key string) {
+	if *l == nil {
+		*l = make(lostKeys)
+	}
+	if len(*l) >= maxLostKeys {
+		key = ""
+	}
+	(*l)[key] = struct{}{}
 }
 
 func (s *safety) added(e *entry) {
+	if e.Key != "" {
+		delete(s.lost, e.Key)
+	}
 	if e.IsOwn {
 		s.lastPut = e.seq
 	}
@@ -46,8 +67,14 @@ func (s *safety) acked(now time.Time, e *entry, mayLack bool) {
 // abandoned records that a message is removed although a receiver may lack it.
 // mayArrive is true if gossip takes the place of its bundle.
 func (s *safety) abandoned(e *entry, mayArrive bool) {
-	if e.seq > s.saved {
-		s.lostAt, s.isLost = later(s.lostAt, e.addedAt), s.isLost || !mayArrive
+	if e.seq <= s.saved {
+		return
+	}
+	s.lostAt = later(s.lostAt, e.addedAt)
+	if mayArrive {
+		s.reliesOnGossip = true
+	} else {
+		s.lost.add(e.Key)
 	}
 }
 
@@ -80,8 +107,11 @@ func (m *Machine) IsSaved(last Seq) bool { return m.safety.saved >= last || m.Is
 func (m *Machine) UnsavedAt(last Seq) time.Time { return later(m.safety.lostAt, m.waitingAt(last)) }
 
 // NeedsState reports whether only this node's state can still bring a message to the
-// members: it is unsaved, and was not left to gossip. last is that of UnsavedAt.
-func (m *Machine) NeedsState(last Seq) bool { return m.safety.isLost || !m.waitingAt(last).IsZero() }
+// members: it is unsaved, and gossip has not carried it. last is that of UnsavedAt.
+// gossipMayFail is true if an outage may ever have taken a broadcast.
+func (m *Machine) NeedsState(last Seq, gossipMayFail bool) bool {
+	return len(m.safety.lost) > 0 || !m.waitingAt(last).IsZero() || m.safety.reliesOnGossip && gossipMayFail
+}
 
 // waitingAt is UnsavedAt for the messages that still wait.
 func (m *Machine) waitingAt(last Seq) (at time.Time) {

@@ -138,7 +138,7 @@ func (s *scenario) show(verb string) bool {
 		s.print("saved: %t, acked: %t, unsaved write: %s, Put acked: %s",
 			s.m.IsSaved(s.flushed), s.m.IsAcked(s.flushed), s.time(s.m.UnsavedAt(s.flushed)), s.time(s.m.PutAckedAt()))
 	case "needs-state":
-		s.print("needs the state: %t", s.m.NeedsState(s.flushed))
+		s.print("needs the state: %t", s.m.NeedsState(s.flushed, false))
 	default:
 		return false
 	}

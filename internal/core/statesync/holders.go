@@ -10,6 +10,7 @@ import (
 
 	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/core/wire"
+	"github.com/memberlist/memberlist/internal/util/address"
 )
 
 // maxHolders is enough that a few crashes do not take all known holders.
@@ -35,6 +36,18 @@ func (h *holders) note(name string, theirs *wire.State) {
 	defer h.mu.Unlock()
 	h.names = append(slices.DeleteFunc(h.names, func(known string) bool { return known == name }), name)
 	h.names = h.names[max(0, len(h.names)-maxHolders):]
+}
+
+// nameOf returns the name of a node that has sent rows, or "". A join usually knows
+// only its address.
+func nameOf(p swim.Peer, rows []wire.Row) string {
+	isSender := func(r wire.Row) bool {
+		return r.State == int(swim.Alive) && address.FromBytes(r.Addr, r.Port) == p.Addr
+	}
+	if i := slices.IndexFunc(rows, isSender); p.Name == "" && i >= 0 {
+		return strings.Clone(rows[i].Name) // the memory of the state is reused
+	}
+	return p.Name
 }
 
 // MayHaveLostHolders reports whether the cluster has had members that keep the state,

@@ -77,7 +77,7 @@ func (s *Syncer) pushPullMembers(ctx context.Context, p swim.PushPull, o *outbou
 	if err := s.approve(ctx, theirs, p.Purpose.Joins()); err != nil {
 		return result{}, err
 	}
-	s.holders.note(p.Name, theirs)
+	s.holders.note(nameOf(p.Peer, theirs.Rows), theirs)
 	r = result{isHolder: isHolder(theirs), mayInherit: mayInherit(theirs), user: theirs.User, transfer: o.transfer}
 	var seed *swim.Peer
 	if p.Purpose.Joins() {

@@ -80,12 +80,39 @@ func TestGatewayWarnsOfLostWrite(t *testing.T) {
 	}
 }
 
+// A later write to the key has made the lost one obsolete.
+func TestGatewayDoesNotWarnOfReplacedWrite(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.growWithGateways(withOutbox)
+		writer := c.stores[0]
+		c.Partition([]string{"m00"})
+		lost := c.put(writer, 1, small)
+		time.Sleep(time.Minute)
+		c.Heal()
+		time.Sleep(2 * time.Minute)
+		if err := writer.put(lost[0].key, small+1); err != nil {
+			t.Fatal(err)
+		}
+		c.wantWithin(aboutASecond, asOfNow(lost), c.stores[2:])
+		if c.leave(writer); writer.hasWarned() {
+			t.Errorf("the writer logs:\n%s", writer.log.String())
+		}
+	})
+}
+
 // A member has failed, but the gateway still reaches all others.
 func TestGatewayBesideFailedMemberIsQuiet(t *testing.T) {
 	for name, grow := range map[string]func(*cluster){
 		withOutbox:       func(c *cluster) { c.growWithGateways(withOutbox) },
 		withQueue:        func(c *cluster) { c.growWithGateways(withQueue) },
 		withOlderRelease: func(c *cluster) { c.growWithGateways(withOlderRelease) },
+		"seed with a queue, no push/pulls": func(c *cluster) {
+			c.setup = func(i int, conf *memberlist.Config, s *store) {
+				conf.Stateless, s.isGateway, s.usesQueue = i == 3, i == 3, i != 3
+			}
+			c.grow(5)
+			c.stores[0], c.stores[3] = c.stores[3], c.stores[0] // the gateway writes
+		},
 		"only gateways": func(c *cluster) {
 			c.setup = func(_ int, conf *memberlist.Config, _ *store) { conf.Stateless = true }
 			c.grow(5)
