@@ -1,0 +1,72 @@
+package outboxtest
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/memberlisttest"
+)
+
+// join joins the seeds with the given names, in one call.
+func (c *cluster) join(s *store, seeds ...string) {
+	var addrs []string
+	for _, name := range seeds {
+		addrs = append(addrs, c.Addr(name))
+	}
+	if _, err := s.node.Join(addrs); err != nil {
+		c.t.Error(err)
+	}
+}
+
+// Each member has loaded an entry from a file, without a Put.
+func TestMembersThatStartTogetherShareTheirEntries(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+		c.setup = func(_ int, conf *memberlist.Config, s *store) {
+			conf.PushPullInterval = time.Hour
+			s.add(s.name, small)
+		}
+		for i := range 8 {
+			c.create(i)
+		}
+		var joins sync.WaitGroup
+		for _, s := range c.stores {
+			joins.Go(func() { c.join(s, "m00", "m01") })
+		}
+		joins.Wait()
+		time.Sleep(5 * time.Second) // a new member is complete three seconds after it is ready
+		for _, s := range c.stores {
+			if s.len() != len(c.stores) {
+				t.Errorf("%s has %d of %d entries", s.name, s.len(), len(c.stores))
+			}
+		}
+	})
+}
+
+// The first seed to answer need not be the one with the state.
+func TestStateOfAnySeedIsNotForwarded(t *testing.T) {
+	const entries = 100
+	for name, seeds := range map[string][]string{
+		"one seed":                 {"m00"},
+		"itself first":             {"m04", "m00"},
+		"another new member first": {"m03", "m00"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(3)
+				for _, s := range c.stores {
+					s.load(entries, 800)
+				}
+				c.create(3).load(1, small)
+				newcomer := c.create(4)
+				c.Link("m04", "m00").Set(memberlisttest.Conditions{Latency: 20 * time.Millisecond})
+				c.join(newcomer, seeds...)
+				if stored, queued := newcomer.len(), newcomer.node.Stats().Queued["outbox"]; stored < entries || queued > 1 {
+					t.Errorf("the new member has %d entries, and forwards %d", stored, queued)
+				}
+			})
+		})
+	}
+}
