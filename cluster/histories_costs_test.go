@@ -104,28 +104,47 @@ func (h *history) checkTraffic() {
 	}
 }
 
+// checkCost checks that the members send at most so many bytes on average during
+// f, besides their idle traffic.
+func (h *history) checkCost(what string, perMember int, f func()) {
+	begun, before := time.Now(), h.costs.sent()
+	f()
+	limit := len(h.hosts) * (perMember + int(time.Since(begun).Seconds())*idleBytes)
+	if sent := h.costs.sent() - before; sent > limit {
+		h.check(h.hosts[0], fmt.Errorf("%s cost %d bytes, and the bound is %d", what, sent, limit))
+	}
+}
+
+// The number of the changes in putSmall, and the size of each value.
+const smallChanges, smallSize = 50, 200
+
 // checkSmallChanges checks the delay and the traffic of changes that are
 // gossiped in a healthy cluster.
 func (h *history) checkSmallChanges() {
-	const changes, size = 50, 200
-	writer, begun, before := pick(h, h.hosts...), time.Now(), h.costs.sent()
-	for i := range changes {
-		h.check(writer, writer.values.Put(fmt.Sprint("small-", i), strings.Repeat("x", size)))
+	const gossip = transmissions * smallChanges * (smallSize + entryBytes)
+	h.checkCost("small changes", gossip*3/2, func() {
+		h.putSmall("x")
+		h.wait(3 * time.Second) // until the last transmission
+	})
+}
+
+// putSmall fills some values with a letter, and waits until all members have
+// them. Each call writes the same keys.
+func (h *history) putSmall(letter string) {
+	writer, begun, value := pick(h, h.hosts...), time.Now(), strings.Repeat(letter, smallSize)
+	h.logf("%s: %d small changes", writer.name, smallChanges)
+	for i := range smallChanges {
+		h.check(writer, writer.values.Put(fmt.Sprint("small-", i), value))
 	}
 	for _, x := range h.hosts {
-		for i := range changes {
-			for _, ok := x.values.Get(fmt.Sprint("small-", i)); !ok; _, ok = x.values.Get(fmt.Sprint("small-", i)) {
+		for i := range smallChanges {
+			key := fmt.Sprint("small-", i)
+			for got, _ := x.values.Get(key); got != value; got, _ = x.values.Get(key) {
 				if time.Since(begun) > repairTime {
 					h.check(x, fmt.Errorf("a change has not arrived after %v", repairTime))
 				}
 				h.wait(100 * time.Millisecond)
 			}
 		}
-	}
-	h.wait(3 * time.Second) // until the last transmission
-	gossip := transmissions * changes * (size + entryBytes)
-	limit := len(h.hosts) * (gossip*3/2 + int(time.Since(begun).Seconds())*idleBytes)
-	if sent := h.costs.sent() - before; sent > limit {
-		h.check(writer, fmt.Errorf("%d small changes cost %d bytes, and the bound is %d", changes, sent, limit))
 	}
 }

@@ -46,3 +46,17 @@ func (h *history) fillWithTombstones(x *host) {
 	}
 	h.wait(5 * time.Minute)
 }
+
+// checkEviction creates the keys of checkSmallChanges, which then needs no room.
+//
+// After outages, the members may evict different tombstones, which do not age on
+// the disk of a stopped member. Anti-entropy then restores up to a whole store.
+// And a member with a hold evicts none: for a minute, each of its 30 comparisons
+// sends the evicted sixteenth in vain, which makes two more stores. Both must end.
+func (h *history) checkEviction() {
+	h.checkCost("new keys in a full store", 3*h.maxBytes, func() {
+		h.putSmall("e")
+		h.wait(agreeTime)
+	})
+	h.checkCost("an idle minute after an eviction", 0, func() { h.wait(time.Minute) })
+}

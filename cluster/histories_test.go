@@ -185,6 +185,9 @@ func (h *history) play() {
 	h.observe()
 	h.checkQueries()
 	h.checkTraffic()
+	if h.maxBytes > 0 {
+		h.checkEviction()
+	}
 	h.checkSmallChanges()
 	h.checkSteadyQueries()
 }
