@@ -70,10 +70,10 @@ func (b *Outbox) Put(key string, msg []byte) error {
 // those of [Outbox.Put]. Pass the entry as it is after the merge: msg also replaces
 // this member's own waiting write, which the received message may lack.
 //
-// Forward ignores a message that equals a recent one. While MergeRemoteState loads the
-// state before the node is ready, it also ignores all calls but those for a message of
-// [Memberlist.SendReliable]. The node then passes on the messages of other Outboxes
-// itself. What Put would refuse, Forward drops and counts in [Stats.Dropped].
+// Forward ignores a message that equals a recent one, and the state that
+// MergeRemoteState loads before the node is ready. During that load, the node
+// passes on the messages of other Outboxes itself. What Put would refuse, Forward
+// drops and counts in [Stats.Dropped].
 func (b *Outbox) Forward(key string, msg []byte) { b.running().forward(key, msg) }
 
 // Buffered returns the total length of the messages from [Outbox.Put] that wait for

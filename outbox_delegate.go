@@ -21,6 +21,9 @@ func (d *outboxDelegate) GetBroadcasts(overhead, limit int) [][]byte {
 
 // MergeRemoteState keeps a new member from forwarding the state that it loads.
 func (d *outboxDelegate) MergeRemoteState(state []byte, join bool) {
-	defer d.sender.beginMerge()()
-	d.Delegate.MergeRemoteState(state, join)
+	if d.sender.node.CheckReady() == nil {
+		d.Delegate.MergeRemoteState(state, join)
+		return
+	}
+	d.sender.load.run(func() { d.Delegate.MergeRemoteState(state, join) })
 }

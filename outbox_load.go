@@ -3,17 +3,17 @@ package memberlist
 // This file keeps a new member from forwarding the state that it loads, which the
 // other members have already.
 //
-// Forward ignores all calls during a load, also those from NotifyMsg. And the
-// latest writes in the state are still on their way: when their bundles arrive,
-// they are not new to the Delegate. Either would stop a write at this node. So it
-// relays all bundled messages itself, during a load and just after it.
+// The latest writes in that state are still on their way. When their bundles arrive,
+// they are not new to the Delegate, and would stop at this node. So it relays all
+// bundled messages itself, during a load and just after it. Forward can then ignore
+// each call during a load, whoever makes it.
 //
-// A message of SendReliable is in no bundle, and may be private, so it cannot be
-// relayed. While NotifyMsg handles one, Forward looks at the goroutine instead. That
-// takes 30 µs, too long to do it for each entry of each load.
+// A message outside of a bundle may be private, so it cannot be relayed. Once the
+// Delegate has got one, Forward ignores only the calls from MergeRemoteState, at a
+// cost of microseconds each. Most loads are over by then, because the messages in
+// packets wait up to a second for a join.
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,24 +27,26 @@ const relayTime = 3 * time.Second
 
 // stateLoad follows the loads: the calls of MergeRemoteState before the node is ready.
 type stateLoad struct {
-	running    atomic.Int64
-	goroutines sync.Map // the IDs of the running ones
-	endedAt    task.Latest
-	hasIgnored atomic.Bool // Forward has ignored a call; otherwise the relay ends with the load
+	running      atomic.Int64
+	endedAt      task.Latest
+	hasIgnored   atomic.Bool // Forward has ignored a call; otherwise the relay ends with the load
+	hasUnbundled atomic.Bool // the Delegate has got a message outside of a bundle
 }
 
-// beginMerge is called before MergeRemoteState, and end after it.
-func (s *outboxSender) beginMerge() (end func()) {
-	if s == nil || s.node.CheckReady() == nil {
-		return func() {}
-	}
-	id, _ := task.GoroutineID() // without IDs, all goroutines count as loading
-	s.load.goroutines.Store(id, nil)
-	s.load.running.Add(1)
-	return func() {
-		s.load.endedAt.Note(time.Now())
-		s.load.running.Add(-1)
-		s.load.goroutines.Delete(id)
+// run runs a load.
+func (l *stateLoad) run(merge func()) {
+	l.running.Add(1)
+	defer func() {
+		l.endedAt.Note(time.Now())
+		l.running.Add(-1)
+	}()
+	task.Mark(merge)
+}
+
+// noteUnbundled is called before NotifyMsg for each message outside of a bundle.
+func (s *outboxSender) noteUnbundled() {
+	if s != nil {
+		s.load.hasUnbundled.Store(true)
 	}
 }
 
@@ -52,18 +54,11 @@ func (s *outboxSender) beginMerge() (end func()) {
 func (s *outboxSender) forward(key string, msg []byte) {
 	switch {
 	case s == nil:
-	case s.load.running.Load() > 0 && (!s.node.streams.IsNotifying() || s.load.isCaller()):
+	case s.load.running.Load() > 0 && (!s.load.hasUnbundled.Load() || task.IsMarked()):
 		s.load.hasIgnored.Store(true)
 	default:
 		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it
 	}
-}
-
-// isCaller reports whether this goroutine runs a load.
-func (l *stateLoad) isCaller() bool {
-	id, _ := task.GoroutineID()
-	_, ok := l.goroutines.Load(id)
-	return ok
 }
 
 // relay is called after NotifyMsg for each bundled message. One that the Delegate

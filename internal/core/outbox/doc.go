@@ -123,9 +123,9 @@
 //     that takes everything for new sends its messages in circles
 //     (outboxtest.TestEchoIsNotForwarded).
 //
-//   - First state (outbox_load.go in the root package): nothing while MergeRemoteState
-//     runs before the node is ready, except for a reliable message. Without it, a
-//     new member's first writes wait behind the state that it has loaded
+//   - First state (outbox_load.go in the root package): nothing that MergeRemoteState
+//     loads before the node is ready. Without it, a new member's first writes
+//     wait behind that state
 //     (outboxtest.TestLoadedStateIsNotForwarded).
 //
 //   - Relay (outbox_load.go): then and just after, the node forwards all bundles itself.

@@ -72,12 +72,7 @@ func (s *Server) notify(app App, body []byte) {
 		body, deliver = s.ReceiveLarge(body)
 	}
 	if deliver && app != nil {
-		s.notifying.Add(1)
-		defer s.notifying.Add(-1)
+		s.Unbundled()
 		s.Calls.Do(func() { app.NotifyMsg(body) })
 	}
 }
-
-// IsNotifying reports whether the application is handling a user message from a stream,
-// other than one of a bundle.
-func (s *Server) IsNotifying() bool { return s.notifying.Load() > 0 }

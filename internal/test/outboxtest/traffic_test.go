@@ -248,31 +248,51 @@ func TestLoadedWriteStillSpreads(t *testing.T) {
 	})
 }
 
-// Only the new member gets the write. Its NotifyMsg is still busy when the load calls
-// Forward, which must not take that for a reason to forward the state.
+// An actor is a store whose NotifyMsg returns before the message is merged.
+type actor struct{ *store }
+
+func (a actor) NotifyMsg(msg []byte) { go a.store.NotifyMsg(msg) }
+
+// Only the new member gets the write, and forwards it in the middle of a long load.
+// That must be no reason to forward the state, too.
 func TestDirectMessageIsForwardedDuringLoad(t *testing.T) {
-	play(t, func(c *cluster) {
-		c.grow(3)
-		for _, s := range c.stores {
-			s.load(100, large)
-		}
-		newcomer := c.create(3)
-		release := newcomer.block()
-		newcomer.afterMerge = func() {
-			release()
-			time.Sleep(2 * time.Second)
-		}
-		if err := c.stores[0].node.SendReliable(newcomer.node.LocalNode(), encode("direct", large)); err != nil {
-			t.Fatal(err)
-		}
-		before := c.stores[0].calls.Load()
-		go c.Join(newcomer.node, "m00")
-		c.wantWithin(aboutASecond, []write{{"direct", time.Now()}}, c.stores)
-		time.Sleep(5 * time.Second)
-		if calls := c.stores[0].calls.Load() - before; calls > 10 {
-			t.Errorf("the seed has got %d messages", calls)
-		}
-	})
+	for name, test := range map[string]struct {
+		send    func(*memberlist.Memberlist, *memberlist.Node, []byte) error
+		isActor bool
+	}{
+		"stream":          {(*memberlist.Memberlist).SendReliable, false},
+		"packet":          {(*memberlist.Memberlist).SendBestEffort, false},
+		"stream to actor": {(*memberlist.Memberlist).SendReliable, true},
+		"packet to actor": {(*memberlist.Memberlist).SendBestEffort, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(c *cluster) {
+				c.grow(3)
+				for _, s := range c.stores {
+					s.load(100, large)
+				}
+				if test.isActor {
+					c.setup = func(_ int, conf *memberlist.Config, s *store) { conf.Delegate = actor{s} }
+				}
+				seed, newcomer := c.stores[0], c.create(3)
+				release := newcomer.block()
+				newcomer.afterMerge = func() {
+					release()
+					time.Sleep(2 * time.Second)
+				}
+				if err := test.send(seed.node, newcomer.node.LocalNode(), encode("direct", small)); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Second) // until NotifyMsg is called
+				go c.Join(newcomer.node, seed.name)
+				c.wantWithin(aboutASecond, []write{{"direct", time.Now()}}, c.stores)
+				time.Sleep(5 * time.Second)
+				if calls := seed.calls.Load(); calls > 20 {
+					t.Errorf("the seed has got %d messages", calls)
+				}
+			})
+		})
+	}
 }
 
 // The Delegate's own broadcasts have no bundle to fall back on. If gossip has begun
