@@ -23,6 +23,7 @@ type Replica struct {
 	// including deletes. It must take all its choices from r: the test gives similar
 	// numbers to different writes, so that they often have the same key. An error
 	// fails the test, so return nil for a write that the program rightly refuses.
+	// r is from [math/rand/v2].
 	Write func(r *rand.Rand) error
 
 	// Read returns all data that the program's users can see, such as fmt.Sprint of

@@ -20,7 +20,7 @@ const (
 	otherTransport    advice = "The node is not on the test's network. Pass the Name and Transport of conf to Create."
 	noDelegate        advice = "The node has no Delegate. Set Config.Delegate before Create."
 	noCluster         advice = "The nodes do not form a cluster. Give each the Name of its conf, and all the same Label and encryption keys. Check their Alive and Merge delegates."
-	writeFailed       advice = "Write returned an error. If the program rightly refuses that write, let Write return nil."
+	writeFailed       advice = "Write returned the error below. Remove its cause, or, if the program rightly refuses that write, let Write return nil."
 	provesNothing     advice = "Too few calls of Write changed the result of Read, so this test would prove nothing. " +
 		"Write must choose among many changes, and Read must show each as soon as Write has returned."
 	unstableRead advice = "Read returns different texts for the same data. Sort what it takes from a map."
