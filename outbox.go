@@ -71,9 +71,8 @@ func (b *Outbox) Put(key string, msg []byte) error {
 // this member's own waiting write, which the received message may lack.
 //
 // Forward ignores a message that equals a recent one, and the state that
-// MergeRemoteState loads before the node is ready. During that load, the node
-// passes on the messages of other Outboxes itself. What Put would refuse, Forward
-// drops and counts in [Stats.Dropped].
+// MergeRemoteState loads before the node is ready. What Put would refuse, it drops
+// and counts in [Stats.Dropped].
 func (b *Outbox) Forward(key string, msg []byte) { b.running().forward(key, msg) }
 
 // Buffered returns the total length of the messages from [Outbox.Put] that wait for

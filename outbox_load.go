@@ -3,15 +3,13 @@ package memberlist
 // This file keeps a new member from forwarding the state that it loads, which the
 // other members have already.
 //
-// The latest writes in that state are still on their way. When their bundles arrive,
-// they are not new to the Delegate, and would stop at this node. So it relays all
-// bundled messages itself, during a load and just after it. Forward can then ignore
-// each call during a load, whoever makes it.
+// Forward ignores only the goroutine of MergeRemoteState. Another one may have a
+// write that nobody else passes on, such as that of a direct message. If
+// MergeRemoteState forwards on another goroutine, that only costs traffic.
 //
-// A message outside of a bundle may be private, so it cannot be relayed. Once the
-// Delegate has got one, Forward ignores only the calls from MergeRemoteState, at a
-// cost of microseconds each. Most loads are over by then, because the messages in
-// packets wait up to a second for a join.
+// The latest writes in the state are still on their way. When their bundles arrive,
+// they are not new to the Delegate, and would stop at this node. So it relays all
+// bundled messages itself for a while.
 
 import (
 	"sync/atomic"
@@ -21,41 +19,29 @@ import (
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
-// relayTime is how long the relay continues after a load. By then, the bundles with
-// the latest writes in the state have arrived, even after a short outage.
+// relayTime is how long the relay continues after an ignored Forward. By then, the
+// bundle with that write has arrived, even after a short outage.
 const relayTime = 3 * time.Second
 
 // stateLoad follows the loads: the calls of MergeRemoteState before the node is ready.
 type stateLoad struct {
-	running      atomic.Int64
-	endedAt      task.Latest
-	hasIgnored   atomic.Bool // Forward has ignored a call; otherwise the relay ends with the load
-	hasUnbundled atomic.Bool // the Delegate has got a message outside of a bundle
+	running   atomic.Int64
+	ignoredAt task.Latest // when one last called Forward
 }
 
 // run runs a load.
 func (l *stateLoad) run(merge func()) {
 	l.running.Add(1)
-	defer func() {
-		l.endedAt.Note(time.Now())
-		l.running.Add(-1)
-	}()
+	defer l.running.Add(-1)
 	task.Mark(merge)
-}
-
-// noteUnbundled is called before NotifyMsg for each message outside of a bundle.
-func (s *outboxSender) noteUnbundled() {
-	if s != nil {
-		s.load.hasUnbundled.Store(true)
-	}
 }
 
 // forward implements Forward.
 func (s *outboxSender) forward(key string, msg []byte) {
 	switch {
 	case s == nil:
-	case s.load.running.Load() > 0 && (!s.load.hasUnbundled.Load() || task.IsMarked()):
-		s.load.hasIgnored.Store(true)
+	case s.load.running.Load() > 0 && task.IsMarked():
+		s.load.ignoredAt.Note(time.Now())
 	default:
 		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it
 	}
@@ -64,11 +50,7 @@ func (s *outboxSender) forward(key string, msg []byte) {
 // relay is called after NotifyMsg for each bundled message. One that the Delegate
 // has just forwarded is recent, and so is not sent twice.
 func (s *outboxSender) relay(msg []byte) {
-	if s != nil && s.load.needsRelay() {
+	if s != nil && time.Since(s.load.ignoredAt.Time()) <= relayTime {
 		_ = s.add(outbox.Message{Body: msg}) // add counts it
 	}
-}
-
-func (l *stateLoad) needsRelay() bool {
-	return l.running.Load() > 0 || l.hasIgnored.Load() && time.Since(l.endedAt.Time()) <= relayTime
 }

@@ -128,10 +128,9 @@
 //     wait behind that state
 //     (outboxtest.TestLoadedStateIsNotForwarded).
 //
-//   - Relay (outbox_load.go): then and just after, the node forwards all bundles itself.
+//   - Relay (outbox_load.go): just after that, the node forwards all bundles itself.
 //     Without it, a write that new members have loaded stops at them
-//     (outboxtest.TestLoadedWriteStillSpreads,
-//     outboxtest.TestMessageIsForwardedDuringLoad).
+//     (outboxtest.TestLoadedWriteStillSpreads).
 //
 // # Leave passes the duty on
 //

@@ -72,7 +72,6 @@ func (s *Server) notify(app App, body []byte) {
 		body, deliver = s.ReceiveLarge(body)
 	}
 	if deliver && app != nil {
-		s.Unbundled()
 		s.Calls.Do(func() { app.NotifyMsg(body) })
 	}
 }

@@ -15,28 +15,22 @@ import (
 // A loader is a Delegate whose MergeRemoteState only calls a function.
 type loader struct {
 	store
-	load     func()
-	notified chan struct{} // closed by NotifyMsg
+	load func()
 }
 
 func (l *loader) MergeRemoteState([]byte, bool) { l.load() }
-func (l *loader) NotifyMsg([]byte)              { close(l.notified) }
 
 // BenchmarkLoad has a new member merge 50,000 entries in JSON. The calls of Forward,
-// which the Outbox ignores, should add little to that. After a direct message, each
-// looks at its callers.
+// which the Outbox ignores, should add little to that.
 func BenchmarkLoad(b *testing.B) {
 	type record struct{ Key, Value string }
 	var msgs [][]byte
 	for i := range 50_000 {
 		msgs = append(msgs, fmt.Appendf(nil, `{"Key":"key%d","Value":"some value"}`, i))
 	}
-	for _, test := range []struct {
-		name                   string
-		forwards, afterMessage bool
-	}{{"without Forward", false, false}, {"Forward", true, false}, {"Forward after a direct message", true, true}} {
-		b.Run(test.name, func(b *testing.B) {
-			duringLoad(b, test.afterMessage, func(outbox *memberlist.Outbox) {
+	for _, forwards := range []bool{false, true} {
+		b.Run(fmt.Sprint("Forward=", forwards), func(b *testing.B) {
+			duringLoad(b, func(outbox *memberlist.Outbox) {
 				begun := cputime.Used()
 				for b.Loop() {
 					records := make(map[string]record)
@@ -44,7 +38,7 @@ func BenchmarkLoad(b *testing.B) {
 						var r record
 						_ = json.Unmarshal(msg, &r) // it is valid
 						records[r.Key] = r
-						if test.forwards {
+						if forwards {
 							outbox.Forward(r.Key, msg)
 						}
 					}
@@ -56,7 +50,7 @@ func BenchmarkLoad(b *testing.B) {
 }
 
 // duringLoad calls f in the first MergeRemoteState of a new member.
-func duringLoad(b *testing.B, afterMessage bool, f func(*memberlist.Outbox)) {
+func duringLoad(b *testing.B, f func(*memberlist.Outbox)) {
 	network := testbed.Network(b)
 	create := func(name string, d memberlist.Delegate, outbox *memberlist.Outbox) *memberlist.Memberlist {
 		conf := network.Config(name)
@@ -68,17 +62,10 @@ func duringLoad(b *testing.B, afterMessage bool, f func(*memberlist.Outbox)) {
 		b.Cleanup(func() { _ = node.Shutdown() })
 		return node
 	}
-	seed := create("seed", &store{entries: map[string]entry{"key": {size: small}}}, nil)
-	newcomer := &loader{notified: make(chan struct{})}
+	create("seed", &store{entries: map[string]entry{"key": {size: small}}}, nil)
+	newcomer := new(loader)
 	newcomer.load = sync.OnceFunc(func() { f(&newcomer.outbox) })
-	node := create("new", newcomer, &newcomer.outbox)
-	if afterMessage {
-		if err := seed.SendReliable(node.LocalNode(), []byte("direct")); err != nil {
-			b.Fatal(err)
-		}
-		<-newcomer.notified
-	}
-	if _, err := node.Join([]string{network.Addr("seed")}); err != nil {
+	if _, err := create("new", newcomer, &newcomer.outbox).Join([]string{network.Addr("seed")}); err != nil {
 		b.Fatal(err)
 	}
 }

@@ -1,7 +1,6 @@
 package outboxtest
 
 import (
-	"sync"
 	"testing"
 	"time"
 
@@ -197,23 +196,30 @@ func TestLoadedStateIsNotForwarded(t *testing.T) {
 	})
 }
 
-// MergeRemoteState may hand the entries to other goroutines.
-func TestLoadIsNotForwardedByOtherGoroutine(t *testing.T) {
+// startLoading adds a member whose load lasts until finish is called. It returns
+// when the relay has ended, so the member passes on only what it forwards.
+func (c *cluster) startLoading() (newcomer *store, finish func()) {
+	c.stores[0].load(1, small)
+	loaded := make(chan struct{})
+	c.setup = func(_ int, _ *memberlist.Config, s *store) { s.afterMerge = func() { <-loaded } }
+	newcomer = c.create(len(c.stores))
+	go newcomer.node.Join([]string{c.Addr("m00")})
+	time.Sleep(5 * time.Second)
+	if newcomer.merges.Load() == 0 || newcomer.node.CheckReady() == nil {
+		c.t.Error("the new member is not loading the state")
+	}
+	return newcomer, func() { close(loaded) }
+}
+
+// The write may be from the program's node in another cluster, or from a bundle
+// that has waited for a worker.
+func TestOtherGoroutineForwardsDuringLoad(t *testing.T) {
 	play(t, func(c *cluster) {
-		c.grow(1)
-		c.stores[0].load(1, small)
-		c.setup = func(_ int, _ *memberlist.Config, s *store) {
-			s.afterMerge = func() {
-				var worker sync.WaitGroup
-				worker.Go(func() { s.outbox.Forward("loaded", encode("loaded", large)) })
-				worker.Wait()
-			}
-		}
-		newcomer := c.create(1)
-		c.Join(newcomer.node, "m00")
-		if merges, waiting := newcomer.merges.Load(), newcomer.node.Stats().Queued["outbox"]; merges == 0 || waiting > 0 {
-			t.Errorf("the new member has merged %d states, and forwards %d entries", merges, waiting)
-		}
+		c.grow(2)
+		newcomer, finish := c.startLoading()
+		defer finish()
+		newcomer.merge(encode("other", large))
+		c.wantWithin(aboutASecond, []write{{"other", time.Now()}}, c.stores)
 	})
 }
 
@@ -222,17 +228,9 @@ func TestLoadIsNotForwardedByOtherGoroutine(t *testing.T) {
 func TestMessageIsForwardedDuringLoad(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(2)
-		c.stores[0].load(1, small)
 		c.Link("m00", "m01").Set(memberlisttest.Conditions{Refuse: 1})
-		loaded := make(chan struct{})
-		defer close(loaded)
-		c.setup = func(_ int, _ *memberlist.Config, s *store) { s.afterMerge = func() { <-loaded } }
-		newcomer := c.create(2)
-		go newcomer.node.Join([]string{c.Addr("m00")})
-		time.Sleep(5 * time.Second) // the relay lasts as long as the load
-		if newcomer.merges.Load() == 0 || newcomer.node.CheckReady() == nil {
-			t.Fatal("the new member is not loading the state")
-		}
+		_, finish := c.startLoading()
+		defer finish()
 		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, large), c.stores)
 	})
 }

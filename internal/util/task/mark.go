@@ -1,32 +1,24 @@
 package task
 
-import (
-	"runtime"
-	"slices"
-)
+// This file marks a goroutine, for callers to which GoroutineID is too slow. The
+// mark is the flag of debug.SetPanicOnFault, the only goroutine-local value that
+// the runtime lets a program read. Its own effect is that a memory fault, as in a
+// truncated memory-mapped file, causes a panic instead of a fatal error.
 
-// Mark calls f. Meanwhile, IsMarked returns true on this goroutine.
-//
-//go:noinline
-func Mark(f func()) { f() }
+import "runtime/debug"
 
-// markPC is the return address in Mark. There is only one, because Mark is not
-// inlined.
-var markPC = func() uintptr {
-	var pcs [1]uintptr
-	Mark(func() { runtime.Callers(2, pcs[:]) })
-	return pcs[0]
-}()
+// Mark calls f. Meanwhile, IsMarked returns true on this goroutine, but not on
+// those that f starts.
+func Mark(f func()) {
+	before := debug.SetPanicOnFault(true)
+	defer debug.SetPanicOnFault(before)
+	f()
+}
 
-// IsMarked reports whether Mark is among its callers. It begins with the nearest
-// ones, so near Mark it is several times faster than GoroutineID, which formats
-// the whole stack.
+// IsMarked reports whether this goroutine is inside Mark, or has set the flag
+// itself. It takes nanoseconds.
 func IsMarked() bool {
-	var nearest [10]uintptr
-	for pcs := nearest[:]; ; pcs = make([]uintptr, 4*len(pcs)) {
-		n := runtime.Callers(2, pcs)
-		if found := slices.Contains(pcs[:n], markPC); found || n < len(pcs) {
-			return found
-		}
-	}
+	isSet := debug.SetPanicOnFault(false)
+	debug.SetPanicOnFault(isSet)
+	return isSet
 }
