@@ -25,5 +25,5 @@ func (d *outboxDelegate) MergeRemoteState(state []byte, join bool) {
 		d.Delegate.MergeRemoteState(state, join)
 		return
 	}
-	d.sender.load.run(func() { d.Delegate.MergeRemoteState(state, join) })
+	d.sender.load.mark.Do(func() { d.Delegate.MergeRemoteState(state, join) })
 }

@@ -12,7 +12,6 @@ package memberlist
 // bundled messages itself for a while.
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/outbox"
@@ -25,22 +24,15 @@ const relayTime = 3 * time.Second
 
 // stateLoad follows the loads: the calls of MergeRemoteState before the node is ready.
 type stateLoad struct {
-	running   atomic.Int64
+	mark      task.Mark   // of their goroutines
 	ignoredAt task.Latest // when one last called Forward
-}
-
-// run runs a load.
-func (l *stateLoad) run(merge func()) {
-	l.running.Add(1)
-	defer l.running.Add(-1)
-	task.Mark(merge)
 }
 
 // forward implements Forward.
 func (s *outboxSender) forward(key string, msg []byte) {
 	switch {
 	case s == nil:
-	case s.load.running.Load() > 0 && task.IsMarked():
+	case s.load.mark.IsSet():
 		s.load.ignoredAt.Note(time.Now())
 	default:
 		_ = s.add(outbox.Message{Key: key, Body: msg}) // add counts it

@@ -223,6 +223,23 @@ func TestOtherGoroutineForwardsDuringLoad(t *testing.T) {
 	})
 }
 
+// A bridge joins two clusters at once. What it loads from one is new to the other.
+func TestLoadOfOtherNodeIsForwarded(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(2)
+		bridge, finish := c.startLoading()
+		defer finish()
+		ownCluster := c.stores
+
+		c.setup = nil
+		otherSeed, otherSide := c.create(3), c.create(4)
+		otherSeed.load(1, small)
+		otherSide.afterMerge = func() { bridge.merge(encode("other", large)) }
+		c.Join(otherSide.node, otherSeed.name)
+		c.wantWithin(aboutASecond, []write{{"other", time.Now()}}, ownCluster)
+	})
+}
+
 // The members m00 and m01 cannot open streams to each other, so a message of one
 // reaches the other only through the new member.
 func TestMessageIsForwardedDuringLoad(t *testing.T) {

@@ -1,23 +1,30 @@
 package task
 
-import "testing"
+import (
+	"sync"
+	"testing"
+)
 
 func TestMark(t *testing.T) {
-	Mark(func() {
-		if !IsMarked() {
-			t.Error("the goroutine is not marked")
+	var a, b Mark
+	want := func(where string, wantA, wantB bool) {
+		t.Helper()
+		if gotA, gotB := a.IsSet(), b.IsSet(); gotA != wantA || gotB != wantB {
+			t.Errorf("%s: the marks are %t and %t, want %t and %t", where, gotA, gotB, wantA, wantB)
 		}
-		Mark(func() {})
-		if !IsMarked() {
-			t.Error("IsMarked or a nested Mark has removed the mark")
-		}
-		other := make(chan bool)
-		go func() { other <- IsMarked() }()
-		if <-other {
-			t.Error("a new goroutine has inherited the mark")
-		}
-	})
-	if IsMarked() {
-		t.Error("the mark has outlasted Mark")
 	}
+	a.Do(func() {
+		want("inside a", true, false)
+		b.Do(func() { want("inside both", true, true) })
+		want("after b", true, false)
+
+		var other sync.WaitGroup
+		other.Go(func() {
+			want("on another goroutine", false, false)
+			a.Do(func() { want("on another goroutine inside a", true, false) })
+			b.Do(func() { want("on another goroutine inside b", false, true) })
+		})
+		other.Wait()
+	})
+	want("after a", false, false)
 }
