@@ -1,6 +1,7 @@
 package task
 
 import (
+	"runtime/debug"
 	"sync"
 	"testing"
 )
@@ -25,6 +26,9 @@ func TestMark(t *testing.T) {
 			b.Do(func() { want("on another goroutine inside b", false, true) })
 		})
 		other.Wait()
+
+		debug.SetPanicOnFault(false)
+		want("after the program has cleared the flag", true, false)
 	})
 	want("after a", false, false)
 }
