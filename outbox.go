@@ -73,9 +73,6 @@ func (b *Outbox) Put(key string, msg []byte) error {
 // Forward ignores a message that equals a recent one, and the state that
 // MergeRemoteState loads before the node is ready. What Put would refuse, it drops
 // and counts in [Stats.Dropped].
-//
-// Do not call it with [runtime/debug.SetPanicOnFault] enabled. That flag marks the
-// load, so a change during a load could wait for a push/pull.
 func (b *Outbox) Forward(key string, msg []byte) { b.running().forward(key, msg) }
 
 // Buffered returns the total length of the messages from [Outbox.Put] that wait for

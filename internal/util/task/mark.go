@@ -1,7 +1,8 @@
 package task
 
 import (
-	"runtime/debug"
+	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -9,10 +10,8 @@ import (
 // A Mark recognizes the goroutines that are inside its method Do. The zero value is
 // ready to use. All methods are safe for concurrent use.
 //
-// GoroutineID and runtime.Callers take microseconds. So Do also sets the flag of
-// debug.SetPanicOnFault, the only goroutine-local value that a program can read.
-// The flag's own effect is that a memory fault, as in a truncated memory-mapped
-// file, causes a panic instead of a fatal error.
+// It looks for callMarked among the callers, which is much faster than GoroutineID.
+// All Marks share that function, so the ID decides while several are in use.
 type Mark struct {
 	calls      atomic.Int64 // running calls of Do; changed under allMarks.mu
 	goroutines sync.Map     // the IDs of their goroutines
@@ -32,23 +31,26 @@ func (m *Mark) Do(f func()) {
 	}
 	m.addCalls(1)
 	defer m.addCalls(-1)
-	before := debug.SetPanicOnFault(true)
-	defer debug.SetPanicOnFault(before)
-	f()
+	callMarked(f)
 }
 
-// IsSet reports whether this goroutine is inside m.Do. While another goroutine is,
-// it may also return true if the program has set the flag itself.
+// IsSet reports whether this goroutine is inside m.Do.
 func (m *Mark) IsSet() bool {
 	if m.calls.Load() == 0 {
 		return false
 	}
-	if hasFlag() && !m.sharesFlag() {
-		return true
+	if m.othersAreInUse() {
+		id, _ := GoroutineID() // Do stores nothing without an ID
+		_, isInside := m.goroutines.Load(id)
+		return isInside
 	}
-	id, _ := GoroutineID() // Do stores nothing without an ID
-	_, isInside := m.goroutines.Load(id)
-	return isInside
+	var nearest [8]uintptr // each caller takes time, and Do is usually near
+	for pcs := nearest[:]; ; pcs = make([]uintptr, 4*len(pcs)) {
+		n := runtime.Callers(2, pcs)
+		if found := slices.Contains(pcs[:n], markPC); found || n < len(pcs) {
+			return found
+		}
+	}
 }
 
 func (m *Mark) addCalls(n int64) {
@@ -58,15 +60,19 @@ func (m *Mark) addCalls(n int64) {
 	allMarks.calls += n
 }
 
-// sharesFlag reports whether another Mark is in use.
-func (m *Mark) sharesFlag() bool {
+func (m *Mark) othersAreInUse() bool {
 	allMarks.mu.Lock()
 	defer allMarks.mu.Unlock()
 	return allMarks.calls > m.calls.Load()
 }
 
-func hasFlag() bool {
-	isSet := debug.SetPanicOnFault(false)
-	debug.SetPanicOnFault(isSet)
-	return isSet
-}
+//go:noinline
+func callMarked(f func()) { f() }
+
+// markPC is the return address in callMarked. There is only one, because that
+// function is not inlined.
+var markPC = func() uintptr {
+	var pcs [1]uintptr
+	callMarked(func() { runtime.Callers(2, pcs[:]) })
+	return pcs[0]
+}()

@@ -26,9 +26,34 @@ func TestMark(t *testing.T) {
 			b.Do(func() { want("on another goroutine inside b", false, true) })
 		})
 		other.Wait()
-
-		debug.SetPanicOnFault(false)
-		want("after the program has cleared the flag", true, false)
 	})
 	want("after a", false, false)
+}
+
+func isSetAt(m *Mark, depth int) bool {
+	if depth == 0 {
+		return m.IsSet()
+	}
+	return isSetAt(m, depth-1)
+}
+
+// A Mark depends neither on the depth of the call, nor on the runtime's
+// goroutine-local flag, which stores with memory-mapped files use.
+func TestMarkIsIndependentOfCaller(t *testing.T) {
+	var m Mark
+	want := func(isSet bool) {
+		for depth := range 200 {
+			debug.SetPanicOnFault(depth%2 == 0)
+			if got := isSetAt(&m, depth); got != isSet {
+				t.Errorf("at depth %d, IsSet returns %t, want %t", depth, got, isSet)
+				return
+			}
+		}
+	}
+	m.Do(func() {
+		want(true)
+		var other sync.WaitGroup
+		other.Go(func() { want(false) })
+		other.Wait()
+	})
 }
