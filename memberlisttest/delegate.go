@@ -68,6 +68,10 @@ type Replica struct {
 // skew or of a member's two writes in one millisecond, tombstones that expire before a
 // long outage ends, a state that grows without a bound, and the mistakes of
 // [memberlist.Config.Stateless] members.
+//
+// It can miss a data race, even with the race detector, and a process ID that repeats
+// after a restart within one second. Some mistakes show only with some seeds, so also
+// run it with go test -count.
 func TestDelegate(t *testing.T, start func(t *testing.T, conf *memberlist.Config) Replica, options ...Option) {
 	t.Helper()
 	seed := seedOf(t, options)

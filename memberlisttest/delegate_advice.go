@@ -113,9 +113,9 @@ const (
 		"Do not delete them in NotifyLeave: keep them, and hide them when you read."
 	loadedNotSent advice = "The entries that a process starts with reached only some members. Put them after Create, or queue them after WaitReady."
 	staleProcess  advice = "The members differ after a quick restart, which causes no NotifyLeave. A new process must accept the entries that bear its own name. " +
-		"If entries end with their process, put its start time into NodeMeta and into them, and compare the two when you read."
+		"If entries end with their process, put its start time in nanoseconds into NodeMeta and into them, and compare the two when you read."
 	reusedNumber advice = "A write after a restart was taken for an earlier one, probably because it has the same number. " +
-		"Give each process its own ID, such as its name and start time, and count per ID. Break ties between equal versions by the value."
+		"Give each process its own ID, such as its name and start time in nanoseconds, and count per ID. Break ties between equal versions by the value."
 	differAfterOutage advice = "Two members differ after an outage and a push/pull between them. " +
 		"Do not delete a failed member's entries, or refuse them: keep them, and let them be hidden when you read."
 	hiddenNotLoaded advice = "A member that joined during another's outage lacks that one's entries after its return. " +
