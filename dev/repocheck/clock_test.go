@@ -16,7 +16,7 @@ func TestMonotonicClock(t *testing.T) {
 		"Round", "Truncate", "UTC", "Local", "In", "AddDate", "Unix", "UnixMilli", "UnixMicro", "UnixNano",
 		"Date", "Parse", "ParseInLocation", "MarshalBinary", "UnmarshalBinary",
 	}
-	packages := []string{".", "internal/core/broadcast", "internal/core/bulk", "internal/core/packet", "internal/core/stream", "internal/core/engine", "internal/core/sockets", "internal/core/swim", "internal/core/gossip", "internal/core/wire", "internal/core/memnet"}
+	packages := []string{".", "internal/core/advertise", "internal/core/broadcast", "internal/core/bulk", "internal/core/packet", "internal/core/stream", "internal/core/engine", "internal/core/sockets", "internal/core/swim", "internal/core/gossip", "internal/core/wire", "internal/core/memnet"}
 	callUnix := []string{
 		"internal/core/stream/server.go",    // for a deadline in the past
 		"internal/core/swim/incarnation.go", // for a number that outlasts the process

@@ -94,7 +94,8 @@ func TestPureClockAndRandom(t *testing.T) {
 // internal. A package without an entry may not import any of them. Packages
 // outside of this folder may import all of them except the tools for tests.
 var allowedImports = map[string][]string{
-	"core/engine":      {"util/address", "util/logging", "core/sockets", "core/swim", "util/task", "core/wire"},
+	"core/engine":      {"util/logging", "core/swim", "util/task", "core/wire"},
+	"core/advertise":   {"util/address", "core/engine", "core/sockets", "core/swim"},
 	"core/bulk":        {"util/hashing", "util/recent", "core/swim", "util/task"},
 	"core/broadcast":   {"core/engine", "core/gossip", "util/hashing", "util/logging", "util/recent", "core/swim", "util/task", "util/telemetry"},
 	"core/packet":      {"core/engine", "core/gossip", "util/logging", "core/swim", "util/task", "util/telemetry", "core/wire"},

@@ -70,9 +70,15 @@ type Host struct {
 // Host adds a host.
 func (l *LAN) Host(number int) *Host {
 	h := &Host{l.Addr(number), l.t, fmt.Sprintf("h%d-%d", l.number, number)}
-	shell(l.t, exec.Command("sh"), "ip netns add %s; ip link add %[1]s master lan%d up type veth peer name eth0 netns %[1]s", h.name, l.number)
-	h.Shell("ip link set lo up; ip addr add %s/24 dev eth0; ip link set eth0 up", h.Addr)
+	shell(l.t, exec.Command("sh"), "ip netns add %s; ip -n %[1]s link set lo up", h.name)
+	l.connect(h, "eth0", h.Addr)
 	return h
+}
+
+// connect gives a host an interface in this network.
+func (l *LAN) connect(h *Host, device, addr string) {
+	shell(l.t, exec.Command("sh"), "ip link add %s-%s master lan%d up type veth peer name %[2]s netns %[1]s", h.name, device, l.number)
+	h.Shell("ip addr add %s/24 dev %s; ip link set %[2]s up", addr, device)
 }
 
 // Shell runs shell commands on the host, which must succeed.

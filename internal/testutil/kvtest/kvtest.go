@@ -87,7 +87,11 @@ func put(url string, isLarge bool) (status int, body string) {
 // Add waits until a process says that it serves, and begins to write to it.
 func (c *Client) Add(p *proctest.Process) {
 	c.t.Helper()
-	url := p.Expect(` serves (\S+/kv)$`)[1]
+	c.AddAt(p, p.Expect(` serves (\S+/kv)$`)[1])
+}
+
+// AddAt writes to a process at the given URL from now on.
+func (c *Client) AddAt(p *proctest.Process, url string) {
 	c.t.Cleanup(c.stop) // before the process is killed
 	c.mu.Lock()
 	defer c.mu.Unlock()
