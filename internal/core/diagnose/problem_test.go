@@ -46,6 +46,7 @@ func TestRefusalCodes(t *testing.T) {
 	}{
 		{errWrongKey, "warning wrong_key", "a wrong encryption key"},
 		{wire.ErrNotSealed, "warning sender_has_no_key", "This node requires encryption"},
+		{wire.ErrNotSealed, "warning sender_has_no_key", "or is no node"},
 		{wire.ErrSealTooLarge, "info bad_message", "too large"},
 		{wire.ErrNoKeys, "warning node_has_no_key", "this node has no encryption key"},
 		{wire.ForeignLabel("test\n"), "warning wrong_label", `have the label "test\n"`},
@@ -156,7 +157,7 @@ func TestFailedJoinIsUrgentOnlyWithoutCluster(t *testing.T) {
 func TestDepartedMemberIsNoProblem(t *testing.T) {
 	l, indirect, left := NewHistory("a"), event(swim.ProbeDone, "b"), event(swim.Departed, "b")
 	indirect.OK, left.Member.State = true, swim.Left
-	l.RecordConflict("b", testAddr)
+	l.RecordConflict("b", testAddr, 0)
 	l.Record(event(swim.Joined, "b"))
 	for range maxIndirect {
 		l.Record(indirect)

@@ -132,7 +132,7 @@ func (r *refusal) cause() Cause {
 	case WrongKey:
 		return Cause{r.code, "a wrong encryption key", "No key of this node decrypts these messages."}
 	case SenderHasNoKey:
-		return Cause{r.code, "the sender has no encryption key", "This node requires encryption."}
+		return Cause{r.code, "the sender has no encryption key", "This node requires encryption. The sender has no key, or is no node: for example, a health check or a metrics scraper."}
 	case NodeHasNoKey:
 		return Cause{r.code, "this node has no encryption key", "The messages are encrypted."}
 	case WrongLabel:

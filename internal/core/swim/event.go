@@ -62,6 +62,7 @@ type Event struct {
 	Health               int       // the health score of this node; ProbeDone: during the probe
 	RTT                  time.Duration
 	SuspectFor           time.Duration // how long the member was suspect
+	PushPullInterval     time.Duration // Conflict about another member: the interval at the cluster's current size
 	Payload              []byte        // Pinged: a copy of the payload of the ack
 	Reason               string
 	Err                  error // Ignored: details; may be nil

@@ -45,7 +45,7 @@ func (m *Machine) askHolder(x *member, c *claim) {
 	case r.rival.deciding():
 		r.rival.claim = c.kept()
 	case r.rival.justRejected(m.clock.now):
-		m.emitFor(x, Event{Kind: Conflict, Other: c.identity()})
+		m.emitConflict(x, c.identity())
 	case m.asks.count(pingHolder) < maxTakeovers:
 		r.rival = &rival{claim: c.kept()}
 		m.asks.check(pingHolder, x, x.Identity, nil, m.params.ProbeTimeout/5) // a short wait: indirect pings follow
@@ -86,8 +86,13 @@ func (m *Machine) keepName(x *member) {
 	}
 	r.rival.reject(m.clock.now)
 	if r.rival.claim.Addr != r.former {
-		m.emitFor(x, Event{Kind: Conflict, Other: &r.rival.claim.Identity})
+		m.emitConflict(x, &r.rival.claim.Identity)
 	}
+}
+
+// emitConflict reports that another process claims the name of a member.
+func (m *Machine) emitConflict(x *member, other *Identity) {
+	m.emitFor(x, Event{Kind: Conflict, Other: other, PushPullInterval: m.pushPulls.interval(m.Len())})
 }
 
 // transferName gives the name of a silent member to the process that has answered

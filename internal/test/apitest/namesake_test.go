@@ -101,6 +101,19 @@ func TestNamesakeSaysWhyItIsNotReady(t *testing.T) {
 	})
 }
 
+func TestFormerNamesakeIsNoCauseOfFailure(t *testing.T) {
+	withNamesake(t, func(s *virtualCluster, second *memberlist.Memberlist, _ <-chan memberlist.NodeEvent) {
+		time.Sleep(10 * time.Second)
+		second.Shutdown()
+		time.Sleep(3 * time.Minute)
+		crash(s)
+		s.awaitDeparture()
+		if text := s.Nodes["b"].Explain("a"); !strings.Contains(text, "the process has ended") {
+			s.t.Errorf("the crash is not named: %s", text)
+		}
+	})
+}
+
 // A member restarts at another address, as a pod of a StatefulSet does. Until the
 // others have noticed, they list its name at the former address.
 func TestMovedMemberIsNoNamesake(t *testing.T) {
