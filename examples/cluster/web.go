@@ -70,8 +70,9 @@ func (w *web) serveCommand(out http.ResponseWriter, r *http.Request) {
 		return
 	}
 	const maxCommand = 1000 // bytes; a command has a few words
-	text, err := io.ReadAll(io.LimitReader(r.Body, maxCommand))
-	if err != nil {
+	text, err := io.ReadAll(http.MaxBytesReader(out, r.Body, maxCommand))
+	if err != nil { // after any other error, the client is gone
+		http.Error(out, err.Error(), http.StatusRequestEntityTooLarge)
 		return
 	}
 	cmd, err := parseCommand(string(text))

@@ -39,6 +39,7 @@ func TestCommandsOfOtherSites(t *testing.T) {
 		{"a name that points here", "example.com", "http://example.com", "kill 1", http.StatusForbidden}, // DNS rebinding
 		{"a wrong command", "", server.URL, "kill 9", http.StatusBadRequest},
 		{"a command without its node", "", server.URL, "kill", http.StatusBadRequest},
+		{"a command that is too long", "", server.URL, "kill 1" + strings.Repeat(" ", 1000) + "2", http.StatusRequestEntityTooLarge},
 	} {
 		r, err := http.NewRequest("POST", server.URL+"/command", strings.NewReader(test.command))
 		if err != nil {
