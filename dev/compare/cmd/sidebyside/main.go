@@ -119,7 +119,8 @@
 //
 // -release compares the costs of the Outbox with those of an earlier release, from
 // 0.12.0 on, and of the reference. Its argument is this command, built from that
-// release. The three take turns, and a row takes about five minutes.
+// release. The three take turns, with the LAN preset and with the local preset's
+// gossip settings. A row takes about ten minutes.
 //
 //	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.12.0
 package main
