@@ -53,16 +53,23 @@ func TestShortTimeoutLosesNoGatewayWrite(t *testing.T) {
 
 func TestStoppedMemberIsNoBacklog(t *testing.T) {
 	playWithLowSettings(t, 5, 0, func(c *cluster) {
-		writer := c.stores[0]
 		_ = c.stores[1].node.Shutdown()
-		for range 120 {
-			c.put(writer, 1, small)
-			time.Sleep(time.Second / 2)
-			if problem := backlogOf(writer); problem != "" {
-				c.t.Fatal(problem)
-			}
-		}
+		c.writeWithoutBacklog(c.stores[0])
+		c.Partition([]string{"m02"}) // a silent host is declared dead later
+		c.writeWithoutBacklog(c.stores[0])
 	})
+}
+
+// writeWithoutBacklog writes until the node has checked its queues at least once.
+func (c *cluster) writeWithoutBacklog(writer *store) {
+	c.t.Helper()
+	for range 40 {
+		c.put(writer, 1, small)
+		time.Sleep(time.Second)
+		if problem := backlogOf(writer); problem != "" {
+			c.t.Fatal(problem)
+		}
+	}
 }
 
 // Each retry would add to the work of a NotifyMsg that is already slow.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestRandomFaults(t *testing.T) {
 	longtest.ForEachSeed(t, longtest.Runs(2, 100), func(t *testing.T, seed uint64) {
 		play(t, func(c *cluster) {
-			h := history{c, rand.New(rand.NewPCG(seed, 0))}
+			h := newHistory(c, seed)
 			c.grow(3 + h.IntN(longtest.Pick(8, 28)))
 			faults := []func(){h.losePackets, h.slowOne, h.stallOne, h.unplugOne, h.partition, h.resetStreams}
 			for _, i := range h.Perm(len(faults)) {
@@ -34,7 +35,7 @@ func TestRandomFaults(t *testing.T) {
 func TestRandomDeaths(t *testing.T) {
 	longtest.ForEachSeed(t, longtest.Runs(2, 100), func(t *testing.T, seed uint64) {
 		play(t, func(c *cluster) {
-			h := history{c, rand.New(rand.NewPCG(seed, 0))}
+			h := newHistory(c, seed)
 			c.setup = func(_ int, conf *memberlist.Config, _ *store) { conf.PushPullInterval = onlyRepairs }
 			c.grow(3 + h.IntN(longtest.Pick(8, 18)))
 			for range 4 {
@@ -48,6 +49,13 @@ func TestRandomDeaths(t *testing.T) {
 type history struct {
 	*cluster
 	*rand.Rand
+}
+
+// newHistory draws the preset of a cluster that has no members yet.
+func newHistory(c *cluster, seed uint64) history {
+	c.preset = testbed.DrawPreset(seed)
+	c.t.Logf("the members have the %v preset", c.preset)
+	return history{c, rand.New(rand.NewPCG(seed, 0))}
 }
 
 func (h history) upTo(limit time.Duration) time.Duration {
@@ -125,7 +133,7 @@ func (h history) outageWithDeaths(count int) {
 	}
 	h.t.Logf("%v of %d were cut off for %v", names, len(h.stores), time.Since(begun))
 	h.Heal()
-	h.wantWithin(afterDeath, asOfNow(writes), h.stores)
+	h.wantWithin(h.preset.Scale(afterDeath), asOfNow(writes), h.stores)
 	h.WantComplete(time.Minute)
 }
 
@@ -173,5 +181,5 @@ func (h history) loseOne() {
 	victim := h.oneOf(h.stores)
 	h.t.Logf("%s is lost", victim.name)
 	h.Partition([]string{victim.name})
-	h.wantWithin(aboutASecond, h.writeFor(15*time.Second, h.without(victim)), h.without(victim))
+	h.wantWithin(aboutASecond, h.writeFor(h.preset.Scale(15*time.Second), h.without(victim)), h.without(victim))
 }

@@ -6,6 +6,8 @@ package rollouts
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
 
 const ms = time.Millisecond
@@ -15,6 +17,7 @@ const ms = time.Millisecond
 func drawPlan(seed uint64, store storeKind, strict bool) plan {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p := plan{program: drawProgram(r, store), network: drawNetwork(r), schedule: drawSchedule(r)}
+	p.Preset = testbed.DrawPreset(seed)
 	p.seeding = drawSeeding(r, p.newAddress)
 	if strict {
 		p.strict = true

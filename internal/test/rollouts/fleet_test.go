@@ -139,7 +139,7 @@ func (f *fleet) environment(ctx context.Context, p *process) environment {
 // config returns the settings that all nodes share.
 func (f *fleet) config(ctx context.Context, host, name string, logs *logWatch) *memberlist.Config {
 	f.meter.starts.Add(1)
-	conf := f.hosts.config(ctx, host)
+	conf := f.hosts.config(ctx, host, f.plan.Preset)
 	conf.Name = name
 	conf.LogOutput, conf.Logger = nil, log.New(logs, fmt.Sprint("    ", name, " "), 0)
 	conf.EnableCompression = false // the bulk consists of zeros

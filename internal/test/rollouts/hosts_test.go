@@ -46,9 +46,9 @@ func (h *hosts) addr(host string) string {
 }
 
 // config attaches a node to the network. Its transport works until ctx is done.
-func (h *hosts) config(ctx context.Context, host string) *memberlist.Config {
+func (h *hosts) config(ctx context.Context, host string, preset testbed.Preset) *memberlist.Config {
 	h.bed.SetLine(host, memberlisttest.Line{Up: h.plan.Link.rate, Down: h.plan.Link.rate})
-	conf := h.bed.LANConfig(host)
+	conf := h.bed.PresetConfig(host, preset)
 	t := transport{conf.Transport.(*memberlisttest.Transport), h, h.bed.Addr(host), make(chan *memberlist.Packet)}
 	go t.forwardPackets(ctx)
 	conf.Transport = t

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
@@ -30,6 +31,7 @@ func (p plan) copyTime() time.Duration { return p.Encoding + p.Link.transferTime
 // are exported, because fmt calls it only then.
 type program struct {
 	store   storeKind
+	Preset  testbed.Preset
 	strict  bool // Config.StrictBootstrap
 	labeled bool // Config.Label is set
 	bytes   int  // size of the data before the first rollout
