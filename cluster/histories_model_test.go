@@ -28,6 +28,7 @@ const (
 	ordinary  rank = iota
 	uncertain      // a draft, or the application cannot know its rank
 	weak           // made on a member that certainly had no data and was alone
+	filling        // a published draft whose key may have had no ordinary entry: a default
 )
 
 // change is an acknowledged Put, PutTTL or Delete.
@@ -48,13 +49,16 @@ type change struct {
 }
 
 func (c *change) String() string {
-	return fmt.Sprintf("#%d (%s)", c.id, [...]string{"ordinary", "uncertain", "weak"}[c.rank])
+	return fmt.Sprintf("#%d (%s)", c.id, [...]string{"ordinary", "uncertain", "weak", "filling"}[c.rank])
 }
 
 // beats reports whether other cannot be shown by a member that has c.
 func (c *change) beats(other *change) bool {
-	return slices.Contains(c.replaces, other) || c.rank == ordinary && (other.rank == weak || c.low.After(other.high))
+	return slices.Contains(c.replaces, other) || c.isPublished() && other.rank == weak || c.rank == ordinary && c.low.After(other.high)
 }
+
+// isPublished reports whether c is certainly neither a draft nor weak.
+func (c *change) isPublished() bool { return c.rank == ordinary || c.rank == filling }
 
 // replace records that the member of c had another change of the key.
 func (c *change) replace(other *change) {
@@ -192,6 +196,14 @@ func (m *model) observe(key, value string, has knowledge) error {
 	return nil
 }
 
+// hasOrdinaryEntry reports whether a member with some knowledge certainly stores
+// an ordinary value or tombstone for a key.
+func (m *model) hasOrdinaryEntry(key string, has knowledge) bool {
+	isOrdinary := func(c *change) bool { return c.rank == ordinary }
+	mayBeGone := func(c *change) bool { return c.mayBeForgotten(time.Now()) }
+	return slices.ContainsFunc(m.known(key, has), isOrdinary) && !slices.ContainsFunc(m.winners(key, has), mayBeGone)
+}
+
 // resolve checks what Map.Wait has said about the drafts of a key. has is the
 // knowledge of their member without them, including the data of the others.
 func (m *model) resolve(drafts []*change, ignored bool, has knowledge) error {
@@ -208,14 +220,17 @@ func (m *model) resolve(drafts []*change, ignored bool, has knowledge) error {
 		default:
 			later := c.high.After(draft.clock)
 			may = may || later || c.value != "" && c.mayShow(c.value, now.Add(-time.Minute))
-			must = must && c.rank == ordinary && !c.mayShow("", now)
+			must = must && c.isPublished() && !c.mayShow("", now)
 		}
 	}
 	if ignored && !may || !ignored && must && may {
 		return fmt.Errorf("the draft %v is ignored: %v, and the key has one of %v", draft, ignored, m.winners(draft.key, has))
 	}
 	if !ignored {
-		draft.rank, draft.low, draft.wasDraft = ordinary, draft.clock, true
+		draft.rank, draft.low, draft.wasDraft = filling, draft.clock.Truncate(time.Second), true
+		if m.hasOrdinaryEntry(draft.key, has) {
+			draft.rank, draft.low = ordinary, draft.clock
+		}
 		has.add(draft, now.Add(saveTime))
 	}
 	return nil

@@ -347,7 +347,7 @@ func (p *process) snapshot() folder {
 			c.rank = uncertain
 		}
 	}
-	written := slices.ContainsFunc(p.own, func(c *change) bool { _, ok := has[c]; return ok && c.rank == ordinary })
+	written := slices.ContainsFunc(p.own, func(c *change) bool { _, ok := has[c]; return ok && c.isPublished() })
 	return folder{files: p.files.AfterKill(), has: has, ordinary: written}
 }
 

@@ -61,8 +61,11 @@ func (e *Entry) Size() int {
 // IsValue reports whether the key exists. e may be nil.
 func (e *Entry) IsValue() bool { return e != nil && !e.Deleted && !e.Expired }
 
-// IsWeak reports whether the entry loses to every ordinary change.
-func (e *Entry) IsWeak() bool { return e.Version < minOrdinary }
+// IsWeak reports whether the entry loses to every default and ordinary change.
+func (e *Entry) IsWeak() bool { return e.Version < minDefault }
+
+// isOrdinary reports whether the entry is neither weak nor a default.
+func (e *Entry) isOrdinary() bool { return e.Version >= minOrdinary }
 
 // End returns when the lifetime of the entry ends.
 func (e *Entry) End() time.Duration {

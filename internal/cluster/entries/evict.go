@@ -158,6 +158,6 @@ func (s *Store) evictDownTo(limit int) {
 // So that must not grow sooner than it would in a store with room.
 func (s *Store) forgetEarly(m *Map, e *Entry) {
 	ttl := uint64(s.TombstoneTTL.Microseconds())
-	s.NoteForgotten(m, min(e.Version, s.wall-min(s.wall, ttl)))
+	s.NoteForgotten(m, min(e.Timestamp(), s.wall-min(s.wall, ttl)))
 	s.Remove(m, e)
 }

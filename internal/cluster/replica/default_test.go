@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"testing"
+	"time"
+)
+
+// startWithDefault starts new members together, which have put the key "k".
+func (g *group) startWithDefault(value string, members ...int) {
+	for _, i := range members {
+		g.create(i)
+		g.put(i, "k", value)
+		g.join(i, nil)
+	}
+	for _, i := range members {
+		g.settle(i)
+	}
+	g.run(5 * time.Second)
+}
+
+// newStoppedGroup returns a group in which no member runs.
+func newStoppedGroup(t *testing.T, n int) *group {
+	g := newGroup(t, n, Map)
+	for i := range n {
+		g.stop(i)
+	}
+	return g
+}
+
+func TestDefaultsOfNewcomersYield(t *testing.T) {
+	for name, arrive := range map[string]func(*group){
+		"two together": func(g *group) { g.startWithDefault("default", 2, 3) },
+		"a third one": func(g *group) {
+			g.start(2, nil)
+			g.start(3, nil)
+			g.put(3, "other", "v")
+			g.startWithDefault("default", 4)
+		},
+		"a draft deletes": func(g *group) {
+			g.start(2, nil)
+			g.create(3)
+			g.delete(3, "k")
+			g.join(3, nil)
+			g.settle(3)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newStoppedGroup(t, 5)
+			g.startWithDefault("default", 0, 1)
+			g.put(0, "k", "chosen")
+			g.run(time.Minute)
+			g.partition(1, 1)
+			arrive(g)
+			g.partition()
+			g.run(time.Minute)
+			g.want("k", "chosen")
+		})
+	}
+}
+
+// A member has run alone, before two others start the cluster with imported values.
+func TestDefaultsSurviveEarlierLoneMember(t *testing.T) {
+	for name, change := range map[string]func(*group){
+		"value":    func(g *group) { g.put(2, "k", "trial") },
+		"expiry":   func(g *group) { g.putTTL(2, "k", "trial", time.Second) },
+		"deletion": func(g *group) { g.delete(2, "k") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newStoppedGroup(t, 3)
+			g.startWithDefault("trial", 2)
+			change(g)
+			stored := g.stop(2)
+			g.run(time.Hour)
+			g.startWithDefault("imported", 0, 1)
+			g.start(2, stored)
+			g.run(time.Minute)
+			g.want("k", "imported")
+		})
+	}
+}
+
+// The new member does not receive the expired entry, which is higher than a default.
+func TestDefaultFillsExpiredKey(t *testing.T) {
+	g := newGroup(t, 3, Map)
+	g.putTTL(0, "k", "old", time.Second)
+	g.run(5 * time.Second)
+	g.startWithDefault("default", 2)
+	g.want("k", "default")
+}
+
+// A default has a lower version than any ordinary deletion, but an earlier one
+// cannot have removed it.
+func TestOutdatedMemberKeepsDefaultAfterForgottenDeletion(t *testing.T) {
+	g := newGroup(t, 3, Map, withTombstoneTTL(10*time.Minute))
+	g.put(0, "other", "v")
+	g.delete(0, "other")
+	g.run(time.Minute)
+	g.stop(1)
+	g.partition(0, 1, 1)
+	g.startWithDefault("imported", 1)
+	stored := g.stop(2)
+	g.stop(1)
+	g.partition()
+	g.start(1, nil)
+	g.run(30 * time.Minute)
+	g.start(2, stored)
+	g.run(time.Minute)
+	g.want("k", "imported")
+}
