@@ -15,8 +15,14 @@ import (
 // in which the model's own tombstones are evicted.
 func TestHistoriesWithFullStore(t *testing.T) {
 	t.Parallel()
+	var seeds []uint64
+	if *numHistories == 0 {
+		seeds = longtest.Found(t)
+	}
 	for i := range uint64(cmp.Or(*numHistories, longtest.Runs(1, 4*len(setups)))) {
-		seed := *firstHistory + i
+		seeds = append(seeds, *firstHistory+i)
+	}
+	for _, seed := range seeds {
 		setup := setupOf(t, seed)
 		t.Run(fmt.Sprint("seed ", seed, " ", setup.name), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

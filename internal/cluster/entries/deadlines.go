@@ -2,6 +2,7 @@ package entries
 
 import (
 	"container/heap"
+	"slices"
 	"time"
 )
 
@@ -49,13 +50,20 @@ func (d *deadlines) remove(e *Entry) {
 
 func (d *deadlines) Push(x any) { *d = append(*d, x.(deadline)) }
 
+// minShrink is the length from which a half-empty heap gives its memory back.
+// Append doubles a much shorter one, which would then grow and shrink in turn.
+const minShrink = 1024
+
 // Pop removes the last deadline. It returns nil, which needs no allocation.
 func (d *deadlines) Pop() any {
 	last := len(*d) - 1
 	(*d)[last] = deadline{}
 	*d = (*d)[:last]
-	if last == 0 {
+	switch {
+	case last == 0:
 		*d = nil
+	case last >= minShrink && last < cap(*d)/2: // it may never be empty: see expiredReserve
+		*d = slices.Clone(*d)
 	}
 	return nil
 }
