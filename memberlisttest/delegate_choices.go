@@ -44,6 +44,11 @@ func (c *chooser) vary(old choices) choices {
 	return old
 }
 
+// variants returns the choices of three similar writes.
+func (c *chooser) variants(of choices) [3]choices {
+	return [3]choices{c.vary(of), c.vary(of), c.vary(of)}
+}
+
 // rand returns a generator that begins with c. Its further numbers follow from c.
 func (c choices) rand() *rand.Rand {
 	return rand.New(&replay{first: c[:], rest: rand.NewPCG(c[len(c)-2], c[len(c)-1])})

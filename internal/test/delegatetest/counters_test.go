@@ -156,7 +156,7 @@ func (c *counters) merge(entry counter, adds bool) (isNew bool) {
 }
 
 func (c *counters) receive(entry counter, adds bool) {
-	if !c.merge(entry, adds) {
+	if c.has("ignores everything") || !c.merge(entry, adds) || c.has("no forward") {
 		return
 	}
 	if !c.has("forwards the message") {

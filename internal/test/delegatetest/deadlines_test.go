@@ -14,7 +14,8 @@ import (
 )
 
 // deadlines are keys that expire. With the trait "TTL", a message has the remaining time.
-// With "sweeps", expired keys stay visible until the next sweep.
+// With "sweeps", expired keys stay visible until the next sweep. With "brief", they last
+// a second instead of 30.
 type deadlines struct {
 	traits
 	outbox memberlist.Outbox
@@ -27,14 +28,21 @@ func expiring(names ...string) starter {
 	return func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
 		d := &deadlines{traits: names, until: map[string]int64{}}
 		conf.Delegate, conf.Outbox = d, &d.outbox
+		ttl := 30 * time.Second
+		if d.has("brief") {
+			ttl = time.Second
+		}
 		write := func(r *rand.Rand) error {
-			d.NotifyMsg(encode(map[string]int64{fmt.Sprint(r.IntN(100)): time.Now().Add(30*time.Second).UnixNano() - d.origin()}))
+			d.merge(encode(map[string]int64{fmt.Sprint(r.IntN(100)): time.Now().Add(ttl).UnixNano() - d.origin()}))
 			return nil
 		}
 		read := func() string { return string(d.LocalState(false)) }
 		if d.has("sweeps") {
 			read = d.readAll
-			every(10*time.Second, d.sweep)
+			every(ttl/3, d.sweep)
+		}
+		if d.has("LocalState sweeps") {
+			read = d.readAll
 		}
 		return memberlisttest.Replica{List: create(t, conf), Write: write, Read: read}
 	}
@@ -61,6 +69,14 @@ func (d *deadlines) origin() int64 {
 }
 
 func (d *deadlines) NotifyMsg(msg []byte) {
+	if d.has("merges later") {
+		time.AfterFunc(50*time.Millisecond, func() { d.merge(msg) })
+	} else {
+		d.merge(msg)
+	}
+}
+
+func (d *deadlines) merge(msg []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var all map[string]int64
@@ -74,6 +90,9 @@ func (d *deadlines) NotifyMsg(msg []byte) {
 }
 
 func (d *deadlines) LocalState(bool) []byte {
+	if d.has("LocalState sweeps") {
+		d.sweep()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	state := map[string]int64{}

@@ -79,12 +79,16 @@ func TestWrongProgramsGetTheirAdvice(t *testing.T) {
 	t.Parallel()
 	for name, p := range allWrong() {
 		t.Run(name, func(t *testing.T) {
-			if _, waits := standstills[name]; waits {
+			_, waits := standstills[name]
+			if playsAll := slices.Contains(p.want, allElse); waits || playsAll && name != shortForwarding {
 				longtest.Require(t)
 			}
 			t.Parallel()
 			seed := longtest.Seed(t)
 			out, code := run(t, name, seed)
+			if strings.Contains(out, "did not forward") && !strings.Contains(out, allElse) {
+				t.Errorf("forwarding is advised before the merge has passed:\n%s", out)
+			}
 			for _, want := range append(p.want, fmt.Sprint("MEMBERLIST_SEED=", seed)) {
 				if code != 1 || !regexp.MustCompile(want).MatchString(out) {
 					t.Fatalf("got exit code %d, want 1 and %q:\n%s", code, want, out)
@@ -97,16 +101,16 @@ func TestWrongProgramsGetTheirAdvice(t *testing.T) {
 func TestSeedRepeatsFailure(t *testing.T) {
 	t.Parallel()
 	withoutTimes := func(out string, _ int) string { return regexp.MustCompile(`\(\d+\.\d+s\)`).ReplaceAllString(out, "") }
-	first := withoutTimes(run(t, "no Forward"))
+	first := withoutTimes(run(t, "no Put"))
 	var seed uint64
 	_, logged, _ := strings.Cut(first, longtest.SeedEnv+"=")
 	if _, err := fmt.Sscan(logged, &seed); err != nil {
 		t.Fatalf("there is no seed: %v\n%s", err, first)
 	}
-	if again := withoutTimes(run(t, "no Forward", seed)); again != first {
+	if again := withoutTimes(run(t, "no Put", seed)); again != first {
 		t.Errorf("the first run printed\n%s\nand the second one\n%s", first, again)
 	}
-	if other := withoutTimes(run(t, "no Forward", seed+1)); strings.Contains(first, other[:strings.Index(other, "to repeat")]) {
+	if other := withoutTimes(run(t, "no Put", seed+1)); strings.Contains(first, other[:strings.Index(other, "to repeat")]) {
 		t.Errorf("another seed gives the same failure:\n%s", other)
 	}
 }
@@ -159,15 +163,13 @@ func advice(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The constants need neither the imports nor the other files, so errors do not matter.
+	conf := types.Config{Error: func(error) {}}
+	pkg, _ := conf.Check("memberlisttest", files, []*ast.File{file}, nil)
 	texts := make(map[string]string)
-	for n := range ast.Preorder(file) {
-		if spec, ok := n.(*ast.ValueSpec); ok && spec.Type != nil && types.ExprString(spec.Type) == "advice" {
-			var info types.Info
-			info.Types = make(map[ast.Expr]types.TypeAndValue)
-			if err := types.CheckExpr(files, nil, token.NoPos, spec.Values[0], &info); err != nil {
-				t.Fatal(err)
-			}
-			texts[spec.Names[0].Name] = constant.StringVal(info.Types[spec.Values[0]].Value)
+	for _, name := range pkg.Scope().Names() {
+		if c, ok := pkg.Scope().Lookup(name).(*types.Const); ok && c.Type().String() == "memberlisttest.advice" {
+			texts[name] = constant.StringVal(c.Val())
 		}
 	}
 	if len(texts) == 0 {

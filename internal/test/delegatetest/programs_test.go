@@ -31,13 +31,20 @@ var correct = map[string]starter{
 	"*locked file":            lockingFile(lww()),
 	"batches":                 lww("batches"),
 	"heartbeats":              lww("heartbeats"),
+	"skips idle writes":       lww("skips idle writes"),
 	"toggles":                 lww("toggles"),
 	"toggles in batches":      lww("toggles", "batches"),
 	"clock never goes back":   checkingClock(lww()),
 	"own entry at the start":  lww("own entry"),
 	"counters":                counting(),
 	"counters with a queue":   counting("queue"),
-	"rate limiter":            counting("windows"),
+	"windows":                 lww("windows"),
+	"windows in batches":      lww("windows", "batches"),
+	"one batch per window":    lww("windows", "batches", "each second"),
+	"brief entries":           expiring("brief"),
+	"brief, swept entries":    expiring("brief", "sweeps"),
+	"brief, merged later":     expiring("brief", "merges later"),
+	"*rate limiter":           counting("windows"),
 	"observed-remove set":     counting("set"),
 	"entries of members":      counting("owned"),
 	"entries that expire":     expiring(),
@@ -50,6 +57,13 @@ var correct = map[string]starter{
 		c.Transport = struct{ memberlist.Transport }{c.Transport}
 	}, lww()),
 }
+
+const (
+	// allElse is expected by the programs that fail only after all situations.
+	allElse = "All other checks have passed"
+	// shortForwarding is the only such program that the short tests run.
+	shortForwarding = "no Forward in a queue"
+)
 
 var wrongPrograms = map[string]program{
 	// The test's own functions
@@ -77,28 +91,49 @@ var wrongPrograms = map[string]program{
 	"shared data":   wrong(sharingData(lww()), "its own data"),
 
 	// Programs that cannot be tested
-	"stateless":          wrong(with(func(c *memberlist.Config) { c.Stateless = true }, lww()), "A Stateless member keeps no data"),
-	"no gossip":          wrong(with(func(c *memberlist.Config) { c.GossipInterval = 0 }, lww("queue")), "gossip, which is off"),
-	"endless broadcasts": wrong(lww("endless"), "never runs out", "returned `status`"),
-	"direct messages":    wrong(lww("direct"), "in direct messages"),
-	"expiry by a sweep":  wrong(expiring("sweeps"), "hide an entry as soon as it has expired"),
-	"delayed heartbeats": wrong(lww("heartbeats", "batches"), "Leave heartbeats"),
+	"stateless":                  wrong(with(func(c *memberlist.Config) { c.Stateless = true }, lww()), "A Stateless member keeps no data"),
+	"no gossip":                  wrong(with(func(c *memberlist.Config) { c.GossipInterval = 0 }, lww("queue")), "gossip, which is off"),
+	"endless broadcasts":         wrong(lww("endless"), "never runs out", "returned `status`"),
+	"direct messages":            wrong(lww("direct"), "in direct messages"),
+	"expiry by a sweep":          wrong(expiring("sweeps"), "hide an entry as soon as it has expired"),
+	"delayed heartbeats":         wrong(lww("heartbeats", "batches"), "Leave heartbeats"),
+	"direct and broadcast":       wrong(lww("also direct"), "direct message beside its broadcast"),
+	"early expiry by LocalState": wrong(expiring("LocalState sweeps", "brief"), "LocalState changed the result of Read"),
+	"expiry by LocalState":       wrong(expiring("LocalState sweeps"), "LocalState changed the result of Read"),
+
+	// Mistakes that expiry must not hide
+	"limiter ignores everything":   wrong(counting("windows", "ignores everything"), "expired before the members agreed"),
+	"limiter sends operations":     wrong(counting("windows", "operations"), "expired before", "arrived twice"),
+	"limiter adds states":          wrong(counting("windows", "merge adds"), "expired before|must merge each entry"),
+	"limiter does not forward":     wrong(counting("windows", "no forward"), "NotifyMsg did not forward", "MergeRemoteState did not forward", allElse),
+	"limiter forwards the message": wrong(counting("windows", "forwards the message"), "Forward the merged entry"),
+	"windows ignore batches":       wrong(lww("windows", "batches", "ignores messages"), "expired before", "by a message"),
+	"windows merge only joins":     wrong(lww("windows", "merges only joins"), "expired before", "join = false"),
+	"windows without a tie-break":  wrong(lww("windows", "no tie-break"), "break the tie"),
+
+	// Mistakes that missing forwarding must not hide
+	"no Forward, no version":      wrong(lww("queue", "no forward", "no version"), "Give each entry a version|by its version"),
+	"no Forward, no tie-break":    wrong(lww("no forward", "no tie-break"), "break the tie"),
+	"no Forward, wrong echo":      wrong(lww("no forward", "takes echo for conflict"), "when it came back"),
+	"no Forward, reused numbers":  wrong(counting("no forward", "name as ID"), "its own ID"),
+	"wrong Forward, no tie-break": wrong(lww("forwards only the key in NotifyMsg", "no tie-break"), "break the tie", "earlier finding: What NotifyMsg forwarded"),
+	"no Forward, with heartbeats": wrong(lww("no forward", "heartbeats"), allElse),
 
 	// Changes that are not sent
 	"no Put":                wrong(lww("no put"), "call Put for each write", "sent nothing"),
 	"no Put of deletes":     wrong(lww("no put of deletes"), "call Put for each write"),
 	"nothing queued":        wrong(lww("queue", "no put"), "Set Config.Outbox", "periodic push/pull"),
 	"oversized broadcast":   wrong(lww("queue", "large"), "does not fit into a packet", "limit of 1394"),
-	"no Forward":            wrong(lww("no forward in NotifyMsg"), "NotifyMsg did not forward"),
-	"no Forward in a queue": wrong(lww("queue", "no forward in NotifyMsg"), "NotifyMsg did not forward", "QueueBroadcast stands for"),
-	"no Forward in a join":  wrong(copyingConfig(lww("no forward in merge true")), "MergeRemoteState did not forward a change, with join = true"),
-	"no Forward in a merge": wrong(lww("queue", "no forward in merge false"), "with join = false", "periodic push/pull"),
+	"no Forward":            wrong(lww("no forward in NotifyMsg"), "NotifyMsg did not forward", allElse),
+	"no Forward in a queue": wrong(lww("queue", "no forward in NotifyMsg"), "NotifyMsg did not forward", "QueueBroadcast stands for", allElse),
+	"no Forward in a join":  wrong(copyingConfig(lww("no forward in merge true")), "MergeRemoteState did not forward a change, with join = true", allElse),
+	"no Forward in a merge": wrong(lww("queue", "no forward in merge false"), "with join = false", "nothing from the first join", allElse),
 	"own entry not queued":  wrong(lww("queue", "own entry", "no forward in merge true"), "Put them after Create"),
 
 	// Messages that lack a change
 	"version is not raised":      wrong(lww("same version"), "version that is higher"),
-	"Forward lacks the value":    wrong(lww("forwards only the key in NotifyMsg"), "What NotifyMsg forwarded lacks"),
-	"merge forwards no value":    wrong(lww("forwards only the key in merge false"), "What MergeRemoteState forwarded lacks"),
+	"Forward lacks the value":    wrong(lww("forwards only the key in NotifyMsg"), "What NotifyMsg forwarded lacks", allElse),
+	"merge forwards no value":    wrong(lww("forwards only the key in merge false"), "What MergeRemoteState forwarded lacks", allElse),
 	"one key":                    wrong(lww("one key"), "Give each entry its own key", "under the key `entry`"),
 	"one name in a queue":        wrong(lww("queue", "one key"), "key of its own", "a broadcast's name for the key"),
 	"forwards the message":       wrong(counting("forwards the message"), "replaced a waiting one", "Forward the merged entry"),
@@ -117,6 +152,7 @@ var wrongPrograms = map[string]program{
 	"no tombstones":                 wrong(lww("no tombstones"), "as a tombstone"),
 	"no tombstone for unknown keys": wrong(lww("no tombstone for unknown keys"), "reverse order", "even for an unknown key"),
 	"brief tombstones":              wrong(lww("brief tombstones"), "as a tombstone", `again, 30\.\d+s after`),
+	"same value is not new":         wrong(lww("same value is not new", "skips idle writes", "no deletes"), "had overtaken", "even if the value is the same"),
 	"no tie-break":                  wrong(lww("no tie-break"), "break the tie", "the writes: "),
 	"echo changes the data":         wrong(lww("takes echo for conflict"), "when it came back"),
 	"message after state":           wrong(lww("adds a message to the state"), "in one, in the other or in both"),

@@ -98,7 +98,9 @@ func lww(names ...string) starter {
 		if s.has("brief tombstones") {
 			every(time.Second, s.sweep)
 		}
-		if s.has("batches") {
+		if s.has("each second") {
+			every(time.Second, s.sendBatch)
+		} else if s.has("batches") {
 			every(250*time.Millisecond, s.sendBatch)
 		}
 		return memberlisttest.Replica{List: s.list, Write: s.write, Read: s.read}
@@ -127,7 +129,10 @@ func (s *store) write(r *rand.Rand) error {
 	if s.has("large") {
 		key, value = key[:2], strings.Repeat(value+" ", 800)
 	}
-	if r.IntN(3) == 0 {
+	if s.has("windows") { // it only hides expired entries
+		key = key[:2]
+	}
+	if r.IntN(3) == 0 && !s.has("no deletes") {
 		value = ""
 	}
 	if s.has("toggles") { // its own key
@@ -142,6 +147,9 @@ func (s *store) set(key, value string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := entry{key, value, s.name, max(time.Now().UnixNano(), s.entries[key].Time+1)}
+	if s.has("skips idle writes") && s.entries[key].Value == value {
+		return nil
+	}
 	if s.has("same version") {
 		e.Time = 1
 		delete(s.entries, key)
@@ -158,7 +166,7 @@ func (s *store) read() string {
 	defer s.mu.Unlock()
 	var all []string
 	for _, e := range s.entries {
-		if e.Value != "" {
+		if e.Value != "" && (!s.has("windows") || time.Unix(0, e.Time).Unix() == time.Now().Unix()) {
 			all = append(all, e.Key+"="+e.Value)
 		}
 	}
@@ -175,6 +183,8 @@ func (s *store) merge(e entry) bool {
 	switch {
 	case s.has("no version") && e != old:
 		order = 1
+	case s.has("same value is not new") && e.Value != "" && e.Value == old.Value:
+		order = 0
 	case s.has("no tombstone for unknown keys") && e.Value == "" && !isKnown:
 		order = 0
 	case !s.has("no tie-break"):
@@ -195,6 +205,11 @@ func (s *store) send(e entry, isOwn bool) error {
 	key, msg := e.Key, encode(e)
 	if s.has("one key") {
 		key = "entry"
+	}
+	if s.has("also direct") && isOwn {
+		if member, ok := s.list.Member("node1"); ok {
+			go s.list.SendReliable(member, msg)
+		}
 	}
 	switch {
 	case s.has("batches"):
@@ -245,7 +260,7 @@ func (s *store) receive(e entry, where string) {
 	if s.has("forwards only the key in " + where) {
 		e = entry{Key: e.Key}
 	}
-	if isNew && !s.has("no forward in "+where) || s.has("forwards all in "+where) {
+	if isNew && !s.has("no forward") && !s.has("no forward in "+where) || s.has("forwards all in "+where) {
 		_ = s.send(e, false)
 	}
 }
@@ -262,6 +277,7 @@ func (s *store) NotifyMsg(msg []byte) {
 	var e entry
 	switch {
 	case json.Unmarshal(msg, &e) != nil:
+	case s.has("ignores messages"):
 	case s.has("drops in large clusters") && s.name == "node20":
 	case s.has("takes echo for conflict") && e.Writer == s.name && e.Value != "":
 		delete(s.entries, e.Key)
