@@ -82,6 +82,23 @@ jobs:
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
         working-directory: ${{ matrix.module }}
 
+  # These packages depend on behavior of the runtime that a Go release may change, such as the format of goroutine dumps.
+  newest-go:
+    name: long tests that depend on the Go runtime
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - run: go test -count=1 -timeout 40m ./internal/test/delegatetest ./internal/util/task
+        env:
+          MEMBERLIST_LONG_TESTS: "1"
+
   other-systems:
     name: go test on ${{ matrix.os }}
     strategy:
