@@ -10,8 +10,9 @@ import (
 // A Mark recognizes the goroutines that are inside its method Do. The zero value is
 // ready to use. All methods are safe for concurrent use.
 //
-// It looks for callMarked among the callers, which is much faster than GoroutineID.
-// All Marks share that function, so the ID decides while several are in use.
+// It looks for callMarked among the callers, which is faster than GoroutineID, but
+// takes longer the deeper the call is. All Marks share that function, so the ID
+// decides while several are in use.
 type Mark struct {
 	calls      atomic.Int64 // running calls of Do; changed under allMarks.mu
 	goroutines sync.Map     // the IDs of their goroutines
@@ -22,8 +23,8 @@ var allMarks struct {
 	calls int64 // the sum of Mark.calls
 }
 
-// Do calls f, which must not call m.Do. Meanwhile, IsSet returns true on this
-// goroutine, but not on those that f starts.
+// Do calls f, which must be a closure (see markPC), and must not call m.Do. Meanwhile,
+// IsSet returns true on this goroutine, but not on those that f starts.
 func (m *Mark) Do(f func()) {
 	if id, ok := GoroutineID(); ok {
 		m.goroutines.Store(id, nil)
@@ -44,7 +45,7 @@ func (m *Mark) IsSet() bool {
 		_, isInside := m.goroutines.Load(id)
 		return isInside
 	}
-	var nearest [8]uintptr // each caller takes time, and Do is usually near
+	var nearest [8]uintptr // each caller takes time; a deeper Do costs another search
 	for pcs := nearest[:]; ; pcs = make([]uintptr, 4*len(pcs)) {
 		n := runtime.Callers(2, pcs)
 		if found := slices.Contains(pcs[:n], markPC); found || n < len(pcs) {
@@ -69,8 +70,10 @@ func (m *Mark) othersAreInUse() bool {
 //go:noinline
 func callMarked(f func()) { f() }
 
-// markPC is the return address in callMarked. There is only one, because that
-// function is not inlined.
+// markPC is the return address in callMarked. That function is not inlined, so
+// there is only one as long as it calls f indirectly. With profile-guided
+// optimization, this holds only for closures: the compiler may add a direct call of
+// a named function, which has another return address.
 var markPC = func() uintptr {
 	var pcs [1]uintptr
 	callMarked(func() { runtime.Callers(2, pcs[:]) })
