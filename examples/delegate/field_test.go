@@ -43,10 +43,11 @@ func startTyped(t *testing.T, network *memberlisttest.Network, name, seed string
 	s, conf := new(typedStore), memberlist.DefaultLANConfig()
 	conf.Name, conf.Transport, conf.LogOutput = name, network.Transport(name), io.Discard
 	conf.Delegate, conf.Outbox = s, &s.outbox
-	var err error
-	if s.list, err = memberlist.Create(conf); err != nil {
+	list, err := memberlist.Create(conf)
+	if err != nil {
 		t.Fatal(err)
 	}
+	s.list = list
 	t.Cleanup(func() { s.list.Shutdown() })
 	if _, err := s.list.Join([]string{network.Addr(seed)}); err != nil {
 		t.Fatal(err)
