@@ -14,7 +14,7 @@ type Stats struct {
 	Members     map[NodeStateType]int // numbers of alive, suspect, dead and left members; see MemberTable
 	Suppressed  int                   // members that failed repeatedly, and must answer pings for some time before they are members again
 	HealthScore int                   // 0 is healthy, as in Memberlist.GetHealthScore
-	Ready       bool                  // Memberlist.WaitReady would return nil at once
+	Ready       bool                  // Memberlist.WaitReady would return nil immediately
 
 	Packets TrafficStats // datagrams
 	Streams TrafficStats // TCP connections

@@ -25,7 +25,7 @@ type Response[Resp any] struct {
 }
 
 const (
-	// maxCalls is the number of members that CallAll calls at once. Their
+	// maxCalls is the number of members that CallAll calls simultaneously. Their
 	// responses fit into the receive buffer of a socket.
 	maxCalls = 64
 	// maxHandlers is the number of requests of one query that are handled at
@@ -34,7 +34,7 @@ const (
 )
 
 // Handle registers f as the handler of the query on this node. f must be safe
-// for concurrent use: up to 256 requests are handled at once. Further requests
+// for concurrent use: up to 256 requests are handled simultaneously. Further requests
 // queue for half of their call's timeout, and at most 5 seconds. Then their
 // callers get [ErrOverloaded], and Dropped of Memberlist.Stats counts those of
 // other members.

@@ -167,7 +167,7 @@ func (n *Network) Resume(name string) { n.net.Resume(name) }
 
 // Crash simulates the end of a process whose host runs on, as after a panic or
 // kill -9. The streams of the node end without a goodbye, and new ones are
-// refused, so the other members know at once. In contrast, they need seconds
+// refused, so the other members know immediately. In contrast, they need seconds
 // after Memberlist.Shutdown, and after a Partition unless they have a
 // Config.HostTimeout.
 //

@@ -10,7 +10,7 @@
 //	go run ./examples/cluster -script "agreed kill 1; agreed pause 2; agreed unplug 3; agreed quit"
 //
 // The last script shows three failures. The nodes have a Config.HostTimeout of
-// 1 s. So they know of a crash at once, and of a pulled cable after a second,
+// 1 s. So they know of a crash immediately, and of a pulled cable after a second,
 // while they tolerate a stalled process for five seconds. The unplugged node
 // itself needs half a minute to declare all others dead.
 //
@@ -24,7 +24,7 @@
 // the states in which it sees the other nodes, and the shards that it runs. They
 // start after 5 seconds. Commands may be shortened, such as k 2 for kill 2:
 //
-//	kill 2         end the process of node2 without notice; the others mark it dead at once
+//	kill 2         end the process of node2 without notice; the others mark it dead immediately
 //	unplug 2       pull the cable of node2; its host is silent, so it is dead after the HostTimeout of 1 s
 //	pause 2        stall the process of node2; its host answers, so it is suspected first, then dead
 //	continue 2     resume node2 after pause; it refutes its death
