@@ -51,9 +51,9 @@ var limits = []struct {
 	{"deliveries", result.losesWhileDead, 0.3, "migration.md",
 		"A member that is listed as dead gets none of your broadcasts, so a program without state loses them."},
 	{"repair", result.awaitsHoldDown, 0.5, "guarantees.md",
-		"If the member could send but not receive, that push/pull comes later. The link must first work for about as long as it was broken, at most 30 seconds."},
+		"Delayed by up to 30 seconds: if the member could send but not receive, the repair waits until the link has worked for about as long as it was broken."},
 	{"repair", result.awaitsPeriodic, 0.2, "guarantees.md",
-		"if nobody has noticed the outage, which may happen if it is shorter than 1.5 s, or in a partition of a few seconds"},
+		"No member noticed the outage. That can happen if it is shorter than 1.5 s, or if a partition lasts only a few seconds."},
 	{"repair", result.awaitsReconnect, 0.2, "guarantees.md",
 		"does an additional push/pull within seconds after it is back"},
 }

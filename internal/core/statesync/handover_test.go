@@ -126,6 +126,9 @@ func wantHeir(t *testing.T, stayers ...*writer) {
 
 func noPushPulls(c *Config) { c.PushPullInterval = 0 }
 
+// Leave saves a queue's last writes, or warns. TestLeaveAfterOutage,
+// TestLeaveWarnsOfLostWrites and broadcast.TestWhatRemainsAfterTheLastSends check
+// the other parts of that guarantee.
 func TestLeaveHandsStateOver(t *testing.T) {
 	// w0 leaves, w1 and w2 are nearer than w3, and only w3 can take the state.
 	for name, spoil := range map[string]func(*testing.T, *memberlisttest.Network, *writer){

@@ -55,6 +55,7 @@ var divergences = map[string]divergence{
 	},
 }
 
+// TestDelegates in dev/compare checks the same guarantee with many kinds of Delegate.
 func TestDataConvergesSoonAfterPartition(t *testing.T) {
 	for name, d := range divergences {
 		t.Run(name, func(t *testing.T) {
