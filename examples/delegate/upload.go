@@ -6,17 +6,20 @@ import (
 	"io"
 	"net/http"
 	"sync/atomic"
+	"time"
 )
 
 const (
 	// maxValue is the length of a value that fills the map: JSON holds it in base64.
 	maxValue = maxSize / 4 * 3
-	// maxUploading limits the bytes of all request bodies in memory. It is several
+	// maxUploading limits the bytes that open requests have uploaded. It is several
 	// times what the map could accept.
 	maxUploading = 4 * maxSize
 	// smallBody is the length up to which a body is exempt from maxUploading, so
 	// that stalled uploads do not block ordinary writes.
 	smallBody = 64 << 10
+	// uploadTimeout ends a stalled upload, which holds a part of maxUploading.
+	uploadTimeout = 2 * time.Minute
 )
 
 var (
