@@ -28,7 +28,7 @@ const (
 	ordinary  rank = iota
 	uncertain      // a draft, or the application cannot know its rank
 	weak           // made on a member that certainly had no data and was alone
-	filling        // a published draft whose key may have had no ordinary entry: a default
+	filling        // a published draft whose key and map may have been new: a default
 )
 
 // change is an acknowledged Put, PutTTL or Delete.
@@ -204,6 +204,21 @@ func (m *model) hasOrdinaryEntry(key string, has knowledge) bool {
 	return slices.ContainsFunc(m.known(key, has), isOrdinary) && !slices.ContainsFunc(m.winners(key, has), mayBeGone)
 }
 
+// wasUsedBefore reports whether a member with some knowledge certainly stores an
+// ordinary value, of any key, that was written before t.
+func (m *model) wasUsedBefore(t time.Time, has knowledge) bool {
+	isDoubtful := func(c *change) bool {
+		// Drafts that are published together do not count for each other.
+		return c == nil || c.rank != ordinary || c.wasDraft || c.mayShow("", time.Now()) || !c.high.Before(t)
+	}
+	for key := range m.changes {
+		if !slices.ContainsFunc(m.winners(key, has), isDoubtful) {
+			return true
+		}
+	}
+	return false
+}
+
 // resolve checks what Map.Wait has said about the drafts of a key. has is the
 // knowledge of their member without them, including the data of the others.
 func (m *model) resolve(drafts []*change, ignored bool, has knowledge) error {
@@ -228,7 +243,7 @@ func (m *model) resolve(drafts []*change, ignored bool, has knowledge) error {
 	}
 	if !ignored {
 		draft.rank, draft.low, draft.wasDraft = filling, draft.clock.Truncate(time.Second), true
-		if m.hasOrdinaryEntry(draft.key, has) {
+		if m.hasOrdinaryEntry(draft.key, has) || m.wasUsedBefore(draft.clock, has) {
 			draft.rank, draft.low = ordinary, draft.clock
 		}
 		has.add(draft, now.Add(saveTime))

@@ -91,3 +91,39 @@ func TestDefaultAfterExpiredDefaultStillYields(t *testing.T) {
 		t.Error("the second default replaces a value that its writer has not seen")
 	}
 }
+
+// In a map that is in use, a draft needs no promotion, which releases up to 0.13.0 lack.
+func TestDraftInUsedMap(t *testing.T) {
+	const written = time.Minute + 500*time.Millisecond
+	publish := func(t *testing.T) (*testStore, *Map) {
+		s, m := newStore(t)
+		s.must(s.Put(m, "other", "v", 0))
+		s.at(written, Caution{})
+		s.putDefault(m, "draft", 0)
+		return s, m
+	}
+	t.Run("an older release with a slow clock deletes it", func(t *testing.T) {
+		s, m := publish(t)
+		version := max(startWall, sent(m).Version+seenStep)
+		s.Merge(m, &Entry{Key: "k", Writer: "slow", Version: version, Deleted: true, TTL: time.Hour, Written: written})
+		if v, ok := m.Get("k"); ok {
+			t.Errorf("the deletion is undone: %+v", v)
+		}
+	})
+	t.Run("an older release remembers an expiry", func(t *testing.T) {
+		_, m := publish(t)
+		if e := sent(m); !e.newerThan(&Entry{Key: "k", Version: startWall, Expired: true}) {
+			t.Errorf("%+v loses to the expired value", e)
+		}
+	})
+	t.Run("the key has expired in the same second", func(t *testing.T) {
+		_, ours := publish(t)
+		replica, theirs := newStore(t)
+		replica.at(written-200*time.Millisecond, Caution{})
+		replica.must(replica.Put(theirs, "k", "brief", 100*time.Millisecond))
+		replica.at(written, Caution{})
+		if replica.Merge(theirs, sent(ours)) != Stored {
+			t.Error("the draft is lost")
+		}
+	})
+}

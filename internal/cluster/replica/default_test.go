@@ -33,8 +33,23 @@ func TestDefaultsOfNewcomersYield(t *testing.T) {
 		"a third one": func(g *group) {
 			g.start(2, nil)
 			g.start(3, nil)
-			g.put(3, "other", "v")
 			g.startWithDefault("default", 4)
+		},
+		"the quicker ones write": func(g *group) {
+			g.create(4)
+			g.put(4, "k", "default")
+			g.start(2, nil)
+			g.start(3, nil)
+			g.put(3, "other", "v")
+			g.join(4, nil)
+			g.settle(4)
+		},
+		"the first has written alone": func(g *group) {
+			g.start(2, nil)
+			g.put(2, "other", "v")
+			g.delete(2, "obsolete")
+			g.run(time.Second)
+			g.startWithDefault("default", 3)
 		},
 		"a draft deletes": func(g *group) {
 			g.start(2, nil)
