@@ -89,6 +89,8 @@ func (s *stage) isShortLived() bool {
 func (s *stage) follow(e *evidence, join bool) {
 	m := s.shuffled()
 	writer, receiver, puller, control := m[0], m[1], m[2], m[5]
+	writer.write(s.chooser.fresh()) // a throttled worker delays only the second of two changes
+	s.flood(nil)
 	if !writer.write(s.chooser.fresh()) {
 		return
 	}

@@ -15,13 +15,14 @@ import (
 
 // deadlines are keys that expire. With the trait "TTL", a message has the remaining time.
 // With "sweeps", expired keys stay visible until the next sweep. With "brief", they last
-// a second instead of 30.
+// a second instead of 30. With "throttled", a merge waits if it directly follows a change.
 type deadlines struct {
 	traits
 	outbox memberlist.Outbox
 
-	mu    sync.Mutex
-	until map[string]int64
+	mu      sync.Mutex
+	until   map[string]int64
+	changed time.Time
 }
 
 func expiring(names ...string) starter {
@@ -69,11 +70,17 @@ func (d *deadlines) origin() int64 {
 }
 
 func (d *deadlines) NotifyMsg(msg []byte) {
-	if d.has("merges later") {
+	if d.has("merges later") || d.has("throttled") && d.hasJustChanged() {
 		time.AfterFunc(50*time.Millisecond, func() { d.merge(msg) })
 	} else {
 		d.merge(msg)
 	}
+}
+
+func (d *deadlines) hasJustChanged() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Since(d.changed) < 5*time.Millisecond
 }
 
 func (d *deadlines) merge(msg []byte) {
@@ -83,7 +90,7 @@ func (d *deadlines) merge(msg []byte) {
 	_ = json.Unmarshal(msg, &all)
 	for key, n := range all {
 		if until := d.origin() + n; until > max(d.until[key], time.Now().UnixNano()) {
-			d.until[key] = until
+			d.until[key], d.changed = until, time.Now()
 			d.outbox.Forward(key, encode(map[string]int64{key: n}))
 		}
 	}

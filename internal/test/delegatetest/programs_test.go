@@ -44,6 +44,7 @@ var correct = map[string]starter{
 	"brief entries":           expiring("brief"),
 	"brief, swept entries":    expiring("brief", "sweeps"),
 	"brief, merged later":     expiring("brief", "merges later"),
+	"brief and throttled":     expiring("brief", "throttled"),
 	"*rate limiter":           counting("windows"),
 	"observed-remove set":     counting("set"),
 	"entries of members":      counting("owned"),
