@@ -52,7 +52,7 @@ func runAgreement(args []string, stdout, stderr io.Writer) error {
 
 // agreementTable returns a Markdown table: what happened, and how long it took
 // until each running process listed exactly the running processes that it can
-// reach. Each cell is an agreementCell.
+// reach.
 func agreementTable() (string, error) {
 	w := new(strings.Builder)
 	fmt.Fprint(w, "| event |")
@@ -61,27 +61,34 @@ func agreementTable() (string, error) {
 	}
 	fmt.Fprint(w, "\n|---|--:|--:|--:|--:|\n")
 	for _, e := range agreementEvents {
-		fmt.Fprintf(w, "| %s |", e.text)
+		var columns [][]time.Duration
 		for _, size := range agreementSizes {
 			times, err := agreementTimes(e.kind, size.nodes, e.affected(size.nodes), size.runs)
 			if err != nil {
 				return "", err
 			}
-			fmt.Fprintf(w, " %s |", agreementCell(times))
+			columns = append(columns, times)
 		}
-		fmt.Fprintln(w)
+		fmt.Fprint(w, agreementRows(e.text, columns))
 	}
 	return w.String(), nil
 }
 
-// agreementCell returns the median of sorted times, and the slowest if it is
-// longer.
-func agreementCell(times []time.Duration) string {
-	median, slowest := times[len(times)/2], times[len(times)-1]
-	if slowest == median {
-		return fmt.Sprintf("%.1f s", median.Seconds())
+// agreementRows returns a row with the median of each column's sorted times. If
+// any run took over a second longer, a row with the slowest runs follows.
+func agreementRows(event string, columns [][]time.Duration) string {
+	medianRow, slowestRow := "| "+event+" |", "| "+event+", slowest run |"
+	varies := false
+	for _, times := range columns {
+		median, slowest := times[len(times)/2], times[len(times)-1]
+		medianRow += fmt.Sprintf(" %.1f s |", median.Seconds())
+		slowestRow += fmt.Sprintf(" %.1f s |", slowest.Seconds())
+		varies = varies || slowest > median+time.Second
 	}
-	return fmt.Sprintf("%.1f s (slowest %.1f s)", median.Seconds(), slowest.Seconds())
+	if varies {
+		return medianRow + "\n" + slowestRow + "\n"
+	}
+	return medianRow + "\n"
 }
 
 // agreementTimes returns the sorted results of some runs.
