@@ -66,56 +66,49 @@
 //
 // # A key-value store
 //
-// The subcommand store prints tables of its own, with a row for each size of
-// the cluster and each loss. It needs several minutes of CPU time, most of them
-// for the largest cluster.
+// The subcommand store runs the experiments that -tables names, for each size of
+// the cluster and each loss. It compares three senders: the Outbox, this library's
+// TransmitLimitedQueue, and the reference's.
 //
-//	go run ./cmd/sidebyside store -update ../../docs/measurements.md
 //	go run ./cmd/sidebyside store -members 9 -loss 0 -tables gossip
 //	go run ./cmd/sidebyside store -members 5 -loss 0 -tables rate,latency
 //
 // Members write new keys at random moments, with values of 32 bytes, in the encoding
-// of examples/delegate. They put each one that is new to them into a
-// TransmitLimitedQueue. Push/pulls carry no entries, so all that arrives has come by
-// gossip. Other settings have their defaults.
+// of examples/delegate. They forward each entry that is new to them. Latency is the
+// time until all members have a write; "missed" means that it needs a push/pull.
+// Push/pulls carry entries only in the experiment outage.
 //
-//   - gossip: runs in virtual time, on a network with a delay of 0.2 to 0.5 ms.
-//     p50 and p99 are the time until all members have a write, at 10 writes per
-//     second; "missed" means that it needs a push/pull. A share is that of 200 to
-//     2,000 writes. The highest rate is the one that the queues sustain if CPU
-//     time is no limit, to about 5 %.
-//     Bytes and packets are all datagrams that a member receives, per write,
-//     with the headers of IPv4 and UDP.
-//   - cpu: each member is a process with real sockets, because system calls are
-//     most of the cost. CPU times are those of one member. p50 and p99 are
-//     the time until all processes have a write, of 300 writes at 20 per second.
-//     A row takes about 70 s. With loss, the nodes have a custom transport, which
-//     drops packets.
+// Two experiments run in virtual time, on a network with a delay of 0.2 to 0.5 ms,
+// with default settings. Each needs minutes of CPU time for a large cluster.
 //
-// Only in the table outage, which -tables must name, do push/pulls carry the entries.
-// It runs in virtual time. One member or half of them are cut off, while the cluster
-// makes 3 writes per second. A cell has the seconds from their return until all members
-// have each write: the median of 20 runs, and the 90th percentile. ∞ is over two minutes.
+//   - gossip: compares the two queues. The latency is measured at 10 writes per
+//     second, over 200 to 2,000 writes. The peak rate is the one that the queues
+//     sustain if CPU time is no limit, to about 5 %. Bytes and packets are all
+//     datagrams that a member receives at 20 writes per second, with the headers of
+//     IPv4 and UDP.
+//   - outage: one member or half of them are cut off, while the cluster makes 3
+//     writes per second. Recovery is the time from their return until all members
+//     have each write, in 100 runs.
 //
-// In two further tables both libraries are tuned, with and without compression.
-// docs/measurements.md lists the settings. The best result of each library counts,
-// and each trial is logged. Each member is a process. These tables need an idle
-// computer, so -tables must name them.
+// In the other experiments, each member is a process with real sockets, because
+// system calls are most of the cost. They need Linux and an idle machine. With loss,
+// the nodes have a custom transport, which drops packets.
 //
+//   - steady: 300 writes at 20 per second, with default settings. Bytes and packets
+//     are counted on the loopback interface, so nothing else may use it. Each of
+//     the -rounds takes about 70 s.
+//   - idle: the CPU time of a member in a minute without writes.
 //   - rate: a cluster sustains a rate if it writes for 5 s, and half a second later
 //     all queues are empty and all members have all writes. The reference may miss
-//     3 % of them, because its gossip misses some at any rate. This library also runs
-//     with snappy, beside the reference without compression. A row takes about 7
-//     minutes.
-//   - latency: one such trial at 3,000 writes per second. A row takes a minute.
+//     3 % of them, because its gossip misses some at any rate. Both queues are tuned,
+//     with the settings that docs/measurements.md lists. The best result counts, and
+//     each trial is logged. This takes about 7 minutes. Without compression, the
+//     store's own NotifyMsg uses much of a queue's CPU time, because it decodes
+//     each copy of a write.
+//   - latency: one such trial at 3,000 writes per second. This takes a minute.
 //
-// In the last two tables, our store has an Outbox instead, and default settings.
-//
-//   - outbox: the first three cells are means of three runs as in the table cpu. The
-//     bytes are those on the loopback interface, so nothing else may use it. The other
-//     cells are as in the table rate, but only the reference is tuned. A row takes
-//     about 8 minutes, and needs Linux.
-//   - outbox-outage: as the table outage.
+// The name cpu selects steady and idle, outbox selects steady and rate, and
+// outbox-outage selects outage.
 //
 // -release compares the costs of the Outbox with those of an earlier release, from
 // 0.12.0 on, and of the reference. Its argument is this command, built from that
@@ -123,6 +116,15 @@
 // gossip settings. A row takes about ten minutes.
 //
 //	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.12.0
+//
+// # Updating the manual
+//
+// With -update ../../docs/measurements.md, a figure goes into the page if the page has
+// a table with its title and its column. The title is a table's first cell. A missing
+// row is added. To show a further table, copy it from the output into the page.
+//
+// Each update also copies the headline figures into the page's summary, and draws the
+// charts from the page's tables into the directory img next to the page.
 package main
 
 import (
@@ -157,7 +159,7 @@ func main() {
 	out := flag.String("o", "", "write the table to this `file` as Markdown")
 	pairs := flag.Int("pairs", 0, "`number` of measurements per library; the default is 5, 9 where runs vary widely, and fewer for large clusters")
 	only := flag.String("only", "", "run only benchmarks whose name matches this `regexp`")
-	page := flag.String("update", "", "write the medians into the table of this `page`")
+	page := flag.String("update", "", "write the medians into the tables of this `page`, and draw its charts")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		log.Fatalf("unexpected argument %q", flag.Arg(0))
@@ -170,7 +172,7 @@ func main() {
 // run runs the selected benchmarks and prints the results. If a benchmark
 // fails, run continues with the next one.
 func run(out, page string, pairs int, only string) (failed error) {
-	if err := checkReference(); err != nil {
+	if err := errors.Join(checkReference(), checkManual(page)); err != nil {
 		return err
 	}
 	selected, err := selectBenchmarks(pairs, only)
@@ -188,9 +190,7 @@ func run(out, page string, pairs int, only string) (failed error) {
 		}
 		for _, r := range measured {
 			fmt.Println(r.line())
-			if page != "" {
-				failed = errors.Join(failed, r.update(page))
-			}
+			failed = errors.Join(failed, updateManual(page, r.figures()))
 		}
 		rows = append(rows, measured...)
 		if out == "" {

@@ -11,25 +11,17 @@ import (
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
-// gossipCells measures a row of the table gossip.
-func gossipCells(t *testing.T, r storeRow) (cells []string, err error) {
-	var results [2]gossipResult
-	for i, library := range bothLibraries {
-		synctest.Test(t, func(*testing.T) { results[i], err = measureGossip(library, r) })
+// runGossip runs the experiment gossip.
+func runGossip(t *testing.T, r storeRow) (all []figure, err error) {
+	for _, s := range queueSenders {
+		var result gossipResult
+		synctest.Test(t, func(*testing.T) { result, err = measureGossip(s.library, r) })
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", library, err)
+			return nil, fmt.Errorf("%s: %w", s.name, err)
 		}
+		all = append(all, result.figures(r, s.name)...)
 	}
-	ours, reference := results[0], results[1]
-	return []string{
-		shareCell(ours.low, reference.low),
-		pairCell(formatDelay, ours.low.percentile(50), reference.low.percentile(50)),
-		pairCell(formatDelay, ours.low.percentile(99), reference.low.percentile(99)),
-		pairCell(formatNumber, ours.highestRate, reference.highestRate),
-		shareCell(ours.half, reference.half),
-		pairCell(formatNumber, ours.bytes, reference.bytes),
-		pairCell(formatNumber, ours.packets, reference.packets),
-	}, nil
+	return all, nil
 }
 
 // gossipResult holds the figures of one library.
@@ -37,6 +29,19 @@ type gossipResult struct {
 	low, half      delays  // at lowRate, and at half of highestRate
 	highestRate    float64 // in writes per second
 	bytes, packets float64 // per write and member, at costRate
+}
+
+func (g gossipResult) figures(r storeRow, column string) []figure {
+	details := r.title("Simulated gossip")
+	return []figure{
+		{"Peak writes per second, default settings", r.String(), column, rounded(g.highestRate)},
+		{details, "writes that reach all, at half the peak rate", column, fmt.Sprintf("%g %%", g.half.share())},
+		{details, "writes that reach all, at 10 per second", column, fmt.Sprintf("%g %%", g.low.share())},
+		{details, "median latency", column, formatDelay(g.low.percentile(50))},
+		{details, "99th percentile latency", column, formatDelay(g.low.percentile(99))},
+		{details, "bytes per write and member", column, rounded(g.bytes)},
+		{details, "packets per write and member", column, rounded(g.packets)},
+	}
 }
 
 // measureGossip measures one library. It needs virtual time.
@@ -130,22 +135,4 @@ func (d delays) percentile(p int) time.Duration { return d[(len(d)*p+99)/100-1] 
 func (d delays) share() float64 {
 	reached, _ := slices.BinarySearch(d, missed)
 	return float64(1000*reached/len(d)) / 10
-}
-
-func shareCell(ours, reference delays) string {
-	return fmt.Sprintf("%g / %g", ours.share(), reference.share())
-}
-
-func delayCell(ours, reference time.Duration) string {
-	if ours != missed && reference != missed {
-		return ratioCell(milliseconds(ours), milliseconds(reference))
-	}
-	return pairCell(formatDelay, ours, reference)
-}
-
-func formatDelay(d time.Duration) string {
-	if d == missed {
-		return "missed"
-	}
-	return formatNumber(milliseconds(d))
 }

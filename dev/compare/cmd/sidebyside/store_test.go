@@ -1,11 +1,7 @@
 package main
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,44 +65,15 @@ func TestReferenceSustainsItsPackets(t *testing.T) {
 	})
 }
 
-func TestUpdatePage(t *testing.T) {
-	const head, layout = "| n | b |\n|--:|--:|\n", "| 3 | other table |\n\n%s%s\ntext\n"
-	page := filepath.Join(t.TempDir(), "page.md")
-	if err := os.WriteFile(page, fmt.Appendf(nil, layout, head, "| 3 | old |\n| 30 | kept |\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for _, start := range []string{"| 3 |", "| 99 |"} {
-		if err := updatePage(page, head, start, start+" new |\n"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, _ := os.ReadFile(page); string(got) != fmt.Sprintf(layout, head, "| 3 | new |\n| 30 | kept |\n| 99 | new |\n") {
-		t.Errorf("the page is now:\n%s", got)
-	}
-	if updatePage(page, "| unknown |\n", "| 3 |", "") == nil {
-		t.Error("no error for a page without the table")
-	}
-}
-
-// Each cell holds the name of its column, so each new row repeats its table's head.
-func TestManualHasEachColumn(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/measurements.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	page, row := filepath.Join(t.TempDir(), "page.md"), storeRow{members: 5}
-	if err := os.WriteFile(page, manual, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for name, table := range storeTables {
-		if err := table.update(page, row, slices.Concat(table.parts...)); err != nil {
-			t.Fatal(err)
-		}
-		updated, _ := os.ReadFile(page)
-		for _, columns := range table.parts {
-			if !strings.Contains(string(updated), row.line(columns)) {
-				t.Errorf("%s: no row has the cells %q", name, columns)
-			}
+func TestSelectExperiments(t *testing.T) {
+	for tables, want := range map[string][]string{
+		"gossip,cpu":           {"gossip", "steady", "idle"},
+		"outbox, rate,latency": {"steady", "rate", "latency"},
+		"outbox-outage,outage": {"outage"},
+		"gossip,unknown":       nil,
+	} {
+		if got, err := selectExperiments(tables); !slices.Equal(got, want) || (err != nil) != (want == nil) {
+			t.Errorf("%q selects %q, want %q: %v", tables, got, want, err)
 		}
 	}
 }

@@ -75,11 +75,18 @@ func (r result) cells() []string {
 
 func (r result) line() string { return strings.Join(r.cells(), " | ") }
 
-// update writes the medians into their table on a page.
-func (r result) update(page string) error {
-	const head = "| what | unit | ours | `hashicorp/memberlist` |\n|---|---|--:|--:|\n"
-	start := "| " + r.name + " |"
-	return updatePage(page, head, start, fmt.Sprintf("%s %s |\n", start, strings.Join(r.cells()[1:4], " | ")))
+// figures returns the medians for the manual.
+func (r result) figures() []figure {
+	format := func(values []float64) string {
+		if r.never { // a count
+			return fmt.Sprint(median(values))
+		}
+		return rounded(median(values)) + " " + strings.TrimSuffix(r.unit, " CPU")
+	}
+	return []figure{
+		{benchmarkTitle, r.name, oursColumn, format(r.ours)},
+		{benchmarkTitle, r.name, referenceColumn, format(r.reference)},
+	}
 }
 
 // table returns the results as a Markdown table.
