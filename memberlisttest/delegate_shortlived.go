@@ -39,6 +39,10 @@ type evidence struct {
 	lags    bool           // a member has differed from the writer after it had got a write
 }
 
+func newEvidence() *evidence {
+	return &evidence{arrived: make(map[route]bool), used: make(map[route]bool)}
+}
+
 // firstWrites fails if the data is short-lived, and never arrives in time on some route.
 func (s *stage) firstWrites() {
 	const (
@@ -52,12 +56,12 @@ func (s *stage) firstWrites() {
 		s.add(fmt.Sprint("new", i+1), s.members[0])
 	}
 	s.pushPullAll()
-	e := &evidence{arrived: make(map[route]bool), used: make(map[route]bool)}
+	e := newEvidence()
 	for round := range maxRounds {
 		s.pass(time.Duration(s.rand.Int64N(int64(time.Second)))) // to any point of a window
 		s.follow(e, round%2 == 0)
 		if e.expired >= minExpired && len(s.unproven(e)) == 0 {
-			s.found.comparesAtOnce = !e.lags
+			s.found.comparesAtOnce = !e.lags && !s.lagsWhenBusy()
 			return
 		}
 	}
@@ -85,12 +89,28 @@ func (s *stage) isShortLived() bool {
 	return expired > 0 && 4*expired >= changes
 }
 
+// lagsWhenBusy reports whether a write arrives late if it directly follows another. A
+// throttled worker handles an isolated change immediately, but delays the next one. A
+// write that never arrives shows a wrong merge instead.
+func (s *stage) lagsWhenBusy() bool {
+	const rounds = 5
+	for range rounds {
+		s.pass(tick)
+		s.members[0].write(s.chooser.fresh())
+		s.flood(nil)
+		e := newEvidence()
+		s.follow(e, false)
+		if e.lags && e.arrived[inMessage] && e.arrived[inState] {
+			return true
+		}
+	}
+	return false
+}
+
 // follow makes a write, and carries it on all routes until it has expired.
 func (s *stage) follow(e *evidence, join bool) {
 	m := s.shuffled()
 	writer, receiver, puller, control := m[0], m[1], m[2], m[5]
-	writer.write(s.chooser.fresh()) // a throttled worker delays only the second of two changes
-	s.flood(nil)
 	if !writer.write(s.chooser.fresh()) {
 		return
 	}
