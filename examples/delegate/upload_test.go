@@ -3,10 +3,12 @@ package main
 import (
 	"bytes"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/memberlist/memberlist/memberlisttest"
 )
@@ -72,3 +74,33 @@ func TestConcurrentUploadsAreBounded(t *testing.T) {
 		want("after the clients have gone", len(value), http.StatusNoContent)
 	})
 }
+
+func TestStalledUploadTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipeListener)
+		go serve(t.Context(), listener, startMember(t, memberlisttest.NewNetwork(t), "a").handler())
+		client, server := net.Pipe()
+		defer client.Close()
+		listener <- server
+		began := time.Now()
+		client.SetDeadline(began.Add(2 * uploadTimeout))
+		io.WriteString(client, "PUT /kv/k HTTP/1.1\r\nHost: a\r\nContent-Length: 8\r\n\r\nhalf")
+		response, err := io.ReadAll(client)
+		if took := time.Since(began); err != nil || took < uploadTimeout || !bytes.HasPrefix(response, []byte("HTTP/1.1 400")) {
+			t.Errorf("after %v, the response is %q: %v", took, response, err)
+		}
+	})
+}
+
+// A pipeListener accepts the connections that a test sends to it.
+type pipeListener chan net.Conn
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error   { close(l); return nil }
+func (l pipeListener) Addr() net.Addr { return new(net.TCPAddr) }
