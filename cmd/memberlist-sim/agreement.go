@@ -81,14 +81,23 @@ func agreementRows(event string, columns [][]time.Duration) string {
 	varies := false
 	for _, times := range columns {
 		median, slowest := times[len(times)/2], times[len(times)-1]
-		medianRow += fmt.Sprintf(" %.1f s |", median.Seconds())
-		slowestRow += fmt.Sprintf(" %.1f s |", slowest.Seconds())
+		medianRow += agreementCell(median)
+		slowestRow += agreementCell(slowest)
 		varies = varies || slowest > median+time.Second
 	}
 	if varies {
 		return medianRow + "\n" + slowestRow + "\n"
 	}
 	return medianRow + "\n"
+}
+
+// agreementCell formats a time that is rounded down to sim.SettleStep. For a
+// short time that would mislead, so the cell shows the upper bound instead.
+func agreementCell(d time.Duration) string {
+	if d < time.Second {
+		return fmt.Sprintf(" under %g s |", (d + sim.SettleStep).Seconds())
+	}
+	return fmt.Sprintf(" %.1f s |", d.Seconds())
 }
 
 // agreementTimes returns the sorted results of some runs.

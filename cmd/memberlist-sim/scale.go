@@ -39,13 +39,13 @@ var scaleRows = []struct {
 	text, format string
 	measure      func(*scaleRun) (float64, error)
 }{
-	{"all start within a second, and agree", "%.1f s", (*scaleRun).start},
-	{"the gossip about the start has ended", "%.1f s", (*scaleRun).calmDown},
-	{"bytes that an idle member sends per second, in packets", "%.0f", (*scaleRun).idle},
-	{"a change reaches all", "%.2f s", (*scaleRun).change},
-	{"one process is killed, all know", "%.1f s", (*scaleRun).killOne},
-	{"a quarter of the hosts fail, all know of all", "%.1f s", (*scaleRun).failQuarter},
-	{"healthy members declared dead in all of this", "%.0f", (*scaleRun).finish},
+	{"time until the member lists converge, if all members start within a second", "%.1f s", (*scaleRun).start},
+	{"time until the gossip about that start has ended", "%.1f s", (*scaleRun).calmDown},
+	{"bytes per second that an idle member sends over UDP", "%.0f", (*scaleRun).idle},
+	{"time until a metadata update reaches all members", "%.2f s", (*scaleRun).change},
+	{"time until all members detect a crash", "%.1f s", (*scaleRun).killOne},
+	{"time until the member lists converge, after a quarter of the hosts fail", "%.1f s", (*scaleRun).failQuarter},
+	{"healthy members that were declared dead", "%.0f", (*scaleRun).finish},
 }
 
 // scaleRun is a cluster with the default settings.

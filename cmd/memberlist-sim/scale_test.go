@@ -18,7 +18,7 @@ func TestScaleReplacesItsTable(t *testing.T) {
 	if err := run([]string{"scale", "-n", "12", "-page", page}, &table, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(table.String(), "| healthy members declared dead in all of this | 0 | 0 |") {
+	if !strings.Contains(table.String(), "| healthy members that were declared dead | 0 | 0 |") {
 		t.Errorf("the table is\n%s", &table)
 	}
 	if got, _ := os.ReadFile(page); string(got) != before+table.String()+after {

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"math"
 
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+	"golang.org/x/text/number"
 	"gonum.org/v1/plot"
 	"gonum.org/v1/plot/plotter"
 	"gonum.org/v1/plot/text"
@@ -75,7 +78,7 @@ func (c Chart) HorizontalBars() ([]byte, error) {
 	}
 	p.NominalY(names...)
 	p.Y.Min, p.Y.Max = -0.5, float64(len(names))-0.5
-	p.X.Label.Text = c.Unit
+	p.X.Tick.Marker = plot.TickerFunc(c.linearTicks)
 	p.X.Max *= headroom
 	return render(p, 200)
 }
@@ -128,8 +131,10 @@ func (c Chart) linearTicks(low, high float64) (ticks []plot.Tick) {
 	return ticks
 }
 
+// tick returns a tick with a label such as "1,000 ms".
 func (c Chart) tick(value float64) plot.Tick {
-	return plot.Tick{Value: value, Label: fmt.Sprintf("%.6g %s", value, c.Unit)}
+	label := message.NewPrinter(language.English).Sprintf("%v %s", number.Decimal(value), c.Unit)
+	return plot.Tick{Value: value, Label: label}
 }
 
 // labelCategories puts the categories on the horizontal axis.

@@ -164,14 +164,16 @@ func (c *churning) join(i int, n *Node) {
 	})
 }
 
+// SettleStep is how often the member lists are checked after the last event.
+const SettleStep = 250 * time.Millisecond
+
 // settle waits until the member lists are right and stay so. It returns when
-// they became right, as the time since the call.
+// they became right, as the time since the call, rounded down to SettleStep.
 func (c *churning) settle(bound time.Duration) (time.Duration, error) {
-	const interval = 250 * time.Millisecond
 	begun, rightSince := c.now, c.now
 	wrong := c.firstWrongList()
 	for c.now < begun+bound {
-		if err := c.RunUntil(c.now + interval); err != nil {
+		if err := c.RunUntil(c.now + SettleStep); err != nil {
 			return 0, err
 		}
 		if c.changed {

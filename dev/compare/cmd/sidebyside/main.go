@@ -102,9 +102,9 @@
 //     all queues are empty and all members have all writes. The reference may miss
 //     3 % of them, because its gossip misses some at any rate. Both queues are tuned,
 //     with the settings that docs/measurements.md lists. The best result counts, and
-//     each trial is logged. This takes about 7 minutes. Without compression, the
-//     store's own NotifyMsg uses much of a queue's CPU time, because it decodes
-//     each copy of a write.
+//     each trial is logged. The table shows the median of the -rounds, each of
+//     which takes about 7 minutes. Without compression, the store's own NotifyMsg
+//     uses much of a queue's CPU time, because it decodes each copy of a write.
 //   - latency: one such trial at 3,000 writes per second. This takes a minute.
 //
 // The name cpu selects steady and idle, outbox selects steady and rate, and

@@ -53,7 +53,7 @@ func recoveryChart(page *document) ([]byte, error) {
 }
 
 func throughputChart(page *document) ([]byte, error) {
-	c := chart.Chart{Title: "Peak throughput of 5 members (higher is better)", Unit: "writes per second"}
+	c := chart.Chart{Title: "Peak throughput of 5 members (higher is better)", Unit: "writes/s"}
 	peaks := map[sender]source{viaOutbox: outboxPeak, viaQueue: queuePeak, viaReference: referencePeak}
 	for _, s := range allSenders {
 		text, value, err := peaks[s].read(page)

@@ -47,7 +47,7 @@ var (
 type storeRow struct {
 	members int
 	loss    int // of datagrams, in percent
-	rounds  int // of the experiment steady
+	rounds  int // of the experiments steady and rate
 
 	hasOutbox bool // the store of this library uses one, instead of a TransmitLimitedQueue
 }
@@ -111,7 +111,7 @@ func runStore(args []string) {
 	members := flags.String("members", "3,5,9,30,99", "`sizes` of the cluster")
 	loss := flags.String("loss", "0,5", "`percentages` of lost datagrams")
 	tables := flags.String("tables", "gossip,cpu", "`names` of the experiments: "+tableNames)
-	rounds := flags.Int("rounds", 1, "`number` of runs of the experiment steady")
+	rounds := flags.Int("rounds", 1, "`number` of runs of the experiments steady and rate")
 	page := flags.String("update", "", "write the figures into the tables of this `page`, and draw its charts")
 	release := flags.String("release", "", "instead of the tables, compare the Outbox with that of this `program`: sidebyside of an earlier release")
 	_ = flags.Parse(args) // exits after an error

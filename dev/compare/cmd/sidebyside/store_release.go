@@ -12,8 +12,8 @@ import (
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
-// Among five members on two CPUs, these are just below the highest rates. They are
-// fixed, because the CPU time of a write depends on the rate.
+// With five members, these rates keep two CPUs busy. They are fixed, because the
+// CPU time of a write depends on the rate.
 const busyOutboxRate, busyReferenceRate = 25_000, 10_000
 
 // printBesideRelease prints a table for each row. program runs the release's workers.
