@@ -22,7 +22,7 @@ const manyPushPulls = 10 * time.Minute
 // typedEntry is the entry of the next release.
 type typedEntry struct {
 	entry
-	Type string
+	Type string `json:"FieldOfNextRelease"` // entry must not know it, whichever fields you add there
 }
 
 // newer follows the advice: Type comes last, and the empty string loses.
