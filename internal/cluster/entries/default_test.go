@@ -92,6 +92,42 @@ func TestDefaultAfterExpiredDefaultStillYields(t *testing.T) {
 	}
 }
 
+// deleteDraft deletes the key "k" before the map has loaded, and publishes that.
+func (s *testStore) deleteDraft(m *Map) {
+	m.Writes = WriteDrafts
+	s.must(s.Delete(m, "k"))
+	m.Writes = WriteOrdinary
+	s.PublishDrafts(m, false)
+}
+
+// Each draft raises the key's version by defaultUnit, so its time runs ahead of the clock.
+func TestDefaultAfterDraftDeletionsInOneSecond(t *testing.T) {
+	s, m := newStore(t)
+	for range 3 {
+		s.deleteDraft(m)
+	}
+	newcomer, loading := newStore(t)
+	newcomer.at(100*time.Millisecond, Caution{})
+	loading.Writes = WriteDrafts
+	newcomer.must(newcomer.Put(loading, "k", "default", 0))
+	newcomer.Merge(loading, sent(m))
+	loading.Writes = WriteOrdinary
+	newcomer.PublishDrafts(loading, false)
+	s.Merge(m, sent(loading))
+	if v, _ := m.Get("k"); v.Data != "default" {
+		t.Errorf("the default is lost, and the key has %+v", m.Find("k"))
+	}
+}
+
+// The draft would be ignored if the value had arrived in time.
+func TestDraftDeletesNoUnseenValue(t *testing.T) {
+	s, m := newStore(t)
+	s.deleteDraft(m)
+	if s.Merge(m, &Entry{Key: "k", Value: "chosen", Version: startWall - 1}) != Stored {
+		t.Error("the value is deleted")
+	}
+}
+
 // In a map that is in use, a draft needs no promotion, which releases up to 0.13.0 lack.
 func TestDraftInUsedMap(t *testing.T) {
 	const written = time.Minute + 500*time.Millisecond
