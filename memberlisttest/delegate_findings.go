@@ -25,7 +25,7 @@ type findings struct {
 	postponed      []postponement // at most one for each forwarder
 	writesDirectly bool           // a write has caused a direct message
 	// comparesAtOnce is true if the data is short-lived, and members merge and expire it
-	// without a delay. Waiting for them to agree would only hide mistakes.
+	// without a delay. Waiting long for them to agree would only hide mistakes.
 	comparesAtOnce bool
 }
 

@@ -89,15 +89,14 @@ func (s *stage) isShortLived() bool {
 	return expired > 0 && 4*expired >= changes
 }
 
-// lagsWhenBusy reports whether a write arrives late if it directly follows another. A
-// throttled worker handles an isolated change immediately, but delays the next one. A
+// lagsWhenBusy reports whether a write arrives late if it directly follows a burst. A
+// throttled worker handles an isolated change immediately, but delays further ones. A
 // write that never arrives shows a wrong merge instead.
 func (s *stage) lagsWhenBusy() bool {
-	const rounds = 5
-	for range rounds {
+	const rounds = 6
+	for round := range rounds {
 		s.pass(tick)
-		s.members[0].write(s.chooser.fresh())
-		s.flood(nil)
+		s.keepBusy(round%2 == 1)
 		e := newEvidence()
 		s.follow(e, false)
 		if e.lags && e.arrived[inMessage] && e.arrived[inState] {
@@ -105,6 +104,23 @@ func (s *stage) lagsWhenBusy() bool {
 		}
 	}
 	return false
+}
+
+// keepBusy makes a burst of writes. They reach the other members by messages, or first
+// by push/pulls, because a program may throttle only one of the two.
+func (s *stage) keepBusy(byPushPull bool) {
+	const writes = 20
+	writer := s.members[0]
+	for range writes {
+		writer.write(s.chooser.fresh())
+		if byPushPull {
+			state := writer.localState(false)
+			for _, p := range s.members[1:] {
+				p.merge(state, false)
+			}
+		}
+		s.pass(moment)
+	}
 }
 
 // follow makes a write, and carries it on all routes until it has expired.

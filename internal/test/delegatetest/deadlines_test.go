@@ -16,18 +16,30 @@ import (
 // deadlines are keys that expire. With the trait "TTL", a message has the remaining time.
 // With "sweeps", expired keys stay visible until the next sweep. With "brief", they last
 // a second instead of 30. With "throttled", a merge waits if it directly follows a change.
+// With a limit, a merge waits for a token.
 type deadlines struct {
 	traits
+	limit  rateLimit
 	outbox memberlist.Outbox
 
 	mu      sync.Mutex
 	until   map[string]int64
 	changed time.Time
+	full    time.Time // when the token bucket is full again
 }
 
-func expiring(names ...string) starter {
+// A rateLimit is a token bucket for merges. The zero value is no limit.
+type rateLimit struct {
+	burst      int
+	refill     time.Duration // of one token
+	onlyStates bool          // messages need no token
+}
+
+func expiring(names ...string) starter { return limited(rateLimit{}, names...) }
+
+func limited(limit rateLimit, names ...string) starter {
 	return func(t *testing.T, conf *memberlist.Config) memberlisttest.Replica {
-		d := &deadlines{traits: names, until: map[string]int64{}}
+		d := &deadlines{traits: names, limit: limit, until: map[string]int64{}}
 		conf.Delegate, conf.Outbox = d, &d.outbox
 		ttl := 30 * time.Second
 		if d.has("brief") {
@@ -69,12 +81,29 @@ func (d *deadlines) origin() int64 {
 	return 0
 }
 
-func (d *deadlines) NotifyMsg(msg []byte) {
-	if d.has("merges later") || d.has("throttled") && d.hasJustChanged() {
-		time.AfterFunc(50*time.Millisecond, func() { d.merge(msg) })
-	} else {
+func (d *deadlines) receive(msg []byte, needsToken bool) {
+	var delay time.Duration
+	switch {
+	case d.has("merges later") || d.has("throttled") && d.hasJustChanged():
+		delay = 50 * time.Millisecond
+	case needsToken && !d.takeToken():
+		delay = d.limit.refill
+	default:
 		d.merge(msg)
+		return
 	}
+	time.AfterFunc(delay, func() { d.merge(msg) })
+}
+
+func (d *deadlines) takeToken() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	used := max(time.Until(d.full), 0) + d.limit.refill
+	if used > time.Duration(d.limit.burst)*d.limit.refill {
+		return false
+	}
+	d.full = time.Now().Add(used)
+	return true
 }
 
 func (d *deadlines) hasJustChanged() bool {
@@ -111,6 +140,7 @@ func (d *deadlines) LocalState(bool) []byte {
 	return encode(state)
 }
 
-func (d *deadlines) MergeRemoteState(state []byte, _ bool) { d.NotifyMsg(state) }
+func (d *deadlines) NotifyMsg(msg []byte)                  { d.receive(msg, !d.limit.onlyStates) }
+func (d *deadlines) MergeRemoteState(state []byte, _ bool) { d.receive(state, true) }
 func (d *deadlines) NodeMeta(int) []byte                   { return nil }
 func (d *deadlines) GetBroadcasts(int, int) [][]byte       { return nil }
