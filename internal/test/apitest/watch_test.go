@@ -2,6 +2,7 @@ package apitest
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/memberlist/memberlist"
 	"github.com/memberlist/memberlist/internal/core/emulation"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -289,6 +291,51 @@ func TestWithoutWatches(t *testing.T) {
 				c.wantNoFailureFor(2 * time.Second)
 				c.WantComplete(10 * time.Second)
 			}, tweak)
+		})
+	}
+}
+
+// hashicorp/memberlist drops a stopped process only after a failed probe, which
+// takes ProbeInterval, and the whole suspicion time.
+func TestDisableFastCrashDetectionKeepsTheSuspicionTime(t *testing.T) {
+	presets := map[string]*memberlist.Config{
+		"LAN": memberlist.DefaultLANConfig(), "WAN": memberlist.DefaultWANConfig(), "local": memberlist.DefaultLocalConfig(),
+	}
+	stops := map[string]func(*watchedCluster){
+		"crash":    func(c *watchedCluster) { c.crash("n1") },
+		"Shutdown": func(c *watchedCluster) { c.Stop("n1") },
+	}
+	for name, preset := range presets {
+		for how, stop := range stops {
+			for _, size := range []int{2, 3, 5, longtest.Pick(12, 40)} {
+				t.Run(fmt.Sprintf("%s/%s/%d", name, how, size), func(t *testing.T) {
+					intervals := 1 + float64(preset.SuspicionMult)*max(1, math.Log10(float64(size)))
+					earliest := time.Duration(intervals * float64(preset.ProbeInterval))
+					withWatchedCluster(t, size, func(c *watchedCluster) {
+						stop(c)
+						c.wantNoFailureFor(earliest - preset.ProbeInterval/50) // a probe may be under way
+						c.WantComplete(2 * earliest)
+					}, func(c *memberlist.Config) {
+						c.ProbeInterval, c.ProbeTimeout, c.IndirectChecks = preset.ProbeInterval, preset.ProbeTimeout, preset.IndirectChecks
+						c.SuspicionMult, c.DisableFastCrashDetection = preset.SuspicionMult, true
+					})
+				})
+			}
+		}
+	}
+}
+
+// These settings describe the network, and say nothing about the program's handlers.
+func TestRefusalShortensASuspicionWithoutWatches(t *testing.T) {
+	for name, tweak := range map[string]func(*memberlist.Config){
+		"ProbeByStream":    func(c *memberlist.Config) { c.ProbeByStream = true },
+		"custom transport": nodetest.TrustedTransport,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withWatchedCluster(t, 5, func(c *watchedCluster) {
+				c.crash("n1")
+				c.WantComplete(18 * time.Second)
+			}, tweak, func(c *memberlist.Config) { c.SuspicionMult = 20 })
 		})
 	}
 }
