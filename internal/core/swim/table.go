@@ -75,6 +75,8 @@ type table struct {
 	joins    int                 // how often a dead, left or new member became alive
 	joinedAt instant             // when that last happened
 	version  uint64              // grows with every visible change
+	listed   uint64              // grows when a member becomes or ceases to be present, or changes its identity meanwhile
+	doubted  uint64              // grows when an alive member becomes a suspect, or the reverse
 	samples  uint32              // number of calls of sample, see member.mark
 	sampled  []*member           // result of the latest sample
 	zones    zone.Table[*member] // the members that have a zone
@@ -155,13 +157,16 @@ func (t *table) setState(x *member, to State, now instant) bool {
 		return false
 	}
 	switch {
-	case x.state.present() == to.present():
+	case x.state.present() && to.present():
+		t.doubted++
 	case x.state.present():
+		t.listed++
 		t.present--
 		if to == Left {
 			t.shrink()
 		}
-	default:
+	case to.present():
+		t.listed++
 		t.present++
 		t.peak = max(t.peak, t.present)
 		t.joins++
@@ -190,6 +195,9 @@ func (t *table) setIdentity(x *member, id *Identity) {
 	if id.Addr != x.Addr {
 		t.setAnswered(x, false) // the new address may be wrong
 		x.forgetDistance()
+	}
+	if isPresent(x) {
+		t.listed++
 	}
 	x.Identity, t.digests[x.slot] = id, digest(id.Addr)
 	t.version++

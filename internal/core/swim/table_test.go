@@ -18,6 +18,26 @@ func TestPresentListsLivingMembers(t *testing.T) {
 	}
 }
 
+// A loop over WatchMembers copies and sorts the members for each version.
+func TestListVersionIgnoresWhatIsNotListed(t *testing.T) {
+	const before = "start no-probes; know b c; dead c 1 from x"
+	for change, want := range map[string]struct{ list, states bool }{
+		"alive d 1":          {true, true},
+		"alive c 2":          {true, true},
+		"alive b 2 meta=x":   {true, true},
+		"dead b 1 from x":    {true, true},
+		"suspect b 1 from x": {false, true},
+		"alive b 2":          {false, false},
+		"after 31s":          {false, false}, // removes c from the table
+	} {
+		old, m := newMachineAfter(t, before), newMachineAfter(t, before+"; "+change)
+		list, states := m.ListVersion(false) != old.ListVersion(false), m.ListVersion(true) != old.ListVersion(true)
+		if list != want.list || states != want.states {
+			t.Errorf("%s: the version changes: %v, and with states: %v", change, list, states)
+		}
+	}
+}
+
 func TestFailedStopsEarly(t *testing.T) {
 	m := newMachineAfter(t, "start reconcile no-probes; know b c; dead b 1 from x; dead c 1 from x; after 31s")
 	calls := 0

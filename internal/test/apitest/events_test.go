@@ -36,6 +36,11 @@ var publicMethods = map[string]func(m *Memberlist, to *Node){
 			m.NumMembers()
 		}
 	},
+	"WatchMembers": func(m *Memberlist, _ *Node) {
+		for range m.WatchMembers(context.Background()) {
+			return
+		}
+	},
 	"NumMembers":      func(m *Memberlist, _ *Node) { m.NumMembers() },
 	"LocalNode":       func(m *Memberlist, _ *Node) { m.LocalNode() },
 	"GetHealthScore":  func(m *Memberlist, _ *Node) { m.GetHealthScore() },

@@ -813,6 +813,11 @@ func allCalls(ctx context.Context, random *rand.Rand, m, other *Memberlist) map[
 				return
 			}
 		},
+		"WatchMembers": func() {
+			for range m.WatchMembers(ctx) {
+				return
+			}
+		},
 		"a pause": func() { time.Sleep(time.Duration(random.IntN(2000)) * time.Millisecond) },
 	}
 }
