@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strconv"
 	"time"
+
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 // row is a row of a table that is yet to be measured.
@@ -20,7 +22,8 @@ type row struct {
 }
 
 const (
-	comparisonHeader = "| round trip | callers | size | failed | queries per second | `net/http` | ratio | CPU time per query | `net/http` | ratio |\n" +
+	comparisonHeader = "| round trip | callers | size | failed | calls/s, queries | calls/s, `net/http` | ratio of calls/s | " +
+		"CPU per call, queries | CPU per call, `net/http` | ratio of CPU |\n" +
 		"|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|"
 	enduranceHeader = "| 64 callers, 100 B, loopback | failed | queries per second | live heap after 10 s | 30 s | 60 s |\n" +
 		"|---|--:|--:|--:|--:|--:|"
@@ -78,10 +81,10 @@ func compare(roundTrip time.Duration, l load, turn time.Duration) ([]string, err
 		theirs.add(l.run(requests.call, turn))
 	}
 	return []string{
-		numberText(float64(ours.failed)),
-		numberText(ours.rate()), numberText(theirs.rate()), fmt.Sprintf("%.2f", ours.rate()/theirs.rate()),
-		numberText(ours.microseconds()) + " µs", numberText(theirs.microseconds()) + " µs",
-		fmt.Sprintf("%.2f", ours.microseconds()/theirs.microseconds()),
+		numfmt.Count(ours.failed),
+		numfmt.Rounded(ours.rate()), numfmt.Rounded(theirs.rate()), numfmt.Rounded(ours.rate() / theirs.rate()),
+		numfmt.Rounded(ours.microseconds()) + " µs", numfmt.Rounded(theirs.microseconds()) + " µs",
+		numfmt.Rounded(ours.microseconds() / theirs.microseconds()),
 	}, errors.Join(ours.err, theirs.err)
 }
 
@@ -98,7 +101,7 @@ func endure() ([]string, error) {
 		total.add(newLoad(manyCallers, small).run(queries.call, seconds*time.Second))
 		heaps = append(heaps, fmt.Sprintf("%.1f MB", float64(liveHeap())/1e6))
 	}
-	return append([]string{numberText(float64(total.failed)), numberText(total.rate())}, heaps...), total.err
+	return append([]string{numfmt.Count(total.failed), numfmt.Rounded(total.rate())}, heaps...), total.err
 }
 
 // liveHeap returns the bytes that a garbage collection leaves.
@@ -124,13 +127,4 @@ func sizeText(bytes int) string {
 		return fmt.Sprint(bytes/1e3, " kB")
 	}
 	return fmt.Sprint(bytes, " B")
-}
-
-// numberText rounds a number, and separates its thousands.
-func numberText(x float64) string {
-	text := fmt.Sprintf("%.0f", x)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
 }

@@ -13,11 +13,12 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/dev/numfmt"
 	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 const (
-	slowHeader = "| bandwidth | queue | callers | size | failed | queries per second | `net/http` | ratio |\n" +
+	slowHeader = "| bandwidth | queue | callers | size | failed | calls/s, queries | calls/s, `net/http` | ratio |\n" +
 		"|---|--:|--:|--:|--:|--:|--:|--:|"
 	// slowTurn is the time for which each side begins calls: many round trips,
 	// even with a full queue.
@@ -56,8 +57,8 @@ func (c slowCase) row() row {
 			return nil, err
 		}
 		return []string{
-			numberText(float64(ours.failed)), rateText(ours.rate()), rateText(theirs.rate()),
-			fmt.Sprintf("%.2f", ours.rate()/theirs.rate()),
+			numfmt.Count(ours.failed), numfmt.Rounded(ours.rate()), numfmt.Rounded(theirs.rate()),
+			numfmt.Rounded(ours.rate() / theirs.rate()),
 		}, errors.Join(ours.err, theirs.err)
 	}}
 }
@@ -111,12 +112,4 @@ func (l streamListener) Addr() net.Addr { return l.addr }
 func (l streamListener) Close() error {
 	close(l.closed)
 	return nil
-}
-
-// rateText is numberText, with decimals for a low rate.
-func rateText(x float64) string {
-	if x < 10 {
-		return fmt.Sprintf("%.2f", x)
-	}
-	return numberText(x)
 }

@@ -15,6 +15,8 @@ import (
 	"log"
 	"os"
 	"time"
+
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 const members = 3
@@ -48,7 +50,8 @@ func main() {
 
 // run prints the table.
 func (p plan) run(ctx context.Context, out io.Writer) error {
-	fmt.Fprintln(out, "| keys | callers | writes/s | NATS | ratio | p99, ms | NATS | CPU per write, µs | NATS |")
+	fmt.Fprintln(out, "| keys | callers | writes/s, maps | writes/s, NATS | ratio | "+
+		"p99 latency, maps | p99 latency, NATS | CPU per write, maps | CPU per write, NATS |")
 	fmt.Fprintln(out, "|--:|--:|--:|--:|--:|--:|--:|--:|--:|")
 	for _, keys := range p.keys {
 		if err := p.runWithKeys(ctx, out, keys); err != nil {
@@ -74,9 +77,10 @@ func (p plan) runWithKeys(ctx context.Context, out io.Writer, keys int) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "| %d | %d | %.0f | %.0f | %.1f | %.2f | %.2f | %d | %d |\n", keys, callers,
-			r[0].rate, r[1].rate, r[0].rate/r[1].rate,
-			1000*r[0].p99.Seconds(), 1000*r[1].p99.Seconds(), r[0].cpu.Microseconds(), r[1].cpu.Microseconds())
+		fmt.Fprintf(out, "| %s | %d | %s | %s | %s | %s ms | %s ms | %s µs | %s µs |\n", numfmt.Count(keys), callers,
+			numfmt.Rounded(r[0].rate), numfmt.Rounded(r[1].rate), numfmt.Rounded(r[0].rate/r[1].rate),
+			numfmt.Rounded(1e3*r[0].p99.Seconds()), numfmt.Rounded(1e3*r[1].p99.Seconds()),
+			numfmt.Rounded(1e6*r[0].cpu.Seconds()), numfmt.Rounded(1e6*r[1].cpu.Seconds()))
 	}
 	return nil
 }

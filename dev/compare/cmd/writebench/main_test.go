@@ -16,7 +16,7 @@ func TestTable(t *testing.T) {
 	if err := p.run(t.Context(), &table); err != nil {
 		t.Fatal(err)
 	}
-	if !regexp.MustCompile(`\n\| 10 \| 2 \|( [0-9.]+ \|){7}\n$`).MatchString(table.String()) {
+	if !regexp.MustCompile(`\n\| 10 \| 2 \|( [0-9.,]+( ms| µs)? \|){7}\n$`).MatchString(table.String()) {
 		t.Errorf("the table lacks a row of numbers:\n%s", &table)
 	}
 }
