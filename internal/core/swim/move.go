@@ -60,6 +60,7 @@ func (m *Machine) move(addr netip.AddrPort) {
 
 // arrive sends the alive message with the new address. It is not broadcast if
 // this node has announced itself with a higher incarnation in the meantime.
+// The message ends an outage: see outage.go.
 func (m *Machine) arrive() {
 	if m.HasLeft() {
 		return
@@ -68,6 +69,8 @@ func (m *Machine) arrive() {
 		m.announce(m.self, nil)
 	}
 	m.sendDirectly(m.appendAlive(newBody(), m.self))
+	m.noteReturn()
+	m.scheduleRepair()
 }
 
 // sendDirectly sends a message to up to maxDirect alive, suspect or dead members.
