@@ -92,6 +92,22 @@ func TestInterfaceThatIsDown(t *testing.T) {
 	}
 }
 
+// An address works as long as one of its interfaces is up.
+func TestAddressOnTwoInterfaces(t *testing.T) {
+	if !netnstest.Inside(t, `ip link set lo up; ip link add v0 type veth peer name v1
+		ip addr add 10.77.0.1/24 dev v0; ip addr add 10.77.0.1/32 dev v1
+		ip addr add 10.77.1.1/24 dev v0; ip addr add 10.77.1.1/32 dev v1; ip addr add 10.77.1.1/32 dev lo
+		ip addr add 10.77.2.1/24 dev v0; ip addr add 10.77.2.1/32 dev lo`) {
+		return
+	}
+	s := listen(t, "0.0.0.0")
+	for text, want := range map[string]bool{"10.77.0.1": true, "10.77.1.1": false, "10.77.2.1": false, "10.77.3.1": false} {
+		if s.IsDown(netip.MustParseAddr(text)) != want {
+			t.Errorf("IsDown(%s) returns %t", text, !want)
+		}
+	}
+}
+
 // TestNonlocalBind checks that an address of another host is recognized if the
 // system lets sockets bind to any address.
 func TestNonlocalBind(t *testing.T) {
