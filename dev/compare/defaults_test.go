@@ -2,11 +2,14 @@ package compare
 
 import (
 	"reflect"
+	"regexp"
+	"slices"
 	"testing"
 
 	reference "github.com/hashicorp/memberlist"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/textfile"
 )
 
 // Programs read the defaults: dskit sizes a channel for each of its keys by
@@ -28,5 +31,23 @@ func TestDefaultsEqualTheReference(t *testing.T) {
 				t.Errorf("Default%sConfig has %s = %v, and the reference %v", name, field.Name, got, want)
 			}
 		}
+	}
+}
+
+func TestConfigCommentListsTheAdditionalFields(t *testing.T) {
+	var want []string
+	for field := range reflect.TypeFor[memberlist.Config]().Fields() {
+		if _, isShared := reflect.TypeFor[reference.Config]().FieldByName(field.Name); !isShared {
+			want = append(want, field.Name)
+		}
+	}
+	slices.Sort(want)
+	source, err := textfile.Read("../../config.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sentence := regexp.MustCompile(`lacks these fields[^.]*`).FindString(string(source))
+	if got := regexp.MustCompile(`\b[A-Z]\w+`).FindAllString(sentence, -1); !slices.Equal(got, want) {
+		t.Errorf("the comment of Config lists %v, but the reference lacks %v", got, want)
 	}
 }
