@@ -39,6 +39,10 @@ type Settings struct {
 	NoStreamPings                  bool // Config.DisableTcpPings
 	NamesRequired                  bool // Config.RequireNodeNames
 
+	// The reference has no such settings.
+	Meta                      []byte
+	DisableFastCrashDetection bool
+
 	// Links, if not nil, can cut the outgoing links of the node. The node
 	// then has a custom Transport.
 	Links *Links

@@ -11,6 +11,7 @@ import (
 // in its comment. A node has a delegate only if one of its callbacks is set.
 type Hook struct {
 	Joined       func()            // EventDelegate.NotifyJoin
+	Arrived      func(name string) // the same, with the member's name
 	Departed     func(name string) // EventDelegate.NotifyLeave
 	Merged       func()            // Delegate.MergeRemoteState
 	Asked        func()            // Delegate.LocalState

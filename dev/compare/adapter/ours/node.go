@@ -96,6 +96,7 @@ func configOf(s harness.Settings) *memberlist.Config {
 	c.GossipNodes, c.HandoffQueueDepth = cmp.Or(s.GossipNodes, c.GossipNodes), cmp.Or(s.HandoffQueueDepth, c.HandoffQueueDepth)
 	c.RetransmitMult = cmp.Or(s.RetransmitMult, c.RetransmitMult)
 	c.HostTimeout, c.BroadcastRate = s.HostTimeout, s.BroadcastRate
+	c.Meta, c.DisableFastCrashDetection = s.Meta, s.DisableFastCrashDetection
 	c.Outbox, _ = s.Outbox.(*memberlist.Outbox)
 	if s.Snappy {
 		c.CompressionAlgorithm = memberlist.CompressionAlgorithmSnappy

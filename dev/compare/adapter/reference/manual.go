@@ -20,7 +20,7 @@ type hooks struct {
 
 // configure sets those delegates in conf for which Hook has a callback.
 func (h hooks) configure(conf *memberlist.Config) {
-	if h.Joined != nil || h.Departed != nil || h.Updated != nil {
+	if h.Joined != nil || h.Arrived != nil || h.Departed != nil || h.Updated != nil {
 		conf.Events = h
 	}
 	if h.Asked != nil || h.Merged != nil || h.Message != nil {
@@ -33,7 +33,6 @@ func (h hooks) configure(conf *memberlist.Config) {
 
 func (h hooks) NodeMeta(int) []byte                { return nil }
 func (h hooks) NotifyUpdate(*memberlist.Node)      { call(h.Updated) }
-func (h hooks) NotifyJoin(*memberlist.Node)        { call(h.Joined) }
 func (h hooks) NotifyAlive(*memberlist.Node) error { call(h.CheckedAlive); return nil }
 func (h hooks) GetBroadcasts(overhead, limit int) [][]byte {
 	msgs := h.queue.GetBroadcasts(overhead, limit)
@@ -55,6 +54,13 @@ func (h hooks) MergeRemoteState(state []byte, join bool) {
 	call(h.Merged)
 	if h.Restore != nil {
 		h.Restore(state, join)
+	}
+}
+
+func (h hooks) NotifyJoin(n *memberlist.Node) {
+	call(h.Joined)
+	if h.Arrived != nil {
+		h.Arrived(n.Name)
 	}
 }
 

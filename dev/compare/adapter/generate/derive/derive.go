@@ -13,6 +13,7 @@ func Reference(name string, ours []byte) []byte {
 		"package ours\n", "package reference\n",
 		"harness.Ours\n", "harness.Reference\n",
 		"\tc.HostTimeout, c.BroadcastRate = s.HostTimeout, s.BroadcastRate\n", "",
+		"\tc.Meta, c.DisableFastCrashDetection = s.Meta, s.DisableFastCrashDetection\n", "",
 		"\tc.Outbox, _ = s.Outbox.(*memberlist.Outbox)\n", "",
 		"\tif s.Snappy {\n\t\tc.CompressionAlgorithm = memberlist.CompressionAlgorithmSnappy\n\t}\n", "",
 		"//go:generate go run ../generate\n\n", "",
