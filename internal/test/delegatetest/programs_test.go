@@ -67,6 +67,11 @@ const (
 	allElse = "All other checks have passed"
 	// shortForwarding is the only such program that the short tests run.
 	shortForwarding = "no Forward in a queue"
+
+	// These conditions must accompany a cure that is harmful without them.
+	mergeFirst = "First make sure that .*breaks ties.*tombstone"
+	toOutbox   = "all of these at once: .*breaks ties.*tombstone.*whole entry"
+	ifHidden   = "only after the longest outage.*start time"
 )
 
 var wrongPrograms = map[string]program{
@@ -90,7 +95,7 @@ var wrongPrograms = map[string]program{
 	}), "would prove nothing"),
 	"Read shows the name": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
 		r.Read = r.List.LocalNode().String
-	}), "differ before the first write", "node1 reads `node1`"),
+	}), "differ before the first write", "node1 reads `node1`", "stored versions", mergeFirst),
 	"unsorted Read": wrong(lww("unsorted"), "Sort what it takes from a map"),
 	"shared data":   wrong(sharingData(lww()), "its own data"),
 
@@ -123,13 +128,23 @@ var wrongPrograms = map[string]program{
 	"wrong Forward, no tie-break": wrong(lww("forwards only the key in NotifyMsg", "no tie-break"), "break the tie", "earlier finding: What NotifyMsg forwarded"),
 	"no Forward, with heartbeats": wrong(lww("no forward", "heartbeats"), allElse),
 
+	// Mistakes that the cure for another one would make harmful
+	"only joins, no tombstones":      wrong(lww("queue", "merges only joins", "no forward", "no tombstones"), "whatever join is", mergeFirst),
+	"partial state, no tombstones":   wrong(lww("omits others' writes", "no tombstones"), "LocalState must return all entries", mergeFirst),
+	"replaced state, no tombstones":  wrong(lww("replaces at join", "no tombstones"), "never replace", mergeFirst),
+	"unsent writes, no tombstones":   wrong(lww("queue", "no put", "no tombstones"), "queue each write", mergeFirst),
+	"unread messages, no tombstones": wrong(lww("ignores messages", "no tombstones"), "must decode each message", mergeFirst),
+	"direct, no tombstones":          wrong(lww("direct", "no tombstones"), "in direct messages", toOutbox),
+	"endless, no tombstones":         wrong(lww("endless", "no tombstones"), "never runs out", toOutbox),
+	"no tombstones, no tie-break":    wrong(lww("no tombstones", "no tie-break"), "A late message", "Break ties", "Include tombstones in LocalState"),
+
 	// Changes that are not sent
-	"no Put":                wrong(lww("no put"), "call Put for each write", "sent nothing"),
+	"no Put":                wrong(lww("no put"), "call Put for each write", "sent nothing", mergeFirst),
 	"no Put of deletes":     wrong(lww("no put of deletes"), "call Put for each write"),
 	"nothing queued":        wrong(lww("queue", "no put"), "Set Config.Outbox", "periodic push/pull"),
-	"oversized broadcast":   wrong(lww("queue", "large"), "does not fit into a packet", "limit of 1394"),
+	"oversized broadcast":   wrong(lww("queue", "large"), "does not fit into a packet", "limit of 1394", mergeFirst),
 	"no Forward":            wrong(lww("no forward in NotifyMsg"), "NotifyMsg did not forward", allElse),
-	"no Forward in a queue": wrong(lww("queue", "no forward in NotifyMsg"), "NotifyMsg did not forward", "QueueBroadcast stands for", allElse),
+	"no Forward in a queue": wrong(lww("queue", "no forward in NotifyMsg"), "NotifyMsg did not forward", "QueueBroadcast stands for", "the whole entry", allElse),
 	"no Forward in a join":  wrong(copyingConfig(lww("no forward in merge true")), "MergeRemoteState did not forward a change, with join = true", allElse),
 	"no Forward in a merge": wrong(lww("queue", "no forward in merge false"), "with join = false", "nothing from the first join", allElse),
 	"own entry not queued":  wrong(lww("queue", "own entry", "no forward in merge true"), "Put them after Create"),
@@ -138,11 +153,11 @@ var wrongPrograms = map[string]program{
 	"version is not raised":      wrong(lww("same version"), "version that is higher"),
 	"Forward lacks the value":    wrong(lww("forwards only the key in NotifyMsg"), "What NotifyMsg forwarded lacks", allElse),
 	"merge forwards no value":    wrong(lww("forwards only the key in merge false"), "What MergeRemoteState forwarded lacks", allElse),
-	"one key":                    wrong(lww("one key"), "Give each entry its own key", "under the key `entry`"),
-	"one name in a queue":        wrong(lww("queue", "one key"), "key of its own", "a broadcast's name for the key"),
+	"one key":                    wrong(lww("one key"), "Give each entry its own key", "under the key `entry`", "forward no copy"),
+	"one name in a queue":        wrong(lww("queue", "one key"), "key of its own", "a broadcast's name for the key", mergeFirst),
 	"forwards the message":       wrong(counting("forwards the message"), "replaced a waiting one", "Forward the merged entry"),
 	"queues the message":         wrong(counting("queue", "forwards the message"), "only one was forwarded", "Forward the merged entry"),
-	"drops messages when loaded": wrong(lww("drops in large clusters"), "written at once", "node20 reads"),
+	"drops messages when loaded": wrong(lww("drops in large clusters"), "written at once", "node20 reads", "Finished"),
 
 	// Needless messages
 	"forwards all":          wrong(lww("forwards all in NotifyMsg"), "NotifyMsg forwarded a message that it had"),
@@ -150,11 +165,11 @@ var wrongPrograms = map[string]program{
 	"restamps":              wrong(lww("restamps"), "A write circulates"),
 
 	// Merges that depend on the arrival
-	"operations":                    wrong(counting("operations"), "not operations", "twice"),
+	"operations":                    wrong(counting("operations"), "not operations", "twice", "its own ID"),
 	"TTL in the message":            wrong(expiring("TTL"), "a deadline instead of a TTL"),
 	"no version":                    wrong(lww("no version"), "Give each entry a version"),
 	"no tombstones":                 wrong(lww("no tombstones"), "as a tombstone"),
-	"no tombstone for unknown keys": wrong(lww("no tombstone for unknown keys"), "reverse order", "even for an unknown key"),
+	"no tombstone for unknown keys": wrong(lww("no tombstone for unknown keys"), "reverse order", "even for an unknown key", "Break ties"),
 	"brief tombstones":              wrong(lww("brief tombstones"), "as a tombstone", `again, 30\.\d+s after`),
 	"same value is not new":         wrong(lww("same value is not new", "skips idle writes", "no deletes"), "had overtaken", "even if the value is the same"),
 	"no tie-break":                  wrong(lww("no tie-break"), "break the tie", "the writes: "),
@@ -162,7 +177,7 @@ var wrongPrograms = map[string]program{
 	"message after state":           wrong(lww("adds a message to the state"), "in one, in the other or in both"),
 
 	// Push/pulls
-	"state omits tombstones":    wrong(lww("omits tombstones"), "all entries, including tombstones"),
+	"state omits tombstones":    wrong(lww("omits tombstones"), "LocalState must return all entries", "Include tombstones"),
 	"state has only own writes": wrong(lww("omits others' writes"), "LocalState must return all entries"),
 	"merges only joins":         wrong(lww("merges only joins"), "join = false", "whatever join is"),
 	"replaces the state":        wrong(lww("replaces at join"), "join = true", "never replace"),
@@ -170,14 +185,14 @@ var wrongPrograms = map[string]program{
 	"reused buffer":             wrong(lww("reuses buffer"), "a new slice in each call"),
 
 	// Membership
-	"only some hide entries":   wrong(counting("owned", "only some hide"), "differ after one has left"),
-	"deletes in NotifyLeave":   wrong(counting("deletes in NotifyLeave"), "Do not delete them in NotifyLeave"),
-	"misses a quick restart":   wrong(counting("owned", "ignores NotifyUpdate"), "quick restart"),
+	"only some hide entries":   wrong(counting("owned", "only some hide"), "differ after one has left", ifHidden),
+	"deletes in NotifyLeave":   wrong(counting("deletes in NotifyLeave"), "Do not delete them in NotifyLeave", ifHidden),
+	"misses a quick restart":   wrong(counting("owned", "ignores NotifyUpdate"), "quick restart", "higher versions"),
 	"restart reuses numbers":   wrong(counting("name as ID"), "its own ID", "before its restart"),
 	"restart counts from zero": wrong(counting("name as ID", "counts from zero"), "its own ID"),
 	"restart reuses tags":      wrong(counting("set", "name as ID"), "its own ID", "before its restart"),
-	"never takes a peer back":  wrong(counting("owned", "never takes back"), "differ after an outage"),
-	"state omits hidden":       wrong(counting("owned", "omits hidden"), "hidden at the moment", "was cut off while new"),
+	"never takes a peer back":  wrong(counting("owned", "never takes back"), "differ after an outage", ifHidden),
+	"state omits hidden":       wrong(counting("owned", "omits hidden"), "hidden at the moment", "was cut off while new", "If only their owner", ifHidden),
 
 	// Programs that do not go on
 	"panic": wrong(wrapped(lww(), func(r *memberlisttest.Replica) {
