@@ -1,6 +1,7 @@
 package rollouts
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -106,6 +107,26 @@ func TestHeirPassesStateOn(t *testing.T) {
 	p := ordinary()
 	p.change, p.company = shrink, company{others: 3, role: monitor}
 	playSeeds(t, longtest.Runs(3, 15), func(uint64) plan { return p }, (*history).deployAndChange).wantNoExceptions(t)
+}
+
+// TestSoleSeedCatchesUp repeats histories in which the members find their restarted
+// seed only after it has started empty.
+func TestSoleSeedCatchesUp(t *testing.T) {
+	t.Parallel()
+	for want, seeds := range map[exception][]uint64{
+		heldUp:    {56780, 82854, 124462}, // the first has the WAN preset, and the others have the LAN preset
+		foundLate: {29445},
+	} {
+		all := newSummary()
+		for _, seed := range seeds {
+			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+				play(t, seed, drawPlan(seed, delegateStore, false), (*history).deployAndChange, all)
+			})
+		}
+		if all.histories == len(seeds) && (len(all.exceptions) != 1 || all.exceptions[want] == 0) {
+			t.Errorf("the seeds %v need the exceptions %v, want only %q", seeds, all.exceptions, want)
+		}
+	}
 }
 
 // TestStrictBootstrapStopsRollout replaces members whose seeds are the old
