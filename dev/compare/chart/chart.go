@@ -3,8 +3,10 @@
 package chart
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
@@ -22,14 +24,20 @@ type Chart struct {
 	Unit       string // labels the axis of the values
 	Categories []string
 	Series     []Series
+
+	CategoryUnit  string // labels the axis of the categories, if their names lack it
+	LegendIsAbove bool   // in LogLines, it is above the ends of the lines instead of below
 }
 
-// A Series has a value for each category.
+// A Series has a value for each category. Only a line may end earlier.
 type Series struct {
 	Name   string
 	Color  Color
 	Values []float64
 	Labels []string // are shown at the values
+
+	IsDashed bool   // tells a line from another of the same color
+	Ending   string // says why a line ends early, and is shown in the next category
 }
 
 // headroom lengthens a linear axis, so that the largest value's label fits.
@@ -87,29 +95,74 @@ func (c Chart) HorizontalBars() ([]byte, error) {
 // be positive.
 func (c Chart) LogLines() ([]byte, error) {
 	p := newPlot(c.Title)
-	for _, s := range c.Series {
-		line, dots, err := plotter.NewLinePoints(s.points())
-		if err != nil {
+	for i := range c.Series {
+		if err := c.addLine(p, i); err != nil {
 			return nil, err
 		}
-		line.Color, line.Width = s.Color.light, 2
-		dots.GlyphStyle = draw.GlyphStyle{Color: s.Color.light, Radius: 3.5, Shape: draw.CircleGlyph{}}
-		labels, err := s.labels(s.points(), text.XCenter, vg.Point{Y: 13})
-		if err != nil {
-			return nil, err
-		}
-		p.Add(line, dots, labels)
-		p.Legend.Add(s.Name, line, dots)
 	}
 	if p.Y.Min <= 0 {
 		return nil, fmt.Errorf("a logarithmic axis cannot show %g", p.Y.Min)
 	}
 	c.labelCategories(p)
-	p.Legend.Top, p.Legend.Left = false, false // below the end of rising lines
+	p.Legend.Top, p.Legend.Left = c.LegendIsAbove, false
+	p.Legend.ThumbnailWidth = 30 // shows the dashes
 	ticks := c.logTicks(p.Y.Min, p.Y.Max)
 	p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, ticks
 	p.Y.Min, p.Y.Max = ticks[0].Value, ticks[len(ticks)-1].Value
-	return render(p, 280)
+	return render(p, 200+40*vg.Length(len(c.Series))) // more lines need more room for their labels
+}
+
+// addLine adds the series with an index as a line.
+func (c Chart) addLine(p *plot.Plot, index int) error {
+	s := c.Series[index]
+	line, dots, err := plotter.NewLinePoints(s.points())
+	if err != nil {
+		return err
+	}
+	line.Color, line.Width = s.Color.light, 2
+	dots.GlyphStyle = draw.GlyphStyle{Color: s.Color.light, Radius: 3.5, Shape: draw.CircleGlyph{}}
+	if s.IsDashed {
+		line.Dashes = []vg.Length{4, 3}
+	}
+	p.Add(line, dots)
+	p.Legend.Add(s.Name, line, dots)
+	return c.labelLine(p, index)
+}
+
+// labelLine adds the labels of the series with an index.
+func (c Chart) labelLine(p *plot.Plot, index int) error {
+	s := c.Series[index]
+	for category := range s.Values {
+		value, offset := c.labelPosition(index, category)
+		if err := s.addLabel(p, s.Labels[category], plotter.XY{X: float64(category), Y: value}, offset); err != nil {
+			return err
+		}
+	}
+	if n := len(s.Values); s.Ending != "" && n > 0 {
+		return s.addLabel(p, s.Ending, plotter.XY{X: float64(n), Y: s.Values[n-1]}, 0)
+	}
+	return nil
+}
+
+// labelPosition returns the value at which a series' label stands, and how far above
+// it. Labels are above their lines, except for the lowest line and those that nearly
+// touch it. Their labels are listed below it, so that they do not overlap.
+func (c Chart) labelPosition(index, category int) (value float64, offset vg.Length) {
+	const distance, touchingRatio = textSize + 1, 1.25
+	valueOf := func(i int) float64 { return c.Series[i].Values[category] }
+	var descending []int // indexes of the series that reach this category
+	for i, s := range c.Series {
+		if category < len(s.Values) {
+			descending = append(descending, i)
+		}
+	}
+	slices.SortStableFunc(descending, func(a, b int) int { return cmp.Compare(valueOf(b), valueOf(a)) })
+	lowest := valueOf(descending[len(descending)-1])
+	listed := slices.DeleteFunc(descending, func(i int) bool { return valueOf(i) > lowest*touchingRatio })
+	if place := slices.Index(listed, index); place >= 0 {
+		return lowest, -distance * vg.Length(place+1)
+	}
+	return valueOf(index), distance
 }
 
 // logTicks returns the powers of ten that enclose a range.
@@ -141,7 +194,7 @@ func (c Chart) tick(value float64) plot.Tick {
 func (c Chart) labelCategories(p *plot.Plot) {
 	p.NominalX(c.Categories...)
 	p.X.Min, p.X.Max = -0.5, float64(len(c.Categories))-0.5
-	p.Y.Padding = 6
+	p.X.Label.Text, p.Y.Padding = c.CategoryUnit, 6
 }
 
 // points returns each value above the index of its category.
@@ -159,6 +212,15 @@ func (s Series) bars(width vg.Length) (*plotter.BarChart, error) {
 	}
 	bars.Color, bars.LineStyle.Color = s.Color.light, s.Color.light // the outline keeps a tiny bar visible
 	return bars, nil
+}
+
+// addLabel adds a text in the color of the series, at an offset above a point.
+func (s Series) addLabel(p *plot.Plot, label string, at plotter.XY, offset vg.Length) error {
+	labels, err := Series{Color: s.Color, Labels: []string{label}}.labels(plotter.XYs{at}, text.XCenter, vg.Point{Y: offset})
+	if err == nil {
+		p.Add(labels)
+	}
+	return err
 }
 
 func (s Series) labels(at plotter.XYs, align text.XAlignment, offset vg.Point) (*plotter.Labels, error) {
