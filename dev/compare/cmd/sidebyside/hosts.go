@@ -26,13 +26,21 @@ var quickDetection = map[harness.Kind]Tuning{
 
 // hostBenchmarks returns the benchmarks in which each process has a host.
 func hostBenchmarks() (all []benchmark) {
+	all = append(all, benchmark{
+		// Both libraries have the same timers, and the target allows for chance.
+		name: "default settings, pulled cable of one of 10 hosts", quantities: []quantity{{name: ": until all know", unit: "ms", maxVsReference: 1.2}},
+		run: func(library harness.Kind) ([]float64, error) {
+			took, err := pullCable(library, Tuning{}, 10)
+			return []float64{milliseconds(took)}, err
+		},
+	})
 	prefix := fmt.Sprintf("HostTimeout %v, ", hostTimeout)
 	for _, size := range []struct{ hosts, pairs int }{{3, 5}, {10, 5}, {50, 3}} {
 		all = append(all, benchmark{
 			name: fmt.Sprintf("%spulled cable of one of %d hosts", prefix, size.hosts), pairs: size.pairs,
 			quantities: []quantity{{name: ": until all know", unit: "ms", maxOurs: 1.3 * milliseconds(hostTimeout)}},
 			run: func(library harness.Kind) ([]float64, error) {
-				took, err := pullCable(library, size.hosts)
+				took, err := pullCable(library, quickDetection[library], size.hosts)
 				return []float64{milliseconds(took)}, err
 			},
 		})
@@ -49,11 +57,11 @@ func hostBenchmarks() (all []benchmark) {
 
 // startHosts starts a cluster on a new LAN. It returns at a random moment between
 // two pings.
-func startHosts(library harness.Kind, count int) (network *lan, nodes []*process, stop func(), err error) {
+func startHosts(library harness.Kind, tuning Tuning, count int) (network *lan, nodes []*process, stop func(), err error) {
 	if network, err = newLAN(); err != nil {
 		return nil, nil, nil, err
 	}
-	nodes, stopNodes, err := startCluster(count, Setup{Library: library, Compress: true, Departures: true, Tuning: quickDetection[library], lan: network})
+	nodes, stopNodes, err := startCluster(count, Setup{Library: library, Compress: true, Departures: true, Tuning: tuning, lan: network})
 	if err != nil {
 		network.close()
 		return nil, nil, nil, err
@@ -64,8 +72,8 @@ func startHosts(library harness.Kind, count int) (network *lan, nodes []*process
 
 // pullCable starts a cluster, and pulls the cable of a random host. It returns how
 // long it takes until all others know.
-func pullCable(library harness.Kind, count int) (time.Duration, error) {
-	network, nodes, stop, err := startHosts(library, count)
+func pullCable(library harness.Kind, tuning Tuning, count int) (time.Duration, error) {
+	network, nodes, stop, err := startHosts(library, tuning, count)
 	if err != nil {
 		return 0, err
 	}
@@ -80,7 +88,7 @@ func pullCable(library harness.Kind, count int) (time.Duration, error) {
 // stallProcess starts a cluster, and stops a random process for a while. It
 // returns the number of members that any node has declared dead.
 func stallProcess(library harness.Kind, count int, stall time.Duration) (deaths int, err error) {
-	_, nodes, stop, err := startHosts(library, count)
+	_, nodes, stop, err := startHosts(library, quickDetection[library], count)
 	if err != nil {
 		return 0, err
 	}

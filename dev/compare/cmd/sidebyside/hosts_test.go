@@ -22,7 +22,7 @@ func TestPulledCableIsMeasured(t *testing.T) {
 	t.Parallel()
 	requireNamespaces(t)
 	// A refused connection or a closed stream would be known sooner.
-	if took, err := pullCable(harness.Ours, 3); err != nil || took < hostTimeout/2 {
+	if took, err := pullCable(harness.Ours, quickDetection[harness.Ours], 3); err != nil || took < hostTimeout/2 {
 		t.Errorf("all knew after %v, %v", took, err)
 	}
 }

@@ -55,9 +55,10 @@
 // # A network namespace for each process
 //
 // These need Linux, the programs unshare, nsenter and ip, and the permission to
-// create user namespaces. -only HostTimeout selects them, and takes five minutes.
-// Both libraries are tuned to detect a lost host in about a second: this one with
-// Config.HostTimeout, and the reference with a fifth of its intervals.
+// create user namespaces. -only 'cable|stops' selects them, and takes seven minutes.
+// In the rows "HostTimeout", both libraries are tuned to detect a lost host in about
+// a second: this one with Config.HostTimeout, and the reference with a fifth of its
+// intervals.
 //
 //   - pulled cable: the time until the last member has called NotifyLeave for a
 //     host that has lost its port at the bridge.
@@ -105,7 +106,11 @@
 //     each trial is logged. The table shows the median of the -rounds, each of
 //     which takes about 7 minutes. Without compression, the store's own NotifyMsg
 //     uses much of a queue's CPU time, because it decodes each copy of a write.
-//   - latency: one such trial at 3,000 writes per second. This takes a minute.
+//   - latency: such trials at 20 to 3,000 writes per second, for the Outbox and the
+//     reference, each with default and with tuned settings. A cluster is overloaded
+//     if its writers fall behind, or if a member lacks more than 5 % of the writes. It
+//     is then not tried at higher rates. Packets are counted as in steady. The tables
+//     show the round with the median latency. Each of the -rounds takes 3 minutes.
 //
 // The name cpu selects steady and idle, outbox selects steady and rate, and
 // outbox-outage selects outage.

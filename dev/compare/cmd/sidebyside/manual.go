@@ -15,6 +15,7 @@ const (
 	summaryTitle    = "Measurement"
 	benchmarkTitle  = "Benchmark"
 	latencyTitle    = "Median latency"
+	loadTitle       = "Median latency, 5 members"
 	costTitle       = "Cost per write and member, 5 members"
 	throughputTitle = "Peak throughput, 5 members"
 	recoveryTitle   = "Median recovery, 10 members"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,10 +11,19 @@ import (
 
 // charts has the manual's charts, by file name.
 var charts = map[string]func(*document) ([]byte, error){
-	"latency.svg": latencyChart, "throughput.svg": throughputChart, "recovery.svg": recoveryChart,
+	"latency.svg": latencyChart, "latency-by-rate.svg": latencyByRateChart,
+	"throughput.svg": throughputChart, "recovery.svg": recoveryChart,
 }
 
 var senderColors = map[sender]chart.Color{viaOutbox: chart.Blue, viaQueue: chart.Gray, viaReference: chart.Orange}
+
+// legend returns the sender's name in a chart, which is also seen without the page.
+func (s sender) legend() string {
+	if s == viaReference {
+		return s.name
+	}
+	return "this library (" + s.name + ")"
+}
 
 // drawCharts draws the page's tables into files in a directory.
 func drawCharts(page *document, dir string) error {
@@ -37,8 +47,30 @@ func latencyChart(page *document) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Title = "Median time until all members have a write, with default settings (logarithmic, lower is better)"
+	c.Title = "Median time until all members have a write: default settings, 20 writes/s (logarithmic, lower is better)"
 	c.Unit = "ms"
+	return c.LogLines()
+}
+
+func latencyByRateChart(page *document) ([]byte, error) {
+	c := chart.Chart{
+		Title: "Median time until all 5 members have a write (logarithmic, lower is better)", Unit: "ms",
+		CategoryUnit: "writes per second in the whole cluster", LegendIsAbove: true,
+	}
+	var rows []string
+	for _, rate := range writeRates {
+		rows, c.Categories = append(rows, rateRow(rate)), append(c.Categories, rounded(rate))
+	}
+	for _, s := range []sender{viaReference, viaOutbox} {
+		standard, standardErr := seriesOfColumn(page, loadTitle, rows, s.name)
+		tuned, tunedErr := seriesOfColumn(page, loadTitle, rows, s.tunedName())
+		if err := errors.Join(standardErr, tunedErr); err != nil {
+			return nil, err
+		}
+		standard.Name, standard.Color = s.legend(), senderColors[s]
+		tuned.Name, tuned.Color, tuned.IsDashed = s.legend()+", tuned", senderColors[s], true
+		c.Series = append(c.Series, standard, tuned)
+	}
 	return c.LogLines()
 }
 
@@ -47,7 +79,7 @@ func recoveryChart(page *document) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Title = "Median time after an outage until all 10 members have each write (lower is better)"
+	c.Title = "Median time after a simulated outage until all 10 members have each write (lower is better)"
 	c.Unit = "s"
 	return c.GroupedBars()
 }
@@ -76,15 +108,29 @@ func chartOfTable(page *document, title string, senders ...sender) (c chart.Char
 		c.Categories = append(c.Categories, row[0])
 	}
 	for _, s := range senders {
-		series := chart.Series{Name: s.name, Color: senderColors[s]}
-		for _, row := range c.Categories {
-			text, value, err := source{title, row, s.name}.read(page)
-			if err != nil {
-				return c, err
-			}
-			series.Values, series.Labels = append(series.Values, value), append(series.Labels, text)
+		series, err := seriesOfColumn(page, title, c.Categories, s.name)
+		if err != nil {
+			return c, err
 		}
+		series.Name, series.Color = s.legend(), senderColors[s]
 		c.Series = append(c.Series, series)
 	}
 	return c, nil
+}
+
+// seriesOfColumn returns the values of a table's column in the given rows. They end
+// before the first row in which the cluster is overloaded.
+func seriesOfColumn(page *document, title string, rows []string, column string) (series chart.Series, err error) {
+	for _, row := range rows {
+		if cell := page.cell(title, row, column); cell != nil && *cell == overloaded {
+			series.Ending = overloaded
+			break
+		}
+		text, value, err := source{title, row, column}.read(page)
+		if err != nil {
+			return series, err
+		}
+		series.Values, series.Labels = append(series.Values, value), append(series.Labels, text)
+	}
+	return series, nil
 }

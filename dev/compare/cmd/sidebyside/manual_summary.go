@@ -11,13 +11,17 @@ type headline struct {
 
 var headlines = []headline{
 	headlineFromRow("Median time until all members have a write", latencyTitle, "5 members", viaOutbox.name),
+	{name: "Median latency under load", ours: underLoad(viaOutbox.name), reference: underLoad(viaReference.tunedName())},
+	{name: "Median latency under load, both tuned", ours: underLoad(viaOutbox.tunedName()), reference: underLoad(viaReference.tunedName())},
 	{name: "Peak writes per second", ours: outboxPeak, reference: referencePeak, higherIsBetter: true},
-	headlineFromRow("Median recovery after a 5 s outage", recoveryTitle, "5 s outage", viaOutbox.name),
 	headlineFromRow("Time until all members detect a crash", benchmarkTitle, "kill -9 of one in 10 processes: until all know", oursColumn),
 	headlineFromRow("Packets per write and member", costTitle, "packets", viaOutbox.name),
 	headlineFromRow("Bytes per write and member", costTitle, "bytes", viaOutbox.name),
 	headlineFromRow("CPU time per write and member", costTitle, "CPU time", viaOutbox.name),
 }
+
+// underLoad returns the latency in a column, at 1,000 writes per second.
+func underLoad(column string) source { return source{loadTitle, rateRow(1000), column} }
 
 // headlineFromRow compares a cell with the reference's cell in the same row.
 func headlineFromRow(name, title, row, column string) headline {

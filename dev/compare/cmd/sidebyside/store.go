@@ -24,7 +24,7 @@ const storeArg = "store"
 // Writes per second in the whole cluster.
 const (
 	lowRate  = 10 // both libraries sustain it at each size
-	costRate = 20 // for bytes, packets, and all that processes measure
+	costRate = 20 // for bytes and packets, and in the experiment steady
 )
 
 // A sender is a way in which the store sends its writes.
@@ -47,7 +47,7 @@ var (
 type storeRow struct {
 	members int
 	loss    int // of datagrams, in percent
-	rounds  int // of the experiments steady and rate
+	rounds  int // of the experiments steady, rate and latency
 
 	hasOutbox bool // the store of this library uses one, instead of a TransmitLimitedQueue
 }
@@ -74,7 +74,7 @@ func (r storeRow) defaultSetups(senders ...sender) (all []Setup) {
 // storeExperiments has the experiments by name.
 var storeExperiments = map[string]func(*testing.T, storeRow) ([]figure, error){
 	"gossip": runGossip, "outage": runOutages, "steady": runSteady,
-	"idle": runIdle, "rate": runPeakRates, "latency": runTunedLatency,
+	"idle": runIdle, "rate": runPeakRates, "latency": runLatencies,
 }
 
 // storeAliases has the further names that -tables accepts.
@@ -111,7 +111,7 @@ func runStore(args []string) {
 	members := flags.String("members", "3,5,9,30,99", "`sizes` of the cluster")
 	loss := flags.String("loss", "0,5", "`percentages` of lost datagrams")
 	tables := flags.String("tables", "gossip,cpu", "`names` of the experiments: "+tableNames)
-	rounds := flags.Int("rounds", 1, "`number` of runs of the experiments steady and rate")
+	rounds := flags.Int("rounds", 1, "`number` of runs of the experiments steady, rate and latency")
 	page := flags.String("update", "", "write the figures into the tables of this `page`, and draw its charts")
 	release := flags.String("release", "", "instead of the tables, compare the Outbox with that of this `program`: sidebyside of an earlier release")
 	_ = flags.Parse(args) // exits after an error

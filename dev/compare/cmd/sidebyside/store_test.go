@@ -65,12 +65,12 @@ func TestReferenceSustainsItsPackets(t *testing.T) {
 	})
 }
 
-func TestMedianPeaksIgnoreOutliers(t *testing.T) {
+func TestMedianTrialsIgnoreOutliers(t *testing.T) {
 	rates := []float64{17, 6, 10, 1, 11, 7} // of two contenders that take turns
-	got, err := medianPeaks(make([]contender, 2), 3, func([]Setup) (trial rateTrial, err error) {
+	got, err := medianTrials(make([]contender, 2), 3, func([]Setup) (trial rateTrial, err error) {
 		trial.rate, rates = rates[0], rates[1:]
 		return trial, nil
-	})
+	}, byRate)
 	if want := []rateTrial{{rate: 11}, {rate: 6}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v: %v", got, want, err)
 	}
