@@ -69,8 +69,7 @@ func (m *Machine) arrive() {
 		m.announce(m.self, nil)
 	}
 	m.sendDirectly(m.appendAlive(newBody(), m.self))
-	m.noteReturn()
-	m.scheduleRepair()
+	m.noteArrival()
 }
 
 // sendDirectly sends a message to up to maxDirect alive, suspect or dead members.
