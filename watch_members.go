@@ -13,7 +13,8 @@ import (
 // WatchMembers yields the members that [Memberlist.Members] returns, sorted by
 // name: first immediately, and then after each change. Unlike the method of that
 // name in package cluster, it yields whole lists, not changes. Each slice belongs
-// to the caller; the Nodes must not be modified.
+// to the caller; the Nodes must not be modified. Recognize this node by its Name:
+// its Node is not the result of [Memberlist.LocalNode].
 //
 // A slow loop skips lists, always gets the latest one, and delays nothing else.
 // Its body may call any method. Several loops can run, also beside
