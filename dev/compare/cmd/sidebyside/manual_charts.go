@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/memberlist/memberlist/dev/compare/chart"
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 // charts has the manual's charts, by file name.
@@ -59,7 +60,7 @@ func latencyByRateChart(page *document) ([]byte, error) {
 	}
 	var rows []string
 	for _, rate := range writeRates {
-		rows, c.Categories = append(rows, rateRow(rate)), append(c.Categories, rounded(rate))
+		rows, c.Categories = append(rows, rateRow(rate)), append(c.Categories, numfmt.Rounded(rate))
 	}
 	for _, s := range []sender{viaReference, viaOutbox} {
 		standard, standardErr := seriesOfColumn(page, loadTitle, rows, s.name)

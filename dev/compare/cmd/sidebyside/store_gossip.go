@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/dev/compare/harness"
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 // runGossip runs the experiment gossip.
@@ -34,13 +35,13 @@ type gossipResult struct {
 func (g gossipResult) figures(r storeRow, column string) []figure {
 	details := r.title("Simulated gossip")
 	return []figure{
-		{"Peak writes per second, default settings", r.String(), column, rounded(g.highestRate)},
+		{"Peak writes per second, default settings", r.String(), column, numfmt.Rounded(g.highestRate)},
 		{details, "writes that reach all, at half the peak rate", column, fmt.Sprintf("%g %%", g.half.share())},
 		{details, "writes that reach all, at 10 per second", column, fmt.Sprintf("%g %%", g.low.share())},
 		{details, "median latency", column, formatDelay(g.low.percentile(50))},
 		{details, "99th percentile latency", column, formatDelay(g.low.percentile(99))},
-		{details, "bytes per write and member", column, rounded(g.bytes)},
-		{details, "packets per write and member", column, rounded(g.packets)},
+		{details, "bytes per write and member", column, numfmt.Rounded(g.bytes)},
+		{details, "packets per write and member", column, numfmt.Rounded(g.packets)},
 	}
 }
 

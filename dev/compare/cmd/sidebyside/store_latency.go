@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/memberlist/memberlist/dev/compare/harness"
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 // writeRates are the writes per second in the experiment latency. Between 50 and
@@ -73,14 +74,14 @@ func fastestTrial(setups []Setup, rate float64, try func(Setup, float64) (rateTr
 func byLatency(a, b rateTrial) int { return cmp.Compare(a.latency, b.latency) }
 
 // rateRow returns the name of the row for a write rate.
-func rateRow(rate float64) string { return rounded(rate) + " writes/s" }
+func rateRow(rate float64) string { return numfmt.Rounded(rate) + " writes/s" }
 
 // latencyFigures returns the trial's cells. An overloaded cluster has no costs: it
 // would seem cheap, because it has not sent all writes.
 func (t rateTrial) latencyFigures(r storeRow, column string) []figure {
 	latency, cpu, packets := overloaded, overloaded, overloaded
 	if t.latency != missed {
-		latency, cpu, packets = formatDelay(t.latency), formatCPU(t.cpu), rounded(t.packets)
+		latency, cpu, packets = formatDelay(t.latency), formatCPU(t.cpu), numfmt.Rounded(t.packets)
 	}
 	row := rateRow(t.rate)
 	return []figure{

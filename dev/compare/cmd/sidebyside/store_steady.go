@@ -11,6 +11,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 // runSteady runs the experiment steady.
@@ -33,8 +35,8 @@ func (c steadyCost) figures(r storeRow, column string) []figure {
 	return []figure{
 		{latencyTitle, r.String(), column, formatDelay(c.delays.percentile(50))},
 		{"99th percentile latency", r.String(), column, formatDelay(c.delays.percentile(99))},
-		{costs, "packets", column, rounded(c.packets)},
-		{costs, "bytes", column, rounded(c.bytes)},
+		{costs, "packets", column, numfmt.Rounded(c.packets)},
+		{costs, "bytes", column, numfmt.Rounded(c.bytes)},
 		{costs, "CPU time", column, formatCPU(c.cpu)},
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/memberlist/memberlist/dev/numfmt"
 )
 
 // ratios returns the reference's value divided by ours for each pair of
@@ -81,7 +83,7 @@ func (r result) figures() []figure {
 		if r.never { // a count
 			return fmt.Sprint(median(values))
 		}
-		return rounded(median(values)) + " " + strings.TrimSuffix(r.unit, " CPU")
+		return numfmt.Rounded(median(values)) + " " + strings.TrimSuffix(r.unit, " CPU")
 	}
 	return []figure{
 		{benchmarkTitle, r.name, oursColumn, format(r.ours)},
