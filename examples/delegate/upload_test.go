@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,7 +79,10 @@ func TestConcurrentUploadsAreBounded(t *testing.T) {
 func TestStalledUploadTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := make(pipeListener)
-		go serve(t.Context(), listener, startMember(t, memberlisttest.NewNetwork(t), "a").handler())
+		handler := startMember(t, memberlisttest.NewNetwork(t), "a").handler()
+		var serving sync.WaitGroup
+		serving.Go(func() { serve(t.Context(), listener, handler) })
+		t.Cleanup(serving.Wait) // the server's Shutdown may sleep, and time stops when the test ends
 		client, server := net.Pipe()
 		defer client.Close()
 		listener <- server
