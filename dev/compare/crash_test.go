@@ -17,34 +17,44 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
+// An inMemoryLibrary creates a node of one library on an in-memory network.
+type inMemoryLibrary = func(harness.Settings, func(harness.Receive) *memnet.Node) (harness.Node, error)
+
+// attachNode starts the node with the given number: n0 at 10.0.0.1, and so on.
+func attachNode(t *testing.T, network *memnet.Network, number int, create inMemoryLibrary, s harness.Settings) (node harness.Node, port *memnet.Node) {
+	t.Helper()
+	addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(number + 1)}), 7946)
+	s.Name, s.Bind, s.Port = fmt.Sprint("n", number), addr.Addr().String(), int(addr.Port())
+	s.Protocol, s.PacketSize = 2, 1400
+	node, err := create(s, func(receive harness.Receive) *memnet.Node {
+		port = network.Attach(s.Name, net.UDPAddrFromAddrPort(addr), receive)
+		return port
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return node, port
+}
+
 // withMixedCluster calls f with three nodes of the reference and two of this
 // library, after five idle minutes. port is that of the last node, n4. logged
 // returns what the reference has logged since the joins. The reference logs each
 // stream that it accepts, so an empty log also shows that it is not watched.
 func withMixedCluster(t *testing.T, hostTimeout time.Duration, f func(t *testing.T, network *memnet.Network, nodes []harness.Node, port *memnet.Node, logged func() string)) {
-	if raceDetector {
-		t.Skip("the reference has data races")
-	}
+	skipWithRaceDetector(t)
 	synctest.Test(t, func(t *testing.T) {
 		var network memnet.Network
 		var logged nodetest.SafeBuffer
 		var nodes []harness.Node
 		var lastPort *memnet.Node
 		for i := range 5 {
-			addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), 7946)
-			s := harness.Settings{Name: fmt.Sprint("n", i), Bind: addr.Addr().String(), Port: 7946, Protocol: 2, PacketSize: 1400, Timers: harness.LANTimers()}
+			s := harness.Settings{Timers: harness.LANTimers()}
 			s.PushPullInterval, s.HostTimeout = 0, hostTimeout
 			create := ours.NewInMemory
 			if i < 3 {
-				create, s.Logger = reference.NewInMemory, log.New(&logged, s.Name+" ", 0)
+				create, s.Logger = reference.NewInMemory, log.New(&logged, fmt.Sprintf("n%d ", i), 0)
 			}
-			n, err := create(s, func(receive harness.Receive) *memnet.Node {
-				lastPort = network.Attach(s.Name, net.UDPAddrFromAddrPort(addr), receive)
-				return lastPort
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			n, port := attachNode(t, &network, i, create, s)
 			defer time.Sleep(time.Minute) // until the timers of the reference have ended
 			defer n.Shutdown()
 			for _, other := range nodes {
@@ -52,7 +62,7 @@ func withMixedCluster(t *testing.T, hostTimeout time.Duration, f func(t *testing
 					t.Fatal(err)
 				}
 			}
-			nodes = append(nodes, n)
+			nodes, lastPort = append(nodes, n), port
 		}
 		synctest.Wait()
 		afterJoins := len(logged.String())
