@@ -1,7 +1,7 @@
 package compare
 
 // These tests show the Raft hazards of "Earlier events" in docs/migration.md.
-// Package rafttest shows that the guide's fix cures them.
+// Package rafttest shows that the guide's recipe cures them.
 
 import (
 	"context"
@@ -133,7 +133,7 @@ func TestRaftNeedsTheSettingOnEachMember(t *testing.T) {
 func TestRaftLeaderStaysAVoterAfterTransferAndLeave(t *testing.T) {
 	const loss = "a b c d"
 	transfer := func(delay time.Duration) func(*raftcluster.Cluster) {
-		return func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, delay) }
+		return func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, delay, 0) }
 	}
 	for _, b := range []build{withSetting, withoutSetting} {
 		if got := playRaft(t, 3, transfer(5*time.Millisecond), []build{b}); got[loss] == 0 {
@@ -146,4 +146,14 @@ func TestRaftLeaderStaysAVoterAfterTransferAndLeave(t *testing.T) {
 			t.Errorf("the voters are %v, but the guide says that a can stay a voter", got)
 		}
 	})
+}
+
+func TestRaftLeaderIsRemovedIfItWaitsBeforeLeave(t *testing.T) {
+	runs := longtest.Pick(3, 20)
+	for _, delay := range []time.Duration{5 * time.Millisecond, 60 * time.Millisecond} {
+		transfer := func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, delay, time.Second) }
+		if got := playRaft(t, runs, transfer, []build{withoutSetting}); got[allVote] != runs {
+			t.Errorf("with a delay of %v, the voters are %v, but the guide says that a pause of a second helps", delay, got)
+		}
+	}
 }

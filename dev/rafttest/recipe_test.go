@@ -16,7 +16,7 @@ func TestHazardsOfEvents(t *testing.T) {
 	for name, hazard := range map[string]func(*raftcluster.Cluster){
 		"the leader crashes twice":        raftcluster.LeaderCrashesTwice,
 		"restarts overlap":                raftcluster.RestartsOverlap,
-		"the leader transfers and leaves": func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, 5*time.Millisecond) },
+		"the leader transfers and leaves": func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, 5*time.Millisecond, 0) },
 	} {
 		run(t, name, 3, func(c cluster) {
 			hazard(c.Cluster)

@@ -31,10 +31,12 @@ func RestartsOverlap(c *Cluster) {
 
 // LeaderTransfersAndLeaves stops the leader gracefully, and replaces it under a
 // new name. Each message of the transfer takes the given delay, as with a slow
-// disk, and so the successor leads that long after the call of Leave.
-func LeaderTransfersAndLeaves(c *Cluster, delay time.Duration) {
+// disk, and so the successor leads that long after the transfer has returned.
+// The old leader then waits for the given pause before it calls Leave.
+func LeaderTransfersAndLeaves(c *Cluster, delay, pause time.Duration) {
 	c.DelayRaft(delay)
 	c.TransferLeadership("a")
+	time.Sleep(pause)
 	c.Leave("a")
 	time.Sleep(15 * time.Second)
 	c.DelayRaft(0)
