@@ -16,27 +16,27 @@ import (
 )
 
 // The order of the probes is random, so the test compares medians, and allows a
-// difference of a quarter. docs/upgrading.md has the times that it logs.
+// difference of a sixth. docs/upgrading.md has the times that it logs.
 func TestDisableFastCrashDetectionHasTheReferenceTiming(t *testing.T) {
 	longtest.Require(t)
 	skipWithRaceDetector(t)
 	for _, c := range []struct {
-		name   string
-		preset *memberlist.Config
-		size   int
+		name       string
+		preset     *memberlist.Config
+		size, runs int
 	}{
-		{"LAN", memberlist.DefaultLANConfig(), 3},
-		{"LAN", memberlist.DefaultLANConfig(), 10},
-		{"LAN", memberlist.DefaultLANConfig(), 40},
-		{"WAN", memberlist.DefaultWANConfig(), 10},
-		{"local", memberlist.DefaultLocalConfig(), 10},
+		{"LAN", memberlist.DefaultLANConfig(), 3, 101},
+		{"LAN", memberlist.DefaultLANConfig(), 10, 101},
+		{"LAN", memberlist.DefaultLANConfig(), 40, 41},
+		{"WAN", memberlist.DefaultWANConfig(), 10, 101},
+		{"local", memberlist.DefaultLocalConfig(), 10, 101},
 	} {
 		t.Run(fmt.Sprint(c.name, "/", c.size), func(t *testing.T) {
 			settings := harness.Settings{Timers: timersOf(c.preset), DisableFastCrashDetection: true}
-			got := medianDetection(t, ours.NewInMemory, settings, c.size)
-			want := medianDetection(t, reference.NewInMemory, settings, c.size)
+			got := medianDetection(t, ours.NewInMemory, settings, c.size, c.runs)
+			want := medianDetection(t, reference.NewInMemory, settings, c.size, c.runs)
 			t.Logf("a crash is detected after %v, and with the reference after %v", got, want)
-			if (got - want).Abs() > want/4 {
+			if (got - want).Abs() > want/6 {
 				t.Error("the times differ")
 			}
 		})
@@ -54,11 +54,10 @@ func timersOf(c *memberlist.Config) harness.Timers {
 
 // medianDetection returns the median time from a crash until the first member
 // drops the crashed one. The crashes are spread over a probe interval.
-func medianDetection(t *testing.T, create inMemoryLibrary, s harness.Settings, size int) time.Duration {
-	const runs = 21
+func medianDetection(t *testing.T, create inMemoryLibrary, s harness.Settings, size, runs int) time.Duration {
 	var times []time.Duration
 	random := longtest.Rand(t)
-	for run := range time.Duration(runs) {
+	for run := range runs {
 		synctest.Test(t, func(t *testing.T) {
 			defer time.Sleep(10 * time.Minute) // until the timers of the reference have ended
 			network := &memnet.Network{Seed: random.Uint64()}
@@ -68,7 +67,7 @@ func medianDetection(t *testing.T, create inMemoryLibrary, s harness.Settings, s
 				defer nodes[i].Shutdown()
 			}
 			joinFirst(t, nodes)
-			time.Sleep(5*s.ProbeInterval + s.ProbeInterval*run/runs)
+			time.Sleep(5*s.ProbeInterval + s.ProbeInterval*time.Duration(run)/time.Duration(runs))
 			ports[0].Shutdown()
 			ports[0].CloseStreams()
 			times = append(times, untilOneIsDropped(nodes, s.ProbeInterval/20))
