@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -39,6 +40,34 @@ func TestViewAnswersForThePresent(t *testing.T) {
 		time.Sleep(time.Hour)
 		if numFailed() != 0 {
 			t.Error("b is remembered after ReconcileTimeout, because there was no step since")
+		}
+	})
+}
+
+func TestAwaitSeesAChangeRightAfterItsCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := engine.New(engine.Options{
+			Rand:   longtest.Rand(t),
+			Params: swim.Params{Name: "a"},
+			Apply:  func(*swim.Output) {}, Drop: func(string, string) {},
+		})
+		e.Step(func(m *swim.Machine, now time.Time) {
+			m.Start(now, swim.Identity{Addr: netip.MustParseAddrPort("10.0.0.1:7946")})
+		})
+		addB := func(m *swim.Machine, now time.Time) {
+			m.Alive(now, &wire.Alive{Incarnation: 1, Node: "b", Addr: []byte{10, 0, 0, 2}, Port: 7946, Vsn: []byte{1, 5, 2, 0, 0, 0}})
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		var found bool
+		e.Await(ctx, nil, func(m *swim.Machine) bool {
+			if _, found = m.Lookup("b"); !found {
+				e.Unlocked(func() { e.Step(addB) })
+			}
+			return found
+		})
+		if !found || ctx.Err() != nil {
+			t.Error("Await has missed b, which joined between its check and its wait")
 		}
 	})
 }
