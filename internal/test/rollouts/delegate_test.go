@@ -58,7 +58,9 @@ func (d *delegateReplica) join() bool {
 	if err != nil {
 		return false
 	}
+	d.isJoining.Store(true)
 	joined, err := d.list.JoinContext(d.joins, seeds)
+	d.isJoining.Store(false)
 	d.meter.joins.Add(int64(joined))
 	return err == nil && d.list.NumMembers() > 1
 }

@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -109,24 +110,31 @@ func TestHeirPassesStateOn(t *testing.T) {
 	playSeeds(t, longtest.Runs(3, 15), func(uint64) plan { return p }, (*history).deployAndChange).wantNoExceptions(t)
 }
 
-// TestSoleSeedCatchesUp repeats histories in which the members find their restarted
-// seed only after it has started empty. A seed does not fix the order of goroutines,
-// so a run may also need no exception.
-func TestSoleSeedCatchesUp(t *testing.T) {
+// TestSoleSeedHistories repeats rare histories in which a process starts empty,
+// because the cluster's only seed restarts. A seed does not fix the order of
+// goroutines, so a run may also need no exception.
+func TestSoleSeedHistories(t *testing.T) {
 	t.Parallel()
-	for want, seeds := range map[exception][]uint64{
-		heldUp:    {56780, 82854, 124462}, // the first has the WAN preset, and the others have the LAN preset
-		foundLate: {29445},
+	for _, test := range []struct {
+		seeds   []uint64
+		allowed []exception
+	}{
+		{[]uint64{56780, 82854, 124462}, []exception{heldUp}}, // the first has the WAN preset, and the others have the LAN preset
+		{[]uint64{29445}, []exception{foundLate}},
+		{[]uint64{20881, 164611}, []exception{forgotten}},
+		{[]uint64{141013, 174658}, []exception{tooLarge}},
+		{[]uint64{9000, 44285, 69115}, []exception{soleSeed}},
+		{[]uint64{32915}, []exception{seedDown, misled}},
 	} {
 		all := newSummary()
-		for _, seed := range seeds {
+		for _, seed := range test.seeds {
 			t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 				play(t, seed, drawPlan(seed, delegateStore, false), (*history).deployAndChange, all)
 			})
 		}
 		for got := range all.exceptions {
-			if got != want {
-				t.Errorf("the seeds %v need the exception %q, want only %q", seeds, got, want)
+			if !slices.Contains(test.allowed, got) {
+				t.Errorf("the seeds %v need the exception %q, want only %q", test.seeds, got, test.allowed)
 			}
 		}
 	}

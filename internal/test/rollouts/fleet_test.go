@@ -117,16 +117,17 @@ func (f *fleet) successor(slot int) *process {
 	if f.plan.newAddress {
 		p.host += fmt.Sprint("-", f.launched)
 	}
-	p.isReplacement = true
+	p.predecessor = before
 	p.isExpected = p.name == before.name && p.host == before.host && before.exited.Load() != leave
 	return p
 }
 
 func (f *fleet) environment(ctx context.Context, p *process) environment {
 	conf := f.config(ctx, p.host, p.name, &p.log)
-	conf.StrictBootstrap, conf.Events = f.plan.strict, &nodetest.App{Join: p.noteMember}
+	conf.StrictBootstrap = f.plan.strict
+	conf.Events = &nodetest.App{Join: func(n *memberlist.Node) { p.noteMember(n.Name, f.keepers) }}
 	return environment{
-		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), meter: f.meter,
+		program: f.plan.program, role: p.role, conf: conf, seeds: f.source(p), meter: f.meter, isJoining: &p.isJoining,
 		created: func(list *memberlist.Memberlist) {
 			nodetest.Parts(list).Resolver.System = p.lookups.record(p.host, f.dns.resolverOf(p.host))
 			p.list.Store(list)
@@ -156,6 +157,10 @@ func (f *fleet) config(ctx context.Context, host, name string, logs *logWatch) *
 func (f *fleet) stop(p *process, how exit) {
 	f.trace.printf("%s ends by %s", p, how)
 	p.exited.Store(how)
+	if how != shutdown { // which the members notice only later
+		joining := slices.DeleteFunc(f.processes(), func(other *process) bool { return !other.isJoining.Load() })
+		p.missedBy.Store(&joining)
+	}
 	if how == crash {
 		f.hosts.bed.Crash(p.host)
 	}

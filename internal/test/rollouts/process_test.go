@@ -3,6 +3,7 @@ package rollouts
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,8 +22,8 @@ type process struct {
 	seeds      []string // the hosts, if they are fixed
 	started    time.Time
 
-	isReplacement bool // it has a predecessor in its slot
-	isExpected    bool // its predecessor had this name and address, and has not left
+	predecessor *process // in its slot, or nil
+	isExpected  bool     // its predecessor had this name and address, and has not left
 
 	list      atomic.Pointer[memberlist.Memberlist]
 	cancel    context.CancelFunc
@@ -30,9 +31,11 @@ type process struct {
 	lookups   lookups
 	isReady   atomic.Bool
 	isVisited atomic.Bool
-	firstMet  atomic.Pointer[string]   // the name of its first other member
-	fromAPI   atomic.Pointer[[]string] // all addresses that it has got there; nil before the first answer
-	exited    atomic.Value             // an exit, from the moment when the process is told to end
+	isJoining atomic.Bool // its program waits for Join
+	firstMet  atomic.Pointer[meeting]
+	missedBy  atomic.Pointer[[]*process] // those that waited for Join when it left or crashed
+	fromAPI   atomic.Pointer[[]string]   // all addresses that it has got there; nil before the first answer
+	exited    atomic.Value               // an exit, from the moment when the process is told to end
 }
 
 func (p *process) String() string { return fmt.Sprint(p.name, "@", p.addr) }
@@ -47,16 +50,46 @@ func (p *process) memberAddrs() (addrs []string) {
 	return addrs
 }
 
+// A meeting describes the first other member of a process, at the time of its event.
+type meeting struct {
+	name        string
+	emptyKeeper *process // the member, if it is a keeper that has restarted and lacks the bulk
+}
+
 // noteMember is the process's NotifyJoin.
-func (p *process) noteMember(n *memberlist.Node) {
-	if name := n.Name; name != p.name {
-		p.firstMet.CompareAndSwap(nil, &name)
+func (p *process) noteMember(name string, keepers func() []*process) {
+	if name == p.name || p.firstMet.Load() != nil {
+		return
 	}
+	first := &meeting{name: name}
+	for _, k := range keepers() {
+		if k.name == name && k.predecessor != nil && !k.writes().has(bulk) {
+			first.emptyKeeper = k
+		}
+	}
+	p.firstMet.Store(first)
 }
 
 func (p *process) hasFirstMetVisitor() bool {
 	first := p.firstMet.Load()
-	return first != nil && strings.HasPrefix(*first, visitorPrefix)
+	return first != nil && strings.HasPrefix(first.name, visitorPrefix)
+}
+
+// hasFirstMetEmptyPeer reports whether p has first met an empty keeper, and one of
+// the two runs at the first seed.
+func (p *process) hasFirstMetEmptyPeer() bool {
+	first := p.firstMet.Load()
+	return first != nil && first.emptyKeeper != nil && (p.slot == 0 || first.emptyKeeper.slot == 0)
+}
+
+// isForgottenBy reports whether none of the members looks for p, because each one
+// waited for Join when the predecessor of p exited.
+func (p *process) isForgottenBy(members []*process) bool {
+	if p.predecessor == nil || p.isExpected {
+		return false
+	}
+	missedBy := p.predecessor.missedBy.Load()
+	return missedBy != nil && !slices.ContainsFunc(members, func(m *process) bool { return !slices.Contains(*missedBy, m) })
 }
 
 // hasReadyNode reports whether WaitReady would return nil at once.
@@ -89,6 +122,7 @@ type environment struct {
 
 	created     func(*memberlist.Memberlist) // called before the node joins
 	answersJoin func()                       // called when a join is in progress
+	isJoining   *atomic.Bool                 // set during a call of Join
 	meter       *meter
 	tracef      func(format string, args ...any)
 }
