@@ -1,7 +1,7 @@
 package compare
 
-// These tests show the Raft hazards of "Earlier events" in docs/migration.md.
-// Package rafttest shows that the guide's recipe cures them.
+// These tests show the Raft hazards of "Earlier events" in docs/migration.md,
+// and the fixes for a program that keeps changing its voters on events.
 
 import (
 	"context"
@@ -35,8 +35,7 @@ func votersByEvents(builds ...build) raftcluster.Program {
 	return func(ctx context.Context, s *raftcluster.Server) {
 		changes := make(chan func() raft.IndexFuture, 64) // more than a test has events
 		add := func(name string) {
-			addr := raft.ServerAddress(raftcluster.DNSName(name))
-			changes <- func() raft.IndexFuture { return s.Raft.AddVoter(raft.ServerID(name), addr, 0, 0) }
+			changes <- func() raft.IndexFuture { return s.Raft.AddVoter(raft.ServerID(name), raftcluster.Address(name), 0, 0) }
 		}
 		remove := func(name string) {
 			changes <- func() raft.IndexFuture { return s.Raft.RemoveServer(raft.ServerID(name), 0, 0) }
@@ -66,21 +65,21 @@ const allVote = "all"
 
 // playRaft plays a situation several times. Raft's timeouts are random whatever
 // the seed, so the tests judge sums.
-func playRaft(t *testing.T, runs int, situation func(*raftcluster.Cluster), builds []build, options ...raftcluster.Option) outcomes {
+func playRaft(t *testing.T, runs int, situation func(*raftcluster.Cluster), program raftcluster.Program, options ...raftcluster.Option) outcomes {
 	t.Helper()
 	skipWithRaceDetector(t)
 	counts, random := outcomes{}, longtest.Rand(t)
 	for range runs {
-		raftcluster.Run(t, random.Uint64(), votersByEvents(builds...), func(c *raftcluster.Cluster) {
+		raftcluster.Run(t, random.Uint64(), program, func(c *raftcluster.Cluster) {
 			situation(c)
 			voters := c.Voters()
 			if voters == strings.Join(c.Running(), " ") {
 				voters = allVote
 			}
 			counts[voters]++
-		}, append(options, raftcluster.WithDNSName)...)
+		}, options...)
 	}
-	t.Logf("%+v: %v", builds, counts)
+	t.Log(counts)
 	return counts
 }
 
@@ -95,16 +94,16 @@ func TestRaftVotersByEvents(t *testing.T) {
 		"a restarted follower loses its vote": {raftcluster.RestartsOverlap, "a b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			reference := playRaft(t, runs, hazard.play, []build{withReference})
+			reference := playRaft(t, runs, hazard.play, votersByEvents(withReference))
 			if reference[allVote] < runs-chance {
 				t.Errorf("with the reference, the voters are %v: the program is wrong with any library", reference)
 			}
 			for _, builds := range [][]build{{withSetting}, {withSetting, withReference}, {withReference, withSetting}} {
-				if got := playRaft(t, runs, hazard.play, builds); got[allVote] < reference[allVote]-chance {
+				if got := playRaft(t, runs, hazard.play, votersByEvents(builds...)); got[allVote] < reference[allVote]-chance {
 					t.Errorf("with %+v, the voters are %v, and with the reference %v", builds, got, reference)
 				}
 			}
-			if got := playRaft(t, runs, hazard.play, []build{withoutSetting}); got[hazard.loss] < runs-chance {
+			if got := playRaft(t, runs, hazard.play, votersByEvents(withoutSetting)); got[hazard.loss] < runs-chance {
 				t.Errorf("without the setting, the voters are %v, but the guide describes %q", got, hazard.loss)
 			}
 		})
@@ -117,7 +116,7 @@ func TestRaftNeedsTheSettingOnEachMember(t *testing.T) {
 	longtest.Require(t)
 	const runs, margin = 40, 13
 	kept := func(builds ...build) int {
-		return playRaft(t, runs, raftcluster.LeaderCrashesTwice, builds, raftcluster.WithSlowElections)[allVote]
+		return playRaft(t, runs, raftcluster.LeaderCrashesTwice, votersByEvents(builds...), raftcluster.WithSlowElections)[allVote]
 	}
 	reference := kept(withReference)
 	if got := kept(withSetting); got < reference-margin {
@@ -136,24 +135,26 @@ func TestRaftLeaderStaysAVoterAfterTransferAndLeave(t *testing.T) {
 		return func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, delay, 0) }
 	}
 	for _, b := range []build{withSetting, withoutSetting} {
-		if got := playRaft(t, 3, transfer(5*time.Millisecond), []build{b}); got[loss] == 0 {
+		if got := playRaft(t, 3, transfer(5*time.Millisecond), votersByEvents(b)); got[loss] == 0 {
 			t.Errorf("with %+v, the voters are %v, but the guide says that a can stay a voter", b, got)
 		}
 	}
 	t.Run("the reference", func(t *testing.T) {
 		longtest.Require(t)
-		if got := playRaft(t, 40, transfer(60*time.Millisecond), []build{withReference}); got[loss] == 0 {
+		if got := playRaft(t, 40, transfer(60*time.Millisecond), votersByEvents(withReference)); got[loss] == 0 {
 			t.Errorf("the voters are %v, but the guide says that a can stay a voter", got)
 		}
 	})
 }
 
 func TestRaftLeaderIsRemovedIfItWaitsBeforeLeave(t *testing.T) {
-	runs := longtest.Pick(3, 20)
+	runs := longtest.Pick(2, 10)
 	for _, delay := range []time.Duration{5 * time.Millisecond, 60 * time.Millisecond} {
 		transfer := func(c *raftcluster.Cluster) { raftcluster.LeaderTransfersAndLeaves(c, delay, time.Second) }
-		if got := playRaft(t, runs, transfer, []build{withoutSetting}); got[allVote] != runs {
-			t.Errorf("with a delay of %v, the voters are %v, but the guide says that a pause of a second helps", delay, got)
+		for _, b := range []build{withSetting, withoutSetting} {
+			if got := playRaft(t, runs, transfer, votersByEvents(b)); got[allVote] != runs {
+				t.Errorf("with %+v and a delay of %v, the voters are %v, but the guide says that a pause of a second helps", b, delay, got)
+			}
 		}
 	}
 }

@@ -2,17 +2,20 @@ package raftcluster
 
 import "time"
 
-// These situations can cost a program voters if it acts once on each event.
-// Each ends with three running servers, which should be the voters.
+// These situations can cost a program voters. Each ends with three running
+// servers, which should be the voters.
+
+// settleTime lets raft-autopilot add a server, see it stable, and promote it.
+const settleTime = 35 * time.Second
 
 // LeaderCrashesTwice crashes the leader, replaces it under a new name, and does
 // the same to the next leader.
 func LeaderCrashesTwice(c *Cluster) {
 	for _, replacement := range []string{"d", "e"} {
-		c.Crash(c.Leaders()...)
+		c.Crash(c.leaders()...)
 		time.Sleep(15 * time.Second)
 		c.Start(replacement)
-		time.Sleep(15 * time.Second)
+		time.Sleep(settleTime)
 	}
 }
 
@@ -26,7 +29,7 @@ func RestartsOverlap(c *Cluster) {
 	c.Start("c")
 	time.Sleep(time.Second)
 	c.Start("a")
-	time.Sleep(30 * time.Second)
+	time.Sleep(settleTime)
 }
 
 // LeaderTransfersAndLeaves stops the leader gracefully, and replaces it under a
@@ -34,12 +37,27 @@ func RestartsOverlap(c *Cluster) {
 // disk, and so the successor leads that long after the transfer has returned.
 // The old leader then waits for the given pause before it calls Leave.
 func LeaderTransfersAndLeaves(c *Cluster, delay, pause time.Duration) {
-	c.DelayRaft(delay)
-	c.TransferLeadership("a")
+	c.delayRaft(delay)
+	c.transferLeadership("a")
 	time.Sleep(pause)
 	c.Leave("a")
 	time.Sleep(15 * time.Second)
-	c.DelayRaft(0)
+	c.delayRaft(0)
 	c.Start("d")
-	time.Sleep(15 * time.Second)
+	time.Sleep(settleTime)
+}
+
+// RollingDeploy replaces a, b and c by the servers with the given names, which
+// may be the same. It continues as soon as a new server is ready, and gives up
+// after a minute.
+func RollingDeploy(c *Cluster, names [3]string, isReady func(*Server) bool) {
+	for i, old := range c.Running() {
+		c.Leave(old)
+		time.Sleep(time.Second)
+		c.Start(names[i])
+		if !c.await(names[i], isReady) {
+			break
+		}
+	}
+	time.Sleep(settleTime)
 }

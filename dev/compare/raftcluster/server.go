@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,83 +25,77 @@ type Program func(ctx context.Context, s *Server)
 
 // A Server is one process.
 type Server struct {
-	Name     string     // of the member, and Raft's ID
-	Raft     *raft.Raft // nil with the option WithoutRaft
-	RaftAddr string
-	Node     harness.Node
+	Name string // of the member, and Raft's ID
+	Raft *raft.Raft
+	Node harness.Node
 
 	cluster   *Cluster
+	store     store
 	transport *raft.NetworkTransport
 	host      string
 	ports     []*memnet.Node
 	cancel    context.CancelFunc
 
-	bootstraps, hasDNSName, hasClosedPort, electsSlowly, skipsRaft, skipsJoin bool
+	electsSlowly bool
 }
 
 // An Option changes how a server starts.
 type Option func(*Server)
 
-// OnHost selects the host, and so the IP address. By default, a server's host
-// has the server's name.
-func OnHost(host string) Option { return func(s *Server) { s.host = host } }
-
-// Bootstrap makes a server with an empty disk the only voter of a new cluster.
-func Bootstrap(s *Server) { s.bootstraps = true }
-
-// WithDNSName gives Raft the address DNSName(name) in place of an IP address.
-func WithDNSName(s *Server) { s.hasDNSName = true }
-
-// WithClosedPort lets the host refuse connections to Raft's port.
-func WithClosedPort(s *Server) { s.hasClosedPort = true }
+// WithNewHost starts a server at a new IP address, as with a pod. By default,
+// a server returns at its old address.
+func WithNewHost(s *Server) { s.host = strconv.Itoa(len(s.cluster.hosts)) }
 
 // WithSlowElections doubles Raft's timeouts, as on a busy machine.
 func WithSlowElections(s *Server) { s.electsSlowly = true }
 
-// WithoutRaft starts a member that is no Raft server.
-func WithoutRaft(s *Server) { s.skipsRaft = true }
+// Address returns a server's address for Raft, a DNS name that follows it from
+// host to host.
+func Address(name string) raft.ServerAddress { return raft.ServerAddress(name + ".test:8300") }
 
-// WithoutJoin starts a server whose Join has failed.
-func WithoutJoin(s *Server) { s.skipsJoin = true }
-
-// DNSName returns an address that follows a server from host to host.
-func DNSName(server string) string { return server + ".test:8300" }
-
-// Start starts a server, with the disk of its last run if there was one.
-func (c *Cluster) Start(name string, options ...Option) {
+// Start starts a server, with the disk of its last run if there was one. The
+// server joins each running member, in the background.
+func (c *Cluster) Start(name string) {
 	s := &Server{Name: name, cluster: c, host: name}
-	for _, option := range slices.Concat(c.options, options) {
+	for _, option := range c.options {
 		option(s)
 	}
-	c.boot(s.host)
-	if !s.skipsRaft {
-		s.startRaft()
+	if !slices.Contains(c.hosts, s.host) {
+		c.hosts = append(c.hosts, s.host)
 	}
+	s.startRaft()
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(context.Background())
 	c.program(ctx, s)
+	for _, seed := range c.Running() {
+		go s.Node.Join(c.server(seed).addr(gossipPort).String())
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.running[name] = s
-	if !s.skipsJoin {
-		c.Join(name)
-	}
 }
 
-// boot makes a new or lost host reachable.
-func (c *Cluster) boot(host string) {
-	if !slices.Contains(c.hosts, host) {
-		c.hosts = append(c.hosts, host)
-	}
-	c.lostHosts = slices.DeleteFunc(c.lostHosts, func(lost string) bool { return lost == host })
-	c.applyPartitions()
-}
+// IsVoter reports whether a server is a voter in its own configuration.
+func (s *Server) IsVoter() bool { return slices.Contains(s.voters(), s.Name) }
 
-// Join makes a member join each other running member, in the background.
-func (c *Cluster) Join(name string) {
-	for _, seed := range c.running {
-		if seed.Name != name {
-			go c.running[name].Node.Join(seed.addr(gossipPort).String())
+// voters returns the sorted voters in the server's configuration.
+func (s *Server) voters() (names []string) {
+	for _, server := range s.Raft.GetConfiguration().Configuration().Servers {
+		if server.Suffrage == raft.Voter {
+			names = append(names, string(server.ID))
 		}
 	}
+	slices.Sort(names)
+	return names
+}
+
+// StatsOf stands for an RPC that returns Raft.Stats of another server. It
+// returns nil if that server does not run.
+func (s *Server) StatsOf(id raft.ServerID) map[string]string {
+	if other := s.cluster.server(string(id)); other != nil {
+		return other.Raft.Stats()
+	}
+	return nil
 }
 
 func (s *Server) addr(port uint16) netip.AddrPort {
@@ -114,38 +109,36 @@ func (s *Server) openPort(network *memnet.Network, number uint16, receive harnes
 	return port
 }
 
+// startRaft starts Raft. The very first server bootstraps the cluster.
 func (s *Server) startRaft() {
-	c := s.cluster
-	s.RaftAddr = s.addr(raftPort).String()
-	if s.hasDNSName {
-		c.dns.Store(DNSName(s.Name), s.RaftAddr)
-		s.RaftAddr = DNSName(s.Name)
-	}
-	port := s.openPort(&c.raftNet, raftPort, nil)
-	if s.hasClosedPort {
-		port.Shutdown()
-	}
-	layer := &streamLayer{port: port, addr: s.RaftAddr, dns: &c.dns, closed: make(chan struct{})}
-	transport := raft.NewNetworkTransport(layer, 3, 10*time.Second, io.Discard)
+	c, addr := s.cluster, Address(s.Name)
+	c.dns.Store(addr, s.addr(raftPort).String())
+	layer := &streamLayer{port: s.openPort(&c.raftNet, raftPort, nil), addr: addr, dns: &c.dns, closed: make(chan struct{})}
+	s.transport = raft.NewNetworkTransport(layer, 3, 10*time.Second, io.Discard)
+	isFirst := len(c.disks) == 0
 	if c.disks[s.Name] == nil {
-		c.disks[s.Name] = raft.NewInmemStore()
+		c.disks[s.Name] = &disk{raft.NewInmemStore(), raft.NewInmemSnapshotStore()}
 	}
-	conf, disk := raft.DefaultConfig(), c.disks[s.Name]
-	conf.LocalID, conf.LogLevel = raft.ServerID(s.Name), "off"
+	conf, disk := s.raftConfig(), c.disks[s.Name]
+	var err error
+	s.Raft, err = raft.NewRaft(conf, &s.store, disk.log, disk.log, disk.snapshots, s.transport)
+	if err == nil && isFirst {
+		err = s.Raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: conf.LocalID, Address: addr}}}).Error()
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	s.store.hasStarted.Store(true)
+}
+
+func (s *Server) raftConfig() *raft.Config {
+	conf := raft.DefaultConfig()
+	conf.LocalID, conf.LogLevel, conf.TrailingLogs = raft.ServerID(s.Name), "off", trailingLogs
 	conf.CommitTimeout = time.Second // fewer idle messages save CPU time; elections do not depend on it
 	if s.electsSlowly {
 		conf.HeartbeatTimeout, conf.ElectionTimeout = 2*conf.HeartbeatTimeout, 2*conf.ElectionTimeout
 	}
-	var err error
-	s.Raft, err = raft.NewRaft(conf, new(raft.MockFSM), disk, disk, raft.NewInmemSnapshotStore(), transport)
-	if err != nil {
-		c.T.Fatal(err)
-	}
-	s.transport = transport
-	if s.bootstraps {
-		self := raft.Server{ID: conf.LocalID, Address: transport.LocalAddr()}
-		_ = s.Raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{self}}).Error() // fails unless the disk is empty
-	}
+	return conf
 }
 
 // CreateNode sets s.Node to a member that runs the given library. It adds the
@@ -162,7 +155,7 @@ func (s *Server) CreateNode(library harness.Kind, settings harness.Settings) {
 		return s.openPort(&s.cluster.gossipNet, gossipPort, receive)
 	})
 	if err != nil {
-		s.cluster.T.Fatal(err)
+		s.cluster.t.Fatal(err)
 	}
 }
 
@@ -174,8 +167,6 @@ func (s *Server) kill() {
 	}
 	s.cancel()
 	go s.Node.Shutdown()
-	if s.Raft != nil {
-		s.Raft.Shutdown()
-		s.transport.Close()
-	}
+	s.Raft.Shutdown()
+	s.transport.Close()
 }

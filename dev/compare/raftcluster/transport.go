@@ -13,17 +13,14 @@ import (
 // streamLayer is a raft.StreamLayer on an in-memory network.
 type streamLayer struct {
 	port   *memnet.Node
-	addr   string
+	addr   raft.ServerAddress
 	dns    *sync.Map
 	closed chan struct{}
 }
 
 func (l *streamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	addr := string(to)
-	if resolved, ok := l.dns.Load(addr); ok {
-		addr = resolved.(string)
-	}
-	return l.port.Dial(addr, "", timeout)
+	addr, _ := l.dns.Load(to) // each server has stored its own
+	return l.port.Dial(addr.(string), "", timeout)
 }
 
 func (l *streamLayer) Accept() (net.Conn, error) {

@@ -16,8 +16,7 @@ import (
 
 // meta is what a member tells the others about itself.
 type meta struct {
-	HTTPPort int    `json:",omitempty"`
-	RaftAddr string `json:",omitempty"`
+	HTTPPort int `json:",omitempty"`
 }
 
 // metaOf returns a member's metadata, which is empty if it is not valid.

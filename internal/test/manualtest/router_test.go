@@ -146,7 +146,7 @@ func TestRouterKeepsTheKeysOfAMemberThatMoves(t *testing.T) {
 func TestRouterSkipsMembersWithoutAPort(t *testing.T) {
 	withRouters(t, func(c *routedCluster) {
 		before := c.owners(0)
-		for i, metadata := range []string{"", "role=cache", `{"RaftAddr":"10.0.0.1:8300"}`, `{"HTTPPort":"80"}`} {
+		for i, metadata := range []string{"", "role=cache", `{"Role":"cache"}`, `{"HTTPPort":"80"}`} {
 			c.start(fmt.Sprint("other", i), fmt.Sprint("other", i), []byte(metadata))
 		}
 		if !maps.Equal(c.owners(time.Second), before) {
