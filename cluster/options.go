@@ -17,7 +17,8 @@ import (
 type Options struct {
 	// Seeds returns addresses of other members, in the form that
 	// Memberlist.Join accepts. The list may contain the address of the node
-	// itself. An empty list without an error means that this is the first node.
+	// itself. Give all members the same seeds, at least two: a node that gets an
+	// empty list without an error starts a new cluster, also after a restart.
 	//
 	// Seeds is called repeatedly as long as the node runs, at the intervals of
 	// discover.Run. The node joins the addresses that belong to no member. So
@@ -25,8 +26,8 @@ type Options struct {
 	// this, set Config.Label. A node with shards also calls Seeds eight times in
 	// the five probe intervals after Start, in case the answers are late.
 	//
-	// If Seeds is nil, Start does not wait for other members: they join this
-	// node, or the program calls Join of Node.Memberlist.
+	// If Seeds is nil, Start does not wait for other members. The program can
+	// call Join of Node.Memberlist instead.
 	Seeds func(ctx context.Context) ([]string, error)
 
 	// BootstrapTimeout is how long Start looks for another member before it

@@ -55,6 +55,7 @@ func TestExamples(t *testing.T) {
 		"nodes with the same key see each other, a node without it cannot join": nodesEncrypt,
 		"nodes with certificates use TLS, a node without one cannot join":       nodesUseTLS,
 		"a key set on one node reaches other nodes, also later ones":            stateSpreads,
+		"the printed commands keep the map through a rolling restart":           stateSurvivesRestarts,
 		"a Delegate replicates writes and deletes through a crash":              delegateReplicates,
 		"a Delegate joins only members with its label and encryption key":       delegateStaysApart,
 		"a Delegate runs with the flags and the probe of the manifest":          delegateFitsManifest,

@@ -1,11 +1,13 @@
 // Scheduler runs a job for each of 20 customers every second, on one of its
 // instances. Start and stop instances in several terminals, and see the jobs move:
 //
-//	go run ./examples/scheduler -name a -bind 127.0.0.1
-//	go run ./examples/scheduler -name b -bind 127.0.0.1 -port 7947 127.0.0.1:7946
+//	go run ./examples/scheduler -name a -bind 127.0.0.1            127.0.0.1:7946 127.0.0.1:7947
+//	go run ./examples/scheduler -name b -bind 127.0.0.1 -port 7947 127.0.0.1:7946 127.0.0.1:7947
 //
-// The arguments are addresses of other instances. The first jobs run after 5
-// seconds. An instance that cannot connect to -database gives its jobs to the others.
+// The arguments are seeds: the addresses of a few instances, the same for all.
+// The first instance waits up to 10 seconds for another one, and the first jobs
+// run a few seconds later. An instance that cannot connect to -database gives
+// its jobs to the others.
 package main
 
 import (

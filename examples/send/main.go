@@ -1,8 +1,8 @@
 // Send sends messages to other members: small ones in a packet, large ones over
 // a stream. Run it in two terminals:
 //
-//	go run ./examples/send -name a -bind 127.0.0.1:7001
-//	go run ./examples/send -name b -bind 127.0.0.1:7002 127.0.0.1:7001
+//	go run ./examples/send -name a -bind 127.0.0.1:7001 127.0.0.1:7001 127.0.0.1:7002
+//	go run ./examples/send -name b -bind 127.0.0.1:7002 127.0.0.1:7001 127.0.0.1:7002
 //
 // and type
 //
@@ -13,8 +13,8 @@
 // The sender prints whether it used a packet or a stream, and the receiver
 // prints the message. End of input (Ctrl-D) or Ctrl-C leaves the cluster.
 //
-// The arguments are seeds: the addresses of a few members, of which one must be
-// running. On several hosts, add -bind 0.0.0.0:7001.
+// The arguments are seeds. Give each member the addresses of all members. On
+// several hosts, add -bind 0.0.0.0:7001.
 //
 // Messages longer than half a packet go over a stream, as in Alertmanager. A
 // packet also carries gossip, and a packet that exceeds the network's MTU is
