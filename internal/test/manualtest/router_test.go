@@ -143,6 +143,19 @@ func TestRouterKeepsTheKeysOfAMemberThatMoves(t *testing.T) {
 	})
 }
 
+func TestRouterFollowsAfterLeave(t *testing.T) {
+	withRouters(t, func(c *routedCluster) {
+		for _, host := range []string{"a", "b", "c", "d"} {
+			check(c.T, c.Nodes[host].Leave(time.Second))
+			time.Sleep(time.Second)
+			counts := shares(c.ownersAt(host))
+			if isLast := host == "d"; counts[host] > 0 || isLast != (counts[""] == numKeys) {
+				c.Errorf("%s has left, and routes to %v", host, counts)
+			}
+		}
+	})
+}
+
 func TestRouterSkipsMembersWithoutAPort(t *testing.T) {
 	withRouters(t, func(c *routedCluster) {
 		before := c.owners(0)
