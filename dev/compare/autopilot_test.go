@@ -18,34 +18,41 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
-// votersByAutopilot is a program whose leader runs raft-autopilot, and tells it
-// of each member. A member's metadata is its address for Raft.
-func votersByAutopilot(ctx context.Context, s *raftcluster.Server) {
-	s.CreateNode(harness.Ours, harness.Settings{Meta: []byte(raftcluster.Address(s.Name))})
-	app := integration{s}
-	pilot := autopilot.New(s.Raft, app, autopilot.WithLogger(hclog.NewNullLogger()))
-	go func() {
-		for ; ctx.Err() == nil; time.Sleep(time.Second) {
-			if s.Raft.State() != raft.Leader {
-				pilot.Stop()
-				continue
-			}
-			pilot.Start(ctx)
-			for _, server := range app.KnownServers() {
-				if server.NodeStatus == autopilot.NodeAlive {
-					_ = pilot.AddServer(server) // the next round retries
-				}
-			}
-		}
-	}()
+// votersByAutopilot returns a program for a cluster of the given size. A member's
+// metadata is its address for Raft.
+func votersByAutopilot(size uint) raftcluster.Program {
+	return func(ctx context.Context, s *raftcluster.Server) {
+		s.CreateNode(harness.Ours, harness.Settings{Meta: []byte(raftcluster.Address(s.Name))})
+		go integration{s, size}.run(ctx)
+	}
 }
 
 // integration is an autopilot.ApplicationIntegration.
-type integration struct{ *raftcluster.Server }
+type integration struct {
+	*raftcluster.Server
+	size uint
+}
 
-func (integration) AutopilotConfig() *autopilot.Config {
+// run runs raft-autopilot while the server leads, and tells it of each member.
+func (app integration) run(ctx context.Context) {
+	pilot := autopilot.New(app.Raft, app, autopilot.WithLogger(hclog.NewNullLogger()))
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		if app.Raft.State() != raft.Leader {
+			pilot.Stop()
+			continue
+		}
+		pilot.Start(ctx)
+		for _, server := range app.KnownServers() {
+			if server.NodeStatus == autopilot.NodeAlive {
+				_ = pilot.AddServer(server) // the next round retries
+			}
+		}
+	}
+}
+
+func (app integration) AutopilotConfig() *autopilot.Config {
 	return &autopilot.Config{
-		CleanupDeadServers: true, MinQuorum: 3,
+		CleanupDeadServers: true, MinQuorum: app.size,
 		LastContactThreshold: time.Second, MaxTrailingLogs: 250, ServerStabilizationTime: 10 * time.Second,
 	}
 }
@@ -105,12 +112,26 @@ func TestRaftVotersByAutopilot(t *testing.T) {
 		"new names":            deploy("d", "e", "f"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := playRaft(t, runs, situation, votersByAutopilot); got[allVote] != runs {
+			if got := playRaft(t, runs, situation, votersByAutopilot(3)); got[allVote] != runs {
 				t.Errorf("the voters are %v", got)
 			}
-			if got := playRaft(t, runs, situation, votersByAutopilot, raftcluster.WithNewHost); got[allVote] != runs {
+			if got := playRaft(t, runs, situation, votersByAutopilot(3), raftcluster.WithNewHost); got[allVote] != runs {
 				t.Errorf("at new addresses, the voters are %v", got)
 			}
 		})
+	}
+}
+
+// Among three voters, raft-autopilot would keep the voter even without MinQuorum.
+func TestRaftAutopilotKeepsAVoterWithoutReplacement(t *testing.T) {
+	crashOneOfFive := func(c *raftcluster.Cluster) {
+		c.Start("d")
+		c.Start("e")
+		time.Sleep(time.Minute)
+		c.Crash("c")
+		time.Sleep(time.Minute)
+	}
+	if got := playRaft(t, 1, crashOneOfFive, votersByAutopilot(5)); got["a b c d e"] != 1 {
+		t.Errorf("the voters are %v, but MinQuorum should protect c", got)
 	}
 }
