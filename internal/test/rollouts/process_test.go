@@ -53,7 +53,7 @@ func (p *process) memberAddrs() (addrs []string) {
 // A meeting describes the first other member of a process, at the time of its event.
 type meeting struct {
 	name        string
-	emptyKeeper *process // the member, if it is a keeper that has restarted and lacks the bulk
+	emptyKeeper *process // the member, if it has restarted, and neither has the bulk nor lists a keeper with it
 }
 
 // noteMember is the process's NotifyJoin.
@@ -62,8 +62,9 @@ func (p *process) noteMember(name string, keepers func() []*process) {
 		return
 	}
 	first := &meeting{name: name}
+	holders := slices.DeleteFunc(keepers(), func(k *process) bool { return !k.writes().has(bulk) })
 	for _, k := range keepers() {
-		if k.name == name && k.predecessor != nil && !k.writes().has(bulk) {
+		if k.name == name && k.predecessor != nil && k.list.Load() != nil && !listsAny(k, holders) { // it lists itself
 			first.emptyKeeper = k
 		}
 	}
