@@ -122,6 +122,17 @@ func TestRaftVotersByAutopilot(t *testing.T) {
 	}
 }
 
+func TestRaftDeployMustWaitForAVoter(t *testing.T) {
+	knowsLeader := func(s *raftcluster.Server) bool {
+		_, id := s.Raft.LeaderWithID()
+		return id != ""
+	}
+	deploy := func(c *raftcluster.Cluster) { raftcluster.RollingDeploy(c, [3]string{"d", "e", "f"}, knowsLeader) }
+	if got := playRaft(t, 3, deploy, votersByAutopilot(3)); got[raftcluster.NoLeader] == 0 {
+		t.Errorf("the voters are %v, but the guide says that knowing the leader is not enough", got)
+	}
+}
+
 // Among three voters, raft-autopilot would keep the voter even without MinQuorum.
 func TestRaftAutopilotKeepsAVoterWithoutReplacement(t *testing.T) {
 	crashOneOfFive := func(c *raftcluster.Cluster) {
