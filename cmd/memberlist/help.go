@@ -14,6 +14,7 @@ const usage = `usage: memberlist members  [flags] ADDRESS|URL
        memberlist watch    [flags] ADDRESS|URL
        memberlist explain  [flags] ADDRESS|URL MEMBER
        memberlist problems [flags] URL
+       memberlist ready    [flags] URL
        memberlist ping     [flags] ADDRESS [NAME]
        memberlist maps     [flags] ADDRESS [MAP [PREFIX]]
        memberlist get      [flags] ADDRESS MAP KEY

@@ -105,9 +105,18 @@ func (p *page) close() {
 	}
 }
 
-// view returns the members and problems on the page. The ways before the first
-// one that works are not tried again.
+// view returns the members and problems on the page.
 func (p *page) view(ctx context.Context) (*view, error) {
+	v, err := p.viewByAnyWay(ctx)
+	if err != nil {
+		return nil, withHint(err, pageHint(err))
+	}
+	return v, nil
+}
+
+// viewByAnyWay is view without a hint in its error. The ways before the first
+// one that works are not tried again.
+func (p *page) viewByAnyWay(ctx context.Context) (*view, error) {
 	var errs []error
 	for i, w := range p.ways {
 		if w.inPath && len(errs) > 0 && !errors.Is(errs[len(errs)-1], errNoPage) {
@@ -128,7 +137,7 @@ func (p *page) view(ctx context.Context) (*view, error) {
 	if len(errs) > 1 {
 		last = fmt.Errorf("%v\nwithout the proxy: %w", errs[0], last)
 	}
-	return nil, withHint(last, pageHint(last))
+	return nil, last
 }
 
 func (p *page) viewBy(ctx context.Context, w way) (*view, error) {
@@ -204,6 +213,9 @@ func (e *statusError) Error() string {
 
 func (e *statusError) Unwrap() error { return errNoPage }
 
+// noHTTPHint is the hint for a server that speaks another protocol.
+const noHTTPHint = "This is no HTTP server. For the port of a node, pass only HOST:PORT."
+
 // pageHint says what to do about the error of a request, or returns "".
 func pageHint(err error) string {
 	var status *statusError
@@ -225,7 +237,7 @@ func pageHint(err error) string {
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return ""
 	}
-	return "This is no HTTP server. For the port of a node, pass only HOST:PORT."
+	return noHTTPHint
 }
 
 // tlsFiles are the names of the files for a cluster that uses package

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/status"
+)
+
+// askReady runs the command ready, and returns its output and its error's text.
+func askReady(t *testing.T, args ...string) (out, failure string) {
+	var printed strings.Builder
+	if err := run(t.Context(), append([]string{"ready"}, args...), &printed, io.Discard); err != nil {
+		failure = err.Error()
+	}
+	return printed.String(), failure
+}
+
+// A node that drains is not ready, although its Memberlist is.
+func TestReadyFollowsNode(t *testing.T) {
+	t.Parallel()
+	node := cluster.New(localConfig("a"), cluster.Options{})
+	if err := node.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	if err := node.Memberlist().WaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	page := status.Handler(node.Memberlist())
+	mux := http.NewServeMux()
+	mux.Handle("/ready", page)
+	mux.Handle("/folder/", page)
+	mux.HandleFunc("/no-query/", func(w http.ResponseWriter, r *http.Request) {
+		r.URL.RawQuery = ""
+		page.ServeHTTP(w, r)
+	})
+	host, root := serve(t, mux), serve(t, page)
+	urls := []string{
+		root, root + "/", root + "/ready", "http://" + root + "/ready/", root + "/?get=json", host + "/ready",
+		host + "/folder", host + "/folder/", host + "/folder/ready", host + "/no-query/", host + "/no-query/ready",
+	}
+	for _, url := range urls {
+		if out, failure := askReady(t, url); out != "ready\n" || failure != "" {
+			t.Errorf("%s of a serving node: %q, error %q", url, out, failure)
+		}
+	}
+	if err := node.Drain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, url := range urls {
+		if out, failure := askReady(t, url); out != "" || failure != "not ready: "+node.CheckReady().Error() {
+			t.Errorf("%s of a draining node: %q, error %q", url, out, failure)
+		}
+	}
+}
+
+// pageAnswering returns the URL of a status page with a fixed answer at /ready.
+func pageAnswering(t *testing.T, code int, body string) string {
+	return serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("get") == "ready" {
+			http.Error(w, body, code)
+			return
+		}
+		io.WriteString(w, `{"node":"a","members":[]}`)
+	}))
+}
+
+func TestReadyPrintsReason(t *testing.T) {
+	long := strings.Repeat("seed failed; ", 50) + "wrong key"
+	for name, c := range map[string]struct {
+		code                     int
+		body, out, failure, json string
+	}{
+		"ready":          {200, "ready", "ready\n", "", `{"ready":true}`},
+		"all unhealthy":  {200, "ready: unhealthy: no disk", "ready: unhealthy: no disk\n", "", `{"ready":true,"reason":"unhealthy: no disk"}`},
+		"release 0.1.0":  {503, "not ready", "", "not ready", `{"ready":false}`},
+		"long reason":    {503, "not ready: " + long, "", "not ready: " + long, `{"ready":false,"reason":"` + long + `"}`},
+		"control, ready": {200, "ready: \x1b[2J", `ready: \x1b[2J` + "\n", "", `{"ready":true,"reason":"\u001b[2J"}`},
+		"control, error": {503, "not ready: \u009b2J", "", `not ready: \u009b2J`, `{"ready":false,"reason":"\u009b2J"}`},
+	} {
+		url := pageAnswering(t, c.code, c.body)
+		if out, failure := askReady(t, url); out != c.out || failure != c.failure {
+			t.Errorf("%s: %q, error %q", name, out, failure)
+		}
+		if out, failure := askReady(t, "-json", url); out != c.json+"\n" || failure != c.failure {
+			t.Errorf("%s, with -json: %q, error %q", name, out, failure)
+		}
+	}
+}
+
+func TestReadyNeedsAnswerOfPage(t *testing.T) {
+	gossip := startNode(t, "a").LocalNode().Address()
+	stopped := httptest.NewServer(nil)
+	cases := map[string]struct{ arg, want string }{
+		"gossip address": {gossip, "Pass the URL of its status page"},
+		"gossip URL":     {gossip + "/", "Pass the URL of its status page"},
+		"other server":   {serve(t, answering("ready\n")) + "/ready", "is no status page"},
+		"other route":    {pageAnswering(t, 200, "<html>"), "other data"},
+		"proxy's error":  {pageAnswering(t, 503, "no backend"), "503 Service Unavailable: no backend"},
+		"no server":      {stopped.URL, "Nothing listens"},
+	}
+	stopped.Close() // only now, so that no other case gets its port
+	for name, c := range cases {
+		if out, failure := askReady(t, "-json", c.arg); out != "" || !strings.Contains(failure, c.want) {
+			t.Errorf("%s: %q, error %q, want %q", name, out, failure, c.want)
+		}
+	}
+}
