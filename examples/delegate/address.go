@@ -9,12 +9,13 @@ import (
 	"github.com/memberlist/memberlist"
 )
 
-// defaultBind returns the IP address for gossip: all addresses if a seed may be
-// on another host, and otherwise loopback, which the network cannot reach.
-func defaultBind(seeds []string) string {
+// defaultBind returns the IP address for gossip: all addresses if a seed or the
+// advertised address, which may be empty, can be on another host. Otherwise it
+// returns loopback, which the network cannot reach.
+func defaultBind(advertised string, seeds []string) string {
 	bind := "127.0.0.1"
 	isSeparator := func(r rune) bool { return strings.ContainsRune(",; \t\r\n", r) }
-	for seed := range strings.FieldsFuncSeq(strings.Join(seeds, ","), isSeparator) {
+	for seed := range strings.FieldsFuncSeq(advertised+","+strings.Join(seeds, ","), isSeparator) {
 		host := hostOf(seed)
 		switch ip := net.ParseIP(host); {
 		case ip.Equal(net.IPv6loopback):

@@ -23,8 +23,17 @@ func TestOnlyRemoteSeedsOpenPorts(t *testing.T) {
 		{[]string{"[::1]:7946", "[2001:db8::1]:7946"}, "0.0.0.0", ":8080"},
 		{[]string{"kv.example"}, "0.0.0.0", ":8080"},
 	} {
-		if bind := defaultBind(c.seeds); bind != c.bind || defaultHTTP(bind) != c.http {
+		if bind := defaultBind("", c.seeds); bind != c.bind || defaultHTTP(bind) != c.http {
 			t.Errorf("seeds %q: gossip on %s and HTTP on %s, want %s and %s", c.seeds, bind, defaultHTTP(bind), c.bind, c.http)
+		}
+	}
+}
+
+// A published port does not lead to the container's loopback address.
+func TestAdvertisedAddressOpensPorts(t *testing.T) {
+	for advertised, want := range map[string]string{"192.0.2.1": "0.0.0.0", "2001:db8::1": "0.0.0.0", "127.0.0.1": "127.0.0.1"} {
+		if got := defaultBind(advertised, nil); got != want {
+			t.Errorf("-advertise %s: gossip on %s, want %s", advertised, got, want)
 		}
 	}
 }
