@@ -1,16 +1,11 @@
 package outboxtest
 
 import (
-	"net"
-	"net/netip"
-	"os"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/memberlist/memberlist"
-	"github.com/memberlist/memberlist/internal/core/swim"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 )
@@ -36,7 +31,7 @@ func TestWritesDuringMoveArrive(t *testing.T) {
 				hosts := c.roam(func(s *store) { s.usesQueue = test.usesQueue })
 				c.grow(3)
 				for range test.moves {
-					hosts.move(c.stores[1])
+					hosts.Move(c.stores[1].node)
 					var writes []write
 					for range 10 {
 						time.Sleep(100 * time.Millisecond)
@@ -68,7 +63,7 @@ func TestFlappingAddressLimitsRepairs(t *testing.T) {
 				mover := c.stores[1]
 				before := mover.merges.Load()
 				for range moves {
-					hosts.move(mover)
+					hosts.Move(mover.node)
 					time.Sleep(afterMove)
 				}
 				if n := mover.merges.Load() - before; n == 0 || n > test.most {
@@ -79,61 +74,13 @@ func TestFlappingAddressLimitsRepairs(t *testing.T) {
 	}
 }
 
-// roamingHosts lets members change their IP addresses. The in-memory network tells
-// its nodes apart by their ports.
-type roamingHosts struct {
-	lost sync.Map // the netip.AddrPort values at which nothing arrives any more
-}
-
 // roam prepares a cluster for moves, without periodic push/pulls. Call it before grow.
-func (c *cluster) roam(setup func(*store)) *roamingHosts {
-	hosts := new(roamingHosts)
+func (c *cluster) roam(setup func(*store)) *nodetest.Roaming {
+	hosts := new(nodetest.Roaming)
 	c.setup = func(_ int, conf *memberlist.Config, s *store) {
-		conf.Transport, conf.PushPullInterval = roamingTransport{conf.Transport.(*transport), hosts}, onlyRepairs
+		hosts.Install(conf)
+		conf.PushPullInterval = onlyRepairs
 		setup(s)
 	}
 	return hosts
-}
-
-// move replaces a member's address, and lets its node announce that.
-func (h *roamingHosts) move(s *store) {
-	nodetest.Engine(s.node).Step(func(m *swim.Machine, now time.Time) {
-		old := m.Self().Addr
-		h.lost.Store(old, true)
-		m.Move(now, netip.AddrPortFrom(old.Addr().Next(), old.Port()))
-	})
-}
-
-// route returns the in-memory network's address for an advertised one.
-func (h *roamingHosts) route(to memberlist.Address) (inner memberlist.Address, ok bool) {
-	addr := netip.MustParseAddrPort(to.Addr)
-	_, isLost := h.lost.Load(addr)
-	to.Addr = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), addr.Port()).String()
-	return to, !isLost
-}
-
-type roamingTransport struct {
-	*transport
-	hosts *roamingHosts
-}
-
-// FinalAdvertiseAddr avoids 127.0.0.1, which stays the source address of all packets.
-func (t roamingTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
-	_, port, err := t.transport.FinalAdvertiseAddr(ip, port)
-	return net.IPv4(127, 0, 1, 1), port, err
-}
-
-func (t roamingTransport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
-	if inner, ok := t.hosts.route(to); ok {
-		return t.transport.WriteToAddress(b, inner)
-	}
-	return time.Now(), nil
-}
-
-func (t roamingTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	if inner, ok := t.hosts.route(to); ok {
-		return t.transport.DialAddressTimeout(inner, timeout)
-	}
-	time.Sleep(timeout)
-	return nil, os.ErrDeadlineExceeded
 }
