@@ -88,3 +88,24 @@ func TestMemberWithoutPacketsGossipsNoRepairs(t *testing.T) {
 		}
 	})
 }
+
+// Many commands of the memberlist tool start a visitor, and no work waits for it.
+func TestVisitorOnlyGossipsTheEndOfItsStart(t *testing.T) {
+	t.Parallel()
+	const members = 20
+	run(t, members, func(t *testing.T, c *testCluster) {
+		var copies atomic.Int64
+		started := (&profile{Status: uint8(Visiting), Version: olderProfileVersion}).encode()
+		c.opts.Visitor = true
+		c.add(c.newWith("visitor", func(conf *memberlist.Config) {
+			conf.EnableCompression = false
+			conf.Transport = observedTransport{conf.Transport.(*memberlisttest.Transport), func(b []byte) {
+				copies.Add(int64(bytes.Count(b, []byte(started))))
+			}}
+		}))
+		time.Sleep(100 * time.Millisecond)
+		if n := copies.Load(); n == 0 || n >= members {
+			t.Errorf("the visitor has sent its profile %d times, in a cluster of %d", n, members)
+		}
+	})
+}
