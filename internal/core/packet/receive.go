@@ -2,6 +2,7 @@ package packet
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"time"
 
@@ -89,6 +90,7 @@ func (r *Receiver) decode(messages []wire.Message, d *Datagram) {
 	if len(r.batch.alives) > 0 && !r.Admission.AllowSource(d.From.Addr.Addr()) {
 		r.batch.dropAlives()
 		r.Metrics.Drop("packet", "source not allowed")
+		r.Log.Warn("source not allowed", "alive messages are ignored: their source is outside of CIDRsAllowed", slog.String("from", d.From.Addr.String()))
 	}
 	r.limitPings()
 	r.Metrics.MembershipMessages(len(r.batch.alives), len(r.batch.suspects), len(r.batch.deads))
