@@ -56,9 +56,19 @@ func TestCountersUpgradeAndBack(t *testing.T) {
 	}
 }
 
+// TestChecksUpgradeAndBack does the same with Options.Check. Up to 0.15.1, such a
+// member keeps its address in its profile. Only a member that serves runs shards.
+func TestChecksUpgradeAndBack(t *testing.T) {
+	longtest.Require(t)
+	longtest.RequireProgram(t, "git")
+	t.Parallel()
+	old, current := build(t, checkOut(t, "fdd3b124"), "./programs/worker", "counter"), build(t, ".", "./testdata/worker", "counter")
+	countAndUpgrade(t, old, current, "WORKER_CHECK=1")
+}
+
 // countAndUpgrade runs the test with the paths of two programs.
-func countAndUpgrade(t *testing.T, old, current string) {
-	c := &cluster{t: t, dir: t.TempDir(), members: make(map[string]*member)}
+func countAndUpgrade(t *testing.T, old, current string, env ...string) {
+	c := &cluster{t: t, dir: t.TempDir(), env: env, members: make(map[string]*member)}
 	want := c.startWorkers(old)
 	for _, program := range []string{current, old} {
 		for _, name := range []string{"a", "gateway", "b", "c"} {
