@@ -1,7 +1,8 @@
 package compare
 
 // These tests show that raft-autopilot cures the Raft hazards of "Earlier
-// events" in docs/migration.md, without DisableFastCrashDetection.
+// events" in docs/migration.md, without DisableFastCrashDetection. Users start
+// from this program, so each condition that it relies on has a comment.
 
 import (
 	"context"
@@ -18,10 +19,12 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
-// votersByAutopilot returns a program for a cluster of the given size. A member's
-// metadata is its address for Raft.
+// votersByAutopilot returns a program for a cluster of the given size.
 func votersByAutopilot(size uint) raftcluster.Program {
 	return func(ctx context.Context, s *raftcluster.Server) {
+		// The metadata is the server's address for Raft. It must be a DNS name if
+		// the IP address can change: only a leader can update an address, and
+		// servers that have outdated addresses cannot elect one.
 		s.CreateNode(harness.Ours, harness.Settings{Meta: []byte(raftcluster.Address(s.Name))})
 		go integration{s, size}.run(ctx)
 	}
@@ -42,6 +45,8 @@ func (app integration) run(ctx context.Context) {
 			continue
 		}
 		pilot.Start(ctx)
+		// The leader must pass each live server to AddServer, because
+		// raft-autopilot adds none by itself.
 		for _, server := range app.KnownServers() {
 			if server.NodeStatus == autopilot.NodeAlive {
 				_ = pilot.AddServer(server) // the next round retries
@@ -52,7 +57,13 @@ func (app integration) run(ctx context.Context) {
 
 func (app integration) AutopilotConfig() *autopilot.Config {
 	return &autopilot.Config{
-		CleanupDeadServers: true, MinQuorum: app.size,
+		// Without CleanupDeadServers, replaced servers stay voters, until the
+		// running ones have no quorum.
+		CleanupDeadServers: true,
+		// MinQuorum must be the intended number of servers, not their majority.
+		// Otherwise a failed voter can be removed before it has a replacement.
+		MinQuorum: app.size,
+
 		LastContactThreshold: time.Second, MaxTrailingLogs: 250, ServerStabilizationTime: 10 * time.Second,
 	}
 }
@@ -60,19 +71,23 @@ func (app integration) AutopilotConfig() *autopilot.Config {
 func (integration) NotifyState(*autopilot.State) {}
 
 func (app integration) RemoveFailedServer(server *autopilot.Server) {
+	// This method must call Raft's RemoveServer, or the server stays a voter:
+	// raft-autopilot does not remove a known server itself. It must not block.
 	go app.Raft.RemoveServer(server.ID, 0, time.Second)
 }
 
-// KnownServers reports Raft's servers that are no members as failed, because
-// MinQuorum does not protect an unknown server.
 func (app integration) KnownServers() map[raft.ServerID]*autopilot.Server {
 	known := map[raft.ServerID]*autopilot.Server{}
 	add := func(id raft.ServerID, addr raft.ServerAddress, status autopilot.NodeStatus) {
+		// NodeType must be set, or no failed voter is ever removed.
 		known[id] = &autopilot.Server{ID: id, Address: addr, NodeStatus: status, NodeType: autopilot.NodeVoter}
 	}
+	// Raft's servers that are no members must be reported as failed, because
+	// MinQuorum does not protect a voter that is omitted.
 	for _, server := range app.Raft.GetConfiguration().Configuration().Servers {
 		add(server.ID, server.Address, autopilot.NodeFailed)
 	}
+	// Each member must be reported as alive, or it gets no vote.
 	for _, member := range app.Node.Members() {
 		add(raft.ServerID(member.Name), raft.ServerAddress(member.Meta), autopilot.NodeAlive)
 	}
@@ -82,6 +97,8 @@ func (app integration) KnownServers() map[raft.ServerID]*autopilot.Server {
 func (app integration) FetchServerStats(_ context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	all := map[raft.ServerID]*autopilot.ServerStats{}
 	for id := range servers {
+		// The figures must come from that server itself. Otherwise it can get a
+		// vote without having the log.
 		if stats, ok := parseStats(app.StatsOf(id)); ok {
 			all[id] = stats
 		}
@@ -144,5 +161,21 @@ func TestRaftAutopilotKeepsAVoterWithoutReplacement(t *testing.T) {
 	}
 	if got := playRaft(t, 1, crashOneOfFive, votersByAutopilot(5)); got["a b c d e"] != 1 {
 		t.Errorf("the voters are %v, but MinQuorum should protect c", got)
+	}
+}
+
+func TestRaftAutopilotGivesNoVoteWithoutTheLog(t *testing.T) {
+	program := func(ctx context.Context, s *raftcluster.Server) {
+		if s.Name == "d" {
+			s.Raft.Shutdown() // d becomes a member, but never catches up
+		}
+		votersByAutopilot(4)(ctx, s)
+	}
+	grow := func(c *raftcluster.Cluster) {
+		c.Start("d")
+		time.Sleep(time.Minute)
+	}
+	if got := playRaft(t, 1, grow, program); got["a b c"] != 1 {
+		t.Errorf("the voters are %v, but d lacks the log", got)
 	}
 }
