@@ -128,7 +128,9 @@ var errPlainText = errors.New("cluster: this node does not encrypt messages, so 
 // is encrypted with it. After a leak, restart the whole cluster with the new key.
 //
 // Start no member during the call: if it joins when the others begin to use the
-// new key, it cannot decrypt their messages.
+// new key, it cannot decrypt their messages. A member whose address changes
+// within about 2.5 seconds of the call can be skipped without an error, and is
+// then locked out too.
 //
 // The results are those of the last step. Members that are restarted need the new
 // key in their configuration: see Options.KeysChanged.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -107,7 +108,7 @@ func ExampleShardQuery() {
 func ExampleShards_Do() {
 	network := memberlisttest.NewNetwork(nil)
 	defer network.Close()
-	node := newWorker(network, "a", map[string]string{"http": "http://10.0.0.1:8080"})
+	node := newWorker(network, "a", map[string]string{"http-port": "8080"})
 	defer node.Close()
 	carts := cluster.OpenShards(node, "carts", 16)
 	start(node)
@@ -124,7 +125,8 @@ func ExampleShards_Do() {
 		})
 		var other *cluster.NotOwnerError
 		if errors.As(err, &other) {
-			http.Redirect(w, r, other.Owner.Tags["http"]+r.URL.RequestURI(), http.StatusTemporaryRedirect)
+			owner := net.JoinHostPort(other.Owner.Addr.Addr().String(), other.Owner.Tags["http-port"])
+			http.Redirect(w, r, "http://"+owner+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 		} else if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}

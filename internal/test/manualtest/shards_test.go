@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -60,6 +61,9 @@ type member struct {
 
 var names = []string{"a", "b", "c"}
 
+// httpPorts differ, because the members have the same IP address.
+var httpPorts = map[string]string{"a": "8081", "b": "8082", "c": "8083"}
+
 // hostTimeout is the Config.HostTimeout of docs/tuning.md.
 const hostTimeout = time.Second
 
@@ -81,7 +85,7 @@ func (s *service) start(name string) {
 	conf.HostTimeout = hostTimeout
 	m := &member{name: name, node: cluster.New(conf, cluster.Options{
 		Seeds: discover.Static(s.network.Addr("a"), s.network.Addr("b")),
-		Tags:  map[string]string{"http": name},
+		Tags:  map[string]string{"http-port": httpPorts[name]},
 	})}
 	s.t.Cleanup(func() { m.node.Close() })
 	m.shards = cluster.OpenShards(m.node, "shards", s.count, s.options...)
@@ -99,6 +103,12 @@ func (s *service) get(name string) *member {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.members[name]
+}
+
+// httpAddr returns the address at which a member serves HTTP.
+func (s *service) httpAddr(name string) string {
+	host, _, _ := net.SplitHostPort(s.network.Addr(name)) // it is valid
+	return net.JoinHostPort(host, httpPorts[name])
 }
 
 // crash ends a member as kill -9 does.
@@ -176,7 +186,8 @@ func longPoll(rooms *cluster.Shards, events func(key string) <-chan string) http
 			}
 		})
 		if other := new(cluster.NotOwnerError); errors.As(err, &other) {
-			http.Redirect(w, r, "http://"+other.Owner.Tags["http"]+r.URL.RequestURI(), http.StatusTemporaryRedirect)
+			owner := net.JoinHostPort(other.Owner.Addr.Addr().String(), other.Owner.Tags["http-port"])
+			http.Redirect(w, r, "http://"+owner+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 		} else if err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
@@ -195,12 +206,16 @@ func TestLongPollGoesThroughUpdate(t *testing.T) {
 		client := &http.Client{Transport: roundTripper(func(r *http.Request) *http.Response {
 			time.Sleep(time.Millisecond)
 			mux, response := http.NewServeMux(), httptest.NewRecorder()
-			mux.Handle("GET /events/{key}", longPoll(s.get(r.URL.Host).shards, func(string) <-chan string { return events }))
+			for _, name := range names {
+				if r.URL.Host == s.httpAddr(name) {
+					mux.Handle("GET /events/{key}", longPoll(s.get(name).shards, func(string) <-chan string { return events }))
+				}
+			}
 			mux.ServeHTTP(response, r)
 			return response.Result()
 		})}
 		for i, name := range names {
-			entry := names[(i+1)%len(names)] // the load balancer avoids the member that stops
+			entry := s.httpAddr(names[(i+1)%len(names)]) // the load balancer avoids the member that stops
 			var polls sync.WaitGroup
 			for key := range 16 {
 				polls.Go(func() { wantEvent(t, client, fmt.Sprintf("http://%s/events/%d", entry, key)) })
