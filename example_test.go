@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
 )
 
 // Two nodes form a cluster. This example uses an in-memory network. In
@@ -35,20 +36,20 @@ func Example() {
 	second := create("second")
 	defer second.Shutdown()
 
-	reached, err := second.Join([]string{first.LocalNode().Address()})
-	if err != nil {
-		log.Fatal(err)
+	// Give all members the same seeds.
+	seeds := discover.Static(first.LocalNode().Address(), second.LocalNode().Address())
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go discover.Run(ctx, first, seeds)
+	go discover.Run(ctx, second, seeds)
+
+	for members := range second.WatchMembers(ctx) {
+		if len(members) == 2 {
+			fmt.Println(members)
+			break
+		}
 	}
-	fmt.Println("reached:", reached)
-	var names []string
-	for _, member := range second.Members() {
-		names = append(names, fmt.Sprint(member.Name, " is ", member.State))
-	}
-	slices.Sort(names)
-	fmt.Println(names)
-	// Output:
-	// reached: 1
-	// [first is alive second is alive]
+	// Output: [first second]
 }
 
 // Explain describes why a member is missing.
@@ -251,7 +252,8 @@ func ExampleValidate() {
 	// ProbeTimeout 2s leaves no time for indirect pings within ProbeInterval 1s
 }
 
-// One address that answers is enough.
+// Join makes a single attempt, for which one address that answers is enough.
+// discover.Run keeps retrying.
 func ExampleMemberlist_Join() {
 	seed, list := exampleNode(exampleConfig("seed")), exampleNode(exampleConfig("web-1"))
 	defer seed.Shutdown()
