@@ -51,7 +51,9 @@ func TestExamples(t *testing.T) {
 		"three nodes see each other, and a terminated node leaves":              nodesComeAndGo,
 		"seeds are arguments, also beside a flag for them":                      seedsAreArguments,
 		"names from the network are escaped":                                    namesAreEscaped,
-		"a node joins when its peer has started":                                nodeRetriesJoin,
+		"node finds a seed that starts late, and again after its restart":       nodeRetriesJoin,
+		"send waits for a seed, and has not joined while it is alone":           sendRetriesJoin,
+		"send delivers input that arrives before it has joined":                 sendDeliversPipedInput,
 		"nodes with the same key see each other, a node without it cannot join": nodesEncrypt,
 		"nodes with certificates use TLS, a node without one cannot join":       nodesUseTLS,
 		"a key set on one node reaches other nodes, also later ones":            stateSpreads,
@@ -142,13 +144,49 @@ func namesAreEscaped(t *testing.T, dir programDir) {
 	}
 }
 
-// nodeRetriesJoin starts node b before node a, which node b must join.
+// joinFailed matches the warning of a node that could not join a seed.
+const joinFailed = ` code=join_(failed|refused) `
+
+// nodeRetriesJoin starts two nodes before their seed. The seed knows no other
+// address, so they must also find it after its restart.
 func nodeRetriesJoin(t *testing.T, dir programDir) {
-	addr := freeAddress(t)
-	b := dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-join", addr)
-	b.Expect(`^joining again in `)
-	dir.start(t, "node", "-name", "a", "-bind", addr)
-	b.Expect(`^members: a b$`)
+	seed := freeAddress(t)
+	for _, name := range []string{"b", "c"} {
+		dir.start(t, "node", "-name", name, "-bind", "127.0.0.1:0", seed).Expect(joinFailed)
+	}
+	for range 2 {
+		a := dir.start(t, "node", "-name", "a", "-bind", seed, seed)
+		a.Expect(`^members: a b c$`)
+		a.Signal(syscall.SIGTERM)
+		a.WantExit(0)
+	}
+}
+
+// sendRetriesJoin starts a first member that is a seed, and one that is not.
+func sendRetriesJoin(t *testing.T, dir programDir) {
+	for name, first := range map[string]int{"seed": 0, "no seed": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			addrs := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+			a := dir.start(t, "send", "-name", "a", "-bind", addrs[first], addrs[0], addrs[1])
+			a.TypeLine("b hello")
+			a.Expect(`^no member is called "b"$`)
+			if strings.Contains(a.Output(), "\njoined\n") {
+				t.Error(`it prints "joined" while it is alone`)
+			}
+			dir.start(t, "send", "-name", "b", "-bind", addrs[1], addrs[0], addrs[1]).Expect(`^joined$`)
+			a.Expect(`^joined$`)
+		})
+	}
+}
+
+func sendDeliversPipedInput(t *testing.T, dir programDir) {
+	a := dir.start(t, "send", "-name", "a", "-bind", "127.0.0.1:0")
+	b := dir.start(t, "send", "-name", "b", "-bind", "127.0.0.1:0", a.address())
+	b.TypeLine("a #5000")
+	b.Stdin.Close()
+	b.Expect(`^sent 5002 bytes to a `)
+	b.WantExit(0)
 }
 
 func nodesEncrypt(t *testing.T, dir programDir) {
@@ -158,7 +196,7 @@ func nodesEncrypt(t *testing.T, dir programDir) {
 	dir.start(t, "node", "-name", "b", "-bind", "127.0.0.1:0", "-key", base64, "-join", a.address()).Expect(`^members: a b$`)
 	c := dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-key", "", "-join", a.address())
 	c.Expect(`-key is empty`)
-	c.Expect(`^joining again in `)
+	c.Expect(joinFailed)
 	dir.start(t, "node", "-name", "d", "-bind", "127.0.0.1:0", "-key", "12345").WantExit(1) // not a valid key
 	if strings.Contains(a.Output(), "joined: c") {
 		t.Error("a node without the key was accepted")
@@ -172,7 +210,7 @@ func nodesUseTLS(t *testing.T, dir programDir) {
 	}
 	a := startWithTLS("a")
 	startWithTLS("b", "-join", a.address()).Expect(`^members: a b$`)
-	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).Expect(`^joining again in `)
+	dir.start(t, "node", "-name", "c", "-bind", "127.0.0.1:0", "-join", a.address()).Expect(joinFailed)
 	if strings.Contains(a.Output(), "joined: c") {
 		t.Error("a node without a certificate was accepted")
 	}

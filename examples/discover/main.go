@@ -5,11 +5,11 @@
 //	go run ./examples/discover -name a -bind 127.0.0.1:7001 localhost:7001 localhost:7002 localhost:7003
 //	go run ./examples/discover -name b -bind 127.0.0.1:7002 localhost:7001 localhost:7002 localhost:7003
 //
-// The arguments are seeds, and may be the same for all nodes. A host name may
-// have several addresses: for example, the name of a headless service in
-// Kubernetes has the addresses of all pods. Each node prints the membership
-// events, which it receives from a channel. Ctrl-C makes it leave. On several
-// hosts, add -bind 0.0.0.0:7001.
+// The arguments are seeds, the same for all nodes. A host name may have several
+// addresses: for example, the name of a headless service in Kubernetes has the
+// addresses of all pods. Each node prints the membership events, which it
+// receives from a channel. Ctrl-C makes it leave. On several hosts, add
+// -bind 0.0.0.0:7001.
 package main
 
 import (

@@ -13,8 +13,9 @@
 // The sender prints whether it used a packet or a stream, and the receiver
 // prints the message. End of input (Ctrl-D) or Ctrl-C leaves the cluster.
 //
-// The arguments are seeds. Give each member the addresses of all members. On
-// several hosts, add -bind 0.0.0.0:7001.
+// The arguments are seeds: the addresses of a few members, the same for all. A
+// member prints "joined" when it has found another one. On several hosts, add
+// -bind 0.0.0.0:7001.
 //
 // Messages longer than half a packet go over a stream, as in Alertmanager. A
 // packet also carries gossip, and a packet that exceeds the network's MTU is
@@ -37,6 +38,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/discover"
 )
 
 func main() {
@@ -75,15 +77,21 @@ func run(name, bind string, seeds []string) error {
 	}
 	defer list.Shutdown()
 	fmt.Printf("%s is up at %s\n", name, list.LocalNode().Address())
-	if len(seeds) > 0 {
-		if _, err := list.JoinContext(ctx, seeds); err != nil {
-			return err
-		}
-		fmt.Println("joined")
-	}
+	go discover.Run(ctx, list, discover.Static(seeds...))
+	go reportJoin(ctx, list)
 	s := &sender{list: list, packetLimit: conf.UDPBufferSize / 2}
 	s.serve(ctx)
 	return list.Leave(5 * time.Second)
+}
+
+// reportJoin prints "joined" as soon as there is another member.
+func reportJoin(ctx context.Context, list *memberlist.Memberlist) {
+	for members := range list.WatchMembers(ctx) {
+		if len(members) > 1 {
+			fmt.Println("joined")
+			return
+		}
+	}
 }
 
 // sender sends the lines of standard input as messages.
@@ -105,6 +113,11 @@ func (s *sender) serve(ctx context.Context) {
 		select {
 		case line, ok := <-lines:
 			if !ok {
+				return
+			}
+			// Piped input arrives before the node has found the members.
+			if err := s.list.WaitReady(ctx); err != nil {
+				fmt.Println("not sent:", printable(err.Error()))
 				return
 			}
 			to, text, _ := strings.Cut(line, " ")
