@@ -8,7 +8,6 @@ import (
 	"context"
 	cryptorand "crypto/rand"
 	"crypto/sha256"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/internal/core/swim"
-	"github.com/memberlist/memberlist/internal/util/logging"
 	"github.com/memberlist/memberlist/internal/util/task"
 )
 
@@ -54,15 +52,17 @@ const (
 	slowRate          = 4 << 20
 )
 
+// TooLarge is the reason for dropping a message that exceeds MaxSize.
+const TooLarge = "too large"
+
 // BroadcasterOptions are the settings of a Broadcaster and what it needs from the node.
-// All fields but Log and Zones are required.
+// All fields but Zones are required.
 type BroadcasterOptions struct {
 	MaxSize int                 // longest broadcast that is forwarded, in bytes
 	Self    string              // name of the local node
 	Members func() []swim.Peer  // living members, including the local node
 	Tasks   *task.Group         // runs the sends; closed when the node shuts down
 	Drop    func(reason string) // counts a broadcast that was not sent or not forwarded
-	Log     *logging.Limiter    // warns of a broadcast that exceeds MaxSize
 	Rand    *rand.Rand          // selects receivers; safe for concurrent use
 
 	// Zones returns the zone of the local node and the living members by zone,
@@ -106,8 +106,7 @@ func NewBroadcaster(o BroadcasterOptions) *Broadcaster {
 // message several times.
 func (b *Broadcaster) Broadcast(msg []byte) {
 	if len(msg) > b.MaxSize {
-		b.Drop("too large")
-		b.Log.Warn("broadcast too large", "a message from GetBroadcasts is dropped", slog.Int("bytes", len(msg)), slog.Int("LargeBroadcastSize", b.MaxSize))
+		b.Drop(TooLarge)
 		return
 	}
 	hash := sha256.New()
