@@ -1,5 +1,5 @@
-# Builds the image for kubernetes.yaml. Run this in the top folder of the
-# repository:
+# Builds the image for compose.yaml and kubernetes.yaml. For Kubernetes, run this
+# in the top folder of the repository:
 #
 #   docker build -f examples/service/Dockerfile -t registry.example.com/cache:1 .
 #
