@@ -62,6 +62,22 @@ jobs:
         if: failure()
         run: git ls-files -z --others -- '*/testdata/fuzz/*' 'testdata/fuzz/*' | xargs -0 -r tail -v -n +1
 
+  # This is no step of .ci/run, because it needs a Docker engine.
+  compose:
+    name: Docker Compose
+    runs-on: ubuntu-latest
+    timeout-minutes: 35
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - run: go test -v -count=1 -timeout 30m ./internal/test/composetest
+        env:
+          MEMBERLIST_DOCKER_TESTS: "1"
+
   # This is no step of .ci/run, because it needs the internet.
   vulnerabilities:
     name: govulncheck in ${{ matrix.module }}
