@@ -58,7 +58,8 @@ func ready(ctx context.Context, r *request) error {
 // readyHint is pageHint for a command that cannot use the port of a node.
 func readyHint(err error, arg string) string {
 	hint := pageHint(err)
-	if hint == noHTTPHint || !isURL(arg) && !errors.Is(err, errNoPage) {
+	isBareHost := !strings.ContainsAny(arg, ":/") // other commands add the gossip port
+	if hint == noHTTPHint || isBareHost {
 		return readyAdvice
 	}
 	return hint

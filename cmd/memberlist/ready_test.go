@@ -20,17 +20,29 @@ func askReady(t *testing.T, args ...string) (out, failure string) {
 	return printed.String(), failure
 }
 
-// A node that drains is not ready, although its Memberlist is.
-func TestReadyFollowsNode(t *testing.T) {
-	t.Parallel()
-	node := cluster.New(localConfig("a"), cluster.Options{})
-	if err := node.Start(t.Context()); err != nil {
+// startServing starts a node of package cluster, and waits until it is ready.
+// It has a second member, because a node that is alone waits for 10 seconds.
+func startServing(t *testing.T) *cluster.Node {
+	node, other := cluster.New(localConfig("a"), cluster.Options{}), cluster.New(localConfig("b"), cluster.Options{})
+	for _, n := range []*cluster.Node{node, other} {
+		if err := n.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+	}
+	if _, err := node.Memberlist().Join([]string{other.Memberlist().LocalNode().Address()}); err != nil {
 		t.Fatal(err)
 	}
-	defer node.Close()
 	if err := node.Memberlist().WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	return node
+}
+
+// A node that drains is not ready, although its Memberlist is.
+func TestReadyFollowsNode(t *testing.T) {
+	t.Parallel()
+	node := startServing(t)
 	page := status.Handler(node.Memberlist())
 	mux := http.NewServeMux()
 	mux.Handle("/ready", page)
@@ -102,7 +114,7 @@ func TestReadyNeedsAnswerOfPage(t *testing.T) {
 		"other server":   {serve(t, answering("ready\n")) + "/ready", "is no status page"},
 		"other route":    {pageAnswering(t, 200, "<html>"), "other data"},
 		"proxy's error":  {pageAnswering(t, 503, "no backend"), "503 Service Unavailable: no backend"},
-		"no server":      {stopped.URL, "Nothing listens"},
+		"no server":      {stopped.Listener.Addr().String(), "Nothing listens"},
 	}
 	stopped.Close() // only now, so that no other case gets its port
 	for name, c := range cases {
