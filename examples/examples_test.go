@@ -54,6 +54,7 @@ func TestExamples(t *testing.T) {
 		"node finds a seed that starts late, and again after its restart":       nodeRetriesJoin,
 		"send waits for a seed, and has not joined while it is alone":           sendRetriesJoin,
 		"send delivers input that arrives before it has joined":                 sendDeliversPipedInput,
+		"send fails if its input ends while its seed refuses it":                sendFailsWithoutJoin,
 		"nodes with the same key see each other, a node without it cannot join": nodesEncrypt,
 		"nodes with certificates use TLS, a node without one cannot join":       nodesUseTLS,
 		"a key set on one node reaches other nodes, also later ones":            stateSpreads,
@@ -187,6 +188,15 @@ func sendDeliversPipedInput(t *testing.T, dir programDir) {
 	b.Stdin.Close()
 	b.Expect(`^sent 5002 bytes to a `)
 	b.WantExit(0)
+}
+
+func sendFailsWithoutJoin(t *testing.T, dir programDir) {
+	a := dir.start(t, "node", "-name", "a", "-bind", "127.0.0.1:0", "-key", strings.Repeat("ab", 32))
+	b := dir.start(t, "send", "-name", "b", "-bind", "127.0.0.1:0", a.address())
+	b.TypeLine("a hello")
+	b.Stdin.Close()
+	b.Expect(`the node had not joined$`)
+	b.WantExit(1)
 }
 
 func nodesEncrypt(t *testing.T, dir programDir) {

@@ -26,6 +26,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -34,6 +35,7 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -77,31 +79,43 @@ func run(name, bind string, seeds []string) error {
 	}
 	defer list.Shutdown()
 	fmt.Printf("%s is up at %s\n", name, list.LocalNode().Address())
-	go discover.Run(ctx, list, discover.Static(seeds...))
-	go reportJoin(ctx, list)
 	s := &sender{list: list, packetLimit: conf.UDPBufferSize / 2}
-	s.serve(ctx)
-	return list.Leave(5 * time.Second)
+	if len(seeds) > 0 {
+		s.joining.Store(true)
+		go discover.Run(ctx, list, discover.Static(seeds...))
+		go s.reportJoin(ctx)
+	}
+	err = s.serve(ctx)
+	return errors.Join(err, list.Leave(5*time.Second))
+}
+
+// joinWait is how long after the start the input waits for the join. Piped input
+// arrives before the node has found the members.
+const joinWait = 10 * time.Second
+
+// sender sends the lines of standard input as messages.
+type sender struct {
+	list        *memberlist.Memberlist
+	packetLimit int         // maximum length in bytes of a message in a packet; longer ones are sent over a stream
+	joining     atomic.Bool // the node has seeds, and has not found another member yet
 }
 
 // reportJoin prints "joined" as soon as there is another member.
-func reportJoin(ctx context.Context, list *memberlist.Memberlist) {
-	for members := range list.WatchMembers(ctx) {
+func (s *sender) reportJoin(ctx context.Context) {
+	for members := range s.list.WatchMembers(ctx) {
 		if len(members) > 1 {
+			s.joining.Store(false)
 			fmt.Println("joined")
 			return
 		}
 	}
 }
 
-// sender sends the lines of standard input as messages.
-type sender struct {
-	list        *memberlist.Memberlist
-	packetLimit int // maximum length in bytes of a message in a packet; longer ones are sent over a stream
-}
-
-// serve sends each line of standard input, until the input or ctx ends.
-func (s *sender) serve(ctx context.Context) {
+// serve sends each line of standard input, until the input or ctx ends. It fails
+// if the input ends, and a line was not sent because the node had not joined.
+func (s *sender) serve(ctx context.Context) (err error) {
+	joinCtx, cancel := context.WithTimeout(ctx, joinWait)
+	defer cancel()
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -113,24 +127,24 @@ func (s *sender) serve(ctx context.Context) {
 		select {
 		case line, ok := <-lines:
 			if !ok {
-				return
+				return err
 			}
-			// Piped input arrives before the node has found the members.
-			if err := s.list.WaitReady(ctx); err != nil {
-				fmt.Println("not sent:", printable(err.Error()))
-				return
+			if s.joining.Load() {
+				_ = s.list.WaitReady(joinCtx) // the log says why a join fails
 			}
 			to, text, _ := strings.Cut(line, " ")
-			s.sendAll(ctx, to, text)
+			if found := s.sendAll(ctx, to, text); !found && s.joining.Load() {
+				err = errors.New("some input was not sent, because the node had not joined")
+			}
 		case <-ctx.Done():
-			return
+			return nil
 		}
 	}
 }
 
 // sendAll sends text to the member with this name, or to all other members if
-// name is "*".
-func (s *sender) sendAll(ctx context.Context, name, text string) {
+// name is "*". It reports whether there is such a member.
+func (s *sender) sendAll(ctx context.Context, name, text string) bool {
 	self, found := s.list.LocalNode().Name, false
 	for _, n := range s.list.Members() {
 		if wanted := n.Name == name || name == "*" && n.Name != self; !wanted {
@@ -148,6 +162,7 @@ func (s *sender) sendAll(ctx context.Context, name, text string) {
 	if !found {
 		fmt.Printf("no member is called %q\n", name)
 	}
+	return found
 }
 
 // send sends a small message in a packet, and a large one over a stream. It
