@@ -46,7 +46,11 @@ func newProject(t *testing.T) *project {
 		p.must("docker compose down")
 		// "down --rmi" removes images concurrently, which can fail if they share
 		// layers.
-		p.must("docker image prune --all --force --filter label=com.docker.compose.project=" + name)
+		for image := range strings.FieldsSeq(p.must("docker images --format '{{.Repository}}' '" + name + "*'")) {
+			p.must("docker rmi " + image)
+		}
+		// The images from before an upgrade have lost their names.
+		p.must("docker image prune --force --filter label=com.docker.compose.project=" + name)
 	})
 	return p
 }
