@@ -107,25 +107,28 @@ func (p *page) close() {
 
 // view returns the members and problems on the page.
 func (p *page) view(ctx context.Context) (*view, error) {
-	v, err := p.viewByAnyWay(ctx)
+	v, err := byAnyWay(ctx, p, p.viewBy)
 	if err != nil {
 		return nil, withHint(err, pageHint(err))
 	}
 	return v, nil
 }
 
-// viewByAnyWay is view without a hint in its error. The ways before the first
-// one that works are not tried again.
-func (p *page) viewByAnyWay(ctx context.Context) (*view, error) {
+// byAnyWay calls ask with each way of a page, until one works. Later calls skip
+// the ways before that one.
+func byAnyWay[T any](ctx context.Context, p *page, ask func(context.Context, way) (*T, error)) (*T, error) {
 	var errs []error
 	for i, w := range p.ways {
 		if w.inPath && len(errs) > 0 && !errors.Is(errs[len(errs)-1], errNoPage) {
 			continue // no HTTP server has answered
 		}
-		v, err := p.viewBy(ctx, w)
+		answer, err := ask(ctx, w)
 		if err == nil {
 			p.ways = p.ways[i:]
-			return v, nil
+			return answer, nil
+		}
+		if w.proxy != nil {
+			err = fmt.Errorf("through the proxy %s: %w", w.proxy.Redacted(), err)
 		}
 		if !w.inPath || len(errs) == 0 {
 			errs = append(errs, err)
@@ -145,9 +148,6 @@ func (p *page) viewBy(ctx context.Context, w way) (*view, error) {
 	var data pageData
 	if err == nil && (json.Unmarshal(body, &data) != nil || data.Node == nil || data.Members == nil) {
 		err = fmt.Errorf("%s %w: it answers with other data", p.url.Redacted(), errNoPage)
-	}
-	if err != nil && w.proxy != nil {
-		return nil, fmt.Errorf("through the proxy %s: %w", w.proxy.Redacted(), err)
 	}
 	return data.view(), err
 }

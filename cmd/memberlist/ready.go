@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"strings"
 
 	"github.com/memberlist/memberlist/internal/util/text"
@@ -34,16 +35,12 @@ func (r readiness) String() string {
 	return line
 }
 
-// ready fails unless the node of a status page is ready.
+// ready fails unless the node at a URL is ready.
 func ready(ctx context.Context, r *request) error {
-	// Other servers answer a readiness probe, too.
-	if _, err := r.page.viewByAnyWay(ctx); err != nil {
-		return withHint(err, readyHint(err, r.args[0]))
-	}
-	answer, err := r.page.readiness(ctx)
+	answer, err := byAnyWay(ctx, r.page, r.page.readinessBy)
 	switch {
 	case err != nil:
-		return err
+		return withHint(err, readyHint(err, r.args[0]))
 	case r.json:
 		err = printJSON(r.out, answer)
 	case answer.Ready:
@@ -65,24 +62,30 @@ func readyHint(err error, arg string) string {
 	return hint
 }
 
-// readiness asks the route /ready. The field "ready" in the page's JSON is no
-// substitute: it ignores whether a node of package cluster serves. viewByAnyWay
-// must have succeeded before.
-func (p *page) readiness(ctx context.Context) (readiness, error) {
-	body, err := p.getBy(ctx, p.ways[0], "ready", nil)
+// readinessBy asks the route /ready. The field "ready" in the page's JSON is no
+// substitute: it ignores whether a node of package cluster serves.
+func (p *page) readinessBy(ctx context.Context, w way) (*readiness, error) {
+	// A URL that does not name the probe must be that of a status page. Otherwise a
+	// mistyped path could lead to an unrelated probe.
+	if path.Base(p.url.Path) != "ready" {
+		if _, err := p.viewBy(ctx, w); err != nil {
+			return nil, err
+		}
+	}
+	body, err := p.getBy(ctx, w, "ready", nil)
 	var status *statusError
 	if errors.As(err, &status) && status.code == http.StatusServiceUnavailable {
 		// Release 0.1.0 gives no reason. Any other text is from a proxy.
 		if word, reason, _ := strings.Cut(status.line, ": "); word == "not ready" {
-			return readiness{Reason: reason}, nil
+			return &readiness{Reason: reason}, nil
 		}
 	}
 	if err != nil {
-		return readiness{}, err
+		return nil, err
 	}
 	word, reason, _ := strings.Cut(strings.TrimSpace(string(body)), ": ")
-	if word != "ready" { // a proxy may have led to another route
-		return readiness{}, fmt.Errorf("%s answers the readiness probe with other data", p.url.Redacted())
+	if word != "ready" {
+		return nil, fmt.Errorf("%s %w: it answers the readiness probe with other data", p.url.Redacted(), errNoPage)
 	}
-	return readiness{Ready: true, Reason: reason}, nil
+	return &readiness{Ready: true, Reason: reason}, nil
 }

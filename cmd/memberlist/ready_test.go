@@ -105,13 +105,30 @@ func TestReadyPrintsReason(t *testing.T) {
 	}
 }
 
+// examples/delegate answers /ready itself, and has no status page at that port.
+func TestReadyAsksProbeOfProgram(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle("/warm/ready", answering("ready\n"))
+	mux.HandleFunc("/cold/ready", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "not ready: no state", http.StatusServiceUnavailable)
+	})
+	host := serve(t, mux)
+	if out, failure := askReady(t, host+"/warm/ready"); out != "ready\n" || failure != "" {
+		t.Errorf("a ready program: %q, error %q", out, failure)
+	}
+	if out, failure := askReady(t, host+"/cold/ready"); out != "" || failure != "not ready: no state" {
+		t.Errorf("a program that is not ready: %q, error %q", out, failure)
+	}
+}
+
 func TestReadyNeedsAnswerOfPage(t *testing.T) {
 	gossip := startNode(t, "a").LocalNode().Address()
 	stopped := httptest.NewServer(nil)
 	cases := map[string]struct{ arg, want string }{
 		"gossip address": {gossip, "Pass the URL of its status page"},
 		"gossip URL":     {gossip + "/", "Pass the URL of its status page"},
-		"other server":   {serve(t, answering("ready\n")) + "/ready", "is no status page"},
+		"other server":   {serve(t, answering("ready\n")) + "/", "is no status page"},
+		"other probe":    {serve(t, answering("ok\n")) + "/ready", "other data"},
 		"other route":    {pageAnswering(t, 200, "<html>"), "other data"},
 		"proxy's error":  {pageAnswering(t, 503, "no backend"), "503 Service Unavailable: no backend"},
 		"no server":      {stopped.Listener.Addr().String(), "Nothing listens"},
