@@ -142,6 +142,11 @@ func TestNamesakeRunsNoShards(t *testing.T) {
 		},
 		"observer":       func(_ *testing.T, n *cluster.Node) { cluster.OpenShards(n, "jobs", 32) },
 		"without shards": func(*testing.T, *cluster.Node) {},
+		"draining": func(t *testing.T, n *cluster.Node) {
+			if err := n.Drain(t.Context()); err != nil {
+				t.Error(err)
+			}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, 3, 32, func(t *testing.T, f *fleet) {
