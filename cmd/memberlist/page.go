@@ -26,6 +26,9 @@ const maxPage = 64 << 20
 // errNoPage means that an HTTP server has answered, but not as a status page.
 var errNoPage = errors.New("is no status page")
 
+// errScheme means that a URL has another scheme than that of a status page.
+var errScheme = errors.New("it must start with http:// or https://")
+
 // isURL reports whether an argument is the URL of a status page, with or
 // without "http://", and not the address of a node. Both may have slashes: the
 // host is at the start of a URL, and at the end of "name/host:port".
@@ -70,12 +73,9 @@ type way struct {
 // the client tries it first. It then tries without, because the proxies of
 // companies often do not reach the hosts of a cluster.
 func newPage(address string, files tlsFiles, timeout time.Duration) (*page, error) {
-	if !strings.Contains(address, "://") {
-		address = "http://" + address
-	}
-	u, err := url.Parse(address)
+	u, err := parseURL(address)
 	if err != nil {
-		return nil, fmt.Errorf("the URL of the page is invalid: %.200s", errors.Unwrap(err)) // without the URL, which may have a password
+		return nil, fmt.Errorf("the URL of the page is invalid: %.200w", err)
 	}
 	secure, err := files.config()
 	if err != nil {
@@ -91,6 +91,28 @@ func newPage(address string, files tlsFiles, timeout time.Duration) (*page, erro
 	}
 	p.addWays(nil, secure)
 	return p, nil
+}
+
+// parseURL parses an HTTP or HTTPS URL, which may lack "http://". Its errors
+// omit the URL, which may have a password.
+func parseURL(address string) (*url.URL, error) {
+	if !strings.Contains(address, "://") {
+		address = "http://" + address
+	}
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	if u.Scheme != "http" && u.Scheme != "https" {
+		return nil, errScheme
+	}
+	if u.Port() == "" {
+		return u, nil
+	}
+	if port, err := strconv.ParseUint(u.Port(), 10, 16); err != nil || port == 0 {
+		return nil, fmt.Errorf("the port %s is not between 1 and 65535", u.Port())
+	}
+	return u, nil
 }
 
 func (p *page) addWays(proxy *url.URL, secure *tls.Config) {
@@ -213,8 +235,11 @@ func (e *statusError) Error() string {
 
 func (e *statusError) Unwrap() error { return errNoPage }
 
+// portHint is the hint for a URL that may mean the port of a node.
+const portHint = "For the port of a node, pass only HOST:PORT."
+
 // noHTTPHint is the hint for a server that speaks another protocol.
-const noHTTPHint = "This is no HTTP server. For the port of a node, pass only HOST:PORT."
+const noHTTPHint = "This is no HTTP server. " + portHint
 
 // pageHint says what to do about the error of a request, or returns "".
 func pageHint(err error) string {

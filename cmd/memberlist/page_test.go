@@ -84,6 +84,32 @@ func answering(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, body) }
 }
 
+// An invalid URL says nothing about a host, so its error has no hint about one.
+func TestInvalidURLNamesCause(t *testing.T) {
+	const scheme = "it must start with http:// or https://"
+	for _, c := range []struct{ command, url, cause string }{
+		{"ready", "htp://user:secret@127.0.0.1:8080/", scheme},
+		{"members", "tcp://127.0.0.1:7946", scheme + "\nFor the port of a node, pass only HOST:PORT."},
+		{"ready", "127.0.0.1:65536", "the port 65536 is not between 1 and 65535"},
+		{"members", "127.0.0.1:65536/", "the port 65536 is not between 1 and 65535"},
+		{"watch", "http://user:secret@[::1]:0/", "the port 0 is not between 1 and 65535"},
+		{"problems", "user:secret@127.0.0.1:80a/", `invalid port ":80a" after host`},
+	} {
+		err := run(t.Context(), []string{c.command, c.url}, io.Discard, io.Discard)
+		if want := "the URL of the page is invalid: " + c.cause; err == nil || err.Error() != want {
+			t.Errorf("%s %s: got %v, want %s", c.command, c.url, err, want)
+		}
+	}
+}
+
+func TestUnusualURLsAreValid(t *testing.T) {
+	for _, url := range []string{"host", "host:/", "host:1/", "[::1]:65535/", "host:08080/", "HTTP://host", "Https://host:443"} {
+		if _, err := newPage(url, tlsFiles{}, defaultTimeout); err != nil {
+			t.Errorf("%s: %v", url, err)
+		}
+	}
+}
+
 func TestForeignDataIsNoPage(t *testing.T) {
 	for _, body := range []string{`{"status":"ok"}`, `{"members":[]}`, `null`, `[]`, `<html>`, ``} {
 		url := serve(t, answering(body)) + "/"
