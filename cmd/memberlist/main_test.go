@@ -328,6 +328,7 @@ func TestHints(t *testing.T) {
 		{append([]string{"problems", addr}, flags...), "URL of a status page"},
 		{[]string{"explain", "-timeout", "2s", httpAddr, "b"}, "/debug/members/"},
 		{[]string{"members", "http://" + httpAddr}, "404"},
+		{[]string{"ready", "http://" + httpAddr}, "this port and path"},
 	} {
 		err := run(t.Context(), tc.args, io.Discard, io.Discard)
 		if err == nil || !strings.Contains(err.Error(), tc.want) {

@@ -250,7 +250,7 @@ func pageHint(err error) string {
 	case errors.As(err, &status) && status.code != http.StatusNotFound:
 		return ""
 	case errors.Is(err, errNoPage):
-		return "Is the path that of the status page? Programs often use /debug/members/."
+		return "Does the status page have this port and path? Programs often serve it at /debug/members/."
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return "If the certificate of the page has a private authority, add -tls-ca FILE."
 	case isUnreachable(err):
