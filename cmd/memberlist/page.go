@@ -142,7 +142,7 @@ func byAnyWay[T any](ctx context.Context, p *page, ask func(context.Context, way
 	var errs []error
 	for i, w := range p.ways {
 		if w.inPath && len(errs) > 0 && !errors.Is(errs[len(errs)-1], errNoPage) {
-			continue // no HTTP server has answered
+			continue // no HTTP server has answered, or its answer is final
 		}
 		answer, err := ask(ctx, w)
 		if err == nil {
@@ -200,7 +200,7 @@ func (p *page) getBy(ctx context.Context, w way, route string, parameters map[st
 		return nil, fmt.Errorf("the answer of %s is longer than the maximum of %d MiB", p.url.Redacted(), maxPage>>20)
 	case resp.StatusCode != http.StatusOK:
 		line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
-		return nil, &statusError{p.url.Redacted(), resp.StatusCode, line}
+		return nil, &statusError{url: p.url.Redacted(), code: resp.StatusCode, line: line}
 	}
 	return body, nil
 }
@@ -224,16 +224,17 @@ func (w way) locate(page url.URL, route string, parameters map[string]string) st
 
 // statusError is an answer with another status than 200.
 type statusError struct {
-	url  string
-	code int
-	line string // the first one of the body
+	url     string
+	code    int
+	line    string // the first one of the body
+	isFinal bool   // no page is looked for below the URL
 }
 
 func (e *statusError) Error() string {
 	return fmt.Sprintf("%s: %d %s: %.200s", e.url, e.code, http.StatusText(e.code), e.line)
 }
 
-func (e *statusError) Unwrap() error { return errNoPage }
+func (e *statusError) Is(target error) bool { return target == errNoPage && !e.isFinal }
 
 // portHint is the hint for a URL that may mean the port of a node.
 const portHint = "For the port of a node, pass only HOST:PORT."

@@ -62,12 +62,35 @@ func readyHint(err error, arg string) string {
 	return hint
 }
 
-// readinessBy asks the route /ready. The field "ready" in the page's JSON is no
-// substitute: it ignores whether a node of package cluster serves.
+// readinessBy is askReadyRoute, but the failure of a program's own probe is final.
+// Otherwise a status page at the root would overrule it: that page also answers
+// /ready/ready.
 func (p *page) readinessBy(ctx context.Context, w way) (*readiness, error) {
+	answer, err := p.askReadyRoute(ctx, w)
+	if status, ok := errors.AsType[*statusError](err); ok {
+		status.isFinal = p.isProbeFailure(status.code)
+	}
+	return answer, err
+}
+
+// isProbeFailure reports whether a status may be the failure of a probe at the
+// page's URL. A probe may have any name, such as /readyz. But unless its name is
+// /ready, most client errors may instead be from a proxy that refuses queries.
+func (p *page) isProbeFailure(code int) bool {
+	if p.endsWithReady() {
+		return code >= http.StatusBadRequest && code != http.StatusNotFound
+	}
+	return code >= http.StatusInternalServerError || code == http.StatusTooManyRequests
+}
+
+func (p *page) endsWithReady() bool { return path.Base(p.url.Path) == "ready" }
+
+// askReadyRoute asks the route /ready. The field "ready" in the page's JSON is no
+// substitute: it ignores whether a node of package cluster serves.
+func (p *page) askReadyRoute(ctx context.Context, w way) (*readiness, error) {
 	// A URL that does not name the probe must be that of a status page. Otherwise a
 	// mistyped path could lead to an unrelated probe.
-	if path.Base(p.url.Path) != "ready" {
+	if !p.endsWithReady() {
 		if _, err := p.viewBy(ctx, w); err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -51,10 +52,19 @@ func TestReadyFollowsNode(t *testing.T) {
 		r.URL.RawQuery = ""
 		page.ServeHTTP(w, r)
 	})
+	mux.HandleFunc("/refuses-query/", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery != "" {
+			http.Error(w, "no queries", http.StatusForbidden)
+			return
+		}
+		page.ServeHTTP(w, r)
+	})
+	mux.Handle("/only-routes/ready/{route}", page)
 	host, root := serve(t, mux), serve(t, page)
 	urls := []string{
 		root, root + "/", root + "/ready", "http://" + root + "/ready/", root + "/?get=json", host + "/ready",
 		host + "/folder", host + "/folder/", host + "/folder/ready", host + "/no-query/", host + "/no-query/ready",
+		host + "/refuses-query/", host + "/only-routes/ready",
 	}
 	for _, url := range urls {
 		if out, failure := askReady(t, url); out != "ready\n" || failure != "" {
@@ -118,6 +128,30 @@ func TestReadyAsksProbeOfProgram(t *testing.T) {
 	}
 	if out, failure := askReady(t, host+"/cold/ready"); out != "" || failure != "not ready: no state" {
 		t.Errorf("a program that is not ready: %q, error %q", out, failure)
+	}
+}
+
+// A status page at the root also answers below the probe, as at /ready/ready.
+func TestPageDoesNotOverruleProbeOfProgram(t *testing.T) {
+	t.Parallel()
+	page := status.Handler(startServing(t).Memberlist())
+	for probe, codes := range map[string][]int{
+		"/ready":  {200, 204, 400, 401, 425, 429, 500, 503},
+		"/readyz": {200, 204, 429, 500, 503},
+	} {
+		for _, code := range codes {
+			mux := http.NewServeMux()
+			mux.Handle("/", page)
+			mux.HandleFunc(probe, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "own answer", code) })
+			out, failure := askReady(t, serve(t, mux)+probe)
+			isRight := out == "ready\n" && failure == ""
+			if code >= 400 {
+				isRight = out == "" && strings.Contains(failure, fmt.Sprintf("%d %s: own answer", code, http.StatusText(code)))
+			}
+			if !isRight {
+				t.Errorf("%s answers %d: %q, error %q", probe, code, out, failure)
+			}
+		}
 	}
 }
 
