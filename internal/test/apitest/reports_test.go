@@ -68,6 +68,8 @@ func TestOversizedBroadcastArrivesOrIsLogged(t *testing.T) {
 	}
 }
 
+const outsideOfCIDRs = "a node is ignored: its address is outside of CIDRsAllowed"
+
 func TestRefusedNodeIsLoggedWithReason(t *testing.T) {
 	refuseX := func(n *Node) error {
 		if n.Name == "x" {
@@ -80,7 +82,7 @@ func TestRefusedNodeIsLoggedWithReason(t *testing.T) {
 		message, reason string
 	}{
 		{(&App{Alive: refuseX}).Install, "a node is ignored: NotifyAlive has refused it", "wrong role"},
-		{allowOnly("10.0.0.0/8"), "a node is ignored: its address is outside of CIDRsAllowed", "127.0.0.1 is not in an allowed network"},
+		{allowOnly("10.0.0.0/8"), outsideOfCIDRs, "127.0.0.1 is not in an allowed network"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := testbed.New(t)
@@ -99,6 +101,48 @@ func TestRefusedNodeIsLoggedWithReason(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Encrypted packets are decrypted into one buffer. A log handler may read its record
+// after the next packet has arrived.
+func TestRefusedNameOutlastsItsPacket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := testbed.New(t)
+		_, log := createLogged(b, "a", keyOf(1), allowOnly("127.0.0.0/8"))
+		refused := b.Create(b.LANConfig("refused"), keyOf(1), func(c *Config) { c.Transport = misplaced{c.Transport} })
+		b.Join(refused, "a")
+		for range 60 {
+			if err := refused.UpdateNode(time.Minute); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+		got := log.Matching(outsideOfCIDRs)
+		if len(got) < 5 {
+			t.Errorf("a minute of refusals gives only %d warnings", len(got))
+		}
+		for _, record := range got {
+			if name := Attr(record, "for"); name != "refused" {
+				t.Errorf("a warning names %q", name)
+			}
+		}
+	})
+}
+
+// Refused nodes choose their names, so the names must not decide how much is logged.
+func TestRefusedNamesDoNotFloodLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := testbed.New(t)
+		_, log := createLogged(b, "a", allowOnly("10.0.0.0/8"))
+		for _, host := range []string{"x", "y", "z"} {
+			b.Join(b.Create(b.LANConfig(host), func(c *Config) { c.Name = strings.Repeat(host, 200) }), "a")
+		}
+		synctest.Wait()
+		got, want := log.Matching(outsideOfCIDRs), strings.Repeat("x", 128)+"…"
+		if len(got) != 1 || Attr(got[0], "for") != want {
+			t.Errorf("want one warning that names %s, got %v", want, got)
+		}
+	})
 }
 
 // The node advertises an allowed address, but sends from another one, as with NAT.

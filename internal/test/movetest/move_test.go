@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist/cluster"
-	"github.com/memberlist/memberlist/internal/testutil/testbed"
-	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 // settleTime is enough for a move, a change of health, and two leases.
@@ -30,10 +28,15 @@ func TestEachFeatureWorksAfterMove(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := &site{T: t, net: testbed.New(t), dir: t.TempDir()}
-				s.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+				s := newSite(t)
 				for _, name := range names {
-					s.start(name, slices.Contains(movers.inStart, name))
+					var inStart func(*process)
+					if slices.Contains(movers.inStart, name) {
+						inStart = s.move // as on a host whose address comes late
+					}
+					if p := s.start(name, inStart); name != "visitor" {
+						s.runShards(p)
+					}
 				}
 				time.Sleep(settleTime)
 				for _, p := range s.all {
@@ -50,6 +53,24 @@ func TestEachFeatureWorksAfterMove(t *testing.T) {
 			})
 		})
 	}
+}
+
+// After a move in Start, a node's announcements count as a namesake's until its start
+// ends. A node that drains gets no result of its Check, so that end must not await one.
+func TestMemberMovesAndDrainsInStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.start("a", nil)
+		p := s.start("b", func(p *process) {
+			s.move(p)
+			time.Sleep(time.Second)
+			if err := p.Drain(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+		time.Sleep(settleTime)
+		s.wantStatus(p, cluster.Draining)
+	})
 }
 
 // wantSharing lets each process send its name in each way, which all must get.

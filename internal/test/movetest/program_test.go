@@ -15,6 +15,7 @@ import (
 	"github.com/memberlist/memberlist/cluster"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
+	"github.com/memberlist/memberlist/memberlisttest"
 )
 
 const shardCount = 12
@@ -55,15 +56,21 @@ type process struct {
 	delivered sync.Map    // the Outbox's messages
 }
 
-// start starts a process. If it moves in Start, it does so before it first
-// contacts its seed, as on a host whose address comes late.
-func (s *site) start(name string, movesInStart bool) {
+func newSite(t *testing.T) *site {
+	s := &site{T: t, net: testbed.New(t), dir: t.TempDir()}
+	s.net.SetAll(memberlisttest.Conditions{Latency: time.Millisecond})
+	return s
+}
+
+// start starts a process, without its shards. If inStart is not nil, Start calls it
+// before the process first contacts its seed.
+func (s *site) start(name string, inStart func(*process)) *process {
 	p := &process{name: name}
-	move := sync.OnceFunc(func() { s.move(p) })
+	var once sync.Once
 	opts := cluster.Options{Visitor: name == "visitor", Check: p.check}
 	opts.Seeds = func(context.Context) ([]string, error) {
-		if movesInStart {
-			move()
+		if inStart != nil {
+			once.Do(func() { inStart(p) })
 		}
 		return []string{s.net.Addr("a")}, nil
 	}
@@ -76,9 +83,7 @@ func (s *site) start(name string, movesInStart bool) {
 	s.Cleanup(func() { _ = p.Close() })
 	s.must(p.open(s.Context()))
 	s.must(p.Start(s.within(time.Minute)))
-	if !opts.Visitor {
-		s.runShards(p)
-	}
+	return p
 }
 
 func (s *site) config(p *process) *memberlist.Config {
