@@ -28,11 +28,13 @@ const (
 // own.
 type link struct {
 	received instant  // time of the latest message
-	answered instant  // time of the latest answer to a message of this node
 	resumed  instant  // end of the latest silence
 	idle     int      // number of probe intervals since the latest answer, without pauses of this process
 	recent   [2]heard // the members that have sent the latest messages, the latest first
 	probes   outcomes
+
+	answered       instant // time of the latest answer to a message of this node, even a refused connection
+	answeredByNode instant // time of the latest answer that came from a node, and not only from its host
 
 	streamTested instant    // when the link was last tested by a stream ping
 	pingedBy     netip.Addr // a member on another host that has pinged our present address
@@ -45,7 +47,7 @@ type heard struct {
 }
 
 // answer records that another node has answered a message of this node.
-func (l *link) answer(now instant) { l.answered, l.idle = now, 0 }
+func (l *link) answer(now instant) { l.answered, l.answeredByNode, l.idle = now, now, 0 }
 
 // note records a message that a member has sent itself.
 func (l *link) note(x *member, now instant) {
