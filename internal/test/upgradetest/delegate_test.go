@@ -16,7 +16,8 @@ import (
 // TestDelegateUpgradeAndBack replaces the members of examples/delegate one by one
 // by the current version, and then by the latest release, under small and large
 // writes. A member of each version is killed, and the others delete a key before
-// they stop. Their map lives only in memory, and no acknowledged change may be lost.
+// they stop. Their map lives only in memory. No acknowledged change may be lost,
+// and no Leave may warn.
 func TestDelegateUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
@@ -55,6 +56,7 @@ func upgradeDelegateAndBack(t *testing.T, old, current string, strict bool) {
 			} else {
 				client.Delete(members[name])
 				client.Terminate(members[name])
+				wantQuietLeave(t, members[name])
 			}
 			start(step.program, name)
 			client.Add(members[name])

@@ -18,7 +18,7 @@ import (
 // TestReadmeUpgradeAndBack replaces the members of the README's program one by one
 // by the current version, and then by the latest release. Each member gets words
 // directly before it exits, and a member of each version is killed. The words live
-// only in memory, and none may be lost.
+// only in memory. None may be lost, and no Leave may warn.
 func TestReadmeUpgradeAndBack(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
@@ -80,6 +80,7 @@ func (c *terminals) start(program, name string) {
 func (c *terminals) stop(name string) {
 	check(c.t, c.members[name].Stdin.Close())
 	c.members[name].WantExit(0)
+	wantQuietLeave(c.t, c.members[name])
 	delete(c.members, name)
 }
 
