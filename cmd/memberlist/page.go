@@ -142,7 +142,7 @@ func byAnyWay[T any](ctx context.Context, p *page, ask func(context.Context, way
 	var errs []error
 	for i, w := range p.ways {
 		if w.inPath && len(errs) > 0 && !errors.Is(errs[len(errs)-1], errNoPage) {
-			continue // no HTTP server has answered, or its answer is final
+			continue // no HTTP server has answered
 		}
 		answer, err := ask(ctx, w)
 		if err == nil {
@@ -181,9 +181,14 @@ func (p *page) explain(ctx context.Context, member string) (string, error) {
 }
 
 func (p *page) getBy(ctx context.Context, w way, route string, parameters map[string]string) ([]byte, error) {
+	return p.fetch(ctx, w, w.locate(*p.url, route, parameters))
+}
+
+// fetch returns the body at a URL, or a *statusError if its status is not 200.
+func (p *page) fetch(ctx context.Context, w way, target string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, w.locate(*p.url, route, parameters), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +205,7 @@ func (p *page) getBy(ctx context.Context, w way, route string, parameters map[st
 		return nil, fmt.Errorf("the answer of %s is longer than the maximum of %d MiB", p.url.Redacted(), maxPage>>20)
 	case resp.StatusCode != http.StatusOK:
 		line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
-		return nil, &statusError{url: p.url.Redacted(), code: resp.StatusCode, line: line}
+		return nil, &statusError{p.url.Redacted(), resp.StatusCode, line}
 	}
 	return body, nil
 }
@@ -224,17 +229,16 @@ func (w way) locate(page url.URL, route string, parameters map[string]string) st
 
 // statusError is an answer with another status than 200.
 type statusError struct {
-	url     string
-	code    int
-	line    string // the first one of the body
-	isFinal bool   // no page is looked for below the URL
+	url  string
+	code int
+	line string // the first one of the body
 }
 
 func (e *statusError) Error() string {
 	return fmt.Sprintf("%s: %d %s: %.200s", e.url, e.code, http.StatusText(e.code), e.line)
 }
 
-func (e *statusError) Is(target error) bool { return target == errNoPage && !e.isFinal }
+func (e *statusError) Unwrap() error { return errNoPage }
 
 // portHint is the hint for a URL that may mean the port of a node.
 const portHint = "For the port of a node, pass only HOST:PORT."

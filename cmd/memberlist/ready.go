@@ -62,40 +62,10 @@ func readyHint(err error, arg string) string {
 	return hint
 }
 
-// readinessBy is askReadyRoute, but the failure of a program's own probe is final.
-// Otherwise a status page at the root would overrule it: that page also answers
-// /ready/ready.
-func (p *page) readinessBy(ctx context.Context, w way) (*readiness, error) {
-	answer, err := p.askReadyRoute(ctx, w)
-	if status, ok := errors.AsType[*statusError](err); ok {
-		status.isFinal = p.isProbeFailure(status.code)
-	}
-	return answer, err
-}
-
-// isProbeFailure reports whether a status may be the failure of a probe at the
-// page's URL. A probe may have any name, such as /readyz. But unless its name is
-// /ready, most client errors may instead be from a proxy that refuses queries.
-func (p *page) isProbeFailure(code int) bool {
-	if p.endsWithReady() {
-		return code >= http.StatusBadRequest && code != http.StatusNotFound
-	}
-	return code >= http.StatusInternalServerError || code == http.StatusTooManyRequests
-}
-
-func (p *page) endsWithReady() bool { return path.Base(p.url.Path) == "ready" }
-
-// askReadyRoute asks the route /ready. The field "ready" in the page's JSON is no
+// readinessBy asks the route /ready. The field "ready" in the page's JSON is no
 // substitute: it ignores whether a node of package cluster serves.
-func (p *page) askReadyRoute(ctx context.Context, w way) (*readiness, error) {
-	// A URL that does not name the probe must be that of a status page. Otherwise a
-	// mistyped path could lead to an unrelated probe.
-	if !p.endsWithReady() {
-		if _, err := p.viewBy(ctx, w); err != nil {
-			return nil, err
-		}
-	}
-	body, err := p.getBy(ctx, w, "ready", nil)
+func (p *page) readinessBy(ctx context.Context, w way) (*readiness, error) {
+	body, err := p.probeBy(ctx, w)
 	var status *statusError
 	if errors.As(err, &status) && status.code == http.StatusServiceUnavailable {
 		// Release 0.1.0 gives no reason. Any other text is from a proxy.
@@ -111,4 +81,32 @@ func (p *page) askReadyRoute(ctx context.Context, w way) (*readiness, error) {
 		return nil, fmt.Errorf("%s %w: it answers the readiness probe with other data", p.url.Redacted(), errNoPage)
 	}
 	return &readiness{Ready: true, Reason: reason}, nil
+}
+
+// probeBy returns the answer to a readiness probe.
+func (p *page) probeBy(ctx context.Context, w way) ([]byte, error) {
+	// The URL may be a program's own probe. A status page at the root also answers
+	// below it, as at /ready/ready, and must not overrule its failure.
+	if w.inPath {
+		if _, err := p.fetch(ctx, w, p.url.String()); isProbeFailure(err) {
+			return nil, err
+		}
+	}
+	// A URL that does not name the probe must be that of a status page. Otherwise a
+	// mistyped path could lead to an unrelated probe.
+	if path.Base(p.url.Path) != "ready" {
+		if _, err := p.viewBy(ctx, w); err != nil {
+			return nil, err
+		}
+	}
+	return p.getBy(ctx, w, "ready", nil)
+}
+
+// isProbeFailure reports whether the result of a request would make a probe fail.
+// The status 404 does not count, because it says that there is no probe.
+func isProbeFailure(err error) bool {
+	if status, ok := errors.AsType[*statusError](err); ok {
+		return status.code >= http.StatusBadRequest && status.code != http.StatusNotFound
+	}
+	return err != nil
 }

@@ -64,7 +64,7 @@ func TestReadyFollowsNode(t *testing.T) {
 	urls := []string{
 		root, root + "/", root + "/ready", "http://" + root + "/ready/", root + "/?get=json", host + "/ready",
 		host + "/folder", host + "/folder/", host + "/folder/ready", host + "/no-query/", host + "/no-query/ready",
-		host + "/refuses-query/", host + "/only-routes/ready",
+		host + "/refuses-query/", host + "/refuses-query/ready", host + "/only-routes/ready",
 	}
 	for _, url := range urls {
 		if out, failure := askReady(t, url); out != "ready\n" || failure != "" {
@@ -131,15 +131,13 @@ func TestReadyAsksProbeOfProgram(t *testing.T) {
 	}
 }
 
-// A status page at the root also answers below the probe, as at /ready/ready.
+// A status page at the root also answers below the probe, as at /ready/ready. It
+// decides only if the probe succeeds without saying "ready".
 func TestPageDoesNotOverruleProbeOfProgram(t *testing.T) {
 	t.Parallel()
 	page := status.Handler(startServing(t).Memberlist())
-	for probe, codes := range map[string][]int{
-		"/ready":  {200, 204, 400, 401, 425, 429, 500, 503},
-		"/readyz": {200, 204, 429, 500, 503},
-	} {
-		for _, code := range codes {
+	for _, probe := range []string{"/ready", "/readyz"} {
+		for _, code := range []int{200, 204, 400, 401, 425, 429, 500, 503} {
 			mux := http.NewServeMux()
 			mux.Handle("/", page)
 			mux.HandleFunc(probe, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "own answer", code) })
