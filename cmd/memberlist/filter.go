@@ -21,11 +21,11 @@ func (f filter) validate() error {
 	states := []string{"alive", "suspect", "dead", "left"}
 	for _, state := range f.list() {
 		if !slices.Contains(states, state) {
-			return fmt.Errorf("-state %.100s: the states are %s", f.states, strings.Join(states, ", "))
+			return fmt.Errorf("-state %.100s: the states are %s", redact(f.states), strings.Join(states, ", "))
 		}
 	}
 	if _, err := matchName(f.name, ""); err != nil {
-		return fmt.Errorf("-name %.100s: %w", f.name, err)
+		return fmt.Errorf("-name %.100s: %w", redact(f.name), err)
 	}
 	return nil
 }

@@ -67,12 +67,21 @@ func (r *request) parse(flags *flag.FlagSet, words []string) error {
 				n = min(2, len(words))
 			}
 			if err := flags.Parse(words[:n]); err != nil {
-				return err
+				return redactFlagError(err, words[:n])
 			}
 		}
 		words = words[n:]
 	}
 	return nil
+}
+
+// redactFlagError replaces an error of package flag, which quotes the words of the
+// flag, if they may have a password.
+func redactFlagError(err error, words []string) error {
+	if given := strings.Join(words, " "); mayHavePassword(given) {
+		return fmt.Errorf("invalid flag or value: %.100s", redact(given))
+	}
+	return err
 }
 
 // takesValue reports whether the next word belongs to a flag, which may be nil.
@@ -99,7 +108,7 @@ func (f onceFlag) String() string {
 // Set implements flag.Value.
 func (f onceFlag) Set(value string) error {
 	if *f.value != "" && *f.value != value {
-		return fmt.Errorf("the flag takes one value, and has %.100q already", *f.value)
+		return fmt.Errorf("the flag takes one value, and has %.100q already", redact(*f.value))
 	}
 	*f.value = value
 	return nil
