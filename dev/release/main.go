@@ -1,5 +1,5 @@
 // Command release checks that the latest commit can be released, and prints the
-// tags to set:
+// commands that tag and push it:
 //
 //	go run -C dev ./release 0.15.0
 //

@@ -121,13 +121,14 @@ func (r *release) cloneWithTags(ctx context.Context, dir string) error {
 	return nil
 }
 
-// printTags prints the commands that make the release.
+// printTags prints the commands that make the release. They also push the commit
+// to main, whose README is the one that visitors of the repository see.
 func (r *release) printTags(out io.Writer) {
 	fmt.Fprintf(out, "\nTo release %s, run:\n\n", r.version)
 	for _, tag := range r.tags() {
 		fmt.Fprintf(out, "git tag %s %.12s\n", tag, r.commit)
 	}
-	fmt.Fprintf(out, "git push --atomic origin %s\n", strings.Join(r.tags(), " "))
+	fmt.Fprintf(out, "git push --atomic origin %.12s:refs/heads/main %s\n", r.commit, strings.Join(r.tags(), " "))
 }
 
 // command runs programs in a folder.

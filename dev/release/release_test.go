@@ -92,6 +92,29 @@ func TestObstaclesAreNamed(t *testing.T) {
 	}
 }
 
+// The printed commands publish the checked commit, as main and under each tag.
+func TestCommandsPushMainAndTags(t *testing.T) {
+	repo, origin := newTestRepo(t), testRepo{t, t.TempDir()}
+	origin.git("init", "--bare")
+	repo.git("remote", "add", "origin", origin.dir)
+	r, err := findRelease(t.Context(), repo.dir, "0.10.0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	r.printTags(&out)
+	repo.commit() // was not checked
+	for line := range strings.Lines(out.String()) {
+		if args, ok := strings.CutPrefix(line, "git "); ok {
+			repo.git(strings.Fields(args)...)
+		}
+	}
+	const want = "main\ndropin/v0.10.0\npromcollector/v0.10.0\nv0.10.0"
+	if got := origin.git("for-each-ref", "--points-at", r.commit, "--format=%(refname:short)"); got != want {
+		t.Errorf("the published commit has the names\n%s\nwant\n%s", got, want)
+	}
+}
+
 // The repository has no command to install, so the check fails after it has
 // tagged its clone.
 func TestBrokenReleaseGetsNoTags(t *testing.T) {
