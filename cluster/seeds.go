@@ -46,10 +46,10 @@ func (s *seeds) init(n *Node) {
 
 // pollSeeds keeps the node joined to Options.Seeds until it stops.
 func (n *Node) pollSeeds() {
-	remove := n.joiner().Poll(n.stopping, n.opts.Seeds)
+	polling := n.joiner().Poll(n.stopping, n.opts.Seeds)
 	n.tasks.Go(func() {
 		<-n.stopping.Done()
-		remove()
+		polling.Stop()
 	})
 }
 

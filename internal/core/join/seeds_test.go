@@ -116,9 +116,9 @@ func TestSourceReplacesItsSeeds(t *testing.T) {
 func TestSeedsOutlastTheirSource(t *testing.T) {
 	withStrictJoiner(t, func(j *Joiner, n *fakeNode, _ *nameServer) {
 		n.set(func() { n.answer = errNoAnswer })
-		remove := j.Poll(context.Background(), func(context.Context) ([]string, error) { return []string{"own", seedAt.String()}, nil })
+		polling := j.Poll(context.Background(), func(context.Context) ([]string, error) { return []string{"own", seedAt.String()}, nil })
 		time.Sleep(5 * time.Second)
-		remove()
+		polling.Remove()
 		wantStateAfter(t, j, time.Hour, "waits for an answer")
 	})
 }

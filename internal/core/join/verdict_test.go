@@ -238,15 +238,15 @@ func TestSearchSumsUpAllSources(t *testing.T) {
 		if s := search(); !s.Done || s.OnlySelf {
 			t.Errorf("DNS lists only the own address: %+v", s)
 		}
-		byName()
-		remove := j.Poll(context.Background(), func(ctx context.Context) ([]string, error) {
+		byName.Remove()
+		polling := j.Poll(context.Background(), func(ctx context.Context) ([]string, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
 		if s := search(); s.Done || s.OnlySelf {
 			t.Errorf("a second source has not answered: %+v", s)
 		}
-		remove()
+		polling.Remove()
 		poll(j, "not valid")
 		if s := search(); !s.Done || s.OnlySelf || len(s.Invalid) != 1 || s.Err == nil {
 			t.Errorf("a second source has an invalid address: %+v", s)
