@@ -43,9 +43,11 @@ func (m *Memberlist) UpdateNode(timeout time.Duration) error {
 
 // UpdateNodeContext calls [Delegate.NodeMeta], announces the result, and waits
 // until the announcement has been sent to enough members, or a newer
-// announcement replaces it. If ctx is done first, the update continues to
-// spread. If NodeMeta returns nothing, the node announces the value that the
-// program has assigned to LocalNode().Meta.
+// announcement replaces it. If NodeMeta returns nothing, the node announces the
+// value that the program has assigned to LocalNode().Meta.
+//
+// If ctx is done during the wait, the update continues to spread. But nothing is
+// announced if ctx is done before [Config.Alive] has accepted the update.
 //
 // Errors: [ErrShutdown], [ErrLeft], [ErrMetaTooLarge], [*VetoError], and the
 // error of ctx.

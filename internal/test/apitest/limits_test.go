@@ -237,6 +237,24 @@ func TestFetchMembersEndsWithItsContext(t *testing.T) {
 	})
 }
 
+// A transport may take a timeout of 0 or less for none.
+func TestFetchMembersDoesNotDialAfterItsDeadline(t *testing.T) {
+	nodetest.InVirtualTime(t, func(t *testing.T, env *nodetest.Env) {
+		member, conf := env.Create("a"), env.Config("tool")
+		nodetest.Intercept(&nodetest.Interceptor{Dial: func(_ memberlist.Address, timeout time.Duration) (net.Conn, bool, error) {
+			t.Errorf("FetchMembers dials with the timeout %v", timeout)
+			return nil, false, nil
+		}})(conf)
+		for _, timeout := range []time.Duration{0, -time.Second} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			if _, err := memberlist.FetchMembers(ctx, conf, member.LocalNode().Address()); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("FetchMembers returns %v", err)
+			}
+		}
+	})
+}
+
 // A brokenConn discards what arrives while it has a fault.
 type brokenConn struct {
 	net.Conn
