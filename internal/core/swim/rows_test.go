@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
@@ -311,5 +312,37 @@ func TestRowWithHigherIncarnation(t *testing.T) {
 	m.Suspect(m.now, &wire.Suspect{Incarnation: 4, Node: "b", From: "c"})
 	if got := m.state("b"); got != "alive" {
 		t.Errorf("b is %s because of an accusation that it has refuted", got)
+	}
+}
+
+// The rows are those of this node, a, after a change by the test. Any seed may lead
+// to the node itself, but a periodic push/pull goes to a member.
+func TestWhichRowsShowContact(t *testing.T) {
+	const a, b = 0, 1 // indexes of the rows
+	for name, c := range map[string]struct {
+		change             func(*testMachine, []wire.Row)
+		isPeriodic, counts bool
+	}{
+		"our own rows":              {func(*testMachine, []wire.Row) {}, false, false},
+		"our own rows before Leave": {func(m *testMachine, _ []wire.Row) { m.Leave(m.now, nil, nil) }, false, false},
+		"equal rows of a member":    {func(*testMachine, []wire.Row) {}, true, true},
+		"another member":            {func(_ *testMachine, r []wire.Row) { r[b].Name = "c" }, false, true},
+		"another incarnation":       {func(_ *testMachine, r []wire.Row) { r[b].Incarnation-- }, false, true},
+		"another state":             {func(_ *testMachine, r []wire.Row) { r[b].State = int(Suspect) }, false, true},
+		"this node as a suspect":    {func(_ *testMachine, r []wire.Row) { r[a].State = int(Suspect) }, false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newTestMachine(t)
+			m.addMembers("b")
+			m.advance(time.Second)
+			rows, merge := m.Rows(nil), m.MergeJoin
+			if c.change(m, rows); c.isPeriodic {
+				merge = m.Merge
+			}
+			merge(m.now, rows)
+			if m.LastReceived().Equal(m.now) != c.counts || m.LastAnsweredByNode().Equal(m.now) != c.counts {
+				t.Errorf("at %v, the latest message is from %v, and the latest answer from %v", m.now, m.LastReceived(), m.LastAnsweredByNode())
+			}
+		})
 	}
 }

@@ -157,7 +157,6 @@ func (s *survivor) wantLostHostsNoticed() {
 func (s *survivor) wantLeaveToWarn() {
 	s.addMembers("b")
 	s.Stop("b")
-	time.Sleep(10 * time.Millisecond) // its last ack may be in transit
 	s.queue.QueueBroadcast(lastWords("write"))
 	time.Sleep(time.Second)
 	s.call()
