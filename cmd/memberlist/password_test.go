@@ -72,6 +72,7 @@ func TestMisplacedURLHidesPassword(t *testing.T) {
 		}
 	}
 	failureOf(t, "members", "http://ops:Xq7", "Zw9", "Zw9@"+node) // split by the shell
+	failureOf(t, "explain", "http://ops:Xq7", "Zw9@"+node)
 }
 
 func TestFailedRequestHidesPassword(t *testing.T) {
@@ -145,5 +146,8 @@ func TestHarmlessAtSignWorks(t *testing.T) {
 	}
 	if named := "shop:web@eu/10.0.0.7:7946"; isURL(named) {
 		t.Errorf("%q is taken for a URL", named)
+	}
+	if err := (&request{near: "akka://shop@10.0.0.7:2552"}).validateNames(); err != nil {
+		t.Errorf("a name without a password is refused: %v", err)
 	}
 }
