@@ -71,6 +71,24 @@ func TestStrictNodeWaitsAfterRunHasEnded(t *testing.T) {
 	}
 }
 
+// The first answer may be incomplete, as that of DNS is while a pod starts.
+func TestStrictNodeWaitsAfterSourceHasAnsweredAndFailed(t *testing.T) {
+	inBootstrap(t, func(b *bootstrap) {
+		m, failsAt := b.create("a", new(nodetest.App), strictly), time.Now().Add(time.Second)
+		runFor(30*time.Second, m, func(ctx context.Context) ([]string, error) {
+			if time.Now().Before(failsAt) {
+				return []string{b.Addr("a")}, nil
+			}
+			return failingSource(ctx)
+		})
+		if err := readyWithin(m, 10*time.Minute); !strings.Contains(fmt.Sprint(err), adviceOnRun) {
+			b.t.Fatalf("WaitReady returns %v", err)
+		}
+		b.Join(m, "a")
+		b.wantReady(m, 15*time.Second)
+	})
+}
+
 func TestStrictNodeStartsWithLaterSeeds(t *testing.T) {
 	for name, next := range map[string]func(*bootstrap, *memberlist.Memberlist){
 		"Run":             func(b *bootstrap, m *memberlist.Memberlist) { b.discover(m, "a", "stopped") },
