@@ -323,13 +323,14 @@ func TestWhichRowsShowContact(t *testing.T) {
 		change             func(*testMachine, []wire.Row)
 		isPeriodic, counts bool
 	}{
-		"our own rows":              {func(*testMachine, []wire.Row) {}, false, false},
-		"our own rows before Leave": {func(m *testMachine, _ []wire.Row) { m.Leave(m.now, nil, nil) }, false, false},
-		"equal rows of a member":    {func(*testMachine, []wire.Row) {}, true, true},
-		"another member":            {func(_ *testMachine, r []wire.Row) { r[b].Name = "c" }, false, true},
-		"another incarnation":       {func(_ *testMachine, r []wire.Row) { r[b].Incarnation-- }, false, true},
-		"another state":             {func(_ *testMachine, r []wire.Row) { r[b].State = int(Suspect) }, false, true},
-		"this node as a suspect":    {func(_ *testMachine, r []wire.Row) { r[a].State = int(Suspect) }, false, true},
+		"our own rows":               {func(*testMachine, []wire.Row) {}, false, false},
+		"our own rows before Leave":  {func(m *testMachine, _ []wire.Row) { m.Leave(m.now, nil, nil) }, false, false},
+		"our own rows before Update": {func(m *testMachine, _ []wire.Row) { m.Update(m.now, nil, nil) }, false, false},
+		"equal rows of a member":     {func(*testMachine, []wire.Row) {}, true, true},
+		"another member":             {func(_ *testMachine, r []wire.Row) { r[b].Name = "c" }, false, true},
+		"another incarnation":        {func(_ *testMachine, r []wire.Row) { r[b].Incarnation-- }, false, true},
+		"another state":              {func(_ *testMachine, r []wire.Row) { r[b].State = int(Suspect) }, false, true},
+		"this node as a suspect":     {func(_ *testMachine, r []wire.Row) { r[a].State = int(Suspect) }, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newTestMachine(t)
