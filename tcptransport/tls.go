@@ -1,7 +1,7 @@
 package tcptransport
 
 import (
-	"bytes"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -50,7 +50,7 @@ type credentials struct {
 
 	// The fields below are used only with files.
 	lastRead time.Time
-	content  [3]certs.File
+	digests  [3][sha256.Size]byte // not the contents: package fmt could print the private key
 	cert     *tls.Certificate
 	roots    *x509.CertPool
 }
@@ -298,15 +298,17 @@ func (c *credentials) reload() {
 // returns true.
 func (c *credentials) load() (changed bool, err error) {
 	var content [3]certs.File
+	var digests [3][sha256.Size]byte
 	for i, name := range c.files {
 		content[i], err = certs.ReadFile(name)
 		if err != nil {
 			return false, err
 		}
+		digests[i] = sha256.Sum256(content[i].Content)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cert != nil && slices.EqualFunc(content[:], c.content[:], func(a, b certs.File) bool { return bytes.Equal(a.Content, b.Content) }) {
+	if c.cert != nil && digests == c.digests {
 		return false, nil
 	}
 	cert, err := certs.KeyPair(content[0], content[1])
@@ -320,7 +322,7 @@ func (c *credentials) load() (changed bool, err error) {
 	if err := c.checkOwn(&cert, roots); err != nil {
 		return false, fmt.Errorf("%s: %w", c.files[0], err)
 	}
-	c.content, c.cert, c.roots = content, &cert, roots
+	c.digests, c.cert, c.roots = digests, &cert, roots
 	c.configure()
 	return true, nil
 }
