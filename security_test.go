@@ -2,6 +2,10 @@ package memberlist_test
 
 import (
 	"bytes"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -9,15 +13,23 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-metrics"
 
 	. "github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/cluster"
+	"github.com/memberlist/memberlist/discover"
 	"github.com/memberlist/memberlist/internal/core/wire"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
+	"github.com/memberlist/memberlist/tcptransport"
 )
 
 // One key of each valid length. Each is a repeated letter.
@@ -259,6 +271,126 @@ func TestPrintedConfigHasNoKeys(t *testing.T) {
 	if !bytes.Equal(conf.SecretKey, secretKeys[0]) {
 		t.Error("printing has changed the Config")
 	}
+}
+
+// wantHidden prints pointers and their values in all common ways, and checks
+// that none shows one of secretKeys.
+func wantHidden(t *testing.T, when string, pointers ...any) {
+	t.Helper()
+	for _, pointer := range pointers {
+		for _, what := range []any{pointer, reflect.ValueOf(pointer).Elem().Interface()} {
+			for way, text := range printedForms(what) {
+				if slices.ContainsFunc(secretKeys, func(key []byte) bool { return leakedForms(text, key) != nil }) {
+					t.Errorf("%s, %s of a %T shows a key", when, way, what)
+				}
+			}
+		}
+	}
+}
+
+// printedForms returns the text of a value for each verb and log handler.
+func printedForms(what any) map[string]string {
+	var text, json strings.Builder
+	slog.New(slog.NewTextHandler(&text, nil)).Info("", "what", what)
+	slog.New(slog.NewJSONHandler(&json, nil)).Info("", "what", what)
+	forms := map[string]string{"slog's text": text.String(), "slog's JSON": json.String()}
+	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%d", "%x", "%X", "%q"} {
+		forms[verb] = fmt.Sprintf(verb, what)
+	}
+	return forms
+}
+
+// Package fmt calls no methods of unexported fields. With a verb such as %s, it
+// also follows the pointers in them. The documented exceptions are
+// cluster.KeyResult and those of Config.SecretKey.
+func TestPrintedTypesHideKeys(t *testing.T) {
+	for name, setKey := range map[string]func(*Config){
+		"SecretKey": func(conf *Config) { conf.SecretKey = secretKeys[0] },
+		"Keyring":   func(conf *Config) { conf.Keyring, _ = NewKeyring(secretKeys[:2], secretKeys[0]) },
+	} {
+		t.Run("Memberlist with "+name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T, env *Env) { printMemberlist(t, env, setKey) })
+		})
+		t.Run("cluster with "+name, func(t *testing.T) {
+			InVirtualTime(t, func(t *testing.T, env *Env) { printCluster(t, env, setKey) })
+		})
+	}
+	t.Run("tcptransport", printTLSTransport)
+}
+
+func printMemberlist(t *testing.T, env *Env, setKey func(*Config)) {
+	var conf *Config
+	m := env.Cluster(2, setKey, func(c *Config) { c.Outbox, conf = new(Outbox), c })[1]
+	all := []any{m, m.LocalNode(), conf, &conf.SecretKey, conf.Keyring, conf.Outbox, conf.Transport}
+	wantHidden(t, "after Join", all...)
+	if err := errors.Join(conf.Keyring.AddKey(secretKeys[2]), conf.Keyring.UseKey(secretKeys[2]), m.Shutdown()); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Wait()
+	wantHidden(t, "after UseKey and Shutdown", all...)
+}
+
+func printCluster(t *testing.T, env *Env, setKey func(*Config)) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var all []any
+	var node *cluster.Node
+	var opts cluster.Options
+	running := make(chan cluster.Shard, 1)
+	for _, name := range []string{"a", "b"} { // b rotates the key, and a answers
+		conf := env.Config(name)
+		setKey(conf)
+		node = cluster.New(conf, opts)
+		defer node.Close()
+		query, shards := cluster.Query[int, int]{Name: "query"}, cluster.OpenShards(node, "shards", 1)
+		must(query.Handle(node, func(context.Context, string, int) (int, error) { return 0, nil }))
+		own := []any{
+			node, &query, shards, node.Quorum([]string{"a", "b"}, time.Second), cluster.OpenMap[int](node, "map"),
+			cluster.OpenMemberMap[int](node, "member map"), cluster.OpenTopic[int](node, "topic"),
+		}
+		wantHidden(t, "before Start", own...)
+		must(node.Start(t.Context()))
+		go shards.Run(t.Context(), func(ctx context.Context, shard cluster.Shard) {
+			select {
+			case running <- shard:
+			default:
+			}
+			<-ctx.Done()
+		})
+		all = append(append(all, own...), node.Memberlist(), new(node.Self()))
+		opts.Seeds = discover.Static(node.Self().Addr.String())
+	}
+	all = append(all, new(<-running))
+	synctest.Wait()
+	wantHidden(t, "after Start", all...)
+	_, err := node.RotateKey(t.Context(), secretKeys[2])
+	must(err)
+	synctest.Wait()
+	wantHidden(t, "after RotateKey", all...)
+}
+
+func printTLSTransport(t *testing.T) {
+	private := ed25519.NewKeyFromSeed(secretKeys[2])
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
+	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
+	key, keyErr := x509.MarshalPKCS8PrivateKey(private) // DER has the seed as it is
+	dir := t.TempDir()
+	conf := tcptransport.Config{
+		BindAddr: "127.0.0.1", CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), CAFile: filepath.Join(dir, "cert"),
+	}
+	if err := errors.Join(certErr, keyErr, os.WriteFile(conf.CertFile, cert, 0o600), os.WriteFile(conf.KeyFile, key, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	transport, err := tcptransport.New(conf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	transport.Shutdown() // so that printing races with no goroutine
+	wantHidden(t, "with TLS", transport, &conf, &Config{Transport: transport})
 }
 
 // clusterOutput contains the logs and errors of an encrypted cluster.
