@@ -19,6 +19,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -82,6 +83,9 @@ func schedule(ctx context.Context, shard cluster.Shard) {
 func pingDatabase(ctx context.Context) error {
 	if *database == "" {
 		return nil
+	}
+	if strings.ContainsAny(*database, "@/=") { // the error of a dial would quote any password
+		return errors.New("-database must be host:port, not a URL or connection string")
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", *database)
 	if err != nil {
