@@ -56,6 +56,7 @@ func TestExamples(t *testing.T) {
 		"send delivers input that arrives before it has joined":                 sendDeliversPipedInput,
 		"send fails if its input ends while its seed refuses it":                sendFailsWithoutJoin,
 		"nodes with the same key see each other, a node without it cannot join": nodesEncrypt,
+		"node does not log a key that follows a seed":                           nodeHidesMisplacedKey,
 		"nodes with certificates use TLS, a node without one cannot join":       nodesUseTLS,
 		"a key set on one node reaches other nodes, also later ones":            stateSpreads,
 		"the printed commands keep the map through a rolling restart":           stateSurvivesRestarts,
@@ -210,6 +211,19 @@ func nodesEncrypt(t *testing.T, dir programDir) {
 	dir.start(t, "node", "-name", "d", "-bind", "127.0.0.1:0", "-key", "12345").WantExit(1) // not a valid key
 	if strings.Contains(a.Output(), "joined: c") {
 		t.Error("a node without the key was accepted")
+	}
+}
+
+// After a seed, package flag takes -key for another seed.
+func nodeHidesMisplacedKey(t *testing.T, dir programDir) {
+	const key = "AAECAwQFBgcICQoLDA0ODw==" // no host name, so it is not looked up
+	a := dir.start(t, "node", "-name", "a", "-bind", "127.0.0.1:0")
+	for i, misplaced := range [][]string{{"-key=" + key}, {"--key", key}} {
+		p := dir.start(t, "node", append([]string{"-name", fmt.Sprint("b", i), "-bind", "127.0.0.1:0", a.address()}, misplaced...)...)
+		p.Expect(`an address cannot be used`)
+		if out := p.Output(); strings.Contains(out, key) || !strings.Contains(out, "-key=xxxxx") {
+			t.Fatalf("%q: the warning shows the key, or does not name the flag:\n%s", misplaced, out)
+		}
 	}
 }
 
