@@ -8,6 +8,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
@@ -340,12 +341,19 @@ func TestHints(t *testing.T) {
 // certificates writes a certificate that is its own authority, and its key.
 func certificates(t *testing.T) tlsFiles {
 	t.Helper()
+	return certificatesOf(t, "")
+}
+
+// certificatesOf is certificates for an authority with a name.
+func certificatesOf(t *testing.T, authority string) tlsFiles {
+	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour),
+		Subject: pkix.Name{CommonName: authority}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 		IsCA: true, BasicConstraintsValid: true,
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)

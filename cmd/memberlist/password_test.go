@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -120,6 +122,25 @@ func TestPasswordOfProxyIsHidden(t *testing.T) {
 	_, err := p.view(t.Context())
 	if got := fmt.Sprint(err); passwordPart.MatchString(got) || !strings.Contains(got, "percent-encode") {
 		t.Errorf("got %s", got)
+	}
+}
+
+// The error quotes the name of an authority that has not signed the certificate
+// although it has the issuer's name. mkcert puts user@host into such names.
+func TestAtSignInAuthorityHidesNoCause(t *testing.T) {
+	const authority = "dev ann@laptop"
+	own, trusted := certificatesOf(t, authority), certificatesOf(t, authority)
+	conf, err := own.config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewUnstartedServer(answering("ok"))
+	server.TLS, server.Config.ErrorLog = conf, log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	got := failureOf(t, "members", "-tls-ca", trusted.ca, "https://ops:Xq7@"+server.Listener.Addr().String()+"/")
+	if !strings.Contains(got, authority) || !strings.Contains(got, "add -tls-ca FILE") {
+		t.Errorf("the error does not name the certificate: %s", got)
 	}
 }
 
