@@ -64,6 +64,17 @@ func TestOperatorsSeeBlockedReceiver(t *testing.T) {
 	})
 }
 
+// The writer takes all others for dead, so its messages wait for no member.
+func TestCutOffWriterBlamesNoMember(t *testing.T) {
+	play(t, func(c *cluster) {
+		c.grow(4)
+		c.writeInOutage([]string{"m00"}, 45*time.Second)
+		if problem := backlogOf(c.stores[0]); !strings.Contains(problem, "cut off") || strings.Contains(problem, "that member") {
+			t.Errorf("the problem is %q", problem)
+		}
+	})
+}
+
 // rewrite puts the same keys again and again, for 45 seconds.
 func (c *cluster) rewrite(s *store, keys, size int, interval time.Duration) {
 	c.t.Helper()
