@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -146,6 +147,19 @@ func TestEndedPeer(t *testing.T) {
 		}
 		if took := time.Since(begun); took >= remaining.requestTimeout {
 			t.Errorf("dialed %v: the error took %v", dialed, took)
+		}
+	}
+}
+
+// A program that retries a failed start with the same Config dials with a
+// transport that is shut down.
+func TestDialAfterShutdownNamesCause(t *testing.T) {
+	for kind, conf := range map[string]Config{"TCP": {BindAddr: "127.0.0.1"}, "TLS": newAuthority(t).config(t, "a")} {
+		_, addr := listen(t, conf)
+		closed, _ := listen(t, conf)
+		closed.Shutdown()
+		if _, err := closed.DialTimeout(addr, patience); err == nil || !strings.Contains(err.Error(), "transport is shut down") {
+			t.Errorf("%s: got %v", kind, err)
 		}
 	}
 }
