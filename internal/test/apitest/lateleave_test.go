@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/memberlist/memberlist"
+	"github.com/memberlist/memberlist/internal/testutil/longtest"
 	"github.com/memberlist/memberlist/internal/testutil/nodetest"
 	"github.com/memberlist/memberlist/internal/testutil/testbed"
 	"github.com/memberlist/memberlist/memberlisttest"
@@ -116,6 +117,20 @@ func TestLateLeaveSavesLastWrites(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Gossip is not acknowledged, so the node must wait for an answer to its leave
+// before it warns. With some seeds, the ack of a probe makes that unnecessary.
+func TestLateLeaveDoesNotWarnAfterSmallWrite(t *testing.T) {
+	longtest.ForEachSeed(t, 10, func(t *testing.T, _ uint64) {
+		withLateLeavers(t, func(l *lateLeaver) {
+			l.write(1, 20)
+			hasWarned := l.leave(210 * time.Millisecond)
+			if saved := l.others.all(); len(saved) != 1 || hasWarned {
+				l.t.Errorf("the others have %q, and the log is:\n%s", saved, &l.log)
+			}
+		})
+	})
 }
 
 func TestLateLeaveWarnsWhileCutOff(t *testing.T) {
