@@ -84,16 +84,17 @@ func TestWrongProgramsGetTheirAdvice(t *testing.T) {
 				longtest.Require(t)
 			}
 			t.Parallel()
-			seed := longtest.Seed(t)
-			out, code := run(t, name, seed)
-			if strings.Contains(out, "did not forward") && !strings.Contains(out, allElse) {
-				t.Errorf("forwarding is advised before the merge has passed:\n%s", out)
-			}
-			for _, want := range append(p.want, fmt.Sprint("MEMBERLIST_SEED=", seed)) {
-				if code != 1 || !regexp.MustCompile(want).MatchString(out) {
-					t.Fatalf("got exit code %d, want 1 and %q:\n%s", code, want, out)
+			longtest.ForEachSeed(t, 1, func(t *testing.T, seed uint64) {
+				out, code := run(t, name, seed)
+				if strings.Contains(out, "did not forward") && !strings.Contains(out, allElse) {
+					t.Errorf("forwarding is advised before the merge has passed:\n%s", out)
 				}
-			}
+				for _, want := range append(p.want, fmt.Sprint("MEMBERLIST_SEED=", seed)) {
+					if code != 1 || !regexp.MustCompile(want).MatchString(out) {
+						t.Fatalf("got exit code %d, want 1 and %q:\n%s", code, want, out)
+					}
+				}
+			})
 		})
 	}
 }

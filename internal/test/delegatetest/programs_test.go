@@ -72,6 +72,10 @@ const (
 	mergeFirst = "First make sure that .*breaks ties.*tombstone"
 	toOutbox   = "all of these at once: .*breaks ties.*tombstone.*whole entry"
 	ifHidden   = "only after the longest outage.*start time"
+
+	// orTombstones also accepts the advice on missing tombstones. Some seeds
+	// delete a key before a push/pull has shown the program's other mistake.
+	orTombstones = "|A late message undid .*as a tombstone.*Include tombstones in LocalState"
 )
 
 var wrongPrograms = map[string]program{
@@ -129,8 +133,8 @@ var wrongPrograms = map[string]program{
 	"no Forward, with heartbeats": wrong(lww("no forward", "heartbeats"), allElse),
 
 	// Mistakes that the cure for another one would make harmful
-	"only joins, no tombstones":      wrong(lww("queue", "merges only joins", "no forward", "no tombstones"), "whatever join is", mergeFirst),
-	"partial state, no tombstones":   wrong(lww("omits others' writes", "no tombstones"), "LocalState must return all entries", mergeFirst),
+	"only joins, no tombstones":      wrong(lww("queue", "merges only joins", "no forward", "no tombstones"), mergeFirst+".*whatever join is"+orTombstones),
+	"partial state, no tombstones":   wrong(lww("omits others' writes", "no tombstones"), mergeFirst+".*LocalState must return all entries"+orTombstones),
 	"replaced state, no tombstones":  wrong(lww("replaces at join", "no tombstones"), "never replace", mergeFirst),
 	"unsent writes, no tombstones":   wrong(lww("queue", "no put", "no tombstones"), "queue each write", mergeFirst),
 	"unread messages, no tombstones": wrong(lww("ignores messages", "no tombstones"), "must decode each message", mergeFirst),
@@ -150,7 +154,7 @@ var wrongPrograms = map[string]program{
 	"own entry not queued":  wrong(lww("queue", "own entry", "no forward in merge true"), "Put them after Create"),
 
 	// Messages that lack a change
-	"version is not raised":      wrong(lww("same version"), "version that is higher"),
+	"version is not raised":      wrong(lww("same version"), "version that is higher|version must exceed the stored one"),
 	"Forward lacks the value":    wrong(lww("forwards only the key in NotifyMsg"), "What NotifyMsg forwarded lacks", allElse),
 	"merge forwards no value":    wrong(lww("forwards only the key in merge false"), "What MergeRemoteState forwarded lacks", allElse),
 	"one key":                    wrong(lww("one key"), "Give each entry its own key", "under the key `entry`", "forward no copy"),
