@@ -26,6 +26,7 @@ type Reading struct {
 	Moved    int64     // bytes written and read
 	Missing  int64     // bytes that are known to follow
 	Deadline time.Time // of the stream
+	Resumed  time.Time // see Meter.Resume; zero without a pause
 }
 
 // add records that n bytes were written or read on a stream.
@@ -35,7 +36,15 @@ func (m *Meter) add(n, missing int, deadline time.Time) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.latest = Reading{Moved: m.latest.Moved + int64(n), Missing: int64(max(missing, 0)), Deadline: deadline}
+	m.latest.Moved += int64(n)
+	m.latest.Missing, m.latest.Deadline = int64(max(missing, 0)), deadline
+}
+
+// Resume records that the reader continues after a pause of its own.
+func (m *Meter) Resume() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.latest.Resumed = time.Now()
 }
 
 // Read returns the progress so far.

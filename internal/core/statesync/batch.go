@@ -1,0 +1,54 @@
+package statesync
+
+// This file keeps a new node from sending a large state back to its seeds.
+//
+// Memberlist.Join begins with ten addresses. If those answer quickly, LocalState
+// already returns their state for the others, and each request holds a copy. So
+// the later joins repeat an earlier request, as if all had begun together.
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/memberlist/memberlist/internal/core/wire"
+)
+
+// A batch is the joins of one call of Memberlist.Join. Other joins have a nil one.
+type batch struct {
+	request atomic.Pointer[request] // nil until a new node has got a large response
+}
+
+// request is the application's part of a request.
+type request struct {
+	user    []byte
+	holding wire.Features
+}
+
+type batchKey struct{}
+
+// WithBatch returns the context for the joins of one call of Memberlist.Join.
+func WithBatch(ctx context.Context) context.Context {
+	return context.WithValue(ctx, batchKey{}, new(batch))
+}
+
+func batchOf(ctx context.Context) *batch {
+	b, _ := ctx.Value(batchKey{}).(*batch)
+	return b
+}
+
+// noteLargeResponse records the request of a join whose response is large. A
+// holder's request is not repeated: a seed can become ready with it, so it must
+// not be older than that seed's process.
+func (b *batch) noteLargeResponse(user []byte, holding wire.Features) {
+	if b != nil && holding&wire.FeatureNoState != 0 {
+		b.request.Store(&request{user, holding})
+	}
+}
+
+// earlierRequest returns the request to repeat, or nil.
+func (b *batch) earlierRequest() *request {
+	if b == nil {
+		return nil
+	}
+	return b.request.Load()
+}
