@@ -6,6 +6,6 @@ import "slices"
 func benchmarks() []benchmark {
 	return slices.Concat(
 		codecBenchmarks(), packetBenchmarks(), pushPullBenchmarks(), memberBenchmarks(), queueBenchmarks(),
-		processBenchmarks(), crashBenchmarks(), hostBenchmarks(), reliableBenchmarks(), clusterBenchmarks(),
+		processBenchmarks(), newMemberBenchmarks(), crashBenchmarks(), hostBenchmarks(), reliableBenchmarks(), clusterBenchmarks(),
 	)
 }

@@ -51,6 +51,13 @@
 //   - join of an empty node: only the seed has 15 MB, and both compress, which is
 //     the default. Each benchmark of a join includes the pull that a new node of
 //     this library makes half a second later.
+//   - one new member: it calls Join with the addresses of all 10 or 20 seeds, with
+//     default settings. The Delegate is a key-value store that marshals its map to
+//     2 or 5 MB of JSON. Each value has 200 random base32 characters. The peak
+//     memory is the new member's, until 3 s after Join. The run fails if that
+//     member lacks keys when Join returns.
+//   - eight new members at once: each also lists the other seven, as with a
+//     headless service in Kubernetes. The results are the highest of the eight.
 //
 // # A network namespace for each process
 //

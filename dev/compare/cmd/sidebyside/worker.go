@@ -55,6 +55,7 @@ type Worker struct {
 	entries  map[string]entry         // the store
 	delays   map[string]time.Duration // for each key, the time from its write until it arrived
 	departed map[string]time.Time     // when each member has failed or left
+	records  map[string]record        // the application state; nil without Setup.Records
 }
 
 // Setup is the configuration of a Worker's node. All other settings have their
@@ -69,6 +70,7 @@ type Setup struct {
 	Loss        float64 // probability that a datagram is lost
 	Outbox      bool    // the store uses one; only this library has it
 	Departures  bool    // record them, for WaitForDepartures
+	Records     bool    // the application state is a map of records in JSON; StateSize is ignored
 
 	Tuning
 	Bind string // IP address; "" for loopback
@@ -115,6 +117,9 @@ func (w *Worker) Start(s Setup, addr *string) error {
 		}
 		if s.Loss > 0 {
 			c.Links = &harness.Links{Loss: s.Loss}
+		}
+		if s.Records {
+			w.records, c.Hook.Snapshot, c.Hook.Restore = make(map[string]record), w.marshalRecords, w.mergeRecords
 		}
 		if s.Departures {
 			w.departed, c.Hook.Departed = make(map[string]time.Time), w.noteDeparture
