@@ -3,8 +3,9 @@ package statesync
 // This file keeps a new node from sending a large state back to its seeds.
 //
 // Memberlist.Join begins with ten addresses. If those answer quickly, LocalState
-// already returns their state for the others, and each request holds a copy. So
-// the later joins repeat an earlier request, as if all had begun together.
+// already returns their state for the others, and each request would hold a copy.
+// So a later join that overlaps with others repeats an earlier request, as if all
+// had begun together.
 
 import (
 	"context"
@@ -15,7 +16,7 @@ import (
 
 // A batch is the joins of one call of Memberlist.Join. Other joins have a nil one.
 type batch struct {
-	request atomic.Pointer[request] // nil until a new node has got a large response
+	request atomic.Pointer[request] // nil until keepRequest has kept one
 }
 
 // request is the application's part of a request.
@@ -36,10 +37,10 @@ func batchOf(ctx context.Context) *batch {
 	return b
 }
 
-// noteLargeResponse records the request of a join whose response is large. A
-// holder's request is not repeated: a seed can become ready with it, so it must
-// not be older than that seed's process.
-func (b *batch) noteLargeResponse(user []byte, holding wire.Features) {
+// keepRequest records the request of a join whose response is large, unless it
+// offers the cluster's state. A seed can become ready with such a request, so it
+// must not be older than that seed's process.
+func (b *batch) keepRequest(user []byte, holding wire.Features) {
 	if b != nil && holding&wire.FeatureNoState != 0 {
 		b.request.Store(&request{user, holding})
 	}

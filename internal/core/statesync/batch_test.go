@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/memberlist/memberlist/internal/core/statesync"
+	"github.com/memberlist/memberlist/internal/core/swim"
 	. "github.com/memberlist/memberlist/internal/testutil/nodetest"
 )
 
@@ -21,7 +23,7 @@ func (s mergeScene) requestSizes() (sizes []int) {
 }
 
 func TestNewNodeSendsNoLargeStateBack(t *testing.T) {
-	playMerges(t, 14, megabytes, 0, nil, func(s mergeScene) {
+	playMerges(t, 14, megabytes, 10*time.Millisecond, nil, func(s mergeScene) {
 		own := RandomBytes(100)
 		s.store.state.Store(&own)
 		s.wantJoin(14, time.Second)
@@ -37,6 +39,21 @@ func TestNewNodePassesSmallStateOn(t *testing.T) {
 		s.wantJoin(14, time.Second)
 		if got := s.requestSizes(); !slices.Contains(got, size) {
 			s.t.Errorf("the seeds have got %d bytes, want %d for those after the tenth", got, size)
+		}
+	})
+}
+
+// The second join begins when the first one has ended, as after a slow lookup.
+func TestNewNodePassesLargeStateOnAfterItsArrival(t *testing.T) {
+	playMerges(t, 2, megabytes, 0, nil, func(s mergeScene) {
+		ctx := statesync.WithBatch(s.t.Context())
+		for _, seed := range s.seeds {
+			if err := Syncer(s.node).Join(ctx, swim.Peer{Addr: Self(seed).Addr}); err != nil {
+				s.t.Error(err)
+			}
+		}
+		if got := s.requestSizes()[1]; got != megabytes {
+			s.t.Errorf("the second seed has got %d bytes, want the first one's %d", got, megabytes)
 		}
 	})
 }

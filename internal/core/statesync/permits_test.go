@@ -194,18 +194,32 @@ func TestWaitExtendsDeadline(t *testing.T) {
 	})
 }
 
+func impatientSeeds(c *Config) {
+	if c.Name != "new" {
+		c.TCPTimeout = time.Second
+	}
+}
+
 // The node has a state, so the seeds give its join no extra time.
 func TestJoinIsRetriedIfSeedGivesUpDuringWait(t *testing.T) {
-	impatient := func(c *Config) {
-		if c.Name != "new" {
-			c.TCPTimeout = time.Second
-		}
-	}
-	playMerges(t, 4, megabytes, 2*time.Second, impatient, func(s mergeScene) {
+	playMerges(t, 4, megabytes, 2*time.Second, impatientSeeds, func(s mergeScene) {
 		s.node.Join(s.addrs[:1])
 		time.Sleep(time.Minute)
 		s.begun = time.Now()
 		s.wantJoin(4, 5*time.Second)
+	})
+}
+
+func TestRetryDoesNotUndoLeave(t *testing.T) {
+	playMerges(t, 4, megabytes, 2*time.Second, impatientSeeds, func(s mergeScene) {
+		s.node.Join(s.addrs[:1])
+		time.Sleep(time.Minute)
+		time.AfterFunc(500*time.Millisecond, func() { s.node.Leave(time.Second) })
+		s.node.Join(s.addrs)
+		time.Sleep(10 * time.Second)
+		if n := s.seeds[0].NumMembers(); n != 4 {
+			s.t.Errorf("a seed lists %d members after Leave, want 4", n)
+		}
 	})
 }
 
