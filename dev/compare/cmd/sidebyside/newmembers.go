@@ -3,6 +3,7 @@ package main
 // This file measures new members that join many addresses, each with a large state.
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/memberlist/memberlist/dev/compare/adapter/ours"
 	"github.com/memberlist/memberlist/dev/compare/harness"
 )
 
@@ -45,6 +47,9 @@ func (s scaleUp) run(library harness.Kind) ([]float64, error) {
 	}
 	defer stop()
 	for _, seed := range nodes {
+		if err := seed.callWorker("WaitReady", Nothing{}); err != nil {
+			return nil, err
+		}
 		if err := seed.callWorker("FillRecords", s.records); err != nil {
 			return nil, err
 		}
@@ -87,6 +92,17 @@ func (s scaleUp) join(p *process, nodes []*process) (peak, took float64, err err
 	time.Sleep(catchUpTime)
 	u, err := p.usage()
 	return float64(u.PeakMemory) / 1e6, took, err
+}
+
+// WaitReady waits until a node of this library is ready, as the members of a
+// running cluster are. A join needs more memory if its seeds are not.
+func (w *Worker) WaitReady(Nothing, *Nothing) error {
+	if w.node.Kind() != harness.Ours {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), clusterTimeout)
+	defer cancel()
+	return ours.List(w.node).WaitReady(ctx)
 }
 
 // JoinAll calls Join once, with all addresses.
