@@ -151,20 +151,38 @@ func TestCompressedStatesWaitInTheirSockets(t *testing.T) {
 }
 
 func TestWaitLeavesHalfOfTheTime(t *testing.T) {
-	t.Run("TCPTimeout", func(t *testing.T) {
-		playMerges(t, 6, megabytes, 20*time.Second, nil, func(s mergeScene) {
-			s.wantJoin(6, 26*time.Second)
-			s.wantQuietSeeds()
-		})
+	playMerges(t, 6, megabytes, 20*time.Second, nil, func(s mergeScene) {
+		s.wantJoin(6, 26*time.Second)
+		s.wantQuietSeeds()
 	})
-	t.Run("context", func(t *testing.T) {
-		playMerges(t, 10, megabytes, 400*time.Millisecond, nil, func(s mergeScene) {
-			ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
-			defer cancel()
-			if n, err := s.node.JoinContext(ctx, s.addrs); n != 10 {
-				s.t.Errorf("JoinContext = %d, %v, want 10", n, err)
-			}
+}
+
+func (s mergeScene) joinWithin(timeout time.Duration) (int, error) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	defer cancel()
+	return s.node.JoinContext(ctx, s.addrs)
+}
+
+func TestOnlyJoinsWithTimeToSpareWait(t *testing.T) {
+	for timeout, atOnce := range map[time.Duration]int{time.Second: 10, 20 * time.Second: 10, 21 * time.Second: 2} {
+		t.Run(timeout.String(), func(t *testing.T) {
+			playMerges(t, 10, megabytes, 400*time.Millisecond, nil, func(s mergeScene) {
+				if n, err := s.joinWithin(timeout); n != 10 {
+					s.t.Errorf("JoinContext = %d, %v, want 10", n, err)
+				}
+				s.wantMergesAtOnce(atOnce)
+			})
 		})
+	}
+}
+
+// The line needs about 11 s for all states, so only joins that take turns succeed.
+func TestJoinWithDeadlineSucceedsOnSlowLine(t *testing.T) {
+	playMerges(t, 7, 1<<20, 1500*time.Millisecond, nil, func(s mergeScene) {
+		s.network.SetLine("new", memberlisttest.Line{Down: 55 * slowLine / 10})
+		if n, err := s.joinWithin(9 * time.Second); n == 0 {
+			s.t.Error(err)
+		}
 	})
 }
 
@@ -223,14 +241,14 @@ func TestRetryDoesNotUndoLeave(t *testing.T) {
 	})
 }
 
-// Each join gets its permit at another moment of a sample: see turn.watch.
+// The third join gets its permit just before the end of a sample: see turn.watch.
 func TestResumedJoinDoesNotYield(t *testing.T) {
-	for _, mergeTime := range []time.Duration{300, 450, 650, 800, 1650} {
+	for _, mergeTime := range []time.Duration{1290, 1300, 1310} {
 		mergeTime *= time.Millisecond
 		t.Run(mergeTime.String(), func(t *testing.T) {
-			playMerges(t, 6, 4*megabytes, mergeTime, nil, func(s mergeScene) {
-				s.network.SetLine("new", memberlisttest.Line{Down: 400 * slowLine})
-				s.wantJoin(6, 7*time.Second)
+			playMerges(t, 4, 4*megabytes, mergeTime, nil, func(s mergeScene) {
+				s.network.SetLine("new", memberlisttest.Line{Down: 200 * slowLine})
+				s.wantJoin(4, 5*time.Second)
 				s.wantQuietSeeds()
 			})
 		})
