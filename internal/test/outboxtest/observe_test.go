@@ -64,10 +64,13 @@ func TestOperatorsSeeBlockedReceiver(t *testing.T) {
 	})
 }
 
-// The writer takes all others for dead, so its messages wait for no member.
+// The writer takes all others for dead, so its messages wait for no member. They
+// expire from 20 s into the outage, and it is alone from 28 s. A check in between
+// would rightly name a member.
 func TestCutOffWriterBlamesNoMember(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.grow(4)
+		time.Sleep(8500 * time.Millisecond) // so the checks are at about 19 s and 29 s
 		c.writeInOutage([]string{"m00"}, 45*time.Second)
 		if problem := backlogOf(c.stores[0]); !strings.Contains(problem, "cut off") || strings.Contains(problem, "that member") {
 			t.Errorf("the problem is %q", problem)
