@@ -111,6 +111,30 @@ func TestEachReadReportsUndecodableValue(t *testing.T) {
 	})
 }
 
+// A key can be a session's token. A member's name is no secret.
+func TestMessagesShowOnlyHintOfKey(t *testing.T) {
+	t.Parallel()
+	const token = "EXAMPLETOKENOFASESSION2345"
+	run(t, 1, func(t *testing.T, c *testCluster) {
+		mustSucceed(t, OpenMap[string](c.nodes[0], "sessions").Put(token, "text"), OpenMemberMap[string](c.nodes[0], "load").Set("text"))
+		var log strings.Builder
+		node := c.add(c.newWith("n1", func(conf *memberlist.Config) { conf.LogOutput = &log }))
+		sessions, load := OpenMap[int](node, "sessions"), OpenMemberMap[int](node, "load")
+		c.eventually(time.Minute, "the values arrive", func() bool { return sessions.Len() == 1 && load.Len() == 1 })
+		_, _, err := sessions.Lookup(token)
+		updateErr := sessions.Update(token, plusOne)
+		mustSucceed(t, node.Close()) // it writes the log
+		for _, message := range []string{fmt.Sprint(err), fmt.Sprint(updateErr), log.String()} {
+			if !strings.Contains(message, token[:8]) || strings.Contains(message, token[:9]) {
+				t.Errorf("want only the key's first 8 characters in: %s", message)
+			}
+		}
+		if _, _, err := load.Lookup("n0"); !strings.Contains(fmt.Sprint(err), `"n0"`) {
+			t.Errorf("want the member's name in: %v", err)
+		}
+	})
+}
+
 // firstByte panics when it decodes no bytes.
 type firstByte byte
 
@@ -191,6 +215,28 @@ func BenchmarkPrefix(b *testing.B) {
 }
 
 func plusOne(n int, _ bool) (int, error) { return n + 1, nil }
+
+func TestUpdateKeepsExpiry(t *testing.T) {
+	t.Parallel()
+	run(t, 2, func(t *testing.T, c *testCluster) {
+		a, b := OpenMap[int](c.nodes[0], "m"), OpenMap[int](c.nodes[1], "m")
+		mustSucceed(t, a.PutTTL("expiring", 1, time.Minute), a.PutTTL("put", 1, time.Minute), a.PutTTL("ttl-0", 1, time.Minute), a.Put("permanent", 1))
+		time.Sleep(20 * time.Second)
+		mustSucceed(t, b.Update("expiring", plusOne), b.Update("new", plusOne), b.Update("permanent", plusOne),
+			b.Put("put", 2), b.UpdateTTL("ttl-0", 0, plusOne))
+		time.Sleep(39 * time.Second)
+		if n, _ := a.Get("expiring"); n != 2 {
+			t.Errorf("just before its expiry, the updated key has %d, want 2", n)
+		}
+		time.Sleep(5 * time.Second)
+		want := map[string]int{"new": 1, "permanent": 2, "put": 2, "ttl-0": 2}
+		for _, m := range []*Map[int]{a, b} {
+			if got := maps.Collect(m.All()); !maps.Equal(got, want) {
+				t.Errorf("after the expiry: %v, want %v", got, want)
+			}
+		}
+	})
+}
 
 func TestUpdateKeepTTL(t *testing.T) {
 	t.Parallel()
