@@ -53,7 +53,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the tests of upgrades build earlier versions
+          fetch-depth: 0 # the tests of upgrades build the last release
           persist-credentials: false
       - name: Let Git read a clone that belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -20,11 +20,11 @@ import (
 
 var updateOffered = flag.Bool("update", false, "add new lines to testdata/offered.txt")
 
-// TestNothingIsLost checks that this version offers everything that earlier
-// versions have offered: exported names with their types, flags, HTTP routes,
+// TestNothingIsLost checks that this version offers everything that the last
+// release has offered: exported names with their types, flags, HTTP routes,
 // and names of metrics. testdata/offered.txt has a line for each. After an
-// addition, run the test with -update. Remove a line only if users know of the
-// change.
+// addition, run the test with -update. Remove a line only together with an upgrade
+// step in the changelog.
 func TestNothingIsLost(t *testing.T) {
 	file := filepath.Join(root, "testdata/offered.txt")
 	recorded, err := os.ReadFile(file)
