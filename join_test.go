@@ -838,35 +838,43 @@ func TestJoinMissingThroughLoadBalancer(t *testing.T) {
 	})
 }
 
-// All other members are replaced while m is cut off. It finds the new ones
-// through its seed, even if that is only an IP address.
+// The other members stop while m is cut off. It finds their successors through its
+// seed, even if that is only an IP address. But without a label, nodes that all have
+// new names may be another cluster.
 func TestCutOffNodeFollowsSeed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		network := testbed.Network(t)
-		start := func(name, host, seed string) *Memberlist {
-			conf := DefaultLANConfig()
-			conf.Name, conf.Transport, conf.Slog = name, network.Transport(host), slog.New(slog.DiscardHandler)
-			m, err := Create(conf)
-			if err != nil {
-				t.Fatal(err)
+	for _, test := range []struct{ label, nameOfA, nameOfB, want string }{
+		{"shop", "new-a", "new-b", "m new-a new-b"},
+		{"", "a", "new-b", "a m new-b"},
+		{"", "new-a", "b", "b m new-a"},
+		{"", "new-a", "new-b", "m"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			network := testbed.Network(t)
+			start := func(name, host string) *Memberlist {
+				conf := DefaultLANConfig()
+				conf.Name, conf.Label, conf.Transport, conf.Slog = name, test.label, network.Transport(host), slog.New(slog.DiscardHandler)
+				m, err := Create(conf)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { m.Shutdown() })
+				if _, err := m.Join([]string{network.Addr("a")}); err != nil {
+					t.Fatal(err)
+				}
+				return m
 			}
-			t.Cleanup(func() { m.Shutdown() })
-			if _, err := m.Join([]string{network.Addr(seed)}); err != nil {
-				t.Fatal(err)
+			a, b, m := start("a", "a"), start("b", "b"), start("m", "m")
+			network.Partition([]string{"m"})
+			a.Shutdown()
+			b.Shutdown()
+			start(test.nameOfA, "a")
+			start(test.nameOfB, "b")
+			time.Sleep(3 * time.Minute)
+			network.Heal()
+			time.Sleep(time.Minute)
+			if got := Names(m); got != test.want {
+				t.Errorf("%+v: m lists %q", test, got)
 			}
-			return m
-		}
-		a, b, m := start("a", "a", "a"), start("b", "b", "a"), start("m", "m", "a")
-		network.Partition([]string{"m"})
-		a.Shutdown()
-		b.Shutdown()
-		start("new-a", "a", "a")
-		start("new-b", "b", "a")
-		time.Sleep(3 * time.Minute)
-		network.Heal()
-		time.Sleep(time.Minute)
-		if got := Names(m); got != "m new-a new-b" {
-			t.Errorf("m lists %q", got)
-		}
-	})
+		})
+	}
 }

@@ -53,7 +53,9 @@ func (g group) claims(other group) bool {
 			return true
 		case len(known) == 1 && (len(other) == 1 || len(known[0].remembers(g)) > 0):
 			return true
-		case v.hasContactIn(other) && (v.joins || v.hasLostHalf()):
+		case v.hasContactIn(other) && v.joins:
+			return true
+		case v.hasContactIn(other) && v.hasLostHalf() && (len(other) == 1 || len(known) > 0 || v.knowsNameAtContact(other)):
 			return true
 		}
 	}
@@ -68,6 +70,14 @@ func (v *view) remembers(g group) group {
 // hasContactIn reports whether a process of g runs at a contact of v.
 func (v *view) hasContactIn(g group) bool {
 	return slices.ContainsFunc(g, func(o *view) bool { return slices.Contains(v.Contacts, o.Host) })
+}
+
+// knowsNameAtContact reports whether a process of g runs at a contact of v, and has
+// a name that v remembers.
+func (v *view) knowsNameAtContact(g group) bool {
+	return slices.ContainsFunc(g, func(o *view) bool {
+		return slices.Contains(v.Contacts, o.Host) && slices.ContainsFunc(v.remembered, func(p *Process) bool { return p.Name == o.Name })
+	})
 }
 
 // hasLostHalf reports whether half of the members have failed, and were not

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -366,6 +367,63 @@ func TestSeedMovesToOtherCluster(t *testing.T) {
 		if got := fmt.Sprint(testbed.Listed(b), testbed.Listed(x)); got != "[b c] [a x]" {
 			t.Errorf("the clusters are %s", got)
 		}
+	})
+}
+
+// A pair loses its seed a, and a member of another cluster gets that address. The
+// survivor must not even send it a request with its state, which a node of
+// hashicorp/memberlist would merge.
+func TestStrangerAtLostSeedGetsNoState(t *testing.T) {
+	for what, names := range map[string][]string{ // the last one gets the address
+		"other names":    {"x", "y"},
+		"the same names": {"b", "x", "a"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, log := newVirtualCluster(t), new(SafeBuffer)
+			var requests atomic.Int64
+			app := &App{State: func(bool) []byte { requests.Add(1); return []byte("secret") }}
+			seed := s.start("a", lan)
+			b := s.create("b", lan, func(c *memberlist.Config) { c.Delegate, c.Logger, c.LogOutput = app, nil, log })
+			s.Join(b, "a")
+			time.Sleep(20 * time.Second)
+			seed.Shutdown()
+			time.Sleep(time.Minute)
+			requests.Store(0)
+			var stranger *memberlist.Memberlist
+			for i, name := range names {
+				host := fmt.Sprint("other", i)
+				if i == len(names)-1 {
+					host = "a"
+				}
+				stranger = s.create(host, lan, func(c *memberlist.Config) { c.Name = name })
+				s.Join(stranger, "other0")
+			}
+			time.Sleep(30 * time.Minute)
+			if b.NumMembers() != 1 || stranger.NumMembers() != len(names) {
+				t.Errorf("%s: the survivor lists %q, and the stranger %q", what, Names(b), Names(stranger))
+			}
+			if n := requests.Load(); n > 0 && stranger.LocalNode().Name != "a" { // a failed member that answers by its name gets one
+				t.Errorf("%s: the survivor has sent its state %d times", what, n)
+			}
+			if n := strings.Count(log.String(), "belongs to another cluster now"); n != 1 {
+				t.Errorf("%s: the other cluster is logged %d times, want once:\n%s", what, n, log)
+			}
+		})
+	}
+}
+
+// The seed of a pair restarts after a minute, and a new member joins it first.
+func TestSurvivorFindsRestartedSeedWithNewcomer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVirtualCluster(t)
+		seed := s.start("a", lan)
+		s.start("b", lan)
+		time.Sleep(20 * time.Second)
+		seed.Shutdown()
+		time.Sleep(time.Minute)
+		s.start("a", lan)
+		s.start("c", lan)
+		s.waitForMembers("a b c", "a", "b", "c")
 	})
 }
 
