@@ -20,7 +20,7 @@ func NodeOf(list *memberlist.Memberlist) *Node {
 // ReportedProblems is called by package memberlist, which shows these problems
 // together with its own.
 func (d *delegate) ReportedProblems() []diagnose.Problem {
-	d.node.reportReadiness()
+	d.node.reportWaits()
 	return d.node.problems.Problems()
 }
 
