@@ -71,14 +71,14 @@ func (w Recorder) Map(c MapChanges) iter.Seq[[]byte] {
 // Origin returns the last record of a write. cutOff is the time since the
 // latest contact with another member. Of the digests of the maps in this write,
 // it stores only Forgotten.
-func (w Recorder) Origin(own Age, cutOff time.Duration, written []Digest) []byte {
+func (w Recorder) Origin(own Age, cutOff time.Duration, written []Digest, annotation Annotation) []byte {
 	value := binary.AppendUvarint(nil, uint64(own.Origin))
 	value = binary.AppendUvarint(value, uint64(cutOff/time.Millisecond))
 	value = binary.AppendUvarint(value, uint64(max(0, own.Total-own.Contact)/time.Millisecond))
 	for _, d := range written {
 		value = binary.AppendUvarint(binary.LittleEndian.AppendUint32(value, d.Space.ID), d.Forgotten)
 	}
-	return appendEntry(w.header(originID, own.Contact), originID, &entries.Entry{Value: string(value)}, w.Now)
+	return appendEntry(w.header(originID, own.Contact), originID, &entries.Entry{Value: string(annotation.appendTo(value))}, w.Now)
 }
 
 func (w Recorder) header(space uint32, current time.Duration) []byte {

@@ -14,11 +14,12 @@ type Restorer struct {
 	Maps  map[uint32]*StoredMap
 	Names map[uint32]string
 
-	HasOrigin bool          // false if a version before 0.1.0 has written the records
-	Age       Age           // of the latest record of originID
-	CutOff    time.Duration // of the same record: the time since the latest contact
-	Forgotten map[uint32]uint64
-	Retention *Retention // the latest one; nil in the records of releases before 0.5.0
+	HasOrigin  bool          // false if a version before 0.1.0 has written the records
+	Age        Age           // of the latest record of originID
+	CutOff     time.Duration // of the same record: the time since the latest contact
+	Forgotten  map[uint32]uint64
+	Annotation string     // "" if the latest write has none
+	Retention  *Retention // the latest one; nil in the records of releases before 0.5.0
 }
 
 // StoredMap is a map in the records.
@@ -79,11 +80,17 @@ func (r *Restorer) addOrigin(contact time.Duration, in *reader) {
 	r.HasOrigin, r.Age = true, Age{Origin: uint32(value.Uvarint()), Contact: contact}
 	r.CutOff = value.duration()
 	r.Age.Total = contact + value.duration()
+	var annotation []uint64
 	for !value.Empty() {
-		if id, version := value.Uint32(), value.Uvarint(); !value.Failed() {
-			r.Forgotten[id] = version
+		switch id, number := value.Uint32(), value.Uvarint(); {
+		case value.Failed():
+		case id == originID:
+			annotation = append(annotation, number)
+		default:
+			r.Forgotten[id] = number
 		}
 	}
+	r.Annotation = decodeAnnotation(r.Annotation, annotation)
 }
 
 // Name adds the name of a map. Records contain only its hash.

@@ -11,7 +11,7 @@ import (
 func TestRetention(t *testing.T) {
 	w := Recorder{Now: time.Hour, Running: time.Hour}
 	want := Retention{Horizon: -time.Minute, Holders: []Holder{{"a", entries.Never, false}, {"b", time.Second, true}}}
-	plain := w.Origin(Age{Origin: 7}, 0, nil)
+	plain := w.Origin(Age{Origin: 7}, 0, nil, Annotation{})
 	extended := w.AppendRetention(plain, want)
 	var r Restorer
 	for _, record := range [][]byte{extended, plain} {

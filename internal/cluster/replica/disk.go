@@ -15,12 +15,14 @@ import (
 
 // pendingSave holds what must be stored on disk.
 type pendingSave struct {
-	restoring bool              // the entries that are being set are on the disk already
-	uptime    time.Duration     // how long previous processes have run, without the time before now
-	spaces    []*Space          // with changes
-	size      int               // of the changed keys in bytes, each with entries.Overhead
-	next      Unsaved           // without the Records
-	retention *format.Retention // the one in the records; nil if that is not known
+	restoring       bool              // the entries that are being set are on the disk already
+	uptime          time.Duration     // how long previous processes have run, without the time before now
+	spaces          []*Space          // with changes
+	size            int               // of the changed keys in bytes, each with entries.Overhead
+	next            Unsaved           // without the Records
+	retention       *format.Retention // the one in the records; nil if that is not known
+	annotation      format.Annotation
+	isNewAnnotation bool // it has changed since the last call of Unsaved
 }
 
 // Unsaved is what has changed since the last call of Member.Unsaved.
@@ -91,7 +93,15 @@ func (m *Member) noteDiscarded(sp *Space, discarded []*entries.Entry) {
 
 // HasUnsaved reports whether anything has changed since the last call of
 // Unsaved.
-func (m *Member) HasUnsaved() bool { return len(m.toSave.spaces) > 0 }
+func (m *Member) HasUnsaved() bool { return len(m.toSave.spaces) > 0 || m.toSave.isNewAnnotation }
+
+// SetAnnotation sets what is stored with the maps for package cluster. It has at most
+// format.MaxAnnotation bytes, and returns in Restorer.Annotation.
+func (m *Member) SetAnnotation(data string) {
+	if j := &m.toSave; data != j.annotation.Data {
+		j.annotation, j.isNewAnnotation = format.Annotation{Data: data}, true
+	}
+}
 
 // Unsaved returns what has changed since the last call.
 func (m *Member) Unsaved(t Time) Unsaved {
@@ -112,9 +122,10 @@ func (m *Member) Unsaved(t Time) Unsaved {
 	}
 	u.Records = append(u.Records, m.appendChangedRetention(m.originRecord(j.spaces)))
 	if u.Discarded != nil { // without an origin, they are not outdated again
-		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil))
+		u.Discarded = append(u.Discarded, m.recorder().Origin(format.Age{}, 0, nil, format.Annotation{}))
 	}
 	j.spaces, j.size = nil, 0
+	j.annotation.IsKnown, j.isNewAnnotation = true, false
 	j.next = Unsaved{}
 	return u
 }
@@ -130,6 +141,7 @@ func (m *Member) All(t Time) iter.Seq[[]byte] {
 		all = append(all, format.MapChanges{Space: sp.ID, Current: m.current(sp), Entries: sp.AllToSave()})
 	}
 	recorder := m.recorder()
+	m.toSave.annotation.IsKnown = false
 	origin := recorder.AppendRetention(m.originRecord(spaces), m.retentionToSave())
 	m.toSave.retention = nil // these records may or may not replace the others
 	return func(yield func([]byte) bool) {
@@ -188,5 +200,5 @@ func (m *Member) originRecord(written []*Space) []byte {
 	if cutOff <= 2*contactInterval && len(m.roster.Sharing) > 0 {
 		cutOff = 0 // the others have received the latest changes
 	}
-	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written))
+	return m.recorder().Origin(m.absence.age(m.now), cutOff, digestsOf(written), m.toSave.annotation)
 }
