@@ -154,7 +154,7 @@ func (m *Machine) aloneReason() error {
 // retried for ever.
 func (m *Machine) isSearching(c *clock) bool {
 	a := &m.attempts
-	isBusy := a.lookups > 0 || m.transfers[requested] > 0 || c.isBefore(m.facts.Source.Due) ||
+	isBusy := a.lookups > 0 || m.transfers.has(requested) || c.isBefore(m.facts.Source.Due) ||
 		!a.hasNoSeeds && c.isBefore(a.awaitedUntil) ||
 		m.facts.Others > 0 && !a.hasEnded && c.isBefore(a.dialedAt.Add(dialTime))
 	return isBusy && c.isBefore(m.facts.Since.Add(FirstInDoubt))

@@ -201,7 +201,7 @@ func (s *scenario) transfer(verb string, args []string) bool {
 		s.print("does not wait for %s", name)
 		delete(s.transfers, name)
 	case verb == "connected":
-		s.m.Connected(t)
+		s.m.Connected(t, peerOf(name).Addr)
 	case verb == "arriving":
 		s.m.Arriving(t)
 	case verb == "received": // NODE [join] [holder]

@@ -2,6 +2,11 @@ package readiness
 
 // This file follows the push/pulls that may bring the application's state.
 
+import (
+	"net/netip"
+	"slices"
+)
+
 // phase is the progress of a Transfer.
 type phase uint8
 
@@ -10,14 +15,23 @@ const (
 	requested              // the other node has accepted the stream, and has not begun to send
 	arriving               // a state that may be the cluster's is being read or merged
 	merging                // another one is being read or merged
-	numPhases
 )
 
-// transfers is the number of transfers in each phase.
-type transfers [numPhases]int
+// transfers are those in progress.
+type transfers []*Transfer
+
+// has reports whether a transfer is in a phase.
+func (ts transfers) has(p phase) bool {
+	return slices.ContainsFunc(ts, func(t *Transfer) bool { return t.phase == p })
+}
+
+// isRequestedFrom reports whether the node at an address has yet to answer a request.
+func (ts transfers) isRequestedFrom(addr netip.AddrPort) bool {
+	return slices.ContainsFunc(ts, func(t *Transfer) bool { return t.phase == requested && t.with == addr })
+}
 
 // isReceiving reports whether a state is being read or merged.
-func (t *transfers) isReceiving() bool { return t[arriving]+t[merging] > 0 }
+func (ts transfers) isReceiving() bool { return ts.has(arriving) || ts.has(merging) }
 
 // A Transfer is a push/pull for which a node waits. It does so even if it has the
 // state already, for two reasons. A new node of an earlier release or of
@@ -25,8 +39,9 @@ func (t *transfers) isReceiving() bool { return t[arriving]+t[merging] > 0 }
 // the nodes of a first start may have loaded data from their disks.
 type Transfer struct {
 	phase     phase
-	isAwaited bool // the node expects the state from it: see BeginTransfer
-	counts    bool // it is a join with a holder
+	with      netip.AddrPort // the address that has accepted the stream
+	isAwaited bool           // the node expects the state from it: see BeginTransfer
+	counts    bool           // it is a join with a holder
 }
 
 // BeginTransfer records that a push/pull begins. It returns nil if the node does
@@ -39,32 +54,33 @@ func (m *Machine) BeginTransfer(isOwnJoin bool) *Transfer {
 	if v := &m.verdict; v.Ready() || v.State == Loading && m.hasState {
 		return nil
 	}
-	m.transfers[dialing]++
-	return &Transfer{isAwaited: isOwnJoin || m.facts.Others == 0}
+	t := &Transfer{phase: dialing, isAwaited: isOwnJoin || m.facts.Others == 0}
+	m.transfers = append(m.transfers, t)
+	return t
 }
 
 // Connected records that the other node has accepted the stream.
-func (m *Machine) Connected(t *Transfer) {
+func (m *Machine) Connected(t *Transfer, with netip.AddrPort) {
 	if t.isAwaited {
-		m.move(t, requested)
+		t.phase, t.with = requested, with
 	}
 }
 
 // Arriving records that the other node has begun to send.
-func (m *Machine) Arriving(t *Transfer) { m.receive(t, t.isAwaited) }
+func (m *Machine) Arriving(t *Transfer) { t.receive(t.isAwaited) }
 
 // Received records what the other node has sent. Only a join counts, because an
 // application may ignore other push/pulls, or send less in them.
 func (m *Machine) Received(t *Transfer, isJoin, isHolder bool) {
 	t.counts = isJoin && isHolder
-	m.receive(t, t.counts)
+	t.receive(t.counts)
 }
 
-func (m *Machine) receive(t *Transfer, isExpected bool) {
+func (t *Transfer) receive(isExpected bool) {
 	if isExpected {
-		m.move(t, arriving)
+		t.phase = arriving
 	} else {
-		m.move(t, merging)
+		t.phase = merging
 	}
 }
 
@@ -72,11 +88,6 @@ func (m *Machine) receive(t *Transfer, isExpected bool) {
 // it. It is the last call with t.
 func (m *Machine) EndTransfer(t *Transfer, merged bool) {
 	m.hasState = m.hasState || merged && t.counts
-	m.transfers[t.phase]--
-}
-
-func (m *Machine) move(t *Transfer, to phase) {
-	m.transfers[t.phase]--
-	m.transfers[to]++
-	t.phase = to
+	m.missedState = m.missedState || !merged && t.counts
+	m.transfers = slices.DeleteFunc(m.transfers, func(other *Transfer) bool { return other == t })
 }

@@ -56,13 +56,14 @@ func (s *Syncer) joinOutsider(ctx context.Context, row wire.Row) (joined bool) {
 
 // preview requests the members that another node knows, and sends none to it. It
 // returns errSuperfluous if they show that no join is needed, and otherwise passes
-// them to the Merge delegate. It does nothing if there is nothing to decide.
-func (s *Syncer) preview(ctx context.Context, with swim.Peer, o *outbound) error {
+// them to the Merge delegate. A node that lacks the state then gets an introduction.
+// preview does nothing if there is nothing to decide.
+func (s *Syncer) preview(ctx context.Context, p swim.PushPull, o *outbound) error {
 	mayBeSuperfluous := o.mayBeMember && (s.hasOtherMembers() || s.answer().Holding == readiness.Holds)
 	if s.Merge() == nil && !mayBeSuperfluous {
 		return nil
 	}
-	theirs, err := s.exchange(ctx, swim.PushPull{Peer: with, Purpose: swim.Preview}, o)
+	theirs, err := s.exchange(ctx, swim.PushPull{Peer: p.Peer, Purpose: swim.Preview}, o)
 	if err != nil {
 		return err
 	}
@@ -76,8 +77,11 @@ func (s *Syncer) preview(ctx context.Context, with swim.Peer, o *outbound) error
 	if err := s.approve(ctx, theirs, true); err != nil {
 		return err
 	}
-	if !isAdvertised(with.Addr, theirs.Rows) {
+	switch {
+	case !isAdvertised(p.Addr, theirs.Rows):
 		o.outsider = outsider
+	case o.mayBeMember && !isHolder(theirs) && s.isOneOfSeveralHolders():
+		return s.introduce(ctx, p, o)
 	}
 	return nil
 }

@@ -47,7 +47,9 @@ func (t *transfer) inform(event func(*readiness.Machine, *readiness.Transfer)) {
 }
 
 // connect is called when the other node has accepted the stream.
-func (t *transfer) connect() { t.inform((*readiness.Machine).Connected) }
+func (t *transfer) connect(with swim.Peer) {
+	t.inform(func(m *readiness.Machine, x *readiness.Transfer) { m.Connected(x, with.Addr) })
+}
 
 // arrive is called when the other node has begun to send.
 func (t *transfer) arrive() {
