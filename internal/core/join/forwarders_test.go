@@ -53,9 +53,9 @@ func TestAllForwardersAreRecheckedWhenHalfDepart(t *testing.T) {
 func TestJoinMissingRechecksAllForwardersAfterDeparture(t *testing.T) {
 	withJoiner(t, func(j *Joiner, n *fakeNode) {
 		seeds := n.behindNAT(3 * maxRechecks)
-		j.Attempt(context.Background(), Missing, seeds)
+		j.Attempt(context.Background(), j.Node, Missing, seeds)
 		n.lose(j, true)
-		if got := len(j.Attempt(context.Background(), Missing, seeds).Failures); got != len(seeds) {
+		if got := len(j.Attempt(context.Background(), j.Node, Missing, seeds).Failures); got != len(seeds) {
 			t.Errorf("%d of %d addresses are missing", got, len(seeds))
 		}
 	})

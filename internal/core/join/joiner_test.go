@@ -157,7 +157,7 @@ func (n *fakeNode) Record(_ Mode, addr string, err error) {
 // answer.
 func (n *fakeNode) answerJoin(j *Joiner, answer error, texts ...string) {
 	n.set(func() { n.answer = answer })
-	j.Attempt(context.Background(), All, texts)
+	j.Attempt(context.Background(), j.Node, All, texts)
 }
 
 // lose removes the member at seedAt. No node answers afterwards.
@@ -187,7 +187,7 @@ func TestMissingReadsTheMembersOnce(t *testing.T) {
 				n.set(func() { n.members[addr] = true })
 			}
 		}
-		if r := j.Attempt(context.Background(), Missing, texts); len(r.Failures) != 100 || len(n.joins) != 100 || n.scans != 1 {
+		if r := j.Attempt(context.Background(), j.Node, Missing, texts); len(r.Failures) != 100 || len(n.joins) != 100 || n.scans != 1 {
 			t.Errorf("%d failures, %d push/pulls and %d scans of the table, want 100, 100 and 1", len(r.Failures), len(n.joins), n.scans)
 		}
 	})

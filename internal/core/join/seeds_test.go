@@ -172,7 +172,7 @@ func TestOthersDoNotWaitForRetriedLookups(t *testing.T) {
 	withOptions(t, strict, func(j *Joiner, n *fakeNode) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		j.Attempt(ctx, All, []string{"hangs"})
+		j.Attempt(ctx, j.Node, All, []string{"hangs"})
 		time.Sleep(5 * time.Second)
 		var lookups int
 		if n.set(func() { lookups = n.lookups }); j.Answer().Holding != readiness.Lacks || lookups < 2 {
@@ -208,7 +208,7 @@ func TestTableDoesNotGrow(t *testing.T) {
 		j.Reached()
 		for i := range 100 {
 			addr := netip.AddrPortFrom(seedAt.Addr(), uint16(100+i))
-			j.Attempt(context.Background(), Missing, []string{addr.String()})
+			j.Attempt(context.Background(), j.Node, Missing, []string{addr.String()})
 			j.Departed(addr, true)
 		}
 		j.change(func() {
@@ -319,7 +319,7 @@ func TestOwnFamilyHasHeadStart(t *testing.T) {
 		withOptions(t, func(o *Options) { o.Node = slowNode{o.Node, test.takes, record} }, func(j *Joiner, n *fakeNode) {
 			n.change(j, func() { n.status.Self = netip.MustParseAddrPort(test.self) })
 			begun = time.Now()
-			j.Attempt(context.Background(), All, test.seeds)
+			j.Attempt(context.Background(), j.Node, All, test.seeds)
 			if slices.Sort(got); !slices.Equal(got, test.want) {
 				t.Errorf("%s: the joins begin at %v, want %v", test.name, got, test.want)
 			}

@@ -8,14 +8,14 @@ package statesync
 // had begun together.
 
 import (
-	"context"
 	"sync/atomic"
 
 	"github.com/memberlist/memberlist/internal/core/wire"
 )
 
-// A batch is the joins of one call of Memberlist.Join. Other joins have a nil one.
-type batch struct {
+// A Batch is the joins of one call of Memberlist.Join. The zero value is ready for
+// use. Other joins have a nil one.
+type Batch struct {
 	request atomic.Pointer[request] // nil until keepRequest has kept one
 }
 
@@ -25,29 +25,17 @@ type request struct {
 	holding wire.Features
 }
 
-type batchKey struct{}
-
-// WithBatch returns the context for the joins of one call of Memberlist.Join.
-func WithBatch(ctx context.Context) context.Context {
-	return context.WithValue(ctx, batchKey{}, new(batch))
-}
-
-func batchOf(ctx context.Context) *batch {
-	b, _ := ctx.Value(batchKey{}).(*batch)
-	return b
-}
-
 // keepRequest records the request of a join whose response is large, unless it
 // offers the cluster's state. A seed can become ready with such a request, so it
 // must not be older than that seed's process.
-func (b *batch) keepRequest(user []byte, holding wire.Features) {
+func (b *Batch) keepRequest(user []byte, holding wire.Features) {
 	if b != nil && holding&wire.FeatureNoState != 0 {
 		b.request.Store(&request{user, holding})
 	}
 }
 
 // earlierRequest returns the request to repeat, or nil.
-func (b *batch) earlierRequest() *request {
+func (b *Batch) earlierRequest() *request {
 	if b == nil {
 		return nil
 	}

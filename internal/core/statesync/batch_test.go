@@ -46,9 +46,9 @@ func TestNewNodePassesSmallStateOn(t *testing.T) {
 // The second join begins when the first one has ended, as after a slow lookup.
 func TestNewNodePassesLargeStateOnAfterItsArrival(t *testing.T) {
 	playMerges(t, 2, megabytes, 0, nil, func(s mergeScene) {
-		ctx := statesync.WithBatch(s.t.Context())
+		batch := new(statesync.Batch)
 		for _, seed := range s.seeds {
-			if err := Syncer(s.node).Join(ctx, swim.Peer{Addr: Self(seed).Addr}); err != nil {
+			if err := Syncer(s.node).Join(s.t.Context(), swim.Peer{Addr: Self(seed).Addr}, batch); err != nil {
 				s.t.Error(err)
 			}
 		}

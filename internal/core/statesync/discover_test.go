@@ -88,7 +88,7 @@ func TestDiscoverAtSecondAddress(t *testing.T) {
 	withRig(t, "and nobody while a state waits to be merged", func(t *testing.T, r *rig) {
 		r.app.Set(func() { r.app.Join = func(*Node) { r.sleep(time.Second) } })
 		seed := r.front(r.addMembers(0))
-		go r.Join(t.Context(), r.peer.Peer)
+		go r.Join(t.Context(), r.peer.Peer, nil)
 		synctest.Wait()
 		r.wantDiscovery(seed, seed, 0)
 	})

@@ -90,7 +90,7 @@ func (r *rig) self() swim.Peer { return swim.Peer{Name: r.Name, Addr: Self(r.nod
 // join joins a peer, which must succeed.
 func (r *rig) join(p *peer) {
 	r.t.Helper()
-	if err := r.Join(r.t.Context(), p.Peer); err != nil {
+	if err := r.Join(r.t.Context(), p.Peer, nil); err != nil {
 		r.t.Fatal(err)
 	}
 }

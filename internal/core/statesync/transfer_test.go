@@ -25,7 +25,7 @@ func (r *rig) wantHolding(when string, want readiness.Answer) {
 
 // joins are the ways in which the state of the rig's peer arrives in a join.
 var joins = map[string]func(*rig, *wire.State){
-	"Join":      func(r *rig, s *wire.State) { r.peer.sends(s); r.Join(r.t.Context(), r.peer.Peer) },
+	"Join":      func(r *rig, s *wire.State) { r.peer.sends(s); r.Join(r.t.Context(), r.peer.Peer, nil) },
 	"Load":      func(r *rig, s *wire.State) { r.peer.sends(s); r.Load(r.t.Context(), r.peer.Peer) },
 	"Reconnect": func(r *rig, s *wire.State) { r.peer.sends(s); r.Reconnect(r.peer.Peer) },
 	"joined":    func(r *rig, s *wire.State) { s.Join = true; r.peer.Open(r.node, s.Append(nil)) },
@@ -99,10 +99,10 @@ func TestPushPullsThatBringNoState(t *testing.T) {
 func TestInterruptedJoinShowsThatStateExists(t *testing.T) {
 	withRig(t, "Join", func(t *testing.T, r *rig) {
 		r.peer.does(func(net.Conn) {})
-		r.Join(t.Context(), r.peer.Peer)
+		r.Join(t.Context(), r.peer.Peer, nil)
 		r.wantHolding("without a response", lacks)
 		r.peer.breaksOff()
-		r.Join(t.Context(), r.peer.Peer)
+		r.Join(t.Context(), r.peer.Peer, nil)
 		r.wantHolding("after a part of a response", expects)
 	})
 }
@@ -133,7 +133,7 @@ func (r *rig) slowSeed() *peer {
 
 func TestMessagesWaitForArrivingState(t *testing.T) {
 	withRig(t, "even if another seed has answered", func(t *testing.T, r *rig) {
-		go r.Join(t.Context(), r.slowSeed().Peer)
+		go r.Join(t.Context(), r.slowSeed().Peer, nil)
 		synctest.Wait()
 		r.wantDelay("before the first response", true)
 		r.join(r.peer)
@@ -145,7 +145,7 @@ func TestMessagesWaitForArrivingState(t *testing.T) {
 	})
 	withRig(t, "not in a member's join", func(t *testing.T, r *rig) {
 		r.join(r.peer)
-		go r.Join(t.Context(), r.slowSeed().Peer)
+		go r.Join(t.Context(), r.slowSeed().Peer, nil)
 		time.Sleep(2 * time.Second)
 		r.wantDelay("while the state arrives", false)
 	})
@@ -158,11 +158,11 @@ func TestMessagesWaitForArrivingState(t *testing.T) {
 
 func TestNodeStaysNewcomerWithoutMembersState(t *testing.T) {
 	for name, prepare := range map[string]func(*rig){
-		"it has joined itself": func(r *rig) { r.Join(r.t.Context(), r.self()) },
+		"it has joined itself": func(r *rig) { r.Join(r.t.Context(), r.self(), nil) },
 		"its join has failed": func(r *rig) {
 			r.peer.Send(r.node, r.peer.Alive(1))
 			r.peer.breaksOff()
-			r.Join(r.t.Context(), r.peer.Peer)
+			r.Join(r.t.Context(), r.peer.Peer, nil)
 		},
 		"it has merged only members": func(r *rig) {
 			r.RunPushPull(swim.PushPull{Peer: r.peer.Peer, MembersOnly: true})

@@ -305,7 +305,7 @@ func TestJoinWithoutMemoryIsRetried(t *testing.T) {
 		join  func(*rig) error
 		tries int
 	}{
-		"Join":                 {func(r *rig) error { return r.Join(r.t.Context(), r.peer.Peer) }, 3},
+		"Join":                 {func(r *rig) error { return r.Join(r.t.Context(), r.peer.Peer, nil) }, 3},
 		"Load":                 {func(r *rig) error { return r.Load(r.t.Context(), r.peer.Peer) }, 3},
 		"Discover of a member": {func(r *rig) error { return r.Discover(r.t.Context(), r.peer.Peer) }, 1},
 	} {
