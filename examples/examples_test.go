@@ -56,7 +56,7 @@ func TestExamples(t *testing.T) {
 		"send delivers input that arrives before it has joined":                 sendDeliversPipedInput,
 		"send fails if its input ends while its seed refuses it":                sendFailsWithoutJoin,
 		"nodes with the same key see each other, a node without it cannot join": nodesEncrypt,
-		"node does not log a key that follows a seed":                           nodeHidesMisplacedKey,
+		"node does not log a key that follows a seed":                           nodeRefusesMisplacedKey,
 		"nodes with certificates use TLS, a node without one cannot join":       nodesUseTLS,
 		"a key set on one node reaches other nodes, also later ones":            stateSpreads,
 		"the printed commands keep the map through a rolling restart":           stateSurvivesRestarts,
@@ -215,14 +215,13 @@ func nodesEncrypt(t *testing.T, dir programDir) {
 }
 
 // After a seed, package flag takes -key for another seed.
-func nodeHidesMisplacedKey(t *testing.T, dir programDir) {
+func nodeRefusesMisplacedKey(t *testing.T, dir programDir) {
 	const key = "AAECAwQFBgcICQoLDA0ODw==" // no host name, so it is not looked up
-	a := dir.start(t, "node", "-name", "a", "-bind", "127.0.0.1:0")
-	for i, misplaced := range [][]string{{"-key=" + key}, {"--key", key}} {
-		p := dir.start(t, "node", append([]string{"-name", fmt.Sprint("b", i), "-bind", "127.0.0.1:0", a.address()}, misplaced...)...)
-		p.Expect(`an address cannot be used`)
-		if out := p.Output(); strings.Contains(out, key) || !strings.Contains(out, "-key=xxxxx") {
-			t.Fatalf("%q: the warning shows the key, or does not name the flag:\n%s", misplaced, out)
+	for _, misplaced := range [][]string{{"-key=" + key}, {"--key", key}} {
+		p := dir.start(t, "node", append([]string{"-bind", "127.0.0.1:0", "127.0.0.1:1"}, misplaced...)...)
+		p.WantExit(1)
+		if out := p.Output(); strings.Contains(out, key) || !strings.Contains(out, "before the seeds") {
+			t.Fatalf("%q: the error shows the key, or does not name the cause:\n%s", misplaced, out)
 		}
 	}
 }
