@@ -53,20 +53,20 @@ type Endpoint struct {
 	handlers   map[string]*handler // by query; never removed
 
 	history      history // of the requests with a slot
-	olderHistory history // has one record per request without a slot, up to maxRequests
+	slotless     history // has one record per request without a slot, up to maxRequests
 	sendingBytes int     // total length of the responses that the link has
 }
 
 // New returns an Endpoint without handlers.
 func New(o Options) *Endpoint {
 	return &Endpoint{
-		opts:         o,
-		lastNumber:   rand.Uint64(), // others may remember the numbers of an earlier process
-		calls:        make(map[uint64]*call),
-		slots:        make(map[string]slots),
-		handlers:     make(map[string]*handler),
-		history:      history{lasting: lastingRequests},
-		olderHistory: history{lasting: lastingRequests},
+		opts:       o,
+		lastNumber: rand.Uint64(), // others may remember the numbers of an earlier process
+		calls:      make(map[uint64]*call),
+		slots:      make(map[string]slots),
+		handlers:   make(map[string]*handler),
+		history:    history{lasting: lastingRequests},
+		slotless:   history{lasting: lastingRequests},
 	}
 }
 

@@ -44,7 +44,7 @@ func retryWindow(timeout time.Duration) time.Duration {
 // lastCopy returns how much later than a request a copy of it may arrive.
 func lastCopy(r *request) time.Duration {
 	if !r.hasSlot {
-		return minRetryWindow + olderTransit(r.length)
+		return minRetryWindow + slotlessTransit(r.length)
 	}
 	return retryWindow(r.timeout) + maxTransit
 }

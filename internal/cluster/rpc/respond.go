@@ -39,7 +39,7 @@ func (e *Endpoint) respond(rec *record, r response) (sent <-chan struct{}) {
 	msg := e.encodeResponse(rec.number, r)
 	e.mu.Lock()
 	if !rec.key.hasSlot {
-		rec.need = olderNeed(rec)
+		rec.need = slotlessNeed(rec)
 	}
 	e.historyOf(rec.key.hasSlot).touch(time.Now(), rec)
 	m := e.beginSending(rec, msg, rec.need)
