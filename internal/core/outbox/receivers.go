@@ -25,7 +25,7 @@ const (
 	Unknown  Role = iota // it has not answered; until then it counts as a forwarder
 	Forwards             // it has an Outbox, keeps the state, and stays
 	Receives             // it only passes the messages to its Delegate
-	Older                // it cannot read bundles, so it depends on gossip
+	Plain                // it runs hashicorp/memberlist, which reads no bundles, so it depends on gossip
 )
 
 // A receiver is a member that gets the bundles.
@@ -72,7 +72,7 @@ func (c *choice) walk(seats []swim.Seat) {
 			continue
 		}
 		switch r := c.choose(seat); {
-		case r == nil, seat.IsSuspect, r.role == Receives, r.role == Older:
+		case r == nil, seat.IsSuspect, r.role == Receives, r.role == Plain:
 		case r.isLate && !passedLate:
 			passedLate = true
 		default:
@@ -90,7 +90,7 @@ func (c *choice) choose(seat swim.Seat) *receiver {
 		r = &receiver{peer: peer}
 	case r == nil:
 		return nil
-	case r.role == Older && r.incarnation != seat.Incarnation: // it may have been upgraded
+	case r.role == Plain && r.incarnation != seat.Incarnation: // it may have migrated to this library
 		r.role = Unknown
 	}
 	if !r.isBusy { // otherwise the answer may be that of the previous process

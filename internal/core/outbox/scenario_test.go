@@ -104,7 +104,7 @@ func (s *scenario) add(verb string, args []string) bool {
 
 // answer runs the commands that end the bundles of some members.
 func (s *scenario) answer(verb string, members []string) bool {
-	role, isAnswer := map[string]Role{"forwards": Forwards, "receives": Receives, "older": Older}[verb]
+	role, isAnswer := map[string]Role{"forwards": Forwards, "receives": Receives, "plain": Plain}[verb]
 	if !isAnswer && verb != "fails" {
 		return false
 	}

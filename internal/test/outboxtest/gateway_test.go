@@ -8,7 +8,7 @@ import (
 )
 
 // What the members that keep the state use.
-const withOutbox, withQueue, withOlderRelease = "Outbox", "queue", "older release"
+const withOutbox, withQueue, withReference = "Outbox", "queue", "reference"
 
 // growWithGateways starts five members, which do periodic push/pulls. The gateways m00
 // and m01 keep no state, and m00 is the seed.
@@ -17,8 +17,8 @@ func (c *cluster) growWithGateways(keepers string) {
 	c.setup = func(i int, conf *memberlist.Config, s *store) {
 		conf.PushPullInterval = 30 * time.Second
 		conf.Stateless, s.isGateway, s.usesQueue = i < 2, i < 2, i >= 2 && keepers != withOutbox
-		if i >= 2 && keepers == withOlderRelease {
-			c.isOlder.Store(s.name, true)
+		if i >= 2 && keepers == withReference {
+			c.isPlain.Store(s.name, true)
 		}
 	}
 	c.grow(5)
@@ -60,8 +60,8 @@ func TestGatewayWarnsOfLostWrite(t *testing.T) {
 	}{
 		"expired":                 {withOutbox, func(c *cluster) []write { return c.writeInOutage([]string{"m00"}, time.Minute) }},
 		"expired beside gateways": {withOutbox, func(c *cluster) []write { return c.writeInOutage([]string{"m00", "m01"}, time.Minute)[30:] }},
-		"too large for gossip":    {withOlderRelease, func(c *cluster) []write { return c.put(c.stores[0], 1, large) }},
-		"gossiped in an outage": {withOlderRelease, func(c *cluster) []write {
+		"too large for gossip":    {withReference, func(c *cluster) []write { return c.put(c.stores[0], 1, large) }},
+		"gossiped in an outage": {withReference, func(c *cluster) []write {
 			c.wantWithin(aboutASecond, c.put(c.stores[0], 1, small), c.stores[2:])
 			return c.writeInOutage([]string{"m00"}, 4*time.Second)
 		}},
@@ -103,9 +103,9 @@ func TestGatewayDoesNotWarnOfReplacedWrite(t *testing.T) {
 // A member has failed, but the gateway still reaches all others.
 func TestGatewayBesideFailedMemberIsQuiet(t *testing.T) {
 	for name, grow := range map[string]func(*cluster){
-		withOutbox:       func(c *cluster) { c.growWithGateways(withOutbox) },
-		withQueue:        func(c *cluster) { c.growWithGateways(withQueue) },
-		withOlderRelease: func(c *cluster) { c.growWithGateways(withOlderRelease) },
+		withOutbox:    func(c *cluster) { c.growWithGateways(withOutbox) },
+		withQueue:     func(c *cluster) { c.growWithGateways(withQueue) },
+		withReference: func(c *cluster) { c.growWithGateways(withReference) },
 		"seed with a queue, no push/pulls": func(c *cluster) {
 			c.setup = func(i int, conf *memberlist.Config, s *store) {
 				conf.Stateless, s.isGateway, s.usesQueue = i == 3, i == 3, i != 3

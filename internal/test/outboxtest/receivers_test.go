@@ -81,7 +81,7 @@ func TestOnlyForwardersCount(t *testing.T) {
 		"Stateless":   func(_ *cluster, conf *memberlist.Config, s *store) { conf.Stateless, s.isGateway = true, true },
 		"no Delegate": func(_ *cluster, conf *memberlist.Config, _ *store) { conf.Delegate = nil },
 		"no Outbox":   func(_ *cluster, _ *memberlist.Config, s *store) { s.usesQueue = true },
-		"older":       func(c *cluster, _ *memberlist.Config, s *store) { s.usesQueue = true; c.isOlder.Store(s.name, true) },
+		"plain":       func(c *cluster, _ *memberlist.Config, s *store) { s.usesQueue = true; c.isPlain.Store(s.name, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			play(t, func(c *cluster) {
@@ -151,12 +151,12 @@ func TestMessagesCrossZones(t *testing.T) {
 }
 
 // The first burst comes before the writer knows that they cannot read bundles.
-func TestOlderMembersGetBursts(t *testing.T) {
+func TestPlainMembersGetBursts(t *testing.T) {
 	play(t, func(c *cluster) {
 		c.setup = func(i int, _ *memberlist.Config, s *store) {
 			if i > 0 {
 				s.usesQueue = true
-				c.isOlder.Store(s.name, true)
+				c.isPlain.Store(s.name, true)
 			}
 		}
 		c.grow(5)
@@ -166,14 +166,14 @@ func TestOlderMembersGetBursts(t *testing.T) {
 	})
 }
 
-// callsOfOlder returns the calls of NotifyMsg on the older members of a cluster in
+// callsOfPlain returns the calls of NotifyMsg on the plain members of a cluster in
 // which only m00 writes and forwards.
-func callsOfOlder(t *testing.T, size int, write func(*cluster)) (calls []int64) {
+func callsOfPlain(t *testing.T, size int, write func(*cluster)) (calls []int64) {
 	play(t, func(c *cluster) {
 		c.setup = func(i int, _ *memberlist.Config, s *store) {
 			if i > 0 {
 				s.usesQueue, s.isGateway = true, true
-				c.isOlder.Store(s.name, true)
+				c.isPlain.Store(s.name, true)
 			}
 		}
 		c.grow(size)
@@ -187,9 +187,9 @@ func callsOfOlder(t *testing.T, size int, write func(*cluster)) (calls []int64) 
 }
 
 // Among five, a queue sends each broadcast four times.
-func TestOlderMembersGetAllTransmissions(t *testing.T) {
+func TestPlainMembersGetAllTransmissions(t *testing.T) {
 	const writes = 500
-	calls := callsOfOlder(t, 5, func(c *cluster) { c.put(c.stores[0], writes, small) })
+	calls := callsOfPlain(t, 5, func(c *cluster) { c.put(c.stores[0], writes, small) })
 	if sum := calls[0] + calls[1] + calls[2] + calls[3]; sum < 4*writes {
 		t.Errorf("the members have got %v messages, want %d in all", calls, 4*writes)
 	}
@@ -197,9 +197,9 @@ func TestOlderMembersGetAllTransmissions(t *testing.T) {
 
 // Gossip reaches only four of the eight. But the first upgraded member of a large
 // cluster must not send each write to all.
-func TestOlderMembersInARowGetEachWrite(t *testing.T) {
+func TestPlainMembersInARowGetEachWrite(t *testing.T) {
 	const writes = 20
-	calls := callsOfOlder(t, 9, func(c *cluster) {
+	calls := callsOfPlain(t, 9, func(c *cluster) {
 		for range writes {
 			c.put(c.stores[0], 1, small)
 			time.Sleep(time.Second)
@@ -212,21 +212,21 @@ func TestOlderMembersInARowGetEachWrite(t *testing.T) {
 
 func TestUpgradeAndRollback(t *testing.T) {
 	play(t, func(c *cluster) {
-		c.setup = func(_ int, _ *memberlist.Config, s *store) { _, s.usesQueue = c.isOlder.Load(s.name) }
+		c.setup = func(_ int, _ *memberlist.Config, s *store) { _, s.usesQueue = c.isPlain.Load(s.name) }
 		restart := func() {
 			c.Stop("m01")
 			c.Join(c.create(1).node, "m00")
 			time.Sleep(100 * time.Millisecond)
 		}
-		c.isOlder.Store("m01", true)
+		c.isPlain.Store("m01", true)
 		c.grow(2)
 		c.wantWithin(aboutASecond, c.put(c.stores[0], 1, small), c.stores)
 
-		c.isOlder.Delete("m01")
+		c.isPlain.Delete("m01")
 		restart()
 		c.wantWithin(100*time.Millisecond, c.put(c.stores[0], 1, large), c.stores)
 
-		c.isOlder.Store("m01", true) // conn.Write now fails the test for each bundle
+		c.isPlain.Store("m01", true) // conn.Write now fails the test for each bundle
 		restart()
 		c.put(c.stores[0], 1, large)
 		c.wantWithin(aboutASecond, c.put(c.stores[0], 200, small), c.stores)
