@@ -125,11 +125,9 @@ groups:
             memberlist_members by instance.
 
       # While an update changes the number of shards, only one number applies.
-      # Version 0.2.0 does not export which.
       - alert: MemberlistShardsNotRunning
         expr: >-
-          (max by (namespace, job, shards) (memberlist_shards_effective)
-          or min by (namespace, job, shards) (memberlist_shards_configured))
+          max by (namespace, job, shards) (memberlist_shards_effective)
           - sum by (namespace, job, shards) (max_over_time(memberlist_shards{state="running"}[2m])) > 0
         for: 3m
         labels:
@@ -151,10 +149,9 @@ groups:
         annotations:
           summary: "Shared data on {{ $labels.instance }} needs {{ $value | humanizePercentage }} of MaxBytes"
           description: >-
-            Put fails at 100%. If tombstones take the room, a member is absent
-            or runs a release before 0.5.0, or too many keys were deleted within
-            minutes. Bring the member back, upgrade it, or raise
-            Options.MaxBytes on all members. If it is gone for good, run:
+            Put fails at 100%. If tombstones take the room, a member is absent,
+            or too many keys were deleted within minutes. Bring the member back,
+            or raise Options.MaxBytes on all members. If it is gone for good, run:
             memberlist remove ADDRESS MEMBER
 
       # Failures of members whose processes still run. A deploy causes none.
