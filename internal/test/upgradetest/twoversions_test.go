@@ -14,10 +14,10 @@ import (
 
 const module = "github.com/memberlist/memberlist"
 
-// TestFullStoresUpgradeAndBack runs the test in testdata/fullstore with the
-// release. Tombstones are evicted only after minutes, so it needs virtual time,
-// and therefore both versions in one process.
-func TestFullStoresUpgradeAndBack(t *testing.T) {
+// TestTwoVersionsInVirtualTime runs the tests in testdata/twoversions. They take
+// minutes or measure times, so they need virtual time, and therefore the release
+// and the current version in one process.
+func TestTwoVersionsInVirtualTime(t *testing.T) {
 	longtest.Require(t)
 	longtest.RequireProgram(t, "git")
 	t.Parallel()
@@ -29,7 +29,7 @@ func TestFullStoresUpgradeAndBack(t *testing.T) {
 		check(t, err)
 		check(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
-	test := exec.Command("go", "test", "-trimpath", "-vet=off", "-count=1", "./programs/fullstore")
+	test := exec.Command("go", "test", "-trimpath", "-vet=off", "-count=1", "./programs/twoversions")
 	test.Dir = dir
 	test.Env = append(os.Environ(), fmt.Sprint(longtest.SeedEnv, "=", longtest.Seed(t)))
 	if out, err := test.CombinedOutput(); err != nil {

@@ -1,6 +1,6 @@
-// Package fullstore is built in a checkout of a release, whose directory
+// Package twoversions is built in a checkout of a release, whose directory
 // "current" has the current version.
-package fullstore
+package twoversions
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package fullstore
+package twoversions
 
 import (
 	"context"
