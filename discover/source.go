@@ -62,7 +62,8 @@ func SRV(name string) Source {
 
 // File returns a source that reads a text file with one address per line. A
 // comment begins with a number sign (#) and extends to the end of the line. The
-// encoding is UTF-8 or UTF-16. A file of more than 16 MiB is an error.
+// encoding is UTF-8, or UTF-16 with a byte order mark. A file of more than 16 MiB
+// is an error.
 func File(path string) Source {
 	path = text.Path(path)
 	return func(context.Context) ([]string, error) {

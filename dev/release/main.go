@@ -1,7 +1,7 @@
 // Command release checks that the latest commit can be released, and prints the
 // commands that tag and push it:
 //
-//	go run -C dev ./release 0.15.0
+//	go run -C dev ./release 1.2.3
 //
 // It tags a temporary clone, and installs the library, the command memberlist,
 // dropin and promcollector from it as users will: once from a git URL, and once

@@ -45,14 +45,14 @@ func TestDefaultMeetsUnseenChange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, ours := newStore(t)
-			a.at(now, Caution{})
+			a.at(now)
 			a.putDefault(ours, "default", 0)
 			b, theirs := newStore(t)
-			b.at(test.at, Caution{})
+			b.at(test.at)
 			test.change(b, theirs)
 			fromA, fromB := sent(ours), sent(theirs)
-			a.at(2*now, Caution{})
-			b.at(2*now, Caution{})
+			a.at(2 * now)
+			b.at(2 * now)
 			a.Merge(ours, fromB)
 			b.Merge(theirs, fromA)
 			x, _ := ours.Get("k")
@@ -66,7 +66,7 @@ func TestDefaultMeetsUnseenChange(t *testing.T) {
 
 func TestDeletedDefaultStaysDeletedDespiteSlowClock(t *testing.T) {
 	a, ours := newStore(t)
-	a.at(time.Hour, Caution{})
+	a.at(time.Hour)
 	a.putDefault(ours, "default", 0)
 	slow, theirs := newStore(t)
 	slow.Self = "slow"
@@ -82,7 +82,7 @@ func TestDefaultAfterExpiredDefaultStillYields(t *testing.T) {
 	s, m := newStore(t)
 	s.putDefault(m, "first", time.Millisecond)
 	first := sent(m)
-	s.at(2*time.Millisecond, Caution{})
+	s.at(2 * time.Millisecond)
 	s.putDefault(m, "second", 0)
 	if second := sent(m); second.Version <= first.Version {
 		t.Errorf("%+v does not replace %+v", second, first)
@@ -107,7 +107,7 @@ func TestDefaultAfterDraftDeletionsInOneSecond(t *testing.T) {
 		s.deleteDraft(m)
 	}
 	newcomer, loading := newStore(t)
-	newcomer.at(100*time.Millisecond, Caution{})
+	newcomer.at(100 * time.Millisecond)
 	loading.Writes = WriteDrafts
 	newcomer.must(newcomer.Put(loading, "k", "default", 0))
 	newcomer.Merge(loading, sent(m))
@@ -128,17 +128,17 @@ func TestDraftDeletesNoUnseenValue(t *testing.T) {
 	}
 }
 
-// In a map that is in use, a draft needs no promotion, which releases up to 0.13.0 lack.
+// In a map that is in use, a draft needs no promotion.
 func TestDraftInUsedMap(t *testing.T) {
 	const written = time.Minute + 500*time.Millisecond
 	publish := func(t *testing.T) (*testStore, *Map) {
 		s, m := newStore(t)
 		s.must(s.Put(m, "other", "v", 0))
-		s.at(written, Caution{})
+		s.at(written)
 		s.putDefault(m, "draft", 0)
 		return s, m
 	}
-	t.Run("an older release with a slow clock deletes it", func(t *testing.T) {
+	t.Run("a member with a slow clock deletes it", func(t *testing.T) {
 		s, m := publish(t)
 		version := max(startWall, sent(m).Version+seenStep)
 		s.Merge(m, &Entry{Key: "k", Writer: "slow", Version: version, Deleted: true, TTL: time.Hour, Written: written})
@@ -146,7 +146,7 @@ func TestDraftInUsedMap(t *testing.T) {
 			t.Errorf("the deletion is undone: %+v", v)
 		}
 	})
-	t.Run("an older release remembers an expiry", func(t *testing.T) {
+	t.Run("a member remembers an expiry", func(t *testing.T) {
 		_, m := publish(t)
 		if e := sent(m); !e.newerThan(&Entry{Key: "k", Version: startWall, Expired: true}) {
 			t.Errorf("%+v loses to the expired value", e)
@@ -155,9 +155,9 @@ func TestDraftInUsedMap(t *testing.T) {
 	t.Run("the key has expired in the same second", func(t *testing.T) {
 		_, ours := publish(t)
 		replica, theirs := newStore(t)
-		replica.at(written-200*time.Millisecond, Caution{})
+		replica.at(written - 200*time.Millisecond)
 		replica.must(replica.Put(theirs, "k", "brief", 100*time.Millisecond))
-		replica.at(written, Caution{})
+		replica.at(written)
 		if replica.Merge(theirs, sent(ours)) != Stored {
 			t.Error("the draft is lost")
 		}

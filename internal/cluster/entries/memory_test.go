@@ -28,7 +28,7 @@ func (s *testStore) fillWithExpired(m *Map) {
 		s.must(s.Put(m, fmt.Sprintf("e%035d", i), "", time.Second))
 		s.events = events{}
 	}
-	s.at(s.now+time.Second, Caution{})
+	s.at(s.now + time.Second)
 }
 
 func TestTombstonesLeaveRoomForExpiredKeys(t *testing.T) {

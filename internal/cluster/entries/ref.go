@@ -18,7 +18,7 @@ var kindNames = [...]string{"map/", "member/", "topic/"}
 type Ref struct {
 	Kind Kind
 	// Name is empty if only the identifier is known: in records on disk, and in
-	// the messages of older members.
+	// messages about a map that was restored without its name.
 	Name string
 	ID   uint32 // the hash of kind and name
 }

@@ -34,22 +34,24 @@ type Store struct {
 	// Restored is true if a previous process has left its entries on the disk.
 	Restored bool
 
-	now     time.Duration // Time.Now of the latest Advance
-	wall    uint64        // Time.Wall of the latest Advance
-	caution Caution       // of the latest Advance
-	memory  memory
-	ends    deadlines // of the lifetimes of all entries that have not expired
-	forgets deadlines // until which the expired entries are kept
-	seq     uint64    // of the latest topic message of the application
-	evicted eviction
-	events  events
+	now            time.Duration // Time.Now of the latest Advance
+	wall           uint64        // Time.Wall of the latest Advance
+	isAnyoneAbsent bool          // of the latest Advance
+	memory         memory
+	ends           deadlines // of the lifetimes of all entries that have not expired
+	forgets        deadlines // until which the expired entries are kept
+	seq            uint64    // of the latest topic message of the application
+	evicted        eviction
+	events         events
 }
 
 // Advance sets the time for the following calls, and ends the lifetimes that
 // are over.
-func (s *Store) Advance(t Time, c Caution) {
+// isAnyoneAbsent is true if a member may return with values that this one has
+// never seen. Keys are then remembered for longer than their own entries demand.
+func (s *Store) Advance(t Time, isAnyoneAbsent bool) {
 	s.now, s.wall = t.Now, t.Wall
-	s.caution = c
+	s.isAnyoneAbsent = isAnyoneAbsent
 	s.expire()
 	s.evictDownTo(s.Used() - evictionStep)
 }

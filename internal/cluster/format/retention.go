@@ -33,7 +33,7 @@ const (
 )
 
 // AppendRetention appends to a result of Origin. Each item has the form of a
-// removed key, which is the only addition that all earlier releases ignore.
+// removed key, so the records keep format 1.
 func (w Recorder) AppendRetention(origin []byte, r Retention) []byte {
 	origin = w.appendHolder(origin, Holder{Name: horizonKey, Since: r.Horizon})
 	for _, h := range r.Holders {

@@ -11,7 +11,7 @@ func TestVisitorSeemsClosingOnlyToEarlierReleases(t *testing.T) {
 	for _, closing := range []bool{false, true} {
 		encoded := (&Announcement{Process: 1, Visitor: true, Closing: closing}).Encode()
 		if encoded[flagsAt]&flagClosing == 0 {
-			t.Errorf("closing %v: earlier releases would take the visitor for a replica", closing)
+			t.Errorf("closing %v: 0.16.3 would take the visitor for a replica", closing)
 		}
 		if a, _ := DecodeAnnouncement(&entries.Entry{Value: encoded}); a.Closing != closing || a.Visitor == closing {
 			t.Errorf("closing %v: decoded as %+v", closing, a)

@@ -35,13 +35,11 @@ import (
 // Close appends an empty write, so that damage to the last records is not taken
 // for a power failure.
 //
-// All releases have format 1, and open each other's files. Since 0.2.0, a
-// directory also has the files names and members. cluster/testdata has a sample
-// of each release: data-1 of 0.1.0, and folder-COMMIT of the later ones.
+// The only format is 1. cluster/testdata has samples of stored data: data-1, and
+// the folders folder-COMMIT, which also have the files names and members.
 //
-// Version 0.1.0 skips marks and ignores tags when it reads. It writes no marks,
-// so each of its frames counts as a write, and a torn last write can be an
-// error.
+// The oldest stored data has frames with tagUnmarked, and no marks. Each of those
+// frames counts as a write, so a torn last write can be an error.
 const (
 	// Version is the version of the format that this package writes.
 	Version = 1
@@ -54,7 +52,7 @@ const (
 	emptyFrame  = frameHeader + 1 // size of a frame without a record
 	markSize    = crc32.Size * emptyFrame
 
-	tagUnmarked = 1 // of a frame that version 0.1.0 has written
+	tagUnmarked = 1 // of a frame that no mark follows; it is only read
 	tagMarked   = 2 // of a frame in the base, or in a write with a mark
 )
 

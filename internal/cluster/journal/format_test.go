@@ -51,7 +51,7 @@ func withFile(content []byte) *disktest.FS {
 	return files
 }
 
-// oldFrames returns frames as 0.1.0 writes them.
+// oldFrames returns frames without marks, as in the oldest stored data.
 func oldFrames(records ...string) (b []byte) {
 	sum := func(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 	for _, r := range records {
@@ -115,10 +115,10 @@ func TestDamage(t *testing.T) {
 		content []byte
 		last    int
 	}{
-		"killed":            {s.content, s.last},
-		"closed":            {s.closed, len(s.closed)},
-		"of 0.1.0":          {old, len(old) - len(oldFrames("c=3"))},
-		"appended by 0.1.0": {mixed, len(mixed) - len(oldFrames("b=2"))},
+		"killed":              {s.content, s.last},
+		"closed":              {s.closed, len(s.closed)},
+		"unmarked":            {old, len(old) - len(oldFrames("c=3"))},
+		"unmarked at the end": {mixed, len(mixed) - len(oldFrames("b=2"))},
 	} {
 		want := open(t, withFile(c.content), dir).values
 		try := func(what string, damaged []byte) {
@@ -144,7 +144,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// Version 0.1.0 may append to what a power failure has left of a mark.
+// Unmarked frames may follow what a power failure has left of a mark.
 func TestWritesWithoutMarks(t *testing.T) {
 	s := newSample(t, "v")
 	for frames := range 5 {

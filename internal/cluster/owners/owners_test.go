@@ -12,7 +12,7 @@ import (
 	"github.com/memberlist/memberlist/internal/testutil/longtest"
 )
 
-// releasedOwners selects all owners as version 0.1.0 does.
+// releasedOwners selects all owners as the last release does.
 func releasedOwners(members []Member, key string) (names []string) {
 	rank := func(m Member) uint64 {
 		f := stdfnv.New64a()

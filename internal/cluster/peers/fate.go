@@ -38,8 +38,7 @@ func (f Fate) And(other Fate) Fate {
 
 // marks are added to the lifetime of a member's tombstone in the directory,
 // which is otherwise a whole number of seconds. A tombstone has no other field
-// that earlier releases pass on without reading it. They take a fraction of
-// 1 ms for Dismissed, and any other for Failed.
+// for them. The fraction is 1 ms for the fates after which no member is expected.
 var marks = [...]time.Duration{
 	Failed:    0,
 	Exited:    2 * time.Millisecond,
@@ -51,8 +50,8 @@ var marks = [...]time.Duration{
 // Mark returns a lifetime of about ttl that encodes f.
 func (f Fate) Mark(ttl time.Duration) time.Duration { return ttl.Truncate(time.Second) + marks[f] }
 
-// MarkedFate is the reverse of Mark. If the writer had another ttl, the result
-// is that of earlier releases, which errs toward keeping tombstones.
+// MarkedFate is the reverse of Mark. If the writer had another ttl, only the
+// fraction counts, which errs toward keeping tombstones.
 func MarkedFate(marked, ttl time.Duration) Fate {
 	for f := range Fate(len(marks)) {
 		if f.Mark(ttl) == marked {

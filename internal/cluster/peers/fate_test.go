@@ -13,7 +13,7 @@ func TestMarks(t *testing.T) {
 			t.Errorf("fate %d is read as %d", f, got)
 		}
 		if dismissed := marked%time.Second == time.Millisecond; dismissed == f.IsExpected() {
-			t.Errorf("earlier releases take fate %d for dismissed: %v", f, dismissed)
+			t.Errorf("the fraction of fate %d means dismissed: %v", f, dismissed)
 		}
 		if got := MarkedFate(marked, 2*ttl); got != Failed && got != Dismissed || got.IsExpected() != f.IsExpected() {
 			t.Errorf("with another TombstoneTTL, fate %d is read as %d", f, got)

@@ -2,7 +2,7 @@ package bulk
 
 // With zones, the first sender of a large broadcast sends one copy to each other
 // zone, and the members forward it inside of their zones. The last bytes of the
-// identifier tell them so. Earlier versions see only an identifier.
+// identifier tell them so.
 //
 // The receiver of such a copy may fail, or be too busy to forward it. So it
 // sends a receipt when another member of its zone has accepted the message.

@@ -26,7 +26,7 @@ func newZonedMachine(t testing.TB, members int) *testMachine {
 	return m
 }
 
-// hashicorp/memberlist and earlier versions pass claims on without the zone.
+// hashicorp/memberlist passes claims on without the zone.
 func TestZoneIsLearnedAfterClaimWithout(t *testing.T) {
 	row := func(a *wire.Alive) []wire.Row {
 		return []wire.Row{{Name: a.Node, Addr: a.Addr, Port: a.Port, Incarnation: a.Incarnation, Vsn: a.Vsn, Zone: a.Zone}}

@@ -28,7 +28,7 @@ func readBundle(stream []byte, f StreamFrame) ([][]byte, error) {
 	return slices.Collect(b.All), err
 }
 
-// Version 0.12.0 has encoded these messages.
+// The last release encodes these messages in the same way.
 func TestRecordedBundles(t *testing.T) {
 	long := bytes.Repeat([]byte{7}, 200)
 	msgs := [][]byte{[]byte("a"), {}, long}

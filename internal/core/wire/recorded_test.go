@@ -9,10 +9,9 @@ import (
 	"testing"
 )
 
-// recordedExtensions are the messages in testdata, which versions 0.3.0 and
-// 0.4.0 have encoded. Their fields are not in the vectors of
-// hashicorp/memberlist. Later versions have added only kinds of push/pulls, which
-// have tests of their own.
+// recordedExtensions are the messages in testdata whose fields are not in the
+// vectors of hashicorp/memberlist. The last release sends the same bytes. The
+// kinds of push/pulls have tests of their own.
 var recordedExtensions = map[string]message{
 	"ping that offers a watch":   &Ping{SeqNo: 1, Node: "a", SourceAddr: []byte{10, 0, 0, 2}, SourcePort: 7946, SourceNode: "b", Watch: true},
 	"stream ping of a watch":     &Ping{SeqNo: 2, Node: "a", Watch: true},
@@ -75,7 +74,7 @@ func recordedPushPull(t *testing.T, name string) *State {
 	return got
 }
 
-// Version 0.6.0 has added the handover: a push/pull request with both
+// A handover is a push/pull request with both
 // FeatureMembersOnly and the application's state.
 func TestRecordedHandover(t *testing.T) {
 	got := recordedPushPull(t, "handover")
@@ -84,7 +83,7 @@ func TestRecordedHandover(t *testing.T) {
 	}
 }
 
-// Version 0.7.0 has added the pull: an empty push/pull request with FeaturePull.
+// A pull is an empty push/pull request with FeaturePull.
 func TestRecordedPull(t *testing.T) {
 	got := recordedPushPull(t, "pull")
 	if got.Join || got.Features != FeatureSnappy|FeatureAck|FeaturePull || len(got.Rows) != 0 || len(got.User) != 0 {
@@ -92,8 +91,8 @@ func TestRecordedPull(t *testing.T) {
 	}
 }
 
-// Version 0.8.0 has added the question whether a node has the application's state,
-// and its answers. A join says that, too.
+// A question asks whether a node has the application's state. Its answer says so,
+// and a join does too.
 func TestRecordedQuestion(t *testing.T) {
 	const short = FeatureSnappy | FeatureAck | FeatureMembersOnly
 	for name, want := range map[string]PushPullHeader{

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The replies are those of release 0.7.0, which compares their texts.
+// The replies are those of the last release, which compares their texts.
 func TestRefusalsAreAsRecorded(t *testing.T) {
 	recorded := []string{
 		"\x0d\x81\xa5Error\xbctoo busy, try another member",

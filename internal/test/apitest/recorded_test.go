@@ -35,8 +35,8 @@ func (h *slowHeir) MergeRemoteState(state []byte, _ bool) {
 	h.state.Store(string(state))
 }
 
-// recordedMessage returns a request that "n0" of a released version has sent to
-// "n1", or the response.
+// recordedMessage returns a request that "n0" has sent to "n1", or the
+// response. The last release sends the same bytes.
 func recordedMessage(t *testing.T, commit, name string) []byte {
 	var recorded map[string]string
 	content, err := os.ReadFile("../../core/wire/testdata/messages-" + commit + ".json")
@@ -84,9 +84,9 @@ func readPushPull(conn net.Conn) (*wire.State, error) {
 	return reader.PushPull()
 }
 
-// A member of 0.6.0 exits when it has the response, so its state must be merged
+// A leaving member exits when it has the response, so its state must be merged
 // by then.
-func TestHandoverOf060IsMerged(t *testing.T) {
+func TestRecordedHandoverIsMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		heir := new(slowHeir)
 		pushPullWith(t, heir, 0, recordedMessage(t, "0c491e49", "handover"))
@@ -96,8 +96,8 @@ func TestHandoverOf060IsMerged(t *testing.T) {
 	})
 }
 
-// A new member of 0.7.0 pulls the writes that were made during its join.
-func TestPullOf070IsAnswered(t *testing.T) {
+// A new member pulls the writes that were made during its join.
+func TestRecordedPullIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := new(slowHeir)
 		seed.state.Store("the state of n1")
@@ -107,9 +107,9 @@ func TestPullOf070IsAnswered(t *testing.T) {
 	})
 }
 
-// A new member of 0.8.0 asks whether a node has the state. It recognizes the node
+// A new member asks whether a node has the state. It recognizes the node
 // by its row.
-func TestQuestionOf080IsAnswered(t *testing.T) {
+func TestRecordedQuestionIsAnswered(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		delegate memberlist.Delegate
@@ -129,9 +129,9 @@ func TestQuestionOf080IsAnswered(t *testing.T) {
 	}
 }
 
-// A strict seed starts a cluster only if the other seed, which runs 0.8.0, answers
-// that it lacks the state.
-func TestAnswersOf080AreUnderstood(t *testing.T) {
+// A strict seed starts a cluster only if the other seed answers that it lacks the
+// state.
+func TestRecordedAnswersAreUnderstood(t *testing.T) {
 	for answer, mayStart := range map[string]bool{"lacks": true, "expects": false, "holds": false, "founded": false} {
 		synctest.Test(t, func(t *testing.T) {
 			bed := testbed.New(t)

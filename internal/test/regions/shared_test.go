@@ -97,8 +97,8 @@ func (s *sharing) load(t *testing.T) result {
 // docs/measurements.md has the figures that this test logs.
 func TestSharedDataInThreeRegions(t *testing.T) {
 	longtest.Require(t)
-	// 0.1.0, which gossips without regard to zones, sends so many bytes for
-	// each value and member.
+	// Gossip without regard to zones sends this many bytes for each value and
+	// member.
 	const usual, whileFailing = 1359, 1491
 	synctest.Test(t, func(t *testing.T) {
 		s := startSharing(t)

@@ -122,12 +122,12 @@
 // The name cpu selects steady and idle, outbox selects steady and rate, and
 // outbox-outage selects outage.
 //
-// -release compares the costs of the Outbox with those of an earlier release, from
-// 0.12.0 on, and of the reference. Its argument is this command, built from that
-// release. The three take turns, with the LAN preset and with the local preset's
-// gossip settings. A row takes about ten minutes.
+// -release compares the costs of the Outbox with those of the last release, and of
+// the reference. Its argument is this command, built from that release. The three
+// take turns, with the LAN preset and with the local preset's gossip settings. A
+// row takes about ten minutes.
 //
-//	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.12.0
+//	go run ./cmd/sidebyside store -members 5 -loss 0 -release /tmp/sidebyside-0.16.3
 //
 // # Updating the manual
 //

@@ -1,6 +1,6 @@
 package main
 
-// This file compares the costs of the Outbox with those of an earlier release.
+// This file compares the costs of the Outbox with those of the last release.
 
 import (
 	"fmt"
@@ -69,9 +69,8 @@ func compareWithRelease(program string, r storeRow) (all []figure, err error) {
 	return all, nil
 }
 
-// withLocalGossip returns s with the gossip settings of the local preset. The workers
-// of earlier releases cannot be given its other settings, which concern probes,
-// push/pulls and timeouts.
+// withLocalGossip returns s with the gossip settings of the local preset. Its other
+// settings concern probes, push/pulls and timeouts, and are not compared.
 func withLocalGossip(s Setup) Setup {
 	local := memberlist.DefaultLocalConfig()
 	s.GossipInterval, s.GossipNodes, s.RetransmitMult = local.GossipInterval, local.GossipNodes, local.RetransmitMult
