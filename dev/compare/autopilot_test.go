@@ -1,7 +1,7 @@
 package compare
 
-// These tests show that raft-autopilot cures the Raft hazards of "Earlier
-// events" in docs/migration.md, without DisableFastCrashDetection. Users start
+// These tests show that raft-autopilot cures the Raft hazards in
+// docs/migration.md, without DisableFastCrashDetection. Users start
 // from this program, so each condition that it relies on has a comment.
 
 import (

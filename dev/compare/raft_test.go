@@ -1,7 +1,7 @@
 package compare
 
-// These tests show the Raft hazards of "Earlier events" in docs/migration.md,
-// and the fixes for a program that keeps changing its voters on events.
+// These tests show the Raft hazards in docs/migration.md, and the fixes for a
+// program that keeps changing its voters on events.
 
 import (
 	"context"

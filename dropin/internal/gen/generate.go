@@ -168,8 +168,11 @@ func (w *writer) addFunction(d *ast.FuncDecl) {
 		}
 	}
 	call := fmt.Sprintf("root.%s(%s)", d.Name.Name, strings.Join(arguments, ", "))
-	if isDefaultConfig(d.Name.Name) {
+	switch { // see tags.go of the module dropin
+	case isDefaultConfig(d.Name.Name):
 		call = "withBuildTags(" + call + ")"
+	case d.Name.Name == "Create":
+		call = "create(" + strings.Join(arguments, ", ") + ")"
 	}
 	if d.Type.Results != nil {
 		call = "return " + call

@@ -1,6 +1,6 @@
 package manualtest
 
-// This file plays the hazards in docs/migration.md#earlier-events, each with the
+// This file plays the hazards of early events in docs/migration.md, each with the
 // program that it harms and with the guide's fix. Those of Raft are in module dev.
 
 import (

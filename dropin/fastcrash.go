@@ -1,0 +1,5 @@
+//go:build memberlist_fastcrash
+
+package memberlist
+
+func init() { fastCrash = true }
