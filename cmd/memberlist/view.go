@@ -56,7 +56,7 @@ func (p problem) String() string {
 	return text.Printable(line)
 }
 
-// pageData is the JSON of a status page. Every version has a node and members.
+// pageData is the JSON of a status page. Each page has a node and members.
 type pageData struct {
 	Node    *string
 	Members []struct {

@@ -20,7 +20,7 @@ func TestRetention(t *testing.T) {
 		}
 	}
 
-	// Release 0.1.0 reads the record like that of a map.
+	// The record can be read like that of a map.
 	in := newReader(extended[len(w.header(originID, 0)):])
 	r.addChanges(originID, 0, in)
 	if got := r.Maps[originID].Entries; in.Failed() || len(got) != 1 || got[""] == nil {

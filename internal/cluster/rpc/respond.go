@@ -106,13 +106,12 @@ func (e *Endpoint) sendResponse(m link.Message) {
 }
 
 // endSending keeps a response for the next copy of its request, unless it is
-// known to have arrived. A caller without a slot may have been rolled back a moment
-// ago: it then acknowledges a bundle, but does not understand it.
+// known to have arrived.
 func (e *Endpoint) endSending(rec *record, hasArrived bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.sendingBytes -= len(rec.sending)
-	if !hasArrived || !rec.key.hasSlot {
+	if !hasArrived {
 		e.historyOf(rec.key.hasSlot).keepResponse(rec, rec.sending)
 	}
 	rec.sending, rec.sentAt = nil, time.Now()

@@ -62,7 +62,7 @@ func TestSlotlessRequestRunsAtMostOnce(t *testing.T) {
 	})
 }
 
-// The stream reports success, but the response is lost.
+// The packet with the response is lost.
 func TestSlotlessCallerGetsResponseAgain(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		var isLost atomic.Bool
@@ -72,7 +72,7 @@ func TestSlotlessCallerGetsResponseAgain(t *testing.T) {
 			}
 			return nil
 		}
-		if err := n.callSlotless(10*time.Second, "echo", make([]byte, 2*maxPacket)); err != nil || n.runs.Load() != 1 {
+		if err := n.callSlotless(10*time.Second, "echo", nil); err != nil || n.runs.Load() != 1 {
 			t.Errorf("the call returned %v, and the handler ran %d times", err, n.runs.Load())
 		}
 	})

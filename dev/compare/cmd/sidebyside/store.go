@@ -113,7 +113,7 @@ func runStore(args []string) {
 	tables := flags.String("tables", "gossip,cpu", "`names` of the experiments: "+tableNames)
 	rounds := flags.Int("rounds", 1, "`number` of runs of the experiments steady, rate and latency")
 	page := flags.String("update", "", "write the figures into the tables of this `page`, and draw its charts")
-	release := flags.String("release", "", "instead of the tables, compare the Outbox with that of this `program`: sidebyside of an earlier release")
+	release := flags.String("release", "", "instead of the tables, compare the Outbox with that of this `program`: sidebyside of the last release")
 	_ = flags.Parse(args) // exits after an error
 	if flags.NArg() > 0 {
 		log.Fatalf("unexpected argument %q", flags.Arg(0))
